@@ -13,6 +13,7 @@ use synod_companion::{
 };
 use synod_frost::Fault;
 use synod_governance::Mode;
+use synod_governance::gate::{Holding, VaultKey};
 use synod_kv::State;
 use synod_types::{AdapterId, Decode, DecodeError, Encode, NodeId, Time};
 use synod_worker::Reader;
@@ -34,6 +35,8 @@ struct Custodian {
     unsent: VecDeque<OwnCall>,
     /// The last fault in the log. A fault lasts for many rounds.
     logged: Option<Fault>,
+    /// What the node was told last.
+    funded_keys: Vec<VaultKey>,
     actions: VecDeque<Action>,
 }
 
@@ -46,6 +49,7 @@ fn start(identity: &Identity) -> Vec<Box<dyn Companion>> {
         rounds: Rounds::new(ROUND_INTERVAL),
         unsent: VecDeque::new(),
         logged: None,
+        funded_keys: Vec::new(),
         actions: VecDeque::new(),
     })]
 }
@@ -60,6 +64,7 @@ impl Companion for Custodian {
                 // There are none until members have configured custody.
                 if let Some(duties) = duties {
                     self.set_gauges(now, &duties);
+                    self.report_funded_keys(&duties);
                     self.unsent = self.calls(facts, &duties);
                 }
                 self.submit_next(now);
@@ -93,6 +98,14 @@ impl Custodian {
         self.actions.push_back(Action::SetGauge("synod_bitcoin_vault_age_seconds", duties.vault_age));
         self.actions.push_back(Action::SetGauge("synod_bitcoin_alerts", duties.alerts));
         self.rounds.want(now.after(GAUGE_INTERVAL));
+    }
+
+    /// Tells the gate which keys must stay able to sign.
+    fn report_funded_keys(&mut self, duties: &Duties) {
+        if self.funded_keys != duties.funded_keys {
+            self.funded_keys.clone_from(&duties.funded_keys);
+            self.actions.push_back(Action::ReportHolding(Holding::VaultKeys(duties.funded_keys.clone())));
+        }
     }
 
     /// What this node has to submit. Its owner pays.

@@ -3,18 +3,22 @@
 //! The signer gets transactions from its own node's committed state, and computes their signature hashes itself. With co-signatures, more than two
 //! thirds of the voters have executed what led to them.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use synod_crypto::{NodeKey, sha256};
 use synod_frost::{Ceremony, Fault, Holder, ITEMS_MAX, Message, Repair, Round};
+use synod_governance::gate::VaultKey;
 use synod_kv::Lookup;
 use synod_types::codec::field::List;
 use synod_types::{Encode, Time, encode_fields};
 use synod_worker::voters::Voters;
 
 use crate::call::Call;
+use crate::deposits::QUEUE_SEARCH_MAX;
 use crate::settings::Settings;
 use crate::spend::Spend;
-use crate::{keys, repairs, status, vault};
+use crate::{addresses, deposits, keys, mined, repairs, status, vault};
 
 /// What the state asks of holders, and what their operators should know.
 pub struct Duties {
@@ -24,6 +28,8 @@ pub struct Duties {
     pub vault_age: u64,
     /// The number of alerts in the status.
     pub alerts: u64,
+    /// The keys under which funds lie, or are about to.
+    pub funded_keys: Vec<VaultKey>,
     generation: Option<Ceremony>,
     repair: Option<(Ceremony, Repair)>,
     spend: Option<Spend>,
@@ -42,6 +48,7 @@ impl Duties {
             voters: keys::voters(view),
             vault_age: vault.map_or(0, |vault| vault.age(view, now)),
             alerts: status::alerts(view, now, settings).len() as u64,
+            funded_keys: funded_keys(view),
             generation: keys::generation(view).map(|generation| generation.ceremony),
             repair: repair.map(|(key, repair)| (keys::key(view, key).ceremony, repair)),
             spend,
@@ -53,6 +60,30 @@ impl Duties {
         }
     }
 }
+
+/// The keys of the vault, of the next vault, and of the deposits that wait first.
+fn funded_keys(view: &impl Lookup) -> Vec<VaultKey> {
+    let mut places = Vec::new();
+    if let Some(vault) = vault::vault(view)
+        && !matches!(vault.halt(view), Some(vault::Halt::Spent(_)))
+    {
+        places.push(vault.address);
+        places.extend(vault::flight(view).map(|(_, latest)| latest.address));
+    }
+    for (_, deposit) in deposits::waiting(view, QUEUE_SEARCH_MAX) {
+        if mined::spender(view, deposit.outpoint).is_none() {
+            places.push(deposit.address);
+        }
+    }
+    let numbers: BTreeSet<u32> = places.into_iter().map(|place| addresses::at(view, place).key).collect();
+    let ceremonies = numbers.into_iter().map(|number| keys::key(view, number).ceremony);
+    ceremonies
+        .map(|ceremony| VaultKey { holders: ceremony.holders().to_vec(), threshold: ceremony.threshold() })
+        .collect()
+}
+
+/// The most funded keys that a node learns of: those of the vault, of the next vault, and of the deposits in both queues.
+const FUNDED_KEYS_MAX: usize = 2 + 2 * QUEUE_SEARCH_MAX;
 
 /// The holder in one node.
 #[derive(Debug)]
@@ -89,4 +120,15 @@ pub fn message_call(message: Message) -> Bytes {
     Call::Message(message).to_bytes().into()
 }
 
-encode_fields! { Duties as "duties" { voters, vault_age, alerts, generation, repair, spend, rounds: List(ITEMS_MAX) } }
+encode_fields! {
+    Duties as "duties" {
+        voters,
+        vault_age,
+        alerts,
+        funded_keys: List(FUNDED_KEYS_MAX),
+        generation,
+        repair,
+        spend,
+        rounds: List(ITEMS_MAX),
+    }
+}

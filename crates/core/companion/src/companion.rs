@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use synod_governance::Tables;
 use synod_governance::entries::{Deposit, SourceEntry};
+use synod_governance::gate::Holding;
 use synod_types::{ActorId, AdapterId, DecodeError, Digest, NodeId, Time};
 use synod_worker::BondTerms;
 use synod_worker::sources::{Observation, Question};
@@ -33,6 +34,8 @@ pub trait Companion: Send {
 pub struct Facts<'a> {
     /// The committed governance tables.
     pub tables: Tables<'a>,
+    /// The voters of consensus. A listed voter is among them once it has caught up.
+    pub voters: &'a BTreeSet<NodeId>,
     /// Whether the node believes that it is the leader.
     pub is_leader: bool,
     /// The later of the node's clock and the time of the last committed block.
@@ -79,6 +82,8 @@ pub enum Action {
     Schedule(Vec<OwnCall>),
     /// Tell the node which bonds are deposited under these terms.
     ReportDeposits(BondTerms, Vec<Deposit>),
+    /// Tell the node what it holds, so that the [gate](synod_governance::gate) can keep the last copy or share.
+    ReportHolding(Holding),
     /// Send a request to a source. The result is [`Event::Fetched`].
     Fetch(Ticket, Box<Fetch>),
     /// End a fetch. Its result may or may not arrive.

@@ -3,7 +3,7 @@
 //! A [`Report`] must have the signature of a voter, and name the panel that follows from the constitution. A call with the
 //! [`Voters`] must name those of the constitution.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use synod_crypto::{NodeKey, Signature, VerifyingKey, labels};
@@ -49,14 +49,17 @@ pub enum ReportRefused {
 }
 
 /// The call with which a node reports what it has `fetched`; `None` if it is not a voter under `tables`, or these are unreadable.
+///
+/// `voters` are those of consensus. A listed voter that is not among them has not caught up, and cannot report.
 pub fn report_call(
     tables: Tables<'_>,
+    voters: &BTreeSet<NodeId>,
     (network, adapter): (Digest, AdapterId),
     fetched: Fetched,
     key: &NodeKey,
 ) -> Option<Bytes> {
     let Ok(mode) = tables.mode() else { return None };
-    let Ok(panel) = panel(tables, mode, &fetched) else { return None };
+    let Ok(panel) = panel(tables, mode, &fetched, |node| voters.contains(&node)) else { return None };
     let signature = FetchStatement { adapter, fetched: &fetched }.signature(network, key).0;
     Some(Report { fetched, signature, panel }.to_call())
 }
@@ -78,6 +81,8 @@ pub struct ReportCheck<'t> {
     pub tables: Tables<'t>,
     /// Their mode.
     pub mode: Mode,
+    /// Whether a node is known to be a co-signer of the block. A panel must contain each of these.
+    pub cosigns: &'t dyn Fn(NodeId) -> bool,
 }
 
 impl ReportCheck<'_> {
@@ -115,7 +120,12 @@ impl ReportCheck<'_> {
         if node != self.leader && !self.mode.voters_fetch() {
             return Err(ReportRefused::NotFromLeader { node });
         }
-        if report.panel != panel(self.tables, self.mode, &report.fetched)? {
+        // The reporting node may know of a later promotion than this block, so its panel may have more than the co-signers.
+        let has_joined = |voter: NodeId| {
+            let is_named = report.panel.nodes.iter().any(|(named, _)| *named == voter);
+            is_named || (self.cosigns)(voter)
+        };
+        if report.panel != panel(self.tables, self.mode, &report.fetched, has_joined)? {
             return Err(ReportRefused::WrongPanel);
         }
         let entry = self.tables.node(node)?.ok_or(ReportRefused::NotFromVoter { node })?;
@@ -145,10 +155,18 @@ impl Statement for FetchStatement<'_> {
     const LABEL: &'static str = labels::SIGN_REPORT;
 }
 
-/// The nodes whose reports count together with `fetched`: all voters, or only its own node.
-fn panel(tables: Tables<'_>, mode: Mode, fetched: &Fetched) -> Result<Panel, ReportRefused> {
+/// The nodes whose reports count together with `fetched`: the voters that co-sign, or only its own node.
+fn panel(
+    tables: Tables<'_>,
+    mode: Mode,
+    fetched: &Fetched,
+    has_joined: impl Fn(NodeId) -> bool,
+) -> Result<Panel, ReportRefused> {
     let mut voters = tables.nodes()?;
     voters.retain(|_, entry| entry.is_active_voter());
+    if mode.excuses_joining_voters() {
+        voters.retain(|node, _| has_joined(*node));
+    }
     if !voters.contains_key(&fetched.node) {
         return Err(ReportRefused::NotFromVoter { node: fetched.node });
     }

@@ -93,6 +93,8 @@ pub enum Event {
     KeyRenewal(Box<synod_governance::KeyRenewal>),
     /// The bonds in the committed state. The report is repeated, so this node may drop it.
     Deposits(Box<synod_worker::BondTerms>, Vec<synod_governance::entries::Deposit>),
+    /// What this node holds beside its log has changed, or the funded keys of the vault have.
+    Holding(synod_governance::gate::Holding),
     /// Begin to lie.
     #[cfg(feature = "adversary")]
     Lie(crate::types::Lie),

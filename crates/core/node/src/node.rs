@@ -20,10 +20,13 @@ mod speculation;
 pub mod start;
 mod tree;
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use synod_consensus::{Consensus, Effect};
 use synod_governance::Request;
+use synod_governance::gate::Inventory;
 use synod_types::boundary::{FreeSpace, LogRecord, ReadFailed, Ticket};
 use synod_types::{LogIndex, NodeId, Time, Untrusted, View};
 
@@ -172,6 +175,7 @@ impl Node {
             Event::SnapshotEnded(checkpoint) => self.snapshots.ended(checkpoint),
             Event::KeyRenewal(renewal) => self.request_one_of(now, &[Request::RenewKey(*renewal)]),
             Event::Deposits(terms, deposits) => self.on_deposits(now, &terms, &deposits),
+            Event::Holding(holding) => self.cx.note_holding(holding),
             Event::OldKeysNeeded => self.keys.need_old_keys(now, &self.cx),
             Event::Timeout => {}
             Event::Shutdown => self.shut_down(now, StopReason::Shutdown),
@@ -295,6 +299,16 @@ impl Node {
         self.cx.governance()
     }
 
+    /// The voters of consensus; none until peers have confirmed this node's disk.
+    pub fn voters(&self) -> &BTreeSet<NodeId> {
+        self.cx.voters()
+    }
+
+    /// What this node and its peers hold beside their logs.
+    pub const fn inventory(&self) -> &Arc<Inventory> {
+        self.cx.inventory()
+    }
+
     /// Notifies `probe` of the stages that blocks pass in this node.
     pub fn set_probe(&mut self, probe: impl Probe + 'static) {
         self.probe = Box::new(probe);
@@ -338,7 +352,10 @@ impl Node {
                 let (_, reason) = self.stopping.expect("the timer is set");
                 self.stop(reason);
             }
-            Timer::AnnounceSynced => self.announce_synced(now),
+            Timer::AnnounceSynced => {
+                self.announce_synced(now);
+                self.cx.repeat_copies(now);
+            }
             Timer::Review => self.review(now),
         }
     }

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use synod_consensus::{Promise, Summary};
 use synod_crypto::{SALT_SIZE, SessionKeys, Signature};
 use synod_governance::entries::Lease;
+use synod_governance::gate::Copies;
 use synod_ledger::Tip;
 use synod_link::Lane;
 use synod_misbehaviour::{Acknowledgement, Signed, SignedHeader, VoteStatement};
@@ -88,6 +89,8 @@ pub enum PeerMessage {
     Challenge(Box<Lease>),
     /// The time of the sender's system clock: see [`crate::clocks`].
     HostTime(Time),
+    /// What the sender holds beside its log, for the [gate](synod_governance::gate). From protocol 6 on.
+    Copies(Copies),
     /// A message of another node, or for other nodes. From protocol 5 on.
     Relayed(Relayed),
     /// Like [`PeerMessage::Forward`], with what the actors have signed. From protocol 5 on, like the next two.
@@ -245,6 +248,10 @@ impl Encode for PeerMessage {
                 15u8.encode(out);
                 time.encode(out);
             }
+            Self::Copies(copies) => {
+                28u8.encode(out);
+                copies.encode(out);
+            }
             Self::Relayed(relayed) => {
                 18u8.encode(out);
                 relayed.encode(out);
@@ -286,6 +293,7 @@ impl PeerMessage {
                 | Self::Conflict(_)
                 | Self::ForwardReply(_)
                 | Self::Challenge(_)
+                | Self::Copies(_)
                 | Self::ForwardSigned { .. }
                 | Self::Cosign(_)
                 | Self::Complaint(_)
@@ -339,6 +347,7 @@ impl PeerMessage {
             13 => Self::Proof(Box::new(Decode::decode(&mut input)?)),
             14 => Self::Challenge(Box::new(Decode::decode(&mut input)?)),
             15 => Self::HostTime(Time::decode(&mut input)?),
+            28 => Self::Copies(Copies::decode(&mut input)?),
             16 => Self::ForwardLight(input.reading("forwarded requests").list(FORWARDED_MAX)?),
             18 => return Relayed::decode(&mut input, bytes).map(Self::Relayed),
             19 => Self::ForwardSpeculated(Box::new(Decode::decode(&mut input)?)),
@@ -553,6 +562,7 @@ mod tests {
             },
             PeerMessage::Removed,
             PeerMessage::HostTime(Time(99)),
+            PeerMessage::Copies(Copies { lacks_records: true, payloads: None }),
             PeerMessage::RequestKeys(Digest([4; 32])),
             PeerMessage::Keys(SessionKeys::generate(Epoch(2))),
             PeerMessage::Share(SealedShare::from_bytes(&[5; SealedShare::SIZE]).unwrap()),

@@ -131,6 +131,7 @@ impl fmt::Debug for PeerMessage {
             Self::Acknowledged(acknowledged) => f.debug_tuple("Acknowledged").field(&acknowledged.signed).finish(),
             Self::Challenge(_) => f.write_str("Challenge"),
             Self::HostTime(_) => f.write_str("HostTime"),
+            Self::Copies(_) => f.write_str("Copies"),
             Self::Proof(proof) => f.debug_tuple("Proof").field(&proof.node).finish(),
             Self::Synced { acknowledged, space_low, continuous } => f
                 .debug_struct("Synced")

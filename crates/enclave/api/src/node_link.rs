@@ -1,14 +1,16 @@
 //! The link from client sessions to the node: writes and queries go to the manager thread, and their results come back.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use synod_companion::OwnCall;
 use synod_crypto::RequestIds;
+use synod_governance::gate::Inventory;
 use synod_node::{Answer, ClientRequest, Event as NodeEvent, Query, QueryAnswer, Refusal, Response, SessionValidity};
 use synod_transport::{Calls, Kept, Lock, ManagerPort};
-use synod_types::{ActorId, AdapterId, RequestId, TxId};
+use synod_types::{ActorId, AdapterId, NodeId, RequestId, TxId};
 use tokio::sync::{oneshot, watch};
 
 /// Writes that the node is processing.
@@ -36,6 +38,8 @@ pub struct NodeLink {
     queries: Queries,
     read_indexes: Lock<ReadIndexes>,
     leads: watch::Sender<bool>,
+    voters: Lock<BTreeSet<NodeId>>,
+    inventory: Lock<Arc<Inventory>>,
     /// [`u64::MAX`] for none.
     speculation_gas_min: AtomicU64,
 }
@@ -60,6 +64,8 @@ impl NodeLink {
             queries: Queries::default(),
             read_indexes: Lock::default(),
             leads: watch::Sender::new(false),
+            voters: Lock::default(),
+            inventory: Lock::default(),
             speculation_gas_min: AtomicU64::new(u64::MAX),
         }
     }
@@ -104,6 +110,25 @@ impl NodeLink {
     /// Sets whether this node is the leader.
     pub fn set_leads(&self, leads: bool) {
         self.leads.send_if_modified(|led| std::mem::replace(led, leads) != leads);
+    }
+
+    /// Sets [`synod_node::Node::voters`] and [`synod_node::Node::inventory`].
+    pub fn set_gate_facts(&self, voters: &BTreeSet<NodeId>, inventory: &Arc<Inventory>) {
+        *self.inventory.lock() = Arc::clone(inventory);
+        let mut known = self.voters.lock();
+        if *known != *voters {
+            *known = voters.clone();
+        }
+    }
+
+    /// The voters of consensus; none until the node takes part.
+    pub fn voters(&self) -> BTreeSet<NodeId> {
+        self.voters.lock().clone()
+    }
+
+    /// What this node and its peers hold beside their logs.
+    pub(crate) fn inventory(&self) -> Arc<Inventory> {
+        Arc::clone(&self.inventory.lock())
     }
 
     /// Sets [`synod_node::Node::speculation_gas_min`].

@@ -85,6 +85,10 @@ async fn status_reply(service: &Service, status: &Status) -> Reply {
     if let Some(CosignerDigests { first, current }) = status.cosigners {
         shown["cosigners"] = serde_json::json!({ "first": first.to_hex(), "current": current.to_hex() });
     }
+    let voters: Vec<u64> = service.node.voters().into_iter().map(|voter| voter.0).collect();
+    if !voters.is_empty() {
+        shown["voters"] = voters.into();
+    }
     if let Some(network) = status.signed_for {
         shown["sign_for"] = network.to_hex().into();
     }

@@ -100,9 +100,11 @@ impl Driver {
         }
         let service = &self.resources.service;
         let tables = self.resources.nodes.tables();
+        let voters = service.node.voters();
         let entropy = Zeroizing::new(random_bytes());
         let facts = Facts {
             tables: Tables::new(&tables),
+            voters: &voters,
             is_leader: service.node.leads(),
             time: service.committed.calendar.now(),
             entropy: &entropy,
@@ -132,6 +134,7 @@ impl Driver {
             Action::ReportDeposits(terms, deposits) => {
                 service.node.manager.event(synod_node::Event::Deposits(Box::new(terms), deposits));
             }
+            Action::ReportHolding(holding) => service.node.manager.event(synod_node::Event::Holding(holding)),
             Action::Fetch(ticket, fetch) => {
                 let resources = Arc::clone(&self.resources);
                 let thread = Arc::clone(&resources.fetches);

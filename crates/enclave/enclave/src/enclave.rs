@@ -148,9 +148,10 @@ pub struct EnclavePort {
 redacted_debug! { EnclavePort {} }
 
 impl EnclavePort {
-    /// Tells operators how many older records the node has still to fetch.
+    /// Tells operators and the node how many older records the node has still to fetch.
     pub fn report_missing_records(&self, count: u64) {
         self.sessions.service.telemetry.metrics.records_missing.set(count);
+        self.manager.event(Event::Holding(synod_governance::gate::Holding::Records { are_missing: count > 0 }));
     }
 
     /// Routes a message to the manager or to the sessions.

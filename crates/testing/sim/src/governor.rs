@@ -6,11 +6,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use synod_governance::bounded::{Blob, List, Name, Note};
 use synod_governance::entries::{Address, CertificateDer, Pause, QuorumSettings, Restart};
-use synod_governance::protocol::LATEST;
+use synod_governance::protocol::{LATEST, LIFETIMES};
 use synod_governance::statement::{Body, prepare, proposal_digest};
 use synod_governance::{
-    Action, AddActor, BallotBody, Choice, NodeRole, Pins, ProposalBody, RemoveActor, RemoveNode, Request,
-    ResumeNetwork, RotateServiceIdentity, SetCosigning, SetProtocol, SetQuorums, SetRestart, SetShareThreshold, Tables,
+    AcceptLoss, Action, AddActor, BallotBody, Choice, Loss, NodeRole, Pins, ProposalBody, RemoveActor, RemoveNode,
+    Request, ResumeNetwork, RotateServiceIdentity, SetCosigning, SetProtocol, SetQuorums, SetRestart,
+    SetShareThreshold, Tables,
 };
 use synod_kv::State;
 use synod_node::{Answer, ClientRequest, Refusal};
@@ -162,7 +163,9 @@ impl World {
             let mut actions = match self.governor.queue.pop_front() {
                 Some(Motion::Drawn(decision)) => {
                     self.trace.remark(self.now, NodeId(0), || format!("{decision:?}"));
-                    self.actions_of(decision)
+                    let mut actions = self.actions_of(decision);
+                    self.accept_losses(&mut actions);
+                    actions
                 }
                 Some(Motion::Fixed(action)) => vec![*action],
                 None => return,
@@ -330,6 +333,18 @@ impl World {
         let quorums = Tables::new(self.truth.tables()).quorums().expect(READABLE);
         if removals > 0 && self.truth.listed().len() <= removals + 3 && quorums.is_some_and(|it| it.two_owners) {
             actions.insert(0, Action::SetQuorums(SetQuorums { value: None }));
+        }
+    }
+
+    /// Members who change nodes at random accept every loss. Otherwise, they could wait for ever for a node that starts at the end.
+    fn accept_losses(&self, actions: &mut Vec<Action>) {
+        let may_lose = |action: &Action| {
+            matches!(action, Action::AddNode(_) | Action::RemoveNode(_) | Action::SetShareThreshold(_))
+        };
+        let protocol = Tables::new(self.truth.tables()).protocol().expect(READABLE);
+        if protocol >= LIFETIMES && actions.iter().any(may_lose) {
+            let losses = [Loss::Payloads, Loss::Records, Loss::Shares, Loss::Vault];
+            actions.extend(losses.map(|loss| Action::AcceptLoss(AcceptLoss { loss })));
         }
     }
 

@@ -1,4 +1,4 @@
-//! The rounds that both companions share: list the files, then ask the worker about them.
+//! The rounds that the companions share: list the files, then ask the worker about them.
 //!
 //! A disk can lose a file without a commit, so the rounds continue on an idle node. But most networks have no payloads. Until the
 //! first record, a round follows only a commit, and only asks whether there is a record now.
@@ -68,6 +68,16 @@ impl Listing {
     pub fn pause_for(&mut self, now: Time, payloads: usize) {
         let pause = PAUSE_PER_PAYLOAD.saturating_mul(u32::try_from(payloads).unwrap_or(u32::MAX));
         self.rounds.postpone(now.after(pause.min(PAUSE_MAX)));
+    }
+
+    /// Whether any payload has a record, as far as the last round has shown.
+    pub const fn has_records(&self) -> bool {
+        self.has_records
+    }
+
+    /// Lets the next round begin as soon as the current one has ended.
+    pub fn hurry(&mut self, now: Time) {
+        self.rounds.hurry(now);
     }
 
     /// Begins a round if one is due.

@@ -1,7 +1,9 @@
 //! Keeps a node's files equal to the records: one companion removes deleted payloads, and another copies missing ones.
 //!
 //! They are separate because a record without content costs its author little. A million of them must not delay a deletion.
+//! A third companion counts the files, for the gate.
 
+mod census;
 mod listing;
 mod removal;
 mod repair;
@@ -12,6 +14,7 @@ use synod_kv::State;
 use synod_types::{ActorId, Decode, DecodeError, Encode};
 use synod_worker::Reader;
 
+use self::census::Census;
 use self::removal::Removal;
 use self::repair::{Missing, Repair};
 use crate::{has_records, held_by, record, record_for};
@@ -23,7 +26,7 @@ fn start(identity: &Identity) -> Vec<Box<dyn Companion>> {
     if !identity.stores_payloads || identity.adapter(NAME).is_none() {
         return Vec::new();
     }
-    vec![Box::new(Removal::new()), Box::new(Repair::new(identity))]
+    vec![Box::new(Removal::new()), Box::new(Repair::new(identity)), Box::new(Census::new(identity))]
 }
 
 fn answer(_reader: &Reader, state: &State, query: &[u8]) -> Result<Vec<u8>, DecodeError> {
@@ -33,6 +36,7 @@ fn answer(_reader: &Reader, state: &State, query: &[u8]) -> Result<Vec<u8>, Deco
         PayloadQuery::Held(holder, PayloadIds(ids)) => {
             PayloadIds(held_by(state, holder).filter(|id| ids.contains(id)).collect()).to_bytes()
         }
+        PayloadQuery::Groups(holder, PayloadIds(stored)) => census::groups(state, holder, &stored).to_bytes(),
         PayloadQuery::Deleted(PayloadIds(mut ids)) => {
             ids.retain(|id| record(state, *id).is_some_and(|record| record.deleted_by().is_some()));
             PayloadIds(ids).to_bytes()

@@ -17,6 +17,8 @@ pub enum PayloadQuery {
     Record(ActorId, u64),
     /// Those of these payloads that the nodes of this holder must store: see [`read_subset`].
     Held(ActorId, PayloadIds),
+    /// What a node of this holder has of each [group](synod_governance::gate::PayloadGroup), if it stores these payloads.
+    Groups(ActorId, PayloadIds),
     /// Those of these payloads that are deleted: see [`read_subset`].
     Deleted(PayloadIds),
     /// The payloads that the nodes of this holder must store in addition to these, and their holders.
@@ -63,6 +65,7 @@ encode_variants! {
         0 => Any,
         1 => Record(reader, id),
         2 => Held(holder, ids),
+        8 => Groups(holder, stored),
         3 => Deleted(ids),
         4 => Missing(holder, stored),
     }

@@ -296,7 +296,7 @@ impl Fetcher {
             }
             let place = (self.identity.network, open.adapter);
             // The report names the voters under the current tables, so each attempt makes a new one.
-            match report_call(facts.tables, place, reporting.fetched.clone(), &self.identity.key) {
+            match report_call(facts.tables, facts.voters, place, reporting.fetched.clone(), &self.identity.key) {
                 Some(call) => {
                     let call = OwnCall { actor: open.asked.id.actor, adapter: open.adapter, call };
                     self.actions.push_back(Action::Submit(*ticket, call));

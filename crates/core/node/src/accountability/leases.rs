@@ -4,23 +4,26 @@
 //! it has just started, and then sends fresh evidence. Each new leader gives it the full time to respond again. So the nodes of a
 //! network that was down renew as they start.
 //!
-//! A node that cannot seal its key returns only if the others commit its next key. If they are too few, it outlives its lease.
+//! Some nodes outlive their lease. A node that cannot seal its key returns only if the others commit its next key, and it loses
+//! its shares of the vault's keys. The restart of a sole voter would be a stop of all nodes. The [gate](synod_governance::gate)
+//! decides whether enough remains.
 //!
 //! A voter reads its challenge in the ledger, so a leader cannot restart it at will. A validator gets it in a message, because
 //! load can put its log far behind.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use synod_attest::Binding;
 use synod_governance::entries::{Challenge, Lease};
-use synod_governance::{NodeEntry, Renewal, Request, Tables};
+use synod_governance::gate::Gate;
+use synod_governance::{NodeEntry, Renewal, Request};
 use synod_types::{Digest, NodeId, Time, View};
 
 use super::READABLE;
 use crate::accountability::Duty;
 use crate::context::Context;
 use crate::event::Action;
-use crate::log::quorums;
 use crate::membership::reconfigure::CAUGHT_UP_WITHIN;
 use crate::peer::PeerMessage;
 
@@ -147,24 +150,27 @@ impl Leases {
         let consensus = cx.consensus()?;
         if let Some((node, challenge)) = challenged(holders) {
             let waited = self.waited(now, consensus.view(), Awaited::Response(challenge));
-            let may_suspend = Tables::new(cx.governance().committed()).may_suspend(node).expect(READABLE);
-            return (waited >= Lease::response_time(length) && may_suspend).then_some(node);
+            return (waited >= Lease::response_time(length) && may_suspend(cx, node)).then_some(node);
         }
-        let peers = cx.peer_liveness(now);
-        let is_down = |node| node != cx.id() && !peers.get(&node).is_some_and(|peer| peer.is_reachable);
-        let is_behind =
-            |node| peers.get(&node).is_some_and(|peer| peer.matched.0 + CAUGHT_UP_WITHIN < consensus.committed().0);
-        let voters = &consensus.configuration().voters;
-        let active = || holders.iter().map(|(node, ..)| *node).filter(|node| voters.contains(node));
-        let ready: Vec<_> = active().filter(|node| !is_down(*node) && !is_behind(*node)).collect();
-        let rule = quorums::rule_at(cx.log().chain.committed());
+        let gate = committed_gate(cx);
+        let reachable = cx.reachable(now);
+        let mut ready = reachable.clone();
+        for (node, peer) in cx.peer_liveness(now) {
+            if peer.matched.0 + CAUGHT_UP_WITHIN < consensus.committed().0 {
+                ready.remove(&node);
+            }
+        }
+        let all_are_ready = (&gate.active() & gate.voters()).is_subset(&ready);
         let may_restart = |(node, entry, _): &&Holder| {
-            let remaining = ready.len().saturating_sub(usize::from(!is_down(*node)));
-            let others_suffice = consensus.configuration().quorums().commits(remaining)
-                && rule.suffice(voters, |other| other != *node && ready.contains(&other));
-            let can_be_spared = !voters.contains(node) || others_suffice;
-            // With two voters, or three of which one is suspended, none can ever be spared.
-            can_be_spared || entry.seals_keys() && (is_down(*node) || ready.len() == active().count())
+            if !gate.voters().contains(node) {
+                return true;
+            }
+            if survives_restart(cx, &gate, *node, entry, &ready) {
+                return true;
+            }
+            // With two voters, or three that co-sign, none can ever be spared. Commits then wait for the restart.
+            let may_interrupt = all_are_ready || !reachable.contains(node);
+            entry.seals_keys() && gate.voters().len() > 1 && may_interrupt
         };
         let candidates = holders.iter().filter(may_restart);
         let due = candidates.filter_map(|(node, _, lease)| Some((lease.as_ref()?.next_step_at(length), *node)));
@@ -178,8 +184,7 @@ impl Leases {
         let has_expired = |leader: &NodeId| {
             holders.iter().any(|(node, _, lease)| node == leader && !lease.as_ref().is_some_and(is_valid))
         };
-        let is_waiting =
-            challenged(holders).is_some_and(|(node, _)| !cx.committed_tables().may_suspend(node).expect(READABLE));
+        let is_waiting = challenged(holders).is_some_and(|(node, _)| !may_suspend(cx, node));
         let is_blocked = |leader| is_waiting || must_keep_running(cx, holders, leader);
         match consensus.leader().filter(|leader| has_expired(leader) && !is_blocked(*leader)) {
             Some(leader) if self.waited(now, consensus.view(), Awaited::Leader) >= length => {
@@ -208,14 +213,36 @@ impl Leases {
 /// A node that is not suspended, with its lease.
 type Holder = (NodeId, NodeEntry, Option<Lease>);
 
-/// Whether `node` would lose its key in a restart, and the other voters are too few to accept a new one.
+fn committed_gate(cx: &Context) -> Gate {
+    cx.gate(cx.governance().committed())
+}
+
+/// Whether the other `running` nodes are enough while `node` restarts.
+fn survives_restart(cx: &Context, gate: &Gate, node: NodeId, entry: &NodeEntry, running: &BTreeSet<NodeId>) -> bool {
+    let restarting = BTreeSet::from([node]);
+    if !gate.continues(&(running - &restarting)) {
+        return false;
+    }
+    entry.seals_keys() || !cx.inventory().locks_vault(gate, &restarting, running)
+}
+
+/// Whether a restart of `node` would do harm even if all other nodes ran.
 fn must_keep_running(cx: &Context, holders: &[Holder], node: NodeId) -> bool {
-    let Some(consensus) = cx.consensus() else { return false };
-    let configuration = consensus.configuration();
-    let voters = || holders.iter().filter(|(voter, ..)| configuration.voters.contains(voter));
-    voters().any(|(voter, entry, _)| *voter == node && !entry.seals_keys())
-        && !quorums::rule_at(cx.log().chain.committed())
-            .suffice(&configuration.voters, |other| other != node && voters().any(|(voter, ..)| *voter == other))
+    let Some((_, entry, _)) = holders.iter().find(|(holder, ..)| *holder == node) else { return false };
+    let gate = committed_gate(cx);
+    if !gate.voters().contains(&node) {
+        return false;
+    }
+    if gate.voters().len() == 1 {
+        return true;
+    }
+    !entry.seals_keys() && !survives_restart(cx, &gate, node, entry, &gate.active())
+}
+
+/// Whether enough remains if `node` is suspended. Governance decides by the listed voters, so this does too.
+fn may_suspend(cx: &Context, node: NodeId) -> bool {
+    let gate = cx.committed_tables().gate().expect(READABLE);
+    gate.can_spare(node) && !cx.inventory().locks_vault(&gate, &BTreeSet::from([node]), &gate.active())
 }
 
 /// The node with an open challenge.

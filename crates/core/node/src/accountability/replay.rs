@@ -109,7 +109,8 @@ impl Replay {
                 let txid = TxId::new(header.view, header.first_seqno);
                 return Ok(Replayed::of(Some(Difference { txid, part: "call", computed: None })));
             }
-            let required = Requirements { tables: self.tables.clone(), mode };
+            // Blocks do not show when a listed voter began to co-sign.
+            let required = Requirements { tables: self.tables.clone(), mode, cosigners: None };
             let difference = first_fault(&mut self.reexecutor, &self.adapters, header, &content, Some(&required));
             return Ok(difference.map_or(Replayed::NotRepeatable, Replayed::of));
         }

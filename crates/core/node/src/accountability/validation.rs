@@ -209,7 +209,11 @@ impl Validation {
         // Older tables are gone.
         let required = match cx.log().chain.at(header.index) {
             Some(position) => Some(requirements(position)),
-            None => (cx.log().governed.0.seqno < header.first_seqno).then(|| requirements(cx.log().chain.committed())),
+            // A node may have begun to co-sign since the block, which changes no table.
+            None if cx.log().governed.0.seqno < header.first_seqno => {
+                Some(Requirements { cosigners: None, ..requirements(cx.log().chain.committed()) })
+            }
+            None => None,
         };
         let step = |index| {
             Some(Step {
@@ -321,7 +325,8 @@ fn step((position, is_checked): (&Position, bool)) -> Step {
 
 /// An application block changes no tables, so those after it are also those before it.
 fn requirements(position: &Position) -> Requirements {
-    Requirements { tables: position.tables.clone(), mode: position.mode }
+    let cosigners = position.certification.cosigners().cloned();
+    Requirements { tables: position.tables.clone(), mode: position.mode, cosigners }
 }
 
 fn reexecute(cx: &mut Context, purpose: Purpose, base: Seqno, mut steps: Vec<Step>) {

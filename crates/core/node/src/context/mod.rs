@@ -10,6 +10,7 @@
 //! | `appends.rs` | the end of the log, and the vote record |
 //! | `commits.rs` | the committed entry, the governance tables, and the keys |
 //! | `engine.rs` | the engine's stage and settings |
+//! | `gate.rs` | what nodes hold beside their logs |
 //! | `peers.rs`, `routes.rs` | what is known of the peers, and the ways to them |
 //! | `start.rs` | what a starting node reads from its disk |
 
@@ -19,6 +20,7 @@ mod appends;
 mod commits;
 mod engine;
 mod entries;
+mod gate;
 pub mod peers;
 #[cfg(feature = "adversary")]
 mod request_lies;
@@ -26,14 +28,16 @@ pub mod routes;
 mod start;
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use synod_governance::Tables;
+use synod_governance::gate::Inventory;
 use synod_link::Lane;
 use synod_misbehaviour::{Signed, Statement};
-use synod_types::{Encode, NodeId, limits};
+use synod_types::{Encode, NodeId, Time, limits};
 
 pub use self::engine::Engine;
 pub use self::start::SnapshotLog;
@@ -53,6 +57,10 @@ pub struct Context {
     channels: Channels,
     /// The ways to peers through other nodes.
     routes: Routes,
+    /// What this node and its peers hold beside their logs.
+    inventory: Arc<Inventory>,
+    /// The earliest time at which this node repeats the announcement of its copies.
+    repeat_copies_at: Time,
     /// The source of all random values.
     rng: ChaCha20Rng,
     /// The actions that the caller has not taken yet.

@@ -41,6 +41,8 @@ impl Context {
             governance,
             channels: Channels::default(),
             routes: Routes::default(),
+            inventory: Arc::default(),
+            repeat_copies_at: Time(0),
             rng: ChaCha20Rng::from_seed(seed),
             actions: VecDeque::new(),
             #[cfg(feature = "adversary")]

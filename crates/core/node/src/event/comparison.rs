@@ -4,7 +4,7 @@ use synod_companion::reports::ReportCheck;
 use synod_crypto::VerifyingKey;
 use synod_governance::{Mode, Tables};
 use synod_kv::State;
-use synod_ledger::{BlockHeader, BlockKind, CallRecord, Content, RequestRecord, Speculated, adapter_claims};
+use synod_ledger::{BlockHeader, BlockKind, CallRecord, Content, Cosigners, RequestRecord, Speculated, adapter_claims};
 use synod_misbehaviour::{Computation, Signed};
 use synod_types::{Decode, Encode, NodeId, TxId};
 use synod_worker::{
@@ -96,6 +96,8 @@ pub type Computed = (NodeId, Signed<Computation>);
 pub(crate) struct Requirements {
     pub tables: State,
     pub mode: Mode,
+    /// Those who had to co-sign it, if they are known.
+    pub cosigners: Option<Cosigners>,
 }
 
 /// Checks an application block on the state before it.
@@ -152,9 +154,15 @@ fn sources(
     required: Option<&Requirements>,
 ) -> Result<Vec<Source>, usize> {
     let unsigned = || vec![Source::Peer; content.requests.len()];
-    let Some(Requirements { tables, mode }) = required else { return Ok(unsigned()) };
-    let reports =
-        ReportCheck { network: header.network, leader: header.signer, tables: Tables::new(tables), mode: *mode };
+    let Some(Requirements { tables, mode, cosigners }) = required else { return Ok(unsigned()) };
+    let cosigns = |node: NodeId| cosigners.as_ref().is_some_and(|cosigners| cosigners.key(node).is_some());
+    let reports = ReportCheck {
+        network: header.network,
+        leader: header.signer,
+        tables: Tables::new(tables),
+        mode: *mode,
+        cosigns: &cosigns,
+    };
     for (place, request) in content.requests.iter().enumerate() {
         let calls = request.calls.iter().map(|call| &call.input);
         reports.request(request.adapter, calls).map_err(|_| place)?;

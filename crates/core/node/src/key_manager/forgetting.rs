@@ -14,7 +14,7 @@ use std::time::Duration;
 use synod_crypto::HistoryKey;
 use synod_governance::{NodeEntry, Tables};
 use synod_threshold::{PrivateKey, PublicKey, SealedShare, Share};
-use synod_types::{ActorId, Decode, Digest, Encode, Epoch, NodeId, Quorums, Time};
+use synod_types::{Decode, Digest, Encode, Epoch, NodeId, Time};
 
 use crate::context::Context;
 use crate::event::{Action, OldKeys};
@@ -108,7 +108,7 @@ impl KeyManager {
         self.forgetting.not_before = now.after(cx.governance().key_lifetime().min(RESTORED_KEYS_TIME_MAX));
     }
 
-    /// Whether every majority of the nodes can restore the keys. Otherwise, a network that still commits could be unable to
+    /// Whether every majority of the voters can restore the keys. Otherwise, a network that still commits could be unable to
     /// start or replace a node.
     fn may_forget(&mut self, cx: &Context, promises: &PeerPromises) -> bool {
         let Some(consensus) = cx.consensus() else { return false };
@@ -125,10 +125,10 @@ impl KeyManager {
             let synced = promises.of(*node);
             *node == cx.id() || synced.entry_view >= view && synced.index >= index
         };
-        let is_settled = nodes.keys().eq(&consensus.configuration().voters) && nodes.keys().all(has_list);
-        let owners: Vec<_> = nodes.values().map(|node| node.owner).collect();
+        let gate = Tables::new(&committed.tables).gate().expect("governance has read and written the tables");
+        let is_settled = *gate.voters() == consensus.configuration().voters && nodes.keys().all(has_list);
         self.forgetting.node_list = Some((nodes, (index, view)));
-        is_settled && majorities_have_shares(&owners, committed_record(cx).keys.threshold())
+        is_settled && gate.majorities_have_shares()
     }
 
     fn forget_keys(&mut self, now: Time, cx: &mut Context) {
@@ -262,34 +262,4 @@ fn own_share(cx: &Context, record: &RecoveryRecord) -> Option<Share> {
     let (committed, (owner, _)) = (cx.log().chain.committed(), record.node(cx.id())?);
     let key = PrivateKey::from(committed.sealer.node_key());
     record.keys.history().open_own(record.scope(committed.tip.network), owner, &key).ok()
-}
-
-/// Whether every majority of the nodes with these `owners` has nodes of `threshold` different ones.
-fn majorities_have_shares(owners: &[ActorId], threshold: usize) -> bool {
-    let mut owned = BTreeMap::<_, usize>::new();
-    owners.iter().for_each(|owner| *owned.entry(owner).or_default() += 1);
-    let mut counts: Vec<_> = owned.into_values().collect();
-    counts.sort_unstable();
-    // The largest group of nodes with too few shares.
-    !Quorums::majorities_of(owners.len()).commits(counts.iter().rev().take(threshold - 1).sum())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn majorities_of_few_owners_lack_shares() {
-        let rows: [(&[u8], _, _); 5] = [
-            (&[1], 1, true),
-            (&[1, 2, 3], 2, true),
-            (&[1, 1, 2, 2, 3], 2, true),
-            (&[1, 1, 2], 2, false),
-            (&[1, 2, 3, 3, 3], 2, false),
-        ];
-        for (owners, threshold, expected) in rows {
-            let ids: Vec<_> = owners.iter().map(|owner| ActorId([*owner; 32])).collect();
-            assert_eq!(majorities_have_shares(&ids, threshold), expected, "{owners:?}");
-        }
-    }
 }

@@ -96,9 +96,13 @@ impl RecoveryRecord {
 
     /// Whether `actor` has a share key; `None` if it holds no share, so that the record does not tell.
     pub fn has_share_key(&self, actor: ActorId) -> Option<bool> {
+        let key_count = self.keys.key_count(actor);
+        if key_count == 0 {
+            return None;
+        }
         // The public tables have only the keys of nodes.
-        let node_keys = holders(&self.tables().ok()?).ok()?.get(&actor)?.len();
-        Some(self.keys.key_count(actor) > node_keys)
+        let node_keys = holders(&self.tables().ok()?).ok()?.get(&actor).map_or(0, Vec::len);
+        Some(key_count > node_keys)
     }
 
     /// The owner and the key of the node in this slot; `None` if the node may not get shares.
@@ -260,8 +264,10 @@ pub fn needs_new_record(before: &State, after: &State) -> Result<bool, EntryRefu
     let unchanged = UnchangedTables::between(before, after);
     let auditors = |tables| Tables::new(tables).auditors();
     let share_threshold = |tables| Tables::new(tables).settings().map(|settings| settings.share_threshold);
+    // The protocol decides whether the owner of a suspended node holds a share.
+    let is_raised = Tables::new(before).protocol()? != Tables::new(after).protocol()?;
     Ok(!(unchanged.nodes() && unchanged.node_policy() && unchanged.operator_keys()) && rules(before)? != rules(after)?
-        || !unchanged.share_keys() && holders(before)? != holders(after)?
+        || (is_raised || !unchanged.share_keys()) && holders(before)? != holders(after)?
         || !unchanged.share_threshold() && share_threshold(before)? != share_threshold(after)?
         || !unchanged.auditors() && auditors(before)? != auditors(after)?)
 }
@@ -274,9 +280,10 @@ fn rules(tables: &State) -> Result<Bytes, EntryRefused> {
     Tables::new(tables).public_rules().map(|rules| rules.to_bytes().into())
 }
 
-/// The actors that own nodes, with the keys of their nodes, and their share keys.
+/// The share holders, with the keys of their nodes, and their share keys.
 fn holders(tables: &State) -> Result<BTreeMap<ActorId, Vec<PublicKey>>, EntryRefused> {
-    let mut holders = BTreeMap::<_, Vec<_>>::new();
+    let owners = Tables::new(tables).gate()?.share_holders();
+    let mut holders: BTreeMap<ActorId, Vec<PublicKey>> = owners.into_iter().map(|owner| (owner, Vec::new())).collect();
     for node in Tables::new(tables).nodes()?.into_values().filter(|node| !node.is_suspended()) {
         // Governance accepts only node keys of this type.
         let Ok(key) = VerifyingKey::from_spki_der(&node.public_key) else { continue };
@@ -286,6 +293,8 @@ fn holders(tables: &State) -> Result<BTreeMap<ActorId, Vec<PublicKey>>, EntryRef
         let own = Tables::new(tables).share_key(id)?;
         keys.extend(own.and_then(|key| VerifyingKey::from_spki_der(&key).ok()).map(|key| PublicKey::from(&key)));
     }
+    // A share without a key could not be encrypted.
+    holders.retain(|_, keys| !keys.is_empty());
     Ok(holders)
 }
 

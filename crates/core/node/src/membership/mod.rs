@@ -15,8 +15,8 @@ pub mod attestation;
 pub mod ignored_leader;
 pub mod key_renewal;
 pub mod protocol;
-pub mod quorum_check;
 pub mod reconfigure;
+pub mod remainder;
 pub mod unlisted_peers;
 
 use std::collections::BTreeSet;

@@ -1,7 +1,7 @@
 //! The leader executes governance requests, and passes decided settings to the adapters. [`crate::governance`] has the rules.
 
+use synod_governance::Request;
 use synod_governance::entries::Deposit;
-use synod_governance::{Request, Tables};
 use synod_kv::WriteSet;
 use synod_ledger::Content;
 use synod_types::{Encode, Time, TxId};
@@ -12,8 +12,7 @@ use crate::governance::settings::record;
 use crate::governance::{
     Governance, admin_record, after, answer, bonds, carry_out, env_after, public_change, refusal, rotates,
 };
-use crate::membership::quorum_check::{self, quorum_unavailable};
-use crate::membership::{key_renewal, protocol};
+use crate::membership::{key_renewal, protocol, remainder};
 use crate::node::Node;
 use crate::node::layers::{Done, Layer};
 use crate::requests::digest::RequestDigest;
@@ -61,14 +60,12 @@ impl Node {
         }
         let service = rotates(before, &tables).then(|| self.cx.log().seals.next_service(parent, &parent.tip.salt));
         let mut change = public_change(before, &tables, service.as_deref());
-        let rule = Tables::new(&tables).quorum_rule().expect("governance can decode its own tables");
-        let remaining = quorum_check::check_remaining_quorum(now, &self.cx, change.nodes.as_ref(), &rule);
-        if let Err(short) = remaining.and_then(|()| quorum_check::check_cosigners(now, &self.cx, &tables)) {
+        if let Err(shortfall) = remainder::check(now, &self.cx, request, &outcome.events, &tables) {
             return self.reads.refuse_as_leader(
                 &mut self.cx,
                 &mut self.requests,
                 waiting,
-                Ok(Answer { txid: base, replies: vec![quorum_unavailable(short)] }),
+                Ok(Answer { txid: base, replies: vec![remainder::refusal(shortfall)] }),
             );
         }
         let Ok(recovery) = self.cx.log().seals.recovery_after(parent, &tables, time) else {

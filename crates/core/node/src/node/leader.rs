@@ -14,12 +14,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use synod_companion::reports::ReportCheck;
 use synod_governance::Tables;
-use synod_ledger::{SignedRequest, Speculated};
+use synod_ledger::{Cosigners, SignedRequest, Speculated};
 use synod_types::{AdapterId, NodeId, Time, TxId, View};
 use synod_worker::{ActorFacts, BlockEnv, Call, DecidedSettings, Execute, Provenance, Source, Speculations, ToWorker};
 
 use crate::event::Action;
-use crate::log::quorums;
 use crate::node::layers::{Done, Layer, Layers};
 use crate::node::pacing::Pacing;
 use crate::node::tree::Tree;
@@ -83,6 +82,8 @@ struct Executing {
     env: BlockEnv,
     /// The last transaction before the block.
     base: TxId,
+    /// The co-signers against which its reports were checked.
+    cosigners: Option<Cosigners>,
     requests: Vec<Batched>,
     /// Settings for an adapter. Such a block contains no requests.
     settings: Option<DecidedSettings>,
@@ -262,6 +263,7 @@ impl Node {
         let seed = self.cx.random();
         let last = self.cx.log().chain.last();
         let base = last.txid();
+        let cosigners = last.certification.cosigners().cloned();
         let view = self.leader.term.as_ref().expect("only a leader executes").view;
         let env = BlockEnv { view, first_seqno: base.seqno.next(), time: now.max(last.tip.time), seed };
         let settings = self.configure(env);
@@ -270,8 +272,16 @@ impl Node {
             self.requests.disk_space.is_sufficient();
         }
         let is_packed = self.cx.governance().mode().packs_blocks();
-        let mut executing =
-            Executing { env, base, requests: Vec::new(), settings, is_packed, uses_reserve, places: HashMap::new() };
+        let mut executing = Executing {
+            env,
+            base,
+            cosigners,
+            requests: Vec::new(),
+            settings,
+            is_packed,
+            uses_reserve,
+            places: HashMap::new(),
+        };
         if executing.settings.is_some() {
             self.leader.term.as_mut().expect("only a leader executes").executing = Some(executing);
             return;
@@ -334,7 +344,9 @@ impl Node {
     fn check_signature(&mut self, request: &ClientRequest, time: Time) -> Result<Option<Arc<SignedRequest>>, Refusal> {
         let (governance, network) = (self.cx.governance(), self.cx.log().seals.network());
         let tables = Tables::new(governance.state());
-        let reports = ReportCheck { network, leader: self.cx.id(), tables, mode: governance.mode() };
+        let cosigners = self.cx.log().chain.last().certification.cosigners();
+        let cosigns = |node: NodeId| cosigners.is_some_and(|cosigners| cosigners.key(node).is_some());
+        let reports = ReportCheck { network, leader: self.cx.id(), tables, mode: governance.mode(), cosigns: &cosigns };
         reports.request(request.adapter, &request.calls).map_err(|_| Refusal::SignatureInvalid)?;
         let adapter = governance.adapters().get(usize::from(request.adapter.0));
         let Some(adapter) = adapter.filter(|_| governance.mode().requires_signatures()) else { return Ok(None) };
@@ -409,25 +421,16 @@ impl Node {
         None
     }
 
-    /// Whether a quorum needs a node that is low on disk space or memory.
+    /// Whether commits need a node that is low on disk space or memory.
     fn needs_low_disks(&self, now: Time) -> bool {
-        let Some(consensus) = self.cx.consensus() else { return false };
-        let (voters, low) = (&consensus.configuration().voters, self.requests.disk_space.low_nodes());
+        let low = self.requests.disk_space.low_nodes();
         // This runs for each block, so avoid allocations when no voter is low.
-        if low.is_disjoint(voters) {
+        if low.is_disjoint(self.cx.voters()) {
             return false;
         }
-        let peers = self.cx.peer_liveness(now);
-        let is_reachable =
-            |node: &&NodeId| **node == self.cx.id() || peers.get(node).is_some_and(|peer| peer.is_reachable);
-        let reachable: Vec<_> = voters.iter().filter(is_reachable).collect();
-        let rule = quorums::rule_at(self.cx.log().chain.committed());
-        // A leader needs a majority in any case.
-        let continues = |nodes: &[&NodeId]| {
-            consensus.configuration().quorums().commits(nodes.len())
-                && rule.commits(voters, |node| nodes.contains(&&node))
-        };
-        continues(&reachable) && !continues(&Vec::from_iter(reachable.into_iter().filter(|node| !low.contains(node))))
+        let gate = self.cx.gate(self.cx.governance().committed());
+        let reachable = self.cx.reachable(now);
+        gate.commits(&reachable) && !gate.commits(&(&reachable - low))
     }
 }
 

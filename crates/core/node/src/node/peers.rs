@@ -47,6 +47,7 @@ impl Node {
         if !is_unconfirmed {
             self.announce_to(&[peer]);
         }
+        self.cx.announce_copies(&[peer]);
     }
 
     pub(super) fn on_peer_closed(&mut self, peer: NodeId) {
@@ -166,6 +167,8 @@ impl Node {
             }
             PeerMessage::Challenge(_) if self.listed_leader() != Some(from) => {}
             PeerMessage::Challenge(lease) => self.accountability.on_challenge(*lease),
+            PeerMessage::Copies(_) if self.cx.is_unlisted(from) => {}
+            PeerMessage::Copies(copies) => self.cx.note_copies(from, copies),
             PeerMessage::HostTime(_) if self.cx.is_unlisted(from) => {}
             PeerMessage::HostTime(host) => self.host_clocks.note_peer(now, from, host),
             PeerMessage::Proof(proof) => {

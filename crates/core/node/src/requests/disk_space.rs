@@ -1,10 +1,10 @@
 //! Disk space and memory: which nodes have little, and which requests are still accepted.
 //!
 //! Each operator reserves some space. A host notifies its node when less is free, and the nodes notify each other. When
-//! no quorum is possible without a node that is low on space, the leader refuses all requests that extend the ledger,
+//! nothing commits without a node that is low on space, the leader refuses all requests that extend the ledger,
 //! except governance requests. Members use the reserve to remove the actor that filled the disks.
 //!
-//! Low nodes do not affect writes while a majority has enough space. Otherwise a single host could stop all writes with
+//! Low nodes do not affect writes while the others can commit. Otherwise a single host could stop all writes with
 //! a false report. This way it takes as many hosts as could stop the network anyway. A node that stays low uses up its
 //! reserve and then stops.
 

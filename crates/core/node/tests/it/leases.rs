@@ -42,6 +42,12 @@ fn one_or_two_voters_without_sealing_keep_running() {
 }
 
 #[test]
+fn a_sole_voter_outlives_its_lease() {
+    let (mut cluster, leader) = leased(&["sev_snp"]);
+    assert_undisturbed(&mut cluster, leader);
+}
+
+#[test]
 fn of_three_voters_without_sealing_only_one_stops() {
     let (mut cluster, _) = leased(&["tdx"; 3]);
     cluster.run_until(|cluster| (cluster.nodes().count() == 2).then_some(()));

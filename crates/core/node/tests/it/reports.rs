@@ -1,10 +1,12 @@
 //! The calls that only nodes may make.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use synod_companion::reports::{ReportCheck, ReportRefused, report_call, voters};
 use synod_crypto::x509::{Validity, actor_certificate};
 use synod_crypto::{NodeKey, Signature};
-use synod_governance::protocol::{SHARED_WORK, WIDE_AREA};
+use synod_governance::protocol::{LIFETIMES, SHARED_WORK, WIDE_AREA};
 use synod_governance::{Role, Tables};
 use synod_kv::{MapName, State, WriteSet};
 use synod_node::Genesis;
@@ -50,12 +52,23 @@ fn fetched(node: u64) -> Fetched {
 }
 
 fn call(tables: &State, node: u64, signer: u8) -> Option<Bytes> {
-    report_call(Tables::new(tables), PLACE, fetched(node), &key(signer))
+    let voters: BTreeSet<NodeId> = (1..=4).map(NodeId).collect();
+    report_call(Tables::new(tables), &voters, PLACE, fetched(node), &key(signer))
+}
+
+fn is_any_node(_: NodeId) -> bool {
+    true
 }
 
 fn block(tables: &State, leader: u64) -> ReportCheck<'_> {
     let tables = Tables::new(tables);
-    ReportCheck { network: PLACE.0, leader: NodeId(leader), tables, mode: tables.mode().unwrap() }
+    ReportCheck {
+        network: PLACE.0,
+        leader: NodeId(leader),
+        tables,
+        mode: tables.mode().unwrap(),
+        cosigns: &is_any_node,
+    }
 }
 
 /// Checks a request with one call, for a block of node 3.
@@ -132,6 +145,22 @@ fn a_node_reports_only_for_itself_and_under_the_rule_in_force() {
         changed[place] ^= 1;
         assert!(!is_report(&changed) || check(&cosigned, &changed.into()).is_err(), "byte {place}");
     }
+}
+
+#[test]
+fn a_panel_may_lack_only_voters_that_do_not_cosign_yet() {
+    let earlier = tables(true);
+    let current = with_entry(tables(true), "gov.protocol", b"", &LIFETIMES.to_le_bytes());
+    let joined: BTreeSet<NodeId> = (1..=3).map(NodeId).collect();
+    let report = report_call(Tables::new(&current), &joined, PLACE, fetched(1), &key(1)).unwrap();
+    assert_eq!(Report::of_call(&report).unwrap().panel.nodes.len(), 3);
+
+    let cosigns = |node: NodeId| joined.contains(&node);
+    let while_joining =
+        |tables: &State| ReportCheck { cosigns: &cosigns, ..block(tables, 3) }.request(PLACE.1, [&report]);
+    assert_eq!(while_joining(&current), Ok(()));
+    assert_eq!(while_joining(&earlier), Err(ReportRefused::WrongPanel));
+    assert_eq!(check(&current, &report), Err(ReportRefused::WrongPanel), "node 4 co-signs now");
 }
 
 #[test]

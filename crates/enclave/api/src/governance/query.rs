@@ -14,7 +14,7 @@ use synod_types::{ActorId, TxId};
 use synod_worker::Reply;
 
 use crate::committed::governance_tables::GovernanceSnapshot;
-use crate::governance::settings;
+use crate::governance::{remainder, settings};
 use crate::http::error::Failure;
 use crate::router::governance::Listed;
 use crate::service::Service;
@@ -93,10 +93,15 @@ impl GovernanceQuery {
                         Err(refused) => return Ok(governance_refusal(&refused)),
                     }
                 }
-                match settings::try_out(service, snapshot, &actions)? {
-                    Ok(changes) => json(&view::changes(changes, &as_of)),
-                    Err(reasons) => governance_refusal(&Refused::Actions { reasons }),
+                let changes = match settings::try_out(service, snapshot, &actions)? {
+                    Ok(changes) => changes,
+                    Err(reasons) => return Ok(governance_refusal(&Refused::Actions { reasons })),
+                };
+                let reasons = remainder::reasons(service, snapshot, reader, &actions)?;
+                if !reasons.is_empty() {
+                    return Ok(governance_refusal(&Refused::Actions { reasons }));
                 }
+                json(&view::changes(changes, &as_of))
             }
         })
     }

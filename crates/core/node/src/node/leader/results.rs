@@ -42,6 +42,11 @@ impl Node {
             self.drop_block(executing);
             return;
         }
+        if self.cx.log().chain.last().certification.cosigners() != executing.cosigners.as_ref() {
+            // A node was promoted meanwhile. Followers would take a report whose panel lacks it for a forgery.
+            self.drop_block(executing);
+            return;
+        }
         match &executing.settings {
             Some(decided) => self.propose_settings(decided, executed),
             None => self.propose_executed(executing, executed),

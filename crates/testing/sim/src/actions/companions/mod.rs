@@ -86,6 +86,7 @@ impl World {
         let process = self.process(node).expect("steps are for running nodes");
         let facts = Facts {
             tables: Tables::new(process.node.governance_tables().committed()),
+            voters: process.node.voters(),
             is_leader: process.node.status().role == Role::Leader,
             time,
             entropy: &entropy,
@@ -155,6 +156,7 @@ impl World {
             Action::ReportDeposits(terms, deposits) => {
                 self.event(node, synod_node::Event::Deposits(Box::new(terms), deposits))?;
             }
+            Action::ReportHolding(holding) => self.event(node, synod_node::Event::Holding(holding))?,
             Action::Fetch(ticket, fetch) => self.fetch(node, place, ticket, &fetch)?,
             Action::ListPayloads => self.list_payloads(node, place),
             Action::RemovePayloads(ids) => self.remove_payloads(node, &ids)?,

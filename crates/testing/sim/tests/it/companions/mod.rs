@@ -6,6 +6,7 @@ mod due;
 mod payloads;
 mod sources;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -71,8 +72,14 @@ impl Driver {
 
     /// Passes on one event, and answers no query.
     fn handle(&mut self, event: Event) -> Result<(), AnswerRefused> {
-        let facts =
-            Facts { tables: Tables::new(&self.tables), is_leader: self.is_leader, time: self.now, entropy: &[7; 32] };
+        let voters: BTreeSet<NodeId> = self.consortium.voters().into_iter().collect();
+        let facts = Facts {
+            tables: Tables::new(&self.tables),
+            voters: &voters,
+            is_leader: self.is_leader,
+            time: self.now,
+            entropy: &[7; 32],
+        };
         self.companion.handle(self.now, &facts, event)
     }
 

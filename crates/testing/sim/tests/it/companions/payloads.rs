@@ -2,6 +2,7 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 use synod_companion::{Action, Event};
+use synod_governance::gate::{Holding, PayloadCopies};
 use synod_sim::swarm::RuleSet;
 use synod_types::{Digest, NodeId, Time};
 use synod_worker::{Method, Plan, Request};
@@ -10,6 +11,7 @@ use super::{Driver, SECOND, only};
 
 const REMOVAL: usize = 0;
 const REPAIR: usize = 1;
+const CENSUS: usize = 2;
 
 fn driver(companion: usize) -> Driver {
     let mut driver = Driver::nth(companion, synod_payloads::COMPANIONS, synod_payloads::kit(), RuleSet::Default);
@@ -115,4 +117,27 @@ fn the_wait_for_a_content_that_never_comes_grows() {
         };
     }
     assert_eq!(attempts, [0, 1, 3, 7, 15, 31, 63, 123, 183]);
+}
+
+fn counted(actions: Vec<Action>) -> PayloadCopies {
+    let Action::ReportHolding(Holding::Payloads(copies)) = only(actions) else { panic!("another action") };
+    copies
+}
+
+#[test]
+fn the_census_reports_each_group_of_holders_with_its_gaps() {
+    let mut driver = driver(CENSUS);
+    assert!(counted(driver.commit()).groups.is_empty());
+    let first = create(&mut driver, &[1, 2]);
+    let second = create(&mut driver, &[1, 2]);
+    create(&mut driver, &[1, 3]);
+    let actions = driver.commit();
+    let partial = counted(list(&mut driver, actions, &[first])).groups;
+    assert!(matches!(partial[..], [group] if group.gaps.is_some()), "{partial:?}");
+
+    let actions = driver.commit();
+    let whole = counted(list(&mut driver, actions, &[first, second])).groups;
+    assert!(matches!(whole[..], [group] if group.gaps.is_none() && group.holders == partial[0].holders));
+    let actions = driver.commit();
+    assert!(list(&mut driver, actions, &[first, second]).is_empty(), "nothing has changed");
 }

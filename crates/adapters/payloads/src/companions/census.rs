@@ -1,0 +1,129 @@
+//! Counts a node's payloads for the [gate](synod_governance::gate), which keeps members from removing the last copy.
+//!
+//! A new proposal begins a count at once, because the leader waits for it before it orders a removal.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use synod_companion::payloads::{PayloadIds, PayloadQuery};
+use synod_companion::{Action, AnswerRefused, Companion, Event, Facts, Identity};
+use synod_crypto::sha256;
+use synod_governance::gate::{Holding, PAYLOAD_GROUPS_MAX, PayloadCopies, PayloadGroup};
+use synod_governance::{ProposalId, Tables};
+use synod_kv::State;
+use synod_types::codec::field::List;
+use synod_types::{ActorId, Decode, Digest, NodeId, Time, encode_fields};
+
+use super::listing::{Listing, Step};
+use crate::{held_by, record};
+
+pub struct Census {
+    node: NodeId,
+    listing: Listing,
+    /// The latest proposal when the last round began.
+    proposal: ProposalId,
+    /// What the node was told last.
+    reported: Option<PayloadCopies>,
+    actions: VecDeque<Action>,
+}
+
+/// The answer to [`PayloadQuery::Groups`].
+pub struct Groups {
+    /// The number of records that the worker has read.
+    records: u64,
+    groups: Vec<PayloadGroup>,
+}
+
+encode_fields! { Groups as "groups of payloads" { records, groups: List(PAYLOAD_GROUPS_MAX) } }
+
+impl Companion for Census {
+    fn handle(&mut self, now: Time, facts: &Facts<'_>, event: Event) -> Result<(), AnswerRefused> {
+        let is_answer = matches!(event, Event::Answered(Some(_)));
+        match self.listing.handle(now, event)? {
+            Step::Nothing if is_answer && !self.listing.has_records() => self.report(Vec::new()),
+            Step::Nothing => {}
+            Step::Ask(stored) => self.ask(now, facts.tables, stored),
+            Step::Compare { answer, .. } => {
+                let Groups { records, groups } = Groups::from_bytes(&answer)?;
+                self.listing.pause_for(now, usize::try_from(records).unwrap_or(usize::MAX));
+                self.report(groups);
+            }
+        }
+        let proposal = facts.tables.proposals_last().expect(READABLE);
+        if proposal > self.proposal {
+            self.listing.hurry(now);
+        }
+        let waiting = self.actions.len();
+        self.listing.begin(now, &mut self.actions);
+        if self.actions.len() > waiting {
+            self.proposal = proposal;
+        }
+        Ok(())
+    }
+
+    fn poll_action(&mut self) -> Option<Action> {
+        self.actions.pop_front()
+    }
+
+    fn poll_timeout(&self) -> Option<Time> {
+        self.listing.poll_timeout()
+    }
+}
+
+impl Census {
+    pub fn new(identity: &Identity) -> Self {
+        Self { node: identity.node, listing: Listing::new(), proposal: 0, reported: None, actions: VecDeque::new() }
+    }
+
+    fn ask(&mut self, now: Time, tables: Tables<'_>, stored: BTreeSet<u64>) {
+        let Some(entry) = tables.node(self.node).expect(READABLE) else {
+            self.listing.end(now);
+            return;
+        };
+        self.actions.push_back(Action::Query(PayloadQuery::Groups(entry.owner, PayloadIds(stored)).into()));
+    }
+
+    fn report(&mut self, groups: Vec<PayloadGroup>) {
+        let copies = PayloadCopies { proposal: self.proposal, groups };
+        if self.reported.as_ref() != Some(&copies) {
+            self.reported = Some(copies.clone());
+            self.actions.push_back(Action::ReportHolding(Holding::Payloads(copies)));
+        }
+    }
+}
+
+/// What a node has of one group.
+#[derive(Default)]
+struct Tally {
+    has_any: bool,
+    /// The IDs that it lacks, ascending and encoded.
+    gaps: Vec<u8>,
+}
+
+/// What a node of `holder` has of each group, if it stores the payloads `stored`. Runs in the worker.
+pub fn groups(state: &State, holder: ActorId, stored: &BTreeSet<u64>) -> Groups {
+    // Payloads beyond the limit form one group, which only another node of the same holder can cover.
+    let overflow = sha256(&[b"synod other payloads v1", &holder.0]);
+    let mut tallies = BTreeMap::<Digest, Tally>::new();
+    let mut records = 0;
+    for id in held_by(state, holder) {
+        let Some(record) = record(state, id) else { continue };
+        records += 1;
+        let holders: Vec<u8> = record.content.holders.iter().flat_map(|holder| holder.0).collect();
+        let group = sha256(&[b"synod payload holders v1", &holders]);
+        let fits = tallies.contains_key(&group) || tallies.len() < PAYLOAD_GROUPS_MAX - 1;
+        let tally = tallies.entry(if fits { group } else { overflow }).or_default();
+        if stored.contains(&id) {
+            tally.has_any = true;
+        } else {
+            tally.gaps.extend(id.to_le_bytes());
+        }
+    }
+    let mut groups = Vec::new();
+    for (holders, tally) in tallies.into_iter().filter(|(_, tally)| tally.has_any) {
+        let gaps = (!tally.gaps.is_empty()).then(|| sha256(&[&tally.gaps]));
+        groups.push(PayloadGroup { holders, gaps });
+    }
+    Groups { records, groups }
+}
+
+const READABLE: &str = "the node has read these tables";

@@ -1,0 +1,82 @@
+//! What a node passes to the [gate](synod_governance::gate): who votes, who responds, and what nodes hold beside their logs.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use synod_governance::Tables;
+use synod_governance::gate::{Copies, Gate, Holding, Inventory};
+use synod_kv::State;
+use synod_types::{NodeId, Time};
+
+use crate::context::Context;
+use crate::log::synced::REPEAT_DELAY;
+use crate::peer::PeerMessage;
+
+impl Context {
+    /// The voters of consensus; none until the engine runs.
+    pub fn voters(&self) -> &BTreeSet<NodeId> {
+        static NONE: BTreeSet<NodeId> = BTreeSet::new();
+        match self.consensus() {
+            Some(consensus) => &consensus.configuration().voters,
+            None => &NONE,
+        }
+    }
+
+    /// The gate for these `tables`, among the voters of consensus.
+    pub fn gate(&self, tables: &State) -> Gate {
+        let gate = Gate::of(Tables::new(tables)).expect("governance has read and written the tables");
+        gate.among(self.voters())
+    }
+
+    /// As leader: this node, and the participants that respond.
+    pub fn reachable(&self, now: Time) -> BTreeSet<NodeId> {
+        let peers = self.peer_liveness(now).into_iter().filter(|(_, peer)| peer.is_reachable);
+        peers.map(|(node, _)| node).chain([self.id]).collect()
+    }
+
+    /// What this node and its peers hold beside their logs.
+    pub const fn inventory(&self) -> &Arc<Inventory> {
+        &self.inventory
+    }
+
+    /// Notes a report from this node's own machine, and tells the peers if its copies have changed.
+    pub fn note_holding(&mut self, holding: Holding) {
+        let before = self.inventory.copies.get(&self.id).cloned();
+        Arc::make_mut(&mut self.inventory).note(self.id, holding);
+        if self.inventory.copies.get(&self.id) != before.as_ref() {
+            self.announce_copies(&self.peers());
+        }
+    }
+
+    /// Notes the announcement of a listed peer, and forgets those of removed nodes.
+    pub fn note_copies(&mut self, peer: NodeId, copies: Copies) {
+        if self.inventory.copies.get(&peer) == Some(&copies) {
+            return;
+        }
+        let inventory = Arc::make_mut(&mut self.inventory);
+        inventory.copies.insert(peer, copies);
+        inventory.copies.retain(|node, _| *node == self.id || self.log.is_listed(*node));
+    }
+
+    /// Repeats the announcement of this node's copies at a bounded rate: it may have been lost, or a peer has restarted.
+    pub fn repeat_copies(&mut self, now: Time) {
+        if now >= self.repeat_copies_at {
+            self.repeat_copies_at = now.after(REPEAT_DELAY);
+            self.announce_copies(&self.peers());
+        }
+    }
+
+    /// Sends this node's copies to these `peers`, if it has counted any.
+    pub fn announce_copies(&mut self, peers: &[NodeId]) {
+        if !self.governance.mode().announces_copies() {
+            return;
+        }
+        let Some(copies) = self.inventory.copies.get(&self.id) else { return };
+        let message = PeerMessage::Copies(copies.clone());
+        for &peer in peers {
+            if !self.is_unlisted(peer) {
+                self.send(peer, &message);
+            }
+        }
+    }
+}

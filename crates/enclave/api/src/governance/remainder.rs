@@ -1,0 +1,35 @@
+//! A dry run asks the [gate](synod_governance::gate), as the leader will at the deciding ballot.
+
+use synod_governance::gate::{self, Shortfall};
+use synod_governance::{Action, ActionReason, Read, Reason, Tables};
+use synod_types::ActorId;
+
+use crate::committed::governance_tables::GovernanceSnapshot;
+use crate::governance::settings::next_env;
+use crate::service::Service;
+
+/// Why too little would remain after these `actions`, as far as `reader` may know.
+pub fn reasons(
+    service: &Service,
+    snapshot: &GovernanceSnapshot,
+    reader: &ActorId,
+    actions: &[Action],
+) -> Read<Vec<ActionReason>> {
+    let voters = service.node.voters();
+    if voters.is_empty() {
+        return Ok(Vec::new());
+    }
+    let env = next_env(service, snapshot);
+    let mut reasons = Vec::new();
+    for shortfall in gate::dry_run(&snapshot.state, &env, actions, &voters, &service.node.inventory())? {
+        // Any actor may try any removal, and would learn which organisations share payloads.
+        if let Shortfall::Payloads { node } = shortfall
+            && Tables::new(&snapshot.state).node(node)?.is_none_or(|entry| entry.owner != *reader)
+        {
+            continue;
+        }
+        let why = format!("{shortfall}; {}", shortfall.hint());
+        reasons.push(ActionReason { action: None, reason: Reason::TooLittleRemains { why } });
+    }
+    Ok(reasons)
+}
