@@ -47,6 +47,9 @@ pub struct NodeStatus {
     /// The older records that the node has still to fetch, after it has joined from a snapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_records: Option<u64>,
+    /// The slots of the voters of consensus. Empty while the node resumes, and for releases before 0.2.0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub voters: Vec<u64>,
     /// The voters that co-sign, if members require that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cosigners: Option<CosignerDigests>,

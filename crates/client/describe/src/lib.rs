@@ -7,6 +7,7 @@ mod access_warnings;
 mod action;
 pub mod events;
 pub mod evidence;
+pub mod margins;
 mod printable;
 pub mod proposal;
 pub mod settings_diff;

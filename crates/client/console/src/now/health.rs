@@ -1,6 +1,7 @@
 //! The verdict at the top of the first page.
 
 use synod_client::NodeStatus;
+use synod_describe::margins::Margins;
 
 use super::Node;
 
@@ -27,12 +28,27 @@ impl Health {
         };
         reasons.splice(..0, stop.map(String::from));
         match (stop, reasons.is_empty()) {
-            (Some(_), _) => Self { class: "bad", verdict: "The network accepts no writes.", reasons },
+            (Some(_), _) => Self { class: "bad", verdict: NO_WRITES, reasons },
             (None, false) => Self { class: "warn", verdict: "The network works, but needs attention.", reasons },
             (None, true) => Self { class: "good", verdict: "The network is healthy.", reasons },
         }
     }
+
+    /// Adds how many more failures the network survives, or why nothing commits although a node may lead.
+    pub fn add_margins(&mut self, margins: &Margins) {
+        if !margins.causes.is_empty() {
+            self.class = "bad";
+            self.verdict = NO_WRITES;
+        }
+        for mut sentence in margins.sentences() {
+            // Each begins with a word in ASCII.
+            sentence[..1].make_ascii_uppercase();
+            self.reasons.push(sentence + ".");
+        }
+    }
 }
+
+const NO_WRITES: &str = "The network accepts no writes.";
 
 fn fault(node: &Node<'_>) -> Option<&'static str> {
     // Members have removed it, and only the network file still lists it.

@@ -20,6 +20,7 @@ use http::StatusCode;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use synod_client::{NodeLink, NodeStatus};
+use synod_describe::margins::{Margins, Statuses};
 use synod_governance::Constitution;
 use synod_governance::entries::shares_needed;
 use synod_types::NodeId;
@@ -194,8 +195,14 @@ impl<'d> Dashboard<'d> {
         };
         let nodes: Vec<_> = ids.into_iter().map(node).collect();
         let is_paused = sample.most_advanced().is_some_and(|status| status.pause.is_some());
+        let mut health = Health::of(&nodes, sample.leader().is_some(), is_paused, !facts.accusations.is_empty());
+        if let Some(constitution) = constitution.filter(|_| sample.responding() > 0) {
+            let statuses: Statuses<'_> =
+                sample.statuses.iter().map(|(id, status)| (*id, status.as_ref().ok())).collect();
+            health.add_margins(&Margins::of(constitution, &statuses));
+        }
         Self {
-            health: Health::of(&nodes, sample.leader().is_some(), is_paused, !facts.accusations.is_empty()),
+            health,
             is_open_to_operators: constitution.is_some_and(synod_describe::evidence::is_open_to_operators),
             sample,
             links: leader.iter().flat_map(|status| &status.links).map(link).collect(),

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use serde::Serialize;
-use synod_client::Client;
 use synod_client::governance::Governance;
+use synod_client::{Client, Request};
 use synod_governance::Constitution;
 use synod_governance::entries::shares_needed;
+use synod_governance::view::ConstitutionView;
 use synod_types::NodeId;
 use tokio::time::timeout;
 
@@ -34,14 +35,24 @@ struct KeyHolder {
 /// Reads the constitution; `None` if no node sends it soon. If it cannot be parsed, warns and returns `None`.
 pub async fn constitution(client: &Client) -> Option<Constitution> {
     let governance = Governance::new(client);
-    let constitution = timeout(WAIT_MAX, governance.constitution()).await.ok()?.ok()?;
-    match parse_constitution(&constitution.view.toml, SAME_VERSION) {
+    let view = match timeout(WAIT_MAX, governance.constitution()).await {
+        Ok(Ok(current)) => current.view,
+        Ok(Err(_)) | Err(_) => last_known_constitution(&governance).await?,
+    };
+    match parse_constitution(&view.toml, SAME_VERSION) {
         Ok(constitution) => Some(constitution),
         Err(failure) => {
             eprintln!("warning: {}\nhint: {}", failure.message(), failure.hint());
             None
         }
     }
+}
+
+/// What one node has committed. No node can confirm that while nothing commits, and then the status matters most.
+async fn last_known_constitution(governance: &Governance) -> Option<ConstitutionView> {
+    let reading = governance.client().send(Request::get("/gov/constitution"));
+    let Ok(Ok(response)) = timeout(WAIT_MAX / 2, reading).await else { return None };
+    serde_json::from_slice(&response.body).ok()
 }
 
 impl KeyHolders {
@@ -75,13 +86,12 @@ impl KeyHolders {
         text
     }
 
-    /// A warning if the failure of one more organisation could make the ledger unreadable. Nodes that are not in the network
-    /// file may be running.
-    pub fn warning(&self) -> Option<String> {
+    /// A warning if the failure of one more organisation could make the ledger unreadable. `margin` is the gate's, for
+    /// shares.
+    pub fn warning(&self, margin: Option<usize>) -> Option<String> {
         let silent = self.holders.iter().filter(|holder| !holder.reachable && holder.is_listed);
         let silent: Vec<_> = silent.map(|holder| holder.name.as_str()).collect();
-        let others = self.holders.len() - silent.len();
-        (self.holders.len() > 1 && others <= self.needed).then(|| {
+        (self.holders.len() > 1 && matches!(margin, None | Some(0))).then(|| {
             let (which, hint) = match &silent[..] {
                 [] => ("one", "add the node of another organisation, or lower the share threshold".into()),
                 silent => ("one more", format!("start the nodes of {}", silent.join(", "))),
@@ -120,7 +130,7 @@ mod tests {
         let mut holders = holders(&[true, true, false]);
         holders.holders[2].is_listed = false;
         assert!(holders.text().ends_with("     unknown  port 2\n"), "{}", holders.text());
-        assert_eq!(holders.warning(), None);
+        assert_eq!(holders.warning(Some(1)), None);
     }
 
     #[test]
@@ -130,7 +140,10 @@ mod tests {
 
     #[test]
     fn a_warning_appears_before_the_keys_are_lost() {
-        let warning = |reachable: &[bool]| holders(reachable).warning();
+        let warning = |reachable: &[bool]| {
+            let holders = holders(reachable);
+            holders.warning(reachable.iter().filter(|is_reachable| **is_reachable).count().checked_sub(holders.needed))
+        };
         assert!(warning(&[true, true, false]).unwrap().ends_with("hint: start the nodes of port 2"));
         assert!(warning(&[true, false, false]).is_some());
         assert!(warning(&[true, true]).unwrap().ends_with("lower the share threshold"));

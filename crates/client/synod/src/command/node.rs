@@ -2,7 +2,6 @@
 
 mod links;
 mod protocol;
-mod quorums;
 mod worker;
 
 use std::process::ExitCode;
@@ -13,6 +12,7 @@ use synod_client::{
     NodeStatus, NodeWorker, Request, SettingsRefused, StateUsage, Trend, now,
 };
 use synod_crypto::Certificate;
+use synod_describe::margins::{Margins, Statuses};
 use synod_governance::Constitution;
 use synod_governance::entries::Pause;
 use synod_governance::renewal::expires_soon;
@@ -35,6 +35,9 @@ pub struct Nodes {
     pub certificates: Vec<CertificateExpiring>,
     /// Who can restore the network's keys, if a node sends the constitution.
     pub keys: Option<KeyHolders>,
+    /// How many more failures the network survives, and why nothing commits, if a node sends the constitution.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub margins: Option<Margins>,
     /// The pause, if the network is paused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pause: Option<Pause>,
@@ -86,6 +89,9 @@ pub struct NodeLine {
     /// Whether the node responds, but refuses this client.
     #[serde(skip)]
     is_refusal: bool,
+    /// The whole response.
+    #[serde(skip)]
+    status: Option<NodeStatus>,
 }
 
 impl NodeLine {
@@ -110,6 +116,7 @@ impl NodeLine {
             dir: entry.dir.as_ref().map(|dir| dir.display().to_string()),
             problem: status.as_ref().err().map(ToString::to_string),
             is_refusal: matches!(status, Err(LinkError::Refused { .. })),
+            status: answer.cloned(),
         }
     }
 
@@ -150,11 +157,15 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
     let constitution = if has_response { key_holders::constitution(&client).await } else { None };
     let responds = |id: NodeId| nodes.nodes.iter().find(|node| node.id == id.0).map(|node| node.role.is_some());
     nodes.keys = constitution.as_ref().map(|constitution| KeyHolders::of(constitution, responds));
+    nodes.margins = constitution.as_ref().map(|constitution| Margins::of(constitution, &nodes.statuses()));
     if json {
         output::json(&nodes)?;
     } else {
         output::text("node  role        view          last     committed      pid  url\n")?;
         nodes.nodes.iter().try_for_each(|node| output::text(&node.text()))?;
+        if let Some(margins) = &nodes.margins {
+            output::text(&format!("\n{}\n", margins.sentences().join("\n")))?;
+        }
         nodes.state.iter().try_for_each(|state| output::text(&usage_text(state)))?;
         output::text(&nodes.growth_text())?;
         output::text(&nodes.space_text())?;
@@ -173,14 +184,15 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
         nodes.keys.iter().try_for_each(|keys| output::text(&keys.text()))?;
     }
     if let Some(constitution) = &constitution {
-        quorums::warnings(constitution, |node| responds(node) != Some(false)).for_each(|it| eprintln!("{it}"));
         warn_of_culprits(&client, constitution).await;
         warn_of_refused_settings(&client).await;
     }
     if let Some(warning) = nodes.state.as_ref().and_then(quota_warning) {
         eprintln!("{warning}");
     }
-    if let Some(warning) = nodes.keys.as_ref().and_then(KeyHolders::warning) {
+    if let (Some(keys), Some(margins)) = (&nodes.keys, &nodes.margins)
+        && let Some(warning) = keys.warning(margins.shares)
+    {
         eprintln!("{warning}");
     }
     certificate_hints(&nodes.certificates).for_each(|hint| eprintln!("hint: {hint}"));
@@ -230,7 +242,7 @@ pub async fn ask(client: &Client) -> Nodes {
     let certificates = latest.map(|status| status.certificates_expiring.clone()).unwrap_or_default();
     let pause = latest.and_then(|status| status.pause);
     let nodes = entries.iter().zip(statuses).map(|(entry, (_, status))| NodeLine::new(entry, status)).collect();
-    Nodes { nodes, state: None, certificates, keys: None, pause, refusal }
+    Nodes { nodes, state: None, certificates, keys: None, margins: None, pause, refusal }
 }
 
 /// Warns of adapters whose settings in the constitution are not in force.
@@ -360,6 +372,10 @@ fn size(bytes: u64) -> String {
 }
 
 impl Nodes {
+    fn statuses(&self) -> Statuses<'_> {
+        self.nodes.iter().map(|node| (NodeId(node.id), node.status.as_ref())).collect()
+    }
+
     /// What each node uses and has left; empty if no node has measured it yet.
     fn growth_text(&self) -> String {
         let trend = |Trend { bytes, change }| {
@@ -388,7 +404,7 @@ impl Nodes {
             if low.is_empty() {
                 return String::new();
             }
-            format!("\nlow on {what}: node {}; if a majority needs them, applications cannot write\n", low.join(", "))
+            format!("\nlow on {what}: node {}; if commits need them, applications cannot write\n", low.join(", "))
         };
         text("disk space", |node| node.disk_low) + &text("memory", |node| node.memory_low)
     }

@@ -85,6 +85,7 @@ async fn body(
         cli::Choice::Accept => {
             check_settings(session, &proposal.actions).await?;
             warn_of_repair(&session.client, &signer.constitution, &proposal.actions).await;
+            warn_of_shortfalls(session, &proposal.actions).await;
             Choice::Accept
         }
         cli::Choice::Reject => Choice::Reject,
@@ -103,6 +104,17 @@ async fn check_settings(session: &Session, actions: &[Action]) -> Result<(), Fai
         return Err(Failure::new(reason.message.clone(), hint));
     }
     Ok(())
+}
+
+/// Warns if too little would remain after `actions` that take nodes out. It is no error: that may change before the decision.
+pub async fn warn_of_shortfalls(session: &Session, actions: &[Action]) {
+    if !actions.iter().any(|action| matches!(action, Action::RemoveNode(_) | Action::ReplaceNode(_))) {
+        return;
+    }
+    let Err(GovernanceError::Refused(refusal)) = session.governance.dry_run(actions).await else { return };
+    for reason in refusal.reasons.iter().filter(|reason| reason.code == "TooLittleRemains") {
+        eprintln!("warning: {}\nhint: {}", reason.message, reason.hint);
+    }
 }
 
 /// Checks that the proposal is open.

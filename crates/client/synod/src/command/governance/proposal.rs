@@ -19,7 +19,7 @@ use crate::command::constitution_text::parse_constitution;
 use crate::failure::{Failure, Hint};
 use crate::output;
 
-use super::ballot::{DO_NOT_VOTE, check_open};
+use super::ballot::{DO_NOT_VOTE, check_open, warn_of_shortfalls};
 use super::file;
 use super::prepared::{self, Prepared};
 use super::session::Session;
@@ -50,6 +50,7 @@ async fn submit(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
             let body = body(&file, &args.terms, &signer)?;
             check_protocol(&session, &body.actions).await?;
             warn_of_repair(&session.client, &signer.constitution, &body.actions).await;
+            warn_of_shortfalls(&session, &body.actions).await;
             session.sign(&body, &signer)?
         }
         _ => unreachable!("the command line has either"),

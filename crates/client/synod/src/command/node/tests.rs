@@ -26,6 +26,7 @@ fn line(role: Option<&str>) -> NodeLine {
         settings_refused: Vec::new(),
         links: Vec::new(),
         missing_records: None,
+        voters: Vec::new(),
         cosigners: None,
         sign_for: None,
     });
@@ -33,7 +34,7 @@ fn line(role: Option<&str>) -> NodeLine {
 }
 
 fn nodes(nodes: Vec<NodeLine>) -> Nodes {
-    Nodes { nodes, state: None, certificates: Vec::new(), keys: None, pause: None, refusal: None }
+    Nodes { nodes, state: None, certificates: Vec::new(), keys: None, margins: None, pause: None, refusal: None }
 }
 
 fn expiring(holder: &str, name: &str, expires: u64) -> CertificateExpiring {
@@ -71,6 +72,7 @@ fn certificates_come_from_the_most_advanced_node() {
             settings_refused: Vec::new(),
             links: Vec::new(),
             missing_records: None,
+            voters: Vec::new(),
             cosigners: None,
             sign_for: None,
         };
@@ -122,7 +124,7 @@ fn actors_near_their_quota_are_named_in_a_warning() {
 #[test]
 fn nodes_with_low_disk_space_are_named() {
     let text = |roles: &[Option<&str>]| nodes(roles.iter().map(|role| line(*role)).collect()).space_text();
-    let two = "\nlow on disk space: node 2, 2; if a majority needs them, applications cannot write\n";
+    let two = "\nlow on disk space: node 2, 2; if commits need them, applications cannot write\n";
     assert_eq!(text(&[Some("leader"), None, Some("follower")]), two);
     assert_eq!(text(&[None]), "");
 }
