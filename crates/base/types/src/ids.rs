@@ -203,7 +203,7 @@ fixed_bytes! {
     Digest[32], "a SHA-256 digest"
 }
 fixed_bytes! {
-    /// The id of an actor: the SHA-256 digest of its public key (SubjectPublicKeyInfo, DER).
+    /// The id of an actor: the SHA-256 digest of its first public key (SubjectPublicKeyInfo, DER).
     ActorId[32], "an actor's id"
 }
 fixed_bytes! {

@@ -89,7 +89,8 @@ impl<'c> Sections<'c> {
     fn actors(&self, role: Role) -> Vec<(&str, String, String)> {
         let row = |actor: &'c AddActor| {
             let certificate = actor.certificate.read().ok()?;
-            Some((actor.name.as_str(), certificate.actor_id().to_hex(), format::time(&certificate.valid_until().0)))
+            let id = self.constitution.id_of(actor)?;
+            Some((actor.name.as_str(), id.to_hex(), format::time(&certificate.valid_until().0)))
         };
         self.constitution.actors.iter().filter(|(own, _)| *own == role).filter_map(|(_, actor)| row(actor)).collect()
     }

@@ -135,7 +135,7 @@ impl ProposalPage<'_> {
         let members = self.constitution.actors.iter().filter(|(role, _)| *role == Role::Member);
         let has_voted = |id: String| self.view.ballots.iter().any(|ballot| ballot.member == id);
         let undecided =
-            members.filter(|(_, member)| !member.certificate.actor_id().is_some_and(|id| has_voted(id.to_hex())));
+            members.filter(|(_, member)| !self.constitution.id_of(member).is_some_and(|id| has_voted(id.to_hex())));
         undecided.map(|(_, member)| member.name.as_str()).collect()
     }
 

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use synod_client::Client;
 use synod_client::governance::Governance;
 use synod_crypto::Certificate;
-use synod_governance::Constitution;
+use synod_governance::{AddActor, Constitution};
 use synod_types::ActorId;
 use tokio::time::{Instant, timeout};
 
@@ -21,6 +21,8 @@ use crate::constitution::InForce;
 pub(crate) struct Roster {
     pub network: String,
     names: BTreeMap<ActorId, String>,
+    /// The actors' ids by the digests of their keys.
+    ids: BTreeMap<ActorId, ActorId>,
     /// The auditors of the Ethereum adapter.
     auditors: BTreeSet<ActorId>,
 }
@@ -38,7 +40,9 @@ impl Roster {
         let adapter = constitution.adapters.iter().find(|adapter| adapter.name.as_str() == "evm");
         let settings: Settings =
             adapter.and_then(|adapter| serde_json::from_slice(&adapter.settings).ok()).unwrap_or_default();
+        let key_and_id = |actor: &AddActor| Some((actor.certificate.actor_id()?, constitution.id_of(actor)?));
         Self {
+            ids: constitution.actors.iter().filter_map(|(_, actor)| key_and_id(actor)).collect(),
             network: constitution.network.name.as_str().to_owned(),
             names: constitution.names().into_iter().map(|(id, name)| (id, name.to_owned())).collect(),
             auditors: settings.auditors.iter().filter_map(|id| ActorId::from_hex(id)).collect(),
@@ -58,7 +62,7 @@ impl Roster {
 
     /// The actor that a chain of certificates authenticates: the one nearest to the leaf.
     fn actor(&self, chain: &[Certificate]) -> Option<ActorId> {
-        chain.iter().map(Certificate::actor_id).find(|id| self.names.contains_key(id))
+        chain.iter().find_map(|certificate| self.ids.get(&certificate.actor_id()).copied())
     }
 }
 

@@ -80,6 +80,10 @@ fn string(text: &str, constitution: &Constitution) -> String {
     if let Some(name) = ActorId::from_hex(text).and_then(|id| constitution.name_of(&id).map(str::to_owned)) {
         return format!("{text:?} ({name:?})");
     }
+    let heir = ActorId::from_hex(text).and_then(|key| constitution.inherited_ids.get(&key));
+    if let Some(name) = heir.and_then(|id| constitution.name_of(id)) {
+        return format!("{text:?} (the key of {name:?})");
+    }
     if text.chars().count() > CHARS_MAX {
         let start: String = text.chars().take(CHARS_MAX).collect();
         return format!("{start:?}... {} bytes, SHA-256 {}", text.len(), sha256(&[text.as_bytes()]).to_hex());

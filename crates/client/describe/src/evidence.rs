@@ -244,8 +244,11 @@ fn platform(claims: &Claims, in_force: &Constitution, after: &Constitution) -> S
 }
 
 /// The name that members know. The proposal may give the name of one actor to another.
-fn operator(id: Option<&ActorId>, in_force: &Constitution, after: &Constitution) -> String {
-    let name = |constitution: &Constitution| id.and_then(|id| constitution.name_of(id)).map(|name| format!("{name:?}"));
+fn operator(key: Option<&ActorId>, in_force: &Constitution, after: &Constitution) -> String {
+    let name = |constitution: &Constitution| {
+        let id = constitution.actor_with_key(key?)?;
+        constitution.name_of(&id).map(|name| format!("{name:?}"))
+    };
     match (name(in_force), name(after)) {
         (Some(known), Some(new)) if new != known => format!("{known}, which this proposal renames to {new},"),
         (Some(known), _) => known,

@@ -11,3 +11,4 @@ pub mod margins;
 mod printable;
 pub mod proposal;
 pub mod settings_diff;
+pub mod succession;

@@ -91,9 +91,10 @@ impl Constitution {
     /// The actors who may vouch for software on a node of `owner`: the members and the owner. A constitution has no
     /// revocation lists.
     pub fn operators(&self, owner: ActorId) -> Vec<Operator> {
-        let actors = self.actors.iter().map(|(role, actor)| (role, &actor.certificate));
-        let vouching = actors.filter(|(role, own)| **role == Role::Member || own.actor_id() == Some(owner));
-        vouching.map(|(_, certificate)| operator(certificate)).collect()
+        let owner = self.resolve_actor(&owner);
+        let vouching =
+            self.actors.iter().filter(|(role, actor)| *role == Role::Member || self.id_of(actor) == Some(owner));
+        vouching.map(|(_, actor)| operator(&actor.certificate)).collect()
     }
 
     /// What the evidence in `action` proves at the time `now`, and the rules that the node violates. `None` if the action

@@ -9,8 +9,8 @@ use synod_types::{ActorId, Digest, NodeId, Seqno, Time};
 use crate::actions::reason::Reason;
 use crate::actions::{
     Action, ActionKind, AddActor, ApproveCode, DenyCode, LearnerRole, PolicyKey, Roster, SetAnyTeeRule, SetAutoVote,
-    SetOperatorKey, SetPolicy, SetProposers, SetProtocol, SetReleaseRule, SetRole, SetShareKey, Setting, check_node,
-    violation,
+    SetOperatorKey, SetPolicy, SetProposers, SetProtocol, SetReleaseRule, SetRole, SetShareKey, Setting, assign_key,
+    check_node, violation,
 };
 use crate::check::check;
 use crate::context::Env;
@@ -37,6 +37,8 @@ pub struct Constitution {
     pub protocol: Option<u32>,
     /// The members and participants.
     pub actors: Vec<(Role, AddActor)>,
+    /// The ids that differ from the digest of their actor's key, by that digest. [`Self::id_of`] returns any actor's id.
+    pub inherited_ids: BTreeMap<ActorId, ActorId>,
     /// The nodes by slot.
     pub nodes: BTreeMap<NodeId, NodeEntry>,
     /// The keys that sign the [key renewals](crate::KeyRenewal) of nodes.
@@ -152,6 +154,7 @@ impl Constitution {
             network: NetworkEntry { name, admin: AdminPart::default() },
             protocol: None,
             actors: Vec::new(),
+            inherited_ids: BTreeMap::new(),
             nodes: BTreeMap::new(),
             operator_keys: BTreeMap::new(),
             adapters: Vec::new(),
@@ -197,7 +200,9 @@ impl Constitution {
     /// All errors in the constitution.
     pub fn genesis_writes(&self, time: Time) -> Result<WriteSet, Vec<ConstitutionError>> {
         let state = State::default();
-        let genesis = self.written(&state, time);
+        let mut genesis = self.written(&state, time);
+        // Founders recognise each other by the digests of their keys.
+        genesis.refuse(Location::Whole, self.inherited_ids.keys().map(|key| Reason::FounderInherits { key: *key }));
         if genesis.errors.is_empty() { Ok(genesis.tx.into_write_set()) } else { Err(self.causes(genesis.errors)) }
     }
 
@@ -232,7 +237,7 @@ impl Constitution {
     /// Removes errors that only follow from others: references to an actor whose own entry is refused.
     fn causes(&self, mut errors: Vec<ConstitutionError>) -> Vec<ConstitutionError> {
         let refused = errors.iter().filter_map(|error| match error.location {
-            Location::Actor(place) => self.actors[place].1.certificate.actor_id(),
+            Location::Actor(place) => self.id_of(&self.actors[place].1),
             _ => None,
         });
         let refused: BTreeSet<_> = refused.collect();
@@ -250,8 +255,14 @@ impl Constitution {
         let mut constitution = Self::named(network.name.clone());
         constitution.network = network;
         constitution.protocol = PROTOCOL.get(state, &())?;
-        constitution.actors = tables
-            .actors()?
+        let actors = tables.actors()?;
+        for id in actors.keys() {
+            let key = tables.key_of(id)?;
+            if key != *id {
+                constitution.inherited_ids.insert(key, *id);
+            }
+        }
+        constitution.actors = actors
             .into_values()
             .map(|actor| (actor.role, AddActor { name: actor.name, certificate: actor.certificate, pins: actor.pins }))
             .collect();
@@ -313,19 +324,18 @@ impl Constitution {
     /// The id of the actor of this name.
     pub fn actor_named(&self, name: &str) -> Option<ActorId> {
         let actor = self.actors.iter().find(|(_, actor)| actor.name.as_str() == name);
-        actor.and_then(|(_, actor)| actor.certificate.actor_id())
+        actor.and_then(|(_, actor)| self.id_of(actor))
     }
 
     /// The name of the actor with this id.
     pub fn name_of(&self, id: &ActorId) -> Option<&str> {
-        let actor = self.actors.iter().find(|(_, actor)| actor.certificate.actor_id() == Some(*id));
+        let actor = self.actors.iter().find(|(_, actor)| self.id_of(actor) == Some(*id));
         actor.map(|(_, actor)| actor.name.as_str())
     }
 
     /// The names of all actors, for repeated lookups.
     pub fn names(&self) -> BTreeMap<ActorId, &str> {
-        let name = |(_, actor): &'_ (Role, AddActor)| actor.certificate.actor_id();
-        self.actors.iter().filter_map(|actor| Some((name(actor)?, actor.1.name.as_str()))).collect()
+        self.actors.iter().filter_map(|(_, actor)| Some((self.id_of(actor)?, actor.name.as_str()))).collect()
     }
 
     /// Applies genesis with the same actions and checks as proposals.
@@ -334,6 +344,9 @@ impl Constitution {
         // First, because the checks of other actions depend on it.
         if self.protocol_number() != protocol::FIRST {
             genesis.act(Location::Whole, &Action::SetProtocol(SetProtocol { number: self.protocol_number() }))?;
+        }
+        for (key, id) in &self.inherited_ids {
+            assign_key(id, key, &mut genesis.tx);
         }
         for (place, (role, actor)) in self.actors.iter().enumerate() {
             let action = match role {

@@ -5,9 +5,9 @@
 //! leaves with revocation lists, signed by the actor's certificate or by a CA below it. If a chain contains the certificates of two actors,
 //! such as an organisation and one of its departments, the one nearest to the leaf is authenticated.
 //!
-//! An actor's id is the digest of its key. After the registered certificate expires, a new certificate of the same key
-//! can only be used to renew certificates: see [`Scope`]. This lets members recover if all their certificates expire at
-//! once.
+//! An actor's id is the digest of its first key, and only its latest key authenticates: see [`Tables::actor_with_key`]. After
+//! the registered certificate expires, a new certificate of the same key can only be used to renew certificates: see
+//! [`Scope`]. This lets members recover if all their certificates expire at once.
 //!
 //! An actor can also issue leaves for *monitors*, which only read metrics. They do not authenticate as the actor: see
 //! [`identify_monitor`].
@@ -119,13 +119,14 @@ pub fn identify_monitor(tables: Tables<'_>, presented: &[Vec<u8>], at: Time) -> 
 pub struct AuthDependencies(Vec<(Option<Seqno>, Option<Seqno>)>);
 
 impl AuthDependencies {
-    /// The dependencies of a chain whose certificates have the keys of `ids`.
-    pub fn of(state: &State, ids: &[ActorId]) -> Self {
-        let written = |id: &ActorId| {
-            let key = id.key_bytes();
-            (state.version(ACTORS.name(), &key), last_list(state, id))
+    /// The dependencies of a chain whose certificates have the keys with these digests.
+    pub fn of(state: &State, keys: &[ActorId]) -> Self {
+        let written = |key: &ActorId| {
+            // Without a version, the result differs from that of an actor. The new check then reports the unreadable entry.
+            let Ok(id) = Tables(state).id_of_key(key) else { return (None, None) };
+            (state.version(ACTORS.name(), &id.key_bytes()), last_list(state, key))
         };
-        Self(ids.iter().map(written).collect())
+        Self(keys.iter().map(written).collect())
     }
 }
 
@@ -151,14 +152,21 @@ impl LastChange {
     /// Whether chains of `actor` may authenticate differently in `state`, from which this was read, than after `seqno`.
     /// Removed actors have no entry here; check for them separately.
     pub fn is_after(&self, seqno: Seqno, state: &State, actor: &ActorId) -> bool {
+        if seqno >= self.any {
+            return false;
+        }
+        if seqno < self.actors {
+            return true;
+        }
         // Revocation lists of other actors are irrelevant, and must not force a new check.
-        seqno < self.any && (seqno < self.actors || Some(seqno) < last_list(state, actor))
+        let Ok(key) = Tables(state).key_of(actor) else { return true };
+        Some(seqno) < last_list(state, &key)
     }
 }
 
-/// The last transaction in which this actor registered a revocation list.
-fn last_list(state: &State, actor: &ActorId) -> Option<Seqno> {
-    let key = actor.key_bytes();
+/// The last transaction in which the actor with this key registered a revocation list.
+fn last_list(state: &State, key: &ActorId) -> Option<Seqno> {
+    let key = key.key_bytes();
     state.version(REVOKED.name(), &key).max(state.version(SUB_CA_CRLS_CHANGED.name(), &key))
 }
 
@@ -198,9 +206,10 @@ fn find_actor(
         let Ok(certificate) = Certificate::from_der(der.clone()) else {
             return Ok(Err(ChainRefused::Malformed { what: "certificate" }.into()));
         };
-        let id = certificate.actor_id();
+        let key = certificate.actor_id();
+        let Some(id) = tables.actor_with_key(&key)? else { continue };
         let Some(entry) = tables.actor(&id)? else { continue };
-        let verified = verify(entry.certificate.as_slice(), Some(&lists_for(tables, id, presented)?));
+        let verified = verify(entry.certificate.as_slice(), Some(&lists_for(tables, key, presented)?));
         match verified.and_then(|(leaf, scope)| check_leaf(&entry.pins, &leaf).map(|()| (leaf, scope))) {
             // The client chooses the order of the certificates, so the verified path decides which actor is nearest to
             // the leaf.
@@ -220,13 +229,13 @@ fn find_actor(
     Ok(Err(refused))
 }
 
-/// The revocation lists of the actor `id` and of its sub-CAs in `presented`, one after another. A sub-CA is found by its key, so it
-/// cannot revoke in the name of another one.
-fn lists_for(tables: Tables<'_>, id: ActorId, presented: &[Vec<u8>]) -> Read<Vec<u8>> {
-    let mut lists = tables.revoked(&id)?.map(|list| list.der.to_vec()).unwrap_or_default();
-    if SUB_CA_CRLS_CHANGED.has(tables.0, &id) {
+/// The revocation lists of the actor with this key and of its sub-CAs in `presented`, one after another. A sub-CA is found by its
+/// key, so it cannot revoke in the name of another one.
+fn lists_for(tables: Tables<'_>, key: ActorId, presented: &[Vec<u8>]) -> Read<Vec<u8>> {
+    let mut lists = REVOKED.get(tables.0, &key)?.map(|list| list.der.to_vec()).unwrap_or_default();
+    if SUB_CA_CRLS_CHANGED.has(tables.0, &key) {
         for issuer in presented.iter().skip(1).filter_map(|der| Certificate::from_der(der.clone()).ok()) {
-            let list = SUB_CA_CRLS.get(tables.0, &(id, issuer.spki_digest()))?;
+            let list = SUB_CA_CRLS.get(tables.0, &(key, issuer.spki_digest()))?;
             lists.extend_from_slice(list.as_ref().map_or(&[], |list| &list.der));
         }
     }
@@ -235,7 +244,7 @@ fn lists_for(tables: Tables<'_>, id: ActorId, presented: &[Vec<u8>]) -> Read<Vec
 
 fn any_is_actor(tables: Tables<'_>, keys: &[Digest]) -> Read<bool> {
     for key in keys {
-        if tables.actor(&ActorId(key.0))?.is_some() {
+        if tables.actor_with_key(&ActorId(key.0))?.is_some() {
             return Ok(true);
         }
     }

@@ -14,6 +14,7 @@
 //! (counting ballots), [`statement`] (signed data), [`identity`] (authentication), and [`view`] (JSON for clients).
 
 mod actions;
+mod actor_keys;
 mod admission;
 mod attestation;
 mod bonds;

@@ -24,7 +24,8 @@ pub(crate) fn revoke(work: &mut Work<'_>, id: ActorId, crl: &Blob<CRL_BYTES_MAX>
     if work.tables().protocol()? < CORPORATE_PKI && check(Algorithms::Basic).is_err() {
         return Err(Refused::ProtocolTooLow { what: "a list with this signature algorithm", needed: CORPORATE_PKI });
     }
-    REVOKED.put(&mut work.tx, &id, &list);
+    let key = work.tables().key_of(&id)?;
+    REVOKED.put(&mut work.tx, &key, &list);
     work.events.push(Event::ActorChanged { id });
     Ok(())
 }
@@ -43,7 +44,7 @@ pub(crate) fn revoke_below(
     let issuer = sub_ca(&actor(work, id)?, &chain).map_err(|why| Refused::Crl { why: why.into() })?;
     // Leaves belong to the nearest actor, and only its lists count for them.
     for certificate in chain.iter().filter_map(|der| Certificate::from_der(der.clone()).ok()) {
-        if certificate.actor_id() != id && work.tables().actor(&certificate.actor_id())?.is_some() {
+        if work.tables().actor_with_key(&certificate.actor_id())?.is_some_and(|nearer| nearer != id) {
             return Err(Refused::Crl { why: ChainRefused::OtherAuthority.into() });
         }
     }
@@ -54,8 +55,9 @@ pub(crate) fn revoke_below(
     if others.len() >= SUB_CA_CRLS_MAX || bytes + crl.len() > SUB_CA_CRL_BYTES_MAX {
         return Err(Refused::TooManyCrls);
     }
-    SUB_CA_CRLS.put(&mut work.tx, &(id, issuer.spki_digest()), &list);
-    SUB_CA_CRLS_CHANGED.put(&mut work.tx, &id, &Mark {});
+    let key = work.tables().key_of(&id)?;
+    SUB_CA_CRLS.put(&mut work.tx, &(key, issuer.spki_digest()), &list);
+    SUB_CA_CRLS_CHANGED.put(&mut work.tx, &key, &Mark {});
     work.events.push(Event::ActorChanged { id });
     Ok(())
 }

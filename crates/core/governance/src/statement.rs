@@ -99,8 +99,8 @@ record! {
 impl Body for ProposalBody {
     const CONTENT_TYPE: &'static str = "application/vnd.synod.proposal";
 
-    fn is_about_renewal(&self, _tables: Tables<'_>) -> Read<bool> {
-        Ok(self.actions.iter().all(|action| action.renews().is_some()))
+    fn is_about_renewal(&self, tables: Tables<'_>) -> Read<bool> {
+        are_renewals(&self.actions, tables)
     }
 }
 
@@ -130,8 +130,17 @@ impl Body for RuleRemovalBody {
 
 /// Whether a proposal only renews certificates. False for closed and missing proposals, which are refused later anyway.
 fn is_renewal(id: ProposalId, tables: Tables<'_>) -> Read<bool> {
-    let proposal = tables.proposal(id)?;
-    Ok(proposal.is_none_or(|proposal| proposal.actions.iter().all(|action| action.renews().is_some())))
+    let Some(proposal) = tables.proposal(id)? else { return Ok(true) };
+    are_renewals(&proposal.actions, tables)
+}
+
+fn are_renewals(actions: &[Action], tables: Tables<'_>) -> Read<bool> {
+    for action in actions {
+        if action.renewed_actor(tables)?.is_none() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// The reason why bytes are not a statement of the expected kind.

@@ -34,6 +34,11 @@ pub type Read<T> = Result<T, EntryRefused>;
 
 pub(crate) const NETWORK: Map<(), NetworkEntry> = Map::from_static("gov.network");
 pub(crate) const ACTORS: Map<ActorId, ActorEntry> = Map::from_static("gov.actors");
+/// The digest of an actor's latest key, by the actor's id. Written only together with [`ACTORS`], so that its versions cover both.
+pub(crate) const ACTOR_KEYS: Map<ActorId, ActorId> = Map::from_static("gov.actor_keys");
+/// The id that a key has inherited, by the key's digest. Written only together with [`ACTOR_KEYS`].
+pub(crate) const KEY_IDS: Map<ActorId, ActorId> = Map::from_static("gov.key_ids");
+/// By the digest of the actor's key, like the lists of its sub-CAs.
 pub(crate) const REVOKED: Map<ActorId, CrlEntry> = Map::from_static("gov.revoked");
 /// The keys with which actors can open their shares of the network's keys without a node.
 /// By actor, and digest of the sub-CA's key.
@@ -100,7 +105,7 @@ pub(crate) const PROPOSERS: Map<ActionKind, Proposers> = Map::from_static("gov.p
 pub(crate) const AUTO_VOTES: Map<ActionKind, AutoVote> = Map::from_static("gov.auto_votes");
 /// By member and digest of the rule.
 pub(crate) const STANDING: Map<(ActorId, Digest), RuleRecord> = Map::from_static("gov.standing");
-/// The highest counter of a member's statements on standing rules.
+/// The highest counter of a member's statements on standing rules, by the digest of its key.
 pub(crate) const STANDING_COUNTERS: Map<ActorId, u64> = Map::from_static("gov.standing_counters");
 pub(crate) const PROPOSALS: Map<ProposalId, Proposal> = Map::from_static("gov.proposals");
 pub(crate) const PROPOSALS_LAST: Map<(), ProposalId> = Map::from_static("gov.proposals_last");
@@ -204,12 +209,13 @@ impl<'s> Tables<'s> {
 
     /// The newest revocation list of an actor.
     pub fn revoked(&self, id: &ActorId) -> Read<Option<CrlEntry>> {
-        REVOKED.get(self.0, id)
+        REVOKED.get(self.0, &self.key_of(id)?)
     }
 
     /// The newest revocation lists of the CAs below an actor, by the digests of their keys.
     pub fn sub_ca_crls(&self, id: &ActorId) -> Read<BTreeMap<Digest, CrlEntry>> {
-        let bounds = (*id, Digest([0; 32]))..=(*id, Digest([0xff; 32]));
+        let own = self.key_of(id)?;
+        let bounds = (own, Digest([0; 32]))..=(own, Digest([0xff; 32]));
         SUB_CA_CRLS.range(self.0, bounds).map(|entry| entry.map(|((_, key), list)| (key, list))).collect()
     }
 
@@ -428,7 +434,7 @@ impl<'s> Tables<'s> {
 
     /// The latest counter of a member's statements on standing rules; 0 if there is none.
     pub fn standing_counter(&self, member: &ActorId) -> Read<u64> {
-        Ok(STANDING_COUNTERS.get(self.0, member)?.unwrap_or(0))
+        Ok(STANDING_COUNTERS.get(self.0, &self.key_of(member)?)?.unwrap_or(0))
     }
 
     /// The id of the latest proposal; 0 if there is none.

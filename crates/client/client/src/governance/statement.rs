@@ -52,21 +52,23 @@ impl Signer {
         certificates: &[CertificateDer<'_>],
     ) -> Result<Self, GovernanceError> {
         let not = |why: String| GovernanceError::InvalidResponse { why };
-        let ids: Vec<_> = certificates
+        let keys: Vec<_> = certificates
             .iter()
             .map(|der| Certificate::from_der(der.to_vec()).map(|certificate| certificate.actor_id()))
             .collect::<Result<_, _>>()
             .map_err(|refused| not(format!("the client's certificates are invalid: {refused}")))?;
-        let place = ids.iter().position(|id| constitution.name_of(id).is_some()).or(ids.len().checked_sub(1));
+        let nearest = keys.iter().position(|key| constitution.actor_with_key(key).is_some());
+        let place = nearest.or(keys.len().checked_sub(1));
         let place = place.ok_or_else(|| not("there is no certificate to authenticate with".into()))?;
         let chain = certificates[..=place].iter().map(|der| der.to_vec()).collect();
-        Ok(Self { network, actor: ids[place], chain, constitution })
+        let actor = constitution.actor_with_key(&keys[place]).unwrap_or(keys[place]);
+        Ok(Self { network, actor, chain, constitution })
     }
 
     /// Whether the actor is a member: participants have no vote.
     pub fn has_vote(&self) -> bool {
         let mut actors = self.constitution.actors.iter();
-        actors.any(|(role, actor)| *role == Role::Member && actor.certificate.actor_id() == Some(self.actor))
+        actors.any(|(role, actor)| *role == Role::Member && self.constitution.id_of(actor) == Some(self.actor))
     }
 
     /// The actor's next ballot on this open proposal.

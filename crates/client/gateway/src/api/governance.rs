@@ -197,7 +197,7 @@ async fn get_constitution(cx: Context<'_>, _: NoParameters, (): ()) -> Result<Co
     let view = cx.governance().constitution().await?.view;
     let signer = Signer::new(&view, cx.state.client.identity().certificates())?;
     let actors = signer.constitution.actors.iter().filter_map(|(role, actor)| {
-        let id = Digest(actor.certificate.actor_id()?.to_hex());
+        let id = Digest(signer.constitution.id_of(actor)?.to_hex());
         Some(Actor { id, name: actor.name.as_str().into(), role: role.name() })
     });
     let (network, actor) = (Digest(view.network), Digest(signer.actor.to_hex()));

@@ -25,8 +25,11 @@ Policies:
 
 Other actions, with their keys:
   remove_member        id
-  replace_member       id, certificate, name, pins
+  replace_member       id, certificate, name, pins: a new key inherits the ID and all data
   add_participant, remove_participant, replace_participant: as for members
+  reset_member         as replace_member, but a new key gets a new ID and no data
+  link_actor           id, predecessor: the actor continues under its predecessor's ID
+  restore_actor        predecessor, name, certificate, pins: a new participant gets that ID
   add_node             as `synod node join` prints it
   replace_node         node, name, owner, public_key, address, evidence
   remove_node          node

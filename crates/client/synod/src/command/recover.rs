@@ -137,7 +137,8 @@ impl Plan {
     /// Prints what a member is about to approve.
     fn show(&self, known: &Constitution) {
         let RecoveryBody { last, root, node } = &self.body;
-        let owner = known.name_of(&node.owner).map(|name| format!("{name:?}, ")).unwrap_or_default();
+        let owner =
+            known.name_of(&known.resolve_actor(&node.owner)).map(|name| format!("{name:?}, ")).unwrap_or_default();
         eprintln!("network    {}", self.network);
         eprintln!("continues  after transaction number {last}, root {root}");
         eprintln!("new node   {:?} at {}", node.name.as_str(), node.address);
@@ -214,8 +215,9 @@ fn warn_of_share_key(node: &AddNode, record: &RecoveryRecord, known: &Constituti
     if evidence.is_none_or(|evidence| evidence.tee().seals_keys()) {
         return;
     }
-    let is_listed = || known.name_of(&node.owner).map(|_| known.share_keys.contains_key(&node.owner));
-    let finding = match record.has_share_key(node.owner).or_else(is_listed) {
+    let owner = known.resolve_actor(&node.owner);
+    let is_listed = || known.name_of(&owner).map(|_| known.share_keys.contains_key(&owner));
+    let finding = match record.has_share_key(owner).or_else(is_listed) {
         Some(true) => return,
         Some(false) => "it has none",
         None => "the ledger's public part does not show whether it has one",

@@ -12,7 +12,7 @@ use crate::format::macros::record;
 use crate::identity::check_registration;
 use crate::limits::ACTORS_MAX;
 use crate::proposals::standing::Subject;
-use crate::tables::{ACTORS, Read, Tables};
+use crate::tables::{ACTOR_KEYS, ACTORS, KEY_IDS, Read, Tables};
 
 record! {
     /// Adds a member or a participant.
@@ -36,8 +36,8 @@ impl ActionHandler for AddActor {
         if context.roster.len() >= ACTORS_MAX {
             reasons.push(Reason::TooManyActors);
         }
-        if let Some(known) = self.certificate.actor_id().and_then(|id| context.roster.name_of(&id)) {
-            reasons.push(Reason::ActorExists { name: known.clone() });
+        if let Some(key) = self.certificate.actor_id() {
+            reasons.extend(check_new_key(context, &key)?);
         }
         if context.roster.named(&self.name).is_some() {
             reasons.push(Reason::NameTaken { name: self.name.clone() });
@@ -46,7 +46,9 @@ impl ActionHandler for AddActor {
     }
 
     fn apply(&self, kind: ActionKind, env: &Env, tx: &mut Tx<'_>) -> Read<()> {
-        let id = self.certificate.actor_id().expect("checked: the certificate can be read");
+        let key = self.certificate.actor_id().expect("checked: the certificate can be read");
+        // A removed actor returns under its id, even if it has inherited that id.
+        let id = Tables(tx).id_of_key(&key)?;
         let entry = ActorEntry {
             role: kind.role(),
             name: self.name.clone(),
@@ -67,9 +69,25 @@ impl ActionHandler for AddActor {
         Ok(Subject { name: Some(self.name.clone()), ..Subject::default() })
     }
 
-    fn actors(&self) -> Vec<ActorId> {
-        self.certificate.actor_id().into_iter().collect()
+    fn actors(&self, tables: Tables<'_>) -> Read<Vec<ActorId>> {
+        self.certificate.actor_id().iter().map(|key| tables.id_of_key(key)).collect()
     }
+}
+
+/// The reason against registering the key with this digest: it is retired, or an actor has it.
+pub(super) fn check_new_key(context: &ActionContext<'_>, key: &ActorId) -> Read<Option<Reason>> {
+    if context.tables.is_retired(key)? {
+        return Ok(Some(Reason::KeyRetired { key: *key }));
+    }
+    let id = context.tables.id_of_key(key)?;
+    Ok(context.roster.name_of(&id).map(|known| Reason::ActorExists { name: known.clone() }))
+}
+
+/// Gives the id to the key with this digest, which retires the id's earlier key. The caller also writes the actor's entry, so
+/// that open sessions authenticate again.
+pub(crate) fn assign_key(id: &ActorId, key: &ActorId, tx: &mut Tx<'_>) {
+    ACTOR_KEYS.put(tx, id, key);
+    KEY_IDS.put(tx, key, id);
 }
 
 /// Adds a reason for each pin that no certificate can match.

@@ -22,7 +22,7 @@ record! {
     pub struct AddNode {
         /// The display name, unique among nodes.
         pub name: Name,
-        /// The owner.
+        /// The owner's id, or the digest of its key.
         pub owner: ActorId,
         /// The node's public key: SubjectPublicKeyInfo, DER.
         pub public_key: Blob<PUBLIC_KEY_BYTES_MAX>,
@@ -56,7 +56,12 @@ impl AddNode {
 
     /// The node's entry, or the reason against its evidence.
     fn entry(&self, tables: Tables<'_>, env: &Env) -> Read<Result<NodeEntry, Reason>> {
-        with_claims(self.without_evidence(), self.evidence.as_ref(), &self.admission(), tables, env)
+        with_claims(self.with_resolved_owner(tables)?, self.evidence.as_ref(), &self.admission(), tables, env)
+    }
+
+    /// The node's entry without claims, with the id of its owner. The evidence covers the owner, so no client can resolve it.
+    fn with_resolved_owner(&self, tables: Tables<'_>) -> Read<NodeEntry> {
+        Ok(NodeEntry { owner: tables.resolve_actor(&self.owner)?, ..self.without_evidence() })
     }
 
     /// The node's entry without claims.
@@ -99,7 +104,7 @@ impl ActionHandler for AddNode {
         if count > NODES_MAX {
             reasons.push(Reason::NodeCount { count });
         }
-        check_node(&self.without_evidence(), None, context.tables, reasons)?;
+        check_node(&self.with_resolved_owner(context.tables)?, None, context.tables, reasons)?;
         // Verifying evidence takes time: do it last.
         if reasons.is_empty() {
             match self.entry(context.tables, context.env)? {
@@ -128,15 +133,16 @@ impl ActionHandler for AddNode {
         format!("add {what} {:?} of {} at {}", self.name.as_str(), self.owner, self.address)
     }
 
-    fn subject(&self, _tables: Tables<'_>) -> Read<Subject> {
+    fn subject(&self, tables: Tables<'_>) -> Read<Subject> {
+        let owner = Some(tables.resolve_actor(&self.owner)?);
         let host = Some(self.address.host().to_owned());
         let name = Some(self.name.clone());
         let has_evidence = self.evidence.is_some();
-        Ok(Subject { owner: Some(self.owner), taken_from: None, adds_node: true, has_evidence, name, host })
+        Ok(Subject { owner, taken_from: None, adds_node: true, has_evidence, name, host })
     }
 
-    fn is_about(&self, actor: &ActorId, _tables: Tables<'_>) -> Read<bool> {
-        Ok(self.owner == *actor)
+    fn is_about(&self, actor: &ActorId, tables: Tables<'_>) -> Read<bool> {
+        Ok(tables.resolve_actor(&self.owner)? == *actor)
     }
 }
 

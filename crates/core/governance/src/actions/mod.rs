@@ -8,12 +8,14 @@ mod bonds;
 mod code;
 mod firmware;
 mod grant_auditor;
+mod link_actor;
 pub mod reason;
 mod release_rule;
 mod remove_actor;
 mod remove_node;
 mod replace_actor;
 mod replace_node;
+mod restore_actor;
 mod resume_network;
 mod revoke_auditor;
 mod roster;
@@ -33,6 +35,7 @@ mod sources;
 
 pub use accept_loss::{AcceptLoss, Loss};
 pub use add_actor::AddActor;
+pub(crate) use add_actor::assign_key;
 pub use add_node::AddNode;
 pub(crate) use add_node::{check_node, states_cloud, violation};
 pub use begin_epoch::BeginEpoch;
@@ -42,11 +45,13 @@ pub(crate) use code::UNNAMED;
 pub use code::{ApproveCode, DenyCode, ForgetCode};
 pub use firmware::{ApproveFirmware, RemoveFirmware};
 pub use grant_auditor::GrantAuditor;
+pub use link_actor::LinkActor;
 pub use release_rule::{ReleaseValue, SetReleaseRule};
 pub use remove_actor::RemoveActor;
 pub use remove_node::RemoveNode;
 pub use replace_actor::ReplaceActor;
 pub use replace_node::ReplaceNode;
+pub use restore_actor::RestoreActor;
 pub use resume_network::ResumeNetwork;
 pub use revoke_auditor::RevokeAuditor;
 pub(crate) use roster::Roster;
@@ -103,9 +108,9 @@ pub(crate) trait ActionHandler {
         Ok(true)
     }
 
-    /// The actors that the action adds, removes or changes.
-    fn actors(&self) -> Vec<ActorId> {
-        Vec::new()
+    /// The actors that the action adds, removes or changes, by the tables after it.
+    fn actors(&self, _tables: Tables<'_>) -> Read<Vec<ActorId>> {
+        Ok(Vec::new())
     }
 
     /// A second policy that must accept the proposal. A change of a voting rule needs the acceptance of that rule.
@@ -320,6 +325,9 @@ registry! {
     47 => SettleBond(SettleBond), "settle_bond", "Forfeits or unfreezes the bond of a convicted node.";
     48 => ApproveSource(ApproveSource), "approve_source", "Lets transactions ask an HTTPS service, or changes its rules.";
     49 => RemoveSource(RemoveSource), "remove_source", "Withdraws the approval of a source.";
+    53 => ResetMember(ReplaceActor), "reset_member", "Gives a member a new key with a new ID, and so none of its data.";
+    54 => LinkActor(LinkActor), "link_actor", "Gives an actor the ID and the data of its predecessor, in place of its own.";
+    55 => RestoreActor(RestoreActor), "restore_actor", "Adds a participant with the ID and the data of a former actor.";
     56 => AcceptLoss(AcceptLoss), "accept_loss", "Accepts a loss that the proposal's other actions cause.";
 }
 
@@ -339,6 +347,7 @@ impl ActionKind {
             | Self::SettleBond
             | Self::ApproveSource
             | Self::RemoveSource => protocol::SHARED_WORK,
+            Self::ResetMember | Self::LinkActor | Self::RestoreActor => protocol::LIFETIMES,
             _ => protocol::FIRST,
         }
     }
@@ -358,6 +367,8 @@ impl ActionKind {
             // Both decide what leaves the enclaves.
             Self::ApproveSource | Self::RemoveSource => Some(Self::SetAdapter),
             Self::SetSpeculation => Some(Self::SetSample),
+            Self::ResetMember | Self::LinkActor => Some(Self::ReplaceMember),
+            Self::RestoreActor => Some(Self::AddParticipant),
             _ => None,
         }
     }
@@ -406,6 +417,9 @@ impl ActionKind {
                 | Self::AddParticipant
                 | Self::RemoveParticipant
                 | Self::ReplaceParticipant
+                | Self::ResetMember
+                | Self::LinkActor
+                | Self::RestoreActor
         )
     }
 
@@ -453,11 +467,20 @@ impl Action {
         self
     }
 
-    /// The actor whose certificate this action renews (same key), if it does nothing else.
+    /// The actor whose certificate this action renews (same key), if it does nothing else. The action alone shows that only for
+    /// an actor's first key.
     pub fn renews(&self) -> Option<ActorId> {
         match self {
             Self::ReplaceMember(replace) | Self::ReplaceParticipant(replace) => replace.renews(),
             _ => None,
+        }
+    }
+
+    /// Like [`Self::renews`], for the actor's key in `tables`.
+    pub(crate) fn renewed_actor(&self, tables: Tables<'_>) -> Read<Option<ActorId>> {
+        match self {
+            Self::ReplaceMember(replace) | Self::ReplaceParticipant(replace) => replace.renewed_actor(tables),
+            _ => Ok(None),
         }
     }
 
@@ -473,7 +496,7 @@ impl Action {
         handler.check(&ActionContext { tables: Tables(tx), env, kind, roster }, &mut reasons)?;
         if reasons.is_empty() {
             handler.apply(kind, env, tx)?;
-            roster.follow(&handler.actors(), Tables(tx))?;
+            roster.follow(&handler.actors(Tables(tx))?, Tables(tx))?;
         }
         Ok(reasons)
     }

@@ -19,6 +19,30 @@ coded! {
             /// The other actor.
             name: Name,
         } => "use a separate key for each actor",
+        /// A later key has inherited the id of this key.
+        #[error("the key {key} has been replaced, and cannot be registered again")]
+        KeyRetired {
+            /// The key's digest.
+            key: ActorId,
+        } => "create a new key with `synod identity new`",
+        /// The id that an actor would inherit is still in use.
+        #[error("the predecessor is still an actor, {name:?}", name = name.as_str())]
+        PredecessorIsActor {
+            /// The actor with that id.
+            name: Name,
+        } => "name the ID from before the replacement, which `synod proposal list --all` shows",
+        /// Ballots for a new key may date from other circumstances.
+        #[error("the protocol, or the key of actor {id}, has changed since the proposal was submitted")]
+        SuccessionOutdated {
+            /// The id that would pass on.
+            id: ActorId,
+        } => "submit a new proposal if the actor still needs this key",
+        /// A founding actor claims an id that is not the digest of its key.
+        #[error("the key {key} cannot inherit an ID in a new network")]
+        FounderInherits {
+            /// The key's digest.
+            key: ActorId,
+        } => "remove `id` and `key` from the actor's entry",
         /// Two entries have the same name.
         #[error("the name {name:?} is already in use", name = name.as_str())]
         NameTaken {

@@ -35,8 +35,8 @@ impl ActionHandler for RemoveActor {
         format!("remove {} {}", kind.role(), self.id)
     }
 
-    fn actors(&self) -> Vec<ActorId> {
-        vec![self.id]
+    fn actors(&self, _tables: Tables<'_>) -> Read<Vec<ActorId>> {
+        Ok(vec![self.id])
     }
 
     fn is_about(&self, actor: &ActorId, _tables: Tables<'_>) -> Read<bool> {
@@ -49,6 +49,11 @@ impl ActionHandler for RemoveActor {
 pub(super) fn forget(id: &ActorId, tx: &mut Tx<'_>) -> Read<()> {
     ACTORS.remove(tx, id);
     SHARE_KEYS.set(tx, id, None);
+    remove_rules(id, tx)
+}
+
+/// Removes the standing rules of an actor.
+pub(super) fn remove_rules(id: &ActorId, tx: &mut Tx<'_>) -> Read<()> {
     let rules: Vec<_> = Tables(tx).standing_rules_of(id)?.into_keys().collect();
     rules.iter().for_each(|rule| STANDING.remove(tx, &(*id, *rule)));
     Ok(())

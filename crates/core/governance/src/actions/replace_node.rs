@@ -23,7 +23,7 @@ record! {
         /// Its new name.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub name: Option<Name>,
-        /// Its new owner.
+        /// Its new owner's id, or the digest of that owner's key.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub owner: Option<ActorId>,
         /// Its new key.
@@ -59,7 +59,17 @@ impl ReplaceNode {
 
     /// The node's new entry, or the reason against its evidence.
     fn entry(&self, old: &NodeEntry, tables: Tables<'_>, env: &Env) -> Read<Result<NodeEntry, Reason>> {
-        with_claims(self.without_evidence(old), self.evidence.as_ref(), &self.admission(), tables, env)
+        with_claims(self.with_resolved_owner(old, tables)?, self.evidence.as_ref(), &self.admission(), tables, env)
+    }
+
+    /// [`Self::without_evidence`], with the id of the owner.
+    fn with_resolved_owner(&self, old: &NodeEntry, tables: Tables<'_>) -> Read<NodeEntry> {
+        let owner = self.new_owner(tables)?.unwrap_or(old.owner);
+        Ok(NodeEntry { owner, ..self.without_evidence(old) })
+    }
+
+    fn new_owner(&self, tables: Tables<'_>) -> Read<Option<ActorId>> {
+        self.owner.map(|owner| tables.resolve_actor(&owner)).transpose()
     }
 
     /// The new entry, with the claims that remain valid for its key.
@@ -82,7 +92,7 @@ impl ActionHandler for ReplaceNode {
             reasons.push(Reason::NoSuchNode { node: self.node });
             return Ok(());
         };
-        check_node(&self.without_evidence(&old), Some(self.node), context.tables, reasons)?;
+        check_node(&self.with_resolved_owner(&old, context.tables)?, Some(self.node), context.tables, reasons)?;
         // Verifying evidence takes time: do it last.
         if reasons.is_empty() {
             match self.entry(&old, context.tables, context.env)? {
@@ -124,7 +134,7 @@ impl ActionHandler for ReplaceNode {
 
     fn subject(&self, tables: Tables<'_>) -> Read<Subject> {
         let Some(old) = tables.node(self.node)? else { return Ok(Subject::default()) };
-        let new = self.without_evidence(&old);
+        let new = self.with_resolved_owner(&old, tables)?;
         let taken_from = (new.owner != old.owner).then_some(old.owner);
         Ok(Subject {
             owner: Some(new.owner),
@@ -138,6 +148,6 @@ impl ActionHandler for ReplaceNode {
 
     fn is_about(&self, actor: &ActorId, tables: Tables<'_>) -> Read<bool> {
         let is_owner = tables.node(self.node)?.is_some_and(|node| node.owner == *actor);
-        Ok(is_owner && self.owner.is_none_or(|owner| owner == *actor))
+        Ok(is_owner && self.new_owner(tables)?.is_none_or(|owner| owner == *actor))
     }
 }

@@ -78,10 +78,13 @@ fn facts(constitution: &Constitution) -> BTreeMap<String, String> {
     );
     add("protocol".into(), constitution.protocol_number().to_string());
     for (role, actor) in &constitution.actors {
-        let id = actor.certificate.actor_id().map_or_else(String::new, |id| id.to_hex());
+        let key = actor.certificate.actor_id();
+        let inherited = key.and_then(|key| constitution.inherited_ids.get(&key));
+        let id = inherited.map_or_else(String::new, |id| format!("ID {id}, "));
+        let key = key.map_or_else(String::new, |key| key.to_hex());
         let certificate = synod_crypto::sha256(&[actor.certificate.as_slice()]);
         let pins = if actor.pins == Pins::default() { String::new() } else { format!(", pins {}", short(&actor.pins)) };
-        add(format!("{role} {:?}", actor.name.as_str()), format!("key {id}, certificate {certificate}{pins}"));
+        add(format!("{role} {:?}", actor.name.as_str()), format!("{id}key {key}, certificate {certificate}{pins}"));
     }
     let names = constitution.names();
     for (slot, node) in &constitution.nodes {

@@ -94,8 +94,10 @@ struct ParsedNetwork {
 #[serde(deny_unknown_fields)]
 struct ParsedActor {
     name: Name,
-    /// Informational; must match the certificate if it is present.
+    /// Without `key`, it is informational, and must match the certificate if it is present.
     id: Option<String>,
+    /// The digest of the certificate's key, if that key has inherited `id`.
+    key: Option<ActorId>,
     certificate: Option<CertificateDer>,
     /// Replaces `certificate` in a founding document.
     certificate_file: Option<Spanned<String>>,
@@ -390,17 +392,30 @@ impl Reader<'_> {
 
     fn actor(&mut self, role: Role, actor: Spanned<ParsedActor>) {
         let at = actor.span().start;
-        let ParsedActor { name, id, certificate, certificate_file, pins } = actor.into_inner();
+        let ParsedActor { name, id, key, certificate, certificate_file, pins } = actor.into_inner();
         let Some(certificate) = self.certificate(at, certificate, certificate_file) else {
             return self.without_certificate.push(name);
         };
         let found = certificate.actor_id().map(|id| id.to_hex());
-        if id.is_some_and(|id| Some(id) != found) {
+        if let Some(key) = key {
+            self.inherited_id(at, id.as_deref(), key, &certificate);
+        } else if id.is_some_and(|id| Some(id) != found) {
             self.refuse(at, format!("the id of {:?} is not that of the certificate's key", name.as_str()));
         }
         let actors = &mut self.document.constitution.actors;
         self.document.places.insert(Location::Actor(actors.len()), at);
         actors.push((role, AddActor { name, certificate, pins }));
+    }
+
+    /// Records that `key`, the key of `certificate`, has inherited `id`.
+    fn inherited_id(&mut self, at: usize, id: Option<&str>, key: ActorId, certificate: &CertificateDer) {
+        if certificate.actor_id() != Some(key) {
+            return self.refuse(at, format!("{key} is not the digest of the certificate's key"));
+        }
+        let Some(id) = id.and_then(ActorId::from_hex) else {
+            return self.refuse(at, "an actor with `key` needs an `id` of 64 hexadecimal digits".into());
+        };
+        self.document.constitution.inherited_ids.insert(key, id);
     }
 
     fn node(&mut self, node: Spanned<ParsedNode>) {

@@ -62,8 +62,12 @@ impl Writer<'_> {
                 Role::Participant => "[participant]",
             });
             self.key("name", &actor.name);
-            if let Some(id) = actor.certificate.actor_id() {
+            if let Some(id) = constitution.id_of(actor) {
                 self.key("id", &id.to_hex());
+            }
+            if let Some(key) = actor.certificate.actor_id().filter(|key| constitution.inherited_ids.contains_key(key)) {
+                self.comment("This key has inherited the id from an earlier one. Name the actor by its id.");
+                self.key("key", &key.to_hex());
             }
             self.key("certificate", &actor.certificate);
             if actor.pins != Pins::default() {

@@ -52,7 +52,7 @@ record! {
         pub certificate: CertificateDer,
         /// Further conditions for leaf certificates.
         pub pins: Pins,
-        /// The seqno of the transaction that added the actor. Earlier ballots under the same key do not count.
+        /// The seqno of the transaction that added the actor, or gave it its key. Earlier ballots under its id do not count.
         pub since: u64,
     }
 }
@@ -183,7 +183,8 @@ impl CertificateDer {
         Certificate::from_der(self.0.to_vec())
     }
 
-    /// The id of the actor that holds the certificate's key. `None` if the bytes are not a certificate.
+    /// The digest of the certificate's key, which is its actor's id unless the key has
+    /// [inherited another](crate::Constitution::id_of). `None` if the bytes are not a certificate.
     pub fn actor_id(&self) -> Option<ActorId> {
         self.read().ok().map(|certificate| certificate.actor_id())
     }

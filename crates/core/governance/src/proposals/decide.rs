@@ -17,6 +17,7 @@ use crate::format::bounded::List;
 use crate::limits::{EVIDENCE_PER_PROPOSAL_MAX, EXPIRED_PER_TRANSACTION_MAX};
 use crate::policy::{Policy, Verdict};
 use crate::proposals::facts::Facts;
+use crate::proposals::succession::{auditor_policy, outdated_successions};
 use crate::proposals::tally::Tally;
 use crate::tables::{
     ABANDONED, DECIDED, DECISIONS, EXPIRING, Mark, NODES, NODES_PENDING, OPEN, PROPOSALS, ProposalId, Read, Tables,
@@ -27,8 +28,10 @@ use crate::tables::{
 ///
 /// Uses the policies and members from before the proposal's own actions.
 pub(crate) fn decide(work: &mut Work<'_>, id: ProposalId, proposal: &Proposal) -> Read<bool> {
-    let tally = Facts::read(work.tables())?.tally(id, proposal)?;
-    let policies: Vec<_> = evaluate(work.tables(), &proposal.actions, &tally)?;
+    let facts = Facts::read(work.tables())?;
+    let tally = facts.tally(id, proposal)?;
+    let mut policies = evaluate(work.tables(), &proposal.actions, &tally)?;
+    policies.extend(auditor_policy(work.tables(), &facts, id, proposal)?);
     if policies.iter().any(|policy| policy.verdict == Verdict::Rejected) {
         close(work, id, proposal, Status::Rejected, (&tally, policies), &[])?;
         return Ok(true);
@@ -39,6 +42,7 @@ pub(crate) fn decide(work: &mut Work<'_>, id: ProposalId, proposal: &Proposal) -
     // The actions were valid at submission, but may have become impossible.
     let mut scratch = Tx::resume(work.state, work.tx.writes().clone());
     let mut reasons = outdated_keys(work.state, proposal);
+    reasons.extend(outdated_successions(work.state, proposal)?);
     if reasons.is_empty() {
         reasons = apply_actions(&mut scratch, work.env, &proposal.actions)?;
     }
@@ -46,7 +50,10 @@ pub(crate) fn decide(work: &mut Work<'_>, id: ProposalId, proposal: &Proposal) -
         close(work, id, proposal, Status::Failed, (&tally, policies), &reasons)?;
         return Ok(true);
     }
-    let touched = proposal.actions.iter().flat_map(|action| action.handler().actors()).collect();
+    let mut touched = BTreeSet::new();
+    for action in proposal.actions.iter() {
+        touched.extend(action.handler().actors(Tables(&scratch))?);
+    }
     let changes = actor_changes(&touched, work.tables(), Tables(&scratch))?;
     work.tx = scratch;
     close(work, id, proposal, Status::Accepted, (&tally, policies), &[])?;
@@ -287,7 +294,7 @@ pub(crate) fn actor_changes(touched: &BTreeSet<ActorId>, before: Tables<'_>, aft
             }
             (None, Some(_)) => others.push(Event::ActorAdded { id }),
             (Some(old), Some(new)) if old != new => {
-                // An actor that was removed and added again within one proposal counts as a new one.
+                // The actor has a new key, or was removed and added again. Its open proposals end in both cases.
                 if old.since != new.since {
                     gone.insert(id);
                 }

@@ -132,6 +132,15 @@ impl<'t> Facts<'t> {
         ))
     }
 
+    /// Like [`Self::tally`], without automatic ballots.
+    pub fn signed_tally(&self, id: ProposalId) -> Read<Tally> {
+        let mut ballots = self.tables.ballots(id)?;
+        ballots.retain(|member, ballot| {
+            matches!(ballot.source, Source::Signed(_)) && self.counts_since(member, ballot.seqno)
+        });
+        Ok(Tally::new(self.members().map(|member| (*member, ballots.get(member).map(|ballot| ballot.choice)))))
+    }
+
     /// Whether `member` is a member and already was one at `seqno`.
     pub fn counts_since(&self, member: &ActorId, seqno: u64) -> bool {
         self.actors.get(member).is_some_and(|(role, since)| *role == Role::Member && seqno > *since)

@@ -6,4 +6,5 @@ pub mod facts;
 pub mod propose;
 pub mod rules;
 pub mod standing;
+pub mod succession;
 pub mod tally;

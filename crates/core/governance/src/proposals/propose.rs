@@ -155,7 +155,7 @@ fn check_may_propose(work: &Work<'_>, proposer: ActorId, role: Role, actions: &[
     for (place, action) in (1..).zip(actions) {
         let kind = action.kind();
         let may = role == Role::Member
-            || action.renews() == Some(proposer)
+            || action.renewed_actor(work.tables())? == Some(proposer)
             || (work.tables().proposers_of(kind)? == Proposers::Actors
                 && action.handler().is_about(&proposer, work.tables())?);
         if !may {

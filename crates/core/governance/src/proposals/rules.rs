@@ -10,6 +10,7 @@ use crate::identity::Caller;
 use crate::limits::{RULE_STEPS_MAX, SIGNED_BALLOT_BYTES_MAX, STANDING_RULES_MAX};
 use crate::proposals::ballot::cast;
 use crate::proposals::facts::Facts;
+use crate::proposals::succession::auditor_policy;
 use crate::proposals::tally::Choice;
 use crate::refused::Refused;
 use crate::request::Statement;
@@ -59,7 +60,8 @@ fn raise_counter(work: &mut Work<'_>, member: &ActorId, counter: u64) -> Result<
     if counter <= last {
         return Err(Refused::CounterNotAbove { counter, last });
     }
-    STANDING_COUNTERS.put(&mut work.tx, member, &counter);
+    let key = work.tables().key_of(member)?;
+    STANDING_COUNTERS.put(&mut work.tx, &key, &counter);
     Ok(())
 }
 
@@ -68,6 +70,10 @@ pub(crate) fn vote_by_rules(work: &mut Work<'_>, id: ProposalId, proposal: &Prop
     let mut ballots = Vec::new();
     let tables = work.tables();
     let facts = Facts::read(tables)?;
+    // No rule discloses an actor's data without its consent.
+    if auditor_policy(tables, &facts, id, proposal)?.is_some() {
+        return Ok(false);
+    }
     let cases = facts.cases(proposal, |owner| pending_before(work, id, owner))?;
     for member in facts.members() {
         let mut steps = RULE_STEPS_MAX;

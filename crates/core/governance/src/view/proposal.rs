@@ -8,6 +8,7 @@ use crate::actions::{Action, ActionKind};
 use crate::entries::{BallotRecord, Count, Decision, PolicyCount, Proposal, Source, Status};
 use crate::proposals::decide::{count, evaluate};
 use crate::proposals::facts::Facts;
+use crate::proposals::succession::{auditor_policy, successions};
 use crate::proposals::tally::Choice;
 use crate::tables::{ProposalId, Read, Tables};
 
@@ -141,7 +142,11 @@ pub fn proposal(
     let decision = tables.decision(id)?;
     let policies = match &decision {
         Some(decision) => decision.policies.to_vec(),
-        None => evaluate(tables, &proposal.actions, &facts.tally(id, &proposal)?)?,
+        None => {
+            let mut policies = evaluate(tables, &proposal.actions, &facts.tally(id, &proposal)?)?;
+            policies.extend(auditor_policy(tables, &facts, id, &proposal)?);
+            policies
+        }
     };
     let ballot = |(member, ballot): (ActorId, BallotRecord)| -> Read<BallotView> {
         let name = tables.actor(&member)?.map(|actor| actor.name.as_str().to_owned());
@@ -200,6 +205,11 @@ pub(super) fn summary(
             (status, count(&tally), reader.and_then(|reader| tally.of(reader)).flatten())
         }
     };
+    let mut lines = proposal.lines();
+    // For programs that vote by this view. A closed proposal has no actions, so its lines stay as they are stored.
+    for succession in successions(tables, &proposal.actions)? {
+        lines[succession.place].insert_str(0, "the new key will read everything: ");
+    }
     Ok(Summary {
         id,
         digest: proposal.digest.to_hex(),
@@ -207,7 +217,7 @@ pub(super) fn summary(
         proposer: proposal.proposer.to_hex(),
         proposer_name: proposal.proposer_name.as_str().to_owned(),
         kinds: proposal.kinds(),
-        summary: proposal.lines(),
+        summary: lines,
         note: proposal.note.as_str().to_owned(),
         submitted: Submitted { txid: as_of.txid_text(proposal.seqno), time: proposal.time },
         expires: proposal.expires,

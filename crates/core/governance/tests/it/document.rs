@@ -62,6 +62,7 @@ fn full() -> Constitution {
         firmware: Default::default(),
         sources: Default::default(),
         protocol: None,
+        inherited_ids: BTreeMap::new(),
         share_keys: [(a.id(), node("share", a.id()).public_key)].into(),
         network: NetworkEntry { name: name("harbour"), admin: AdminPart::Public },
         actors: vec![

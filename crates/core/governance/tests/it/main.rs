@@ -25,6 +25,7 @@ mod rules;
 mod shared_work;
 mod sources;
 mod story;
+mod succession;
 mod views;
 mod wide_area;
 mod world;

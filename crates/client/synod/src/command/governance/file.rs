@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use synod_files::FileError;
 use synod_governance::limits::{ADAPTER_SETTINGS_BYTES_MAX, PROPOSAL_BYTES_MAX};
 use synod_governance::{Action, ActionKind, Constitution, StandingRule};
+use synod_types::ActorId;
 use synod_types::text::{explain, line_of};
 use toml::{Spanned, Table, Value};
 
@@ -123,12 +124,14 @@ fn list_pins(table: &mut Table) {
     }
 }
 
-/// Replaces names by ids.
+/// Replaces names, and the digests of keys that have inherited an id, by ids.
 fn resolve(value: &mut Value, constitution: &Constitution) -> Result<(), String> {
     match value {
         Value::Table(table) => {
             for (key, value) in table.iter_mut() {
                 match value {
+                    // A node's evidence covers its owner, so that digest must stay. Nodes resolve it.
+                    Value::String(owner) if key.as_str() == "owner" && ActorId::from_hex(owner.as_str()).is_some() => {}
                     Value::String(name) if ["id", "owner"].contains(&key.as_str()) => *name = id(name, constitution)?,
                     Value::Array(names) if ["required", "proposer_is", "actors"].contains(&key.as_str()) => {
                         for name in names {
@@ -148,9 +151,8 @@ fn resolve(value: &mut Value, constitution: &Constitution) -> Result<(), String>
 }
 
 fn id(name: &str, constitution: &Constitution) -> Result<String, String> {
-    let is_id = name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit());
-    if is_id {
-        return Ok(name.to_owned());
+    if let Some(id_or_key) = ActorId::from_hex(name) {
+        return Ok(constitution.resolve_actor(&id_or_key).to_hex());
     }
     let found = constitution.actor_named(name).map(|id| id.to_hex());
     found.ok_or_else(|| format!("there is no actor {name:?}, and it is not an id of 64 hexadecimal digits"))
@@ -191,7 +193,6 @@ mod tests {
     use synod_governance::bounded::Name;
     use synod_governance::entries::{CertificateDer, Pins};
     use synod_governance::{ActionKind, AddActor, Role};
-    use synod_types::ActorId;
 
     use super::*;
 

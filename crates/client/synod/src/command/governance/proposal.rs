@@ -6,7 +6,7 @@ use serde_json::Value;
 use synod_client::governance::{Signer, Which, check_proposal, statement};
 use synod_client::now;
 use synod_crypto::random_bytes;
-use synod_describe::{evidence, proposal as show, settings_diff};
+use synod_describe::{evidence, proposal as show, settings_diff, succession};
 use synod_governance::bounded::{Blob, List, Note};
 use synod_governance::{Action, ProposalBody, Refused, Request, SetProtocol, WithdrawalBody};
 use synod_types::Digest;
@@ -126,6 +126,7 @@ async fn dry_run(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
             text.extend(changes.into_iter().flatten().map(|change| format!("  {change}\n")));
         }
     }
+    text += &succession::lines(&actions, &signer.constitution, now());
     text += &evidence::consequences(&actions, &signer.constitution, now());
     output::text(&text)
 }

@@ -35,8 +35,9 @@ pub async fn revoke(args: RevokeArgs, json: bool) -> Result<(), Failure> {
 
     // Nodes accept this certificate now. If they refuse it as revoked later, the list is in force.
     let in_force = session.governance.constitution().await?.view;
-    let actor = Signer::new(&in_force, session.certificates())?.actor;
-    let request = match sub_ca_chain(&list, &known, known.iter().find(|own| own.actor_id() == actor))? {
+    let signer = Signer::new(&in_force, session.certificates())?;
+    let registered = known.iter().find(|own| signer.constitution.actor_with_key(&own.actor_id()) == Some(signer.actor));
+    let request = match sub_ca_chain(&list, &known, registered)? {
         Some(chain) => Request::RevokeBelow { list: der.clone(), chain },
         None => Request::Revoke(der.clone()),
     };

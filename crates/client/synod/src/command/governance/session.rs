@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 use std::path::Path;
+use std::time::Duration;
 
 use rustls_pki_types::CertificateDer;
 use serde_json::json;
@@ -117,12 +118,14 @@ fn name_actors(refusal: &mut Refusal, constitution: &Constitution) {
     }
 }
 
-/// The actors with these IDs or names. Reads the constitution only for names.
+/// The actors with these IDs, names or digests of keys. Asks all nodes for the constitution, unless all are IDs.
 ///
 /// # Errors
 /// If no node responds, or no actor has one of the names.
 pub async fn actor_ids(governance: &Governance, actors: &[String]) -> Result<Vec<ActorId>, Failure> {
-    if let Some(ids) = actors.iter().map(|actor| ActorId::from_hex(actor)).collect() {
+    if let Some(ids) = actors.iter().map(|actor| ActorId::from_hex(actor)).collect::<Option<Vec<_>>>()
+        && !has_heirs_key(governance, &ids).await
+    {
         return Ok(ids);
     }
     let in_force = governance.agreed_constitution().await?.view;
@@ -130,10 +133,27 @@ pub async fn actor_ids(governance: &Governance, actors: &[String]) -> Result<Vec
     let id_of = |actor: &String| {
         let unknown =
             || Failure::new(format!("there is no actor {actor:?}"), "synod constitution show lists the actors");
-        ActorId::from_hex(actor).or_else(|| constitution.actor_named(actor)).ok_or_else(unknown)
+        match ActorId::from_hex(actor) {
+            Some(id_or_key) => Ok(constitution.resolve_actor(&id_or_key)),
+            None => constitution.actor_named(actor).ok_or_else(unknown),
+        }
     };
     actors.iter().map(id_of).collect()
 }
+
+/// Whether one node says that one of `ids` is the digest of a key that has inherited another ID. False without an answer, because
+/// commands with IDs also work where governance cannot be read.
+async fn has_heirs_key(governance: &Governance, ids: &[ActorId]) -> bool {
+    if ids.is_empty() {
+        return false;
+    }
+    let Ok(Ok(in_force)) = tokio::time::timeout(KEY_LOOKUP_WAIT, governance.constitution()).await else { return false };
+    let Ok(document) = Document::parse(&in_force.view.toml) else { return false };
+    ids.iter().any(|id| document.constitution().inherited_ids.contains_key(id))
+}
+
+/// How long a command waits for the constitution to check IDs. Without a leader, it never arrives.
+const KEY_LOOKUP_WAIT: Duration = Duration::from_millis(1_500);
 
 /// The transaction id of a write.
 ///

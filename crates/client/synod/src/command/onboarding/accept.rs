@@ -139,8 +139,8 @@ fn describe(home: &Home, invitation: &Invitation, constitution: &Constitution) -
     rules.retain(|table, _| !["member", "participant", "node"].contains(&table));
     let mut text = format!("{rules}\n");
     for (role, actor) in &constitution.actors {
-        let id = actor.certificate.actor_id().unwrap_or_default();
-        let you = if id == home.application.actor() { "  (you)" } else { "" };
+        let id = constitution.id_of(actor).unwrap_or_default();
+        let you = if actor.certificate.actor_id() == Some(home.application.actor()) { "  (you)" } else { "" };
         let pins = if actor.pins.is_empty() { "" } else { "  only with pinned certificates" };
         text += &format!("{:<11}  {id}  {:?}{pins}{you}\n", role.name(), actor.name.as_str());
     }

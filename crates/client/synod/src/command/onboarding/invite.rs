@@ -34,7 +34,7 @@ pub async fn invite(args: NetworkInviteArgs, json: bool) -> Result<(), Failure> 
     let signer = session.signer(None).await?;
     let constitution = &signer.constitution;
     let add_actor = if new.participant { Action::AddParticipant } else { Action::AddMember };
-    let actor = constitution.name_of(&new.actor()).is_none().then(|| add_actor(new.organisation.clone()));
+    let actor = constitution.actor_with_key(&new.actor()).is_none().then(|| add_actor(new.organisation.clone()));
     let node = Action::AddNode(new.node.clone()).for_protocol(constitution.protocol_number());
     eprint!("{}", evidence::lines(actor.as_slice(), &node, constitution, now()));
     let actions: Vec<_> = actor.into_iter().chain([node]).collect();

@@ -75,6 +75,23 @@ fn each_kind_of_action_has_a_row_or_its_own_test() {
 }
 
 #[test]
+fn a_new_key_reads_the_data_of_the_old_one() {
+    let world = World::start();
+    let old = world.participant();
+    let new = world.path("next");
+    world.run(&old, &["log", "put", "--key", "1", "--message", "own", "--reader", "member-1"]).succeeded();
+    let created = world.sandbox.synod(&["identity", "new", "--name", "next", "--json", "--out", new.to_str().unwrap()]);
+    let key = created.succeeded().json()["certificates"][0]["id"].as_str().unwrap().to_owned();
+    world.decide("[[action]]\naction = 'replace_participant'\nid = 'participant-1'\ncertificate_file = 'next.crt'");
+
+    for author in ["participant-1", key.as_str()] {
+        let read = world.run(&new, &["log", "get", "--key", "1", "--author", author]).succeeded();
+        assert_eq!(read.stdout.trim(), "own");
+    }
+    world.refused(&old, &["proposal", "list"], "NotAuthorized");
+}
+
+#[test]
 fn rules_for_clouds_are_shown_decided_and_compared() {
     let world = World::with_nodes(1);
     let run = |arguments: &[&str]| world.run(&world.member(1), arguments);
@@ -146,7 +163,10 @@ fn cloud_rows() -> [Row; 3] {
 }
 
 /// The actions that are tested with the features that they control.
-const WITH_OWN_TESTS: [&str; 15] = [
+const WITH_OWN_TESTS: [&str; 18] = [
+    "reset_member",
+    "link_actor",
+    "restore_actor",
     "accept_loss",
     "approve_source",
     "remove_source",

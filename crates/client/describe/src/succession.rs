@@ -1,0 +1,134 @@
+//! What a proposal does to the data of actors, for members who are about to vote.
+
+use synod_governance::protocol::LIFETIMES;
+use synod_governance::{Action, Constitution, ReplaceActor};
+use synod_types::{ActorId, Time};
+
+/// Who will read whose data after these actions, and who will lose its own.
+pub fn lines(actions: &[Action], constitution: &Constitution, now: Time) -> String {
+    let mut protocol = constitution.protocol_number();
+    let mut text = String::new();
+    for action in actions {
+        if let Action::SetProtocol(set) = action {
+            protocol = protocol.max(set.number);
+        }
+        text += &of_action(action, protocol, constitution);
+    }
+    text + &keys_in_settings(actions, constitution, now)
+}
+
+fn of_action(action: &Action, protocol: u32, constitution: &Constitution) -> String {
+    let name =
+        |id: &ActorId| constitution.name_of(id).map_or_else(|| format!("actor {id}"), |name| format!("{name:?}"));
+    match action {
+        Action::ReplaceMember(replace) | Action::ReplaceParticipant(replace) | Action::ResetMember(replace)
+            if changes_key(replace, constitution) =>
+        {
+            let actor = name(&replace.id);
+            if protocol < LIFETIMES || matches!(action, Action::ResetMember(_)) {
+                return line(
+                    "warning",
+                    &format!("{actor} gets a new ID, and loses its private data and its rights in adapters"),
+                );
+            }
+            line(
+                "discloses",
+                &format!("the new key will read everything of {actor}, and gets its ID and all its rights"),
+            )
+        }
+        Action::LinkActor(link) => {
+            let actor = name(&link.id);
+            let loss = format!("{actor} loses the data and rights of its present ID; restore_actor keeps both IDs");
+            inheritance(&format!("the key of {actor}"), &link.predecessor) + &line("warning", &loss)
+        }
+        Action::RestoreActor(restore) => inheritance("the new key", &restore.predecessor),
+        _ => String::new(),
+    }
+}
+
+fn changes_key(replace: &ReplaceActor, constitution: &Constitution) -> bool {
+    let key = replace.certificate.as_ref().and_then(|certificate| certificate.actor_id());
+    key.is_some_and(|key| constitution.actor_with_key(&key) != Some(replace.id))
+}
+
+fn inheritance(heir: &str, predecessor: &ActorId) -> String {
+    line(
+        "discloses",
+        &format!("{heir} will read everything of the former actor {predecessor}, and gets all its rights"),
+    ) + &line("warning", "nodes cannot check whose ID that was; synod proposal list --all shows earlier replacements")
+}
+
+/// Warns of new settings that name an actor by the digest of its key, where adapters expect its ID.
+fn keys_in_settings(actions: &[Action], constitution: &Constitution, now: Time) -> String {
+    let mut text = String::new();
+    if !actions.iter().any(|action| matches!(action, Action::SetAdapter(_))) {
+        return text;
+    }
+    let after = constitution.after(actions, now);
+    for action in actions {
+        let Action::SetAdapter(set) = action else { continue };
+        let settings = String::from_utf8_lossy(&set.settings).to_ascii_lowercase();
+        for (key, id) in &after.inherited_ids {
+            if settings.contains(&key.to_hex()) && after.name_of(key).is_none() {
+                let actor = after.name_of(id).unwrap_or_default();
+                text += &line(
+                    "warning",
+                    &format!("the settings name {key}, the key of {actor:?}; adapters know only its ID, {id}"),
+                );
+            }
+        }
+    }
+    text
+}
+
+fn line(name: &str, value: &str) -> String {
+    format!("{name:<10} {value}\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_crypto::ActorKey;
+    use synod_crypto::x509::{Validity, organisation_certificate};
+    use synod_governance::bounded::Name;
+    use synod_governance::entries::{CertificateDer, Pins};
+    use synod_governance::{AddActor, LinkActor, Role, SetProtocol};
+
+    use super::*;
+
+    const NOW: Time = Time(1_768_435_200_000_000);
+
+    fn certificate(seed: u8) -> CertificateDer {
+        CertificateDer::of(&organisation_certificate(
+            &ActorKey::from_seed(&[seed; 32]),
+            "Alpha",
+            Validity::days(NOW, 9),
+        ))
+    }
+
+    #[test]
+    fn ballots_say_who_will_read_everything() {
+        let id = certificate(1).actor_id().unwrap();
+        let replace = |seed| ReplaceActor { id, name: None, certificate: Some(certificate(seed)), pins: None };
+        let raise = Action::SetProtocol(SetProtocol { number: LIFETIMES });
+        let link = Action::LinkActor(LinkActor { id, predecessor: ActorId([7; 32]) });
+        // The protocol, the actions, and whether they disclose and lose data.
+        let rows = [
+            (LIFETIMES, vec![Action::ReplaceMember(replace(2))], true, false),
+            (LIFETIMES, vec![Action::ReplaceMember(replace(1))], false, false),
+            (LIFETIMES, vec![Action::ResetMember(replace(2))], false, true),
+            (LIFETIMES, vec![link], true, true),
+            (LIFETIMES - 1, vec![Action::ReplaceMember(replace(2))], false, true),
+            (LIFETIMES - 1, vec![raise, Action::ReplaceMember(replace(2))], true, false),
+        ];
+        for (protocol, actions, discloses, loses) in rows {
+            let mut constitution = Constitution::named(Name::new("net").unwrap());
+            constitution.protocol = Some(protocol);
+            let actor =
+                AddActor { name: Name::new("Alpha").unwrap(), certificate: certificate(1), pins: Pins::default() };
+            constitution.actors.push((Role::Member, actor));
+            let text = lines(&actions, &constitution, NOW);
+            assert_eq!(text.contains("will read everything"), discloses, "{text}");
+            assert_eq!(text.contains(" loses "), loses, "{text}");
+        }
+    }
+}
