@@ -109,6 +109,9 @@ impl ClientError {
             Self::FileNotValid { what: "certificate", .. } => {
                 "use a file with the leaf certificate and its issuers, as PEM, DER, PKCS #7 or PKCS #12"
             }
+            Self::FileNotValid { what: "file with the network's ID", .. } => {
+                "save the value of `network` from synod constitution show --json in it, or remove the file"
+            }
             Self::FileUnreadable { .. } => {
                 "set SYNOD_NODES (or --nodes) to the network.json that synod sandbox wrote, or to its directory"
             }

@@ -10,6 +10,7 @@ use rustls::sign::{CertifiedKey, SigningKey};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use synod_crypto::{Algorithm, Certificate};
 use synod_files::PrivateKey;
+use synod_types::Digest;
 
 use crate::ClientError;
 use crate::governance::statement::fixed_size;
@@ -21,6 +22,8 @@ use crate::pkcs11::{DeviceKey, Uri};
 pub struct Identity {
     pub(crate) certificates: Vec<CertificateDer<'static>>,
     key: Arc<Key>,
+    /// The network for which its owner lets it sign requests, if a [file](crate::NETWORK_ID_FILE) says so.
+    pub(crate) pinned_network: Option<Digest>,
 }
 
 enum Key {
@@ -32,7 +35,7 @@ enum Key {
 impl Identity {
     /// Creates an identity from DER data; the leaf certificate comes first.
     pub fn new(certificates: Vec<CertificateDer<'static>>, key: PrivateKeyDer<'static>) -> Self {
-        Self { certificates, key: Arc::new(Key::Memory(key)) }
+        Self { certificates, key: Arc::new(Key::Memory(key)), pinned_network: None }
     }
 
     /// Reads a certificate chain and its key, each as PEM, DER or PKCS #12. Both may be in one file. For a key in an HSM, the file
@@ -63,7 +66,11 @@ impl Identity {
             Some(own) => synod_files::starting_at(listed, own),
             None => synod_files::leaf_first(listed),
         };
-        Ok(Self { certificates: chain.iter().map(Certificate::to_pki).collect(), key: Arc::new(key) })
+        Ok(Self {
+            certificates: chain.iter().map(Certificate::to_pki).collect(),
+            key: Arc::new(key),
+            pinned_network: None,
+        })
     }
 
     /// The certificates in DER, leaf first.

@@ -53,7 +53,9 @@ pub use connection::Connection;
 pub use error::ClientError;
 pub use identity::Identity;
 pub use link::{Link, LinkError, Purpose, Transport};
-pub use network::{IdentityFiles, NETWORK_FILE, Network, NetworkFile, NodeEntry, NodeLine, service_text};
+pub use network::{
+    IdentityFiles, NETWORK_FILE, NETWORK_ID_FILE, Network, NetworkFile, NodeEntry, NodeLine, service_text,
+};
 pub use payloads::{PAYLOAD_SALT_SIZE, PayloadRecord};
 pub use proofs::ReportedProof;
 pub use receipt::{Certification, ReceiptError, Service, Verification, verify_receipt};

@@ -22,7 +22,7 @@ use std::path::{Path, PathBuf};
 use rustls_pki_types::CertificateDer;
 use serde::{Deserialize, Serialize};
 use synod_files::SMALL_FILE_BYTES_MAX;
-use synod_types::NodeId;
+use synod_types::{Digest, NodeId};
 
 use crate::{ClientError, Identity};
 
@@ -94,17 +94,30 @@ impl Network {
         }
         let nodes = resolve(nodes, encapsulate, path.as_ref(), &base)?;
         synod_keystore::install();
-        Ok(Self {
-            service: synod_files::certificates(&base.join(service_certificate))
-                .map_err(ClientError::of_file("service certificate"))?[0]
-                .to_pki(),
-            identity: match identity {
-                Some(path) => Identity::load_pair(path)?,
-                None => Identity::load(&base.join(own.certificate), &base.join(own.key))?,
-            },
-            nodes,
-        })
+        let service = synod_files::certificates(&base.join(service_certificate))
+            .map_err(ClientError::of_file("service certificate"))?[0]
+            .to_pki();
+        let mut identity = match identity {
+            Some(path) => Identity::load_pair(path)?,
+            None => Identity::load(&base.join(own.certificate), &base.join(own.key))?,
+        };
+        identity.pinned_network = read_network_id(&base.join(NETWORK_ID_FILE))?;
+        Ok(Self { service, identity, nodes })
     }
+}
+
+/// The ID in the file at `path`; `None` if there is no such file.
+fn read_network_id(path: &Path) -> Result<Option<Digest>, ClientError> {
+    let what = "file with the network's ID";
+    if !path.exists() {
+        return Ok(None);
+    }
+    let text = synod_files::text(path, SMALL_FILE_BYTES_MAX).map_err(ClientError::of_file(what))?;
+    let Some(id) = Digest::from_hex(text.trim()) else {
+        let reason = "it must contain 64 hexadecimal digits".to_owned();
+        return Err(ClientError::FileNotValid { what, path: path.to_path_buf(), reason });
+    };
+    Ok(Some(id))
 }
 
 /// Reads the network file at `path`, or in the directory at `path`. Returns it with the base directory of its paths.
@@ -249,6 +262,10 @@ impl NodeLine {
 /// The name of the network file in a network's directory.
 pub const NETWORK_FILE: &str = "network.json";
 
+/// The name of an optional file beside the network file. It contains the network's ID, with which a client can sign requests
+/// although it reaches only one node. The ID is not a field of the network file, because earlier releases refuse unknown fields.
+pub const NETWORK_ID_FILE: &str = "network.id";
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -293,6 +310,17 @@ mod tests {
             let message = load(text).unwrap_err().to_string();
             assert!(message.contains(reason), "{message}");
         }
+    }
+
+    #[test]
+    fn the_file_with_the_network_id_is_optional() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join(NETWORK_ID_FILE);
+        assert_eq!(read_network_id(&path).unwrap(), None);
+        std::fs::write(&path, format!("{}\n", Digest([7; 32]))).unwrap();
+        assert_eq!(read_network_id(&path).unwrap(), Some(Digest([7; 32])));
+        std::fs::write(&path, "0707").unwrap();
+        assert!(matches!(read_network_id(&path), Err(ClientError::FileNotValid { .. })));
     }
 
     #[test]

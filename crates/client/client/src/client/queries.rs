@@ -17,7 +17,7 @@ impl Client {
         let answers = self.send_to_all(&Request::get("/node/status")).await;
         let statuses: Vec<_> =
             answers.into_iter().map(|(node, answer)| (node, answer.and_then(|response| status(&response)))).collect();
-        self.inner.sign_for.learn(&statuses);
+        self.inner.sign_for.learn(&statuses, self.identity().pinned_network);
         statuses
     }
 

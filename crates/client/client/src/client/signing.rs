@@ -25,10 +25,15 @@ impl SignFor {
     }
 
     /// Adopts what most of the nodes say, if those are more than a third. A liar alone could collect signatures for another network.
-    pub(crate) fn learn(&self, statuses: &[(NodeId, Result<NodeStatus, LinkError>)]) {
+    /// One node suffices if it names the `pinned` network.
+    pub(crate) fn learn(&self, statuses: &[(NodeId, Result<NodeStatus, LinkError>)], pinned: Option<Digest>) {
         let mut votes = BTreeMap::<Option<Digest>, usize>::new();
         for status in statuses.iter().filter_map(|(_, status)| status.as_ref().ok()) {
             *votes.entry(status.sign_for.as_deref().and_then(Digest::from_hex)).or_default() += 1;
+        }
+        if pinned.is_some() && votes.contains_key(&pinned) {
+            *lock(&self.0) = pinned;
+            return;
         }
         let most = votes.into_iter().max_by_key(|(_, count)| *count);
         if let Some((network, _)) = most.filter(|(_, count)| Threshold::SigningNetwork.is_met(*count, statuses.len())) {

@@ -43,7 +43,7 @@ pub struct NetworkNewArgs {
     /// The directory of your own node, which starts the network.
     #[arg(long)]
     pub dir: PathBuf,
-    /// The directory for the files that all need: network.json, service.crt and genesis.toml.
+    /// The directory for the files that all need: network.json, network.id, service.crt and genesis.toml.
     #[arg(long)]
     pub out: PathBuf,
     /// Your identity for network.json: PATH.crt and PATH.key.

@@ -3,7 +3,7 @@
 use std::path::{Component, Path, PathBuf};
 
 use serde_json::json;
-use synod_client::{IdentityFiles, NETWORK_FILE, NetworkFile, NodeLine};
+use synod_client::{IdentityFiles, NETWORK_FILE, NETWORK_ID_FILE, NetworkFile, NodeLine};
 use synod_crypto::sha256;
 use synod_daemon::admission::Proposal;
 use synod_daemon::file::{Access, write};
@@ -57,6 +57,7 @@ pub fn new(args: &NetworkNewArgs, kits: &[AdapterKit], json: bool) -> Result<(),
     };
 
     write(&args.out.join(SERVICE_CERTIFICATE), service_certificate.as_bytes(), Access::Public)?;
+    write(&args.out.join(NETWORK_ID_FILE), format!("{network}\n").as_bytes(), Access::Public)?;
     write(&args.out.join(GENESIS), to_toml(&genesis.constitution).as_bytes(), Access::Public)?;
     let IdentityFiles { certificate, key } = IdentityFiles::of(&args.identity);
     let from_out = |file: &Path| relative(file, &args.out).hint("choose another file with --identity");

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! DIR/network.json      the network file for clients (SYNOD_NODES refers to it)
+//! DIR/network.id        the network's ID, for clients that sign requests
 //! DIR/service.crt       the service's certificate, pinned by clients
 //! DIR/genesis.toml      the initial constitution, informational
 //! DIR/accounts.json     development accounts and their keys
@@ -21,7 +22,7 @@ mod ports;
 use std::fs::{self, File, OpenOptions};
 use std::path::{Path, PathBuf};
 
-use synod_client::{IdentityFiles, NETWORK_FILE, Network, NetworkFile, NodeEntry, NodeLine};
+use synod_client::{IdentityFiles, NETWORK_FILE, NETWORK_ID_FILE, Network, NetworkFile, NodeEntry, NodeLine};
 use synod_daemon::file::{Access, keep_old, write, write_failure};
 use synod_daemon::node_dir::{LEDGER, NODE_CONFIG, SERVICE_CERTIFICATE};
 use synod_governance::document::Document;
@@ -146,6 +147,7 @@ impl NetworkDir {
                 write(&file, config.to_toml().as_bytes(), Access::Public)?;
             }
         }
+        write(&self.path.join(NETWORK_ID_FILE), format!("{network}\n").as_bytes(), Access::Public)?;
         self.write_network_file(nodes, &listen_addresses, args.identity.as_deref().map(identity_files).transpose()?)?;
         Ok(ports)
     }

@@ -87,7 +87,8 @@ impl From<Refusal> for Failure {
             Refusal::SignatureRequired => (
                 401,
                 "SignatureRequired",
-                "send the request through synod gateway or the client library, with a key on P-256 or P-384, or an Ed25519 key",
+                "send the request through synod gateway or the client library, with a key on P-256 or P-384, or an Ed25519 key; \
+                 if they reach at most a third of the nodes, save the network's ID as network.id beside the network file",
             ),
             Refusal::SignatureInvalid => (
                 401,

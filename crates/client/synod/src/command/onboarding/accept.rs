@@ -5,7 +5,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 
 use serde_json::json;
-use synod_client::{IdentityFiles, NETWORK_FILE, NetworkFile, NodeLine, Service};
+use synod_client::{IdentityFiles, NETWORK_FILE, NETWORK_ID_FILE, NetworkFile, NodeLine, Service};
 use synod_crypto::sha256;
 use synod_daemon::agreed::Agreed;
 use synod_daemon::file::{Access, write};
@@ -106,6 +106,7 @@ fn join(home: &Home, invitation: &Invitation, args: &NetworkAcceptArgs) -> Resul
     }
     write(&home.dir.join(SERVICE_CERTIFICATE), invitation.service_certificate.as_bytes(), Access::Public)?;
     write(&home.dir.join("accepted-constitution.toml"), invitation.constitution.as_bytes(), Access::Public)?;
+    write(&home.dir.join(NETWORK_ID_FILE), format!("{}\n", invitation.network).as_bytes(), Access::Public)?;
     home.node.set_network(invitation.network)?;
     let identity = IdentityFiles { certificate: format!("{DESK}.crt").into(), key: format!("{DESK}.key").into() };
     Ok(NetworkFile { service_certificate: SERVICE_CERTIFICATE.into(), identity, nodes: Vec::new(), encapsulate: false })
