@@ -120,6 +120,9 @@ impl Default for NodeProtocol {
 pub struct NodeWorker {
     /// Whether it responds.
     pub running: bool,
+    /// Whether it has failed to work for several seconds. The node then serves no applications, and hands over if it leads.
+    #[serde(default)]
+    pub stalled: bool,
     /// Whether the kernel filters its system calls. Otherwise it is not jailed.
     pub seccomp: bool,
     /// Whether Landlock confines it too.

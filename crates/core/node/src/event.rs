@@ -100,6 +100,8 @@ pub enum Event {
     Lie(crate::types::Lie),
     /// The free space on this node's machine has changed. A node starts with enough.
     FreeSpace(FreeSpace),
+    /// Whether the worker has stalled: for some seconds, it has not responded or not been running. A node starts with one that works.
+    WorkerStalled(bool),
     /// An [`Action::Snapshot`] has ended, with the result of [`Snapshot::seal`]; `None` if it could not be written.
     SnapshotEnded(Option<Checkpoint>),
     /// A node that starts needs forgotten keys. [`OldKeys`] reports the result.
@@ -203,7 +205,7 @@ pub enum Action {
     },
 }
 
-/// What an operator must know about accountability.
+/// What an operator must know about this node and its peers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Report {
     /// The node holds this proof. It replaces an earlier one against the same node for the same kind of offence.
@@ -219,6 +221,24 @@ pub enum Report {
         /// The reason.
         fault: EntryFault,
     },
+    /// This leader cannot serve, and has asked another voter to lead.
+    HandsOver {
+        /// That voter.
+        to: NodeId,
+        /// The reason.
+        fault: LocalFault,
+    },
+}
+
+/// A fault of this node that keeps it from serving as leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
+pub enum LocalFault {
+    /// See [`Event::WorkerStalled`].
+    #[error("its worker has stalled")]
+    WorkerStalled,
+    /// The record is damaged, in an archive that is offline, or not fetched yet.
+    #[error("it cannot read a record that a follower needs")]
+    RecordUnreadable,
 }
 
 /// Why a follower has refused an entry. It reveals nothing of the content.

@@ -20,7 +20,7 @@
 //! | modules | role |
 //! |---|---|
 //! | `node` | dispatches events, drives a write from admission to commit, and connects the parts |
-//! | `accountability`, `membership`, `key_manager`, `reads`, `continuity`, `cosigning` | the parts: each has private state, borrows the context, and returns what the node must do next |
+//! | `accountability`, `membership`, `key_manager`, `reads`, `continuity`, `cosigning`, `health` | the parts: each has private state, borrows the context, and returns what the node must do next |
 //! | `context` | the log, the governance tables, the engine, the generator and the queue of actions; only its methods change them |
 //! | `event`, `snapshot`, `resume` | events and actions, the work for other threads, and rollback detection |
 //! | `log` | seals and checks entries, and keeps the state after each |
@@ -40,6 +40,7 @@ mod continuity;
 mod cosigning;
 mod event;
 mod governance;
+mod health;
 mod key_manager;
 mod keys;
 mod log;
@@ -59,7 +60,7 @@ pub use clocks::Slew;
 pub use event::comparison::BlockExecutor;
 pub use event::opening::{Found, Opening};
 pub use event::reexecution::{Reexecuted, Reexecution};
-pub use event::{Action, EntryFault, Event, GovernanceCommitted, OldKeys, Report, RestoredHistory};
+pub use event::{Action, EntryFault, Event, GovernanceCommitted, LocalFault, OldKeys, Report, RestoredHistory};
 pub use governance::audit::{Audit, AuditRefused, Audited, Replayed};
 pub use governance::genesis::{Genesis, GenesisRefused, adapters_named};
 pub use governance::{refusal as governance_refusal, tables as governance_tables};

@@ -38,6 +38,7 @@ use crate::continuity::Continuity;
 use crate::cosigning::Cosigning;
 use crate::event::{Action, Event};
 use crate::governance::tables::GovernanceTables;
+use crate::health::Health;
 use crate::key_manager::{KeyManager, rotation};
 use crate::log::chain::Position;
 use crate::membership::ignored_leader::IgnoredLeader;
@@ -75,6 +76,7 @@ pub struct Node {
     accountability: Accountability,
     validation: Validation,
     cosigning: Cosigning,
+    health: Health,
     ignored_leader: IgnoredLeader,
     host_clocks: HostClocks,
     unlisted_peers: UnlistedPeers,
@@ -172,6 +174,7 @@ impl Node {
             #[cfg(feature = "adversary")]
             Event::Lie(lie) => self.cx.begin_lying(lie),
             Event::FreeSpace(space) => self.on_free_space(now, space),
+            Event::WorkerStalled(is_stalled) => self.health.set_worker_stalled(is_stalled),
             Event::SnapshotEnded(checkpoint) => self.snapshots.ended(checkpoint),
             Event::KeyRenewal(renewal) => self.request_one_of(now, &[Request::RenewKey(*renewal)]),
             Event::Deposits(terms, deposits) => self.on_deposits(now, &terms, &deposits),
@@ -397,6 +400,9 @@ impl Node {
         self.drain_effects(now);
         self.follow_election_timeout();
         self.review_routes(now);
+        if !self.stopped {
+            self.health.review(now, &mut self.cx);
+        }
         self.drain_effects(now);
         self.count_confirmations();
         self.cosign(now);
@@ -494,6 +500,7 @@ impl Node {
     fn on_role_changed(&mut self, now: Time, role: synod_consensus::Role, view: View, leader: Option<NodeId>) {
         self.stop_leading();
         self.cosigning.on_role_changed();
+        self.health.on_role_changed(now, &self.cx, view, leader);
         if let (Some(unconfirmed_peers), Some(_)) = (&mut self.promises.unconfirmed_peers, leader) {
             unconfirmed_peers.note_view(view);
         }
@@ -515,7 +522,7 @@ impl Node {
             if self.accountability.is_reading_header(ticket) {
                 return self.accountability.on_header_read(from, records.into_iter().next());
             }
-            return self.on_peer_records(from, records);
+            return self.on_peer_records(now, from, records);
         }
         if let Some(OldKeysNeeded) = self.reads.on_block_read(&mut self.cx, &mut self.requests, ticket, records) {
             self.keys.need_old_keys(now, &self.cx);

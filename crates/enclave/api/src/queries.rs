@@ -72,6 +72,7 @@ async fn status_reply(service: &Service, status: &Status) -> Reply {
         "links": service.telemetry.links.json(),
         "worker": {
             "running": health.is_some(),
+            "stalled": worker.is_stalled(),
             "seccomp": worker.confinement().seccomp,
             "landlock": worker.confinement().landlock,
             "restarts": service.telemetry.metrics.worker_restarts.get(),

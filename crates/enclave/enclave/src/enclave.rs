@@ -261,6 +261,7 @@ impl Enclave {
         let handle = service.committed.worker.clone();
         let client_runtime = runtime.handle().clone();
         let worker = handle.attach(worker, &client_runtime, |_, _| Ok(())).map_err(EnclaveError::Worker)?;
+        client_runtime.spawn(supervisor::report_stalls(handle.clone(), port.manager.clone()));
         let to_host = Arc::clone(&host);
         spawn("supervisor", &host, move || {
             if let Err(error) = supervisor.run(worker, &client_runtime) {

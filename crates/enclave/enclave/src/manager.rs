@@ -257,6 +257,10 @@ impl Manager {
                 let hint = "see Troubleshooting in the manual";
                 tracing::warn!(%leader, %index, reason = %fault, hint, "this node refuses an entry of a leader");
             }
+            Report::HandsOver { to, fault } => {
+                let hint = "see synod node status, and the earlier warnings of this node";
+                tracing::warn!(%to, reason = %fault, hint, "this leader cannot serve, and hands over");
+            }
         }
     }
 

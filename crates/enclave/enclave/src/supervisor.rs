@@ -13,6 +13,7 @@ use synod_crypto::LedgerKeys;
 use synod_jail::{Attached, Launcher, Loader, PendingReexecution, WorkerHandle};
 use synod_node::{Action, CommitPoint, Config, Event, Refusal, Start};
 use synod_peers::{KeyProvider, StoredLedger};
+use synod_transport::ManagerPort;
 use synod_types::boundary::LogRecord;
 use synod_types::{NodeId, Untrusted};
 use tokio::runtime::{Builder, Handle};
@@ -124,6 +125,20 @@ pub fn launch(launcher: &Launcher, handle: &WorkerHandle, snapshots: Option<&Sna
         tracing::warn!(target: LOG_TARGET, worker, seccomp = false, landlock, hint, "the worker is not jailed");
     }
     Ok(loader)
+}
+
+/// Tells the node and its operator when the worker stalls and when one serves again, until the task is dropped.
+pub async fn report_stalls(handle: WorkerHandle, manager: ManagerPort) {
+    let report = move |is_stalled: bool| {
+        if is_stalled {
+            let hint = "the node replaces a worker that hangs for a minute; check the machine's memory and load";
+            tracing::warn!(target: LOG_TARGET, hint, "the worker has stalled; this node serves no applications");
+        } else {
+            tracing::info!(target: LOG_TARGET, "the worker serves again");
+        }
+        manager.event(Event::WorkerStalled(is_stalled));
+    };
+    handle.watch_for_stalls(report).await;
 }
 
 /// Ends the worker of a node that has stopped, after the last responses have passed it.

@@ -250,6 +250,11 @@ impl World {
         self.machine(node).disk.faults.reads_corrupted_ppm = per_million;
     }
 
+    /// Sets how many reads in a million fail.
+    pub fn fail_reads(&mut self, node: NodeId, per_million: u32) {
+        self.machine(node).disk.faults.read_fails_ppm = per_million;
+    }
+
     /// Sets the duration of a node's syncs.
     pub fn slow_syncs(&mut self, node: NodeId, micros: u64) {
         self.machine(node).disk.faults.sync = Delay { min: micros, max: micros };

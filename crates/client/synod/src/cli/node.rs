@@ -87,7 +87,7 @@ pub enum NodeCommand {
     /// answer has null for all but id, url, dir and problem, which says why, and "state" and "keys" are null if no node reports
     /// them. "pause": {"after", "root"} appears while the network waits for a vote after a stop of all nodes. Exit status 1 if one did not answer.
     ///
-    /// Each node also has "worker": {"running", "seccomp", "landlock", "restarts"}, or null.
+    /// Each node also has "worker": {"running", "stalled", "seccomp", "landlock", "restarts"}, or null.
     /// A warning appears if the worker, the process that runs adapters, is down or not jailed.
     ///
     /// A connected node has "links": [{"peer", "round_trip_us", "sent_bytes_per_second", "lag_entries"}].

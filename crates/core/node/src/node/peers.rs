@@ -267,7 +267,7 @@ impl Node {
 
     /// Passes records for a lagging follower to the engine, up to the first one that is not authentic: the follower
     /// would reject it, and the engine would send it again and again.
-    pub(super) fn on_peer_records(&mut self, from: LogIndex, records: Vec<Untrusted<LogRecord>>) {
+    pub(super) fn on_peer_records(&mut self, now: Time, from: LogIndex, records: Vec<Untrusted<LogRecord>>) {
         let Some(consensus) = self.cx.consensus() else { return };
         let mut sound = Vec::with_capacity(records.len());
         for (index, record) in (from.0..).map(LogIndex).zip(records) {
@@ -287,5 +287,10 @@ impl Node {
         let consensus = self.cx.consensus_mut().expect("the engine was running above");
         // If no record is authentic, the engine asks again later. It rejects records that it did not ask for.
         let _ = consensus.records_read(from, &sound);
+        if sound.is_empty() {
+            self.health.on_read_failed(now, &mut self.cx, from);
+        } else {
+            self.health.on_read(from);
+        }
     }
 }

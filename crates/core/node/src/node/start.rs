@@ -27,6 +27,7 @@ use crate::cosigning::Cosigning;
 use crate::event::Action;
 use crate::governance::settings::SettingsProgress;
 use crate::governance::tables::GovernanceTables;
+use crate::health::Health;
 use crate::key_manager::KeyManager;
 use crate::keys::recovery::KeyRecords;
 use crate::log::Log;
@@ -221,6 +222,7 @@ impl Start {
             accountability: Accountability::new(synod_crypto::sha256(&[b"synod launch", &config.seed])),
             validation: Validation::default(),
             cosigning: Cosigning::default(),
+            health: Health::default(),
             ignored_leader: IgnoredLeader::default(),
             host_clocks: HostClocks::default(),
             unlisted_peers: UnlistedPeers::default(),

@@ -13,6 +13,7 @@ mod forwarding;
 mod gas;
 mod governance;
 mod harness;
+mod health;
 mod interrupted;
 mod keys;
 mod leases;

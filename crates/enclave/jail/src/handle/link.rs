@@ -6,6 +6,7 @@
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use synod_transport::Lock;
@@ -28,13 +29,15 @@ pub struct Link {
     pub calls: Arc<Calls<Option<Bytes>>>,
     /// `None` once the link is closed.
     pub unsent: Lock<Option<Vec<u8>>>,
+    /// See [`super::stalls`].
+    pub is_stalled: AtomicBool,
     more: Notify,
 }
 
 /// Why a query has no answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QueryFailed {
-    /// The worker has ended, and the next one is not ready. The query may be the cause, so the node does not repeat it.
+    /// The worker has stalled, or it has ended and the next one is not ready. The query may be the cause, so the node does not repeat it.
     #[error("the worker of this node is restarting")]
     Unavailable,
     /// The adapter has panicked.
@@ -49,6 +52,7 @@ impl Link {
             published,
             calls: Arc::default(),
             unsent: Lock::new(Some(Vec::new())),
+            is_stalled: AtomicBool::new(false),
             more: Notify::new(),
         })
     }
@@ -75,6 +79,11 @@ impl Link {
 
     /// Queues a query. `kept` is dropped when the worker has answered, even if the caller is gone by then.
     pub fn send(&self, query: &Query, kept: Kept) -> Result<Call<Option<Bytes>>, QueryFailed> {
+        // A client can ask another node. The node's own queries have no other worker, and show when this one responds again.
+        let is_own = matches!(query, Query::Health | Query::Companion { .. });
+        if !is_own && self.is_stalled.load(Ordering::Relaxed) {
+            return Err(QueryFailed::Unavailable);
+        }
         let mut unsent = self.unsent.lock();
         let frames =
             unsent.as_mut().filter(|frames| frames.len() < UNSENT_BYTES_MAX).ok_or(QueryFailed::Unavailable)?;

@@ -12,6 +12,7 @@ mod outlet;
 mod process;
 mod published;
 mod queries;
+mod stalls;
 mod supervision;
 #[cfg(test)]
 mod tests;

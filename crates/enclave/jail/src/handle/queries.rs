@@ -133,6 +133,14 @@ impl WorkerHandle {
 
     /// What operators and members must learn of the state.
     pub async fn health(&self) -> Result<Health, QueryFailed> {
+        if self.is_stalled() {
+            return Err(QueryFailed::Unavailable);
+        }
+        self.ping().await
+    }
+
+    /// Like [`Self::health`], but also asks a worker that has stalled.
+    pub(super) async fn ping(&self) -> Result<Health, QueryFailed> {
         self.value(&Query::Health, Some).await
     }
 

@@ -102,23 +102,18 @@ impl WorkerHandle {
 
     /// Fails if the worker hangs.
     async fn watch(self, link: Arc<Link>) -> io::Result<()> {
-        let progress = || {
-            let commands = self.0.commands.lock();
-            let is_busy = commands.journal.is_executing() || self.published() < commands.committed.seqno;
-            is_busy.then(|| (commands.results, self.published()))
-        };
         let watchdog = &link.process.watchdog;
         let ping = async {
             while link.is_open() {
                 sleep(CHECK_INTERVAL).await;
-                let _ = self.health().await;
+                let _ = self.ping().await;
             }
         };
         let check = async {
             let mut before = None;
             let mut _executor = None;
             while !watchdog.check() {
-                if std::mem::replace(&mut before, progress()) != before {
+                if std::mem::replace(&mut before, self.progress()) != before {
                     _executor = before.map(|_| watchdog.begin_wait());
                 }
                 sleep(CHECK_INTERVAL).await;

@@ -4,11 +4,13 @@ use synod_client::NodeWorker;
 
 /// The warning for a worker that is down or not jailed.
 pub fn warning(node: u64, worker: NodeWorker) -> Option<String> {
-    let (problem, hint) = if !worker.running {
+    let (problem, hint) = if worker.stalled {
         (
-            "does not respond",
-            "the node replaces it within a minute; if the node leads, restart it so that writes continue",
+            "does not respond, so the node serves no applications",
+            "the node replaces it within a minute, and lets another voter lead; check the machine's memory and load",
         )
+    } else if !worker.running {
+        ("does not respond", "the node replaces it within a minute")
     } else if !worker.seccomp {
         (
             "is not jailed",
@@ -36,5 +38,13 @@ mod tests {
             let warning = warning(2, serde_json::from_value(worker).unwrap());
             assert_eq!(warning.as_deref().and_then(|text| text.lines().next()), expected);
         }
+    }
+
+    #[test]
+    fn a_stalled_worker_is_named_with_its_consequence() {
+        let worker =
+            serde_json::json!({ "running": false, "stalled": true, "seccomp": true, "landlock": true, "restarts": 0 });
+        let warning = warning(2, serde_json::from_value(worker).unwrap()).unwrap();
+        assert!(warning.contains("node 2 does not respond, so the node serves no applications"), "{warning}");
     }
 }

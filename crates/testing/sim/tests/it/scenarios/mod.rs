@@ -4,6 +4,7 @@ mod accountability;
 mod catching_up;
 mod cosigning;
 mod disks;
+mod health;
 mod hostile;
 mod kills;
 mod leaders;
