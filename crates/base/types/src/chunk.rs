@@ -26,4 +26,4 @@ mod scan;
 pub use format::{
     FILE_HEADER_SIZE, FileHeader, RECORD_OVERHEAD, START_SIZE, append_record, file_name, parse_file_name,
 };
-pub use scan::{Damage, DamageReason, Placed, Scan, Tail, read_record, read_start};
+pub use scan::{Damage, DamageReason, Placed, Scan, Tail, find_record, read_record, read_start};

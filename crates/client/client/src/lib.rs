@@ -63,8 +63,8 @@ pub use request::{Method, Request};
 pub use response::{ErrorBody, Response};
 pub use service::{KnownKey, NodeKeyReport, ServiceCertificates, ServiceInForce};
 pub use status::{
-    ActorUsage, CertificateExpiring, CosignerDigests, Growth, NodeLink, NodeProtocol, NodeStatus, NodeWorker, Outcome,
-    SettingsRefused, StateUsage, Trend,
+    ActorUsage, CertificateExpiring, CosignerDigests, DamagedFile, Growth, NodeLink, NodeProtocol, NodeStatus,
+    NodeWorker, Outcome, SettingsRefused, StateUsage, Trend,
 };
 pub use synod_crypto::RequestIds;
 pub use tls::tls_config;

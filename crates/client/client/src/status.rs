@@ -131,6 +131,16 @@ pub struct NodeWorker {
     pub restarts: u64,
 }
 
+/// A file of a node's ledger in which the node has found damage since its start.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct DamagedFile {
+    /// Its name in the ledger's directory.
+    pub name: String,
+    /// Whether the node has fetched the damaged records again.
+    pub repaired: bool,
+}
+
 /// Why an adapter has refused its latest settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettingsRefused {

@@ -30,6 +30,8 @@ pub const PROVISION: &str = "synod::provision";
 pub const KEY_REQUESTS: &str = "synod::provision::requests";
 /// The records that a node fetches after it has joined from a snapshot.
 pub const OLDER_RECORDS: &str = "synod::provision::older_records";
+/// The damaged files of the ledger, and their repair.
+pub const REPAIR: &str = "synod::provision::repair";
 /// The approvals of a recovery.
 pub const APPROVALS: &str = "synod::provision::approvals";
 /// The checks of the processor's endorsements.

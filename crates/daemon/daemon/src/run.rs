@@ -11,7 +11,8 @@ use std::{fs, thread};
 
 use synod_companion::CompanionKit;
 use synod_enclave::{Enclave, EnclaveError, Launcher, Setup, SnapshotSettings, StartingNode};
-use synod_host::{Acceptor, Host, HostError, LedgerError, explained, terminated};
+use synod_host::{Acceptor, Host, HostError, LedgerError, NodeConfig, explained, terminated};
+use synod_types::LogIndex;
 use synod_types::boundary::{Listener, Restart, ToHost};
 use synod_worker::AdapterKit;
 use tokio::runtime::Builder;
@@ -22,7 +23,7 @@ use crate::admission::{create_keys_at_start, replace_unreadable_key};
 use crate::agreed::Agreed;
 use crate::failure::{DISK_FAILED, Failure, Hint, REFUSED, cannot_read, unwritable};
 use crate::node_dir::{DISK, NEXT_SLOT_KEY_FILE, NodeDir, OPERATOR_KEY, SLOT_CERTIFICATE};
-use crate::provision::{self, Fetcher, NEXT_KEY, SlotKey, is_caused_by_gap};
+use crate::provision::{self, Fetcher, NEXT_KEY, Repairer, Scanner, SlotKey, is_caused_by_gap};
 use crate::setup::{Orders, Routes};
 use crate::{decryptor, log, platform, vm};
 
@@ -75,18 +76,23 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     if let Some(disk) = &options.vm_disk {
         vm::store(dir, &load()?, disk)?;
     }
-    let mut host = Host::open(load()?).map_err(|error| host_failure(&error))?;
+    let (mut host, repaired) = open_host(dir, &load()?)?;
     let platform = Arc::new(platform::of_node(dir)?);
     let (orders, order_port) = Orders::new(dir, options.vm_disk.as_deref(), &platform, kits);
     let slot = SlotKey::read_current(dir, &platform)?;
     let routes = is_unattended.then(|| Routes::new(dir, slot.key.verifying_key().actor_id(), &host, order_port));
     let Supervision { starting, is_asked_to_stop } = Supervision::start(options, &host, slot, routes.transpose()?)?;
     let fetch_first = |host: &Host| fetch_and_start_again(Fetcher::of(dir, &platform, host), &is_asked_to_stop);
-    let keys = match orders.unlock(&mut host, until_true(is_asked_to_stop.clone())) {
+    let repair_first = |host: &mut Host, failure: Failure| {
+        let repairer = Repairer::new(dir, &platform, host.ledger_files());
+        repair_and_start_again(&repairer, failure, options, &is_asked_to_stop)
+    };
+    let unlocked = orders.unlock(&mut host, until_true(is_asked_to_stop.clone()));
+    let keys = match unlocked {
         Ok(Some(keys)) => keys,
         Ok(None) => return Ok(()),
         Err(failure) if is_caused_by_gap(failure.error()) => return fetch_first(&host),
-        Err(failure) => return Err(failure),
+        Err(failure) => return repair_first(&mut host, failure),
     };
     // The addresses of other nodes may have been added.
     let config = load()?;
@@ -142,7 +148,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         }
         Err(error @ EnclaveError::LedgerUnreadable(_)) => {
             let hint = "make the ledger and its archive readable; synod ledger verify names a damaged file";
-            return Err(Failure::new(error, hint));
+            return repair_first(&mut host, Failure::new(error, hint));
         }
         Err(error) if dir.join(NEXT_SLOT_KEY_FILE.0).exists() => return Err(Failure::new(error, NEXT_KEY)),
         Err(error) => return Err(Failure::new(error, COMPARE)),
@@ -154,6 +160,12 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         let fetch = move || fetcher.run(|missing| port.report_missing_records(missing), std::future::pending());
         thread::Builder::new().name("older records".into()).spawn(fetch).hint(THREADS)?;
     }
+    let scanner = Scanner::new(Repairer::new(dir, &platform, host.ledger_files()));
+    let port = enclave.port();
+    repaired.into_iter().for_each(|file| port.report_damaged_file(file, true));
+    // It ends with the process, which a repair survives at any step.
+    let scan = move || scanner.run(|file, is_repaired| port.report_damaged_file(file, is_repaired));
+    thread::Builder::new().name("ledger scan".into()).spawn(scan).hint(THREADS)?;
     drop(starting);
     let _pid = PidFile::write(dir)?;
     tracing::info!(target: log::RUN, node = %enclave.id(), pid = std::process::id(), %clients, %peers, "the node is running");
@@ -176,6 +188,50 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         "start the node again; if it stops again, see its log"
     };
     Err(Failure::new(format!("the node stopped: {reason}"), hint))
+}
+
+/// Opens the host, and repairs the files that it refuses as damaged. Also returns these files.
+fn open_host(dir: &NodeDir, config: &NodeConfig) -> Result<(Host, Vec<LogIndex>), Failure> {
+    let mut repaired: Vec<LogIndex> = Vec::new();
+    // Each round repairs another file.
+    loop {
+        let error = match Host::open(config.clone()) {
+            Ok(host) => return Ok((host, repaired)),
+            Err(error) => error,
+        };
+        let HostError::Ledger(cause) = &error else { return Err(host_failure(&error)) };
+        if cause.path().is_none() {
+            return Err(host_failure(&error));
+        }
+        // The first error tells the operator more than this one would.
+        let Ok(files) = Host::files_of_unopened(config) else { return Err(host_failure(&error)) };
+        let platform = Arc::new(platform::of_node(dir)?);
+        let more = Repairer::new(dir, &platform, files).repair_cause_of(cause);
+        if more.iter().all(|file| repaired.contains(file)) {
+            return Err(host_failure(&error));
+        }
+        repaired.extend(more);
+    }
+}
+
+/// For a node whose start has failed. If the cause is a damaged file that peers can replace, the next start gets further.
+fn repair_and_start_again(
+    repairer: &Repairer,
+    failure: Failure,
+    options: &RunOptions,
+    is_asked_to_stop: &watch::Receiver<bool>,
+) -> Result<(), Failure> {
+    if repairer.repair_cause_of(failure.error()).is_empty() {
+        return Err(failure);
+    }
+    if *is_asked_to_stop.borrow() {
+        return Ok(());
+    }
+    // In a VM, the enclave is the whole machine.
+    if options.vm_disk.is_some() {
+        return Err(Failure::new("the node has repaired its ledger", "start the node again"));
+    }
+    Err(start_again())
 }
 
 /// For a node whose ledger has a gap, and that has no usable snapshot after it.
@@ -318,7 +374,7 @@ fn host_hint(error: &HostError) -> &'static str {
             "make the archive readable: without a usable snapshot, the node applies the whole ledger"
         }
         HostError::Ledger(LedgerError::FileDamaged { .. } | LedgerError::FileCutShort { .. }) => {
-            "replace the file with that of another stopped node; see Troubleshooting in the manual"
+            "start the other nodes first, or replace the file with that of another stopped node; see Troubleshooting in the manual"
         }
         HostError::Ledger(_) => "check whether another process runs this node; synod ledger verify checks its files",
     }

@@ -100,6 +100,10 @@ async fn status_reply(service: &Service, status: &Status) -> Reply {
     if let missing @ 1.. = service.telemetry.metrics.records_missing.get() {
         shown["missing_records"] = missing.into();
     }
+    let damaged_files = service.telemetry.damaged_files.json();
+    if !damaged_files.is_empty() {
+        shown["damaged_files"] = damaged_files.into();
+    }
     let refused = |(adapter, refused): (AdapterId, SettingsRefused)| {
         let decided = service.committed.governance.txid_of(refused.decided_at).map(|txid| txid.to_string());
         serde_json::json!({ "adapter": worker.name(adapter), "decided": decided, "reason": refused.reason })

@@ -154,6 +154,13 @@ impl EnclavePort {
         self.manager.event(Event::Holding(synod_governance::gate::Holding::Records { are_missing: count > 0 }));
     }
 
+    /// Tells operators that the ledger's file that begins with the record `file` is damaged, or is repaired.
+    pub fn report_damaged_file(&self, file: LogIndex, is_repaired: bool) {
+        let telemetry = &self.sessions.service.telemetry;
+        let damaged = telemetry.damaged_files.note(file, is_repaired);
+        telemetry.metrics.files_damaged.set(damaged as u64);
+    }
+
     /// Routes a message to the manager or to the sessions.
     pub fn send(&self, message: ToEnclave) {
         match message {

@@ -35,6 +35,8 @@ pub fn run(
             sink(ToEnclave::FreeSpace(space));
         }
         reads.expire(&mut ledger);
+        ledger.close_gap();
+        ledger.publish_files();
         let mut next = match jobs.recv_timeout(MEASURE_IDLE_EVERY) {
             Ok(job) => job,
             Err(RecvTimeoutError::Timeout) => continue,

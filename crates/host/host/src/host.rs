@@ -23,7 +23,7 @@ use crate::connection_limits::ConnectionLimits;
 use crate::disk::{self, Job};
 use crate::disk_space::SpaceMonitor;
 use crate::ledger::device::is_device;
-use crate::ledger::{Gap, Ledger, RecordReader, Records};
+use crate::ledger::{Gap, Ledger, LedgerFiles, RecordReader, Records};
 use crate::ledger_reads::LedgerReads;
 use crate::lock::Lock;
 use crate::network::{Network, Sink};
@@ -180,6 +180,21 @@ impl Host {
     /// Reads the records on disk, also while the node runs.
     pub fn record_reader(&self) -> RecordReader {
         self.ledger.reader()
+    }
+
+    /// The ledger's files, to check and repair them, also while the node runs.
+    pub fn ledger_files(&mut self) -> LedgerFiles {
+        self.ledger.share_files(Arc::clone(&self.snapshots))
+    }
+
+    /// Like [`Self::ledger_files`], if [`Self::open`] has refused a damaged file. They lock the directory.
+    ///
+    /// # Errors
+    /// If another process has locked the directory, or the ledger is on a raw device.
+    pub fn files_of_unopened(config: &NodeConfig) -> Result<LedgerFiles, HostError> {
+        let NodeConfig { directory, network, disk_reserve_mib, .. } = config;
+        let snapshots = Arc::new(SealedDirectory::new(directory, Kind::Snapshot, config.fsync(), *disk_reserve_mib));
+        Ok(LedgerFiles::of_directory(directory, *network, config.fsync(), snapshots)?)
     }
 
     /// Whether the ledger has only the genesis block.

@@ -78,7 +78,8 @@ impl Results {
         let records = records.map_err(|error| {
             let mut reported = self.reported.lock();
             if reported.len() < REPORTS_MAX && reported.insert(error.to_string()) {
-                tracing::warn!(error = %explained(&error), "the ledger could not be read");
+                let hint = "if a file is damaged, the node fetches its records again; check the disk";
+                tracing::warn!(error = %explained(&error), hint, "the ledger could not be read");
             }
             ReadFailed::Unreadable
         });

@@ -58,6 +58,6 @@ pub use error::{HostError, explained};
 pub use host::{Host, HostPort, terminated};
 pub use ledger::device::LEDGER_START;
 pub use ledger::{
-    Gap, GapWriter, LedgerError, RecordReader, Records, begin_ledger, copy_ledger, extend_ledger, has_gap, is_vacant,
-    move_ledger, write_ledger,
+    DamagedPart, Gap, GapWriter, LedgerError, LedgerFiles, RecordReader, Records, begin_ledger, copy_ledger,
+    extend_ledger, has_gap, is_vacant, move_ledger, write_ledger,
 };

@@ -164,7 +164,7 @@ fn array<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
 
 const FILE_MAGIC: &[u8; 8] = b"SYNODLOG";
 const VERSION: u16 = 1;
-const RECORD_MAGIC: &[u8; 4] = b"SYNR";
+pub(super) const RECORD_MAGIC: &[u8; 4] = b"SYNR";
 pub(super) const RECORD_HEADER_SIZE: usize = 48;
 /// Contains no zero byte; see the module's documentation.
 pub(super) const RECORD_END: &[u8; 4] = b"END\n";

@@ -5,7 +5,9 @@ use bytes::Bytes;
 use crate::boundary::LogRecord;
 use crate::{LogIndex, Seqno};
 
-use super::format::{FILE_HEADER_SIZE, FileHeader, RECORD_HEADER_SIZE, RECORD_OVERHEAD, RecordHeader, START_SIZE};
+use super::format::{
+    FILE_HEADER_SIZE, FileHeader, RECORD_HEADER_SIZE, RECORD_MAGIC, RECORD_OVERHEAD, RecordHeader, START_SIZE,
+};
 
 /// An iterator over the records of a chunk file.
 ///
@@ -227,6 +229,25 @@ pub fn read_record(bytes: &Bytes) -> Result<LogRecord, Damage> {
     let payload = bytes.slice(RECORD_HEADER_SIZE..payload_end);
     header.check_payload(&payload, &bytes[payload_end..]).map_err(|reason| changed(bytes.len(), reason))?;
     Ok(header.into_record(payload))
+}
+
+/// The first intact record that begins at or after the offset `from`. Unlike [`Scan`], this continues behind damage.
+pub fn find_record(file: &Bytes, from: usize) -> Option<Placed> {
+    for offset in from..file.len() {
+        let Some(header) = file[offset..].first_chunk::<RECORD_HEADER_SIZE>() else { break };
+        if !header.starts_with(RECORD_MAGIC) {
+            continue;
+        }
+        let Ok(header) = RecordHeader::parse(header) else { continue };
+        let size = RECORD_OVERHEAD + header.payload_size;
+        if offset + size > file.len() {
+            continue;
+        }
+        if let Ok(record) = read_record(&file.slice(offset..offset + size)) {
+            return Some(Placed { offset, size, record });
+        }
+    }
+    None
 }
 
 /// The header of a file and the first seqno of its first record, from the first [`START_SIZE`] bytes.

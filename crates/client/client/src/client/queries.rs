@@ -6,7 +6,9 @@ use synod_types::{NodeId, Seqno, TxId};
 use tokio::time::{Instant, sleep_until};
 
 use super::{Client, PAUSE_FIRST};
-use crate::{ClientError, LinkError, NodeProtocol, NodeStatus, NodeWorker, Outcome, Request, Response, StateUsage};
+use crate::{
+    ClientError, DamagedFile, LinkError, NodeProtocol, NodeStatus, NodeWorker, Outcome, Request, Response, StateUsage,
+};
 
 impl Client {
     /// The status of each node, in the order of the network file.
@@ -58,6 +60,23 @@ impl Client {
         let response = self.send_to(node, &Request::get("/node/status")).await?;
         status(&response)?;
         Ok(serde_json::from_slice(&response.body).ok().and_then(|status: Status| status.worker))
+    }
+
+    /// The files of its ledger in which one node has found damage since its start.
+    ///
+    /// # Errors
+    /// If the node does not respond, or refuses.
+    pub async fn damaged_files(&self, node: NodeId) -> Result<Vec<DamagedFile>, LinkError> {
+        #[derive(Deserialize)]
+        struct Status {
+            #[serde(default)]
+            damaged_files: Vec<DamagedFile>,
+        }
+        let response = self.send_to(node, &Request::get("/node/status")).await?;
+        status(&response)?;
+        let shown: Status =
+            serde_json::from_slice(&response.body).map_err(|_| LinkError::MalformedResponse("a malformed status"))?;
+        Ok(shown.damaged_files)
     }
 
     /// The application state that the client's actor uses; for a member, that of all actors.

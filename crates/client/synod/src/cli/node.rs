@@ -90,6 +90,8 @@ pub enum NodeCommand {
     /// Each node also has "worker": {"running", "stalled", "seccomp", "landlock", "restarts"}, or null.
     /// A warning appears if the worker, the process that runs adapters, is down or not jailed.
     ///
+    /// A node that has found damage in its ledger has "damaged_files": [{"name", "repaired"}].
+    ///
     /// A connected node has "links": [{"peer", "round_trip_us", "sent_bytes_per_second", "lag_entries"}].
     Status(NetworkArgs),
 }

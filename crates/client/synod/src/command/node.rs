@@ -1,5 +1,6 @@
 //! `synod node status`, and the entry point of `synod node run`.
 
+mod damage;
 mod links;
 mod protocol;
 mod worker;
@@ -8,8 +9,8 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 use synod_client::{
-    CertificateExpiring, Client, CosignerDigests, Growth, Identity, LinkError, NodeEntry, NodeLink, NodeProtocol,
-    NodeStatus, NodeWorker, Request, SettingsRefused, StateUsage, Trend, now,
+    CertificateExpiring, Client, CosignerDigests, DamagedFile, Growth, Identity, LinkError, NodeEntry, NodeLink,
+    NodeProtocol, NodeStatus, NodeWorker, Request, SettingsRefused, StateUsage, Trend, now,
 };
 use synod_crypto::Certificate;
 use synod_describe::margins::{Margins, Statuses};
@@ -78,6 +79,8 @@ pub struct NodeLine {
     protocol: Option<NodeProtocol>,
     worker: Option<NodeWorker>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    damaged_files: Vec<DamagedFile>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     links: Vec<NodeLink>,
     #[serde(skip_serializing_if = "Option::is_none")]
     missing_records: Option<u64>,
@@ -110,6 +113,7 @@ impl NodeLine {
             growth: answer.and_then(|status| status.growth),
             protocol: None,
             worker: None,
+            damaged_files: Vec::new(),
             links: answer.map(|status| status.links.clone()).unwrap_or_default(),
             missing_records: answer.and_then(|status| status.missing_records),
             cosigners: answer.and_then(|status| status.cosigners.clone()),
@@ -151,6 +155,7 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
     for node in nodes.nodes.iter_mut().filter(|node| node.role.is_some()) {
         node.protocol = client.status_and_protocol(NodeId(node.id)).await.ok().map(|(_, protocol)| protocol);
         node.worker = client.worker(NodeId(node.id)).await.ok().flatten();
+        node.damaged_files = client.damaged_files(NodeId(node.id)).await.unwrap_or_default();
     }
     nodes.state = usage(&client, &nodes).await;
     let has_response = nodes.nodes.iter().any(|node| node.role.is_some());
@@ -199,6 +204,9 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
     for node in &nodes.nodes {
         if let Some(warning) = node.worker.and_then(|worker| worker::warning(node.id, worker)) {
             eprintln!("{warning}");
+        }
+        for file in &node.damaged_files {
+            eprintln!("{}", damage::warning(node.id, file));
         }
         if let Some(missing) = node.missing_records {
             eprintln!(

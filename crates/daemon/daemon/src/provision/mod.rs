@@ -6,7 +6,9 @@
 pub mod approvals;
 mod older_records;
 mod renewal;
+mod repair;
 mod requests;
+mod scan;
 mod slot_key;
 
 use std::path::Path;
@@ -33,6 +35,8 @@ use crate::node_dir::{NEXT_SLOT_CERTIFICATE, NEXT_SLOT_KEY_FILE, NodeDir, PROPOS
 use crate::{ledger_files, log, platform, vm};
 
 pub use self::older_records::{Fetcher, is_caused_by_gap};
+pub use self::repair::Repairer;
+pub use self::scan::Scanner;
 pub use self::slot_key::SlotKey;
 
 /// Gets the keys of the network for the node in this directory. Waits until members accept the node, and until enough other

@@ -178,6 +178,7 @@ metrics! {
     Gauge state_differs "synod_state_differs" "1 once the state of this node has differed from that of the leader, else 0.";
     Gauge state_confirmed "synod_state_confirmed_entry" "The log entry of the last snapshot whose digest equals the one in the ledger, or 0.";
     Gauge records_missing "synod_ledger_missing_records" "Older records that a node has still to fetch after it has joined from a snapshot.";
+    Gauge files_damaged "synod_ledger_damaged_files" "Files of the ledger with damage that the node has not repaired yet.";
     Gauge vault_age "synod_bitcoin_vault_age_seconds" "The time since the vault of bitcoin last moved, or 0. After a week, the council can spend it.";
     Gauge bitcoin_alerts "synod_bitcoin_alerts" "The number of alerts in `synod bitcoin status`.";
     Gauge memory_low "synod_memory_low" "1 while less memory is free on this node's machine than its reserve, else 0.";

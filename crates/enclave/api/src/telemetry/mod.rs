@@ -1,5 +1,6 @@
 //! What a node reports about itself to operators, monitors and probes.
 
+pub mod damaged_files;
 pub mod growth;
 pub mod links;
 pub mod metrics;
@@ -11,6 +12,7 @@ use synod_governance::renewal::Expiring;
 use synod_transport::Lock;
 use tokio::sync::{Notify, watch};
 
+use crate::telemetry::damaged_files::DamagedFiles;
 use crate::telemetry::growth::Growth;
 use crate::telemetry::links::Links;
 use crate::telemetry::metrics::Metrics;
@@ -27,6 +29,8 @@ pub struct Telemetry {
     pub links: Links,
     /// The proofs of misbehaviour.
     pub proofs: Proofs,
+    /// The damaged files of the ledger.
+    pub damaged_files: DamagedFiles,
     /// The certificates that expire soon, as of the last check.
     pub(crate) expiring: Lock<Arc<[Expiring]>>,
     /// Whether the node is ready, for probes.

@@ -5,6 +5,7 @@
 
 mod checked_ledger;
 pub mod copy_target;
+mod lost_records;
 pub mod older_records;
 pub mod recover;
 

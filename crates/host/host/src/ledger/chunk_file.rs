@@ -4,7 +4,8 @@ use std::fs::{self, File};
 use std::num::NonZeroU64;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
-use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use synod_types::boundary::LogRecord;
@@ -29,6 +30,16 @@ impl Place {
     /// A file of its own.
     pub const fn file(path: PathBuf) -> Self {
         Self { path, start: 0 }
+    }
+
+    /// Whether it is a slot of a device.
+    pub const fn is_slot(&self) -> bool {
+        self.start > 0
+    }
+
+    /// Whether the file is in an archive. Does not access the archive.
+    pub fn is_archived(&self) -> bool {
+        fs::symlink_metadata(&self.path).is_ok_and(|metadata| metadata.is_symlink())
     }
 
     /// Fills `bytes` from `offset` on.
@@ -57,13 +68,23 @@ pub struct ChunkFile {
     first_seqno: OnceLock<Seqno>,
     /// Offsets of some records; always of the first one, and of those in the outline. Empty until the file is read.
     entries: OnceLock<Vec<Entry>>,
+    /// Set when a read fails, so that the thread for [repairs](super::repair) checks the file.
+    pub is_suspect: Arc<AtomicBool>,
 }
 
 impl ChunkFile {
     /// A file that contains only its header.
     pub fn new(place: Place, first_index: LogIndex) -> Self {
         let (size, entries) = (FILE_HEADER_SIZE as u64, OnceLock::from(Vec::new()));
-        Self { place, first_index, next_index: first_index, size, first_seqno: OnceLock::new(), entries }
+        Self {
+            place,
+            first_index,
+            next_index: first_index,
+            size,
+            first_seqno: OnceLock::new(),
+            entries,
+            is_suspect: Arc::default(),
+        }
     }
 
     /// An old file, which is checked when it is first read. `next_index` is the first index of the next file. Zeros may follow the records
@@ -71,17 +92,28 @@ impl ChunkFile {
     pub fn unread(place: Place, size: u64, next_index: LogIndex) -> Result<(Self, Digest), LedgerError> {
         let (header, first_seqno) = read_header(&place)?;
         let (first_index, first_seqno, entries) = (header.first_index, first_seqno.into(), OnceLock::new());
-        Ok((Self { place, first_index, next_index, size, first_seqno, entries }, header.network))
+        Ok((
+            Self { place, first_index, next_index, size, first_seqno, entries, is_suspect: Arc::default() },
+            header.network,
+        ))
     }
 
     /// A file that is not accessed before it is read. It may be in an archive, which may be offline. A `size` of 0 is that of the file.
-    pub const fn later(place: Place, size: u64, first_index: LogIndex, next_index: LogIndex) -> Self {
-        Self { place, first_index, next_index, size, first_seqno: OnceLock::new(), entries: OnceLock::new() }
+    pub fn later(place: Place, size: u64, first_index: LogIndex, next_index: LogIndex) -> Self {
+        Self {
+            place,
+            first_index,
+            next_index,
+            size,
+            first_seqno: OnceLock::new(),
+            entries: OnceLock::new(),
+            is_suspect: Arc::default(),
+        }
     }
 
     /// Whether the file is in an archive. Does not access the archive.
     pub fn is_archived(&self) -> bool {
-        fs::symlink_metadata(&self.place.path).is_ok_and(|metadata| metadata.is_symlink())
+        self.place.is_archived()
     }
 
     /// The seqno of the first record, if it is known.
@@ -94,7 +126,7 @@ impl ChunkFile {
         match self.first_seqno.get() {
             Some(known) => Ok(*known),
             None => {
-                let (_, first_seqno) = read_header(&self.place)?;
+                let (_, first_seqno) = read_header(&self.place).inspect_err(|_| self.suspect())?;
                 Ok(*self.first_seqno.get_or_init(|| first_seqno))
             }
         }
@@ -139,7 +171,11 @@ impl ChunkFile {
         let size = self.size()?;
         let entries = match index_file::read(self, size) {
             Some(entries) => entries,
-            None => self.build_index(size).inspect(|entries| index_file::write(self, size, entries))?,
+            None => {
+                let entries = self.build_index(size).inspect_err(|_| self.suspect())?;
+                index_file::write(self, size, &entries);
+                entries
+            }
         };
         Ok(self.entries.get_or_init(|| entries))
     }
@@ -250,6 +286,7 @@ impl ChunkFile {
         let mut records: Vec<_> = scan.by_ref().map(record).collect();
         // Zeros at the end of the region look like a torn tail. The reader must not continue after a gap.
         if scan.next_index() != entries.get(region + 1).map_or(self.next_index, |next| next.index) {
+            self.suspect();
             let offset = entries[region].offset as usize;
             records.push(Err(LedgerError::RecordsUnreadable { path: self.place.path.clone(), offset }));
         }
@@ -264,8 +301,12 @@ impl ChunkFile {
         // The network was checked when the file was opened; a default value is sufficient here.
         let mut bytes = FileHeader { network: Digest::default(), first_index: index }.to_bytes().to_vec();
         bytes.resize(FILE_HEADER_SIZE + (end - offset) as usize, 0);
-        self.place.read_exact_at(&mut bytes[FILE_HEADER_SIZE..], offset)?;
+        self.place.read_exact_at(&mut bytes[FILE_HEADER_SIZE..], offset).inspect_err(|_| self.suspect())?;
         Scan::new(Bytes::from(bytes)).map_err(|damage| self.damaged(damage))
+    }
+
+    fn suspect(&self) {
+        self.is_suspect.store(true, Ordering::Relaxed);
     }
 
     /// The error for damage in this file.

@@ -115,12 +115,36 @@ pub enum LedgerError {
         /// The first record after the gap.
         end: LogIndex,
     },
+    /// The records for a repair are not the lost ones, or the intact ones have moved within the file.
+    #[error("the records do not fit the damaged part of {path} at byte {offset}")]
+    RepairDoesNotFit {
+        /// The file.
+        path: PathBuf,
+        /// The beginning of the damaged part.
+        offset: u64,
+    },
+    /// The ledger was truncated, or its gap was closed, while another thread checked or repaired a file.
+    #[error("the files of the ledger have changed meanwhile")]
+    FilesChanged,
     /// The record does not exist.
     #[error("the ledger has no record {0}")]
     NoSuchRecord(LogIndex),
     /// No block contains this transaction.
     #[error("no block in the ledger contains transaction {0}")]
     NoSuchTransaction(Seqno),
+}
+
+impl LedgerError {
+    /// The file whose damage may have caused the error.
+    pub fn path(&self) -> Option<&Path> {
+        match self {
+            Self::Io { doing: "read", path, .. }
+            | Self::FileDamaged { path, .. }
+            | Self::RecordsUnreadable { path, .. }
+            | Self::FileCutShort { path, .. } => Some(path),
+            _ => None,
+        }
+    }
 }
 
 /// Adds the operation and the path to an I/O error.

@@ -158,6 +158,7 @@ impl Ledger {
     /// Adopts the files of the gap, if they are in place.
     pub fn close_gap(&mut self) {
         if let Some(older) = self.gap.as_ref().and_then(|gap| gap.files.get()) {
+            self.withdraw_files();
             self.files.splice(..1, older.iter().cloned());
             self.gap = None;
         }

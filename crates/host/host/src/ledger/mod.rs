@@ -17,9 +17,11 @@ pub mod device;
 mod error;
 mod gap;
 mod index_file;
+mod listing;
 mod open;
 mod outline;
 mod read;
+mod repair;
 pub mod slots;
 
 use std::fs::{self, File, OpenOptions};
@@ -35,6 +37,7 @@ use synod_types::chunk::{FILE_HEADER_SIZE, FileHeader, RECORD_OVERHEAD, append_r
 use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_types::{Digest, LogIndex};
 
+use crate::lock::Lock;
 use crate::sealed::Kind;
 use crate::sealed::device::SealedSlots;
 use crate::sealed::directory::SealedDirectory;
@@ -46,7 +49,9 @@ use device::Device;
 pub use error::LedgerError;
 pub(crate) use error::doing;
 pub use gap::{Gap, GapWriter, has_gap};
+use listing::Listing;
 pub use read::{ArchiveRead, RecordReader, Records, UnindexedRead};
+pub use repair::{DamagedPart, LedgerFiles};
 
 /// The log records of one node, on disk.
 #[derive(Debug)]
@@ -63,6 +68,8 @@ pub struct Ledger {
     chunk_bytes_max: usize,
     storage: Storage,
     gap: Option<Gap>,
+    /// What other threads know of the files.
+    listing: Arc<Lock<Listing>>,
 }
 
 /// Where the files are.
@@ -263,6 +270,7 @@ impl Ledger {
 
     /// Removes the record at `from` and all later ones, last file first, so that the rest never has gaps.
     fn truncate(&mut self, from: LogIndex) -> Result<(), LedgerError> {
+        self.withdraw_files();
         let mut removed = false;
         // Keep the first file even without records: its header says where the ledger starts.
         while self.files.len() > 1

@@ -124,6 +124,7 @@ impl Ledger {
             chunk_bytes_max: CHUNK_BYTES_MAX,
             storage,
             gap: None,
+            listing: Arc::default(),
         }
     }
 
@@ -133,7 +134,7 @@ impl Ledger {
     }
 }
 
-fn lock(directory: &Path) -> Result<File, LedgerError> {
+pub(super) fn lock(directory: &Path) -> Result<File, LedgerError> {
     let path = directory.join("lock");
     let file = OpenOptions::new().create(true).append(true).open(&path).map_err(doing("open", &path))?;
     match file.try_lock() {

@@ -46,6 +46,7 @@ mod readers;
 mod receipts;
 mod recovery;
 mod refused;
+mod repair;
 mod rotation;
 mod secrets;
 mod settlement;

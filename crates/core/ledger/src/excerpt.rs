@@ -1,0 +1,196 @@
+//! Authenticates records from the middle of a ledger, which a node has lost and another one sends again.
+//!
+//! ```text
+//!  sent:   a block ─ … ─ the wanted records ─ … ─ the anchor, a later block that the node still has
+//! ```
+//! Each block's header contains the chain over all earlier entries. So the anchor determines the entries before it, and neither the
+//! sender nor a leader that has signed two histories can offer others. The chain leaves out the signatures, and the seqnos of
+//! unsigned entries. These are checked one by one.
+
+use std::ops::Range;
+
+use synod_types::boundary::{EntryKind, LogRecord};
+use synod_types::limits::BLOCK_BYTES_MAX;
+use synod_types::{ConfigurationChange, Decode, DecodeError, Digest, LogIndex, Seqno};
+
+use crate::block::SealedBlock;
+use crate::chain::{chain_next, configuration_entry_digest, engine_entry_digest};
+use crate::check::{BlockRefused, check_alone};
+use crate::genesis::{NodeKeys, check_genesis};
+use crate::governance::GovernancePublic;
+use crate::header::BlockKind;
+use crate::signers::{KeyHistory, MaySign};
+
+/// Consecutive records that must begin with a block, and lead to the anchor.
+#[derive(Clone, Debug)]
+pub struct Excerpt {
+    keys: KnownKeys,
+    wanted: Range<LogIndex>,
+    anchor: LogRecord,
+    next_index: LogIndex,
+    /// The end of the records so far; `None` before the first one.
+    end: Option<End>,
+    /// The wanted records so far. They are not authentic before the anchor has arrived.
+    records: Vec<LogRecord>,
+    bytes: usize,
+}
+
+/// What the next record must continue.
+#[derive(Clone, Copy, Debug)]
+struct End {
+    chain: Digest,
+    next_seqno: Seqno,
+}
+
+/// Why a record does not belong to an [`Excerpt`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ExcerptRefused {
+    /// The payload is neither a block nor a configuration change.
+    #[error("a record is malformed: {0}")]
+    Malformed(#[from] DecodeError),
+    /// The record does not continue the previous one, or no known key has signed it.
+    #[error(transparent)]
+    Refused(#[from] BlockRefused),
+    /// The record's header does not match its payload.
+    #[error("record {0} does not match its content")]
+    RecordDiffers(LogIndex),
+    /// Only a block states the chain before it.
+    #[error("the records do not begin with a block")]
+    NoFirstBlock,
+    /// The sender has another block in place of the anchor.
+    #[error("the records do not lead to the ledger of this node")]
+    OtherAnchor,
+    /// The wanted records are larger than any file.
+    #[error("the records exceed {EXCERPT_BYTES_MAX} bytes")]
+    TooLarge,
+}
+
+impl Excerpt {
+    /// Expects the records from the block `start` up to `anchor`, and keeps the `wanted` ones among them. `keys` must cover the
+    /// ledger at least up to `start`.
+    pub const fn new(keys: KnownKeys, start: LogIndex, wanted: Range<LogIndex>, anchor: LogRecord) -> Self {
+        Self { keys, wanted, anchor, next_index: start, end: None, records: Vec::new(), bytes: 0 }
+    }
+
+    /// The first and the last record that have still to arrive.
+    pub const fn missing(&self) -> (LogIndex, LogIndex) {
+        (self.next_index, self.anchor.index)
+    }
+
+    /// Checks the next record. If it is the anchor, returns the wanted records, which are then authentic.
+    ///
+    /// # Errors
+    /// The first mismatch. The excerpt is unusable afterwards.
+    pub fn push(&mut self, record: LogRecord) -> Result<Option<Vec<LogRecord>>, ExcerptRefused> {
+        if record.index != self.next_index {
+            return Err(BlockRefused::IndexOutOfOrder { expected: self.next_index, found: record.index }.into());
+        }
+        if let Some(end) = self.end
+            && record.first_seqno != end.next_seqno
+        {
+            return Err(BlockRefused::SeqnoOutOfOrder { expected: end.next_seqno, found: record.first_seqno }.into());
+        }
+        let chain = match record.kind {
+            EntryKind::Block => self.chain_after_block(&record)?,
+            EntryKind::Engine | EntryKind::Configuration => self.chain_after_unsigned(&record)?,
+        };
+        if record.index == self.anchor.index {
+            if record != self.anchor {
+                return Err(ExcerptRefused::OtherAnchor);
+            }
+            return Ok(Some(std::mem::take(&mut self.records)));
+        }
+        self.end = Some(End { chain, next_seqno: record.first_seqno.plus(record.count.into()) });
+        self.next_index = record.index.next();
+        if self.wanted.contains(&record.index) {
+            self.bytes += record.payload.len();
+            if self.bytes > EXCERPT_BYTES_MAX {
+                return Err(ExcerptRefused::TooLarge);
+            }
+            self.records.push(record);
+        }
+        Ok(None)
+    }
+
+    fn chain_after_block(&mut self, record: &LogRecord) -> Result<Digest, ExcerptRefused> {
+        let block = SealedBlock::from_shared(&record.payload)?;
+        if block.to_record() != *record {
+            return Err(ExcerptRefused::RecordDiffers(record.index));
+        }
+        if self.end.is_some_and(|end| end.chain != block.header.chain) {
+            return Err(BlockRefused::OtherHistory.into());
+        }
+        self.keys.check(&block)?;
+        Ok(chain_next(block.header.chain, block.entry_digest()))
+    }
+
+    fn chain_after_unsigned(&self, record: &LogRecord) -> Result<Digest, ExcerptRefused> {
+        let end = self.end.ok_or(ExcerptRefused::NoFirstBlock)?;
+        if record.count != 0 {
+            return Err(ExcerptRefused::RecordDiffers(record.index));
+        }
+        if record.kind == EntryKind::Configuration {
+            let change = ConfigurationChange::from_bytes(&record.payload)?;
+            return Ok(chain_next(end.chain, configuration_entry_digest(record.index, record.view, change)));
+        }
+        if !record.payload.is_empty() {
+            return Err(ExcerptRefused::RecordDiffers(record.index));
+        }
+        Ok(chain_next(end.chain, engine_entry_digest(record.index, record.view)))
+    }
+}
+
+/// The keys that have signed a network's blocks, as far as its genesis block and later signed blocks have shown them.
+#[derive(Clone, Debug)]
+pub struct KnownKeys {
+    network: Digest,
+    /// `None` before the genesis block.
+    history: Option<KeyHistory>,
+}
+
+impl KnownKeys {
+    /// Begins with the authentic `history` of `network`. Without one, the first block must be the genesis block.
+    pub const fn new(network: Digest, history: Option<KeyHistory>) -> Self {
+        Self { network, history }
+    }
+
+    /// Learns the keys that the next record of the ledger announces.
+    ///
+    /// # Errors
+    /// If it is a block that may announce keys, and the known ones have not signed it.
+    pub fn learn(&mut self, record: &LogRecord) -> Result<(), ExcerptRefused> {
+        if record.kind != EntryKind::Block {
+            return Ok(());
+        }
+        let block = SealedBlock::from_shared(&record.payload)?;
+        if block.header.kind == BlockKind::Genesis || block.header.kind.is_governance() {
+            self.check(&block)?;
+        }
+        Ok(())
+    }
+
+    /// Checks the digests and the signatures of `block`, and learns the keys that it announces.
+    fn check(&mut self, block: &SealedBlock) -> Result<(), BlockRefused> {
+        if block.header.network != self.network {
+            return Err(BlockRefused::OtherNetwork);
+        }
+        if block.header.kind == BlockKind::Genesis {
+            // The ID of the network is derived from these keys.
+            let (public, _) = check_genesis(block)?;
+            self.history.get_or_insert_with(|| KeyHistory::new(&public.keys));
+            return Ok(());
+        }
+        let history = self.history.as_mut().ok_or(BlockRefused::NotAGenesisBlock)?;
+        check_alone(block, &*history)?;
+        if block.header.kind.is_governance() {
+            let public = GovernancePublic::from_bytes(&block.public).map_err(BlockRefused::PublicPartUnreadable)?;
+            let known = history.service_keys().next().expect("a key of the service has signed the block").clone();
+            history
+                .note(&NodeKeys { service: public.service.unwrap_or(known), nodes: public.nodes.unwrap_or_default() });
+        }
+        Ok(())
+    }
+}
+
+/// The most bytes of wanted records in an excerpt. They belong to one file, which is slightly larger than the largest block.
+const EXCERPT_BYTES_MAX: usize = 2 * BLOCK_BYTES_MAX;
