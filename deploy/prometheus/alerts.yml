@@ -48,7 +48,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The worker of the node {{ $labels.instance }} does not respond."
-          description: "The node serves no applications. If it leads, all writes wait: restart it, so that another node leads."
+          description: "The node serves no applications. If it leads, it hands over to another voter. Check its log and its memory."
 
       - alert: SynodWorkerRestarts
         expr: increase(synod_worker_restarts_total[1h]) > 0
@@ -133,6 +133,14 @@ groups:
         annotations:
           summary: "The node {{ $labels.instance }} cannot read some of its history."
           description: "Check its disk and its log. Then restart it while all other nodes run. If it has removed a damaged file, it writes its history again."
+
+      - alert: SynodLedgerDamaged
+        expr: synod_ledger_damaged_files > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The node {{ $labels.instance }} cannot repair a damaged file of its ledger."
+          description: "`synod node status` names the file. Check the disk, and start a peer that has the records."
 
       - alert: SynodLedgerIncomplete
         expr: synod_ledger_missing_records > 0 and changes(synod_ledger_missing_records[15m]) == 0

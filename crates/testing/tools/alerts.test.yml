@@ -183,6 +183,18 @@ tests:
         exp_samples:
           - { labels: '{alertname="SynodHistoryDamaged"}', value: 1 }
 
+  - name: a file of the ledger stays damaged
+    interval: 1m
+    input_series:
+      - { series: 'synod_role{job="synod", instance="a", role="leader"}', values: '1x20' }
+      - { series: 'synod_ledger_damaged_files{job="synod", instance="a"}', values: '1x20' }
+      - { series: 'synod_ledger_damaged_files{job="synod", instance="b"}', values: '0x20' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="SynodLedgerDamaged"}', value: 1 }
+
   - name: a new node gets no older records
     interval: 1m
     input_series:
