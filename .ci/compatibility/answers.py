@@ -128,6 +128,7 @@ _HEADERS = {
     "synod-signature": "PUT /app/log/2 hello",
     "synod-at-least": "GET /app/log/2",
     "synod-consistency": "GET /app/log/2",
+    "synod-recent": "GET /app/log/2",
     "last-event-id": "GET /gov/events",
 }
 

@@ -20,6 +20,7 @@ pub struct Connection {
 #[derive(Debug)]
 struct Job {
     request: Request,
+    headers: &'static str,
     answer: oneshot::Sender<Result<Response, LinkError>>,
 }
 
@@ -45,9 +46,14 @@ impl Connection {
     /// # Errors
     /// If the connection breaks first. The outcome of the request is then unknown.
     pub async fn send(&self, request: Request) -> Result<Response, LinkError> {
+        self.send_with(request, "").await
+    }
+
+    /// Like [`Self::send`], with further `headers`, each with its line break.
+    pub(crate) async fn send_with(&self, request: Request, headers: &'static str) -> Result<Response, LinkError> {
         let (answer, wait) = oneshot::channel();
         let _guard = LoadGuard::new(&self.load);
-        self.jobs.send(Job { request, answer }).await.map_err(|_| LinkError::Closed)?;
+        self.jobs.send(Job { request, headers, answer }).await.map_err(|_| LinkError::Closed)?;
         wait.await.unwrap_or(Err(LinkError::Closed))
     }
 
@@ -119,7 +125,7 @@ impl Driver {
                 Poll::Ready(0) => self.closing = true,
                 Poll::Ready(_) => {
                     for job in self.fresh.drain(..) {
-                        self.link.push(&job.request);
+                        self.link.push_with(&job.request, job.headers);
                         self.waiting.push_back(job.answer);
                     }
                 }

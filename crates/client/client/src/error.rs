@@ -127,6 +127,7 @@ impl ClientError {
                 "name a holder that owns a node, and list that node in the network file; synod constitution show has the owners"
             }
             Self::NoNodeAnswered { source: LinkError::Busy(_), .. } => "remove the cause that the node names, and try again; synod node status shows all nodes",
+            Self::NoNodeAnswered { source: LinkError::Outdated(_), .. } => "check the node's links and the quorum with synod node status, or list more nodes in the network file",
             Self::NoNodeAnswered { source: LinkError::Removed(_), .. } => "list the current nodes in the network file",
             Self::NoNodeAnswered { source, .. } => source
                 .proxy_hint()

@@ -28,15 +28,24 @@ impl Client {
     ///
     /// # Errors
     /// If the preferred node fails at once, or stays silent while all others fail.
-    pub(crate) async fn send_hedged(&self, request: &Request, give_up_at: Instant) -> Result<Response, Failed> {
+    pub(crate) async fn send_hedged(
+        &self,
+        request: &Request,
+        headers: &'static str,
+        give_up_at: Instant,
+    ) -> Result<Response, Failed> {
         let (nodes, first) = self.known();
         let ask = |place| {
             let (client, node, request) = (self.clone(), nodes.at(place).clone(), request.clone());
             async move {
-                let answer = client.ask(&node, request, give_up_at).await;
+                let answer = client.ask(&node, request, headers, give_up_at).await;
                 let error = match answer {
                     Ok(response) if !is_unavailable(&response) => return Ok((place, response)),
-                    Ok(response) => LinkError::unavailable(&response),
+                    Ok(response) => {
+                        // After a recovery, the mark may be a lost transaction. The node's last one has a later view, and replaces it.
+                        client.note(&response);
+                        LinkError::unavailable(&response)
+                    }
                     Err(error) => error,
                 };
                 Err(Failed { place, node: node.entry.id, error })

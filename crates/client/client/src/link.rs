@@ -69,6 +69,9 @@ pub enum LinkError {
     /// The node cannot serve the request now.
     #[error("the node responded: {0}")]
     Busy(String),
+    /// The node cannot confirm that its state is recent.
+    #[error("the node responded: {0}")]
+    Outdated(String),
     /// Members have removed the node from the network.
     #[error("the node responded: {0}")]
     Removed(String),
@@ -83,8 +86,12 @@ impl LinkError {
 
     /// The error for a response with status 429 or 503.
     pub(crate) fn unavailable(response: &Response) -> Self {
-        let is_removed = response.error().is_some_and(|error| error.code == "NodeRemoved");
-        if is_removed { Self::Removed(response.summary()) } else { Self::Busy(response.summary()) }
+        let code = response.error().map(|error| error.code);
+        match code.as_deref() {
+            Some("NodeRemoved") => Self::Removed(response.summary()),
+            Some("StateOutdated") => Self::Outdated(response.summary()),
+            _ => Self::Busy(response.summary()),
+        }
     }
 
     /// Whether a retry at the same node is useless.
@@ -136,9 +143,9 @@ pub trait Transport: AsyncRead + AsyncWrite + Unpin + Send + std::fmt::Debug {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + std::fmt::Debug> Transport for S {}
 
-/// Stands in for [`Request::encode`], to add a signature.
+/// Stands in for [`Request::encode_with`], to add a signature.
 pub(crate) trait RequestEncoder: Send + std::fmt::Debug {
-    fn encode(&mut self, request: &Request, out: &mut BytesMut);
+    fn encode(&mut self, request: &Request, headers: &str, out: &mut BytesMut);
 }
 
 /// What a node's evidence is bound to.
@@ -253,9 +260,14 @@ impl Link {
 
     /// Queues a request; [`Link::exchange`] sends it.
     pub fn push(&mut self, request: &Request) {
+        self.push_with(request, "");
+    }
+
+    /// Like [`Self::push`], with further `headers`, each with its line break.
+    pub(crate) fn push_with(&mut self, request: &Request, headers: &str) {
         match &mut self.encoder {
-            Some(encoder) => encoder.encode(request, &mut self.output),
-            None => request.encode(&mut self.output),
+            Some(encoder) => encoder.encode(request, headers, &mut self.output),
+            None => request.encode_with(headers, &mut self.output),
         }
         self.in_flight += 1;
     }

@@ -48,7 +48,7 @@ pub struct Request {
     pub body: Bytes,
     /// The id that identifies retries. [`crate::Client`] adds one to writes without an id.
     pub id: Option<RequestId>,
-    /// The minimum transaction that the node must have applied before it responds.
+    /// The minimum transaction that the node must have applied before it responds. Any state with it will do, however old.
     pub at_least: Option<TxId>,
     /// Whether the read must be linearizable.
     pub linearizable: bool,

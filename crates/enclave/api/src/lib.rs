@@ -7,7 +7,7 @@
 //! | the client port | `listener`, `starting`, `encapsulated` |
 //! | HTTP/1.1 and HTTP/2 | `session` |
 //! | one request | `request`, `connection`, `identity` |
-//! | endpoints and periodic tasks | `governance`, `queries`, `metrics`, `usage`, `readiness`, `expiry` |
+//! | endpoints and periodic tasks | `governance`, `queries`, `metrics`, `usage`, `readiness`, `recency`, `expiry` |
 //! | shared state | `service`, and its parts `committed`, `admission`, `node_link`, `telemetry`, `pools`, `payloads` |
 //! | messages | `router`, `probe`, `purpose`, `http` |
 //!
@@ -32,6 +32,7 @@ mod probe;
 mod purpose;
 mod queries;
 mod readiness;
+mod recency;
 mod request;
 mod router;
 mod service;

@@ -115,6 +115,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         validity,
         at_least,
         linearizable,
+        needs_recent_state: options.needs_recent_state(),
         request_id,
         signed: None,
         permit,
@@ -207,6 +208,8 @@ struct Exchange {
     at_least: Option<Seqno>,
     /// Reads need a snapshot with everything that was committed when the request arrived.
     linearizable: bool,
+    /// Reads of applications need a snapshot that is [recent](crate::recency).
+    needs_recent_state: bool,
     request_id: RequestId,
     signed: Option<Arc<SignedRequest>>,
     permit: Option<Arc<Permit>>,

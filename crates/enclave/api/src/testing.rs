@@ -166,6 +166,9 @@ impl World {
         let service = Arc::new(Service::new(committed, port, pools, attester));
         service.committed.actors.replace([actor]);
         service.admission.serving.set(synod_node::Availability::Available);
+        // Reads then need no read index, however long a test takes.
+        let next_year = tokio::time::Instant::now() + std::time::Duration::from_secs(365 * 86_400);
+        service.committed.confirmation.as_of.send_replace(Some(next_year));
         let world = Self { service, gate, worker: Mutex::new(worker), inbox: Mutex::new(inbox) };
         let genesis = synod_kv::WriteSet::default();
         world.handle(ToWorker::Apply(Apply::one(Seqno(1), &genesis)));

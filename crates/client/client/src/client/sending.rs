@@ -20,6 +20,8 @@ impl Client {
     /// Sends a request to the preferred node, then to the others in turn, until one responds or the time is up. A write
     /// without an id gets one, so that retries execute it only once.
     ///
+    /// Reads see a state that is at most two seconds old, unless the request names a transaction with [`Request::at_least`].
+    ///
     /// Refusals are returned as responses, except for those that allow a retry (status 429 and 503).
     ///
     /// # Errors
@@ -50,12 +52,16 @@ impl Client {
         let (mut pause, mut refusing) = (PAUSE_FIRST, BTreeSet::new());
         // The reason of a node that takes part explains more than the silence of another.
         let mut reason = None;
+        let began_at = Instant::now();
+        let named = request.at_least;
+        // A caller that names a transaction accepts any state that has it. The mark must not have that effect.
+        let headers = if named.is_none() { RECENT_HEADER } else { "" };
         loop {
             if self.inner.options.reads_own_writes {
-                request.at_least = request.at_least.max(self.mark());
+                request.at_least = named.into_iter().chain(self.mark()).max_by_key(|txid| txid.seqno);
             }
             let signed_for = self.inner.sign_for.get();
-            let Failed { place, node, error } = match self.send_hedged(&request, give_up_at).await {
+            let Failed { place, node, error } = match self.send_hedged(&request, headers, give_up_at).await {
                 Ok(response) if self.must_sign_again(&response, signed_for).await => continue,
                 Ok(response) => {
                     self.note(&response);
@@ -64,7 +70,10 @@ impl Client {
                 Err(failed) => failed,
             };
             self.switch_node(place);
-            refusing.extend(error.is_lasting().then_some(node));
+            let is_cut_off = matches!(error, LinkError::Outdated(_)) && began_at.elapsed() >= OUTDATED_TIME_MAX;
+            if is_cut_off || error.is_lasting() {
+                refusing.insert(node);
+            }
             let is_hopeless = self.known().0.all().iter().all(|known| refusing.contains(&known.entry.id));
             let again_at = Instant::now() + pause;
             match error {
@@ -91,9 +100,9 @@ impl Client {
         let (nodes, _) = self.known();
         let known = nodes.all().iter().find(|known| known.entry.id == node).ok_or(LinkError::NotKnown { node })?;
         let signed_for = self.inner.sign_for.get();
-        let mut response = self.ask(known, request.clone(), self.answer_until()).await?;
+        let mut response = self.ask(known, request.clone(), "", self.answer_until()).await?;
         if self.must_sign_again(&response, signed_for).await {
-            response = self.ask(known, request.clone(), self.answer_until()).await?;
+            response = self.ask(known, request.clone(), "", self.answer_until()).await?;
         }
         self.note(&response);
         Ok(response)
@@ -121,7 +130,7 @@ impl Client {
         let mut asked = JoinSet::new();
         for (place, node) in nodes.all().iter().enumerate() {
             let (client, node, request) = (self.clone(), node.clone(), request.clone());
-            asked.spawn(async move { (place, client.ask(&node, request, until).await) });
+            asked.spawn(async move { (place, client.ask(&node, request, "", until).await) });
         }
         let mut answers: Vec<_> = nodes.all().iter().map(|node| (node.entry.id, Err(LinkError::TimedOut))).collect();
         while let Ok(Some(answer)) = timeout_at(until, asked.join_next()).await {
@@ -140,13 +149,19 @@ impl Client {
         answers
     }
 
-    /// Sends a request to a node, and waits until `give_up_at` or the response timeout.
-    pub(crate) async fn ask(&self, node: &Node, request: Request, give_up_at: Instant) -> Result<Response, LinkError> {
+    /// Sends a request with further `headers` to a node, and waits until `give_up_at` or the response timeout.
+    pub(crate) async fn ask(
+        &self,
+        node: &Node,
+        request: Request,
+        headers: &'static str,
+        give_up_at: Instant,
+    ) -> Result<Response, LinkError> {
         let asked_at = Instant::now();
         let until = give_up_at.min(self.answer_until());
         // A dial that takes too long says nothing about the open connections.
         let connection = timeout_at(until, node.connection(self)).await.map_err(|_| LinkError::TimedOut)??;
-        let Ok(answer) = timeout_at(until, connection.send(request)).await else {
+        let Ok(answer) = timeout_at(until, connection.send_with(request, headers)).await else {
             node.disconnect_lane(self.lane);
             return Err(LinkError::TimedOut);
         };
@@ -157,7 +172,7 @@ impl Client {
         Instant::now() + self.inner.options.response_timeout
     }
 
-    fn note(&self, response: &Response) {
+    pub(crate) fn note(&self, response: &Response) {
         if let Some(txid) = response.txid {
             self.raise_mark(txid);
         }
@@ -178,8 +193,14 @@ pub(crate) const fn is_unavailable(response: &Response) -> bool {
 
 /// Whether a node of the network has said why it cannot serve the request.
 fn is_reason(error: &LinkError) -> bool {
-    matches!(error, LinkError::Busy(_))
+    matches!(error, LinkError::Busy(_) | LinkError::Outdated(_))
 }
+
+/// Asks for recent state even if the request has `synod-at-least`. Earlier releases ignore it.
+const RECENT_HEADER: &str = "synod-recent: true\r\n";
+
+/// How long a read is retried if all nodes say that their state is outdated: longer than the slowest election that members can choose.
+const OUTDATED_TIME_MAX: Duration = Duration::from_secs(9);
 
 /// The longest pause between retries: an election takes about this long.
 const PAUSE_MAX: Duration = Duration::from_millis(500);

@@ -63,9 +63,11 @@ impl Signer {
 
 impl RequestEncoder for Signer {
     /// If the key cannot sign, the node's refusal says which keys can.
-    fn encode(&mut self, request: &Request, out: &mut BytesMut) {
+    fn encode(&mut self, request: &Request, headers: &str, out: &mut BytesMut) {
         let may_write = request.method != Method::Get && request.path.starts_with("/app/");
-        let Some(network) = may_write.then(|| self.network.get()).flatten() else { return request.encode(out) };
+        let Some(network) = may_write.then(|| self.network.get()).flatten() else {
+            return request.encode_with(headers, out);
+        };
         let (id, signed_at) = (request.id.unwrap_or_else(|| self.ids.next_id()), crate::now());
         let message = SignedMessage {
             method: request.method.name().into(),
@@ -78,6 +80,6 @@ impl RequestEncoder for Signer {
         let chain = self.identity.certificates().iter().map(|der| Bytes::copy_from_slice(der)).collect();
         let signature = self.identity.sign_fixed(&SignedRequest { chain, message }.to_be_signed(network, id));
         let header = signature.map(|it| format!("synod-signature: {}:{}\r\n", signed_at.0, HEXLOWER.encode(&it)));
-        request.clone().id(id).encode_with(&header.unwrap_or_default(), out);
+        request.clone().id(id).encode_with(&(header.unwrap_or_default() + headers), out);
     }
 }

@@ -169,6 +169,33 @@ async fn requests_carry_the_high_water_mark_and_time_out() {
 }
 
 #[tokio::test]
+async fn only_a_named_transaction_accepts_old_state() {
+    let world = World::new();
+    let server = Server::start(&world, echo()).await;
+    let client = Client::new(world.network(&[&server])).unwrap();
+    client.raise_mark("2.7".parse().unwrap());
+    client.send(Request::get("/app/log/1")).await.unwrap();
+    client.send(Request::get("/app/log/1").at_least("2.3".parse().unwrap())).await.unwrap();
+    let seen = server.seen();
+    let headers: Vec<_> =
+        seen.iter().map(|seen| [seen.header("synod-at-least"), seen.header("synod-recent")]).collect();
+    assert_eq!(headers, [[Some("2.7"), Some("true")], [Some("2.7"), None]]);
+}
+
+#[tokio::test]
+async fn a_mark_that_a_recovery_has_lost_is_replaced() {
+    let world = World::new();
+    let server = Server::start(&world, |seen| {
+        let status = if seen.header("synod-at-least") == Some("2.90") { 503 } else { 200 };
+        Reaction::Answer(status, "synod-txid: 1002.8\r\n", Vec::new())
+    })
+    .await;
+    let client = Client::new(world.network(&[&server])).unwrap();
+    client.raise_mark("2.90".parse().unwrap());
+    assert_eq!(client.send(Request::get("/app/log/1")).await.unwrap().status, 200);
+}
+
+#[tokio::test]
 async fn outcomes_are_polled_until_final() {
     let world = World::new();
     let asked = std::sync::atomic::AtomicUsize::new(0);

@@ -1,4 +1,5 @@
-//! Bodies with filter requests: the gateway answers those, and the nodes all others.
+//! Bodies with requests that the gateway answers itself: those of filters, and `eth_syncing` while no node is ready. The nodes answer
+//! all others.
 
 use bytes::Bytes;
 use serde_json::value::RawValue;
@@ -7,37 +8,49 @@ use synod_evm::jsonrpc::{Body, Request, mentions};
 use crate::GatewayState;
 use crate::ethereum::filters::{self, RpcError, Upstream};
 use crate::ethereum::forward::{ForwardedResponse, LIMIT_EXCEEDED, with_error, with_request_id};
+use crate::ethereum::syncing;
 
 /// The response to `body`.
 pub(crate) async fn answer(state: &GatewayState, upstream: Upstream<'_>, body: Bytes) -> ForwardedResponse {
-    match of_filters(&body) {
+    let mut own_methods = filters::METHODS.to_vec();
+    if mentions(&body, &[syncing::METHOD]) && !state.probes.is_ready().await {
+        own_methods.push(syncing::METHOD);
+    }
+    match with_own_method(&body, &own_methods) {
         None => state.pool.answer(upstream, body).await,
-        Some(parts) => ForwardedResponse { body: answer_parts(state, upstream, parts).await, txid: None },
+        Some(parts) => ForwardedResponse { body: answer_parts(state, upstream, parts, &own_methods).await, txid: None },
     }
 }
 
-/// The requests of a body with a filter method. `None` for other bodies, and for those that the nodes refuse as a
+/// The requests of a body with one of `own_methods`. `None` for other bodies, and for those that the nodes refuse as a
 /// whole.
-fn of_filters(body: &[u8]) -> Option<Body<'_>> {
-    if !mentions(body, &filters::METHODS) {
+fn with_own_method<'a>(body: &'a [u8], own_methods: &[&str]) -> Option<Body<'a>> {
+    if !mentions(body, own_methods) {
         return None;
     }
-    Body::parse(body).ok().filter(|body| body.items.iter().any(|item| is_of_filters(item)))
+    Body::parse(body).ok().filter(|body| body.items.iter().any(|item| is_own(item, own_methods)))
 }
 
-fn is_of_filters(item: &RawValue) -> bool {
-    Request::parse(item).is_ok_and(|request| filters::METHODS.contains(&&*request.method))
+fn is_own(item: &RawValue, own_methods: &[&str]) -> bool {
+    Request::parse(item).is_ok_and(|request| own_methods.contains(&&*request.method))
 }
 
 /// The nodes' requests are processed first, so that filters see the transactions of the same batch.
-async fn answer_parts(state: &GatewayState, upstream: Upstream<'_>, Body { items, is_batch }: Body<'_>) -> Bytes {
-    let mut of_nodes = ask_nodes(state, upstream, &items).await.into_iter();
+async fn answer_parts(
+    state: &GatewayState,
+    upstream: Upstream<'_>,
+    Body { items, is_batch }: Body<'_>,
+    own_methods: &[&str],
+) -> Bytes {
+    let mut of_nodes = ask_nodes(state, upstream, &items, own_methods).await.into_iter();
     let mut answers = Answers::default();
     for json in &items {
         match Request::parse(json) {
-            Ok(Request { id, method, params }) if filters::METHODS.contains(&&*method) => {
+            Ok(Request { id, method, params }) if own_methods.contains(&&*method) => {
                 let result = if answers.size() > ANSWER_BYTES_MAX {
                     Err(too_large())
+                } else if method == syncing::METHOD {
+                    syncing::progress(upstream).await
                 } else {
                     filters::answer(&state.filters, upstream, &method, params).await
                 };
@@ -53,8 +66,13 @@ async fn answer_parts(state: &GatewayState, upstream: Upstream<'_>, Body { items
 }
 
 /// The nodes' responses to their requests in a batch, in order and without notifications.
-async fn ask_nodes(state: &GatewayState, upstream: Upstream<'_>, items: &[&RawValue]) -> Vec<String> {
-    let theirs: Vec<_> = items.iter().filter(|item| !is_of_filters(item)).collect();
+async fn ask_nodes(
+    state: &GatewayState,
+    upstream: Upstream<'_>,
+    items: &[&RawValue],
+    own_methods: &[&str],
+) -> Vec<String> {
+    let theirs: Vec<_> = items.iter().filter(|item| !is_own(item, own_methods)).collect();
     if theirs.is_empty() {
         return Vec::new();
     }

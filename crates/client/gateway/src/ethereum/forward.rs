@@ -7,6 +7,7 @@ use synod_client::{ClientError, Request, Response};
 use synod_evm::jsonrpc::{self, SENDING, mentions};
 use synod_types::TxId;
 
+use crate::ethereum::settled::is_settled;
 use crate::turns::Turns;
 
 /// The nodes' response.
@@ -21,7 +22,11 @@ pub(crate) struct ForwardedResponse {
 /// execute the request only once. If a tool sends the same body again, it is a new request, and the nodes report the
 /// duplicate.
 pub(crate) async fn forward(turns: &Turns, user: Option<&str>, endpoint: &str, body: Bytes) -> ForwardedResponse {
-    let request = Request::post(format!("/app/evm/{endpoint}"), body.clone());
+    let mut request = Request::post(format!("/app/evm/{endpoint}"), body.clone());
+    if is_settled(&body) {
+        // Every state has this transaction, so the node need not confirm that it is recent.
+        request.at_least = Some(TxId::default());
+    }
     match turns.send(user, request).await {
         Ok(response) if response.is_success() => ForwardedResponse { body: response.body, txid: response.txid },
         Ok(response) => ForwardedResponse { body: refusal(&body, &response), txid: None },

@@ -10,7 +10,9 @@ pub(crate) mod forward;
 pub(crate) mod pool;
 pub(crate) mod refusals;
 mod retry;
+mod settled;
 pub(crate) mod subscriptions;
+mod syncing;
 pub(crate) mod tessera;
 #[cfg(test)]
 pub(crate) mod test_transactions;

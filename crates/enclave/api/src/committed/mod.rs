@@ -1,6 +1,7 @@
 //! The committed state, as client sessions see it. The manager and the worker publish it; sessions read it and wait for it.
 
 pub mod actors;
+pub mod confirmation;
 pub mod event_log;
 pub mod governance;
 pub mod governance_tables;
@@ -15,6 +16,7 @@ use synod_types::{Seqno, Time, TxId, View};
 use tokio::sync::watch;
 
 use crate::committed::actors::Actors;
+use crate::committed::confirmation::Confirmation;
 use crate::committed::governance::GovernanceApi;
 use crate::committed::governance_tables::GovernanceTables;
 use crate::committed::views::{VIEWS_MAX, Views};
@@ -36,6 +38,8 @@ pub struct CommittedState {
     pub governance: GovernanceApi,
     /// Requests that wait for a snapshot.
     pub(crate) waits: Arc<Waits>,
+    /// When the latest snapshot was last known to be current.
+    pub(crate) confirmation: Confirmation,
     /// The views of committed transactions, updated for every block before its snapshot is published.
     pub views: Views,
     /// Wakes the companions.
@@ -63,6 +67,7 @@ impl CommittedState {
             certificates: Arc::default(),
             governance,
             waits,
+            confirmation: Confirmation::default(),
             views: Views::new(VIEWS_MAX),
             changes,
         }

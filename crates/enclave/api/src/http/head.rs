@@ -53,6 +53,8 @@ pub struct ReadOptions {
     pub at_least: Option<TxId>,
     /// `synod-consistency: linearizable`.
     pub linearizable: bool,
+    /// `synod-recent: true`: the state must be recent, although the request names a transaction.
+    pub recent: bool,
     /// `last-event-id`: resume the event stream after this event.
     pub last_event: Option<EventPlace>,
     /// `synod-signature`: the actor's signature of the request.
@@ -78,6 +80,11 @@ impl ReadOptions {
                 return Err(header_refused("synod-consistency is not `linearizable`"));
             }
             self.linearizable = true;
+        } else if name.eq_ignore_ascii_case(b"synod-recent") {
+            if text != "true" {
+                return Err(header_refused("synod-recent is not `true`"));
+            }
+            self.recent = true;
         } else if name.eq_ignore_ascii_case(b"synod-signature") {
             let refused = || {
                 header_refused(
@@ -90,6 +97,15 @@ impl ReadOptions {
             self.last_event = Some(place.ok_or_else(|| header_refused("last-event-id is not view.seqno/place"))?);
         }
         Ok(())
+    }
+
+    /// Whether a read must check that the state is [recent](crate::recency). A linearizable read does more, and `synod-at-least` alone
+    /// accepts any state with its transaction.
+    pub const fn needs_recent_state(&self) -> bool {
+        if self.linearizable {
+            return false;
+        }
+        self.recent || self.at_least.is_none()
     }
 }
 
@@ -299,7 +315,7 @@ mod tests {
     fn a_head_is_parsed_with_all_its_options() {
         let text = "PUT /app/log/7?x=1 HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\nsynod-At-Least: 2.14\r\n\
                     Synod-Request-Id: a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5\r\nsynod-consistency: linearizable\r\n\
-                    Last-Event-ID: 2.14/3\r\n\
+                    Last-Event-ID: 2.14/3\r\nSynod-Recent: true\r\n\
                     Expect: 100-continue\r\nConnection: foo, Close\r\n\r\nhello";
         let head = parse_ok(text);
         assert_eq!((head.target, head.size, head.refused), ("/app/log/7?x=1", text.len() - 5, None));
@@ -307,6 +323,7 @@ mod tests {
             request_id: Some(RequestId([0xa5; 16])),
             at_least: Some("2.14".parse().unwrap()),
             linearizable: true,
+            recent: true,
             last_event: Some(EventPlace { seqno: Seqno(14), place: 3 }),
             signature: None,
         };
@@ -366,6 +383,7 @@ mod tests {
             ("GET / HTTP/1.1\r\nhost: a\r\nsynod-at-least: 2\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nhost: a\r\nsynod-request-id: 00\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nhost: a\r\nsynod-consistency: eventual\r\n\r\n", 400),
+            ("GET / HTTP/1.1\r\nhost: a\r\nsynod-recent: maybe\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nhost: a\r\nlast-event-id: yesterday\r\n\r\n", 400),
         ] {
             let head = parse_ok(text);

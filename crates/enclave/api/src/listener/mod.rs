@@ -23,7 +23,7 @@ use crate::metrics::sample_growth;
 use crate::purpose::Purpose;
 use crate::service::Service;
 use crate::session::{self, Handshake, monitor};
-use crate::{expiry, readiness};
+use crate::{expiry, readiness, recency};
 
 /// The inputs of a [`ClientListener`].
 pub struct ListenerSetup {
@@ -65,6 +65,7 @@ impl ClientListener {
         handshakes.spawn(expiry::watch(Arc::clone(&service)));
         sessions.spawn(sample_growth(Arc::clone(&service)));
         sessions.spawn(readiness::check_readiness(Arc::clone(&service)));
+        sessions.spawn(recency::confirm_state(Arc::clone(&service)));
         Ok(Self {
             service,
             acceptor,

@@ -66,7 +66,7 @@ impl Exchange {
     pub(super) async fn payload(&self, id: u64, route: PayloadRoute, body: Bytes) -> Result<Response, Failed> {
         let (service, actor) = (&self.connection.service, self.actor.id);
         let _body = self.charge_waiting(&body)?;
-        self.wait_for_snapshot().await?;
+        self.wait_for_application_state().await?;
         let respond = |reply| Ok(Response { reply, txid: Some(service.committed.latest()) });
         let Some(payloads) = service.payloads() else { return respond(PayloadRefusal::PayloadsNotSupported.reply()) };
         let record =

@@ -12,6 +12,7 @@ use synod_worker::{Method, Request, SpeculationContext};
 use super::{Exchange, Failed, INLINE_BYTES_MAX, permit, unanswered};
 use crate::connection::Connection;
 use crate::http::response::Response;
+use crate::recency;
 
 impl Exchange {
     /// Lets the worker plan the request, then reads or writes as planned. Rare steps are boxed, because a thousand writes wait at once.
@@ -29,8 +30,7 @@ impl Exchange {
             // Later writes of the connection wait for the plan. This request submits its write before any other runs.
             let reservation = writes.reserve(self.number, is_small);
             let kept = if effort == Effort::Quick { self.quick_turn().await } else { Box::pin(self.plan_turn()).await };
-            let may_read =
-                !self.linearizable && self.at_least <= Some(service.committed.latest_seqno()) && self.may_read();
+            let may_read = self.is_snapshot_sufficient() && self.may_read();
             let wants = Wants { may_read, speculation_gas_min: service.node.speculation_gas_min() };
             let planned = service.committed.worker.plan(adapter, self.actor, request, effort, wants, kept).await;
             drop(reservation);
@@ -39,6 +39,9 @@ impl Exchange {
                 Planned::Answer(reply) => Ok(Response { reply, txid: None }),
                 Planned::Replied(reply) => {
                     service.telemetry.metrics.reads.count();
+                    if self.needs_recent_state {
+                        recency::renew_if_due(service);
+                    }
                     Ok(Response { reply, txid: Some(service.committed.txid(seqno)) })
                 }
                 Planned::Read { query, may_be_quick } => Box::pin(self.read(adapter, query, may_be_quick)).await,

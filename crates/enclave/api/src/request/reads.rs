@@ -15,6 +15,7 @@ use super::{Exchange, Failed, not_yet_applied, panicked, permit, unanswered, unr
 use crate::committed::waits::Expired;
 use crate::connection::Connection;
 use crate::http::response::Response;
+use crate::recency;
 use crate::service::Service;
 
 impl Exchange {
@@ -22,7 +23,7 @@ impl Exchange {
     pub(super) async fn read(&self, adapter: AdapterId, query: Bytes, may_be_quick: bool) -> Result<Response, Failed> {
         let service = &self.connection.service;
         service.telemetry.metrics.reads.count();
-        self.wait_for_snapshot().await?;
+        self.wait_for_application_state().await?;
         let ask = |effort, kept| service.committed.worker.read(adapter, self.actor, query.clone(), effort, kept);
         self.read_in_worker(may_be_quick, Effort::Read, None, ask).await
     }
@@ -80,6 +81,27 @@ impl Exchange {
         let is_allowed =
             was_brief.load(Ordering::Relaxed) && !service.admission.backlogs(*purpose).is_used_up(self.actor.id);
         is_allowed.then(|| Arc::new(turns))
+    }
+
+    /// Whether an application may read the latest snapshot without [`Self::wait_for_application_state`].
+    pub(super) fn is_snapshot_sufficient(&self) -> bool {
+        let service = &self.connection.service;
+        if self.linearizable {
+            return false;
+        }
+        if self.at_least > Some(service.committed.latest_seqno()) {
+            return false;
+        }
+        !self.needs_recent_state || recency::is_recent(service)
+    }
+
+    /// Like [`Self::wait_for_snapshot`], and by default also waits until the state is recent. The reads of governance do not:
+    /// operators need them most when nothing commits.
+    pub(super) async fn wait_for_application_state(&self) -> Result<(), Failed> {
+        if self.needs_recent_state {
+            recency::wait_until_recent(&self.connection.service).await?;
+        }
+        self.wait_for_snapshot().await
     }
 
     /// Waits until this node's latest snapshot is recent enough for the client, and the connection may read.

@@ -27,6 +27,24 @@ async fn reads_time_out_if_the_transaction_is_missing() {
 }
 
 #[tokio::test]
+async fn only_reads_that_accept_old_state_skip_its_confirmation() {
+    let rows =
+        [("", false), ("synod-at-least: 2.1\r\nsynod-recent: true\r\n", false), ("synod-at-least: 2.1\r\n", true)];
+    for (headers, accepts_old_state) in rows {
+        let world = World::new();
+        let as_of = &world.service.committed.confirmation.as_of;
+        let confirmed = as_of.send_replace(None);
+        let mut client = client(&world);
+        client.send(&get_with("a", headers)).await;
+        if !accepts_old_state {
+            assert_eq!(client.answers().await, [], "{headers}");
+            as_of.send_replace(confirmed);
+        }
+        assert_eq!(client.statuses().await, [404], "{headers}");
+    }
+}
+
+#[tokio::test]
 async fn linearizable_reads_share_a_later_read_index() {
     let world = World::new();
     let mut client = client(&world);
