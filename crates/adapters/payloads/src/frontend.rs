@@ -5,19 +5,14 @@ use std::ops::Bound;
 
 use serde::Deserialize;
 use serde_json::json;
+use synod_companion::payloads::Call;
 use synod_kv::State;
-use synod_types::{ActorId, Decode, Decoder, Digest, Encode, encode_variants};
+use synod_types::{ActorId, Decode, Decoder, Digest, Encode};
 use synod_worker::{ActorFacts, Frontend, Method, Plan, Reply, Request, Then};
 
 use crate::{Content, HOLDERS_MAX, PAYLOAD_BYTES_MAX, READERS, Refusal, record, record_for};
 
 pub struct PayloadFrontend;
-
-/// A call of the ordered part.
-pub enum Call {
-    Create(Content),
-    Delete(u64),
-}
 
 impl Frontend for PayloadFrontend {
     fn plan(&self, _actor: &ActorFacts, request: &Request<'_>) -> Plan {
@@ -83,8 +78,6 @@ fn content(body: &[u8]) -> Result<Content, Refusal> {
             .ok_or(Refusal::HoldersNotValid)?,
     })
 }
-
-encode_variants! { Call as "call" { 0 => Create(content), 1 => Delete(id) } }
 
 /// The most payloads in one response: a few milliseconds of work.
 const LISTED_MAX: usize = 100;

@@ -19,7 +19,7 @@ mod frontend;
 use std::sync::Arc;
 
 use serde::Deserialize;
-use synod_companion::payloads::HOLDERS_MAX;
+use synod_companion::payloads::{Call, HOLDERS_MAX};
 pub use synod_companion::payloads::{Content, NAME, PAYLOAD_BYTES_MAX, Record, Refusal};
 use synod_crypto::sha256;
 use synod_kv::{Lookup, Map, Tx};
@@ -27,7 +27,7 @@ use synod_types::{ActorId, Decode, Digest};
 use synod_worker::{Adapter, AdapterKit, CallContext, Reply, SetupError};
 
 pub use crate::companions::COMPANIONS;
-use crate::frontend::{Call, PayloadFrontend};
+use crate::frontend::PayloadFrontend;
 
 /// What a payload counts at least towards its author's quota, in bytes. So the quota also limits the number of files.
 const CHARGED_BYTES_MIN: u64 = 16 << 10;

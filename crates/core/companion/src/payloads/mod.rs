@@ -1,10 +1,12 @@
 //! What a node must know of payloads to store and send their content. The adapter `payloads` keeps the records, answers the
 //! queries, and has the companions that repair a node's files.
 
+mod call;
 mod query;
 mod record;
 mod refusal;
 
+pub use self::call::Call;
 pub use self::query::{PayloadIds, PayloadQuery, read_record, read_subset};
 pub use self::record::{Content, Record};
 pub use self::refusal::Refusal;

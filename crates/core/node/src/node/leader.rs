@@ -379,6 +379,12 @@ impl Node {
         if is_alone { (1, 0) } else { (self.cx.governance().rules().block_calls_max as usize, bytes_max) }
     }
 
+    /// Whether `request` may use the reserve of disk space. A deletion is counted at once.
+    fn admit_to_reserve(&mut self, request: &ClientRequest) -> bool {
+        let space = &mut self.requests.disk_space;
+        space.may_use_reserve(request) || space.deletions.admit(request, self.cx.governance().adapters())
+    }
+
     /// Decides whether a request is executed. Returns `None` if it was answered or has joined its first attempt.
     fn order(&mut self, waiting: Waiting, executing: &mut Executing) -> Option<Batched> {
         let Some(actor) = self.cx.governance().actor(&waiting.request.actor) else {
@@ -404,7 +410,7 @@ impl Node {
             (None, None) if adapter != AdapterId::GOVERNANCE && self.cx.governance().is_paused() => {
                 self.refuse(waiting, Refusal::NetworkPaused);
             }
-            (None, None) if executing.uses_reserve && !self.requests.disk_space.may_use_reserve(&waiting.request) => {
+            (None, None) if executing.uses_reserve && !self.admit_to_reserve(&waiting.request) => {
                 self.refuse(waiting, Refusal::DiskSpaceLow);
             }
             (None, None) => match self.check_signature(&waiting.request, executing.env.time) {

@@ -2,7 +2,7 @@
 //!
 //! Each operator reserves some space. A host notifies its node when less is free, and the nodes notify each other. When
 //! nothing commits without a node that is low on space, the leader refuses all requests that extend the ledger,
-//! except governance requests. Members use the reserve to remove the actor that filled the disks.
+//! except governance requests and deletions of payloads. Members use the reserve to remove the actor that filled the disks.
 //!
 //! Low nodes do not affect writes while the others can commit. Otherwise a single host could stop all writes with
 //! a false report. This way it takes as many hosts as could stop the network anyway. A node that stays low uses up its
@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use synod_types::{ActorId, NodeId};
 
+use crate::requests::deletions::Deletions;
 use crate::requests::inbox::Lane;
 use crate::types::ClientRequest;
 
@@ -27,6 +28,8 @@ pub struct DiskSpace {
     /// The bytes of governance blocks that this node has written as leader for each actor, since space was last
     /// sufficient.
     used: BTreeMap<ActorId, usize>,
+    /// The other use of the reserve.
+    pub deletions: Deletions,
 }
 
 impl DiskSpace {
@@ -52,6 +55,7 @@ impl DiskSpace {
     /// Resets the actors' shares of the reserve: space is sufficient again.
     pub fn is_sufficient(&mut self) {
         self.used.clear();
+        self.deletions = Deletions::default();
     }
 
     /// Counts a governance block of `size` bytes against the share of `actor`.

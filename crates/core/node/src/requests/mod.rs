@@ -1,5 +1,6 @@
 //! Client requests, from admission to response.
 
+pub mod deletions;
 pub mod digest;
 pub mod disk_space;
 pub mod fair_queue;

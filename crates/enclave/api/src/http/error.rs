@@ -72,7 +72,7 @@ impl From<Refusal> for Failure {
             Refusal::DiskSpaceLow => (
                 507,
                 "DiskSpaceLow",
-                "ask the operators to free disk space or memory, then retry; reads and governance still work",
+                "ask the operators to free disk space or memory, then retry; reads, governance and a limited number of payload deletions still work",
             ),
             // Not 503: clients would retry for a vote that may take hours.
             Refusal::NetworkPaused => (

@@ -21,6 +21,8 @@ fn members_govern_while_disks_are_low_and_writes_resume() {
     let sandbox = Sandbox::start();
     let put = || sandbox.synod(&["log", "put", "--key", "1", "--message", "a message"]);
     put().succeeded();
+    let store = "cd $SYNOD_DIR && synod payload put genesis.toml --holder member-1";
+    let payload = sandbox.shell(store).succeeded().stdout;
     restart_with(&sandbox, "disk_reserve_mib = 1_000_000_000\n", true);
     let refused = put();
     assert_ne!(refused.status, 0);
@@ -32,6 +34,8 @@ fn members_govern_while_disks_are_low_and_writes_resume() {
     assert!(log.contains("disk space is low"), "{log}");
 
     sandbox.synod(&["log", "get", "--key", "1"]).succeeded();
+    assert!(sandbox.shell(store).stderr.contains("DiskSpaceLow"));
+    sandbox.synod(&["payload", "delete", payload.trim()]).succeeded();
     let proposal = sandbox.dir.join("quota.toml");
     fs::write(&proposal, "[[action]]\naction = 'set_state_quota'\nbytes = 1000000\n").expect("a file can be written");
     decide(&sandbox.dir, &proposal);
