@@ -81,6 +81,7 @@ GET /node/metrics
 GET /node/usage
 GET /node/proofs
 GET /node/service
+GET /node/erasures
 GET /node/payloads/{payload}
 PUT /node/payloads/{payload}
 GET /encapsulated/key
@@ -172,6 +173,7 @@ GET /v1/payloads
 GET /v1/payloads/{kept_payload}
 GET /v1/payloads/{kept_payload}/content
 DELETE /v1/payloads/{kept_payload}
+GET /v1/payloads/{kept_payload}/erasure
 GET /v1/transactions/{txid}
 GET /v1/receipts/{txid}
 GET /v1/ethereum/main/receipts/0x{nonce}

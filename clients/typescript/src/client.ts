@@ -99,6 +99,11 @@ export class Client {
     return this.#http.call<"delete_payload">("DELETE", `payloads/${u64(id)}`);
   }
 
+  /** Whether the nodes of the holders confirm that a deleted payload is gone. */
+  async getPayloadErasure(id: Key): Promise<Schemas["PayloadErasure"]> {
+    return this.#http.call<"get_payload_erasure">("GET", `payloads/${u64(id)}/erasure`);
+  }
+
   // Receipts and nodes
 
   /** Whether a transaction is committed. */

@@ -211,6 +211,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/payloads/{id}/erasure": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Whether the nodes of the holders confirm that a deleted payload is gone. */
+        get: operations["get_payload_erasure"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/private-log/{key}": {
         parameters: {
             query?: never;
@@ -641,6 +658,13 @@ export interface components {
         PayloadContent: {
             content: components["schemas"]["Base64"];
             salt: components["schemas"]["Base64"];
+        };
+        /** @description What is left of a payload. */
+        PayloadErasure: {
+            /** @description Whether it is deleted, and all nodes of its holders confirm that their file is gone. */
+            complete: boolean;
+            /** @description The nodes that may still have the file. Empty before the deletion. */
+            unconfirmed_nodes: number[];
         };
         /** @description A page of payloads; empty after the last. */
         PayloadList: {
@@ -1193,6 +1217,30 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["PayloadContent"];
+                };
+            };
+            "4XX": components["responses"]["Error"];
+            "5XX": components["responses"]["Error"];
+        };
+    };
+    get_payload_erasure: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: number;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PayloadErasure"];
                 };
             };
             "4XX": components["responses"]["Error"];

@@ -101,6 +101,10 @@ class Client:
         """Deletes the content of a payload. Its record stays."""
         return self._http.call(models.Payload, "DELETE", f"payloads/{u64(id)}")
 
+    def get_payload_erasure(self, id: int) -> models.PayloadErasure:
+        """Whether the nodes of the holders confirm that a deleted payload is gone."""
+        return self._http.call(models.PayloadErasure, "GET", f"payloads/{u64(id)}/erasure")
+
     # Receipts and nodes
 
     def get_transaction(self, txid: str) -> models.Transaction:

@@ -55,6 +55,14 @@ class PayloadContent:
 
 
 @dataclass(frozen=True)
+class PayloadErasure:
+    """What is left of a payload: the nodes that may still have the file after its deletion."""
+
+    complete: bool
+    unconfirmed_nodes: list[int]
+
+
+@dataclass(frozen=True)
 class Transaction:
     """The outcome of a transaction."""
 

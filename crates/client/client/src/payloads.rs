@@ -93,7 +93,8 @@ impl Client {
         Ok(self.send_json::<Page>(request).await?.0.payloads)
     }
 
-    /// Deletes the content of a payload. Each holder's node removes its file soon after it learns of this.
+    /// Deletes the content of a payload. Each holder's node removes its file soon after it learns of this, and
+    /// [`Self::confirm_erasures`] tells which may not have.
     ///
     /// # Errors
     /// If no node responds, or the payload is absent or hidden.

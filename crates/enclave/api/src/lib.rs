@@ -50,7 +50,7 @@ pub use committed::governance::GovernanceApi;
 pub use committed::governance_tables::GovernanceSnapshot;
 pub use listener::{ClientListener, ListenerSetup};
 pub use node_link::NodeLink;
-pub use payloads::{PayloadStore, PayloadWrite};
+pub use payloads::{PayloadErasure, PayloadStore, PayloadWrite};
 pub use pools::Pools;
 pub use service::Service;
 pub use starting::{StartingConnection, StartingNode};

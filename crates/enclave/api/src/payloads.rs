@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_companion::payloads::{Record, Refusal};
-use synod_types::ActorId;
+use synod_types::{ActorId, NodeId, Seqno};
 
 /// The contents of payloads.
 pub trait PayloadStore: Send + Sync {
@@ -23,7 +23,16 @@ pub trait PayloadStore: Send + Sync {
     /// # Errors
     /// If it is not the payload's, or a holder does not store it. Some nodes may have it then.
     fn write(self: Arc<Self>, actor: ActorId, id: u64, record: Record, content: Bytes) -> PayloadWrite;
+
+    /// Has all nodes remove the files of the payloads that were deleted up to `seqno`. `actor` asks for it.
+    ///
+    /// # Errors
+    /// If too many such requests are in progress.
+    fn erase(self: Arc<Self>, actor: ActorId, seqno: Seqno) -> PayloadErasure;
 }
+
+/// Completes with the listed nodes that have not confirmed an erasure, each with its owner.
+pub type PayloadErasure = Pin<Box<dyn Future<Output = Result<Vec<(NodeId, ActorId)>, Refusal>> + Send>>;
 
 /// Completes when all holders have stored a content.
 pub type PayloadWrite = Pin<Box<dyn Future<Output = Result<(), Refusal>> + Send>>;

@@ -155,6 +155,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
             let body = Bytes::copy_from_slice(body);
             later(async move { exchange.payload(id, route, body).await })
         }
+        Route::Erasures => later(async move { exchange.erasures().await }),
         Route::Commit if linearizable || at_least.is_some() => later(async move {
             exchange.wait_for_snapshot().await?;
             Ok(last_commit(&exchange.connection.service))

@@ -33,6 +33,9 @@ def filter_failure(_context, failure, case, response):
     if isinstance(failure, UseAfterFree) and case.path == "/v1/payloads/{id}" and response.json().get("deleted_by"):
         counts["the record of a deleted payload stays"] += 1
         return False
+    if isinstance(failure, UseAfterFree) and case.path == "/v1/payloads/{id}/erasure":
+        counts["an erasure is confirmed after the deletion"] += 1
+        return False
     if isinstance(failure, RejectedPositiveData) and response.content.startswith(b'{"error"'):
         refusal = "{} {code}: {message}".format(response.status_code, **response.json()["error"])
         for explanation, pattern in EXPLAINED.items():

@@ -17,6 +17,7 @@ pub(super) fn routes() -> Vec<Route> {
         GET "/v1/payloads/{id}" => get_payload, "The record of a payload.";
         DELETE "/v1/payloads/{id}" => delete_payload, "Deletes the content of a payload. Its record stays.";
         GET "/v1/payloads/{id}/content" => get_payload_content, "The content of a payload, checked against its digest.";
+        GET "/v1/payloads/{id}/erasure" => get_payload_erasure, "Whether the nodes of the holders confirm that a deleted payload is gone.";
     }
 }
 
@@ -76,6 +77,15 @@ struct PayloadContent {
     content: Base64,
 }
 
+/// What is left of a payload.
+#[derive(Serialize, JsonSchema)]
+struct PayloadErasure {
+    /// Whether it is deleted, and all nodes of its holders confirm that their file is gone.
+    complete: bool,
+    /// The nodes that may still have the file. Empty before the deletion.
+    unconfirmed_nodes: Vec<u64>,
+}
+
 async fn create_payload(
     cx: Context<'_>,
     _: NoParameters,
@@ -110,4 +120,15 @@ async fn get_payload_content(cx: Context<'_>, by: ById, (): ()) -> Result<Payloa
     let stored = cx.state.client.read_payload(by.id).await?;
     let (salt, content) = stored.split_at(stored.len().min(PAYLOAD_SALT_SIZE));
     Ok(PayloadContent { salt: Base64(salt.into()), content: Base64(content.into()) })
+}
+
+async fn get_payload_erasure(cx: Context<'_>, by: ById, (): ()) -> Result<PayloadErasure, ApiError> {
+    let client = &cx.state.client;
+    let record = client.payload(by.id).await?;
+    if record.deleted_by.is_none() {
+        return Ok(PayloadErasure { complete: false, unconfirmed_nodes: Vec::new() });
+    }
+    let erasures = client.confirm_erasures().await?;
+    let unconfirmed_nodes: Vec<_> = erasures.unconfirmed_nodes(&record).iter().map(|node| node.0).collect();
+    Ok(PayloadErasure { complete: unconfirmed_nodes.is_empty(), unconfirmed_nodes })
 }

@@ -18,9 +18,12 @@ pub enum PayloadCommand {
     Get(PayloadGetArgs),
     /// List the payloads of which you are the author or a holder.
     ///
-    /// With --json: {"payloads": [{"id", "author", "digest", "size", "holders", "deleted_by"}]}.
+    /// With --json: {"payloads": [{"id", "author", "digest", "size", "holders", "deleted_by", "unconfirmed_nodes"}]}.
     List(NetworkArgs),
     /// Remove a payload from all nodes. Its digest stays in the ledger. The author and each holder may do this.
+    ///
+    /// Names the holders' nodes that have not confirmed that their file is gone, as list does too. With --json, they are in
+    /// "unconfirmed_nodes", which is null if no node could ask them.
     Delete(PayloadArgs),
 }
 

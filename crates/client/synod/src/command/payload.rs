@@ -3,13 +3,14 @@
 use std::fs::File;
 use std::io::Read as _;
 
+use serde::Serialize;
 use serde_json::json;
 use synod_client::governance::Governance;
-use synod_client::{PAYLOAD_SALT_SIZE, PayloadRecord};
+use synod_client::{Client, Erasures, PAYLOAD_SALT_SIZE, PayloadRecord};
 use synod_crypto::random_bytes;
 use synod_payloads::PAYLOAD_BYTES_MAX;
 
-use crate::cli::{NetworkArgs, PayloadCommand, PayloadGetArgs, PayloadPutArgs};
+use crate::cli::{NetworkArgs, PayloadArgs, PayloadCommand, PayloadGetArgs, PayloadPutArgs};
 use crate::command::governance::actor_ids;
 use crate::failure::{Failure, Hint, unreadable};
 use crate::output;
@@ -23,10 +24,7 @@ pub async fn payload(command: PayloadCommand, json: bool) -> Result<(), Failure>
         PayloadCommand::Put(args) => put(args, json).await,
         PayloadCommand::Get(args) => get(args).await,
         PayloadCommand::List(network) => list(&network, json).await,
-        PayloadCommand::Delete(args) => {
-            let record = args.network.client()?.delete_payload(args.id).await?;
-            if json { output::json(&json!(record)) } else { output::text(&line(&record)) }
-        }
+        PayloadCommand::Delete(args) => delete(&args, json).await,
     }
 }
 
@@ -70,10 +68,68 @@ async fn list(network: &NetworkArgs, json: bool) -> Result<(), Failure> {
         }
         all.extend(page);
     }
-    if json { output::json(&json!({"payloads": all})) } else { output::text(&all.iter().map(line).collect::<String>()) }
+    let has_deleted = all.iter().any(|record| record.deleted_by.is_some());
+    let erasures = if has_deleted { confirm_erasures(&client).await } else { None };
+    let all: Vec<_> = all.into_iter().map(|record| Shown::new(record, erasures.as_ref())).collect();
+    if json {
+        return output::json(&json!({"payloads": all}));
+    }
+    output::text(&all.iter().map(Shown::line).collect::<String>())
 }
 
-fn line(PayloadRecord { id, digest, size, deleted_by, .. }: &PayloadRecord) -> String {
-    let state = if deleted_by.is_some() { "deleted".into() } else { format!("{size} bytes") };
-    format!("{id}  {digest}  {state}\n")
+async fn delete(args: &PayloadArgs, json: bool) -> Result<(), Failure> {
+    let client = args.network.client()?;
+    let record = client.delete_payload(args.id).await?;
+    let erasures = confirm_erasures(&client).await;
+    let shown = Shown::new(record, erasures.as_ref());
+    if shown.unconfirmed_nodes.as_ref().is_some_and(|nodes| !nodes.is_empty()) {
+        eprintln!("warning: not all nodes of the holders have confirmed that their file is gone");
+        eprintln!(
+            "hint: a node removes it when it runs; check with synod payload list, which needs protocol 6 for that"
+        );
+    }
+    if json { output::json(&json!(shown)) } else { output::text(&shown.line()) }
+}
+
+/// `None` after a warning. The deletions are committed, so the command does not fail.
+async fn confirm_erasures(client: &Client) -> Option<Erasures> {
+    match client.confirm_erasures().await {
+        Ok(erasures) => Some(erasures),
+        Err(error) => {
+            eprintln!("warning: cannot find out whether the files are gone: {error}");
+            None
+        }
+    }
+}
+
+/// A payload as the commands show it.
+#[derive(Serialize)]
+struct Shown {
+    #[serde(flatten)]
+    record: PayloadRecord,
+    /// The nodes that may still have its file. `None` unless it is deleted, and a node has asked them.
+    unconfirmed_nodes: Option<Vec<u64>>,
+}
+
+impl Shown {
+    fn new(record: PayloadRecord, erasures: Option<&Erasures>) -> Self {
+        let erasures = erasures.filter(|_| record.deleted_by.is_some());
+        let unconfirmed_nodes =
+            erasures.map(|erasures| erasures.unconfirmed_nodes(&record).iter().map(|node| node.0).collect());
+        Self { record, unconfirmed_nodes }
+    }
+
+    fn line(&self) -> String {
+        let PayloadRecord { id, digest, size, deleted_by, .. } = &self.record;
+        let state = match self.unconfirmed_nodes.as_deref() {
+            _ if deleted_by.is_none() => format!("{size} bytes"),
+            None => "deleted, not confirmed".to_owned(),
+            Some([]) => "deleted".to_owned(),
+            Some(nodes) => {
+                let nodes: Vec<_> = nodes.iter().map(u64::to_string).collect();
+                format!("deleted, not confirmed by node {}", nodes.join(", "))
+            }
+        };
+        format!("{id}  {digest}  {state}\n")
+    }
 }

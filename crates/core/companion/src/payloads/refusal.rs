@@ -47,6 +47,9 @@ pub enum Refusal {
     /// A node is off, or its disk is full.
     #[error("the content is not yet on a node of each holder")]
     ContentNotStored,
+    /// The node is waiting for other confirmations of this actor, or for those of many actors.
+    #[error("this node is confirming too many erasures at once")]
+    TooManyErasures,
 }
 
 impl Refusal {
@@ -75,7 +78,7 @@ impl Refusal {
             Self::HolderWithoutNode => {
                 (409, "name only actors that own a node; synod constitution show lists the owners")
             }
-            Self::TooManyPayloads => (503, "wait for the earlier ones, and send it again"),
+            Self::TooManyPayloads | Self::TooManyErasures => (503, "wait for the earlier ones, and send it again"),
             Self::ContentNotStored => (503, "send it again when each holder has a running node with free disk space"),
         };
         let error = json!({"code": format!("{self:?}"), "message": self.to_string(), "hint": hint});

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use serde_json::json;
 use synod_companion::payloads::{PayloadQuery, Refusal as PayloadRefusal, read_record};
 use synod_governance::statement::may_propose;
 use synod_ledger::{CertifiedReceipt, RootProof};
@@ -90,6 +91,26 @@ impl Exchange {
                 respond(written.map_or_else(PayloadRefusal::reply, |()| with(Bytes::new())))
             }
         }
+    }
+
+    /// Names the nodes that may still have the file of a deleted payload.
+    pub(super) async fn erasures(&self) -> Result<Response, Failed> {
+        let service = &self.connection.service;
+        self.wait_for_application_state().await?;
+        let txid = service.committed.latest();
+        let unconfirmed = match service.payloads() {
+            Some(payloads) => payloads.erase(self.actor.id, txid.seqno).await,
+            None => Err(PayloadRefusal::PayloadsNotSupported),
+        };
+        let reply = match unconfirmed {
+            Ok(nodes) => {
+                let nodes: Vec<_> =
+                    nodes.iter().map(|(node, owner)| json!({"node": node.0, "owner": owner.to_hex()})).collect();
+                Reply::json(200, json!({"unconfirmed": nodes}).to_string())
+            }
+            Err(refusal) => refusal.reply(),
+        };
+        Ok(Response { reply, txid: Some(txid) })
     }
 
     /// Reads the service certificates.

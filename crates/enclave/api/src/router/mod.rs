@@ -50,6 +50,8 @@ pub enum Route<'a> {
     Attestation(Digest, Option<Time>),
     /// `/node/payloads/<id>`
     Payload(u64, PayloadRoute),
+    /// `GET /node/erasures`
+    Erasures,
     /// `/liveness` and `/readiness`
     Probe(Probe),
 }
@@ -68,7 +70,10 @@ impl Route<'_> {
     /// serves these routes. It does not serve the service certificates or the usage, which change with later
     /// transactions.
     pub const fn is_about_the_node(&self) -> bool {
-        !matches!(self, Self::App { .. } | Self::Governance(_) | Self::Service | Self::Usage | Self::Payload(..))
+        !matches!(
+            self,
+            Self::App { .. } | Self::Governance(_) | Self::Service | Self::Usage | Self::Payload(..) | Self::Erasures
+        )
     }
 }
 
@@ -103,6 +108,7 @@ pub fn route<'a>(
         "service" => Route::Service,
         "usage" => Route::Usage,
         "proofs" => Route::Proofs,
+        "erasures" => Route::Erasures,
         rest => match rest.split_once('/') {
             Some(("tx", txid)) => Route::Transaction(parse_txid(txid)?),
             Some(("seqno", seqno)) => Route::TransactionAt(Seqno(seqno.parse().map_err(|_| no_such_path())?)),
@@ -155,7 +161,7 @@ fn shared_at(query: &str) -> Option<Time> {
 
 fn no_such_path() -> Failure {
     let hint = "paths are /app/<adapter>/…, /gov/… and \
-                /node/{status,commit,metrics,service,usage,proofs,tx/<txid>,seqno/<seqno>,receipt/<txid>,attestation/<nonce>,payloads/<id>}";
+                /node/{status,commit,metrics,service,usage,proofs,erasures,tx/<txid>,seqno/<seqno>,receipt/<txid>,attestation/<nonce>,payloads/<id>}";
     Failure::new(404, "NoSuchPath", "no such path", hint)
 }
 
@@ -197,6 +203,7 @@ mod tests {
         check(Get, "/node/attestation/0a", Err(400));
         check(Put, "/node/payloads/7", Ok(Route::Payload(7, PayloadRoute::Write)));
         check(Post, "/node/payloads/7", Err(405));
+        check(Get, "/node/erasures", Ok(Route::Erasures));
         check(Get, "/node/payloads/", Err(404));
         check(Get, "/node/tx/2", Err(400));
         check(Get, "/node/seqno/14", Ok(Route::TransactionAt(Seqno(14))));

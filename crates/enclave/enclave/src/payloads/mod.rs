@@ -4,9 +4,11 @@
 //! 2. It sends the content to a node of a holder. That node checks the digest, and syncs the content to its disk.
 //! 3. The node [sends](transfer) it to one node of each other holder, and responds when these have synced it.
 //! 4. Companions compare the files with the records, and have the node [fetch](repair) what is missing and remove what is deleted.
+//! 5. After a deletion, a client can ask which nodes have not confirmed the [erasure].
 //!
 //! Neither consensus nor the leader sees the content. Transfers have a thread of their own, and so have the files. A node decides with its committed state to which nodes it sends any.
 
+mod erasure;
 mod repair;
 mod store;
 mod transfer;
@@ -15,7 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use synod_api::{PayloadStore, PayloadWrite, Service};
+use synod_api::{PayloadErasure, PayloadStore, PayloadWrite, Service};
 use synod_companion::payloads::{PayloadQuery, Record, Refusal, read_record};
 use synod_crypto::sha256;
 use synod_governance::Tables;
@@ -23,7 +25,7 @@ use synod_jail::QueryFailed;
 use synod_peers::{Peer, PeerNetwork};
 use synod_transport::{Lock, Quota, TaskThread};
 use synod_types::boundary::SealedFiles;
-use synod_types::{ActorId, NodeId};
+use synod_types::{ActorId, NodeId, Seqno};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
@@ -39,6 +41,8 @@ pub struct Payloads {
     connections: Lock<BTreeMap<NodeId, transfer::Slot>>,
     /// Limits the contents that are being stored.
     writes: Arc<Quota>,
+    /// Limits the erasures that are being confirmed.
+    erasures: Arc<Quota>,
 }
 
 /// Why a node has no record under which it would store or send a content.
@@ -69,6 +73,7 @@ impl Payloads {
             store: Store::new(files),
             connections: Lock::default(),
             writes,
+            erasures: Quota::new(ERASURES_MAX, ERASURES_PER_ACTOR_MAX),
         });
         payloads.service.set_payloads(Arc::<Self>::downgrade(&payloads));
         payloads
@@ -168,6 +173,20 @@ impl PayloadStore for Payloads {
             result.await.unwrap_or(Err(Refusal::ContentNotStored))
         })
     }
+
+    fn erase(self: Arc<Self>, actor: ActorId, seqno: Seqno) -> PayloadErasure {
+        Box::pin(async move {
+            let permit = self.erasures.take(actor, 1).ok_or(Refusal::TooManyErasures)?;
+            let (done, result) = oneshot::channel();
+            // Like a write, it continues if the client goes away.
+            Arc::clone(&self.transfers).spawn(async move {
+                let _permit = permit;
+                let _ = done.send(self.erase_everywhere(actor, seqno).await);
+            });
+            // The task is dropped only when the node stops. The status tells the client to try again.
+            result.await.map_err(|_| Refusal::TooManyErasures)
+        })
+    }
 }
 
 /// The contents that a node stores for one actor at a time. They share the connections to other nodes with those of all actors.
@@ -175,3 +194,9 @@ const WRITES_PER_ACTOR_MAX: usize = 2;
 
 /// The contents that a node stores at a time: those of 32 actors.
 const WRITES_MAX: usize = 32 * WRITES_PER_ACTOR_MAX;
+
+/// The erasures that a node confirms for one actor at a time. Each makes every node list its files.
+const ERASURES_PER_ACTOR_MAX: usize = 2;
+
+/// The erasures that a node confirms at a time: those of 32 actors.
+const ERASURES_MAX: usize = 32 * ERASURES_PER_ACTOR_MAX;

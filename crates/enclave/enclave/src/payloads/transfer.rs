@@ -4,6 +4,7 @@
 //! PUT   ID, content  ──▶   ◀──  true, after the sync
 //! GET   ID           ──▶   ◀──  true, content
 //! LIST               ──▶   ◀──  true, the IDs of the files that the asking node must store too
+//! ERASE seqno        ──▶   ◀──  true, when no file is left of a payload that was deleted up to it. From protocol 6 on
 //! ```
 //! Each is one frame. A node that cannot do it responds `false`.
 
@@ -27,6 +28,7 @@ use super::Payloads;
 const PUT: u8 = 0;
 const GET: u8 = 1;
 const LIST: u8 = 2;
+const ERASE: u8 = 3;
 
 /// The connection to one node, if it is open. Requests take turns.
 pub type Slot = Arc<Mutex<Option<Connection>>>;
@@ -58,6 +60,11 @@ impl Payloads {
     pub(super) async fn list_of(&self, peer: Peer) -> io::Result<BTreeSet<u64>> {
         let ids = self.ask(peer, &request(LIST, 0, &[])).await?.unwrap_or_default();
         Ok(ids.as_chunks().0.iter().copied().map(u64::from_le_bytes).collect())
+    }
+
+    /// Whether `peer` confirms that it has no file of a payload that was deleted up to `seqno`.
+    pub(super) async fn ask_to_erase(&self, peer: Peer, seqno: Seqno) -> io::Result<bool> {
+        Ok(self.ask(peer, &request(ERASE, seqno.0, &[])).await?.is_some())
     }
 
     /// `None` if the peer responds `false`.
@@ -108,6 +115,9 @@ impl Payloads {
     async fn answer(self: &Arc<Self>, peer: Peer, request: Bytes) -> Option<Bytes> {
         let (&[kind, ref id @ ..], content) = request.split_first_chunk::<HEAD_SIZE>()?;
         let (id, service) = (u64::from_le_bytes(*id), &self.service);
+        if kind == ERASE {
+            return self.erase_here(peer.key, Seqno(id)).await.then(Bytes::new);
+        }
         // The sender may have learned of the commit first.
         service.committed.reached(Seqno(id)).await.ok()?;
         let owner = self.owner(peer)?;

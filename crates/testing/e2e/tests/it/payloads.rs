@@ -8,6 +8,7 @@ use synod_crypto::sha256;
 use synod_e2e::{Finished, Node, Options, Sandbox, leader, wait_until, write_until};
 
 use crate::secrets::{Haystack, files_below};
+use crate::unresponsive_nodes::PausedProcess;
 
 const MARKER: &str = "planted-payload-83d1a6f2";
 
@@ -104,6 +105,26 @@ fn holders_repair_their_files_until_the_deletion() {
     let listed = shell(&sandbox, "synod payload list").succeeded().stdout;
     assert!(listed.starts_with(&format!("{lost}  {}  deleted\n{damaged}  ", &digest[..64])), "{listed}");
     assert!(file(&second, damaged).exists() && !sandbox.nodes[1].dir.join("ledger/payloads").exists());
+}
+
+#[test]
+fn a_deletion_names_the_nodes_that_have_not_confirmed() {
+    let sandbox = Sandbox::start();
+    let leading = leader(&sandbox).id;
+    let running = sandbox.nodes.iter().find(|node| node.id == leading).unwrap();
+    let last = sandbox.nodes.iter().rfind(|node| node.id != leading).unwrap();
+    let [shared, own] = [&[running, last][..], &[running][..]].map(|holders| put(&sandbox, holders, b"passport"));
+
+    let paused = PausedProcess::new(last.pid());
+    let deleted = shell(&sandbox, &format!("synod payload delete {shared} --json")).succeeded().json();
+    assert_eq!(deleted["unconfirmed_nodes"], json!([last.id]));
+    assert!(!file(running, shared).exists() && file(last, shared).exists() && file(running, own).exists());
+    drop(paused);
+    wait_until("the other holder confirms", || {
+        let listed = shell(&sandbox, "synod payload list --json").succeeded().json();
+        (listed["payloads"][0]["unconfirmed_nodes"] == json!([])).then_some(())
+    });
+    assert!(!file(last, shared).exists());
 }
 
 #[test]
