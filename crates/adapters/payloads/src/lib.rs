@@ -11,14 +11,16 @@
 //! The author and the holders may read and delete a payload. Every lookup begins at an entry under the actor's own ID, so others
 //! never load a hidden record.
 //!
-//! Settings: `{"quota_mib": 1024}`, the content that each author may have at a time.
+//! Settings: `{"quota_mib": 1024, "unique_ids": true}`. The quota is the content that each author may have at a time. The second key
+//! needs protocol 6, and keeps the IDs of payloads that a recovery has lost from being used again.
 
 mod companions;
 mod frontend;
+mod ids;
+mod settings;
 
 use std::sync::Arc;
 
-use serde::Deserialize;
 use synod_companion::payloads::{Call, HOLDERS_MAX};
 pub use synod_companion::payloads::{Content, NAME, PAYLOAD_BYTES_MAX, Record, Refusal};
 use synod_crypto::sha256;
@@ -28,6 +30,8 @@ use synod_worker::{Adapter, AdapterKit, CallContext, Reply, SetupError};
 
 pub use crate::companions::COMPANIONS;
 use crate::frontend::PayloadFrontend;
+use crate::settings::Settings;
+pub use crate::settings::with_defaults;
 
 /// What a payload counts at least towards its author's quota, in bytes. So the quota also limits the number of files.
 const CHARGED_BYTES_MIN: u64 = 16 << 10;
@@ -67,7 +71,7 @@ fn held_by(view: &impl Lookup, holder: ActorId) -> impl Iterator<Item = u64> {
     HELD.range(view, (holder, 0)..=(holder, u64::MAX)).flatten().map(|((_, id), _)| id)
 }
 
-/// By ID, which is the seqno of the transaction that has created it.
+/// By [ID](ids).
 static RECORDS: Map<u64, Record> = Map::from_static("payloads.records");
 
 /// Each reader with the IDs of its payloads.
@@ -82,27 +86,28 @@ static USED: Map<ActorId, u64> = Map::from_static("payloads.used");
 /// The quota of each author, in bytes.
 static QUOTA: Map<(), u64> = Map::from_static("payloads.quota");
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Settings {
-    quota_mib: u32,
-}
-
 /// The ordered part.
 struct Payloads;
 
 impl Adapter for Payloads {
     fn genesis(&mut self, tx: &mut Tx<'_>, settings: &[u8]) -> Result<(), SetupError> {
-        let Settings { quota_mib } = serde_json::from_slice(settings).map_err(|error| SetupError {
+        let Settings { quota_mib, unique_ids } = Settings::parse(settings).map_err(|error| SetupError {
             adapter: NAME,
             reason: format!("{error}; the settings have the form {{\"quota_mib\": 1024}}"),
         })?;
         QUOTA.put(tx, &(), &(u64::from(quota_mib) << 20));
+        if let Some(unique_ids) = unique_ids {
+            ids::UNIQUE_IDS.put(tx, &(), &unique_ids);
+        }
         Ok(())
     }
 
     fn configure(&mut self, tx: &mut Tx<'_>, _old: &[u8], new: &[u8]) -> Result<(), SetupError> {
         self.genesis(tx, new)
+    }
+
+    fn protocol_needed(&self, settings: &[u8]) -> u32 {
+        settings::protocol_needed(settings)
     }
 
     fn is_repeatable(&self, _input: &[u8]) -> bool {
@@ -120,11 +125,12 @@ impl Adapter for Payloads {
 }
 
 fn create(tx: &mut Tx<'_>, context: &CallContext<'_>, content: Content) -> Result<Reply, Refusal> {
-    let (author, id) = (context.actor.id, context.seqno.0);
+    let author = context.actor.id;
     let used = used(tx, author).saturating_add(charge(&content));
     if used > QUOTA.get(tx, &()).ok().flatten().unwrap_or_default() {
         return Err(Refusal::PayloadQuotaUsedUp);
     }
+    let id = ids::next_id(tx, context);
     USED.put(tx, &author, &used);
     READERS.put(tx, &(author, id), &true);
     for holder in &content.holders {

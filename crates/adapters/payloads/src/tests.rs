@@ -11,6 +11,8 @@ use super::*;
 struct World {
     state: State,
     seqno: u64,
+    view: View,
+    time: Time,
 }
 
 fn actor(number: u8) -> ActorId {
@@ -42,7 +44,7 @@ impl World {
                 Plan::Read(query) => PayloadFrontend.read(&self.state, actor, &query),
                 Plan::Execute { calls, .. } => {
                     let (seqno, mut reply) = (Seqno(self.seqno + 1), None);
-                    let block = &BlockEnv { view: View(1), first_seqno: seqno, time: Time(0), seed: [7; 32] };
+                    let block = &BlockEnv { view: self.view, first_seqno: seqno, time: self.time, seed: [7; 32] };
                     let context = CallContext { block, seqno, actor, request_gas: 0 };
                     self.write(|tx| reply.insert(Payloads.execute(tx, &context, &calls[0])).writes);
                     reply.filter(|reply| reply.is_private == reply.writes).expect("others get no receipt")
@@ -99,6 +101,25 @@ fn a_deletion_leaves_the_digest_and_frees_the_quota() {
     assert!(world.held_by(1).is_empty() && record(&world.state, 2).unwrap().open(&sealed).is_none());
     let small = (0..).take_while(|_| world.create(1, &[2], b"").get("id").is_some()).count();
     assert_eq!(small as u64, (1 << 20) / CHARGED_BYTES_MIN);
+}
+
+#[test]
+fn a_recovery_reuses_no_id_once_members_have_decided_that() {
+    const NOW: u64 = 1_800_000_000_000_000;
+    let first = br#"{"quota_mib": 1}"#;
+    assert_eq!(with_defaults(first, 5), None);
+    let later = with_defaults(first, 6).unwrap();
+    for (settings, protocol, expected) in [(&first[..], 1, [2, 3, 4]), (later.as_bytes(), 6, [2, NOW, NOW + 1])] {
+        assert_eq!(Payloads.protocol_needed(settings), protocol);
+        let mut world = World { time: Time(NOW), ..World::default() };
+        world.write(|tx| Payloads.genesis(tx, settings).is_ok());
+        let ids = [View(999), View(1_002), View(1_002)].map(|view| {
+            world.view = view;
+            world.create(1, &[1], b"invoice")["id"].as_u64().unwrap()
+        });
+        assert_eq!(ids, expected);
+        assert_eq!(world.held_by(1), expected);
+    }
 }
 
 #[test]

@@ -31,6 +31,11 @@ pub fn companions() -> Vec<CompanionKit> {
 /// # Errors
 /// If their meaning is not clear.
 pub fn normalize(adapter: &mut AdapterEntry, in_force: &[AdapterEntry], protocol: u32) -> Result<(), SetupError> {
+    if adapter.name.as_str() == synod_payloads::NAME
+        && let Some(settings) = synod_payloads::with_defaults(&adapter.settings, protocol)
+    {
+        adapter.settings = TextBlob::new(settings.into_bytes()).expect("these settings are one short line");
+    }
     if adapter.name.as_str() != synod_evm::NAME {
         return Ok(());
     }

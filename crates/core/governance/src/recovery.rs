@@ -14,6 +14,7 @@ use crate::event::Event;
 use crate::format::macros::record;
 use crate::policy::Verdict;
 use crate::proposals::decide::evaluate;
+use crate::proposals::propose::skip_lost_ids;
 use crate::proposals::tally::{Choice, Tally};
 use crate::refused::Refused;
 use crate::request::Statement;
@@ -75,6 +76,7 @@ pub(crate) fn recover(work: &mut Work<'_>, approvals: &[Statement]) -> Result<()
         return Err(Refused::Actions { reasons: vec![ActionReason { action: None, reason }] });
     }
     request_rotation(&mut work.tx)?;
+    skip_lost_ids(work)?;
     work.events.push(Event::Recovered { node, members: members.into_iter().collect() });
     Ok(())
 }

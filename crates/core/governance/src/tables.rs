@@ -4,8 +4,9 @@
 //! have their documented defaults.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
-use synod_kv::{Entries, EntryRefused, KeyCodec, Lookup, Map, State};
+use synod_kv::{Entries, EntryRefused, KeyCodec, Lookup, Map, Order, State};
 use synod_types::{ActorId, Digest, NodeId, QuorumRule, Seqno, Time};
 
 use crate::actions::{ActionKind, PolicyKey};
@@ -23,7 +24,7 @@ use crate::policy::Policy;
 use crate::proposals::facts::Facts;
 use crate::proposals::tally::Tally;
 
-/// A proposal's id, numbered from 1.
+/// A proposal's id, ascending from 1. A recovery leaves a gap.
 pub type ProposalId = u64;
 
 /// A public key: SubjectPublicKeyInfo, DER.
@@ -437,9 +438,17 @@ impl<'s> Tables<'s> {
         Ok(STANDING_COUNTERS.get(self.0, &self.key_of(member)?)?.unwrap_or(0))
     }
 
-    /// The id of the latest proposal; 0 if there is none.
+    /// The id of the latest proposal, or the last id that a later recovery has skipped; 0 if there is none.
     pub fn proposals_last(&self) -> Read<ProposalId> {
         Ok(PROPOSALS_LAST.get(self.0, &())?.unwrap_or(0))
+    }
+
+    /// The ids of the proposals from `from` on, ascending. Decodes no proposal.
+    pub(crate) fn proposal_ids(&self, from: ProposalId) -> impl Iterator<Item = ProposalId> + use<'s> {
+        let from = from.key_bytes();
+        let bounds = (Bound::Included(&from[..]), Bound::Unbounded);
+        let entries = self.0.scan(PROPOSALS.name(), bounds, Order::Ascending);
+        entries.map(|(key, _)| ProposalId::read_key(key).expect("governance has written these keys"))
     }
 
     /// A proposal.

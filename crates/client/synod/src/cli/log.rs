@@ -49,7 +49,7 @@ pub struct LogGetArgs {
     /// Read a private message of this actor: a name or an ID. Each actor has its own keys for these.
     #[arg(long, value_name = "ACTOR")]
     pub author: Option<String>,
-    /// Wait until the node has applied this transaction.
+    /// Accept any state with this transaction, even at a node without a leader. Fails if a recovery has lost it.
     #[arg(long, value_name = "TXID")]
     pub at_least: Option<synod_types::TxId>,
 }

@@ -23,7 +23,7 @@ pub enum PayloadCommand {
     /// Remove a payload from all nodes. Its digest stays in the ledger. The author and each holder may do this.
     ///
     /// Names the holders' nodes that have not confirmed that their file is gone, as list does too. With --json, they are in
-    /// "unconfirmed_nodes", which is null if no node could ask them.
+    /// "unconfirmed_nodes", which is absent if no node could ask them.
     Delete(PayloadArgs),
 }
 

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 use synod_client::governance::Governance;
-use synod_client::{Client, ClientError, ClientOptions, Request};
-use synod_types::ActorId;
+use synod_client::{Client, ClientError, ClientOptions, Outcome, Request};
+use synod_types::{ActorId, TxId};
 
 use crate::cli::{LogCommand, LogGetArgs, LogGroupArgs, LogPutArgs};
 use crate::command::governance::actor_ids;
@@ -61,6 +61,9 @@ async fn get(args: LogGetArgs, json: bool) -> Result<(), Failure> {
         Some(author) => format!("/app/log/private/{}?author={author}", args.key),
         None => format!("/app/log/{}", args.key),
     });
+    if let Some(txid) = args.at_least {
+        check_not_lost(&client, txid).await?;
+    }
     request.at_least = args.at_least;
     request.linearizable = args.at_least.is_none();
     let answer = client.send(request).await.map_err(|error| match args.at_least {
@@ -88,6 +91,19 @@ async fn get(args: LogGetArgs, json: bool) -> Result<(), Failure> {
         )),
         _ => Err(refused(&answer)),
     }
+}
+
+/// A read waits only for the seqno of `txid`, which another transaction may have.
+async fn check_not_lost(client: &Client, txid: TxId) -> Result<(), Failure> {
+    // No transaction has view 0. Such an ID stands for its seqno alone.
+    if txid.view.0 == 0 {
+        return Ok(());
+    }
+    if client.current_outcome(txid).await? == Outcome::Invalid {
+        let message = format!("transaction {txid} is not in the ledger, and never will be");
+        return Err(Failure::new(message, "check the ID; if a recovery has lost the transaction, send it again"));
+    }
+    Ok(())
 }
 
 fn refused(answer: &synod_client::Response) -> Failure {

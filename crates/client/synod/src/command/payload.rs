@@ -108,6 +108,7 @@ struct Shown {
     #[serde(flatten)]
     record: PayloadRecord,
     /// The nodes that may still have its file. `None` unless it is deleted, and a node has asked them.
+    #[serde(skip_serializing_if = "Option::is_none")]
     unconfirmed_nodes: Option<Vec<u64>>,
 }
 

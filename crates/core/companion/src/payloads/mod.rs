@@ -14,6 +14,9 @@ pub use self::refusal::Refusal;
 /// The name of the adapter, in paths and in the constitution, and of its kit.
 pub const NAME: &str = "payloads";
 
+/// The lowest view after a recovery, which skips at least so many. It decides the IDs of payloads in ledgers, so it must not change.
+pub const RECOVERED_VIEW_MIN: synod_types::View = synod_types::View(1_000);
+
 /// The largest payload, in bytes: it is the body of one request.
 pub const PAYLOAD_BYTES_MAX: usize = synod_types::limits::REQUEST_BODY_BYTES_MAX;
 

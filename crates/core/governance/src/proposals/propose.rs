@@ -21,7 +21,7 @@ use crate::limits::{
 };
 use crate::proposals::decide::{apply_actions, close_expired, decide, excess_evidence, expire_key};
 use crate::proposals::rules::vote_by_rules;
-use crate::protocol::CLOUDS;
+use crate::protocol::{CLOUDS, LIFETIMES};
 use crate::refused::Refused;
 use crate::request::Statement;
 use crate::statement::{ProposalBody, proposal_digest};
@@ -116,6 +116,18 @@ pub(crate) fn propose_for(
     let actions = List::new(vec![action]).expect("one action");
     let body = ProposalBody { proposer, nonce, actions, expires: None, note: Note::lossy(note) };
     Ok(open(work, body, entry, None, Blob::new(cause.0.to_vec()).expect("a digest of this size"))?.0)
+}
+
+/// Continues the IDs from the ledger's time in milliseconds. After a recovery, the next IDs may be those of lost proposals, and a member
+/// who votes by such an ID would accept something else. No network keeps up a thousand proposals a second, so the lost IDs are lower.
+pub(crate) fn skip_lost_ids(work: &mut Work<'_>) -> Read<()> {
+    if work.tables().protocol()? < LIFETIMES {
+        return Ok(());
+    }
+    let milliseconds = work.env.time.0 / 1_000;
+    let last = work.tables().proposals_last()?.max(milliseconds);
+    PROPOSALS_LAST.put(&mut work.tx, &(), &last);
+    Ok(())
 }
 
 fn open(

@@ -93,12 +93,12 @@ pub fn proposals(
 }
 
 /// The candidate proposals. Open ones have their own table, so closed ones do not slow the list down.
-fn ids(tables: Tables<'_>, wanted: &Wanted<'_>) -> Read<Box<dyn Iterator<Item = ProposalId>>> {
+fn ids<'s>(tables: Tables<'s>, wanted: &Wanted<'_>) -> Read<Box<dyn Iterator<Item = ProposalId> + 's>> {
     let first = wanted.after.saturating_add(1);
     if wanted.which == Which::Open || wanted.awaiting.is_some() {
         return Ok(Box::new(tables.open_proposals(first, usize::MAX)?.into_iter()));
     }
-    Ok(Box::new(first..=tables.proposals_last()?))
+    Ok(Box::new(tables.proposal_ids(first)))
 }
 
 /// Whether the list includes a proposal, and the cost of the check.

@@ -38,7 +38,7 @@ impl EventPlace {
 pub fn missed(state: &State, after: EventPlace, until: Seqno, count: usize) -> Read<Vec<(EventPlace, Event)>> {
     let tables = Tables(state);
     let mut found = Found { count_max: count.max(2 * OF_TRANSACTION_MAX + 1), entries: BTreeSet::new(), is_cut: false };
-    for id in first_since(state, after.seqno)?..=tables.proposals_last()? {
+    for id in tables.proposal_ids(first_since(state, after.seqno)?) {
         let Some(seqno) = submitted(state, id)?.filter(|seqno| *seqno < until) else { break };
         if !found.add(seqno, EventKind::Proposed, id) {
             break;
@@ -176,12 +176,16 @@ fn events_before(tables: Tables<'_>, id: ProposalId, submitted: Seqno, decision:
     Ok(1 + by_rules.count())
 }
 
-/// The first proposal submitted at `seqno` or later. Ids ascend with seqnos.
+/// The lowest id from which on all proposals were submitted at `seqno` or later. Ids ascend with seqnos, and may have gaps.
 fn first_since(state: &State, seqno: Seqno) -> Read<ProposalId> {
     let (mut from, mut to) = (1, Tables(state).proposals_last()? + 1);
     while from < to {
         let middle = from + (to - from) / 2;
-        if submitted(state, middle)?.is_some_and(|at| at >= seqno) {
+        let is_later = match Tables(state).proposal_ids(middle).next() {
+            Some(id) => submitted(state, id)?.is_some_and(|at| at >= seqno),
+            None => true,
+        };
+        if is_later {
             to = middle;
         } else {
             from = middle + 1;

@@ -1,6 +1,7 @@
 //! Members continue a ledger with a new node after a disaster.
 
 use synod_governance::bounded::List;
+use synod_governance::view::{AsOf, Wanted, Which};
 use synod_governance::*;
 use synod_types::{Digest, NodeId};
 
@@ -50,6 +51,28 @@ fn a_majority_of_the_members_replaces_all_nodes_by_a_new_one() {
     assert_eq!(world.tables().service().unwrap().rotations, before + 1);
     // The approvals are for one history.
     assert_eq!(world.request(&a, &request(&[own(&a), own(&c)])).unwrap_err(), Refused::OtherHistory);
+}
+
+#[test]
+fn no_proposal_gets_the_id_of_a_lost_one() {
+    let a = Org::new("Alpha");
+    for (protocol, expected) in [(protocol::SHARED_WORK, 2), (protocol::LIFETIMES, START.0 / 1_000 + 1)] {
+        let mut constitution = constitution(&[&a]);
+        constitution.protocol = Some(protocol);
+        let mut world = World::of(&constitution);
+        assert_eq!(world.propose(&a, rotate()), Ok(1));
+        let body = RecoveryBody { last: world.seqno.0, root: Digest::default(), node: new_node("rescue", a.id()) };
+        world.request(&a, &request(&[(&a, body)])).unwrap();
+        world.check_missed();
+        assert_eq!(world.propose(&a, rotate()), Ok(expected));
+        world.check_missed();
+
+        let as_of = AsOf { network: NETWORK, txid: Default::default(), time: world.time, txid_of: &|_| None };
+        let wanted = Wanted { which: Which::All, awaiting: None, after: 0, count_max: 100 };
+        let list = view::proposals(world.tables(), &as_of, &wanted, None).unwrap();
+        assert_eq!(list.proposals.iter().map(|proposal| proposal.id).collect::<Vec<_>>(), [1, expected]);
+        assert_eq!(list.next, None);
+    }
 }
 
 #[test]

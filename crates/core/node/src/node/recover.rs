@@ -9,6 +9,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use synod_companion::payloads::RECOVERED_VIEW_MIN;
 use synod_consensus::Vote;
 use synod_governance::bounded::List;
 use synod_governance::limits::APPROVALS_MAX;
@@ -88,6 +89,7 @@ impl Start {
         // Their clocks may differ by some seconds.
         let seconds = now.since(parent.tip.time).as_secs() + 10;
         let view = View(parent.tip.entry_view.0 + seconds * SKIPPED_VIEWS_PER_SECOND);
+        assert!(view >= RECOVERED_VIEW_MIN, "the adapter for payloads recognises a recovery by its view");
         let tip = parent.tip.after_engine_entry(parent.tip.index.next(), view)?;
         let record = entry(&tip, EntryKind::Engine, Bytes::new());
         Ok(Position { sealer: parent.sealer.with_node(id).into(), ..Position::after(parent, tip, record, None) })

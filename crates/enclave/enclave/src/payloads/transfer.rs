@@ -23,7 +23,7 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
 
-use super::Payloads;
+use super::{NotHeld, Payloads};
 
 const PUT: u8 = 0;
 const GET: u8 = 1;
@@ -118,8 +118,6 @@ impl Payloads {
         if kind == ERASE {
             return self.erase_here(peer.key, Seqno(id)).await.then(Bytes::new);
         }
-        // The sender may have learned of the commit first.
-        service.committed.reached(Seqno(id)).await.ok()?;
         let owner = self.owner(peer)?;
         if kind == LIST {
             let present = self.on_disk(peer.key, |payloads| payloads.store.list()).await?.ok()?;
@@ -128,8 +126,13 @@ impl Payloads {
                 service.committed.worker.inquire(query.into(), |answer| read_subset(&answer, &present)).await.ok()?;
             return Some(ids.into_iter().flat_map(u64::to_le_bytes).take(PAYLOAD_BYTES_MAX).collect());
         }
+        let mut record = self.held_for(owner, id).await;
+        // The sender may have learned of the commit first.
+        if matches!(record, Err(NotHeld::Refused(Refusal::PayloadNotFound))) && service.catch_up().await {
+            record = self.held_for(owner, id).await;
+        }
         // A peer must not learn the cause, which would show whether a hidden payload exists.
-        let Ok(record) = self.held_for(owner, id).await else { return None };
+        let Ok(record) = record else { return None };
         if !record.content.holders.contains(&owner) {
             return None;
         }
