@@ -1,4 +1,4 @@
-//! The stateless part, and its calls.
+//! The stateless part.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
