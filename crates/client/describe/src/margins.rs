@@ -74,8 +74,9 @@ fn causes(gate: &Gate, running: &BTreeSet<NodeId>, statuses: &Statuses<'_>) -> V
     let has_leader = statuses.values().flatten().any(|status| status.leader.is_some());
     let can_elect = gate.is_met(Need::Elections, running);
     let can_commit = gate.is_met(Need::Commits, running);
+    let needs_election = !has_leader || !can_commit;
     let mut causes = Vec::new();
-    if !can_elect && !(has_leader && can_commit) {
+    if needs_election && !can_elect {
         causes.push(format!("an election needs {} voters, but {present}", gate.election_size()));
     } else if !can_commit {
         causes.push(format!("a commit needs two groups or organisations, but {present}"));

@@ -267,6 +267,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-governance",
             "synod-node",
             "synod-companion",
+            "synod-threshold",
             "synod-frost",
             "synod-log",
             "synod-evm",

@@ -3,6 +3,7 @@
 mod appends;
 mod companions;
 mod lifecycle;
+mod machines;
 mod snapshots;
 mod worker;
 

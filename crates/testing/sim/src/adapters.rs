@@ -2,6 +2,7 @@
 
 use serde_json::json;
 use synod_companion::{BUILT_IN, CompanionKit};
+use synod_governance::protocol::{ACCESS_RULES, LIFETIMES};
 use synod_types::ActorId;
 use synod_worker::AdapterKit;
 
@@ -14,6 +15,8 @@ pub enum Adapters {
     Log,
     /// Every built-in adapter and every companion, with an [application](crate::applications) for each.
     All,
+    /// The same without `bitcoin`, so that members can switch co-signatures off.
+    AllButCustody,
 }
 
 /// The Ethereum instance.
@@ -44,6 +47,7 @@ impl Adapters {
                 synod_sawtooth::kit(),
                 synod_corda::kit(),
             ],
+            Self::AllButCustody => Self::All.kits().into_iter().filter(|kit| kit.name != synod_bitcoin::NAME).collect(),
         }
     }
 
@@ -51,21 +55,25 @@ impl Adapters {
     pub fn companions(self) -> Vec<CompanionKit> {
         match self {
             Self::Log => Vec::new(),
-            Self::All => [&BUILT_IN[..], &[synod_payloads::COMPANIONS, synod_bitcoin::COMPANIONS]].concat(),
+            Self::All | Self::AllButCustody => {
+                [&BUILT_IN[..], &[synod_payloads::COMPANIONS, synod_bitcoin::COMPANIONS]].concat()
+            }
         }
     }
 }
 
 /// The founding settings of the adapter `name`. Only the `operators` may use Sawtooth and Corda.
-pub fn settings(name: &str, operators: &[ActorId]) -> String {
+pub fn settings(name: &str, protocol: u32, operators: &[ActorId]) -> String {
     let operators: Vec<_> = operators.iter().map(ActorId::to_hex).collect();
     let settings = match name {
         synod_evm::NAME => {
             // Each empty block costs a commit, and one suffices to run the due calls.
             let instance = json!({"name": INSTANCE, "chain_id": CHAIN_ID, "empty_blocks": 1, "predeploys": false});
-            json!({"policy": "confidential", "revision": synod_evm::REVISION, "instances": [instance]})
+            let revision = if protocol < ACCESS_RULES { 2 } else { synod_evm::REVISION };
+            json!({"policy": "confidential", "revision": revision, "instances": [instance]})
         }
-        synod_payloads::NAME => json!({"quota_mib": 16}),
+        synod_payloads::NAME if protocol < LIFETIMES => json!({"quota_mib": 16}),
+        synod_payloads::NAME => json!({"quota_mib": 16, "unique_ids": true}),
         synod_sawtooth::NAME => json!({"families": {FAMILY: {"namespaces": ["01"], "executors": operators}}}),
         synod_corda::NAME => json!({"notaries": [{"name": NOTARY, "group": NOTARY_GROUP, "actors": operators}]}),
         // The log has no settings, and members vote on those for bitcoin.

@@ -16,7 +16,7 @@ use crate::machine::{NO_SESSION, Session};
 use crate::prng::Prng;
 use crate::swarm::{Delay, Workload};
 use crate::trace::short;
-use crate::world::{Local, Question, ScheduledEvent, World};
+use crate::world::{Delivery, Local, Question, ScheduledEvent, World};
 
 /// One client.
 #[derive(Debug)]
@@ -240,7 +240,11 @@ impl World {
             Some(Session::Write { client, request }) => (client, request),
             Some(Session::Govern { request_id }) => return self.governed(node, request_id, &response.result),
             Some(Session::User { task }) => {
-                self.respond_to_user(task, response);
+                self.respond_to_user(
+                    task,
+                    response.token,
+                    response.result.map_or_else(Delivery::Refused, Delivery::Written),
+                );
                 return Ok(());
             }
             Some(Session::Submit { place, ticket }) => {
@@ -282,6 +286,12 @@ impl World {
             return violated("each query is answered once", format!("node {node} answers token {token}"));
         };
         match (session, result) {
+            (Session::UserQuery { task }, Ok(answer)) => {
+                self.respond_to_user(task, token, Delivery::Found(answer.into()))
+            }
+            (Session::UserQuery { task }, Err(refusal)) => {
+                self.respond_to_user(task, token, Delivery::Refused(refusal))
+            }
             (Session::CatchUp { place }, result) => self.read_index_arrives(node, place, &result),
             (_, Err(_)) => self.probes.questions_refused += 1,
             (Session::ReadIndex { key, floor }, Ok(QueryAnswer::ReadIndex(txid))) => {
@@ -311,7 +321,7 @@ impl World {
                 self.probes.receipts_archived += 1;
             }
             // The transaction is an application's, and only its actor gets the receipt.
-            (Session::Receipt(txid), Ok(QueryAnswer::Private)) if self.swarm.adapters == Adapters::All => {
+            (Session::Receipt(txid), Ok(QueryAnswer::Private)) if self.swarm.adapters != Adapters::Log => {
                 self.truth.must_be_committed(node, txid)?;
             }
             (session, Ok(answer)) => {

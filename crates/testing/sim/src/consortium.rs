@@ -111,10 +111,12 @@ impl Consortium {
             .chain(others.iter().map(|other| other.facts(ActorKind::Participant)))
             .collect();
         let mut genesis = Genesis::new(&format!("{MARKER} network"), EPOCH).expect("a name");
-        genesis.constitution.protocol = Some(match rules {
+        let protocol = match rules {
             RuleSet::Earlier => synod_governance::protocol::WIDE_AREA,
+            RuleSet::Released | RuleSet::ReleasedCosigned => synod_governance::protocol::SHARED_WORK,
             _ => synod_governance::protocol::LATEST,
-        });
+        };
+        genesis.constitution.protocol = Some(protocol);
         genesis.constitution.rules = Some(rules.into());
         genesis.constitution.epochs = rules.epochs();
         let roles = members.iter().map(|actor| (Role::Member, actor));
@@ -149,7 +151,7 @@ impl Consortium {
         let kits = adapters.kits();
         let operators: Vec<_> = members.iter().map(Organisation::id).collect();
         for kit in &kits {
-            genesis.add_adapter(kit.name, &adapters::settings(kit.name, &operators)).expect("a name");
+            genesis.add_adapter(kit.name, &adapters::settings(kit.name, protocol, &operators)).expect("a name");
         }
         let genesis = genesis
             .seal(&kits, &service_key, &session_keys(), seed(b'g', count))
@@ -190,22 +192,26 @@ impl Consortium {
         self.node_keys[&node].clone()
     }
 
-    /// The keys that open a ledger with these blocks, restored from the shares of the actors that own nodes.
-    pub fn ledger_keys<'b>(&self, blocks: impl IntoIterator<Item = &'b SealedBlock>) -> Option<LedgerKeys> {
+    /// The keys that open a ledger with these blocks, restored from the shares that these `node_keys` open.
+    pub fn ledger_keys<'b>(
+        &self,
+        blocks: impl IntoIterator<Item = &'b SealedBlock>,
+        node_keys: &[NodeKey],
+    ) -> Option<LedgerKeys> {
         let blocks: Vec<_> = blocks.into_iter().collect();
         // Most starts need only the first keys, and restoring them takes a sixth of a run.
         if blocks.iter().skip(1).all(|block| {
             matches!(block.header.kind, BlockKind::ViewStart | BlockKind::Application | BlockKind::Certificate)
         }) {
-            return self.first_keys.get_or_init(|| self.restore_keys(blocks)).clone();
+            return self.first_keys.get_or_init(|| self.restore_keys(blocks, node_keys)).clone();
         }
-        self.restore_keys(blocks)
+        self.restore_keys(blocks, node_keys)
     }
 
-    fn restore_keys(&self, blocks: Vec<&SealedBlock>) -> Option<LedgerKeys> {
+    fn restore_keys(&self, blocks: Vec<&SealedBlock>, node_keys: &[NodeKey]) -> Option<LedgerKeys> {
         let mut records = KeyRecords::default();
         blocks.into_iter().try_for_each(|block| records.note(block)).ok()?;
-        records.restore(self.network, &self.node_keys.values().cloned().collect::<Vec<_>>())
+        records.restore(self.network, node_keys)
     }
 
     /// The service key that clients pin.
@@ -240,7 +246,8 @@ fn session_keys() -> SessionKeys {
     }
 }
 
-fn seed(purpose: u8, number: u64) -> [u8; 32] {
+/// The seed of a key with this purpose and number.
+pub(crate) fn seed(purpose: u8, number: u64) -> [u8; 32] {
     let mut seed = [purpose; 32];
     seed[..8].copy_from_slice(&number.to_le_bytes());
     seed
@@ -249,7 +256,7 @@ fn seed(purpose: u8, number: u64) -> [u8; 32] {
 impl RuleSet {
     /// Whether voters co-sign from the genesis block on.
     pub const fn is_cosigned(self) -> bool {
-        matches!(self, Self::Cosigned | Self::Signed)
+        matches!(self, Self::Cosigned | Self::Signed | Self::ReleasedCosigned)
     }
 
     fn epochs(self) -> Option<Epochs> {
@@ -267,7 +274,9 @@ impl From<RuleSet> for Rules {
             | RuleSet::Speculated
             | RuleSet::Earlier
             | RuleSet::Cosigned
-            | RuleSet::Signed => Self::default(),
+            | RuleSet::Signed
+            | RuleSet::Released
+            | RuleSet::ReleasedCosigned => Self::default(),
             RuleSet::Tight => Self { block_calls_max: 4, blocks_uncommitted_max: 2, ..Self::default() },
             RuleSet::Serial => Self { blocks_uncommitted_max: 1, ..Self::default() },
         }

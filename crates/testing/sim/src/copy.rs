@@ -8,7 +8,7 @@ use std::io;
 
 use bytes::Bytes;
 use synod_crypto::{LedgerKeys, NetworkKeys};
-use synod_ledger::{GovernancePublic, SealedBlock};
+use synod_ledger::GovernancePublic;
 use synod_lsm::{CopyPart, FilesCopy};
 use synod_node::{ReceivedState, SnapshotCopy, follower_vote, open_snapshot};
 use synod_types::boundary::{Append, EntryKind, LogRecord};
@@ -16,6 +16,7 @@ use synod_types::{Decode, Digest, LogIndex, NodeId, Untrusted};
 
 use crate::check::{Checked, secrecy};
 use crate::disk::{Ending, Job};
+use crate::machine::blocks;
 use crate::world::World;
 
 /// What a node offers to those that join.
@@ -76,7 +77,7 @@ impl World {
         snapshot: LogIndex,
         records: &[LogRecord],
     ) -> Result<(), PowerLoss> {
-        let keys = self.consortium.ledger_keys(&blocks(records).collect::<Vec<_>>());
+        let keys = self.consortium.ledger_keys(&blocks(records).collect::<Vec<_>>(), &self.node_keys);
         let keys = keys.expect("the share holders can restore the keys");
         if !self.copy_records(node, &keys, records)? {
             return Ok(());
@@ -149,7 +150,7 @@ impl World {
         let find = |check: Digest| keys.session.iter().find(|session| session.check_value() == check).map(with);
         let sealed = self.machines[&sender].disk.snapshot(index).expect("the sender has offered it").to_vec();
         let sealed = sealed.into_iter().map(|part| Ok::<_, io::Error>(Untrusted::new(part)));
-        let [from, to] = [sender, node].map(|node| self.consortium.node_key(node));
+        let [from, to] = [sender, node].map(|node| self.machines[&node].key.clone());
         let opened = open_snapshot(sealed, self.consortium.network, &from, find);
         let mut opened = opened.expect("a node reads its snapshot").map(|part| part.expect("no part is damaged"));
         let state = ReceivedState::new(&opened.next().expect("a snapshot has parts")).expect("this version wrote it");
@@ -164,9 +165,4 @@ impl World {
         let Ok(()) = copy.finish(manifest);
         parts
     }
-}
-
-fn blocks(records: &[LogRecord]) -> impl Iterator<Item = SealedBlock> {
-    let blocks = records.iter().filter(|record| record.kind == EntryKind::Block);
-    blocks.map(|record| SealedBlock::from_shared(&record.payload).expect("nodes write blocks"))
 }

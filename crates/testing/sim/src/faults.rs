@@ -1,6 +1,6 @@
 //! Injects faults.
 
-use synod_node::{Event, Refusal, Response, Role};
+use synod_node::{Event, Refusal, Role};
 use synod_types::boundary::FreeSpace;
 use synod_types::{NodeId, View};
 
@@ -9,7 +9,7 @@ use crate::clock::Instant;
 use crate::disk::Ending;
 use crate::machine::{Fate, Session};
 use crate::swarm::{Direction, Fault, Target};
-use crate::world::{Local, ScheduledEvent, World};
+use crate::world::{Delivery, Local, ScheduledEvent, World};
 
 impl World {
     /// Injects a fault.
@@ -135,8 +135,8 @@ impl World {
             match session {
                 Session::Write { client, request } => self.break_connection(client, request),
                 Session::Govern { .. } => self.break_from_members(),
-                Session::User { task } => {
-                    self.respond_to_user(task, Response { token, result: Err(Refusal::Stopping) })
+                Session::User { task } | Session::UserQuery { task } => {
+                    self.respond_to_user(task, token, Delivery::Refused(Refusal::Stopping));
                 }
                 _ => {}
             }

@@ -116,7 +116,8 @@ impl Governor {
         }
     }
 
-    fn note(&mut self, actor: ActorId, request: &Request) -> RequestId {
+    /// Gives a request its ID, and notes it for the audit.
+    pub(crate) fn note(&mut self, actor: ActorId, request: &Request) -> RequestId {
         let request_id = RequestId(self.prng.bytes());
         self.asked.insert(request_id, Asked { actor, call: request.to_bytes().into(), answer: None });
         request_id
@@ -438,7 +439,8 @@ impl World {
     }
 }
 
-fn sign<const MAX: usize>(consortium: &Consortium, signer: &Organisation, body: &impl Body) -> Blob<MAX> {
+/// The statement of `signer` with this body.
+pub(crate) fn sign<const MAX: usize>(consortium: &Consortium, signer: &Organisation, body: &impl Body) -> Blob<MAX> {
     let chain = vec![signer.certificate.der().to_vec()];
     let unsigned = prepare(body, consortium.network, EPOCH, chain).expect("the key is on P-256");
     let signature = signer.key.sign(&unsigned.to_be_signed());

@@ -12,6 +12,7 @@ use synod_worker::Method;
 
 use crate::check::truth::last_seqno;
 use crate::check::{Checked, violated};
+use crate::governor::READABLE;
 use crate::swarm::{Decision, RuleSet};
 use crate::world::World;
 
@@ -89,10 +90,11 @@ impl World {
         target: String,
         body: impl FnOnce(&ClientRequest) -> Bytes,
     ) {
-        let (consortium, now) = (self.consortium.clone(), self.now);
-        let signer = consortium.members.iter().chain(&consortium.others).find(|it| it.id() == request.actor);
-        let Some(signer) = signer.filter(|_| self.swarm.rules == RuleSet::Signed) else { return };
-        let time = self.machines[&self.leader().unwrap_or(node)].clock.shows(now).max(self.latest_block);
+        // A drawn decision that switches co-signatures off leaves clients as they are.
+        let is_required =
+            self.swarm.rules == RuleSet::Signed || self.tables().mode().expect(READABLE).requires_signatures();
+        let Some(signer) = self.signers.get(&request.actor).filter(|_| is_required) else { return };
+        let time = self.machines[&self.leader().unwrap_or(node)].clock.shows(self.now).max(self.latest_block);
         let message = SignedMessage {
             method: method_name(method).into(),
             target,
@@ -102,7 +104,7 @@ impl World {
             planned_at: time,
         };
         let mut signed = SignedRequest { chain: vec![signer.certificate.der().to_vec().into()], message };
-        let signature = signer.key.sign(&signed.to_be_signed(consortium.network, request.request_id));
+        let signature = signer.key.sign(&signed.to_be_signed(self.consortium.network, request.request_id));
         signed.message.signature = signature.0.to_vec().into();
         request.signed = Some(signed.into());
     }

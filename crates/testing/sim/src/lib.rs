@@ -38,6 +38,7 @@ pub mod governor;
 pub mod history;
 mod hosted;
 mod liars;
+pub mod lifetimes;
 pub mod machine;
 pub mod medium;
 pub mod network;

@@ -5,6 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use synod_companion::{Identity, Ticket};
+use synod_crypto::{LedgerKeys, NodeKey};
 use synod_kv::DiskMaps;
 use synod_ledger::SealedBlock;
 use synod_lsm::{ManifestRefused, Snapshots, Store};
@@ -12,7 +13,7 @@ use synod_node::{
     Action, Config, Event, Node, QueryAnswer, Reexecution, Refusal, Response, Snapshot, Start, Status, StopReason,
     Times,
 };
-use synod_types::boundary::EntryKind;
+use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{Decode, Epoch, LogIndex, NodeId, RequestId, Seqno, Time, TxId, Untrusted, View};
 use synod_worker::{BlockEnv, Executed, Reader, Reexecutor, ToWorker, Worker};
 
@@ -29,6 +30,10 @@ use crate::medium::Image;
 pub struct Machine {
     /// The slot.
     pub id: NodeId,
+    /// The key of its node.
+    pub key: NodeKey,
+    /// The key that its node takes at the first start after members have accepted it.
+    pub next_key: Option<NodeKey>,
     /// Its clock.
     pub clock: Clock,
     /// Its disk.
@@ -168,6 +173,11 @@ pub enum Session {
         /// The application's task.
         task: usize,
     },
+    /// A query of an application.
+    UserQuery {
+        /// The application's task.
+        task: usize,
+    },
     /// A call of a companion.
     Submit {
         /// The companion.
@@ -211,9 +221,11 @@ impl Process {
 
 impl Machine {
     /// A machine that is off. Its disk contains only the genesis block.
-    pub const fn new(id: NodeId, clock: Clock, disk: Disk) -> Self {
+    pub const fn new(id: NodeId, key: NodeKey, clock: Clock, disk: Disk) -> Self {
         Self {
             id,
+            key,
+            next_key: None,
             clock,
             disk,
             payloads: BTreeMap::new(),
@@ -250,16 +262,25 @@ impl Machine {
 
     /// Reads the disk and starts a process. Returns its first actions, and whether the disk had an incomplete write.
     ///
+    /// `node_keys` has the keys of all nodes so far. They stand in for the peers that give a starting node the network's keys.
+    ///
     /// # Errors
     /// If the node does not start after a crash.
-    pub fn start(&mut self, now: Instant, consortium: &Consortium, facts: StartFacts) -> Checked<(Vec<Action>, bool)> {
+    pub fn start(
+        &mut self,
+        now: Instant,
+        (consortium, node_keys): (&Consortium, &[NodeKey]),
+        facts: StartFacts,
+    ) -> Checked<(Vec<Action>, bool)> {
         let id = self.id;
         let refused = |seen| Violation { claim: "a node restarts after any crash", seen };
         let torn = self.disk.open().map_err(|damage| refused(format!("disk of node {id}: {damage}")))?;
         self.incarnation += 1;
         // The clock may be set back while the machine is off.
         self.last_shown = self.clock.shows(now);
-        let started = caught(id, || start(id, (now, self.last_shown), &self.disk, consortium, facts))?;
+        let keys = consortium.ledger_keys(&blocks(self.disk.readable()).collect::<Vec<_>>(), node_keys);
+        let keys = keys.expect("the share holders can restore the keys");
+        let started = caught(id, || self.start_process(now, consortium, keys, facts))?;
         let (process, actions) = started.map_err(|error| refused(format!("node {id}: {error:?}")))?;
         if facts.is_snapshot_damaged {
             // A starting node removes the snapshots that it cannot use.
@@ -315,66 +336,67 @@ const MOVES_EVERY: u64 = 5;
 /// The size of the entries that form a file.
 const MEMTABLE_BYTES: usize = 1_000;
 
-fn start(
-    id: NodeId,
-    (now, shown): (Instant, Time),
-    disk: &Disk,
-    consortium: &Consortium,
-    facts: StartFacts,
-) -> Result<(Process, Vec<Action>), synod_node::StartError> {
-    let blocks = disk.readable().filter(|record| record.kind == EntryKind::Block);
-    let blocks: Vec<_> = blocks.filter_map(|record| SealedBlock::from_shared(&record.payload).ok()).collect();
-    let config = Config {
-        id,
-        node_key: consortium.node_key(id),
-        keys: consortium.ledger_keys(&blocks).expect("the share holders can restore the keys"),
-        seed: facts.seed,
-        times: facts.times,
-    };
-    let mut records = disk.readable().cloned().map(Untrusted::new);
-    let genesis = records.next().expect("a disk holds the genesis block");
-    let mut start = Start::new(config, genesis)?;
-    start.retain(facts.retained_bytes_max);
-    start.take_snapshots(facts.snapshot_interval);
-    let store = restore(&mut start, disk, facts);
-    for record in records {
-        start.push(record)?;
+impl Machine {
+    fn start_process(
+        &self,
+        now: Instant,
+        consortium: &Consortium,
+        keys: LedgerKeys,
+        facts: StartFacts,
+    ) -> Result<(Process, Vec<Action>), synod_node::StartError> {
+        let disk = &self.disk;
+        let config = Config { id: self.id, node_key: self.key.clone(), keys, seed: facts.seed, times: facts.times };
+        let mut records = disk.readable().cloned().map(Untrusted::new);
+        let genesis = records.next().expect("a disk holds the genesis block");
+        let mut start = Start::new(config, genesis)?;
+        start.retain(facts.retained_bytes_max);
+        start.take_snapshots(facts.snapshot_interval);
+        let store = restore(&mut start, disk, facts);
+        for record in records {
+            start.push(record)?;
+        }
+        let mut actions: Vec<_> = std::iter::from_fn(|| start.poll_action()).collect();
+        let mut node = start.finish(self.last_shown, disk.vote().map(Untrusted::new))?;
+        actions.extend(std::iter::from_fn(|| node.poll_action()));
+        let kits = consortium.adapters.kits();
+        let worker = Worker::new(&kits);
+        let identity = Identity {
+            network: consortium.network,
+            node: self.id,
+            key: self.key.clone(),
+            adapters: kits.iter().map(|kit| kit.name.to_owned()).collect(),
+            stores_payloads: true,
+        };
+        let process = Process {
+            node,
+            reader: worker.reader(),
+            worker,
+            reexecutor: Reexecutor::new(&kits),
+            companions: Hosted::start_all(&consortium.adapters.companions(), &identity),
+            started_at: now,
+            leads: false,
+            block_time: Time(0),
+            store,
+            queue: VecDeque::new(),
+            wake_at: None,
+            spins: 0,
+            committed: LogIndex(0),
+            log: disk.readable().map(|record| (record.index, record.view)).collect(),
+            told: Seqno(0),
+            executes: None,
+            epoch: Epoch(1),
+            offer: Offer::default(),
+            heard: BTreeMap::new(),
+            sessions: BTreeMap::new(),
+        };
+        Ok((process, actions))
     }
-    let mut actions: Vec<_> = std::iter::from_fn(|| start.poll_action()).collect();
-    let mut node = start.finish(shown, disk.vote().map(Untrusted::new))?;
-    actions.extend(std::iter::from_fn(|| node.poll_action()));
-    let kits = consortium.adapters.kits();
-    let worker = Worker::new(&kits);
-    let identity = Identity {
-        network: consortium.network,
-        node: id,
-        key: consortium.node_key(id),
-        adapters: kits.iter().map(|kit| kit.name.to_owned()).collect(),
-        stores_payloads: true,
-    };
-    let process = Process {
-        node,
-        reader: worker.reader(),
-        worker,
-        reexecutor: Reexecutor::new(&kits),
-        companions: Hosted::start_all(&consortium.adapters.companions(), &identity),
-        started_at: now,
-        leads: false,
-        block_time: Time(0),
-        store,
-        queue: VecDeque::new(),
-        wake_at: None,
-        spins: 0,
-        committed: LogIndex(0),
-        log: disk.readable().map(|record| (record.index, record.view)).collect(),
-        told: Seqno(0),
-        executes: None,
-        epoch: Epoch(1),
-        offer: Offer::default(),
-        heard: BTreeMap::new(),
-        sessions: BTreeMap::new(),
-    };
-    Ok((process, actions))
+}
+
+/// The blocks among these records.
+pub fn blocks<'r>(records: impl IntoIterator<Item = &'r LogRecord>) -> impl Iterator<Item = SealedBlock> {
+    let blocks = records.into_iter().filter(|record| record.kind == EntryKind::Block);
+    blocks.filter_map(|record| SealedBlock::from_shared(&record.payload).ok())
 }
 
 /// Continues from the newest snapshot that is not damaged.

@@ -3,6 +3,7 @@
 use std::io::Write;
 use std::process::ExitCode;
 
+use synod_sim::lifetimes::{Coverage, Kind, Lifetime, MODES, Operation};
 use synod_sim::{
     Failure, Probes, Report, simulate, simulate_cosigned, simulate_liar, simulate_product, simulate_quorums,
     simulate_relays, simulate_upgrade,
@@ -20,23 +21,40 @@ struct Options {
     seed: u64,
     count: u64,
     log: bool,
-    run: fn(u64, bool) -> Result<Report, Failure>,
+    /// `None` for lifetimes.
+    run: Option<Simulate>,
+    /// Those of each lifetime, in place of the drawn ones.
+    operations: Option<Vec<Operation>>,
+    shrinks: bool,
 }
+
+/// Runs a seed, and prints its events if asked to.
+type Simulate = fn(u64, bool) -> Result<Report, Failure>;
+
+const USAGE: &str = "\
+usage: synod-sim [--seed N] [--count N] [--log] [--liars | --cosigned | --quorums | --relays | --upgrade | --product]
+       synod-sim [--seed N] [--count N] [--log] --lifetimes [--operations NAME[:PICK],...] [--no-shrink]";
 
 /// How many failures end a run: the first few are enough.
 const FAILURES_MAX: u64 = 10;
 
 fn main() -> ExitCode {
-    let Some(options) = parse(std::env::args().skip(1)) else {
-        eprintln!(
-            "usage: synod-sim [--seed N] [--count N] [--liars | --cosigned | --quorums | --relays | --upgrade | --product] [--log]"
-        );
-        return ExitCode::from(2);
+    let options = match parse(std::env::args().skip(1)) {
+        Ok(options) => options,
+        Err(cause) => {
+            eprintln!("error: {cause}\n{USAGE}");
+            return ExitCode::from(2);
+        }
     };
+    let mut coverage = Coverage::new();
     let mut total = Probes::default();
     let (mut slowest, mut failures) = (0, 0);
-    for seed in options.seed..options.seed + options.count {
-        match (options.run)(seed, options.log) {
+    for seed in options.seed..options.seed.saturating_add(options.count) {
+        let result = match options.run {
+            Some(run) => run(seed, options.log).inspect_err(|failure| say!("{failure}")),
+            None => live(seed, &options, &mut coverage),
+        };
+        match result {
             Ok(report) => {
                 total.add(&report.probes);
                 slowest = slowest.max(report.recovery);
@@ -44,8 +62,7 @@ fn main() -> ExitCode {
                     say!("seed {seed}: every claim holds; event log {:016x}", report.trace);
                 }
             }
-            Err(failure) => {
-                say!("{failure}");
+            Err(_) => {
                 failures += 1;
                 if failures == FAILURES_MAX {
                     break;
@@ -55,24 +72,60 @@ fn main() -> ExitCode {
     }
     say!("{} seeds, {failures} failures; slowest recovery {slowest} us", options.count);
     total.named().for_each(|(name, count)| say!("{count:>12}  {name}"));
+    if options.run.is_none() {
+        print_coverage(&coverage);
+    }
     if failures == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Options> {
-    let mut options = Options { seed: 0, count: 1, log: false, run: simulate };
+/// Runs a lifetime. After a failure, prints it with the fewest operations that cause it.
+fn live(seed: u64, options: &Options, total: &mut Coverage) -> Result<Report, Failure> {
+    let lifetime =
+        options.operations.clone().map_or_else(|| Lifetime::draw(seed), |operations| Lifetime { seed, operations });
+    let (report, coverage) = lifetime.run(options.log).inspect_err(|failure| {
+        say!("{failure}");
+        if options.shrinks && options.operations.is_none() && !options.log {
+            let operations: Vec<_> = lifetime.shrunk(failure).operations.iter().map(Operation::to_string).collect();
+            say!("  these suffice: --operations '{}'", operations.join(","));
+        }
+    })?;
+    coverage.into_iter().for_each(|(pair, count)| *total.entry(pair).or_default() += count);
+    Ok(report)
+}
+
+fn print_coverage(coverage: &Coverage) {
+    say!("{:24}{}", "", MODES.map(|mode| format!("{mode:>11}")).concat());
+    for kind in Kind::all() {
+        let counts = MODES.map(|mode| format!("{:11}", coverage.get(&(kind, mode)).unwrap_or(&0)));
+        say!("{:24}{}", kind.name(), counts.concat());
+    }
+}
+
+fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String> {
+    let mut options = Options { seed: 0, count: 1, log: false, run: Some(simulate), operations: None, shrinks: true };
     while let Some(argument) = arguments.next() {
+        let mut value = || arguments.next().ok_or_else(|| format!("{argument} needs a value"));
+        let number = |text: String| text.parse::<u64>().map_err(|cause| format!("{argument} {text}: {cause}"));
         match argument.as_str() {
-            "--seed" => options.seed = arguments.next()?.parse().ok()?,
-            "--count" => options.count = arguments.next()?.parse().ok()?,
+            "--seed" => options.seed = number(value()?)?,
+            "--count" => options.count = number(value()?)?,
             "--log" => options.log = true,
-            "--liars" => options.run = simulate_liar,
-            "--cosigned" => options.run = simulate_cosigned,
-            "--quorums" => options.run = simulate_quorums,
-            "--relays" => options.run = simulate_relays,
-            "--upgrade" => options.run = simulate_upgrade,
-            "--product" => options.run = simulate_product,
-            _ => return None,
+            "--liars" => options.run = Some(simulate_liar),
+            "--cosigned" => options.run = Some(simulate_cosigned),
+            "--quorums" => options.run = Some(simulate_quorums),
+            "--relays" => options.run = Some(simulate_relays),
+            "--upgrade" => options.run = Some(simulate_upgrade),
+            "--product" => options.run = Some(simulate_product),
+            "--lifetimes" => options.run = None,
+            "--operations" => {
+                options.operations = Some(value()?.split_terminator(',').map(str::parse).collect::<Result<_, _>>()?);
+            }
+            "--no-shrink" => options.shrinks = false,
+            _ => return Err(format!("there is no option {argument}")),
         }
     }
-    Some(options)
+    if options.operations.is_some() && options.run.is_some() {
+        return Err("--operations needs --lifetimes".into());
+    }
+    Ok(options)
 }

@@ -83,6 +83,17 @@ impl Network {
         Self { links, channels, faults, prng }
     }
 
+    /// Links a new machine with all `others`. Any earlier machine of its slot must have no channel.
+    pub fn add(&mut self, node: NodeId, others: impl Iterator<Item = NodeId>) {
+        for other in others.filter(|other| *other != node) {
+            for pair in [(node, other), (other, node)] {
+                let distance = self.faults.distance.draw(&mut self.prng);
+                self.links.entry(pair).or_insert(Link { distance, ..Link::default() });
+            }
+            self.channels.entry(ordered(node, other)).or_default();
+        }
+    }
+
     /// The pairs of nodes, lower ID first.
     pub fn pairs(&self) -> Vec<(NodeId, NodeId)> {
         self.channels.keys().copied().collect()

@@ -43,7 +43,7 @@ impl World {
             self.write_and_settle()?;
         }
         self.await_conviction()?;
-        if self.swarm.adapters == Adapters::All {
+        if self.swarm.adapters != Adapters::Log {
             self.participants().into_iter().try_for_each(|node| self.compare_state(node))?;
         }
         Ok(recovery)
@@ -186,6 +186,13 @@ impl World {
         self.healed_at.is_some() && self.is_followed()
     }
 
+    /// The leader, if it has committed all its transactions, and has them on its disk.
+    pub(crate) fn settled_leader(&self) -> Option<NodeId> {
+        let committed = self.truth.last();
+        let is_settled = |status: synod_node::Status| status.last == committed && status.committed == committed;
+        self.leader().filter(|leader| self.status(*leader).is_some_and(is_settled))
+    }
+
     /// Whether all clients were served, and all nodes have committed the same entries.
     pub fn is_settled(&self) -> bool {
         let committed = self.truth.last();
@@ -217,7 +224,7 @@ impl World {
             None => format!("node {} is down", machine.id),
         };
         let waiting = self.clients.iter().filter(|client| !client.is_done()).count();
-        let machines: Vec<_> = self.machines.values().map(of).collect();
+        let machines: Vec<_> = self.slots.iter().map(|node| of(&self.machines[node])).collect();
         let listed: Vec<_> = self.truth.listed().iter().map(|node| node.0).collect();
         let decides = if self.governor.is_done() { "" } else { "members wait; " };
         format!("{decides}{waiting} clients wait; {listed:?} are listed; {}", machines.join("; "))
@@ -229,11 +236,13 @@ impl World {
     /// # Errors
     /// The first violation.
     pub fn audit(&self, seed: u64) -> Checked {
-        let Self { consortium, truth, history, governor, .. } = self;
-        let audit = Audit { consortium, truth, history, governor };
+        let Self { consortium, node_keys, truth, history, governor, .. } = self;
+        let audit = Audit { consortium, node_keys, truth, history, governor };
         self.sent_keys.check(truth.committed())?;
         let (listed, configuration) = membership::check(truth.committed(), &consortium.voters())?;
-        let (learners, voters) = listed.iter().partition(|node| Some(**node) == consortium.validator);
+        let entries = self.tables().nodes().expect(READABLE);
+        let is_voter = |node: &&NodeId| entries.get(node).is_none_or(|entry| entry.role.is_voter());
+        let (voters, learners) = listed.iter().partition(is_voter);
         if listed != truth.listed() || configuration != (Configuration { voters, learners }) {
             let seen = format!("{listed:?} are listed, and {configuration:?} take part");
             return violated("consensus follows the node list", seen);
@@ -265,8 +274,8 @@ impl World {
     /// # Errors
     /// The first violation.
     pub fn audit_stopped(&self) -> Checked {
-        let Self { consortium, truth, history, governor, .. } = self;
-        let (audit, last) = (Audit { consortium, truth, history, governor }, truth.committed().last());
+        let Self { consortium, node_keys, truth, history, governor, .. } = self;
+        let (audit, last) = (Audit { consortium, node_keys, truth, history, governor }, truth.committed().last());
         let is_whole = |machine: &&Machine| last.is_some_and(|last| machine.disk.durable_at(last.index) == Some(last));
         let Some(machine) = self.machines.values().filter(|machine| self.is_reliable(machine)).find(is_whole) else {
             return violated("an honest node has every certified entry", self.summary());

@@ -209,6 +209,12 @@ probes! {
     batches_in_conflict,
     /// Transactions of Corda that spent a state again.
     double_spends_refused,
+    /// Decisions that the network has refused with a true reason.
+    decisions_refused,
+    /// Nodes whose lease has ended.
+    suspensions,
+    /// Disaster recoveries.
+    recoveries,
 }
 
 /// The result of a seed.
@@ -318,6 +324,7 @@ pub fn simulate_swarm(seed: u64, swarm: Swarm, prints: bool) -> Result<Report, F
     let served = match adapters {
         Adapters::Log => world.borrow_mut().run_until(faults_last),
         Adapters::All => applications::run(seed, &world),
+        Adapters::AllButCustody => unreachable!("only lifetimes have these adapters"),
     };
     let mut world = world.into_inner();
     let outlasts_timeouts = seed.is_multiple_of(TIMEOUTS_OUTLASTED_EVERY) && !has_liar;

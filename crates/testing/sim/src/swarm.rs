@@ -58,6 +58,10 @@ pub enum RuleSet {
     Cosigned,
     /// The same, and actors sign their requests.
     Signed,
+    /// The defaults, with protocol 5: that of the last release.
+    Released,
+    /// The same, and voters co-sign.
+    ReleasedCosigned,
 }
 
 /// Everything that a seed determines before a run.
@@ -71,6 +75,10 @@ pub struct Swarm {
     pub adapters: Adapters,
     /// How many of a million actions of companions fail, because of the worker, the disk or a server.
     pub companion_faults_ppm: u32,
+    /// How long a node takes to copy payloads from another.
+    pub payload_copy: Delay,
+    /// Whether nodes tell their peers which protocols they know. They always do on links with a rate.
+    pub reports_protocols: bool,
     /// The behaviour of clients.
     pub workload: Workload,
     /// The network.
@@ -222,7 +230,7 @@ impl Swarm {
         swarm.faults.retain(|(_, fault)| !matches!(fault, Fault::RollBack { .. } | Fault::Forge { .. }));
         swarm.decisions.push((Prng::new(seed, "upgrade").below(swarm.faults_last), Decision::RaiseProtocol));
         swarm.decisions.sort_by_key(|(at, _)| *at);
-        Self { rules: RuleSet::Earlier, ..swarm }
+        Self { rules: RuleSet::Earlier, reports_protocols: true, ..swarm }
     }
 
     /// Whether a lie is the only reason for which a node may fail.
@@ -299,6 +307,8 @@ impl Swarm {
             rules: RuleSet::Default,
             adapters: Adapters::Log,
             companion_faults_ppm: 0,
+            payload_copy: Delay { min: 1_000, max: 300_000 },
+            reports_protocols: false,
             workload: Workload::none(),
             links: LinkFaults::none(),
             disks: DiskFaults::none(),

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use synod_crypto::NodeKey;
 use synod_kv::State;
 use synod_ledger::Checkpoint;
-use synod_node::{Answer, Event, Lie, Refusal, Response, Role};
+use synod_node::{Answer, Event, Lie, QueryAnswer, Refusal, Role};
 use synod_regtest::checks::Nonces;
 use synod_types::boundary::LogRecord;
-use synod_types::{Digest, LogIndex, NodeId, RequestId, Time, TxId};
+use synod_types::{ActorId, Digest, LogIndex, NodeId, RequestId, Time, TxId};
 use synod_worker::Executed;
 
 use crate::accountability::Liar;
@@ -20,7 +21,7 @@ use crate::check::questions::Questions;
 use crate::check::truth::Truth;
 use crate::client::Client;
 use crate::clock::{Clock, Instant};
-use crate::consortium::Consortium;
+use crate::consortium::{Consortium, Organisation};
 use crate::disk::Disk;
 use crate::governor::Governor;
 use crate::hosted::Step;
@@ -50,6 +51,10 @@ pub struct World {
     pub(crate) trace: Trace,
     pub(crate) network: Network,
     pub(crate) machines: BTreeMap<NodeId, Machine>,
+    /// The keys of all nodes so far.
+    pub(crate) node_keys: Vec<NodeKey>,
+    /// The key with which each actor signs its requests now.
+    pub(crate) signers: BTreeMap<ActorId, Organisation>,
     pub(crate) clients: Vec<Client>,
     pub(crate) truth: Truth,
     pub(crate) history: History,
@@ -59,7 +64,7 @@ pub struct World {
     /// The payloads whose deletion an application has requested.
     pub(crate) deleted_payloads: BTreeSet<u64>,
     /// The responses that have reached applications, by token.
-    pub(crate) responses: BTreeMap<u64, Result<Answer, Refusal>>,
+    pub(crate) responses: BTreeMap<u64, Delivery>,
     /// The task of an application that the last event has woken.
     pub(crate) woken: Option<usize>,
     /// The digests of the states in snapshots.
@@ -92,8 +97,8 @@ pub(crate) enum ScheduledEvent {
     Told { client: usize, request: usize, result: Result<Answer, Refusal> },
     /// A client's connection is refused or closes.
     Broken { client: usize, request: usize },
-    /// The task of an application continues, perhaps with a response.
-    Resume { task: usize, response: Option<Response> },
+    /// The task of an application continues, perhaps with the response for a token.
+    Resume { task: usize, response: Option<(u64, Delivery)> },
     /// The next step of the members, unless it is outdated.
     GovernorTurn { turn: u64 },
     /// The members make a decision.
@@ -106,6 +111,14 @@ pub(crate) enum ScheduledEvent {
     PowerFails(NodeId),
     /// The second half of a rollback: the disk is replaced.
     RollBack(NodeId),
+}
+
+/// What a node has told an application.
+#[derive(Debug)]
+pub(crate) enum Delivery {
+    Written(Answer),
+    Found(Box<QueryAnswer>),
+    Refused(Refusal),
 }
 
 /// An event for a process. It is dropped if the process has ended.
@@ -163,7 +176,7 @@ impl World {
             let disk_chance = Prng::new(seed ^ (node.0 << 48), "disk");
             let mut disk = Disk::new(consortium.network, &consortium.genesis, swarm.disks, disk_chance);
             disk.sabotage = swarm.sabotage;
-            (*node, Machine::new(*node, clock(&swarm, &mut clocks), disk))
+            (*node, Machine::new(*node, consortium.node_key(*node), clock(&swarm, &mut clocks), disk))
         };
         let new_nodes = consortium.reserve.iter().take(usize::try_from(swarm.new_nodes).expect("a few"));
         let slots: Vec<_> = consortium.nodes.iter().chain(new_nodes).copied().collect();
@@ -173,11 +186,14 @@ impl World {
                 Client::new(number, &consortium, &swarm.workload, Prng::new(seed ^ ((number as u64) << 40), "client"))
             })
             .collect();
+        let organisations = consortium.members.iter().chain(&consortium.others);
         let mut world = Self {
             now: Instant(0),
             queue: Queue::default(),
             trace: Trace::new(prints),
             network: Network::new(&slots, swarm.links, Prng::new(seed, "network")),
+            node_keys: machines.values().map(|machine| machine.key.clone()).collect(),
+            signers: organisations.map(|organisation| (organisation.id(), organisation.clone())).collect(),
             machines,
             clients,
             truth: Truth::new(&consortium),
@@ -265,7 +281,7 @@ impl World {
             ScheduledEvent::Told { client, request, result } => self.client_answered(client, request, &result),
             ScheduledEvent::Broken { client, request } => self.client_lost(client, request),
             ScheduledEvent::Resume { task, response } => {
-                self.responses.extend(response.map(|response| (response.token, response.result)));
+                self.responses.extend(response);
                 self.woken = Some(task);
             }
             ScheduledEvent::GovernorTurn { turn } => self.governor_turn(turn),
@@ -296,9 +312,9 @@ impl World {
         }
         match what {
             Local::PeerUp(peer) => {
-                let key = self.consortium.node_key(peer).verifying_key().digest();
+                let key = self.machines[&peer].key.verifying_key().digest();
                 self.event(node, Event::PeerAuthenticated { peer, key })?;
-                if self.network.has_rate() || self.swarm.rules == crate::swarm::RuleSet::Earlier {
+                if self.network.has_rate() || self.swarm.reports_protocols {
                     self.event(node, Event::PeerProtocol { peer, protocol: synod_governance::protocol::LATEST })?;
                 }
                 self.event(node, Event::PeerConnected(peer))?;

@@ -11,6 +11,7 @@ use crate::resume::Resuming;
 use crate::resume::unconfirmed_peers::UnconfirmedPeers;
 
 /// The consensus engine, or the step before it runs.
+#[expect(clippy::large_enum_variant, reason = "a node has only one")]
 pub enum Engine {
     /// The node is still reading its disk.
     Idle,

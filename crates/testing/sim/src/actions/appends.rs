@@ -71,7 +71,7 @@ impl World {
         }
         // Governance blocks contain the members' signatures, which differ from run to run.
         let is_governed =
-            self.swarm.new_nodes > 0 || self.swarm.rules > RuleSet::Serial || self.swarm.adapters == Adapters::All;
+            self.swarm.new_nodes > 0 || self.swarm.rules > RuleSet::Serial || self.swarm.adapters != Adapters::Log;
         Ok(if is_governed { 0 } else { short(&block.entry_digest().0) })
     }
 

@@ -1,10 +1,11 @@
 //! Stops nodes, starts them again, and connects them to their peers.
 
 use synod_node::{Action, StopReason};
-use synod_types::NodeId;
+use synod_types::{LogIndex, NodeId};
 
 use crate::check::{Checked, violated};
 use crate::disk::Ending;
+use crate::governor::READABLE;
 use crate::machine::{Fate, StartFacts};
 use crate::world::{Local, ScheduledEvent, World};
 
@@ -57,11 +58,12 @@ impl World {
         let (now, consortium) = (self.now, self.consortium.clone());
         let clock = crate::world::clock(&self.swarm, &mut self.chance);
         let is_healed = self.healed_at.is_some();
-        let machine = self.machine(node);
+        self.take_accepted_key(node);
+        let machine = self.machines.get_mut(&node).expect("the cluster has this slot");
         if !is_healed {
             machine.clock = clock;
         }
-        let started = machine.start(now, &consortium, facts);
+        let started = machine.start(now, (&consortium, &self.node_keys), facts);
         if matches!(machine.fate, Fate::Forged) {
             return self.forged(node, &started);
         }
@@ -89,6 +91,17 @@ impl World {
         }
         self.perform_actions(node)?;
         self.continue_to_lie(node)
+    }
+
+    /// Gives a machine its next key, if members have accepted it.
+    fn take_accepted_key(&mut self, node: NodeId) {
+        let Some(entry) = self.tables().node(node).expect(READABLE) else { return };
+        let machine = self.machine(node);
+        if let Some(key) = machine.next_key.take_if(|key| key.verifying_key().to_spki_der() == entry.public_key[..]) {
+            machine.key = key;
+            // They are sealed to the old key.
+            machine.disk.remove_snapshots(LogIndex(0));
+        }
     }
 
     /// Checks that a node rejects entries that its host has added to the log.

@@ -13,13 +13,13 @@
 mod bonds;
 mod corda;
 mod custody;
-mod ethereum;
+pub(crate) mod ethereum;
 mod payloads;
 mod sawtooth;
 mod sources;
 mod tokens;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
 use crate::check::Checked;
 use crate::clock::Instant;
@@ -50,7 +50,7 @@ pub fn run(seed: u64, world: &RefCell<World>) -> Checked {
     let deadline = Instant(world.borrow().swarm.faults_last).plus(APPLICATIONS_END_WITHIN);
     let tasks: Vec<_> = (0..).zip(TASKS).map(|(number, (name, _))| Task::new(world, seed, number, name)).collect();
     let stories = tasks.iter().zip(TASKS).map(|(task, (_, application))| (task, application(task))).collect();
-    users::run(world, stories, deadline)
+    users::run(world, stories, &Cell::new(deadline))
 }
 
 async fn end_faults(task: &Task<'_>) -> Checked {

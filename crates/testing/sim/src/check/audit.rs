@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use synod_crypto::{AuditorKeys, LedgerKeys};
+use synod_crypto::{AuditorKeys, LedgerKeys, NodeKey};
 use synod_governance::Tables;
 use synod_ledger::{
     BlockKind, Content, Opened, Receipt, RequestRecord, SealedBlock, VerifiedEntry, Verifier, adapter_claims,
@@ -36,6 +36,8 @@ pub struct Verified {
 pub struct Audit<'a> {
     /// The network.
     pub consortium: &'a Consortium,
+    /// The keys of all its nodes.
+    pub node_keys: &'a [NodeKey],
     /// The state of the cluster.
     pub truth: &'a Truth,
     /// The requests and responses of clients.
@@ -91,7 +93,7 @@ impl Audit<'_> {
     /// The first difference.
     pub fn replay(&self, verified: &Verified) -> Checked {
         verified.services.check(self.truth)?;
-        let keys = self.consortium.ledger_keys(&verified.blocks);
+        let keys = self.consortium.ledger_keys(&verified.blocks, self.node_keys);
         let Some(keys) = keys else {
             return violated("the share holders can restore the session keys", "they cannot");
         };
@@ -193,8 +195,9 @@ impl<'a> Replay<'a> {
         let detail = opened.admin.map(|admin| admin.detail).unwrap_or_default();
         let request = RequestRecord::from_shared(&detail).map_err(|error| differs(error.to_string()))?;
         let call = request.calls.first().map(|call| call.input.clone()).unwrap_or_default();
-        let is_of_node = synod_governance::Request::from_bytes(&call)
-            .is_ok_and(|request| request.is_for_nodes() || request == synod_governance::Request::Pause);
+        let is_of_node = synod_governance::Request::from_bytes(&call).is_ok_and(|request| {
+            request.is_for_nodes() || request == synod_governance::Request::Pause || header.kind == BlockKind::Recovery
+        });
         let of_node =
             Asked { actor: request.actor.id, call: if is_of_node { call } else { Bytes::new() }, answer: None };
         let asked = self.audit.governor.asked.get(&request.request_id).unwrap_or(&of_node);

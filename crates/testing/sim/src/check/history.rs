@@ -139,6 +139,15 @@ impl History {
         self.submitted.entry(request.request_id).or_insert_with(submitted);
     }
 
+    /// Forgets the promises about transactions from `lost` on, which a recovery has dropped.
+    pub fn forget_from(&mut self, lost: Seqno) {
+        assert!(self.asked.is_empty(), "only applications write in runs with recoveries");
+        for submitted in self.submitted.values_mut() {
+            submitted.txid.take_if(|txid| txid.seqno >= lost);
+        }
+        self.receipts.retain(|(txid, _)| txid.seqno < lost);
+    }
+
     /// The actor and the calls of any request with this ID.
     pub fn calls_of(&self, id: RequestId) -> Option<(ActorId, &[Bytes])> {
         match self.by_id(id) {

@@ -33,6 +33,8 @@ pub struct Truth {
     governed: BTreeMap<Seqno, (NodeId, Digest)>,
     /// The new service keys, by the transaction that decided each.
     rotated: BTreeMap<Seqno, (NodeId, VerifyingKey)>,
+    /// The transaction of the last recovery.
+    recovered_at: Seqno,
     listed: BTreeSet<NodeId>,
     last_listed: NodeId,
     leaders: BTreeMap<View, NodeId>,
@@ -61,6 +63,7 @@ impl Truth {
             tables: consortium.tables.clone(),
             governed: BTreeMap::new(),
             rotated: BTreeMap::new(),
+            recovered_at: Seqno(0),
             listed: consortium.nodes.iter().copied().collect(),
             last_listed: NodeId(consortium.nodes.len() as u64),
             leaders: BTreeMap::new(),
@@ -138,6 +141,35 @@ impl Truth {
         self.entries.retain(|(index, view), _| is_held(*index, *view));
     }
 
+    /// Replaces the history by the `ledger` of a recovery, after which governance has these `tables`. Returns the first entry that differs.
+    ///
+    /// # Panics
+    /// If the ledger has no new entry, or an invalid change of the configuration.
+    pub fn recovered<'l>(&mut self, ledger: &'l [LogRecord], tables: State) -> &'l LogRecord {
+        let kept = self.committed.iter().zip(ledger).take_while(|(old, new)| old == new).count();
+        let records = &ledger[kept..];
+        let lost = records[0].first_seqno;
+        self.committed.truncate(kept);
+        self.configurations.retain(|(index, _)| *index < records[0].index);
+        self.quorums.split_off(&lost);
+        self.governed.split_off(&lost);
+        self.rotated.split_off(&lost);
+        self.states.split_off(&lost);
+        self.journal.split_off(&lost);
+        for record in records {
+            if record.kind == EntryKind::Configuration {
+                let change = ConfigurationChange::from_bytes(&record.payload).expect("a node has encoded it");
+                let next = self.configuration().after(change).expect("a recovery changes one node at a time");
+                self.configurations.push((record.index, next));
+            }
+            self.committed.push(record.clone());
+        }
+        self.listed = Tables::new(&tables).nodes().expect(READABLE).into_keys().collect();
+        self.tables = tables;
+        self.recovered_at = self.last().seqno;
+        &records[0]
+    }
+
     /// Notes the tables that a node reports after a governance transaction.
     ///
     /// # Errors
@@ -150,7 +182,8 @@ impl Truth {
             return violated("governance tables are equal at a seqno", seen);
         }
         self.quorums.insert(seqno, Tables::new(state).quorum_rule().expect(READABLE));
-        if self.governed.last_key_value().is_some_and(|(last, _)| *last == seqno) {
+        // A node that starts reports the older tables again.
+        if self.governed.last_key_value().is_some_and(|(last, _)| *last == seqno) && seqno >= self.recovered_at {
             self.tables = state.clone();
             self.listed = Tables::new(state).nodes().expect(READABLE).into_keys().collect();
             self.last_listed =

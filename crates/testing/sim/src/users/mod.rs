@@ -10,7 +10,7 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 
-use synod_types::Seqno;
+use synod_types::{NodeId, Seqno, TxId};
 use synod_worker::ActorFacts;
 
 use crate::check::{Checked, violated};
@@ -29,6 +29,8 @@ pub struct Task<'w> {
     prng: RefCell<Prng>,
     /// The last transaction that a user has seen. Each read includes it.
     high_water: Cell<Seqno>,
+    /// The last transaction that a user has written.
+    last_write: Cell<TxId>,
     /// What the task is waiting for, in case that never comes.
     awaits: Cell<&'static str>,
 }
@@ -51,8 +53,8 @@ pub type Story<'t> = Pin<Box<dyn Future<Output = Checked> + 't>>;
 /// Runs the world until the story of each task has ended.
 ///
 /// # Errors
-/// The first violation, or if a story has not ended by `deadline`.
-pub fn run(world: &RefCell<World>, stories: Vec<(&Task<'_>, Story<'_>)>, deadline: Instant) -> Checked {
+/// The first violation, or if a story has not ended by the `deadline`, which stories may move.
+pub fn run(world: &RefCell<World>, stories: Vec<(&Task<'_>, Story<'_>)>, deadline: &Cell<Instant>) -> Checked {
     let mut open: Vec<_> = stories.into_iter().map(Some).collect();
     for (task, _) in open.iter().flatten() {
         task.wake_after(0);
@@ -60,7 +62,7 @@ pub fn run(world: &RefCell<World>, stories: Vec<(&Task<'_>, Story<'_>)>, deadlin
     while open.iter().any(Option::is_some) {
         let woken = {
             let mut world = world.borrow_mut();
-            if world.queue.next_at().is_none_or(|at| at > deadline) {
+            if world.queue.next_at().is_none_or(|at| at > deadline.get()) {
                 let waiting =
                     open.iter().flatten().map(|(task, _)| format!("{} awaits {}; ", task.name, task.awaits.get()));
                 return violated(USERS_FINISH, waiting.collect::<String>() + &world.summary());
@@ -89,6 +91,7 @@ impl<'w> Task<'w> {
             prng: RefCell::new(Prng::new(seed, name)),
             // Before the genesis transaction, a worker has no state.
             high_water: Cell::new(Seqno(1)),
+            last_write: Cell::default(),
             awaits: Cell::new("its start"),
         }
     }
@@ -106,6 +109,22 @@ impl<'w> Task<'w> {
     /// The random numbers of this task.
     pub fn prng(&self) -> RefMut<'_, Prng> {
         self.prng.borrow_mut()
+    }
+
+    /// The last transaction that a user of this task has written.
+    pub const fn last_write(&self) -> TxId {
+        self.last_write.get()
+    }
+
+    /// Lets the next read see all that is committed now, and no more. After a recovery, that is less than before.
+    pub fn catch_up(&self) {
+        self.high_water.set(self.world().truth.last().seqno);
+    }
+
+    /// Prints a line with the event log.
+    pub fn remark(&self, text: impl FnOnce() -> String) {
+        let world = self.world();
+        world.trace.remark(world.now, NodeId(0), text);
     }
 
     /// Lets time pass.

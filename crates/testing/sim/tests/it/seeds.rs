@@ -77,10 +77,14 @@ fn a_thousand_seeds_pass_and_reach_every_fault() {
 /// This counter and all later ones count only in seeds with all adapters.
 const FIRST_PRODUCT_PROBE: &str = "due_calls";
 
+/// From this one on, they count only in lifetimes.
+const FIRST_LIFETIME_PROBE: &str = "decisions_refused";
+
 #[test]
 fn seeds_with_all_adapters_use_every_feature() {
     let total = run(0..14, simulate_product).unwrap_or_else(|failure| panic!("{failure}"));
     let of_features = total.named().skip_while(|(name, _)| *name != FIRST_PRODUCT_PROBE);
+    let of_features = of_features.take_while(|(name, _)| *name != FIRST_LIFETIME_PROBE);
     // A conviction of the one node with a bond takes more seeds.
     let never: Vec<_> = of_features.filter(|(name, count)| *count == 0 && *name != "bonds_forfeited").collect();
     assert!(never.is_empty(), "a simulation in which this never happens does not test it: {never:?}");

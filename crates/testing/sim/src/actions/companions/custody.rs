@@ -25,7 +25,7 @@ impl World {
         let Message { id, holder, step, mut body, .. } = message;
         let place = self.companion_chance.index(body.len());
         body[place] ^= 1;
-        Ok(message_call(Message::new(id, holder, step, body, &self.consortium.node_key(node))))
+        Ok(message_call(Message::new(id, holder, step, body, &self.machines[&node].key)))
     }
 }
 

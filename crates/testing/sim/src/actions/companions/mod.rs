@@ -161,7 +161,7 @@ impl World {
             Action::ListPayloads => self.list_payloads(node, place),
             Action::RemovePayloads(ids) => self.remove_payloads(node, &ids)?,
             Action::CopyPayloads(from, ids) => {
-                let after = payloads::COPY_TAKES.draw(&mut self.companion_chance);
+                let after = self.swarm.payload_copy.draw(&mut self.companion_chance);
                 self.plan_step(after, node, place, Step::CopyPayloads(from, ids));
             }
             Action::Warn(warning) => self.trace.remark(self.now, node, || warning),

@@ -91,6 +91,3 @@ impl World {
         tables.node(node).expect(READABLE).map(|entry| entry.owner)
     }
 }
-
-/// How long a node takes to copy from another.
-pub const COPY_TAKES: Delay = Delay { min: 1_000, max: 300_000 };

@@ -1,0 +1,138 @@
+//! The explorer of lifetimes: years of a network's operations, by the manual, while applications write.
+//!
+//! A seed selects how the network is founded, and a long sequence of [operations](Kind). After each operation:
+//!
+//! - each organisation reads all that it could read before, and nothing more, and no former key opens a session;
+//! - old receipts can be fetched and verify, and no ID names two things;
+//! - the network commits, and the share keys of all organisations but one restore its keys.
+//!
+//! Members may be refused an operation, but only with a true reason. Each lifetime ends with a new node and a recovery, and with
+//! the [audit](crate::check::audit). Links and disks have no random faults here, because the other kinds of seeds explore those.
+//!
+//! ```text
+//! cargo run -p synod-sim -- --lifetimes --count 20                        shrinks each failing sequence
+//! cargo run -p synod-sim -- --lifetimes --seed 7 --operations backup,recover
+//! ```
+
+mod checks;
+mod nodes;
+mod operation;
+mod operator;
+mod organisations;
+mod parties;
+mod records;
+mod recovery;
+mod refusals;
+mod shrink;
+mod votes;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+
+use self::operator::{Operator, Shared, write_all_the_while};
+use crate::adapters::Adapters;
+use crate::check::Checked;
+use crate::clock::Instant;
+use crate::prng::Prng;
+use crate::report::{Failure, Report};
+use crate::swarm::{Delay, RuleSet, Swarm, Workload};
+use crate::users::{self, Story, Task};
+use crate::world::World;
+
+pub use self::operation::{Kind, Operation};
+
+/// The life of one network.
+#[derive(Clone, Debug)]
+pub struct Lifetime {
+    /// Selects how the network is founded, and all timing.
+    pub seed: u64,
+    /// What happens to it.
+    pub operations: Vec<Operation>,
+}
+
+/// How often each kind of operation was carried out while each mode held.
+pub type Coverage = BTreeMap<(Kind, &'static str), u64>;
+
+/// The modes in a [`Coverage`]. Several may hold at once.
+pub const MODES: [&str; 5] = ["plain", "co-signed", "signed", "leased", "released"];
+
+impl Lifetime {
+    /// Draws the lifetime of `seed`.
+    pub fn draw(seed: u64) -> Self {
+        let mut prng = Prng::new(seed, "operations");
+        let mut operations: Vec<_> = (0..OPERATIONS).map(|_| Operation::draw(&mut prng)).collect();
+        operations.extend([Kind::AddNode, Kind::Recover].map(|kind| Operation { kind, pick: 0 }));
+        Self { seed, operations }
+    }
+
+    /// Runs it to the end, including the audit. With `prints`, each event is a line on stdout.
+    ///
+    /// # Errors
+    /// The first violation.
+    pub fn run(&self, prints: bool) -> Result<(Report, Coverage), Failure> {
+        let world = RefCell::new(World::new(self.seed, founding(self.seed), prints));
+        let lived = self.live(&world);
+        let world = world.into_inner();
+        match lived {
+            Ok(coverage) => {
+                Ok((Report { trace: world.trace.digest(), probes: world.final_probes(), recovery: 0 }, coverage))
+            }
+            Err(violation) => Err(Failure { seed: self.seed, at: world.now(), option: " --lifetimes", violation }),
+        }
+    }
+
+    /// A lifetime with as few of these operations as it takes to violate the same claim.
+    #[must_use]
+    pub fn shrunk(&self, failure: &Failure) -> Self {
+        let fails = |operations: &[Operation]| {
+            let shorter = Self { seed: self.seed, operations: operations.to_vec() };
+            shorter.run(false).is_err_and(|other| other.violation.claim == failure.violation.claim)
+        };
+        Self { seed: self.seed, operations: shrink::shrink(self.operations.clone(), fails) }
+    }
+
+    fn live(&self, world: &RefCell<World>) -> Checked<Coverage> {
+        world.borrow_mut().healed_at = Some(Instant(0));
+        let shared = Shared::new(&world.borrow().consortium);
+        let deadline = Cell::new(Instant(0));
+        let operating = Task::new(world, self.seed, 0, "the operator");
+        let writing = Task::new(world, self.seed, 1, "the applications");
+        let operator = Operator::new(&operating, &shared, &deadline);
+        let stories: Vec<(_, Story<'_>)> = vec![
+            (&operating, Box::pin(operator.operate(&self.operations))),
+            (&writing, Box::pin(write_all_the_while(&writing, &shared))),
+        ];
+        users::run(world, stories, &deadline)?;
+        Ok(shared.coverage.take())
+    }
+}
+
+/// The network of `seed` on its first day.
+fn founding(seed: u64) -> Swarm {
+    let mut prng = Prng::new(seed, "founding");
+    let (nodes, rules) = *prng.pick(&FOUNDINGS);
+    let drawn = Swarm::draw(seed);
+    Swarm {
+        rules,
+        adapters: *prng.pick(&[Adapters::Log, Adapters::All, Adapters::AllButCustody, Adapters::AllButCustody]),
+        workload: Workload { clients: 0, ..Workload::none() },
+        payload_copy: *prng.pick(&[Delay::QUICK, Delay { min: 500_000, max: 5_000_000 }]),
+        reports_protocols: true,
+        retained_bytes_max: drawn.retained_bytes_max,
+        snapshot_interval: *prng.pick(&[None, Some(50_000), Some(50_000)]),
+        ..Swarm::calm(nodes)
+    }
+}
+
+/// The numbers of founding nodes, with the rules.
+const FOUNDINGS: [(u64, RuleSet); 6] = [
+    (3, RuleSet::Default),
+    (3, RuleSet::Speculated),
+    (3, RuleSet::Released),
+    (4, RuleSet::Cosigned),
+    (4, RuleSet::Signed),
+    (4, RuleSet::ReleasedCosigned),
+];
+
+/// The random operations of a lifetime.
+const OPERATIONS: usize = 40;

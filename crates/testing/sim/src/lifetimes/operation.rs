@@ -1,0 +1,116 @@
+//! The operations of the manual, as data.
+
+use std::fmt;
+use std::str::FromStr;
+
+use crate::prng::Prng;
+
+/// One step of a lifetime. It names no node or organisation, so it keeps a meaning when earlier steps are left out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Operation {
+    /// What members and operators do.
+    pub kind: Kind,
+    /// Selects among the nodes or organisations that exist by then. With 0, it is the oldest.
+    pub pick: usize,
+}
+
+macro_rules! kinds {
+    ($($(#[$doc:meta])* $kind:ident $name:literal $weight:literal,)*) => {
+        /// The kinds of operations.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Kind {
+            $($(#[$doc])* $kind,)*
+        }
+
+        /// Each kind with its name, and how often it is drawn.
+        const KINDS: &[(Kind, &str, usize)] = &[$((Kind::$kind, $name, $weight),)*];
+    };
+}
+
+kinds! {
+    /// Add a voter.
+    AddNode "add-node" 2,
+    /// Add a node that only validates.
+    AddValidator "add-validator" 1,
+    /// Remove a node.
+    RemoveNode "remove-node" 2,
+    /// Add a node for an organisation, and remove its old one as soon as the new one follows.
+    ReplaceMachine "replace-machine" 5,
+    /// Lose a node with its disk. Members remove it, and add another.
+    LoseDisk "lose-disk" 2,
+    /// Damage a node's newest snapshot and one of its payloads, and restart it.
+    DamageDisk "damage-disk" 2,
+    /// Give a node a new key.
+    RenewNodeKey "renew-node-key" 2,
+    /// Stop a node for longer than its lease, if it has one.
+    Maintenance "maintenance" 2,
+    /// Cut the power of all nodes.
+    RestartAll "restart-all" 2,
+    /// Admit a member with a share key.
+    AddMember "add-member" 2,
+    /// Remove a member with its nodes.
+    RemoveMember "remove-member" 1,
+    /// Give a member or a participant a new key.
+    ReplaceActorKey "replace-actor-key" 2,
+    /// Give the service a new key.
+    RotateService "rotate-service" 1,
+    /// Switch co-signatures on, or off.
+    ToggleCosigning "toggle-cosigning" 1,
+    /// Switch signed requests on, or off.
+    ToggleSignedRequests "toggle-signed-requests" 1,
+    /// Switch leases on, or off.
+    ToggleLeases "toggle-leases" 2,
+    /// Raise the protocol number to the latest one.
+    RaiseProtocol "raise-protocol" 2,
+    /// Copy the ledger.
+    Backup "backup" 2,
+    /// Lose all nodes and one share key, continue the last backup, and add nodes again.
+    Recover "recover" 1,
+}
+
+impl Kind {
+    /// All kinds.
+    pub fn all() -> impl Iterator<Item = Self> {
+        KINDS.iter().map(|(kind, ..)| *kind)
+    }
+
+    /// Its name on the command line.
+    pub const fn name(self) -> &'static str {
+        KINDS[self as usize].1
+    }
+}
+
+impl Operation {
+    /// A random operation. Half of them pick the oldest node or organisation, so that most lifetimes outlast all founders.
+    pub fn draw(prng: &mut Prng) -> Self {
+        let weighted: Vec<_> = KINDS.iter().flat_map(|(kind, _, weight)| std::iter::repeat_n(*kind, *weight)).collect();
+        let kind = *prng.pick(&weighted);
+        Self { kind, pick: if prng.chance(500_000) { 0 } else { prng.index(7) } }
+    }
+
+    /// The item that this operation selects; `None` if there is none.
+    pub fn select<T: Copy>(self, items: &[T]) -> Option<T> {
+        items.get(self.pick.checked_rem(items.len())?).copied()
+    }
+}
+
+impl fmt::Display for Operation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.kind.name(), self.pick)
+    }
+}
+
+impl FromStr for Operation {
+    type Err = String;
+
+    /// Reads `NAME` or `NAME:PICK`.
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (name, pick) = text.split_once(':').unwrap_or((text, "0"));
+        let Some(kind) = Kind::all().find(|kind| kind.name() == name) else {
+            let names: Vec<_> = Kind::all().map(Kind::name).collect();
+            return Err(format!("there is no operation {name:?}; the operations are {}", names.join(", ")));
+        };
+        let pick = pick.parse().map_err(|_| format!("{pick:?} after {name} is not a number"))?;
+        Ok(Self { kind, pick })
+    }
+}

@@ -1,0 +1,242 @@
+//! The two tasks of a lifetime: the operator takes one step after the other, and applications write meanwhile.
+
+use std::cell::{Cell, RefCell};
+
+use synod_governance::bounded::{Name, TextBlob};
+use synod_governance::entries::AdapterEntry;
+use synod_governance::protocol::LATEST;
+use synod_governance::{Action, RotateServiceIdentity, SetCosigning, SetLease, SetProtocol, SetSignedRequests};
+use synod_types::NodeId;
+
+use super::operation::{Kind, Operation};
+use super::parties::Parties;
+use super::records::Record;
+use super::recovery::Backup;
+use super::{Coverage, MODES};
+use crate::adapters::{self, Adapters};
+use crate::check::{Checked, Violation, violated};
+use crate::clock::Instant;
+use crate::consortium::Consortium;
+use crate::governor::READABLE;
+use crate::swarm::Delay;
+use crate::users::Task;
+use crate::world::World;
+
+/// What both tasks know.
+pub struct Shared {
+    pub parties: RefCell<Parties>,
+    pub records: RefCell<Vec<Record>>,
+    pub coverage: RefCell<Coverage>,
+    /// Counts the records, lost ones too.
+    written: Cell<u64>,
+    is_writing: Cell<bool>,
+    may_write: Cell<bool>,
+    has_ended: Cell<bool>,
+}
+
+/// The members and the operators of all nodes, as one party.
+pub struct Operator<'t> {
+    pub task: &'t Task<'t>,
+    pub shared: &'t Shared,
+    pub backup: Option<Backup>,
+    /// The records that recoveries have lost.
+    pub lost: Vec<Record>,
+    /// How many keys of actors the lifetime has made.
+    pub identities: usize,
+    deadline: &'t Cell<Instant>,
+}
+
+/// Whether an operation was carried out. Otherwise it had no object, or members were refused it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Outcome {
+    Done,
+    Skipped,
+}
+
+impl Shared {
+    pub fn new(consortium: &Consortium) -> Self {
+        Self {
+            parties: RefCell::new(Parties::of(consortium)),
+            records: RefCell::default(),
+            coverage: RefCell::default(),
+            written: Cell::new(0),
+            is_writing: Cell::new(false),
+            may_write: Cell::new(false),
+            has_ended: Cell::new(false),
+        }
+    }
+
+    /// The organisations as they are now.
+    pub fn parties(&self) -> Parties {
+        self.parties.borrow().clone()
+    }
+
+    /// Writes one record.
+    pub async fn write(&self, task: &Task<'_>) -> Checked {
+        let number = self.written.replace(self.written.get() + 1);
+        task.catch_up();
+        let record = Record::write(task, &self.parties(), number).await?;
+        self.records.borrow_mut().push(record);
+        Ok(())
+    }
+}
+
+/// The story of the applications.
+pub async fn write_all_the_while(task: &Task<'_>, shared: &Shared) -> Checked {
+    while !shared.has_ended.get() {
+        if shared.may_write.get() {
+            shared.is_writing.set(true);
+            shared.write(task).await?;
+            shared.is_writing.set(false);
+        }
+        task.sleep(WRITE_PAUSE).await;
+    }
+    Ok(())
+}
+
+impl<'t> Operator<'t> {
+    pub const fn new(task: &'t Task<'t>, shared: &'t Shared, deadline: &'t Cell<Instant>) -> Self {
+        Self { task, shared, backup: None, lost: Vec::new(), identities: 0, deadline }
+    }
+
+    /// The story of the operator.
+    pub async fn operate(mut self, operations: &[Operation]) -> Checked {
+        self.allow_time();
+        self.register_share_keys().await?;
+        self.back_up().await;
+        for (number, operation) in (1..).zip(operations) {
+            let in_step = |violation: Violation| Violation {
+                seen: format!("step {number}, {operation}: {}", violation.seen),
+                ..violation
+            };
+            self.step(*operation).await.map_err(in_step)?;
+        }
+        self.allow_time();
+        self.pause_applications().await;
+        self.shared.has_ended.set(true);
+        self.check_all_records().await?;
+        self.audit().await
+    }
+
+    async fn step(&mut self, operation: Operation) -> Checked {
+        self.allow_time();
+        self.shared.may_write.set(true);
+        self.task.remark(|| operation.to_string());
+        let modes = modes(&self.task.world());
+        if self.perform(operation).await? == Outcome::Skipped {
+            return Ok(());
+        }
+        for mode in modes {
+            *self.shared.coverage.borrow_mut().entry((operation.kind, mode)).or_default() += 1;
+        }
+        self.check_step(operation.kind).await
+    }
+
+    async fn perform(&mut self, operation: Operation) -> Checked<Outcome> {
+        let mode = self.task.world().tables().mode().expect(READABLE);
+        match operation.kind {
+            Kind::AddNode => self.add_voter(operation).await,
+            Kind::AddValidator => self.add_validator(operation).await,
+            Kind::RemoveNode => self.remove_node(operation).await,
+            Kind::ReplaceMachine => self.replace_machine(operation).await,
+            Kind::LoseDisk => self.lose_disk(operation).await,
+            Kind::DamageDisk => self.damage_disk(operation).await,
+            Kind::RenewNodeKey => self.renew_node_key(operation).await,
+            Kind::Maintenance => self.maintain(operation).await,
+            Kind::RestartAll => self.restart_all().await,
+            Kind::AddMember => self.add_member().await,
+            Kind::RemoveMember => self.remove_member(operation).await,
+            Kind::ReplaceActorKey => self.replace_actor_key(operation).await,
+            Kind::RotateService => self.decide(vec![Action::RotateServiceIdentity(RotateServiceIdentity {})]).await,
+            Kind::ToggleCosigning => self.set_cosigning(!mode.is_cosigned()).await,
+            Kind::ToggleSignedRequests => {
+                let value = Some(!mode.requires_signatures());
+                self.decide(vec![Action::SetSignedRequests(SetSignedRequests { value })]).await
+            }
+            Kind::ToggleLeases => {
+                let seconds = (!is_leased(&self.task.world())).then_some(LEASE_SECONDS);
+                self.decide(vec![Action::SetLease(SetLease { seconds })]).await
+            }
+            Kind::RaiseProtocol if mode.protocol() == LATEST => Ok(Outcome::Skipped),
+            Kind::RaiseProtocol => self.raise_protocol().await,
+            Kind::Backup => {
+                self.back_up().await;
+                Ok(Outcome::Done)
+            }
+            Kind::Recover => self.recover(operation).await,
+        }
+    }
+
+    /// The changelog asks members to vote for `unique_ids` afterwards.
+    async fn raise_protocol(&self) -> Checked<Outcome> {
+        self.decide_or_fail(vec![Action::SetProtocol(SetProtocol { number: LATEST })]).await?;
+        if self.task.world().swarm.adapters != Adapters::Log {
+            let name = Name::new(synod_payloads::NAME).expect("a name");
+            let settings = adapters::settings(synod_payloads::NAME, LATEST, &[]).into_bytes();
+            let settings = TextBlob::new(settings).expect("they are short");
+            self.decide_or_fail(vec![Action::SetAdapter(AdapterEntry { name, settings })]).await?;
+        }
+        Ok(Outcome::Done)
+    }
+
+    async fn set_cosigning(&mut self, value: bool) -> Checked<Outcome> {
+        self.pause_applications().await;
+        let outcome = self.decide(vec![Action::SetCosigning(SetCosigning { value: Some(value) })]).await?;
+        if outcome == Outcome::Done && !value {
+            self.shared.records.borrow_mut().iter_mut().for_each(|record| record.is_certified = false);
+        }
+        Ok(outcome)
+    }
+
+    /// Waits for the end of the current write. The next step lets the applications continue.
+    pub async fn pause_applications(&self) {
+        self.shared.may_write.set(false);
+        self.task.until_true("the end of a write", |_| !self.shared.is_writing.get()).await;
+    }
+
+    /// Waits until `holds` is true. Otherwise `claim` is violated.
+    pub async fn expect(&self, claim: &'static str, holds: impl Fn(&World) -> bool) -> Checked {
+        let until = self.task.world().now.plus(WAIT_MAX);
+        self.task.until_true(claim, |world| holds(world) || world.now >= until).await;
+        let world = self.task.world();
+        if holds(&world) { Ok(()) } else { violated(claim, world.summary()) }
+    }
+
+    /// The listed nodes, oldest first.
+    pub fn listed(&self) -> Vec<NodeId> {
+        self.task.world().listed()
+    }
+
+    pub fn allow_time(&self) {
+        self.deadline.set(self.task.world().now.plus(STEP_MAX));
+    }
+}
+
+/// Those of the [`MODES`] that hold now.
+fn modes(world: &World) -> Vec<&'static str> {
+    let mode = world.tables().mode().expect(READABLE);
+    let holds = [
+        !mode.is_cosigned(),
+        mode.is_cosigned(),
+        mode.requires_signatures(),
+        is_leased(world),
+        mode.protocol() < LATEST,
+    ];
+    MODES.into_iter().zip(holds).filter_map(|(name, holds)| holds.then_some(name)).collect()
+}
+
+pub fn is_leased(world: &World) -> bool {
+    world.tables().settings().expect(READABLE).lease_seconds.is_some()
+}
+
+/// The length of leases.
+pub const LEASE_SECONDS: u64 = 60;
+
+/// The pause between two writes of the applications.
+const WRITE_PAUSE: Delay = Delay { min: 200_000, max: 12_000_000 };
+
+/// How long the operator waits for a node, in microseconds.
+const WAIT_MAX: u64 = 90_000_000;
+
+/// How long one operation may take with its checks, in microseconds.
+const STEP_MAX: u64 = 600_000_000;

@@ -1,0 +1,67 @@
+//! Whether the reason of a refusal is true. This counts by the manual, and calls none of the nodes' own rules.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+use synod_governance::{Action, RemoveNode, ReplaceNode, SetCosigning};
+use synod_types::NodeId;
+
+use super::nodes::{are_enough, voters};
+use super::records::{copies, is_cosigned};
+use crate::adapters::Adapters;
+use crate::world::World;
+
+/// What a proposal would do to the nodes.
+#[derive(Default)]
+struct Change {
+    removed: BTreeSet<NodeId>,
+    rekeyed: BTreeSet<NodeId>,
+    cosigning: Option<bool>,
+}
+
+/// Whether the `refusal` of a proposal with these `actions` names only causes that hold.
+pub fn is_true_reason(world: &World, actions: &[Action], refusal: &Value) -> bool {
+    let change = Change::of(actions);
+    let holds = |cause: &Value| cause["code"].as_str().is_some_and(|code| change.causes(world, code));
+    match refusal["reasons"].as_array() {
+        Some(reasons) => reasons.iter().all(holds),
+        None => holds(refusal),
+    }
+}
+
+impl Change {
+    fn of(actions: &[Action]) -> Self {
+        let mut change = Self::default();
+        for action in actions {
+            match action {
+                Action::RemoveNode(RemoveNode { node }) => change.removed.extend([node]),
+                Action::ReplaceNode(ReplaceNode { node, .. }) => change.rekeyed.extend([node]),
+                Action::SetCosigning(SetCosigning { value }) => change.cosigning = *value,
+                _ => {}
+            }
+        }
+        change
+    }
+
+    fn causes(&self, world: &World, code: &str) -> bool {
+        let before = voters(world);
+        let remaining = &before - &self.removed;
+        let unchanged = &remaining - &self.rekeyed;
+        match code {
+            "CustodyNeedsCosigning" => self.cosigning == Some(false) && world.swarm.adapters == Adapters::All,
+            "NoVoter" | "NoNodes" => remaining.is_empty(),
+            "TooFewNodesStay" => 2 * unchanged.len() <= remaining.len() || 2 * unchanged.len() < before.len(),
+            "TooFewNodesAnswer" => {
+                let running = unchanged.into_iter().filter(|node| world.is_serving(*node)).collect();
+                !are_enough(world, self.cosigning.unwrap_or(is_cosigned(world)), &running, &remaining)
+            }
+            "LossNotAccepted" => self.removed.iter().any(|node| self.has_last_copy(world, *node)),
+            _ => false,
+        }
+    }
+
+    fn has_last_copy(&self, world: &World, node: NodeId) -> bool {
+        let is_last = |id: &u64| copies(world, *id).iter().all(|holder| self.removed.contains(holder));
+        world.machines[&node].payloads.keys().any(is_last)
+    }
+}
