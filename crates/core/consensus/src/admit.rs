@@ -117,7 +117,7 @@ impl AdmissionContext<'_> {
         if view.0 == 0 || view.0 > NUMBER_MAX {
             return Err(PeerMisbehaved::NumberOutOfRange { what: "view", found: view.0 });
         }
-        if view.0 > self.view.0.saturating_add(VIEW_JUMP_MAX) {
+        if view.0 > RECOVERED_VIEWS_MAX && view.0 > self.view.0.saturating_add(VIEW_JUMP_MAX) {
             return Err(PeerMisbehaved::ViewJump { found: view, ours: self.view });
         }
         Ok(())
@@ -402,3 +402,7 @@ fn names(read: ReadContext, expected: NodeId) -> Result<(), PeerMisbehaved> {
 
 /// How far a view may exceed ours: ten elections per second during thirteen years offline.
 const VIEW_JUMP_MAX: u64 = 1 << 32;
+
+/// A node accepts any view up to this one, because recoveries skip a hundred views for each second: enough for three centuries.
+/// It is a tiny part of all views, so a liar still needs a billion jumps to use them up.
+const RECOVERED_VIEWS_MAX: u64 = 1 << 40;

@@ -110,9 +110,9 @@ fn views_that_no_election_reached_are_refused_in_every_message() {
             assert_eq!(stage.check(leader, follower, &message), out_of_range, "{message:?}");
         }
     }
-    let jump = PeerMisbehaved::ViewJump { found: View(3 + (1 << 32)), ours: View(2) };
-    assert_eq!(stage.check(leader, follower, &heartbeat(3 + (1 << 32), 1)), Err(jump));
-    assert_eq!(stage.check(leader, follower, &heartbeat(2 + (1 << 32), 1)), Ok(0));
+    let jump = PeerMisbehaved::ViewJump { found: View(1 + (1 << 40)), ours: View(2) };
+    assert_eq!(stage.check(leader, follower, &heartbeat(1 + (1 << 40), 1)), Err(jump));
+    assert_eq!(stage.check(leader, follower, &heartbeat(1 << 40, 1)), Ok(0), "recoveries may have skipped these views");
 }
 
 #[test]
