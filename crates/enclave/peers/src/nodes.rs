@@ -11,6 +11,9 @@
 //!    current service key, or with a key that it endorses. A stolen earlier key therefore deceives only nodes that
 //!    have not learned of the rotation.
 //!
+//! A node without the network's keys cannot follow a rotation, and presents a certificate of the first service key. That
+//! still lets it ask for shares, and for nothing else: see [`NodeKeys::applicant`].
+//!
 //! An unlisted peer (case 2) may act as leader and candidate: this node validates its messages, and accepts blocks
 //! only if they are signed with a key of the node list in force at that block. It receives the same sealed messages
 //! as any node. Its acknowledgements and votes do not count, and it cannot replace the channel of a listed node.
@@ -28,7 +31,7 @@ use std::time::Duration;
 
 use rustls::pki_types::CertificateDer;
 use synod_crypto::VerifyingKey;
-use synod_crypto::slot::{SlotRefused, endorsed_slot, slot_of};
+use synod_crypto::slot::{SlotRefused, endorsed_slot, issued_slot, slot_of};
 use synod_governance::{NodeEntry, Tables, UnchangedTables};
 use synod_kv::State;
 use synod_transport::{BESIDE_MAX, Lock, key_id};
@@ -40,6 +43,8 @@ use tokio::time::timeout;
 /// The public keys of the nodes. Shared between threads.
 #[derive(Debug)]
 pub struct NodeKeys {
+    /// The service key of the genesis block, which issues the certificates in the nodes' directories.
+    first_service: VerifyingKey,
     /// The latest service key that this node knows.
     service: Lock<VerifyingKey>,
     grace: Duration,
@@ -115,9 +120,10 @@ pub enum PeerRejected {
 }
 
 impl NodeKeys {
-    /// Starts without a node list.
+    /// Starts with the first key of the service, and without a node list.
     pub fn new(service: VerifyingKey) -> Self {
         Self {
+            first_service: service.clone(),
             service: Lock::new(service),
             grace: REMOVED_GRACE,
             list: watch::Sender::default(),
@@ -204,15 +210,45 @@ impl NodeKeys {
         if self.list.borrow().accepts(peer) { Ok(peer) } else { Err(PeerRejected::OtherKey { node }) }
     }
 
+    /// Like [`Self::peer`] for a node that asks for the network's keys. The first service key may have issued its certificate, even
+    /// after a rotation. That key may be stolen, but an unlisted node gets only the shares of a recovery record that lists it.
+    ///
+    /// # Errors
+    /// If the key belongs to no node.
+    pub(crate) fn applicant(
+        &self,
+        key: ActorId,
+        certificate: &[u8],
+        between: &[CertificateDer<'_>],
+        now: Time,
+    ) -> Result<Peer, PeerRejected> {
+        let rejected = match self.peer(key, certificate, between, now) {
+            Err(rejected @ PeerRejected::Unknown(_)) => rejected,
+            decided => return decided,
+        };
+        let Ok(node) = issued_slot(certificate, &self.first_service, Some(now)) else { return Err(rejected) };
+        let peer = Peer { node, key };
+        if self.list.borrow().accepts(peer) { Ok(peer) } else { Err(rejected) }
+    }
+
     /// Like [`Self::peer`] for the certificates of a TLS connection, the peer's own first.
     ///
     /// # Errors
     /// If they are missing, or belong to no node.
     pub(crate) fn authenticate(&self, certificates: &[CertificateDer<'_>], now: Time) -> io::Result<Peer> {
-        let (own, between) =
-            certificates.split_first().ok_or_else(|| io::Error::other("the peer sent no certificate"))?;
+        let (own, between) = certificates.split_first().ok_or_else(|| io::Error::other(NO_CERTIFICATE))?;
         let key = key_id(own).map_err(io::Error::other)?;
         self.peer(key, own, between, now).map_err(io::Error::other)
+    }
+
+    /// Like [`Self::applicant`] for the certificates of a TLS connection, the peer's own first.
+    ///
+    /// # Errors
+    /// If they are missing, or belong to no node.
+    pub(crate) fn authenticate_applicant(&self, certificates: &[CertificateDer<'_>], now: Time) -> io::Result<Peer> {
+        let (own, between) = certificates.split_first().ok_or_else(|| io::Error::other(NO_CERTIFICATE))?;
+        let key = key_id(own).map_err(io::Error::other)?;
+        self.applicant(key, own, between, now).map_err(io::Error::other)
     }
 
     /// Looks the key up in the lists; `None` if no list has contained it.
@@ -359,6 +395,8 @@ impl List {
         (self.last < node || self.nodes.contains_key(&node)) && !self.removed.contains_key(&key)
     }
 }
+
+const NO_CERTIFICATE: &str = "the peer sent no certificate";
 
 /// How long a removed node keeps its channels. In this time the engine sends it the commit of its own removal.
 const REMOVED_GRACE: Duration = Duration::from_secs(10);

@@ -91,6 +91,18 @@ fn certificates_of_replaced_service_keys_are_rejected() {
 }
 
 #[test]
+fn applicants_need_only_the_first_service_key() {
+    let world = world(&[1, 3]);
+    world.nodes.rotated(ServiceKey::from_seed(&[2; 32]).verifying_key().clone());
+    let applicant = |issuer: &ServiceKey, slot: u64| {
+        world.nodes.applicant(digest(4), issue(issuer, slot, 4).der(), &[], NOW).map(|peer| peer.node)
+    };
+    assert_eq!(applicant(&world.service, 4), Ok(NodeId(4)));
+    assert!(applicant(&world.service, 2).is_err(), "that slot was removed");
+    assert!(applicant(&ServiceKey::from_seed(&[9; 32]), 4).is_err());
+}
+
+#[test]
 fn listed_keys_need_no_certificate_of_the_service() {
     let world = world(&[1, 2]);
     assert_eq!(world.peer(2, 2), Ok(NodeId(2)));

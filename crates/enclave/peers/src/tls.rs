@@ -103,7 +103,8 @@ impl Dialler {
     }
 }
 
-/// Accepts any node, or only the node `only`.
+/// Accepts only the node `only`, or any [applicant](NodeKeys::applicant). A listener learns the ALPN name only after the handshake,
+/// and must then authenticate the peer for that protocol.
 #[derive(Debug)]
 struct NodeKey {
     nodes: Arc<NodeKeys>,
@@ -119,7 +120,13 @@ impl CertificatePolicy for NodeKey {
         _now: UnixTime,
     ) -> Result<(), Error> {
         // Use the calendar, not the time that rustls passes: that is the host's clock alone.
-        match self.nodes.peer(key_id(certificate)?, certificate, between, self.calendar.now()) {
+        let now = self.calendar.now();
+        let key = key_id(certificate)?;
+        let authenticated = match self.only {
+            Some(_) => self.nodes.peer(key, certificate, between, now),
+            None => self.nodes.applicant(key, certificate, between, now),
+        };
+        match authenticated {
             Ok(peer) if self.only.is_none_or(|only| only == peer.node) => Ok(()),
             Ok(_) => Err(Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure)),
             Err(error) => Err(Error::InvalidCertificate(alert(&error))),

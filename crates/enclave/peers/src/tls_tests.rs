@@ -306,13 +306,15 @@ async fn pins_of_earlier_service_keys_stay_valid_after_rotations() {
     assert!(is_endorsed(&certificates[1], keys[keys.len() - 2].verifying_key()));
     assert!(is_endorsed(certificates.last().unwrap(), keys[0].verifying_key()));
 
-    // A joining node knows the first service key and no node list. Certificates of that key no longer count, but the
-    // list does.
+    // A joining node knows the first service key and no node list. Certificates of that key count only for requests
+    // for shares, but the list counts for all.
     let (four, four_id, _) = node(&keys[0], 4);
     let joining = dial(&four, listing(&keys[0], &[]), NodeId(1));
     let listener = peer_tls(&credentials, Arc::clone(&nodes), calendar()).unwrap();
-    let not_it = Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure);
-    assert_eq!(refused(Arc::clone(&joining), Arc::clone(&listener)).await, not_it);
+    let accepted = handshake(Arc::clone(&joining), Arc::clone(&listener)).await.1.unwrap();
+    let shown = accepted.get_ref().1.peer_certificates().unwrap();
+    assert!(nodes.authenticate(shown, now).is_err());
+    assert_eq!(nodes.authenticate_applicant(shown, now).unwrap(), Peer { node: NodeId(4), key: four_id });
     nodes.set_list([(NodeId(1), id), (NodeId(4), four_id)]);
     let (near, far) = handshake(joining, listener).await;
     near.unwrap();

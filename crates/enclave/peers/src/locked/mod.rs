@@ -315,6 +315,7 @@ impl PublicLedger {
         if tip.network != network {
             return Err(LockedError::Ledger);
         }
+        let nodes = Arc::new(NodeKeys::new(public.keys.service.clone()));
         let (mut index, mut keys, mut key_records) = (genesis.index, public.keys, KeyRecords::default());
         let mut history = KeyHistory::new(&keys);
         key_records.note(&first).map_err(malformed)?;
@@ -345,7 +346,7 @@ impl PublicLedger {
         let recovery = key_records.recovery().map_err(malformed)?;
         let tables = recovery.tables().map_err(malformed)?;
         Tables::new(&tables).nodes().map_err(|_| LockedError::Ledger)?;
-        let nodes = Arc::new(NodeKeys::new(keys.service));
+        nodes.rotated(keys.service);
         nodes.govern(&tables);
         let tls = peer_tls(credentials, Arc::clone(&nodes), calendar.clone())?;
         Ok(Some(Self {
@@ -366,7 +367,7 @@ impl PublicLedger {
         certificates: &[rustls::pki_types::CertificateDer<'_>],
         calendar: &Calendar,
     ) -> io::Result<(Peer, VerifyingKey)> {
-        let peer = self.nodes.authenticate(certificates, calendar.now())?;
+        let peer = self.nodes.authenticate_applicant(certificates, calendar.now())?;
         let certificate = certificates.first().expect("an authenticated peer has a certificate");
         let certificate = Certificate::from_der(certificate.to_vec()).map_err(io::Error::other)?;
         let key = VerifyingKey::from_spki_der(certificate.spki_der()).map_err(io::Error::other)?;

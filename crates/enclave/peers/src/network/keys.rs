@@ -26,6 +26,12 @@ impl PeerNetwork {
         S: PeerStream,
     {
         let (mut tls, presented) = self.attest_and_keep(peer, exporter, tls).await?;
+        let _permit = if self.listed_key(peer).is_ok() {
+            None
+        } else {
+            let permit = self.share_requests.try_acquire();
+            Some(permit.map_err(|_| io::Error::other("too many unlisted peers ask for shares"))?)
+        };
         let keys = &self.keys;
         let sending = async {
             let asked = read_frame(&mut tls, BLOCK_BYTES_MAX).await?;

@@ -75,6 +75,8 @@ pub struct PeerNetwork {
     dialler: Dialler,
     /// Limits the channels to unlisted peers.
     unlisted: Semaphore,
+    /// Limits the requests of unlisted peers for shares.
+    share_requests: Semaphore,
     /// The number of open peer channels.
     open_channels: AtomicUsize,
     /// When the last refusal of a peer's evidence was logged.
@@ -124,6 +126,7 @@ impl PeerNetwork {
             acceptor,
             dialler,
             unlisted: Semaphore::new(UNLISTED_MAX),
+            share_requests: Semaphore::new(SHARE_REQUESTS_MAX),
             open_channels: AtomicUsize::new(0),
             refusal_logged: Lock::default(),
             renewals_checked: Lock::default(),
@@ -150,8 +153,18 @@ impl PeerNetwork {
             // An operator is not a node: the host may still evict the connection.
             return timeout(RENEWAL_TIME_MAX, self.serve_renewal(tls)).await?.map(|()| None);
         }
-        let peer = self.peer(tls.get_ref().1.peer_certificates())?;
-        self.connections.report_authenticated(id);
+        let certificates = tls.get_ref().1.peer_certificates();
+        let peer = match self.peer(certificates) {
+            Ok(peer) => {
+                self.connections.report_authenticated(id);
+                peer
+            }
+            // Its certificate may be from a stolen key, so the host may still evict the connection.
+            Err(_) if has_chosen(tls.get_ref().1, &KEYS_PROTOCOLS) => {
+                self.nodes.authenticate_applicant(certificates.unwrap_or_default(), self.calendar.now())?
+            }
+            Err(error) => return Err(error),
+        };
         Ok(Some(AcceptedPeer { peer, exporter: exporter(tls.get_ref().1)?, tls }))
     }
 
@@ -215,6 +228,9 @@ impl PeerNetwork {
 
 /// Open channels to unlisted peers: a whole network that this node lags behind.
 const UNLISTED_MAX: usize = limits::NODES_MAX;
+
+/// Simultaneous requests of unlisted peers for shares. Each may take as much memory as a block, and a refused node asks again.
+const SHARE_REQUESTS_MAX: usize = 4;
 
 /// The name by which operators filter these messages.
 const LOG_TARGET: &str = "synod_enclave::sessions";
