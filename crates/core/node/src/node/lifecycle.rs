@@ -39,6 +39,10 @@ impl Node {
         if !self.cx.is_running() {
             return;
         }
+        // Voters from before this node's admission remember nothing of it, and one of them may have been a quorum.
+        if !self.cx.log().seals.key_history.had_slot(self.cx.id()) {
+            return;
+        }
         let chain = &self.cx.log().chain;
         let committed = KnownNodes {
             known_at: chain.committed().tip.index,

@@ -7,7 +7,8 @@
 //! 1. **It participates** once a quorum of any list of voters that a peer claims has confirmed its disk: see
 //!    [`Resuming`](super::Resuming). It adopts nothing from that list. It follows the leader, and commits only what the ledger
 //!    proves: see [`crate::log::certification`].
-//! 2. **It co-signs** once the confirmations are also a quorum of the voters at its committed entry.
+//! 2. **It co-signs** once the confirmations are also a quorum of the voters at its committed entry, and that entry is not before
+//!    its admission. Otherwise the first node after a recovery, which was the only voter, could confirm any wiped disk for ever.
 //!
 //! # Why a false list does no harm
 //! A liar can claim to be the only voter, and so let a node with a rolled-back disk take the first step. That node may then vote twice,

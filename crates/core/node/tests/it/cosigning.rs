@@ -116,6 +116,32 @@ fn a_false_list_of_voters_gets_no_cosignature() {
 }
 
 #[test]
+fn a_former_sole_voter_cannot_confirm_a_later_node() {
+    let mut cluster = founded();
+    check(&mut cluster, &[1, 2, 3, 4], 1);
+    let [liar, down, node] = [5, 7, 8].map(NodeId);
+    recover(&mut cluster, NodeId(1), liar);
+    for slot in 6..=8_u8 {
+        let added = NodeId(slot.into());
+        let adding = new_node(&mut cluster, added.0);
+        decided(&mut cluster, liar, slot, vec![adding]);
+        cluster.drops_confirmations = added == node;
+        cluster.start(added);
+        if added == node {
+            claim_to_vote_alone(&mut cluster, liar, node);
+        }
+        run_until_voter(&mut cluster, added);
+        cluster.run_idle();
+    }
+
+    cluster.stop(down);
+    let leader = cluster.run_until_leader();
+    cluster.submit(leader, 1_000, 2, put(2, "needs three of four"));
+    cluster.run_idle();
+    assert!(!cluster.is_answered(1_000));
+}
+
+#[test]
 fn forged_keys_are_no_witnesses() {
     let mut cluster = founded();
     check(&mut cluster, &[1, 2, 3, 4], 1);
