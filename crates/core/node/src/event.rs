@@ -221,6 +221,11 @@ pub enum Report {
         /// The reason.
         fault: EntryFault,
     },
+    /// A peer remembers a promise that this node's disk lacks, but too few known co-signers say so to stop the node. Reported once.
+    DiskDisputed {
+        /// That peer.
+        witness: NodeId,
+    },
     /// This leader cannot serve, and has asked another voter to lead.
     HandsOver {
         /// That voter.

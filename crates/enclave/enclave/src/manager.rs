@@ -257,6 +257,10 @@ impl Manager {
                 let hint = "see Troubleshooting in the manual";
                 tracing::warn!(%leader, %index, reason = %fault, hint, "this node refuses an entry of a leader");
             }
+            Report::DiskDisputed { witness } => {
+                let hint = "if its disk was emptied or restored from a copy, remove this node, and add a new one";
+                tracing::warn!(%witness, hint, "a peer remembers more of this node than its disk contains");
+            }
             Report::HandsOver { to, fault } => {
                 let hint = "see synod node status, and the earlier warnings of this node";
                 tracing::warn!(%to, reason = %fault, hint, "this leader cannot serve, and hands over");

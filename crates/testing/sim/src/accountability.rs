@@ -85,6 +85,8 @@ impl World {
             Report::Proof(proof) => *proof,
             // Liars and wrong clocks cause these.
             Report::EntryRefused { .. } => return Ok(()),
+            // Liars and lost disks cause these.
+            Report::DiskDisputed { .. } => return Ok(()),
             // Failed reads cause these.
             Report::HandsOver { .. } => return Ok(()),
             Report::RenewalRefused => return violated("a node that has restarted renews its lease", node.to_string()),

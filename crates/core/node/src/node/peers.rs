@@ -7,7 +7,7 @@ use synod_types::boundary::{FreeSpace, LogRecord};
 use synod_types::{LogIndex, NodeId, Time, Untrusted};
 
 use crate::cosigning::witnesses::Claim;
-use crate::event::Action;
+use crate::event::{Action, Report};
 use crate::key_manager::{KeysReceived, forgetting};
 use crate::log::synced::ANNOUNCE_DELAY;
 use crate::membership;
@@ -216,11 +216,20 @@ impl Node {
             Ok(())
         };
         match checked {
-            Err(_) if !self.cosigning.confirm_claim(&self.cx, from, Claim::RolledBack) => {}
+            Err(_) if !self.cosigning.confirm_claim(&self.cx, from, Claim::RolledBack) => self.report_dispute(from),
             Err(reason) => self.stop(reason),
             // An unlisted peer stays unconfirmed, and could mistake this for a memory from before this node's start.
             Ok(()) if was_unconfirmed && !self.promises.is_unconfirmed(from) => self.announce_to(&[from]),
             Ok(()) => {}
+        }
+    }
+
+    /// A wiped node may know none of its witnesses. It must not stop on their word: that is final, and one liar could pose as all
+    /// of them. So the operator decides.
+    fn report_dispute(&mut self, witness: NodeId) {
+        if !self.promises.is_dispute_reported {
+            self.promises.is_dispute_reported = true;
+            self.cx.emit(Action::Report(Report::DiskDisputed { witness }));
         }
     }
 

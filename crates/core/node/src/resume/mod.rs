@@ -41,6 +41,8 @@ pub struct Promises {
     pub unconfirmed_peers: Option<UnconfirmedPeers>,
     /// Peers that have confirmed it; `None` once they were enough for this node to co-sign.
     pub confirmations: Option<Confirmations>,
+    /// Whether the operator knows that a peer disputes the disk.
+    pub is_dispute_reported: bool,
 }
 
 /// How often a starting node repeats its question, which may be lost with the channel.
