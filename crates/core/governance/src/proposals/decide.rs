@@ -17,7 +17,7 @@ use crate::format::bounded::List;
 use crate::limits::{EVIDENCE_PER_PROPOSAL_MAX, EXPIRED_PER_TRANSACTION_MAX};
 use crate::policy::{Policy, Verdict};
 use crate::proposals::facts::Facts;
-use crate::proposals::succession::{auditor_policy, outdated_successions};
+use crate::proposals::succession::{auditor_policy, outdated_successions, remove_ballots, with_new_key};
 use crate::proposals::tally::Tally;
 use crate::tables::{
     ABANDONED, DECIDED, DECISIONS, EXPIRING, Mark, NODES, NODES_PENDING, OPEN, PROPOSALS, ProposalId, Read, Tables,
@@ -55,10 +55,12 @@ pub(crate) fn decide(work: &mut Work<'_>, id: ProposalId, proposal: &Proposal) -
         touched.extend(action.handler().actors(Tables(&scratch))?);
     }
     let changes = actor_changes(&touched, work.tables(), Tables(&scratch))?;
+    let successors = with_new_key(&touched, work.tables(), Tables(&scratch))?;
     work.tx = scratch;
     close(work, id, proposal, Status::Accepted, (&tally, policies), &[])?;
     work.events.extend(changes.events);
     abandon(work, &changes.gone)?;
+    remove_ballots(work, &successors)?;
     Ok(true)
 }
 

@@ -8,17 +8,20 @@
 //!
 //! Until then, the proposal stays open. It never takes effect without the inheritance, so each ballot can say what will happen.
 
+use std::collections::BTreeSet;
+
 use synod_kv::{KeyCodec, State};
 use synod_types::ActorId;
 
 use crate::actions::reason::{ActionReason, Reason};
 use crate::actions::{Action, ActionKind, PolicyKey};
+use crate::context::Work;
 use crate::entries::{PolicyCount, Proposal};
 use crate::policy::Verdict;
 use crate::proposals::facts::Facts;
 use crate::proposals::tally::{Choice, Tally};
 use crate::protocol::LIFETIMES;
-use crate::tables::{PROTOCOL, ProposalId, Read, Tables};
+use crate::tables::{BALLOTS, OPEN, PROTOCOL, ProposalId, Read, Tables};
 
 /// An action that gives an id to another key.
 pub(crate) struct Succession {
@@ -97,6 +100,36 @@ pub(crate) fn outdated_successions(state: &State, proposal: &Proposal) -> Read<V
         }
     }
     Ok(reasons)
+}
+
+/// Those of `ids` that have passed to another key between two states.
+pub(crate) fn with_new_key(ids: &BTreeSet<ActorId>, before: Tables<'_>, after: Tables<'_>) -> Read<Vec<ActorId>> {
+    let mut found = Vec::new();
+    for id in ids {
+        if before.key_of(id)? != after.key_of(id)? {
+            found.push(*id);
+        }
+    }
+    Ok(found)
+}
+
+/// Removes the ballots that earlier keys of these `successors` have cast on open proposals.
+///
+/// They no longer count, but a thief's maximal counter would keep the successor from voting. No counter is needed against their
+/// replay, because the earlier key no longer authenticates under this id.
+pub(crate) fn remove_ballots(work: &mut Work<'_>, successors: &[ActorId]) -> Read<()> {
+    if successors.is_empty() {
+        return Ok(());
+    }
+    let open: Vec<_> = OPEN.range(&work.tx, ..).collect::<Result<_, _>>()?;
+    for (proposal, _) in open {
+        for successor in successors {
+            if BALLOTS.has(&work.tx, &(proposal, *successor)) {
+                BALLOTS.remove(&mut work.tx, &(proposal, *successor));
+            }
+        }
+    }
+    Ok(())
 }
 
 impl Succession {

@@ -187,6 +187,24 @@ fn standing_rules_disclose_nothing() {
 }
 
 #[test]
+fn a_thiefs_ballot_does_not_block_the_successor() {
+    let (genesis, [a, b, c, _]) = lax(LIFETIMES);
+    let heir = Org::new("heir");
+    let mut world = World::of(&genesis);
+    let id = world.propose(&b, rotate()).unwrap();
+    let first = world.ballot(&a, id, Choice::Accept);
+    let stolen = BallotBody { counter: u64::MAX, ..world.ballot(&a, id, Choice::Reject) };
+    world.request(&a, &Request::Vote(a.sign(NETWORK, &stolen))).unwrap();
+    world.accept(&b, id);
+    assert_eq!(world.decide(&[&b, &c], vec![Action::ReplaceMember(new_key(a.id(), &heir))]), Status::Accepted);
+
+    let caller = identify(world.tables(), &[heir.certificate.der().to_vec()], START).unwrap().unwrap();
+    assert!(execute_as(&mut world, &caller, &Request::Vote(a.sign(NETWORK, &stolen))).is_err());
+    let outcome = execute_as(&mut world, &caller, &Request::Vote(heir.sign(NETWORK, &first))).unwrap();
+    assert_eq!(outcome.status, Some(Status::Accepted));
+}
+
+#[test]
 fn successions_fail_after_a_new_protocol_or_key() {
     let (genesis, [a, b, _, p]) = lax(SHARED_WORK);
     let mut world = World::of(&genesis);
