@@ -42,7 +42,7 @@ coded! {
         FounderInherits {
             /// The key's digest.
             key: ActorId,
-        } => "remove `id` and `key` from the actor's entry",
+        } => "remove the comment with the inherited id from the actor's entry",
         /// Two entries have the same name.
         #[error("the name {name:?} is already in use", name = name.as_str())]
         NameTaken {

@@ -16,3 +16,9 @@ pub use founding::FoundingFiles;
 pub use parse::{Document, Problem};
 pub use write::to_toml;
 pub(crate) use write::{short, value};
+
+/// Begins the line after an actor's name, in place of `id`, if the actor's key has inherited its id.
+///
+/// It is a comment because released clients refuse unknown fields, and any `id` other than the digest of the key. One
+/// organisation's new key would otherwise keep all of them from reading the constitution, and so from voting.
+const INHERITED_ID: &str = "# inherited id = ";

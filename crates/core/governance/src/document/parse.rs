@@ -8,6 +8,7 @@ use synod_kv::WriteSet;
 use synod_types::{ActorId, NodeId, Time};
 use toml::Spanned;
 
+use super::INHERITED_ID;
 use super::founding::FoundingFiles;
 use super::policy::NamedPolicy;
 use crate::actions::reason::Reason;
@@ -93,11 +94,10 @@ struct ParsedNetwork {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ParsedActor {
-    name: Name,
-    /// Without `key`, it is informational, and must match the certificate if it is present.
+    /// The next line may be a comment with an [inherited id](INHERITED_ID).
+    name: Spanned<Name>,
+    /// Informational; must match the certificate if it is present.
     id: Option<String>,
-    /// The digest of the certificate's key, if that key has inherited `id`.
-    key: Option<ActorId>,
     certificate: Option<CertificateDer>,
     /// Replaces `certificate` in a founding document.
     certificate_file: Option<Spanned<String>>,
@@ -392,14 +392,17 @@ impl Reader<'_> {
 
     fn actor(&mut self, role: Role, actor: Spanned<ParsedActor>) {
         let at = actor.span().start;
-        let ParsedActor { name, id, key, certificate, certificate_file, pins } = actor.into_inner();
+        let ParsedActor { name, id, certificate, certificate_file, pins } = actor.into_inner();
+        let name_end = name.span().end;
+        let name = name.into_inner();
         let Some(certificate) = self.certificate(at, certificate, certificate_file) else {
             return self.without_certificate.push(name);
         };
         let found = certificate.actor_id().map(|id| id.to_hex());
-        if let Some(key) = key {
-            self.inherited_id(at, id.as_deref(), key, &certificate);
-        } else if id.is_some_and(|id| Some(id) != found) {
+        if let Some(key) = certificate.actor_id() {
+            self.inherited_id(name_end, key);
+        }
+        if id.is_some_and(|id| Some(id) != found) {
             self.refuse(at, format!("the id of {:?} is not that of the certificate's key", name.as_str()));
         }
         let actors = &mut self.document.constitution.actors;
@@ -407,13 +410,12 @@ impl Reader<'_> {
         actors.push((role, AddActor { name, certificate, pins }));
     }
 
-    /// Records that `key`, the key of `certificate`, has inherited `id`.
-    fn inherited_id(&mut self, at: usize, id: Option<&str>, key: ActorId, certificate: &CertificateDer) {
-        if certificate.actor_id() != Some(key) {
-            return self.refuse(at, format!("{key} is not the digest of the certificate's key"));
-        }
-        let Some(id) = id.and_then(ActorId::from_hex) else {
-            return self.refuse(at, "an actor with `key` needs an `id` of 64 hexadecimal digits".into());
+    /// Records the id that `key` has inherited, if the line after its actor's name states one.
+    fn inherited_id(&mut self, name_end: usize, key: ActorId) {
+        let next_line = self.document.text.get(name_end..).and_then(|rest| rest.lines().nth(1));
+        let Some(quoted) = next_line.and_then(|line| line.trim().strip_prefix(INHERITED_ID)) else { return };
+        let Some(id) = ActorId::from_hex(quoted.trim_matches('"')) else {
+            return self.refuse(name_end, "an inherited id needs 64 hexadecimal digits".into());
         };
         self.document.constitution.inherited_ids.insert(key, id);
     }

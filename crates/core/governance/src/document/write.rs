@@ -8,6 +8,7 @@ use std::fmt::Write as _;
 use serde::Serialize;
 use synod_types::ActorId;
 
+use super::INHERITED_ID;
 use super::policy::NamedPolicy;
 use crate::actions::{ActionKind, SETTINGS};
 use crate::constitution::Constitution;
@@ -62,12 +63,11 @@ impl Writer<'_> {
                 Role::Participant => "[participant]",
             });
             self.key("name", &actor.name);
-            if let Some(id) = constitution.id_of(actor) {
-                self.key("id", &id.to_hex());
-            }
-            if let Some(key) = actor.certificate.actor_id().filter(|key| constitution.inherited_ids.contains_key(key)) {
-                self.comment("This key has inherited the id from an earlier one. Name the actor by its id.");
-                self.key("key", &key.to_hex());
+            if let Some(key) = actor.certificate.actor_id() {
+                match constitution.inherited_ids.get(&key) {
+                    Some(id) => self.line(&format!("{INHERITED_ID}\"{id}\"")),
+                    None => self.key("id", &key.to_hex()),
+                }
             }
             self.key("certificate", &actor.certificate);
             if actor.pins != Pins::default() {

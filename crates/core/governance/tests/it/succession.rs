@@ -82,6 +82,11 @@ fn a_new_key_inherits_the_id_and_retires_the_old_one() {
     let shown = Constitution::from_state(&world.state).unwrap().unwrap();
     let document = Document::parse(&to_toml(&shown)).unwrap();
     assert_eq!(document.constitution(), &shown);
+    // Released clients ignore comments.
+    let text = to_toml(&shown);
+    let without_comments: Vec<_> = text.lines().filter(|line| !line.starts_with('#')).collect();
+    let released = Document::parse(&without_comments.join("\n")).unwrap();
+    assert_eq!(released.constitution().actor_named("Alpha"), Some(third.id()));
     assert_eq!(shown.actor_named("Alpha"), Some(a.id()));
     assert_eq!(shown.resolve_actor(&third.id()), a.id());
     assert_eq!(shown.after(&[], START), shown);
