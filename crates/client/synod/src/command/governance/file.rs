@@ -133,6 +133,7 @@ fn resolve(value: &mut Value, constitution: &Constitution) -> Result<(), String>
                     // A node's evidence covers its owner, so that digest must stay. Nodes resolve it.
                     Value::String(owner) if key.as_str() == "owner" && ActorId::from_hex(owner.as_str()).is_some() => {}
                     Value::String(name) if ["id", "owner"].contains(&key.as_str()) => *name = id(name, constitution)?,
+                    Value::String(settings) if key.as_str() == "settings" => replace_keys(settings, constitution),
                     Value::Array(names) if ["required", "proposer_is", "actors"].contains(&key.as_str()) => {
                         for name in names {
                             if let Value::String(name) = name {
@@ -147,6 +148,13 @@ fn resolve(value: &mut Value, constitution: &Constitution) -> Result<(), String>
         }
         Value::Array(items) => items.iter_mut().try_for_each(|item| resolve(item, constitution)),
         _ => Ok(()),
+    }
+}
+
+/// Adapters know only ids. The digest that `synod identity show` prints of a later key would take the actor's rights away.
+fn replace_keys(settings: &mut String, constitution: &Constitution) {
+    for key in constitution.inherited_ids.keys() {
+        *settings = settings.replace(&key.to_hex(), &constitution.resolve_actor(key).to_hex());
     }
 }
 
@@ -238,6 +246,18 @@ mod tests {
         let id: ActorId = certificate().actor_id();
         assert!(read.actions[0].summary().contains(&id.to_hex()));
         assert!(read.actions[1].summary().contains(&id.to_hex()));
+    }
+
+    #[test]
+    fn settings_name_a_successor_by_its_id() {
+        let key = certificate().actor_id();
+        let inherited = ActorId([9; 32]);
+        let mut constitution = constitution();
+        constitution.inherited_ids.insert(key, inherited);
+        let table: Table = toml::from_str(&format!("settings = '[\"{key}\"]'")).unwrap();
+        let mut fields = Value::Table(table);
+        resolve(&mut fields, &constitution).unwrap();
+        assert_eq!(fields["settings"].as_str().unwrap(), format!("[\"{inherited}\"]"));
     }
 
     #[test]
