@@ -207,12 +207,9 @@ impl Transition<'_> {
     /// A node serves only the payloads of its owner. It keeps its files when it is suspended or gets a new key.
     fn losing_payloads(&self) -> BTreeSet<NodeId> {
         let mut nodes = self.removed();
-        for action in self.actions {
-            if let Action::ReplaceNode(change) = action
-                && let Some(owner) = change.owner
-                && self.before.nodes.get(&change.node).is_some_and(|node| node.owner != owner)
-            {
-                nodes.insert(change.node);
+        for (slot, node) in &self.before.nodes {
+            if self.after.nodes.get(slot).is_some_and(|after| after.owner != node.owner) {
+                nodes.insert(*slot);
             }
         }
         nodes

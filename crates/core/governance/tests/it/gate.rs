@@ -168,6 +168,13 @@ fn the_last_copy_of_a_payload_goes_only_if_members_accept_that() {
     assert!(!shortfalls(&current, &all, &copying, &[removal(3), accept(Loss::Vault)]).is_empty());
     assert!(shortfalls(&current, &all, &copying, &[removal(4)]).is_empty());
     assert!(shortfalls(&current, &all, &with_gaps(Some(7), Some(7)), &[removal(3)]).is_empty(), "a content never came");
+    // A node serves only the payloads of its owner's id.
+    let id = org(b'c').id();
+    let link = Action::LinkActor(LinkActor { id, predecessor: Org::new("former").id() });
+    assert!(shortfalls(&current, &all, &copying, &[link]).contains(&Shortfall::Payloads { node: NodeId(3) }));
+    let certificate = Some(Org::new("heir").add().certificate);
+    let replace = Action::ReplaceParticipant(ReplaceActor { id, name: None, certificate, pins: None });
+    assert!(shortfalls(&current, &all, &copying, &[replace]).is_empty());
     let earlier = Constitution { protocol: Some(SHARED_WORK), ..current };
     assert!(shortfalls(&earlier, &all, &copying, &[removal(3)]).is_empty());
 }
