@@ -1,16 +1,18 @@
 //! Counts a node's payloads for the [gate](synod_governance::gate), which keeps members from removing the last copy.
 //!
-//! A new proposal begins a count at once, because the leader waits for it before it orders a removal.
+//! A new proposal begins a count at once, because the leader waits for it before it orders a removal. A node that has
+//! stopped sends no count, so each count also finds out what the other nodes must store.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use synod_companion::payloads::{PayloadIds, PayloadQuery};
+use synod_companion::payloads::{NodeOwners, PayloadIds, PayloadQuery};
 use synod_companion::{Action, AnswerRefused, Companion, Event, Facts, Identity};
 use synod_crypto::sha256;
-use synod_governance::gate::{Holding, PAYLOAD_GROUPS_MAX, PayloadCopies, PayloadGroup};
+use synod_governance::gate::{Holding, PAYLOAD_GROUPS_MAX, PayloadCopies, PayloadDuties, PayloadGroup};
 use synod_governance::{ProposalId, Tables};
 use synod_kv::State;
 use synod_types::codec::field::List;
+use synod_types::limits::NODES_MAX;
 use synod_types::{ActorId, Decode, Digest, NodeId, Time, encode_fields};
 
 use super::listing::{Listing, Step};
@@ -23,29 +25,47 @@ pub struct Census {
     proposal: ProposalId,
     /// What the node was told last.
     reported: Option<PayloadCopies>,
+    /// Likewise.
+    reported_duties: PayloadDuties,
     actions: VecDeque<Action>,
 }
 
 /// The answer to [`PayloadQuery::Groups`].
-pub struct Groups {
+pub struct Count {
+    own: Groups,
+    /// What each owner of a node must store.
+    duties: Vec<Groups>,
+}
+
+/// What a node of one holder has.
+struct Groups {
+    holder: ActorId,
     /// The number of records that the worker has read.
     records: u64,
     groups: Vec<PayloadGroup>,
 }
 
-encode_fields! { Groups as "groups of payloads" { records, groups: List(PAYLOAD_GROUPS_MAX) } }
+encode_fields! {
+    Count as "count of payloads" { own, duties: List(NODES_MAX) }
+    Groups { holder, records, groups: List(PAYLOAD_GROUPS_MAX) }
+}
 
 impl Companion for Census {
     fn handle(&mut self, now: Time, facts: &Facts<'_>, event: Event) -> Result<(), AnswerRefused> {
         let is_answer = matches!(event, Event::Answered(Some(_)));
         match self.listing.handle(now, event)? {
-            Step::Nothing if is_answer && !self.listing.has_records() => self.report(Vec::new()),
+            Step::Nothing if is_answer && !self.listing.has_records() => {
+                self.report_duties(facts.tables, &[]);
+                self.report(Vec::new());
+            }
             Step::Nothing => {}
             Step::Ask(stored) => self.ask(now, facts.tables, stored),
             Step::Compare { answer, .. } => {
-                let Groups { records, groups } = Groups::from_bytes(&answer)?;
+                let Count { own, duties } = Count::from_bytes(&answer)?;
+                let records = duties.iter().map(|duty| duty.records).fold(own.records, u64::saturating_add);
                 self.listing.pause_for(now, usize::try_from(records).unwrap_or(usize::MAX));
-                self.report(groups);
+                self.report_duties(facts.tables, &duties);
+                self.report(own.groups);
             }
         }
         let proposal = facts.tables.proposals_last().expect(READABLE);
@@ -71,7 +91,16 @@ impl Companion for Census {
 
 impl Census {
     pub fn new(identity: &Identity) -> Self {
-        Self { node: identity.node, listing: Listing::new(), proposal: 0, reported: None, actions: VecDeque::new() }
+        // These duties are older than any proposal, so a leader that has just started waits for its first count.
+        let first = Action::ReportHolding(Holding::Duties(PayloadDuties::default()));
+        Self {
+            node: identity.node,
+            listing: Listing::new(),
+            proposal: 0,
+            reported: None,
+            reported_duties: PayloadDuties::default(),
+            actions: VecDeque::from([first]),
+        }
     }
 
     fn ask(&mut self, now: Time, tables: Tables<'_>, stored: BTreeSet<u64>) {
@@ -79,7 +108,21 @@ impl Census {
             self.listing.end(now);
             return;
         };
-        self.actions.push_back(Action::Query(PayloadQuery::Groups(entry.owner, PayloadIds(stored)).into()));
+        let owners = NodeOwners(tables.nodes().expect(READABLE).into_values().map(|node| node.owner).collect());
+        self.actions.push_back(Action::Query(PayloadQuery::Groups(entry.owner, PayloadIds(stored), owners).into()));
+    }
+
+    fn report_duties(&mut self, tables: Tables<'_>, of_owners: &[Groups]) {
+        let mut duties = PayloadDuties { proposal: self.proposal, groups: BTreeMap::new() };
+        for (node, entry) in tables.nodes().expect(READABLE) {
+            if let Some(duty) = of_owners.iter().find(|duty| duty.holder == entry.owner) {
+                duties.groups.insert(node, duty.groups.clone());
+            }
+        }
+        if self.reported_duties != duties {
+            self.reported_duties.clone_from(&duties);
+            self.actions.push_back(Action::ReportHolding(Holding::Duties(duties)));
+        }
     }
 
     fn report(&mut self, groups: Vec<PayloadGroup>) {
@@ -99,8 +142,15 @@ struct Tally {
     gaps: Vec<u8>,
 }
 
-/// What a node of `holder` has of each group, if it stores the payloads `stored`. Runs in the worker.
-pub fn groups(state: &State, holder: ActorId, stored: &BTreeSet<u64>) -> Groups {
+/// What a node of `holder` has if it stores the payloads `stored`, and what the nodes of `owners` must have. Runs in the worker.
+pub fn count(state: &State, holder: ActorId, stored: &BTreeSet<u64>, owners: &BTreeSet<ActorId>) -> Count {
+    let own = groups(state, holder, |id| stored.contains(&id));
+    let duties = owners.iter().map(|owner| groups(state, *owner, |_| true)).collect();
+    Count { own, duties }
+}
+
+/// What a node of `holder` has of each group.
+fn groups(state: &State, holder: ActorId, is_stored: impl Fn(u64) -> bool) -> Groups {
     // Payloads beyond the limit form one group, which only another node of the same holder can cover.
     let overflow = sha256(&[b"synod other payloads v1", &holder.0]);
     let mut tallies = BTreeMap::<Digest, Tally>::new();
@@ -112,7 +162,7 @@ pub fn groups(state: &State, holder: ActorId, stored: &BTreeSet<u64>) -> Groups 
         let group = sha256(&[b"synod payload holders v1", &holders]);
         let fits = tallies.contains_key(&group) || tallies.len() < PAYLOAD_GROUPS_MAX - 1;
         let tally = tallies.entry(if fits { group } else { overflow }).or_default();
-        if stored.contains(&id) {
+        if is_stored(id) {
             tally.has_any = true;
         } else {
             tally.gaps.extend(id.to_le_bytes());
@@ -123,7 +173,7 @@ pub fn groups(state: &State, holder: ActorId, stored: &BTreeSet<u64>) -> Groups 
         let gaps = (!tally.gaps.is_empty()).then(|| sha256(&[&tally.gaps]));
         groups.push(PayloadGroup { holders, gaps });
     }
-    Groups { records, groups }
+    Groups { holder, records, groups }
 }
 
 const READABLE: &str = "the node has read these tables";

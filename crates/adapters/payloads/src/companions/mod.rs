@@ -8,7 +8,7 @@ mod listing;
 mod removal;
 mod repair;
 
-use synod_companion::payloads::{NAME, PayloadIds, PayloadQuery};
+use synod_companion::payloads::{NAME, NodeOwners, PayloadIds, PayloadQuery};
 use synod_companion::{Companion, CompanionKit, Identity};
 use synod_kv::State;
 use synod_types::{ActorId, Decode, DecodeError, Encode};
@@ -36,7 +36,9 @@ fn answer(_reader: &Reader, state: &State, query: &[u8]) -> Result<Vec<u8>, Deco
         PayloadQuery::Held(holder, PayloadIds(ids)) => {
             PayloadIds(held_by(state, holder).filter(|id| ids.contains(id)).collect()).to_bytes()
         }
-        PayloadQuery::Groups(holder, PayloadIds(stored)) => census::groups(state, holder, &stored).to_bytes(),
+        PayloadQuery::Groups(holder, PayloadIds(stored), NodeOwners(owners)) => {
+            census::count(state, holder, &stored, &owners).to_bytes()
+        }
         PayloadQuery::Deleted(PayloadIds(mut ids)) => {
             ids.retain(|id| record(state, *id).is_some_and(|record| record.deleted_by().is_some()));
             PayloadIds(ids).to_bytes()

@@ -7,7 +7,7 @@ mod record;
 mod refusal;
 
 pub use self::call::Call;
-pub use self::query::{PayloadIds, PayloadQuery, read_record, read_subset};
+pub use self::query::{NodeOwners, PayloadIds, PayloadQuery, read_record, read_subset};
 pub use self::record::{Content, Record};
 pub use self::refusal::Refusal;
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use synod_types::codec::field::List;
+use synod_types::limits::NODES_MAX;
 use synod_types::{ActorId, Decode, Encode, encode_fields, encode_variants};
 
 use super::record::Record;
@@ -18,7 +19,8 @@ pub enum PayloadQuery {
     /// Those of these payloads that the nodes of this holder must store: see [`read_subset`].
     Held(ActorId, PayloadIds),
     /// What a node of this holder has of each [group](synod_governance::gate::PayloadGroup), if it stores these payloads.
-    Groups(ActorId, PayloadIds),
+    /// Also the groups that each of these owners holds.
+    Groups(ActorId, PayloadIds, NodeOwners),
     /// Those of these payloads that are deleted: see [`read_subset`].
     Deleted(PayloadIds),
     /// The payloads that the nodes of this holder must store in addition to these, and their holders.
@@ -28,6 +30,9 @@ pub enum PayloadQuery {
 /// A set of payloads.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct PayloadIds(pub BTreeSet<u64>);
+
+/// The owners of the listed nodes.
+pub struct NodeOwners(pub BTreeSet<ActorId>);
 
 impl From<PayloadQuery> for Query {
     fn from(query: PayloadQuery) -> Self {
@@ -65,11 +70,13 @@ encode_variants! {
         0 => Any,
         1 => Record(reader, id),
         2 => Held(holder, ids),
-        8 => Groups(holder, stored),
+        8 => Groups(holder, stored, owners),
         3 => Deleted(ids),
         4 => Missing(holder, stored),
     }
 }
+
+encode_fields! { NodeOwners as "owners of nodes" { 0: List(NODES_MAX) } }
 
 // Only the size of the worker's messages limits the list.
 encode_fields! { PayloadIds as "payloads" { 0: List(usize::MAX) } }

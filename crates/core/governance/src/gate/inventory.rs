@@ -17,8 +17,10 @@ use crate::tables::ProposalId;
 /// What one node knows about the holdings of all nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Inventory {
-    /// The last announcement of each node. A node without one has all records, and no payloads.
+    /// The last announcement of each node. A node without one has all records.
     pub copies: BTreeMap<NodeId, Copies>,
+    /// What the nodes may have whose count of payloads is missing; `None` if this node stores no payloads.
+    pub duties: Option<PayloadDuties>,
     /// The keys of the vault under which funds lie, or are about to.
     pub vault_keys: Vec<VaultKey>,
 }
@@ -33,6 +35,8 @@ pub enum Holding {
     },
     /// The payloads on this node.
     Payloads(PayloadCopies),
+    /// The payloads that each node must store.
+    Duties(PayloadDuties),
     /// The funded keys of the network.
     VaultKeys(Vec<VaultKey>),
 }
@@ -53,6 +57,15 @@ pub struct PayloadCopies {
     pub proposal: ProposalId,
     /// The groups of which the node has at least one payload.
     pub groups: Vec<PayloadGroup>,
+}
+
+/// The payloads that each node must store, according to the records of the ledger. Each node works this out for itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PayloadDuties {
+    /// The latest proposal when this node began to read the records.
+    pub proposal: ProposalId,
+    /// The groups that each node would report if it had all its payloads.
+    pub groups: BTreeMap<NodeId, Vec<PayloadGroup>>,
 }
 
 /// All payloads with the same holders, as one node has them. Its size does not depend on their number.
@@ -89,8 +102,22 @@ impl Inventory {
         match holding {
             Holding::Records { are_missing } => self.copies.entry(own).or_default().lacks_records = are_missing,
             Holding::Payloads(payloads) => self.copies.entry(own).or_default().payloads = Some(payloads),
+            Holding::Duties(duties) => self.duties = Some(duties),
             Holding::VaultKeys(keys) => self.vault_keys = keys,
         }
+    }
+
+    /// This inventory without the counts of payloads that began before `proposal`. Payloads may have arrived since.
+    #[must_use]
+    pub fn counted_since(&self, proposal: ProposalId) -> Self {
+        let mut recent = self.clone();
+        for (node, copies) in &mut recent.copies {
+            if let Some(outdated) = copies.payloads.take_if(|count| count.proposal < proposal) {
+                // A node that stores no payloads reads no records. The old count is then all that it knows.
+                recent.duties.get_or_insert_default().groups.entry(*node).or_insert(outdated.groups);
+            }
+        }
+        recent
     }
 
     /// Whether a funded key could no longer sign with the `running` nodes, if the nodes `lost` lose their shares.
@@ -112,12 +139,14 @@ impl Inventory {
         self.copies.get(&node)?.payloads.as_ref()
     }
 
-    /// Whether the `keepers` have every payload that `node` has.
+    /// Whether the `keepers` have every payload that `node` has. Without a count, it may have all that it must store.
     pub(super) fn has_other_copies(&self, node: NodeId, keepers: &BTreeSet<NodeId>) -> bool {
-        let Some(own) = self.payloads(node) else { return true };
+        let counted = self.payloads(node).map(|count| &count.groups);
+        let assigned = self.duties.as_ref().and_then(|duties| duties.groups.get(&node));
+        let Some(groups) = counted.or(assigned) else { return true };
         let counts = keepers.iter().filter_map(|keeper| self.payloads(*keeper));
         let kept: Vec<&PayloadGroup> = counts.flat_map(|count| &count.groups).collect();
-        own.groups.iter().all(|group| kept.iter().any(|other| other.covers(group)))
+        groups.iter().all(|group| kept.iter().any(|other| other.covers(group)))
     }
 
     /// Whether `node` has the older records, provided that it has joined.

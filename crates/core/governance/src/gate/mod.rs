@@ -22,7 +22,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use synod_types::{ActorId, NodeId, QuorumRule, Quorums, Threshold, are_two_thirds};
 
-pub use self::inventory::{Copies, Holding, Inventory, PAYLOAD_GROUPS_MAX, PayloadCopies, PayloadGroup, VaultKey};
+pub use self::inventory::{
+    Copies, Holding, Inventory, PAYLOAD_GROUPS_MAX, PayloadCopies, PayloadDuties, PayloadGroup, VaultKey,
+};
 pub use self::transition::{Shortfall, Transition, dry_run};
 use crate::constitution::Constitution;
 use crate::entries::{NodeEntry, shares_needed, voters};

@@ -53,7 +53,7 @@ pub enum Shortfall {
     CosignerNeeded { node: NodeId },
     #[error("node {node} has not yet reported which payloads it has")]
     Uncounted { node: NodeId },
-    #[error("node {node} has payloads of which no remaining node that runs has a copy")]
+    #[error("node {node} may have payloads of which no remaining node that runs has a copy")]
     Payloads { node: NodeId },
     #[error("no remaining node that runs has the older records of the ledger")]
     Records,
@@ -85,7 +85,7 @@ impl Shortfall {
             Self::CosignerNeeded { .. } => {
                 "add voters until four organisations have one, and replace one key at a time; if the key is stolen, remove the node"
             }
-            Self::Uncounted { .. } => "send the ballot again in a few seconds",
+            Self::Uncounted { .. } => "send the ballot again in a few seconds; if that does not help, restart the node",
             Self::Payloads { .. } => {
                 "let another node of a holder copy them first, or add the action accept_loss with loss = \"payloads\""
             }
@@ -127,12 +127,22 @@ impl Transition<'_> {
         Err(Shortfall::Cosigners)
     }
 
-    /// Checks that the nodes have counted their payloads since `proposal` was submitted, if it takes a node's files away.
+    /// Checks that enough nodes have counted their payloads since `proposal` was submitted, if it takes a node's files away.
+    /// `own` is the node whose inventory this is.
     ///
     /// # Errors
-    /// If the last count of a reachable node is older.
-    pub fn check_counts(&self, proposal: ProposalId) -> Result<(), Shortfall> {
+    /// If a count that is still to come may change the answer.
+    pub fn check_counts(&self, own: NodeId, proposal: ProposalId) -> Result<(), Shortfall> {
         if !self.must_keep(Loss::Payloads) || self.losing_payloads().is_empty() {
+            return Ok(());
+        }
+        if self.inventory.duties.as_ref().is_some_and(|duties| duties.proposal < proposal) {
+            return Err(Shortfall::Uncounted { node: own });
+        }
+        // A node with a hung worker never counts, and must not delay a removal that loses nothing.
+        let recent = self.inventory.counted_since(proposal);
+        let with_recent_counts = Transition { inventory: &recent, ..*self };
+        if with_recent_counts.lost_payloads().is_empty() {
             return Ok(());
         }
         for &node in self.reachable {

@@ -1,7 +1,6 @@
 //! The leader asks the [gate](synod_governance::gate) whether enough remains, before it orders a governance transaction.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use synod_governance::gate::{Shortfall, Transition};
 use synod_governance::statement::proposed;
@@ -13,9 +12,6 @@ use synod_worker::Reply;
 use crate::context::Context;
 use crate::governance::error;
 use crate::types::ClientRequest;
-
-/// How long after a proposal the leader waits for fresh counts of payloads. A node with a hung worker must not delay its removal.
-const COUNT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Checks `request`, which has these `events` and leads to the tables `after`.
 ///
@@ -52,10 +48,12 @@ pub fn check(
     };
     transition.check_quorums()?;
     let Some(id) = accepted else { return check_automatic_step(&transition, events) };
-    if open.is_some_and(|proposal| now < Time(proposal.time).after(COUNT_TIMEOUT)) {
-        transition.check_counts(id)?;
-    }
-    match transition.losses().first() {
+    // No count can follow a proposal that standing rules accept at once, so the last counts must do.
+    let since = if open.is_some() { id } else { 0 };
+    transition.check_counts(cx.id(), since)?;
+    let recent = cx.inventory().counted_since(since);
+    let with_recent_counts = Transition { inventory: &recent, ..transition };
+    match with_recent_counts.losses().first() {
         Some(loss) => Err(*loss),
         None => Ok(()),
     }

@@ -119,7 +119,8 @@ fn the_wait_for_a_content_that_never_comes_grows() {
     assert_eq!(attempts, [0, 1, 3, 7, 15, 31, 63, 123, 183]);
 }
 
-fn counted(actions: Vec<Action>) -> PayloadCopies {
+fn counted(mut actions: Vec<Action>) -> PayloadCopies {
+    actions.retain(|action| !matches!(action, Action::ReportHolding(Holding::Duties(_))));
     let Action::ReportHolding(Holding::Payloads(copies)) = only(actions) else { panic!("another action") };
     copies
 }
@@ -132,7 +133,10 @@ fn the_census_reports_each_group_of_holders_with_its_gaps() {
     let second = create(&mut driver, &[1, 2]);
     create(&mut driver, &[1, 3]);
     let actions = driver.commit();
-    let partial = counted(list(&mut driver, actions, &[first])).groups;
+    let reports = list(&mut driver, actions, &[first]);
+    let Action::ReportHolding(Holding::Duties(duties)) = &reports[0] else { panic!("another action") };
+    assert_eq!([1, 2, 3].map(|node| duties.groups[&NodeId(node)].len()), [2, 1, 1]);
+    let partial = counted(reports).groups;
     assert!(matches!(partial[..], [group] if group.gaps.is_some()), "{partial:?}");
 
     let actions = driver.commit();
