@@ -254,6 +254,30 @@ impl Transition<'_> {
     }
 }
 
+impl Tables<'_> {
+    /// The nodes that an open proposal would remove or give to another owner. Empty below [`LIFETIMES`], where no vote is refused for
+    /// a loss.
+    pub fn leaving_nodes(&self) -> Read<BTreeSet<NodeId>> {
+        let mut nodes = BTreeSet::new();
+        if self.protocol()? < LIFETIMES {
+            return Ok(nodes);
+        }
+        for id in self.open_proposals(0, usize::MAX)? {
+            let Some(proposal) = self.proposal(id)? else { continue };
+            nodes.extend(proposal.actions.iter().filter_map(leaving_node));
+        }
+        Ok(nodes)
+    }
+}
+
+fn leaving_node(action: &Action) -> Option<NodeId> {
+    match action {
+        Action::RemoveNode(removal) => Some(removal.node),
+        Action::ReplaceNode(change) if change.owner.is_some() => Some(change.node),
+        _ => None,
+    }
+}
+
 /// What would be missing if members accepted these `actions` now, and all nodes ran that have joined. `voters` are those of
 /// consensus.
 ///

@@ -180,6 +180,14 @@ fn the_last_copy_of_a_payload_goes_only_if_members_accept_that() {
 }
 
 #[test]
+fn a_node_is_leaving_while_its_removal_is_open() {
+    let mut world = World::of(&network("abc"));
+    assert!(world.tables().leaving_nodes().unwrap().is_empty());
+    world.propose(&org(b'a'), vec![removal(3)]).unwrap();
+    assert_eq!(world.tables().leaving_nodes().unwrap(), slots(&[3]));
+}
+
+#[test]
 fn one_remaining_node_must_have_the_older_records() {
     let mut inventory = Inventory::default();
     inventory.note(NodeId(2), Holding::Records { are_missing: true });

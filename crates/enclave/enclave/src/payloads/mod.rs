@@ -8,6 +8,7 @@
 //!
 //! Neither consensus nor the leader sees the content. Transfers have a thread of their own, and so have the files. A node decides with its committed state to which nodes it sends any.
 
+mod departure;
 mod erasure;
 mod repair;
 mod store;
@@ -95,12 +96,13 @@ impl Payloads {
             return Err(Refusal::HolderWithoutNode);
         }
         let request = transfer::put(id, &content);
-        self.write_here(actor, id, record, content).await?;
+        self.write_here(actor, id, record.clone(), content).await?;
         let mut sending = JoinSet::new();
         for peers in others {
             sending.spawn(Arc::clone(self).send_to_one(peers, request.clone()));
         }
-        sending.join_all().await.into_iter().collect()
+        sending.join_all().await.into_iter().collect::<Result<(), Refusal>>()?;
+        self.keep_despite_removal(&record, request).await
     }
 
     async fn write_here(
