@@ -16,10 +16,11 @@ use crate::policy::Verdict;
 use crate::proposals::decide::evaluate;
 use crate::proposals::propose::skip_lost_ids;
 use crate::proposals::tally::{Choice, Tally};
+use crate::protocol::LIFETIMES;
 use crate::refused::Refused;
 use crate::request::Statement;
 use crate::statement::Body;
-use crate::tables::{NODES, Read, Tables};
+use crate::tables::{NODES, RECOVERIES, Read, Tables};
 
 record! {
     /// A member's approval of one recovery.
@@ -77,6 +78,9 @@ pub(crate) fn recover(work: &mut Work<'_>, approvals: &[Statement]) -> Result<()
     }
     request_rotation(&mut work.tx)?;
     skip_lost_ids(work)?;
+    if work.tables().protocol()? >= LIFETIMES {
+        RECOVERIES.put(&mut work.tx, &work.env.seqno.0, &work.env.time.0);
+    }
     work.events.push(Event::Recovered { node, members: members.into_iter().collect() });
     Ok(())
 }

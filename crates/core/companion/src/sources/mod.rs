@@ -253,7 +253,10 @@ impl Fetcher {
         };
         let Open { adapter, asked, .. } = &self.open[&ticket];
         let place = (self.identity.network, *adapter).to_bytes();
-        let idempotency_key = sha256(&[b"synod idempotency key v1\0", &place, &asked.to_bytes()]);
+        // A recovery uses the seqnos of lost questions again. A question from before it keeps its key, because the source may have it.
+        let recovered_at = facts.tables.recovered_before(asked.id.seqno).expect("governance has written these tables");
+        let recovery = recovered_at.map(|time| time.to_bytes()).unwrap_or_default();
+        let idempotency_key = sha256(&[b"synod idempotency key v1\0", &place, &asked.to_bytes(), &recovery]);
         let fetch = Fetch { source, question: asked.question.clone(), idempotency_key };
         self.actions.push_back(Action::Fetch(ticket, Box::new(fetch)));
         self.set_stage(ticket, Stage::Fetching);

@@ -62,7 +62,11 @@ fn no_proposal_gets_the_id_of_a_lost_one() {
         let mut world = World::of(&constitution);
         assert_eq!(world.propose(&a, rotate()), Ok(1));
         let body = RecoveryBody { last: world.seqno.0, root: Digest::default(), node: new_node("rescue", a.id()) };
+        let last_kept = world.seqno;
         world.request(&a, &request(&[(&a, body)])).unwrap();
+        assert_eq!(world.tables().recovered_before(last_kept), Ok(None));
+        let recovered_at = world.tables().recovered_before(world.seqno.next()).unwrap();
+        assert_eq!(recovered_at.is_some(), protocol == protocol::LIFETIMES);
         world.check_missed();
         assert_eq!(world.propose(&a, rotate()), Ok(expected));
         world.check_missed();
