@@ -164,13 +164,12 @@ impl World {
             let mut actions = match self.governor.queue.pop_front() {
                 Some(Motion::Drawn(decision)) => {
                     self.trace.remark(self.now, NodeId(0), || format!("{decision:?}"));
-                    let mut actions = self.actions_of(decision);
-                    self.accept_losses(&mut actions);
-                    actions
+                    self.actions_of(decision)
                 }
                 Some(Motion::Fixed(action)) => vec![*action],
                 None => return,
             };
+            self.accept_losses(&mut actions);
             self.relax_quorums(&mut actions);
             if actions.is_empty() {
                 return self.plan_governor_turn(0);
