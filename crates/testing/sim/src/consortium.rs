@@ -1,16 +1,16 @@
 //! The simulated networks: keys, names and genesis blocks, created once for all seeds.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use synod_crypto::{
     ActorKey, AdminKey, ApplicationKey, AuditorKeys, Certificate, LedgerKeys, NodeKey, ServiceKey, SessionKeys,
-    VerifyingKey,
+    VerifyingKey, sha256,
 };
 use synod_governance::entries::{Consequence, Consequences, Epochs};
 use synod_governance::{NodeRole, Role, Rules};
 use synod_kv::State;
-use synod_ledger::{BlockKind, SealedBlock};
+use synod_ledger::SealedBlock;
 use synod_node::{Genesis, KeyRecords};
 use synod_types::boundary::LogRecord;
 use synod_types::{ActorId, Decode, Digest, Epoch, NodeId};
@@ -45,7 +45,8 @@ pub struct Consortium {
     /// The genesis block.
     pub genesis: LogRecord,
     service_key: ServiceKey,
-    first_keys: OnceLock<Option<LedgerKeys>>,
+    /// The keys that were restored last, by the digest of their recovery record.
+    restored: Mutex<BTreeMap<Digest, LedgerKeys>>,
     node_keys: BTreeMap<NodeId, NodeKey>,
 }
 
@@ -73,6 +74,9 @@ impl Organisation {
 
 /// The number of nodes that members can add.
 pub const RESERVE: u64 = 4;
+
+/// How many restored keys a simulated network remembers: those of several runs.
+const RESTORED_MAX: usize = 256;
 
 /// The number of actors in the tables.
 pub const ACTORS: usize = 5;
@@ -173,7 +177,7 @@ impl Consortium {
             genesis,
             service_key,
             node_keys,
-            first_keys: OnceLock::new(),
+            restored: Mutex::default(),
         }
     }
 
@@ -198,20 +202,21 @@ impl Consortium {
         blocks: impl IntoIterator<Item = &'b SealedBlock>,
         node_keys: &[NodeKey],
     ) -> Option<LedgerKeys> {
-        let blocks: Vec<_> = blocks.into_iter().collect();
-        // Most starts need only the first keys, and restoring them takes a sixth of a run.
-        if blocks.iter().skip(1).all(|block| {
-            matches!(block.header.kind, BlockKind::ViewStart | BlockKind::Application | BlockKind::Certificate)
-        }) {
-            return self.first_keys.get_or_init(|| self.restore_keys(blocks, node_keys)).clone();
-        }
-        self.restore_keys(blocks, node_keys)
-    }
-
-    fn restore_keys(&self, blocks: Vec<&SealedBlock>, node_keys: &[NodeKey]) -> Option<LedgerKeys> {
         let mut records = KeyRecords::default();
         blocks.into_iter().try_for_each(|block| records.note(block)).ok()?;
-        records.restore(self.network, node_keys)
+        // Restoring keys at each start would take a third of a run. The last recovery record determines them all.
+        let record = sha256(&[records.recovery_bytes()]);
+        let restored = || self.restored.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(keys) = restored().get(&record) {
+            return Some(keys.clone());
+        }
+        let keys = records.restore(self.network, node_keys)?;
+        let mut restored = restored();
+        if restored.len() == RESTORED_MAX {
+            restored.clear();
+        }
+        restored.insert(record, keys.clone());
+        Some(keys)
     }
 
     /// The service key that clients pin.

@@ -6,6 +6,7 @@ use synod_kv::State;
 use synod_types::NodeId;
 use synod_types::boundary::{Append, LogRecord};
 
+use crate::check::epochs::SentKeys;
 use crate::check::questions::Questions;
 use crate::clock::Clock;
 use crate::consortium::seed;
@@ -57,5 +58,6 @@ impl World {
         self.states.split_off(&first_new.index);
         self.history.forget_from(first_new.first_seqno);
         self.questions = Questions::default();
+        self.sent_keys = SentKeys::default();
     }
 }

@@ -25,8 +25,9 @@ impl Operator<'_> {
         if self.shared.parties().members().len() >= MEMBERS_MAX {
             return Ok(Outcome::Skipped);
         }
-        let number = ACTORS + self.identities;
-        let party = Party::new(number, self.next_identity(), Role::Member);
+        let identity = self.next_identity();
+        let number = self.newest_number();
+        let party = Party::new(number, identity, Role::Member);
         let name = Name::new(party.identity.name.as_str()).expect("a name");
         let certificate = CertificateDer::of(&party.identity.certificate);
         self.decide_or_fail(vec![Action::AddMember(AddActor { name, certificate, pins: Pins::default() })]).await?;
@@ -60,31 +61,40 @@ impl Operator<'_> {
     }
 
     pub async fn replace_actor_key(&mut self, operation: Operation) -> Checked<Outcome> {
-        // Under an earlier protocol, nodes must do what the last release does, and the successor inherits nothing.
-        if self.task.world().tables().protocol().expect(READABLE) < LIFETIMES {
-            return Ok(Outcome::Skipped);
-        }
         self.pause_applications().await;
         let parties = self.shared.parties();
         let number = operation.select(&parties.numbers()).expect("there are members");
         let party = &parties.current[&number];
         let identity = self.next_identity();
         let certificate = Some(CertificateDer::of(&identity.certificate));
-        let replace = ReplaceActor { id: party.user(self.task)?.actor.id, name: None, certificate, pins: None };
+        let id = party.user(self.task)?.actor.id;
+        let nodes = nodes_of(&self.task.world(), id);
+        let replace = ReplaceActor { id, name: None, certificate, pins: None };
         let action = match party.role {
             Role::Member => Action::ReplaceMember(replace),
             _ => Action::ReplaceParticipant(replace),
         };
         self.decide_or_fail(vec![action]).await?;
+        let mut successor = number;
+        // Under an earlier protocol, nodes must do what the last release does. The successor is another actor, and inherits no data.
+        if self.task.world().tables().protocol().expect(READABLE) < LIFETIMES {
+            successor = self.newest_number();
+            self.give_up_payloads(&nodes);
+        }
         let mut parties = self.shared.parties.borrow_mut();
         parties.remove(number);
-        parties.current.insert(number, Party { identity, ..party.clone() });
+        parties.current.insert(successor, Party { identity, ..party.clone() });
         Ok(Outcome::Done)
     }
 
     fn share_key_action(&self, party: &Party) -> Checked<Action> {
         let public_key = Some(Blob::new(party.share_key.verifying_key().to_spki_der()).expect("a key"));
         Ok(Action::SetShareKey(SetShareKey { id: party.user(self.task)?.actor.id, public_key }))
+    }
+
+    /// The number for an organisation with the last result of [`Self::next_identity`].
+    const fn newest_number(&self) -> usize {
+        ACTORS + self.identities
     }
 
     fn next_identity(&mut self) -> Organisation {

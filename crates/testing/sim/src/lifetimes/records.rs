@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use alloy_primitives::Address;
 use serde_json::{Value, json};
 use synod_crypto::sha256;
+use synod_governance::Tables;
 use synod_types::{ActorId, NodeId, TxId};
 
 use super::parties::Parties;
@@ -13,6 +14,7 @@ use crate::applications::ethereum::{self, Wallet};
 use crate::check::secrecy::MARKER;
 use crate::check::{Checked, violated};
 use crate::governor::READABLE;
+use crate::swarm::Delay;
 use crate::users::{Http, Task, User};
 use crate::world::World;
 
@@ -158,16 +160,39 @@ async fn store_payload(author: User<'_>, holder: ActorId, content: &str) -> Chec
     let id = record["id"].as_u64().expect("a record has an ID");
     // The holder may lose its last node meanwhile, or have only one that is off. The author then gets an error.
     let mut attempts = 0..UPLOAD_ATTEMPTS;
-    let upload = async || {
-        let mut world = task.world();
-        for node in nodes_of(&world, holder) {
-            if world.is_serving(node) && world.store_payload(node, id, content.as_bytes())? {
+    let attempt = async || {
+        let nodes = nodes_of(&task.world(), holder);
+        for node in nodes {
+            if upload(task, node, (id, holder), content.as_bytes()).await? {
                 return Ok(Some(true));
             }
         }
         Ok(attempts.next().is_none().then_some(false))
     };
-    Ok(Place::Payload { id, is_stored: task.until("an upload", upload).await? })
+    Ok(Place::Payload { id, is_stored: task.until("an upload", attempt).await? })
+}
+
+/// Sends a content to a node, and returns whether that acknowledges it. A node that members may remove takes the steps of the
+/// enclave (`payloads/departure.rs`).
+async fn upload(task: &Task<'_>, node: NodeId, (id, holder): (u64, ActorId), content: &[u8]) -> Checked<bool> {
+    {
+        let mut world = task.world();
+        if !world.is_serving(node) || !world.store_payload(node, id, content)? {
+            return Ok(false);
+        }
+        let process = world.process(node).expect("it is serving");
+        let leaving = Tables::new(process.node.governance_tables().committed()).leaving_nodes().expect(READABLE);
+        if !leaving.contains(&node) {
+            return Ok(true);
+        }
+        for keeper in nodes_of(&world, holder).into_iter().filter(|keeper| !leaving.contains(keeper)) {
+            if world.is_serving(keeper) && world.store_payload(keeper, id, content)? {
+                return Ok(true);
+            }
+        }
+    }
+    task.sleep(COUNT_WAIT).await;
+    Ok(nodes_of(&task.world(), holder).contains(&node))
 }
 
 async fn succeed(user: User<'_>, request: &Http) -> Checked<bytes::Bytes> {
@@ -189,6 +214,9 @@ pub fn nodes_of(world: &World, owner: ActorId) -> Vec<NodeId> {
 pub fn is_cosigned(world: &World) -> bool {
     world.tables().mode().expect(READABLE).is_cosigned()
 }
+
+/// How long a leaving node waits for its next count of payloads, as in the enclave.
+const COUNT_WAIT: Delay = Delay { min: 3_000_000, max: 3_000_000 };
 
 /// How often an author tries to send a content.
 const UPLOAD_ATTEMPTS: u32 = 5;

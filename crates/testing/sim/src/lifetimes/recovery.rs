@@ -88,8 +88,9 @@ impl Operator<'_> {
         let recovery = records.recovery().expect("nodes have written this record");
         let mut shares = Vec::new();
         for party in parties.current.values() {
-            let opened = recovery.open_with(network, &PrivateKey::from(&party.share_key));
-            shares.extend(opened.expect("no device has these keys").map(|(_, shares)| shares));
+            let id = party.actor_under(tables).expect("these are the parties of that ledger").id;
+            // An organisation without a node has no share.
+            shares.extend(recovery.keys.open_own(recovery.scope(network), id, &PrivateKey::from(&party.share_key)));
         }
         let mut nodes = tables.nodes().expect(READABLE);
         // Under an earlier protocol, a suspension takes its owner's share, as in the last release.

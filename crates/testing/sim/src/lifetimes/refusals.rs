@@ -49,7 +49,7 @@ impl Change {
         let unchanged = &remaining - &self.rekeyed;
         match code {
             "CustodyNeedsCosigning" => self.cosigning == Some(false) && world.swarm.adapters == Adapters::All,
-            "NoVoter" | "NoNodes" => remaining.is_empty(),
+            "NoVoter" | "NodeCount" => remaining.is_empty(),
             "TooFewNodesStay" => 2 * unchanged.len() <= remaining.len() || 2 * unchanged.len() < before.len(),
             "TooFewNodesAnswer" => {
                 let running = unchanged.into_iter().filter(|node| world.is_serving(*node)).collect();

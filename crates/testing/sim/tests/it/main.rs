@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
 mod companions;
+mod lifetimes;
 mod sabotage;
 mod scenarios;
 mod seeds;

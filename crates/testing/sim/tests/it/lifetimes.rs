@@ -1,0 +1,50 @@
+//! Lifetimes of networks: drawn ones, and the shortest sequences that have shown a fault.
+
+use synod_sim::Probes;
+use synod_sim::lifetimes::{Lifetime, Operation};
+
+#[track_caller]
+fn run(lifetime: &Lifetime) -> Probes {
+    lifetime.run(false).unwrap_or_else(|failure| panic!("{failure}")).0.probes
+}
+
+fn with_operations(seed: u64, operations: &str) -> Lifetime {
+    Lifetime { seed, operations: operations.split(',').map(|operation| operation.parse().unwrap()).collect() }
+}
+
+#[test]
+fn a_drawn_lifetime_keeps_all_promises() {
+    let probes = run(&Lifetime::draw(2));
+    assert!(probes.recoveries > 0 && probes.decisions > 30, "{probes:?}");
+}
+
+#[test]
+fn a_cosigned_network_grows_again_after_a_recovery() {
+    let probes = run(&with_operations(16, "backup,recover"));
+    assert!(probes.recoveries == 1 && probes.certified_receipts > 0, "{probes:?}");
+}
+
+#[test]
+fn a_cosigned_network_outlives_its_founding_nodes() {
+    let probes = run(&with_operations(16, "replace-machine,replace-machine,replace-machine,replace-machine,add-node"));
+    assert!(probes.changes >= 14 && probes.certified_receipts > 0, "{probes:?}");
+}
+
+#[test]
+fn a_suspension_leaves_the_share_with_its_owner() {
+    assert_eq!(run(&with_operations(6, "toggle-leases,maintenance")).suspensions, 1);
+}
+
+#[test]
+fn the_same_lifetime_gives_the_same_event_log() {
+    let lifetime = with_operations(8, "add-member,replace-actor-key,replace-machine,recover");
+    assert_eq!(lifetime.run(false), lifetime.run(false));
+}
+
+#[test]
+fn operations_are_read_as_they_are_printed() {
+    for operation in Lifetime::draw(1).operations {
+        assert_eq!(operation.to_string().parse(), Ok(operation));
+    }
+    assert!("add-nodes".parse::<Operation>().unwrap_err().contains("add-node, "));
+}
