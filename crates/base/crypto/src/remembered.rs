@@ -10,14 +10,13 @@ use std::collections::BTreeSet;
 use synod_types::Digest;
 
 use crate::digest::sha256;
-use crate::verify::{Signature, VerifyingKey};
 
 thread_local! {
     static MADE: RefCell<BTreeSet<Digest>> = const { RefCell::new(BTreeSet::new()) };
 }
 
-/// Notes that the private half of `key` has made this signature of `message`.
-pub fn note(key: &VerifyingKey, message: &[u8], signature: &Signature) {
+/// Notes that the private half of the point `key` has made this signature of `message`.
+pub fn note(key: &[u8; 65], message: &[u8], signature: &[u8; 64]) {
     MADE.with_borrow_mut(|made| {
         if made.len() == SIGNATURES_MAX {
             made.clear();
@@ -27,13 +26,13 @@ pub fn note(key: &VerifyingKey, message: &[u8], signature: &Signature) {
 }
 
 /// Whether [`note`] has got these arguments.
-pub fn contains(key: &VerifyingKey, message: &[u8], signature: &Signature) -> bool {
+pub fn contains(key: &[u8; 65], message: &[u8], signature: &[u8; 64]) -> bool {
     MADE.with_borrow(|made| made.contains(&digest(key, message, signature)))
 }
 
 /// Only the last part varies in size, so no two inputs give the same bytes.
-fn digest(key: &VerifyingKey, message: &[u8], signature: &Signature) -> Digest {
-    sha256(&[key.point(), &signature.0, message])
+fn digest(key: &[u8; 65], message: &[u8], signature: &[u8; 64]) -> Digest {
+    sha256(&[key, signature, message])
 }
 
 /// The most signatures that a simulator remembers: those of some ten runs.

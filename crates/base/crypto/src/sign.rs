@@ -163,7 +163,7 @@ impl<P: Purpose> SigningKey<P> {
         let signature = self.pair.sign(&SystemRandom::new(), message).expect("signing with a checked key succeeds");
         let signature = Signature(signature.as_ref().try_into().expect("a fixed-size signature has 64 bytes"));
         #[cfg(feature = "remembered-signatures")]
-        crate::remembered::note(&self.public, message, &signature);
+        crate::remembered::note(self.public.point(), message, &signature.0);
         signature
     }
 

@@ -95,7 +95,7 @@ impl VerifyingKey {
     /// If the signature is not valid.
     pub fn verify(&self, message: &[u8], signature: &Signature) -> Result<(), SignatureInvalid> {
         #[cfg(feature = "remembered-signatures")]
-        if crate::remembered::contains(self, message, signature) {
+        if crate::remembered::contains(&self.point, message, &signature.0) {
             return Ok(());
         }
         self.parsed.verify_sig(message, &signature.0).map_err(|_| SignatureInvalid)
