@@ -30,7 +30,7 @@ const TOLERATED: &[(&str, &str)] = &[
     ),
     (
         "crates/testing/sim",
-        "accountability check client consortium copy corrupt disk governor machine network recovery report swarm world",
+        "accountability check client consortium copy corrupt disk governor machine network swarm world",
     ),
 ];
 

@@ -44,6 +44,7 @@ pub mod machine;
 pub mod medium;
 pub mod network;
 pub mod prng;
+mod probes;
 pub mod queue;
 mod recovery;
 pub mod report;
@@ -54,10 +55,11 @@ pub mod trace;
 mod users;
 pub mod world;
 
+pub use probes::Probes;
 pub use recovery::RECOVERY_MAX;
 pub use report::{
-    Failure, Probes, Report, simulate, simulate_cosigned, simulate_liar, simulate_product, simulate_quorums,
-    simulate_relays, simulate_swarm, simulate_upgrade,
+    Failure, Report, simulate, simulate_cosigned, simulate_liar, simulate_product, simulate_quorums, simulate_relays,
+    simulate_swarm, simulate_upgrade,
 };
 pub use swarm::Swarm;
 pub use world::World;

@@ -11,7 +11,7 @@ use crate::check::audit::Audit;
 use crate::check::{Checked, membership, violated};
 use crate::governor::READABLE;
 use crate::machine::{Fate, Machine};
-use crate::report::Probes;
+use crate::probes::Probes;
 use crate::world::World;
 
 /// How long the cluster may take to serve all clients after the faults, in microseconds. This allows for an election or

@@ -28,8 +28,8 @@ use crate::hosted::Step;
 use crate::machine::{Fate, Machine, Process};
 use crate::network::{Network, Packet};
 use crate::prng::Prng;
+use crate::probes::Probes;
 use crate::queue::Queue;
-use crate::report::Probes;
 use crate::swarm::{Decision, Fault, Swarm};
 use crate::trace::Trace;
 
