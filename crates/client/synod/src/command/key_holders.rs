@@ -32,13 +32,15 @@ struct KeyHolder {
     is_listed: bool,
 }
 
-/// Reads the constitution; `None` if no node sends it soon. If it cannot be parsed, warns and returns `None`.
-pub async fn constitution(client: &Client) -> Option<Constitution> {
+/// Reads the constitution that `node` has committed; `None` if it does not send it soon. If it cannot be parsed, warns and returns `None`.
+///
+/// The read is not linearizable. No node can confirm its state while nothing commits, and then the status matters most.
+pub async fn constitution(client: &Client, node: NodeId) -> Option<Constitution> {
     let governance = Governance::new(client);
-    let view = match timeout(WAIT_MAX, governance.constitution()).await {
-        Ok(Ok(current)) => current.view,
-        Ok(Err(_)) | Err(_) => last_known_constitution(&governance).await?,
-    };
+    let request = Request::get("/gov/constitution");
+    let Ok(Ok(response)) = timeout(WAIT_MAX, governance.client().send_to(node, &request)).await else { return None };
+    // A node that refuses sends an error in its place.
+    let Ok(view) = serde_json::from_slice::<ConstitutionView>(&response.body) else { return None };
     match parse_constitution(&view.toml, SAME_VERSION) {
         Ok(constitution) => Some(constitution),
         Err(failure) => {
@@ -46,13 +48,6 @@ pub async fn constitution(client: &Client) -> Option<Constitution> {
             None
         }
     }
-}
-
-/// What one node has committed. No node can confirm that while nothing commits, and then the status matters most.
-async fn last_known_constitution(governance: &Governance) -> Option<ConstitutionView> {
-    let reading = governance.client().send(Request::get("/gov/constitution"));
-    let Ok(Ok(response)) = timeout(WAIT_MAX / 2, reading).await else { return None };
-    serde_json::from_slice(&response.body).ok()
 }
 
 impl KeyHolders {

@@ -158,8 +158,10 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
         node.damaged_files = client.damaged_files(NodeId(node.id)).await.unwrap_or_default();
     }
     nodes.state = usage(&client, &nodes).await;
-    let has_response = nodes.nodes.iter().any(|node| node.role.is_some());
-    let constitution = if has_response { key_holders::constitution(&client).await } else { None };
+    let constitution = match nodes.most_recent() {
+        Some(node) => key_holders::constitution(&client, node).await,
+        None => None,
+    };
     let responds = |id: NodeId| nodes.nodes.iter().find(|node| node.id == id.0).map(|node| node.role.is_some());
     nodes.keys = constitution.as_ref().map(|constitution| KeyHolders::of(constitution, responds));
     nodes.margins = constitution.as_ref().map(|constitution| Margins::of(constitution, &nodes.statuses()));
@@ -382,6 +384,14 @@ fn size(bytes: u64) -> String {
 impl Nodes {
     fn statuses(&self) -> Statuses<'_> {
         self.nodes.iter().map(|node| (NodeId(node.id), node.status.as_ref())).collect()
+    }
+
+    /// Among the nodes that serve clients, with or without a leader, the one that has committed most.
+    fn most_recent(&self) -> Option<NodeId> {
+        let committed = |node: &&NodeLine| node.status.as_ref().and_then(NodeStatus::committed).map(|txid| txid.seqno);
+        let serves =
+            |node: &&NodeLine| !matches!(node.role.as_deref(), None | Some("resuming" | "joining" | "removed"));
+        self.nodes.iter().filter(serves).max_by_key(committed).map(|node| NodeId(node.id))
     }
 
     /// What each node uses and has left; empty if no node has measured it yet.
