@@ -33,12 +33,22 @@ type Simulate = fn(u64, bool) -> Result<Report, Failure>;
 
 const USAGE: &str = "\
 usage: synod-sim [--seed N] [--count N] [--log] [--liars | --cosigned | --quorums | --relays | --upgrade | --product]
-       synod-sim [--seed N] [--count N] [--log] --lifetimes [--operations NAME[:PICK],...] [--no-shrink]";
+       synod-sim [--seed N] [--count N] [--log] --lifetimes [--operations NAME[:PICK],...] [--no-shrink]
+
+--seed N      the first seed; 0 by default
+--count N     the number of seeds; 1 by default
+--log         print each event
+--operations  carry out these operations in place of the drawn ones. PICK selects a node or an organisation; 0 is the oldest
+--no-shrink   do not search for the fewest operations that cause a failure";
 
 /// How many failures end a run: the first few are enough.
 const FAILURES_MAX: u64 = 10;
 
 fn main() -> ExitCode {
+    if std::env::args().any(|argument| argument == "--help" || argument == "-h") {
+        say!("{USAGE}");
+        return ExitCode::SUCCESS;
+    }
     let options = match parse(std::env::args().skip(1)) {
         Ok(options) => options,
         Err(cause) => {
@@ -103,6 +113,7 @@ fn print_coverage(coverage: &Coverage) {
 
 fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String> {
     let mut options = Options { seed: 0, count: 1, log: false, run: Some(simulate), operations: None, shrinks: true };
+    let mut kinds: Vec<Option<Simulate>> = Vec::new();
     while let Some(argument) = arguments.next() {
         let mut value = || arguments.next().ok_or_else(|| format!("{argument} needs a value"));
         let number = |text: String| text.parse::<u64>().map_err(|cause| format!("{argument} {text}: {cause}"));
@@ -110,19 +121,24 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
             "--seed" => options.seed = number(value()?)?,
             "--count" => options.count = number(value()?)?,
             "--log" => options.log = true,
-            "--liars" => options.run = Some(simulate_liar),
-            "--cosigned" => options.run = Some(simulate_cosigned),
-            "--quorums" => options.run = Some(simulate_quorums),
-            "--relays" => options.run = Some(simulate_relays),
-            "--upgrade" => options.run = Some(simulate_upgrade),
-            "--product" => options.run = Some(simulate_product),
-            "--lifetimes" => options.run = None,
+            "--liars" => kinds.push(Some(simulate_liar)),
+            "--cosigned" => kinds.push(Some(simulate_cosigned)),
+            "--quorums" => kinds.push(Some(simulate_quorums)),
+            "--relays" => kinds.push(Some(simulate_relays)),
+            "--upgrade" => kinds.push(Some(simulate_upgrade)),
+            "--product" => kinds.push(Some(simulate_product)),
+            "--lifetimes" => kinds.push(None),
             "--operations" => {
                 options.operations = Some(value()?.split_terminator(',').map(str::parse).collect::<Result<_, _>>()?);
             }
             "--no-shrink" => options.shrinks = false,
             _ => return Err(format!("there is no option {argument}")),
         }
+    }
+    match kinds[..] {
+        [] => {}
+        [kind] => options.run = kind,
+        _ => return Err("choose one kind of seed".into()),
     }
     if options.operations.is_some() && options.run.is_some() {
         return Err("--operations needs --lifetimes".into());
