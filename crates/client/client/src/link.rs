@@ -86,11 +86,14 @@ impl LinkError {
 
     /// The error for a response with status 429 or 503.
     pub(crate) fn unavailable(response: &Response) -> Self {
-        let code = response.error().map(|error| error.code);
-        match code.as_deref() {
-            Some("NodeRemoved") => Self::Removed(response.summary()),
-            Some("StateOutdated") => Self::Outdated(response.summary()),
-            _ => Self::Busy(response.summary()),
+        let summary = response.summary();
+        let Some(error) = response.error() else { return Self::Busy(summary) };
+        match (error.code.as_str(), error.hint.as_deref()) {
+            ("NodeRemoved", _) => Self::Removed(summary),
+            ("StateOutdated", _) => Self::Outdated(summary),
+            // These may last until members act, and only the node knows the remedy. Other hints describe the client's retries.
+            ("LossNotAccepted" | "TooFewNodesAnswer", Some(hint)) => Self::Busy(format!("{summary}; {hint}")),
+            _ => Self::Busy(summary),
         }
     }
 

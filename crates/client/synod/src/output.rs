@@ -91,7 +91,7 @@ pub fn client_options() -> ClientOptions {
     let still_waiting = |within: Duration| {
         let seconds = within.as_secs();
         eprintln!(
-            "no node has served the request yet; retrying for {seconds} s (synod node status shows which nodes are running)"
+            "no node has served the request yet; retrying for {seconds} s (nodes may be down, or refuse it for now; see synod node status)"
         );
     };
     ClientOptions { still_waiting: Some(still_waiting), ..ClientOptions::default() }

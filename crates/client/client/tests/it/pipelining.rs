@@ -147,6 +147,22 @@ async fn failures_name_the_reason_of_a_listed_node() {
 }
 
 #[tokio::test]
+async fn a_refused_ballot_fails_with_the_nodes_hint() {
+    virtual_time::start();
+    let world = World::new();
+    let server = Server::start(&world, |_| {
+        let body = br#"{"error":{"code":"LossNotAccepted","message":"no","hint":"add accept_loss"}}"#;
+        Reaction::Answer(503, "", body.to_vec())
+    })
+    .await;
+    let options = synod_client::ClientOptions { retry_for: std::time::Duration::from_secs(1), ..Default::default() };
+    let client = Client::with_options(world.network(&[&server]), options).unwrap();
+    let error = client.send(Request::post("/x", "ballot")).await.unwrap_err();
+    let reason = std::error::Error::source(&error).unwrap().to_string();
+    assert!(reason.ends_with("(LossNotAccepted, status 503); add accept_loss"), "{error}: {reason}");
+}
+
+#[tokio::test]
 async fn requests_carry_the_high_water_mark_and_time_out() {
     let world = World::new();
     let server = Server::start(&world, echo()).await;
