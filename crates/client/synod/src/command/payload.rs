@@ -6,13 +6,14 @@ use std::io::Read as _;
 use serde::Serialize;
 use serde_json::json;
 use synod_client::governance::Governance;
-use synod_client::{Client, Erasures, PAYLOAD_SALT_SIZE, PayloadRecord};
+use synod_client::{Client, ClientError, Erasures, PAYLOAD_SALT_SIZE, PayloadRecord};
 use synod_crypto::random_bytes;
 use synod_payloads::PAYLOAD_BYTES_MAX;
 
 use crate::cli::{NetworkArgs, PayloadArgs, PayloadCommand, PayloadGetArgs, PayloadPutArgs};
+use crate::command::constitution_text::parse_constitution;
 use crate::command::governance::actor_ids;
-use crate::failure::{Failure, Hint, unreadable};
+use crate::failure::{Failure, Hint, SAME_VERSION, unreadable};
 use crate::output;
 
 /// Stores, reads, lists or deletes payloads.
@@ -54,9 +55,29 @@ async fn put(args: PayloadPutArgs, json: bool) -> Result<(), Failure> {
 }
 
 async fn get(PayloadGetArgs { payload, raw }: PayloadGetArgs) -> Result<(), Failure> {
-    let content = payload.network.client()?.read_payload(payload.id).await?;
+    let client = payload.network.client()?;
+    let read = client.read_payload(payload.id).await;
+    if matches!(read, Err(ClientError::NoHolderListed)) {
+        check_still_held(&client, payload.id).await?;
+    }
+    let content = read?;
     let file = content.get(if raw { 0 } else { PAYLOAD_SALT_SIZE }..).ok_or("another program has stored this payload");
     output::bytes(file.hint("add --raw")?)
+}
+
+/// Checks that a node of the network should have the content. Only then is the network file to blame.
+async fn check_still_held(client: &Client, id: u64) -> Result<(), Failure> {
+    let record = client.payload(id).await?;
+    if record.deleted_by.is_some() {
+        return Err(Failure::new(format!("payload {id} is deleted"), "synod payload list shows its digest"));
+    }
+    let in_force = Governance::new(client).agreed_constitution().await?.view;
+    let constitution = parse_constitution(&in_force.toml, SAME_VERSION)?;
+    if constitution.nodes.values().any(|node| record.holders.contains(&node.owner.to_hex())) {
+        return Ok(());
+    }
+    let hint = "the content is lost, unless a holder adds a node and copies the old node's ledger/payloads to it";
+    Err(Failure::new(format!("no holder of payload {id} owns a node"), hint))
 }
 
 async fn list(network: &NetworkArgs, json: bool) -> Result<(), Failure> {
