@@ -25,16 +25,13 @@ fn of_action(action: &Action, protocol: u32, constitution: &Constitution) -> Str
             if changes_key(replace, constitution) =>
         {
             let actor = name(&replace.id);
+            let old_key = line("old key", "stops working as soon as members accept");
             if protocol < LIFETIMES || matches!(action, Action::ResetMember(_)) {
-                return line(
-                    "warning",
-                    &format!("{actor} gets a new ID, and loses its private data and its rights in adapters"),
-                );
+                let loss = format!("{actor} gets a new ID, and loses its private data and its rights in adapters");
+                return line("warning", &loss) + &old_key;
             }
-            line(
-                "discloses",
-                &format!("the new key will read everything of {actor}, and gets its ID and all its rights"),
-            )
+            let access = format!("the new key will read everything of {actor}, and gets its ID and all its rights");
+            line("discloses", &access) + &old_key
         }
         Action::LinkActor(link) => {
             let actor = name(&link.id);
@@ -129,6 +126,8 @@ mod tests {
             let text = lines(&actions, &constitution, NOW);
             assert_eq!(text.contains("will read everything"), discloses, "{text}");
             assert_eq!(text.contains(" loses "), loses, "{text}");
+            let replaces_key = (discloses || loses) && !matches!(actions[0], Action::LinkActor(_));
+            assert_eq!(text.contains("stops working"), replaces_key, "{text}");
         }
     }
 }
