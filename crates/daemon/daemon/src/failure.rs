@@ -72,8 +72,18 @@ impl From<synod_files::FileError> for Failure {
             synod_files::FileError::Unreadable { .. } => "check the path",
             synod_files::FileError::Invalid { .. } => "correct the file, or use another one",
         };
-        Self::new(error, hint)
+        unusable_file(error, hint)
     }
+}
+
+/// The failure for a file that may be encrypted. `hint` applies unless only the passphrase is wrong or missing.
+pub(crate) fn unusable_file(error: synod_files::FileError, hint: &str) -> Failure {
+    // The reasons exist only as text.
+    if matches!(&error, synod_files::FileError::Invalid { reason, .. } if reason.contains("passphrase")) {
+        let variable = synod_files::PASSPHRASE_VARIABLE;
+        return Failure::new(error, format!("set {variable} to a file whose first line is the right passphrase"));
+    }
+    Failure::new(error, hint)
 }
 
 /// Converts a read error for a path from the user.
@@ -132,6 +142,17 @@ mod tests {
     fn a_failure_shows_the_error_its_causes_and_the_hint_last() {
         let failure = Failure::new(Outer(std::io::Error::other("disk on fire")), "call the brigade");
         assert_eq!(failure.to_string(), "error: cannot read x\n  because: disk on fire\nhint: call the brigade\n");
+    }
+
+    #[test]
+    fn a_wrong_passphrase_has_its_own_hint() {
+        let hint = |reason: String| {
+            let error = synod_files::FileError::Invalid { path: "platform.key".into(), reason };
+            unusable_file(error, "restore it").hint().to_owned()
+        };
+        let wrong = synod_files::DecryptError::WrongPassphrase.to_string();
+        assert!(hint(wrong).contains(synod_files::PASSPHRASE_VARIABLE));
+        assert_eq!(hint("the private key is damaged".into()), "restore it");
     }
 
     #[test]
