@@ -15,8 +15,8 @@ fn receipts_audits_replay_backup_and_recovery_span_the_switch() {
     // Only its constitution and its members are needed.
     let template = Sandbox::with_arguments(&["--validators", "1"]);
     let constitution = template.synod(&["constitution", "show"]).succeeded().stdout;
-    // The sandbox's revision needs protocol 6.
-    let constitution = constitution.replace(r#","revision":3"#, "");
+    // These settings of the sandbox need protocol 6.
+    let constitution = constitution.replace(r#","revision":3"#, "").replace(r#", "unique_ids": true"#, "");
     let template = template.stop();
     let folder = template.dir.parent().unwrap();
     let lines = constitution.lines().filter(|line| !line.starts_with("public_key") && !line.starts_with("claims"));
