@@ -74,3 +74,14 @@ fn one_write_at_two_nodes_at_once_is_done_once() {
         assert_eq!(first, second, "one transaction, one answer");
     }
 }
+
+#[test]
+fn the_status_gives_the_margin_and_the_cause_of_a_halt() {
+    let sandbox = Sandbox::start();
+    let await_status = |sentence: &str| {
+        wait_until(sentence, || sandbox.synod(&["node", "status"]).stdout.contains(sentence).then_some(()));
+    };
+    await_status("the network survives the failure of 1 more voter");
+    let _paused = [1, 2].map(|place| PausedProcess::new(sandbox.nodes[place].pid()));
+    await_status("nothing commits: an election needs 2 voters, but only 1 of the 3 voters take part");
+}
