@@ -2,11 +2,15 @@
 //!
 //! A new proposal begins a count at once, because the leader waits for it before it orders a removal. A node that has
 //! stopped sends no count, so each count also finds out what the other nodes must store.
+//!
+//! A node's tables run ahead of its worker, most of all after a restart. A count of that older state would miss payloads, so the
+//! node first catches up with each new proposal.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
 
 use synod_companion::payloads::{NodeOwners, PayloadIds, PayloadQuery};
-use synod_companion::{Action, AnswerRefused, Companion, Event, Facts, Identity};
+use synod_companion::{Action, AnswerRefused, Companion, Event, Facts, Identity, Rounds};
 use synod_crypto::sha256;
 use synod_governance::gate::{Holding, PAYLOAD_GROUPS_MAX, PayloadCopies, PayloadDuties, PayloadGroup};
 use synod_governance::{ProposalId, Tables};
@@ -21,7 +25,13 @@ use crate::{held_by, record};
 pub struct Census {
     node: NodeId,
     listing: Listing,
-    /// The latest proposal when the last round began.
+    /// Each round waits until the worker has all that the network has committed.
+    catching_up: Rounds,
+    /// The latest proposal when the last of those began.
+    awaited: ProposalId,
+    /// The latest proposal up to which the worker is known to have committed; `None` until it has first caught up.
+    confirmed: Option<ProposalId>,
+    /// That proposal when the last count began.
     proposal: ProposalId,
     /// What the node was told last.
     reported: Option<PayloadCopies>,
@@ -52,6 +62,12 @@ encode_fields! {
 
 impl Companion for Census {
     fn handle(&mut self, now: Time, facts: &Facts<'_>, event: Event) -> Result<(), AnswerRefused> {
+        if let Event::CaughtUp { is_current } = event {
+            self.catching_up.end();
+            if is_current {
+                self.confirmed = Some(self.awaited);
+            }
+        }
         let is_answer = matches!(event, Event::Answered(Some(_)));
         match self.listing.handle(now, event)? {
             Step::Nothing if is_answer && !self.listing.has_records() => {
@@ -68,15 +84,8 @@ impl Companion for Census {
                 self.report(own.groups);
             }
         }
-        let proposal = facts.tables.proposals_last().expect(READABLE);
-        if proposal > self.proposal {
-            self.listing.hurry(now);
-        }
-        let waiting = self.actions.len();
-        self.listing.begin(now, &mut self.actions);
-        if self.actions.len() > waiting {
-            self.proposal = proposal;
-        }
+        self.catch_up(now, facts.tables.proposals_last().expect(READABLE));
+        self.begin_count(now);
         Ok(())
     }
 
@@ -85,7 +94,8 @@ impl Companion for Census {
     }
 
     fn poll_timeout(&self) -> Option<Time> {
-        self.listing.poll_timeout()
+        let count = self.confirmed.and(self.listing.poll_timeout());
+        count.into_iter().chain(self.catching_up.poll_timeout()).min()
     }
 }
 
@@ -96,10 +106,36 @@ impl Census {
         Self {
             node: identity.node,
             listing: Listing::new(),
+            catching_up: Rounds::new(CATCH_UP_INTERVAL),
+            awaited: 0,
+            confirmed: None,
             proposal: 0,
             reported: None,
             reported_duties: PayloadDuties::default(),
             actions: VecDeque::from([first]),
+        }
+    }
+
+    fn catch_up(&mut self, now: Time, latest: ProposalId) {
+        if self.confirmed == Some(latest) {
+            return self.catching_up.cancel();
+        }
+        self.catching_up.want(now);
+        if self.catching_up.begin(now) {
+            self.awaited = latest;
+            self.actions.push_back(Action::CatchUp);
+        }
+    }
+
+    fn begin_count(&mut self, now: Time) {
+        let Some(confirmed) = self.confirmed else { return };
+        if confirmed > self.proposal {
+            self.listing.hurry(now);
+        }
+        let waiting = self.actions.len();
+        self.listing.begin(now, &mut self.actions);
+        if self.actions.len() > waiting {
+            self.proposal = confirmed;
         }
     }
 
@@ -175,5 +211,8 @@ fn groups(state: &State, holder: ActorId, is_stored: impl Fn(u64) -> bool) -> Gr
     }
     Groups { holder, records, groups }
 }
+
+/// How often a node that is to count its payloads tries to catch up. Without a leader, each attempt fails.
+const CATCH_UP_INTERVAL: Duration = Duration::from_millis(250);
 
 const READABLE: &str = "the node has read these tables";

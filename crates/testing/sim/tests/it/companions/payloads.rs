@@ -128,7 +128,8 @@ fn counted(mut actions: Vec<Action>) -> PayloadCopies {
 #[test]
 fn the_census_reports_each_group_of_holders_with_its_gaps() {
     let mut driver = driver(CENSUS);
-    assert!(counted(driver.commit()).groups.is_empty());
+    driver.commit();
+    assert!(counted(driver.send(Event::CaughtUp { is_current: true })).groups.is_empty());
     let first = create(&mut driver, &[1, 2]);
     let second = create(&mut driver, &[1, 2]);
     create(&mut driver, &[1, 3]);
@@ -144,4 +145,17 @@ fn the_census_reports_each_group_of_holders_with_its_gaps() {
     assert!(matches!(whole[..], [group] if group.gaps.is_none() && group.holders == partial[0].holders));
     let actions = driver.commit();
     assert!(list(&mut driver, actions, &[first, second]).is_empty(), "nothing has changed");
+}
+
+#[test]
+fn the_census_does_not_count_with_a_worker_that_lags() {
+    let mut driver = driver(CENSUS);
+    assert!(matches!(driver.commit()[..], [Action::ReportHolding(Holding::Duties(_)), Action::CatchUp]));
+    assert!(driver.send(Event::CaughtUp { is_current: false }).is_empty());
+    assert!(matches!(only(driver.wait(SECOND)), Action::CatchUp));
+    assert_eq!(driver.queries, 0);
+
+    let id = create(&mut driver, &[1]);
+    let actions = driver.send(Event::CaughtUp { is_current: true });
+    assert_eq!(counted(list(&mut driver, actions, &[id])).groups.len(), 1);
 }
