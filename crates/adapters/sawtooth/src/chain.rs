@@ -71,7 +71,7 @@ encode_fields! {
     Block { head, previous, batch, receipts: LIST }
 }
 
-/// Writes block 0.
+/// Writes block 0. It has no batch, and names the genesis transaction even if members have added the adapter later.
 pub fn begin(tx: &mut Tx<'_>) {
     let id = Id(sha512(b"synod sawtooth genesis v1"));
     let head = Head { number: 0, id, state_hash: Digest::default(), txid: TxId::new(View(1), Seqno(1)) };

@@ -12,8 +12,11 @@ use crate::printable::{CHARS_MAX, printable};
 /// such as `+ instances[1].chain_id = 4242`. `None` if one of the documents is not JSON. `actions` are those of the whole proposal,
 /// which may admit an actor that the settings name.
 pub fn changes(constitution: &Constitution, actions: &[Action], name: &str, settings: &[u8]) -> Option<Vec<String>> {
-    let adapter = constitution.adapters.iter().find(|adapter| adapter.name.as_str() == name)?;
-    let (before, after) = (serde_json::from_slice(&adapter.settings).ok()?, serde_json::from_slice(settings).ok()?);
+    let before = match constitution.adapters.iter().find(|adapter| adapter.name.as_str() == name) {
+        Some(adapter) => serde_json::from_slice(&adapter.settings).ok()?,
+        None => json!({}),
+    };
+    let after = serde_json::from_slice(settings).ok()?;
     let mut lines = Vec::new();
     compare("", Some(&before), Some(&after), &mut lines);
     let is_complete = lines.len() <= LINES_MAX && lines.iter().all(|line| line.chars().count() < CHARS_MAX);

@@ -39,6 +39,13 @@ fn of_action(action: &Action, protocol: u32, constitution: &Constitution) -> Str
             inheritance(&format!("the key of {actor}"), &link.predecessor) + &line("warning", &loss)
         }
         Action::RestoreActor(restore) => inheritance("the new key", &restore.predecessor),
+        Action::SetAdapter(set) if constitution.adapters.iter().all(|adapter| adapter.name != set.name) => {
+            let adapter = set.name.as_str();
+            line(
+                "adds code",
+                &format!("the adapter {adapter:?} can read the data of all adapters, and cannot be removed"),
+            )
+        }
         _ => String::new(),
     }
 }

@@ -223,8 +223,7 @@ fn checked(document: &mut Document, nodes: Nodes, kits: &[AdapterKit]) -> Result
         problems.push(document.problem(format!("this program knows protocols only up to {}", protocol::LATEST)));
     }
     if genesis.constitution.adapters.is_empty() {
-        let reason =
-            "there is no [[adapter]]: the network could not serve applications, and members cannot add adapters later";
+        let reason = "there is no [[adapter]]: the network could not serve applications";
         problems.push(document.adapter_problem("", reason.into()));
     }
     match prepare_adapters(&mut genesis, kits) {
@@ -273,7 +272,7 @@ impl Refused {
     }
 }
 
-/// Whether a network with this constitution has the Ethereum adapter. Members cannot add or remove adapters later.
+/// Whether a network with this constitution has the Ethereum adapter.
 pub fn has_ethereum(constitution: &Constitution) -> bool {
     constitution.adapters.iter().any(|adapter| adapter.name.as_str() == synod_evm::NAME)
 }

@@ -18,13 +18,12 @@ use crate::rounds::Rounds;
 pub const KIT: CompanionKit = CompanionKit { name: "due", start, answer };
 
 struct Scheduler {
-    identity: Identity,
     rounds: Rounds,
     actions: VecDeque<Action>,
 }
 
-fn start(identity: &Identity) -> Vec<Box<dyn Companion>> {
-    vec![Box::new(Scheduler { identity: identity.clone(), rounds: Rounds::new(INTERVAL), actions: VecDeque::new() })]
+fn start(_identity: &Identity) -> Vec<Box<dyn Companion>> {
+    vec![Box::new(Scheduler { rounds: Rounds::new(INTERVAL), actions: VecDeque::new() })]
 }
 
 impl Companion for Scheduler {
@@ -37,7 +36,7 @@ impl Companion for Scheduler {
         if let Event::Answered(answer) = event {
             self.rounds.end();
             if let Some(answer) = answer {
-                self.schedule(DueCalls::from_shared(&answer)?)?;
+                self.schedule(facts, DueCalls::from_shared(&answer)?)?;
             }
         }
         if self.rounds.begin(now) {
@@ -57,11 +56,11 @@ impl Companion for Scheduler {
 }
 
 impl Scheduler {
-    fn schedule(&mut self, DueCalls(due): DueCalls) -> Result<(), AnswerRefused> {
+    fn schedule(&mut self, facts: &Facts<'_>, DueCalls(due): DueCalls) -> Result<(), AnswerRefused> {
         let mut calls = Vec::new();
         for (adapter, Due { actor, call }) in due {
             // A due call names any actor. If it could go to governance, the worker could act as a member.
-            if self.identity.adapter_name(adapter).is_none() {
+            if facts.tables.adapter_name(adapter).is_none() {
                 return Err(AnswerRefused::AdapterUnknown);
             }
             calls.push(OwnCall { actor, adapter, call });

@@ -12,7 +12,8 @@ use crate::companion::Companion;
 pub struct CompanionKit {
     /// The name in [queries](crate::Query::kit). It is unique in a program.
     pub name: &'static str,
-    /// Creates the companions of a node. There are none if its network lacks their adapter.
+    /// Creates the companions of a node. There are none if its network lacks their adapter. The driver then calls it again
+    /// once members have added an adapter.
     pub start: fn(&Identity) -> Vec<Box<dyn Companion>>,
     /// Answers a query on a committed state. It runs in the worker.
     pub answer: AnswerQuery,
@@ -21,7 +22,7 @@ pub struct CompanionKit {
 /// Takes the bytes of a query, and returns those of its answer.
 type AnswerQuery = fn(&Reader, &State, &[u8]) -> Result<Vec<u8>, DecodeError>;
 
-/// What does not change while a node runs.
+/// What a node knows when it starts a companion.
 #[derive(Clone)]
 pub struct Identity {
     /// The network.
@@ -30,7 +31,7 @@ pub struct Identity {
     pub node: NodeId,
     /// The node's key.
     pub key: NodeKey,
-    /// The names of the network's adapters, by ID.
+    /// The names of the network's adapters, by ID. Those that members add later are in the [tables](crate::Facts::tables).
     pub adapters: Vec<String>,
     /// Whether the node has a place for the content of payloads.
     pub stores_payloads: bool,
@@ -41,10 +42,5 @@ impl Identity {
     pub fn adapter(&self, name: &str) -> Option<AdapterId> {
         let mut adapters = (0..=u8::MAX).zip(&self.adapters);
         adapters.find(|(_, adapter)| *adapter == name).map(|(id, _)| AdapterId(id))
-    }
-
-    /// The name of an adapter of the network. Governance has none.
-    pub fn adapter_name(&self, adapter: AdapterId) -> Option<&str> {
-        self.adapters.get(usize::from(adapter.0)).map(String::as_str)
     }
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use synod_kv::{Entries, EntryRefused, KeyCodec, Lookup, Map, Order, State};
-use synod_types::{ActorId, Digest, NodeId, QuorumRule, Seqno, Time};
+use synod_types::{ActorId, AdapterId, Decode, Decoder, Digest, NodeId, QuorumRule, Seqno, Time};
 
 use crate::actions::{ActionKind, PolicyKey};
 use crate::entries::{
@@ -16,7 +16,7 @@ use crate::entries::{
     NodeEntry, Pause, Proposal, Proposers, QuorumSettings, ReleaseRule, Restart, Role, RuleRecord, Rules, ServiceEntry,
     Settings, SourceEntry, Status, Tee, TeeRule,
 };
-use crate::format::bounded::{Blob, List};
+use crate::format::bounded::{Blob, List, Name};
 use crate::format::macros::record;
 use crate::limits::{ACTIONS_MAX, PUBLIC_KEY_BYTES_MAX, STATE_QUOTA_BYTES};
 use crate::mode::Mode;
@@ -285,6 +285,22 @@ impl<'s> Tables<'s> {
     pub(crate) fn is_share_key(&self, key: &PublicKeyDer) -> Read<bool> {
         let share_keys = SHARE_KEYS.range(self.0, ..).collect::<Read<BTreeMap<ActorId, _>>>()?;
         Ok(share_keys.values().any(|other| other == key))
+    }
+
+    /// The names of the adapters, in the order of their ids.
+    pub fn adapter_names(&self) -> Read<Vec<String>> {
+        Ok(self.adapters()?.iter().map(|adapter| adapter.name.as_str().to_owned()).collect())
+    }
+
+    /// The name of an adapter; `None` if the network has none with this id. Does not copy its settings, which may be large.
+    pub fn adapter_name(&self, id: AdapterId) -> Option<Name> {
+        let entry = self.0.get(ADAPTERS.name(), &[id.0])?;
+        Name::decode(&mut Decoder::new(entry.as_slice())).ok()
+    }
+
+    /// Whether the network has an adapter with this name.
+    pub fn has_adapter(&self, name: &str) -> Read<bool> {
+        Ok(self.adapters()?.iter().any(|adapter| adapter.name.as_str() == name))
     }
 
     /// The adapters, in the order of their ids.

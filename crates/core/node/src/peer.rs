@@ -562,7 +562,7 @@ mod tests {
             },
             PeerMessage::Removed,
             PeerMessage::HostTime(Time(99)),
-            PeerMessage::Copies(Copies { lacks_records: true, payloads: None }),
+            PeerMessage::Copies(Copies { lacks_records: true, ..Copies::default() }),
             PeerMessage::RequestKeys(Digest([4; 32])),
             PeerMessage::Keys(SessionKeys::generate(Epoch(2))),
             PeerMessage::Share(SealedShare::from_bytes(&[5; SealedShare::SIZE]).unwrap()),

@@ -11,6 +11,7 @@ use synod_types::limits::{BLOCK_BYTES_MAX, REQUEST_BODY_BYTES_MAX};
 use synod_types::{ActorId, Decode, Digest, Seqno};
 
 use crate::abridged::{abridge_call, abridge_closing};
+use crate::catalog::NOT_READY;
 use crate::failure::{AdapterFailed, guard};
 use crate::slot::{Slot, assert_own, is_own};
 use crate::sources::{self, is_report};
@@ -162,7 +163,11 @@ impl<'w> Block<'w> {
     /// Executes a call, and applies its writes if the reply keeps them. `request_gas` is the gas of the request so far.
     fn call(&mut self, call: &Call, request_gas: u64) -> Result<(), AdapterFailed> {
         let place = usize::from(call.adapter.0);
-        let slot = self.slots.get_mut(place).expect("calls name adapters of this network");
+        // A lying leader can remove an added adapter from the state. That must not stop the workers of later leaders.
+        let Some(slot) = self.slots.get_mut(place) else {
+            self.refuse(Reply::json(503, NOT_READY));
+            return Ok(());
+        };
         if self.opened[place].is_none() {
             self.opened[place] = Some(open(slot, self.tip, &self.env)?);
         }

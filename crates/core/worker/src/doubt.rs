@@ -3,7 +3,7 @@
 use crate::failure::guard;
 use crate::slot::Slot;
 use crate::sources::is_report;
-use crate::{Call, Frontend, OwnedRequest, Plan, Provenance, Reader, Reply, Request, Source};
+use crate::{Call, Frontend, OwnedRequest, Plan, Provenance, Reply, Request, Source};
 
 /// Why a worker does not execute a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,12 +14,13 @@ pub(crate) enum Doubt {
 
 impl Provenance {
     /// What speaks against the `calls` of the request at `place`. They all belong to one adapter.
-    pub(crate) fn doubt(&self, place: usize, calls: &[Call], reader: &Reader, slots: &[Slot]) -> Option<Doubt> {
+    pub(crate) fn doubt(&self, place: usize, calls: &[Call], slots: &[Slot]) -> Option<Doubt> {
         if self.must_repeat && are_repeatable(slots, calls) != Some(true) {
             return Some(Doubt::NotRepeatable);
         }
-        let (source, frontend) = (self.sources.get(place)?, reader.frontend(calls.first()?.adapter));
-        (!frontend.is_some_and(|frontend| source.explains(frontend, calls))).then_some(Doubt::NotGenuine)
+        let source = self.sources.get(place)?;
+        let slot = slots.get(usize::from(calls.first()?.adapter.0));
+        (!slot.is_some_and(|slot| source.explains(&*slot.frontend, calls))).then_some(Doubt::NotGenuine)
     }
 }
 

@@ -10,6 +10,7 @@ mod abridged;
 mod adapter;
 mod block;
 mod bonds;
+mod catalog;
 mod doubt;
 mod expansion;
 mod failure;

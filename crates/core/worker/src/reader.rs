@@ -5,10 +5,11 @@ use std::sync::{Arc, PoisonError, RwLock};
 use synod_kv::State;
 use synod_types::{AdapterId, Seqno, Time};
 
-use crate::settings::{review, try_settings};
+use crate::catalog::Catalog;
+use crate::settings::{review, try_first_settings, try_settings};
 use crate::slot::Slot;
 use crate::sources::{Asked, open_questions};
-use crate::{AdapterKit, AdapterSettings, Due, Frontend, SettingsRefused, SetupError};
+use crate::{AdapterSettings, Due, Frontend, SettingsRefused, SetupError};
 
 /// An immutable snapshot of the committed state.
 #[derive(Clone, Debug, Default)]
@@ -28,12 +29,16 @@ pub struct Reader {
 struct Shared {
     /// Locked only to copy or replace the pointer.
     latest: RwLock<Arc<Committed>>,
-    adapters: Vec<AdapterKit>,
+    catalog: Catalog,
 }
 
 impl Reader {
-    pub(crate) fn new(adapters: &[AdapterKit]) -> Self {
-        Self { shared: Arc::new(Shared { latest: RwLock::default(), adapters: adapters.to_vec() }) }
+    pub(crate) fn new(catalog: Catalog) -> Self {
+        Self { shared: Arc::new(Shared { latest: RwLock::default(), catalog }) }
+    }
+
+    pub(crate) fn catalog(&self) -> &Catalog {
+        &self.shared.catalog
     }
 
     pub(crate) fn publish(&self, committed: Committed) {
@@ -54,39 +59,55 @@ impl Reader {
 
     /// The frontend of an adapter, if it exists.
     pub fn frontend(&self, adapter: AdapterId) -> Option<&dyn Frontend> {
-        self.shared.adapters.get(usize::from(adapter.0)).map(|kit| &*kit.frontend)
+        self.catalog().kit(&self.latest().state, adapter).map(|kit| &*kit.frontend)
+    }
+
+    /// The frontend of an adapter that members have decided on. It refuses all requests until `state` has the adapter's settings.
+    pub fn frontend_in(&self, state: &State, adapter: AdapterId) -> &dyn Frontend {
+        let catalog = self.catalog();
+        &*catalog.kit(state, adapter).unwrap_or(catalog.pending()).frontend
+    }
+
+    /// Whether this program contains the adapter `name`, whether or not the network has it.
+    pub fn has_kit(&self, name: &str) -> bool {
+        self.catalog().named(name).is_some()
+    }
+
+    /// The IDs and names of the adapters in `state`.
+    pub fn adapters(&self, state: &State) -> Vec<(AdapterId, &'static str)> {
+        self.catalog().names(state)
     }
 
     /// The adapter with this name in paths.
     pub fn find(&self, name: &str) -> Option<AdapterId> {
-        let place = self.shared.adapters.iter().position(|kit| kit.name == name)?;
-        u8::try_from(place).ok().map(AdapterId)
+        let mut adapters = self.adapters(&self.latest().state).into_iter();
+        adapters.find(|(_, known)| *known == name).map(|(id, _)| id)
     }
 
     /// The scheduled calls of all adapters: see [`Frontend::due`].
     pub fn due(&self, now: Time) -> Vec<(AdapterId, Due)> {
         let state = &self.latest().state;
-        let adapters = (0..).map(AdapterId).zip(&self.shared.adapters);
+        let adapters = self.catalog().kits(state);
         adapters.flat_map(|(id, kit)| kit.frontend.due(state, now).into_iter().map(move |due| (id, due))).collect()
     }
 
     /// The questions that nodes should fetch in `state`.
     pub fn questions(&self, state: &State) -> Vec<(AdapterId, Asked)> {
-        open_questions(&self.shared.adapters, state)
+        open_questions(self.catalog().kits(state), state)
     }
 
     /// The settings of each adapter by name, as far as they are readable.
     pub fn settings(&self) -> Vec<(&'static str, AdapterSettings)> {
         let state = &self.latest().state;
-        let of = |kit: &AdapterKit| Some((kit.name, AdapterSettings::of(state, kit.name).ok()??));
-        self.shared.adapters.iter().filter_map(of).collect()
+        let of = |(_, name)| Some((name, AdapterSettings::of(state, name).ok()??));
+        self.adapters(state).into_iter().filter_map(of).collect()
     }
 
     /// The refused settings of adapters, if they were the latest decision, by adapter name.
     pub fn refused_settings(&self) -> impl Iterator<Item = (&'static str, SettingsRefused)> + '_ {
         let latest = self.latest();
-        let of = move |kit: &AdapterKit| Some((kit.name, AdapterSettings::refused(&latest.state, kit.name)?));
-        self.shared.adapters.iter().filter_map(of)
+        let adapters = self.adapters(&latest.state).into_iter();
+        adapters.filter_map(move |(_, name)| Some((name, AdapterSettings::refused(&latest.state, name)?)))
     }
 
     /// Validates settings for the adapter `name` on the latest committed snapshot. Has no effect. May take some tens of
@@ -95,15 +116,19 @@ impl Reader {
     /// # Errors
     /// If the adapter refuses the settings, or [finds a mistake](crate::Adapter::review) in them. Unknown adapters accept everything.
     pub fn try_settings(&self, name: &str, settings: &[u8]) -> Result<(), SetupError> {
-        let Some(kit) = self.shared.adapters.iter().find(|kit| kit.name == name) else { return Ok(()) };
+        let Some(kit) = self.catalog().named(name) else { return Ok(()) };
         let (mut slot, latest) = (Slot::new(kit), self.latest());
-        try_settings(&mut slot, &latest.state, settings)?;
+        if self.catalog().kits(&latest.state).any(|(_, serving)| serving.name == name) {
+            try_settings(&mut slot, &latest.state, settings)?;
+        } else {
+            try_first_settings(&mut slot, &latest.state, settings)?;
+        }
         review(&slot, &latest.state, settings)
     }
 
     /// The [protocol number](crate::Adapter::protocol_needed) that these settings of the adapter `name` need.
     pub fn protocol_needed(&self, name: &str, settings: &[u8]) -> u32 {
-        let kit = self.shared.adapters.iter().find(|kit| kit.name == name);
+        let kit = self.catalog().named(name);
         kit.map_or(1, |kit| (kit.adapter)().protocol_needed(settings))
     }
 }

@@ -35,7 +35,12 @@ pub enum Inconclusive {
 impl Reexecutor {
     /// Creates one with the adapters of a network, in the order of their IDs, and with an empty state.
     pub fn new(adapters: &[AdapterKit]) -> Self {
-        Self { worker: Worker::new(adapters), read_failed: Arc::default() }
+        Self::with_program(adapters, &[])
+    }
+
+    /// Like [`Self::new`], for a network whose members may add adapters: see [`Worker::with_program`].
+    pub fn with_program(adapters: &[AdapterKit], program: &[AdapterKit]) -> Self {
+        Self { worker: Worker::with_program(adapters, program), read_failed: Arc::default() }
     }
 
     /// Replaces the state.
@@ -105,7 +110,7 @@ impl Reexecutor {
     /// If the outcomes may differ from those of a correct leader.
     ///
     /// # Panics
-    /// If the block does not follow the state, or an adapter is unknown.
+    /// If the block does not follow the state.
     pub fn dry_run(&mut self, execute: Execute) -> Result<Vec<Outcome>, Inconclusive> {
         let provenance = Provenance { sources: Vec::new(), must_repeat: true };
         let message = ToWorker::ExecuteChecked(execute, Some(Speculations::default()), provenance);
@@ -118,7 +123,7 @@ impl Reexecutor {
     /// If it may differ from that of a correct node.
     ///
     /// # Panics
-    /// If the block does not follow the state, or the adapter is unknown.
+    /// If the block does not follow the state.
     pub fn configure(&mut self, configure: Configure) -> Result<Vec<Outcome>, Inconclusive> {
         self.without_effect(|worker| {
             worker.handle(ToWorker::Configure(configure)).map_or_else(Vec::new, |done| done.outcomes)

@@ -7,9 +7,10 @@
 
 use bytes::Bytes;
 use synod_kv::{EntryRefused, Lookup, Map, State, Tx, WriteSet};
-use synod_types::{AdapterId, Decode, DecodeError, Decoder, Encode, Encoder, Seqno, limits};
+use synod_types::{AdapterId, Decode, DecodeError, Decoder, Encode, Encoder, Seqno, encode_fields, limits};
 
 use crate::block::CALL_BYTES_MAX;
+use crate::catalog::{ADDED, Added, Catalog, NAME_BYTES_MAX, added};
 use crate::failure::{AdapterFailed, guard};
 use crate::slot::{Slot, assert_own};
 use crate::{BlockEnv, BondOrders, Outcome, Reply, SetupError};
@@ -45,10 +46,40 @@ impl DecidedSettings {
         (self.adapter == AdapterId::GOVERNANCE).then(|| BondOrders::from_bytes(&self.settings).ok()).flatten()
     }
 
+    /// These settings as the first ones of the adapter `name`, which members have added. The worker does not know its ID yet.
+    #[must_use]
+    pub fn of_new_adapter(self, name: &str) -> Self {
+        let addition = Addition { adapter: self.adapter, name: name.to_owned(), settings: self.settings };
+        Self { adapter: AdapterId::SETTINGS, at: self.at, settings: addition.to_bytes().into() }
+    }
+
+    /// The arguments of [`Self::of_new_adapter`], if these are its result.
+    pub(crate) fn addition(&self) -> Option<(Self, String)> {
+        if self.adapter != AdapterId::SETTINGS {
+            return None;
+        }
+        let Addition { adapter, name, settings } = Addition::from_shared(&self.settings).ok()?;
+        Some((Self { adapter, at: self.at, settings }, name))
+    }
+
     /// The adapter that gets them.
     pub fn recipient(&self) -> AdapterId {
+        if let Some((first, _)) = self.addition() {
+            return first.adapter;
+        }
         self.bonds().map_or(self.adapter, |orders| orders.terms.adapter)
     }
+}
+
+/// An adapter that members have added, with its first settings.
+struct Addition {
+    adapter: AdapterId,
+    name: String,
+    settings: Bytes,
+}
+
+encode_fields! {
+    Addition as "new adapter" { adapter, name: Text(NAME_BYTES_MAX), settings: SharedBlob(limits::VALUE_BYTES_MAX) }
 }
 
 /// The settings of an adapter.
@@ -87,7 +118,7 @@ const BONDS_REFUSED: &str = "the adapter cannot hold the bonds of nodes: ";
 pub const REASON_CHARS_MAX: usize = 4_000;
 
 impl AdapterSettings {
-    /// The settings of the adapter `name`; `None` if genesis does not list it.
+    /// The settings of the adapter `name`; `None` if the network lacks it.
     ///
     /// # Errors
     /// If another version of the code wrote them.
@@ -113,6 +144,51 @@ impl AdapterSettings {
     }
 }
 
+/// Whether an adapter sees decided settings.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Delivery {
+    /// It does.
+    Attempt,
+    /// They have crashed other workers, so they are refused without it.
+    Refuse,
+}
+
+/// Gives decided settings to their adapter on the state `tip`. Returns the writes, and the reply for the ledger.
+pub fn deliver(catalog: &Catalog, tip: &State, decided: &DecidedSettings, delivery: Delivery) -> (WriteSet, Reply) {
+    if let Some((first, name)) = decided.addition() {
+        return deliver_first(catalog, tip, &first, name, delivery);
+    }
+    if let Some(Added { name, is_set_up: false }) = added(tip, decided.adapter) {
+        return deliver_first(catalog, tip, decided, name, delivery);
+    }
+    let mut slot = Slot::new(catalog.kit(tip, decided.recipient()).unwrap_or(catalog.pending()));
+    let tried = match delivery {
+        Delivery::Attempt => try_decided(&mut slot, tip, decided),
+        Delivery::Refuse => Err(adapter_failed(slot.name)),
+    };
+    record(slot.name, tip, decided, tried)
+}
+
+/// Like [`deliver`], for the added adapter `name`, which has no state yet. It keeps its ID even if it refuses the settings.
+fn deliver_first(
+    catalog: &Catalog,
+    tip: &State,
+    decided: &DecidedSettings,
+    name: String,
+    delivery: Delivery,
+) -> (WriteSet, Reply) {
+    let kit = catalog.other(&name);
+    let tried = match delivery {
+        Delivery::Attempt => try_first_settings(&mut Slot::new(kit), tip, &decided.settings),
+        Delivery::Refuse => Err(adapter_failed(kit.name)),
+    };
+    let is_set_up = tried.is_ok();
+    let (writes, reply) = record(kit.name, tip, decided, tried);
+    let mut tx = Tx::resume(tip, writes);
+    ADDED.put(&mut tx, &decided.adapter.0, &Added { name, is_set_up });
+    (tx.into_write_set(), reply)
+}
+
 /// The writes of giving `settings` to an adapter in this state.
 ///
 /// # Errors
@@ -125,9 +201,27 @@ pub fn try_settings(slot: &mut Slot, state: &State, settings: &[u8]) -> Result<W
     let written = setup_writes(name, state, |tx| {
         if in_force == settings { Ok(()) } else { slot.adapter.configure(tx, &in_force, settings) }
     });
+    within_limits(name, settings, written)
+}
+
+/// Like [`try_settings`], for an adapter that has no state yet.
+///
+/// # Errors
+/// As [`try_settings`].
+pub fn try_first_settings(slot: &mut Slot, state: &State, settings: &[u8]) -> Result<WriteSet, SetupError> {
+    let written = setup_writes(slot.name, state, |tx| slot.adapter.genesis(tx, settings));
+    within_limits(slot.name, settings, written)
+}
+
+/// What `adapter` has made of `settings`, in a size that a block can hold.
+fn within_limits(
+    adapter: &'static str,
+    settings: &[u8],
+    written: Result<WriteSet, SetupError>,
+) -> Result<WriteSet, SetupError> {
     let writes = written.map_err(|refused| SetupError { reason: cut(&refused.reason), ..refused })?;
     if writes.encoded_size() + settings.len() > CALL_BYTES_MAX {
-        return Err(refused("they would write more than a block can hold"));
+        return Err(SetupError { adapter, reason: "they would write more than a block can hold".into() });
     }
     Ok(writes)
 }
@@ -137,7 +231,7 @@ pub fn try_settings(slot: &mut Slot, state: &State, settings: &[u8]) -> Result<W
 /// # Errors
 /// As [`try_settings`].
 #[expect(deprecated, reason = "programs that replace or wrap the adapter for bonds implement this released method")]
-pub fn try_decided(slot: &mut Slot, state: &State, decided: &DecidedSettings) -> Result<WriteSet, SetupError> {
+fn try_decided(slot: &mut Slot, state: &State, decided: &DecidedSettings) -> Result<WriteSet, SetupError> {
     match decided.bonds() {
         Some(orders) => setup_writes(slot.name, state, |tx| slot.adapter.settle_bonds(tx, &orders)),
         None => try_settings(slot, state, &decided.settings),
@@ -174,7 +268,7 @@ pub fn setup_writes(
 }
 
 /// The refusal of settings on which `adapter` has failed.
-pub fn adapter_failed(adapter: &'static str) -> SetupError {
+fn adapter_failed(adapter: &'static str) -> SetupError {
     SetupError { adapter, reason: "the adapter failed on them; report it to its developers".into() }
 }
 
@@ -185,7 +279,7 @@ fn cut(reason: &str) -> String {
 
 /// Records what the adapter `name` has made of settings on the state `tip`. Returns the writes, which include its new settings
 /// entry, and the reply for the ledger.
-pub fn record(
+fn record(
     name: &str,
     tip: &State,
     decided: &DecidedSettings,

@@ -1,8 +1,10 @@
 //! The adapters of a worker, and the maps that belong to each.
 
+use std::sync::Arc;
+
 use synod_kv::{MapName, WriteSet};
 
-use crate::{Adapter, AdapterKit};
+use crate::{Adapter, AdapterKit, Frontend};
 
 /// The names of the maps with notes begin with this, and end with the name of an adapter.
 pub const ABRIDGED_PREFIX: &str = "worker.abridged.";
@@ -11,6 +13,7 @@ pub const ABRIDGED_PREFIX: &str = "worker.abridged.";
 pub struct Slot {
     pub name: &'static str,
     pub adapter: Box<dyn Adapter>,
+    pub frontend: Arc<dyn Frontend>,
     /// The map for its [notes](crate::abridged); `None` if its name is too long.
     pub notes: Option<MapName>,
     make: fn() -> Box<dyn Adapter>,
@@ -19,7 +22,7 @@ pub struct Slot {
 impl Slot {
     pub fn new(kit: &AdapterKit) -> Self {
         let notes = MapName::new(&[ABRIDGED_PREFIX, kit.name].concat()).ok();
-        Self { name: kit.name, adapter: (kit.adapter)(), notes, make: kit.adapter }
+        Self { name: kit.name, adapter: (kit.adapter)(), frontend: Arc::clone(&kit.frontend), notes, make: kit.adapter }
     }
 
     /// Replaces an adapter that failed. All persistent data is in the maps.

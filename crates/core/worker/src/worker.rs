@@ -7,9 +7,11 @@ use synod_kv::{DiskMaps, Layers, State, Tx, WriteSet};
 use synod_types::{AdapterId, Seqno};
 
 use crate::block::{Block, failed};
+use crate::catalog::Catalog;
 use crate::doubt::are_repeatable;
 use crate::expansion::Expansion;
 use crate::failure::AdapterFailed;
+use crate::settings::Delivery;
 use crate::slot::Slot;
 use crate::usage::{Payers, Usage};
 use crate::{
@@ -23,6 +25,7 @@ use crate::{
 /// seqno 1 and a commit. The nodes have agreed on every message, so an invalid message is a defect of this program, and
 /// causes a panic.
 pub struct Worker {
+    /// The adapters at the tip, by ID.
     slots: Vec<Slot>,
     layers: Layers,
     reader: Reader,
@@ -38,13 +41,21 @@ pub const KEPT_STATES_MAX: usize = 2;
 impl Worker {
     /// Creates a worker with these adapters, numbered in this order, and without state.
     pub fn new(adapters: &[AdapterKit]) -> Self {
+        Self::with_program(adapters, &[])
+    }
+
+    /// Like [`Self::new`], with the `adapters` of the genesis block. Members may add any other adapter of the `program`.
+    pub fn with_program(adapters: &[AdapterKit], program: &[AdapterKit]) -> Self {
         let is_taken = |kit: &AdapterKit| [settings::WORKER, "gov"].contains(&kit.name);
-        assert!(!adapters.iter().any(is_taken), "an adapter cannot have the name of the worker or of governance");
+        assert!(
+            !adapters.iter().chain(program).any(is_taken),
+            "an adapter cannot have the name of the worker or of governance"
+        );
         let slots = adapters.iter().map(Slot::new).collect();
         Self {
             slots,
             layers: Layers::default(),
-            reader: Reader::new(adapters),
+            reader: Reader::new(Catalog::new(adapters, program)),
             payers: Payers::default(),
             kept: VecDeque::new(),
             completed: Vec::new(),
@@ -88,9 +99,12 @@ impl Worker {
                 }
                 return Some(self.execute(&execute, packed.as_ref(), &provenance));
             }
-            ToWorker::Configure(configure) => return Some(self.configure(&configure, settings::try_decided)),
+            ToWorker::Configure(configure) => return Some(self.configure(&configure, Delivery::Attempt)),
             ToWorker::Apply(apply) => self.apply(&apply),
-            ToWorker::Truncate { to } => self.layers.truncate(to),
+            ToWorker::Truncate { to } => {
+                self.layers.truncate(to);
+                self.follow_adapters();
+            }
             ToWorker::Commit { upto } => self.commit(upto),
             ToWorker::Keep => self.keep(),
         }
@@ -163,7 +177,7 @@ impl Worker {
         let (mut calls, mut begun) = (&calls[..], 0);
         while begun < count && !block.is_full() {
             let (request, rest) = calls.split_at(requests[begun]);
-            match provenance.doubt(begun, request, &self.reader, block.slots()) {
+            match provenance.doubt(begun, request, block.slots()) {
                 Some(doubt) => block.refuse_request(request, &doubt.reply()),
                 None => block.request(request).map_err(|AdapterFailed| Failed::Request(begun))?,
             }
@@ -182,23 +196,19 @@ impl Worker {
     /// # Panics
     /// If the message is invalid.
     pub fn refuse_settings(&mut self, configure: &Configure) -> Executed {
-        self.configure(configure, |slot, _, _| Err(settings::adapter_failed(slot.name)))
+        self.configure(configure, Delivery::Refuse)
     }
 
-    fn configure(
-        &mut self,
-        Configure { env, decided }: &Configure,
-        try_settings: impl FnOnce(&mut Slot, &State, &DecidedSettings) -> Result<WriteSet, SetupError>,
-    ) -> Executed {
+    fn configure(&mut self, Configure { env, decided }: &Configure, delivery: Delivery) -> Executed {
         self.assert_next(env.first_seqno);
-        let (place, tip) = (usize::from(decided.recipient().0), self.layers.tip());
-        let slot = self.slots.get_mut(place).expect("settings are those of this network's adapters");
-        let tried = try_settings(slot, tip, decided);
-        let (writes, reply) = settings::record(slot.name, tip, decided, tried);
-        // The adapter may have failed during its last call.
-        slot.renew();
+        let (writes, reply) = settings::deliver(self.reader.catalog(), self.layers.tip(), decided, delivery);
+        // The adapter may remember its old settings.
+        if let Some(slot) = self.slots.get_mut(usize::from(decided.recipient().0)) {
+            slot.renew();
+        }
         self.layers.tip_mut().apply(&writes, env.first_seqno);
         self.layers.push(env.first_seqno);
+        self.follow_adapters();
         Executed { env: *env, outcomes: vec![settings::outcome(&writes, reply)] }
     }
 
@@ -213,6 +223,21 @@ impl Worker {
             last = seqno;
         }
         self.layers.push(last);
+        self.follow_adapters();
+    }
+
+    /// Gives each adapter at the tip its slot. Calls cannot change the adapters, but settings and other nodes' blocks can.
+    fn follow_adapters(&mut self) {
+        let mut count = 0;
+        for (_, kit) in self.reader.catalog().kits(self.layers.tip()) {
+            match self.slots.get_mut(count) {
+                Some(slot) if slot.name == kit.name => {}
+                Some(slot) => *slot = Slot::new(kit),
+                None => self.slots.push(Slot::new(kit)),
+            }
+            count += 1;
+        }
+        self.slots.truncate(count);
     }
 
     fn commit(&mut self, upto: Seqno) {
@@ -262,7 +287,7 @@ impl Worker {
     ) -> Option<usize> {
         requests.iter().enumerate().position(|(place, count)| {
             let Some(request) = calls.split_off(..*count) else { return true };
-            provenance.doubt(place, request, &self.reader, &self.slots).is_some()
+            provenance.doubt(place, request, &self.slots).is_some()
         })
     }
 
@@ -294,6 +319,7 @@ impl Worker {
     pub(crate) fn replace_state(&mut self, WorkerSnapshot { seqno, state, payers }: WorkerSnapshot) {
         self.payers = Payers::new(payers);
         self.layers = Layers::new(state, seqno);
+        self.follow_adapters();
         self.reader.publish(Committed { seqno, state: self.layers.committed().clone() });
     }
 

@@ -76,6 +76,10 @@ impl Service {
         if !unchanged.convictions() {
             self.telemetry.proofs.add_convictions(Tables::new(&snapshot.state));
         }
+        if !unchanged.adapters() {
+            let names = Tables::new(&snapshot.state).adapter_names().expect("the node has read these tables");
+            self.committed.worker.note_adapters(names);
+        }
         if !unchanged.actors() {
             let actors = Tables::new(&snapshot.state).actors().expect("the node has read these tables");
             let facts = actors.into_iter().map(|(id, actor)| ActorFacts { id, kind: kind(actor.role) });
@@ -93,8 +97,9 @@ impl Service {
         self.committed.reached(committed.seqno).await.is_ok()
     }
 
-    /// The payloads, if this node stores any.
+    /// The payloads, if the network has their adapter, and this node stores any.
     pub(crate) fn payloads(&self) -> Option<Arc<dyn PayloadStore>> {
+        self.committed.worker.find(synod_companion::payloads::NAME)?;
         self.payloads.get()?.upgrade()
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_api::Service;
-use synod_companion::{Action, Companion, Event, Facts, OwnCall, Ticket};
+use synod_companion::{Action, Companion, CompanionKit, Event, Facts, Identity, OwnCall, Ticket};
 use synod_crypto::random_bytes;
 use synod_governance::Tables;
 use synod_peers::NodeKeys;
@@ -17,7 +17,7 @@ use synod_types::Time;
 use synod_worker::sources::Failure;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 use zeroize::Zeroizing;
 
 use crate::payloads::Payloads;
@@ -35,8 +35,28 @@ pub struct Resources {
     pub payloads: Option<Arc<Payloads>>,
 }
 
+/// Starts the companions of `kit` as soon as the network has their adapter.
+pub async fn run_kit(kit: CompanionKit, mut identity: Identity, resources: Arc<Resources>) {
+    let worker = &resources.service.committed.worker;
+    let mut changes = resources.service.committed.watch_changes();
+    let companions = loop {
+        identity.adapters = worker.adapters().map(str::to_owned).collect();
+        let companions = (kit.start)(&identity);
+        if !companions.is_empty() {
+            break companions;
+        }
+        sleep(COMMIT_INTERVAL_MIN).await;
+        if changes.changed().await.is_err() {
+            return;
+        }
+    };
+    for companion in companions {
+        tokio::spawn(Driver::new(companion, Arc::clone(&resources)).run());
+    }
+}
+
 /// Runs one companion.
-pub struct Driver {
+struct Driver {
     companion: Box<dyn Companion>,
     resources: Arc<Resources>,
     /// The origin of the companion's clock.
@@ -51,7 +71,7 @@ pub struct Driver {
 }
 
 impl Driver {
-    pub fn new(companion: Box<dyn Companion>, resources: Arc<Resources>) -> Self {
+    fn new(companion: Box<dyn Companion>, resources: Arc<Resources>) -> Self {
         Self {
             companion,
             started: Instant::now(),
@@ -65,7 +85,7 @@ impl Driver {
     }
 
     /// Runs until the task is dropped, which also ends the running actions.
-    pub async fn run(mut self) {
+    async fn run(mut self) {
         self.handle(Event::Changed);
         loop {
             if let Some(event) = self.next_event().await {

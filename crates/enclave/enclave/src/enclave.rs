@@ -11,6 +11,7 @@ use synod_api::{
 };
 use synod_companion::{CompanionKit, Identity};
 use synod_crypto::{Certificate, LedgerKeys, NodeKey};
+use synod_governance::gate::Holding;
 use synod_jail::{Launcher, Loader, WorkerHandle};
 use synod_ledger::{GenesisPublic, SealedBlock, ServiceIdentity, Tip, check_genesis};
 use synod_node::{Action, Config, Event, GenesisRefused, Node, Start, StartError, Times, adapters_named};
@@ -29,7 +30,7 @@ use tokio::runtime::Builder;
 use tokio::sync::mpsc::unbounded_channel;
 use zeroize::Zeroizing;
 
-use crate::companions::{Driver, Resources};
+use crate::companions::{Resources, run_kit};
 use crate::manager::{Job, Manager};
 use crate::payloads::Payloads;
 use crate::publisher::Publisher;
@@ -151,7 +152,7 @@ impl EnclavePort {
     /// Tells operators and the node how many older records the node has still to fetch.
     pub fn report_missing_records(&self, count: u64) {
         self.sessions.service.telemetry.metrics.records_missing.set(count);
-        self.manager.event(Event::Holding(synod_governance::gate::Holding::Records { are_missing: count > 0 }));
+        self.manager.event(Event::Holding(Holding::Records { are_missing: count > 0 }));
     }
 
     /// Tells operators that the ledger's file that begins with the record `file` is damaged, or is repaired.
@@ -229,9 +230,7 @@ impl Enclave {
         };
         let network = PeerNetwork::start(peer_setup, &channels)?;
         let peers = Arc::clone(&network.peers);
-        let has_payloads = service.committed.worker.find(synod_companion::payloads::NAME).is_some();
         let payloads = payload_files
-            .filter(|_| has_payloads)
             .map(|files| Payloads::start(Arc::clone(&service), Arc::clone(&network), Arc::clone(&transfers), files));
         let fetches = Arc::new(start("sources")?);
         let companions = start("companions")?;
@@ -337,12 +336,12 @@ fn start_companions(
         network: keys.network,
         node,
         key: keys.own.clone(),
-        adapters: resources.service.committed.worker.adapters().to_vec(),
+        adapters: Vec::new(),
         stores_payloads: resources.payloads.is_some(),
     };
     let resources = Arc::new(resources);
-    for companion in kits.iter().flat_map(|kit| (kit.start)(&identity)) {
-        thread.spawn(Driver::new(companion, Arc::clone(&resources)).run());
+    for kit in kits {
+        thread.spawn(run_kit(*kit, identity.clone(), Arc::clone(&resources)));
     }
 }
 
@@ -442,7 +441,10 @@ fn resume(
     let Publisher { service, nodes, keys, .. } = &publisher;
     check_listed(own, nodes)?;
     handle.begin_after(start.commit_point());
-    let node = start.finish(clock.now(), setup.vote)?;
+    let mut node = start.finish(clock.now(), setup.vote)?;
+    // Members may have added adapters since the genesis block.
+    adapters_named(&setup.adapters, node.governance_tables().adapters().iter().map(String::as_str))?;
+    node.handle(clock.now(), Event::Holding(Holding::adapters(setup.adapters.iter().map(|kit| kit.name))));
     // Set before the first session starts.
     service.admission.serving.set(node.availability());
     let supervisor = Supervisor {

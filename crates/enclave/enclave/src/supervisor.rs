@@ -115,7 +115,7 @@ impl Supervisor {
 
 /// Starts a worker without state, and tells the operator how well it is confined.
 pub fn launch(launcher: &Launcher, handle: &WorkerHandle, snapshots: Option<&SnapshotSettings>) -> io::Result<Loader> {
-    let loader = Loader::start(launcher, handle.adapters(), snapshots.map(SnapshotSettings::for_worker))?;
+    let loader = Loader::start(launcher, handle.founding_adapters(), snapshots.map(SnapshotSettings::for_worker))?;
     let worker = loader.pid();
     let landlock = loader.confinement().landlock;
     if loader.confinement().seccomp {

@@ -254,6 +254,12 @@ fn action(fields: Object, signer: &Signer) -> Result<Action, String> {
         normalized.add_defaults(protocol);
         adapter.settings = TextBlob::new(normalized.settings).map_err(|error| error.to_string())?;
     }
+    if let Action::SetAdapter(adapter) = &mut action
+        && adapter.name.as_str() == synod_payloads::NAME
+        && let Some(settings) = synod_payloads::with_defaults(&adapter.settings, protocol)
+    {
+        adapter.settings = TextBlob::new(settings.into_bytes()).map_err(|error| error.to_string())?;
+    }
     Ok(action)
 }
 

@@ -85,7 +85,7 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
         if is_set && !requirement.constitution.adapters.iter().any(|adapter| adapter.name.as_str() == name) {
             return Err(Failure::new(
                 format!("{option} needs the adapter {name}, which this network lacks"),
-                "only the founding constitution can list adapters",
+                "members add it with set_adapter; if they have, update the file of --constitution",
             ));
         }
     }

@@ -94,7 +94,7 @@ impl NetworkDir {
             .map_or(Ok(()), |path| Err(already_exists(&path, &hint).into()))
     }
 
-    /// Whether the network has the Ethereum adapter, as a new one without a constitution file does.
+    /// Whether the network was founded with the Ethereum adapter, as a new one without a constitution file is.
     pub fn has_ethereum(&self) -> bool {
         let genesis = fs::read_to_string(self.path.join(GENESIS)).ok();
         let genesis = genesis.and_then(|text| Document::parse(&text).ok());

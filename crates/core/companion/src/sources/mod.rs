@@ -183,7 +183,7 @@ impl Fetcher {
             self.confirm_later(now);
             return Ok(());
         };
-        let listed = self.read_questions(&answer).inspect_err(|_| self.confirm_later(now))?;
+        let listed = Self::read_questions(facts.tables, &answer).inspect_err(|_| self.confirm_later(now))?;
         self.replace_open(listed);
         for ticket in self.tickets(|stage| matches!(stage, Stage::Confirming)) {
             self.fetch(now, facts, ticket);
@@ -194,11 +194,11 @@ impl Fetcher {
         Ok(())
     }
 
-    fn read_questions(&self, answer: &[u8]) -> Result<Vec<(AdapterId, Asked)>, AnswerRefused> {
+    fn read_questions(tables: Tables<'_>, answer: &[u8]) -> Result<Vec<(AdapterId, Asked)>, AnswerRefused> {
         let Questions(listed) = Questions::from_bytes(answer)?;
         let mut seen = BTreeSet::new();
         for (adapter, asked) in &listed {
-            if self.identity.adapter_name(*adapter).is_none() {
+            if tables.adapter_name(*adapter).is_none() {
                 return Err(AnswerRefused::AdapterUnknown);
             }
             if !seen.insert((*adapter, asked.id)) {
@@ -276,8 +276,8 @@ impl Fetcher {
         if !question.body.is_empty() && !matches!(method, HttpMethod::Post | HttpMethod::Put) {
             return Err(Failure::NotAllowed);
         }
-        let adapter = self.identity.adapter_name(*adapter).expect("`read_questions` has checked the adapter");
-        if !source.allows(&id.actor, &format!("{adapter}/{}", question.asker), method, &question.path) {
+        let adapter = tables.adapter_name(*adapter).expect("`read_questions` has checked the adapter");
+        if !source.allows(&id.actor, &format!("{}/{}", adapter.as_str(), question.asker), method, &question.path) {
             return Err(Failure::NotAllowed);
         }
         Ok(source)

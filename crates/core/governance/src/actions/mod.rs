@@ -299,7 +299,7 @@ registry! {
     19 => SetEpochs(SetEpochs), "set_epochs", "Sets how long session keys are used and kept; without a value, the default applies.";
     22 => SetLease(SetLease), "set_lease", "Sets how often nodes must restart and prove what they run; without a value, never.";
     23 => SetProposalExpiry(SetProposalExpiry), "set_proposal_expiry", "Sets how long proposals stay open; without a value, until they are decided.";
-    24 => SetAdapter(SetAdapter), "set_adapter", "Changes an adapter's settings.";
+    24 => SetAdapter(SetAdapter), "set_adapter", "Changes an adapter's settings, or adds the adapter.";
     25 => GrantAuditor(GrantAuditor), "grant_auditor", "Grants an auditor read access to a part of the ledger.";
     26 => RevokeAuditor(RevokeAuditor), "revoke_auditor", "Ends an auditor's grant.";
     27 => RotateServiceIdentity(RotateServiceIdentity), "rotate_service_identity", "Replaces the key of the service.";

@@ -190,7 +190,7 @@ coded! {
         NoSuchAdapter {
             /// Its name.
             name: Name,
-        } => "use one of the adapters in the genesis block",
+        } => "check the name; from protocol 6 on, set_adapter adds an adapter that the nodes' program contains",
         /// The adapter refuses its settings. Nodes ask their adapters before they order a proposal, so the execution of
         /// a proposal never returns this.
         #[error("adapter {name:?} refuses the settings: {why}", name = name.as_str())]
@@ -389,9 +389,9 @@ coded! {
             /// The rule that it breaks.
             why: &'static str,
         } => "see `synod proposal submit --help` for the keys of approve_source",
-        /// The network has the adapter `bitcoin`.
+        /// The network has the adapter `bitcoin`, or would get it.
         #[error("the custody of bitcoin needs co-signatures")]
-        CustodyNeedsCosigning => "keep them: otherwise one broken node could invent a withdrawal",
+        CustodyNeedsCosigning => "turn them on first, and keep them: otherwise one broken node could invent a withdrawal",
     }
 }
 

@@ -1,4 +1,4 @@
-//! Changes an adapter's settings.
+//! Changes an adapter's settings, or adds an adapter.
 
 use synod_kv::Tx;
 
@@ -6,17 +6,22 @@ use super::{ActionContext, ActionHandler, ActionKind};
 use crate::actions::reason::Reason;
 use crate::context::Env;
 use crate::entries::AdapterEntry;
+use crate::limits::ADAPTERS_MAX;
 use crate::proposals::standing::Subject;
+use crate::protocol::LIFETIMES;
 use crate::tables::{ADAPTERS, Read, Tables};
 
-/// Changes the settings of an adapter that genesis lists. Governance does not parse them. Nodes ask the adapter before
-/// they order a proposal, and give it the settings after the decision. An audit therefore needs no adapter code.
+/// Changes the settings of an adapter. From protocol 6 on, it adds an adapter that the network lacks.
+///
+/// Governance does not parse settings. Nodes ask the adapter before they order a proposal, and give it the settings after the
+/// decision. An audit therefore needs no adapter code.
 pub type SetAdapter = AdapterEntry;
 
 impl ActionHandler for SetAdapter {
     fn check(&self, context: &ActionContext<'_>, reasons: &mut Vec<Reason>) -> Read<()> {
-        match context.tables.adapters()?.iter().find(|adapter| adapter.name == self.name) {
-            None => reasons.push(Reason::NoSuchAdapter { name: self.name.clone() }),
+        let adapters = context.tables.adapters()?;
+        match adapters.iter().find(|adapter| adapter.name == self.name) {
+            None => reasons.extend(self.reason_against_addition(context.tables, adapters.len())?),
             Some(known) if known == self => reasons.push(Reason::NothingChanges),
             Some(_) => {}
         }
@@ -25,8 +30,7 @@ impl ActionHandler for SetAdapter {
 
     fn apply(&self, _kind: ActionKind, _env: &Env, tx: &mut Tx<'_>) -> Read<()> {
         let adapters = Tables(tx).adapters()?;
-        let place =
-            adapters.iter().position(|adapter| adapter.name == self.name).expect("checked: there is this adapter");
+        let place = adapters.iter().position(|adapter| adapter.name == self.name).unwrap_or(adapters.len());
         ADAPTERS.put(tx, &u8::try_from(place).expect("adapters' ids are bytes"), self);
         Ok(())
     }
@@ -40,3 +44,22 @@ impl ActionHandler for SetAdapter {
         Ok(Subject { name: Some(self.name.clone()), ..Subject::default() })
     }
 }
+
+impl SetAdapter {
+    /// Why a network with `count` adapters cannot add this one.
+    fn reason_against_addition(&self, tables: Tables<'_>, count: usize) -> Read<Option<Reason>> {
+        if tables.protocol()? < LIFETIMES {
+            return Ok(Some(Reason::NoSuchAdapter { name: self.name.clone() }));
+        }
+        if count >= ADAPTERS_MAX {
+            return Ok(Some(Reason::TooManyEntries { what: "adapters" }));
+        }
+        if self.name.as_str() == CUSTODY_ADAPTER && !tables.mode()?.is_cosigned() {
+            return Ok(Some(Reason::CustodyNeedsCosigning));
+        }
+        Ok(None)
+    }
+}
+
+/// The adapter that holds bitcoin.
+pub(super) const CUSTODY_ADAPTER: &str = "bitcoin";

@@ -5,6 +5,7 @@
 
 use synod_kv::Tx;
 
+use super::set_adapter::CUSTODY_ADAPTER;
 use super::{Action, ActionContext, ActionHandler, ActionKind, SetBond, SetQuorums};
 use crate::actions::reason::Reason;
 use crate::constitution::Constitution;
@@ -278,7 +279,7 @@ setting! {
 
 /// What a broken leader has invented meanwhile would be signed for good once co-signatures are back.
 fn check_custody(action: &SetCosigning, context: &ActionContext<'_>) -> Read<Option<Reason>> {
-    let has_custody = context.tables.adapters()?.iter().any(|adapter| adapter.name.as_str() == "bitcoin");
+    let has_custody = context.tables.has_adapter(CUSTODY_ADAPTER)?;
     Ok((has_custody && action.value != Some(true)).then_some(Reason::CustodyNeedsCosigning))
 }
 

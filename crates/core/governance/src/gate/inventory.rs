@@ -1,4 +1,4 @@
-//! What nodes hold beside their logs: copies of payloads, old records, and shares of the vault's keys.
+//! What nodes hold beside their logs: copies of payloads, old records, shares of the vault's keys, and adapters.
 //!
 //! The tables do not show this. Companions report it to their node, and nodes announce their [`Copies`] to each other. No
 //! recorded result depends on it. A node that lies about its copies can at most make members accept a loss that does not occur,
@@ -12,6 +12,8 @@ use synod_types::limits::NODES_MAX;
 use synod_types::{Digest, NodeId, encode_fields};
 
 use super::Gate;
+use crate::format::bounded::Name;
+use crate::limits::ADAPTERS_MAX;
 use crate::tables::ProposalId;
 
 /// What one node knows about the holdings of all nodes.
@@ -39,15 +41,19 @@ pub enum Holding {
     Duties(PayloadDuties),
     /// The funded keys of the network.
     VaultKeys(Vec<VaultKey>),
+    /// The adapters in this node's program.
+    Adapters(Vec<Name>),
 }
 
-/// What a node announces about its disk.
+/// What a node announces about its disk and its program.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Copies {
     /// Whether the node has still to fetch older records.
     pub lacks_records: bool,
     /// `None` until the node has counted its payloads, and if it stores none by design.
     pub payloads: Option<PayloadCopies>,
+    /// The adapters in its program; none until it has reported them.
+    pub adapters: Vec<Name>,
 }
 
 /// A count of the payloads on one node.
@@ -90,10 +96,17 @@ pub struct VaultKey {
 pub const PAYLOAD_GROUPS_MAX: usize = 256;
 
 encode_fields! {
-    Copies as "copies of a node" { lacks_records, payloads }
+    Copies as "copies of a node" { lacks_records, payloads, adapters: List(ADAPTERS_MAX) }
     PayloadCopies { proposal, groups: List(PAYLOAD_GROUPS_MAX) }
     PayloadGroup { holders, gaps }
     VaultKey { holders: List(NODES_MAX), threshold }
+}
+
+impl Holding {
+    /// The report of a program with these adapters. It omits those that no network could list.
+    pub fn adapters<'n>(names: impl Iterator<Item = &'n str>) -> Self {
+        Self::Adapters(names.filter_map(|name| Name::new(name).ok()).take(ADAPTERS_MAX).collect())
+    }
 }
 
 impl Inventory {
@@ -104,7 +117,14 @@ impl Inventory {
             Holding::Payloads(payloads) => self.copies.entry(own).or_default().payloads = Some(payloads),
             Holding::Duties(duties) => self.duties = Some(duties),
             Holding::VaultKeys(keys) => self.vault_keys = keys,
+            Holding::Adapters(names) => self.copies.entry(own).or_default().adapters = names,
         }
+    }
+
+    /// Whether the program of `node` contains the adapter `name`; `None` if the node has not reported its adapters.
+    pub fn has_adapter(&self, node: NodeId, name: &str) -> Option<bool> {
+        let reported = self.copies.get(&node).filter(|copies| !copies.adapters.is_empty())?;
+        Some(reported.adapters.iter().any(|adapter| adapter.as_str() == name))
     }
 
     /// This inventory without the counts of payloads that began before `proposal`. Payloads may have arrived since.

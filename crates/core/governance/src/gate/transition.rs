@@ -61,6 +61,8 @@ pub enum Shortfall {
     Shares { needed: usize, joined: usize },
     #[error("too few running nodes would have a share of a key that holds bitcoin, so the vault may be locked")]
     Vault,
+    #[error("node {node} has not reported that its program contains the new adapter")]
+    Adapter { node: NodeId },
 }
 
 impl Shortfall {
@@ -73,6 +75,7 @@ impl Shortfall {
             Self::Uncounted { .. } | Self::Payloads { .. } | Self::Records | Self::Shares { .. } | Self::Vault => {
                 "LossNotAccepted"
             }
+            Self::Adapter { .. } => "NodeLacksAdapter",
         }
     }
 
@@ -95,6 +98,7 @@ impl Shortfall {
             Self::Shares { .. } => {
                 "start the admitted nodes first and admit fewer at once, or add the action accept_loss with loss = \"shares\""
             }
+            Self::Adapter { .. } => "start that node with a program that contains the adapter, or remove the node",
             Self::Vault => {
                 "change one node at a time and wait until the funds have moved, or add the action accept_loss with loss = \"vault\""
             }
@@ -125,6 +129,25 @@ impl Transition<'_> {
             return Err(Shortfall::CosignerNeeded { node });
         }
         Err(Shortfall::Cosigners)
+    }
+
+    /// Checks that all nodes can run the adapters that the transaction adds to those `before`. Any other node would have to stop.
+    ///
+    /// # Errors
+    /// If a node that stays has not reported such an adapter.
+    pub fn check_adapters(&self, before: &[String]) -> Result<(), Shortfall> {
+        for action in self.actions {
+            let Action::SetAdapter(set) = action else { continue };
+            if before.iter().any(|name| name == set.name.as_str()) {
+                continue;
+            }
+            for &node in self.before.active().intersection(&self.after.active()) {
+                if self.inventory.has_adapter(node, set.name.as_str()) != Some(true) {
+                    return Err(Shortfall::Adapter { node });
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Checks that enough nodes have counted their payloads since `proposal` was submitted, if it takes a node's files away.
@@ -307,6 +330,7 @@ pub fn dry_run(
     let transition =
         Transition { before: &before, after: &after, actions, reachable: &joined, joined: &joined, inventory };
     let mut shortfalls = Vec::from_iter(transition.check_quorums().err());
+    shortfalls.extend(transition.check_adapters(&Tables::new(state).adapter_names()?).err());
     shortfalls.extend(transition.losses());
     Ok(shortfalls)
 }

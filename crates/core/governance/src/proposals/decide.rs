@@ -17,7 +17,8 @@ use crate::format::bounded::List;
 use crate::limits::{EVIDENCE_PER_PROPOSAL_MAX, EXPIRED_PER_TRANSACTION_MAX};
 use crate::policy::{Policy, Verdict};
 use crate::proposals::facts::Facts;
-use crate::proposals::succession::{auditor_policy, outdated_successions, remove_ballots, with_new_key};
+use crate::proposals::powers::further_policies;
+use crate::proposals::succession::{outdated_successions, remove_ballots, with_new_key};
 use crate::proposals::tally::Tally;
 use crate::tables::{
     ABANDONED, DECIDED, DECISIONS, EXPIRING, Mark, NODES, NODES_PENDING, OPEN, PROPOSALS, ProposalId, Read, Tables,
@@ -31,7 +32,7 @@ pub(crate) fn decide(work: &mut Work<'_>, id: ProposalId, proposal: &Proposal) -
     let facts = Facts::read(work.tables())?;
     let tally = facts.tally(id, proposal)?;
     let mut policies = evaluate(work.tables(), &proposal.actions, &tally)?;
-    policies.extend(auditor_policy(work.tables(), &facts, id, proposal)?);
+    policies.extend(further_policies(work.tables(), &facts, id, proposal)?);
     if policies.iter().any(|policy| policy.verdict == Verdict::Rejected) {
         close(work, id, proposal, Status::Rejected, (&tally, policies), &[])?;
         return Ok(true);

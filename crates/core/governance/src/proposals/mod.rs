@@ -3,6 +3,7 @@
 pub mod ballot;
 pub mod decide;
 pub mod facts;
+pub mod powers;
 pub mod propose;
 pub mod rules;
 pub mod standing;

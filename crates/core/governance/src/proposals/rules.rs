@@ -10,7 +10,7 @@ use crate::identity::Caller;
 use crate::limits::{RULE_STEPS_MAX, SIGNED_BALLOT_BYTES_MAX, STANDING_RULES_MAX};
 use crate::proposals::ballot::cast;
 use crate::proposals::facts::Facts;
-use crate::proposals::succession::auditor_policy;
+use crate::proposals::powers::further_policies;
 use crate::proposals::tally::Choice;
 use crate::refused::Refused;
 use crate::request::Statement;
@@ -70,8 +70,8 @@ pub(crate) fn vote_by_rules(work: &mut Work<'_>, id: ProposalId, proposal: &Prop
     let mut ballots = Vec::new();
     let tables = work.tables();
     let facts = Facts::read(tables)?;
-    // No rule discloses an actor's data without its consent.
-    if auditor_policy(tables, &facts, id, proposal)?.is_some() {
+    // No rule discloses an actor's data without its consent, or adds code.
+    if !further_policies(tables, &facts, id, proposal)?.is_empty() {
         return Ok(false);
     }
     let cases = facts.cases(proposal, |owner| pending_before(work, id, owner))?;

@@ -8,7 +8,8 @@ use crate::actions::{Action, ActionKind};
 use crate::entries::{BallotRecord, Count, Decision, PolicyCount, Proposal, Source, Status};
 use crate::proposals::decide::{count, evaluate};
 use crate::proposals::facts::Facts;
-use crate::proposals::succession::{auditor_policy, successions};
+use crate::proposals::powers::{adapter_additions, further_policies};
+use crate::proposals::succession::successions;
 use crate::proposals::tally::Choice;
 use crate::tables::{ProposalId, Read, Tables};
 
@@ -144,7 +145,7 @@ pub fn proposal(
         Some(decision) => decision.policies.to_vec(),
         None => {
             let mut policies = evaluate(tables, &proposal.actions, &facts.tally(id, &proposal)?)?;
-            policies.extend(auditor_policy(tables, &facts, id, &proposal)?);
+            policies.extend(further_policies(tables, &facts, id, &proposal)?);
             policies
         }
     };
@@ -209,6 +210,9 @@ pub(super) fn summary(
     // For programs that vote by this view. A closed proposal has no actions, so its lines stay as they are stored.
     for succession in successions(tables, &proposal.actions)? {
         lines[succession.place].insert_str(0, "the new key will read everything: ");
+    }
+    for place in adapter_additions(tables, &proposal.actions)? {
+        lines[place].insert_str(0, "this adds an adapter for good: ");
     }
     Ok(Summary {
         id,

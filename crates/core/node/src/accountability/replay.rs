@@ -6,7 +6,7 @@
 use std::collections::{HashMap, HashSet};
 
 use synod_crypto::{AdminKey, ApplicationKey};
-use synod_governance::Tables;
+use synod_governance::{Tables, settings_decided};
 use synod_kv::{State, WriteSet};
 use synod_ledger::{BlockKind, Content, SealedBlock, open_admin, open_application};
 use synod_misbehaviour::Offence;
@@ -24,7 +24,9 @@ use crate::requests::table::WINDOW;
 /// The state of a ledger after some of its blocks.
 pub struct Replay {
     tables: State,
+    /// The names of the network's adapters, by ID.
     adapters: Vec<String>,
+    program: Vec<AdapterKit>,
     reexecutor: Reexecutor,
     /// When signed requests were executed.
     signed: HashMap<(ActorId, RequestId), Time>,
@@ -63,12 +65,13 @@ impl Replay {
         let admin = open_admin(genesis, keys.admin).map_err(AuditRefused::from)?.ok_or(AuditRefused::Missing)?;
         let tables = genesis_tables(genesis, &admin)?;
         let entries = Tables::new(&tables).adapters().map_err(AuditRefused::from)?;
+        let program = kits.to_vec();
         let kits = adapters_named(kits, entries.iter().map(|entry| entry.name.as_str()))?;
         let settings: Vec<_> =
             (0..).map(AdapterId).zip(&entries).map(|(id, entry)| (id, &entry.settings[..])).collect();
         let expected = Worker::genesis(&kits, &settings).map_err(GenesisRefused::from)?;
         let setup = content(genesis, keys)?.setup.ok_or(AuditRefused::Genesis)?;
-        let mut reexecutor = Reexecutor::new(&kits);
+        let mut reexecutor = Reexecutor::with_program(&kits, &program);
         reexecutor
             .apply(&Apply::one(genesis.header.first_seqno, &WriteSet::from_bytes(&setup).map_err(AuditRefused::from)?));
         let txid = TxId::new(genesis.header.view, genesis.header.first_seqno);
@@ -79,6 +82,7 @@ impl Replay {
             Self {
                 tables,
                 adapters: kits.iter().map(|kit| kit.name.to_owned()).collect(),
+                program,
                 reexecutor,
                 signed: HashMap::new(),
             },
@@ -89,13 +93,17 @@ impl Replay {
     /// Executes a block that extends the state, which does not change.
     ///
     /// # Errors
-    /// If the block cannot be decrypted or decoded.
+    /// If the block cannot be decrypted or decoded, or this program lacks an adapter that members have added.
     ///
     /// # Panics
     /// If the block does not begin with the next transaction.
     pub fn check(&mut self, block: &SealedBlock, keys: ReplayKeys<'_>) -> Result<Replayed, AuditRefused> {
         let header = &block.header;
         if header.kind == BlockKind::Application {
+            // Without an added adapter, the state is incomplete, and a difference would prove nothing.
+            if let Some(name) = self.adapters.iter().find(|name| self.program.iter().all(|kit| kit.name != *name)) {
+                return Err(AuditRefused::AdapterUnknown(name.clone()));
+            }
             let mut content = content(block, keys)?;
             // Only an invalid governance block leaves such tables, and its own check has reported that. An error would lose the report.
             let Ok(mode) = Tables::new(&self.tables).mode() else { return Ok(Replayed::NotRepeatable) };
@@ -139,6 +147,9 @@ impl Replay {
             self.signed.extend(signed_ids(&content).map(|id| (id, block.header.time)));
         } else if let Some(admin) = open_admin(block, keys.admin)? {
             self.tables.apply(&WriteSet::from_bytes(&admin.write_set)?, seqno);
+            if settings_decided(&self.tables).count() > self.adapters.len() {
+                self.adapters = Tables::new(&self.tables).adapter_names()?;
+            }
             self.reexecutor.apply(&Apply::one(seqno, &WriteSet::default()));
         }
         Ok(())

@@ -15,6 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rand_chacha::rand_core::Rng;
 use synod_consensus::{NewEntries, RETAINED_BYTES_MAX, Summary};
+use synod_governance::{Tables, settings_decided};
 use synod_ledger::{BlockHeader, BlockKind};
 use synod_misbehaviour::EntryRef;
 use synod_types::limits::PEER_MESSAGE_BYTES_MAX;
@@ -331,7 +332,18 @@ fn requirements(position: &Position) -> Requirements {
 
 fn reexecute(cx: &mut Context, purpose: Purpose, base: Seqno, mut steps: Vec<Step>) {
     steps.retain(|step| step.record.count > 0);
-    let (ring, adapters) = (cx.log().seals.ring.clone(), cx.governance().adapters().to_vec());
+    let mut adapters = cx.governance().adapters().to_vec();
+    // The blocks may use an adapter whose addition this node has not committed yet.
+    if let Some(Requirements { tables, .. }) = steps.last().and_then(|step| step.required.as_ref())
+        && settings_decided(tables).count() > adapters.len()
+    {
+        adapters = Tables::new(tables).adapter_names().expect("governance has read and written the tables");
+        // Without that adapter, this node would accuse an honest leader. It stops once the addition is committed.
+        if cx.lacks_adapter(&adapters) {
+            steps.clear();
+        }
+    }
+    let ring = cx.log().seals.ring.clone();
     cx.emit(Action::Reexecute(Reexecution { purpose, base, steps, ring, adapters, request: None }));
 }
 

@@ -39,6 +39,11 @@ impl Context {
         &self.inventory
     }
 
+    /// Whether this node's program lacks one of these adapters.
+    pub fn lacks_adapter(&self, names: &[String]) -> bool {
+        names.iter().any(|name| self.inventory.has_adapter(self.id, name) == Some(false))
+    }
+
     /// Notes a report from this node's own machine, and tells the peers if its copies have changed.
     pub fn note_holding(&mut self, holding: Holding) {
         let before = self.inventory.copies.get(&self.id).cloned();

@@ -52,6 +52,9 @@ pub struct Audited {
 /// Why the audit rejects a ledger.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuditRefused {
+    /// Only a replay needs adapters.
+    #[error("members have added the adapter {0:?}, which this program lacks")]
+    AdapterUnknown(String),
     /// The administrative part cannot be decrypted.
     #[error("the administrative part cannot be decrypted")]
     Open(#[from] OpenRefused),

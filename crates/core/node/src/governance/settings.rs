@@ -31,6 +31,9 @@ struct Progress {
     applied: Seqno,
 }
 
+/// Stands for no decision. The genesis block has seqno 1.
+const NEVER: Seqno = Seqno(0);
+
 encode_fields! { Progress { decided, applied } }
 
 impl Encode for SettingsProgress {
@@ -49,17 +52,24 @@ impl SettingsProgress {
     /// After the genesis block, which applies all settings, but no orders about bonds.
     pub fn begin(tables: &State) -> Self {
         let settings = Self(settings_decided(tables).map(|decided| Progress { decided, applied: decided }).collect());
-        settings.with_governance(tables)
+        settings.with_governance(tables, tables)
     }
 
-    /// After a governance transaction with these tables.
+    /// After a governance transaction that has changed the tables `before` to `tables`.
     #[must_use]
-    pub fn with_governance(&self, tables: &State) -> Self {
+    pub fn with_governance(&self, before: &State, tables: &State) -> Self {
         // New settings may create the instance for bonds, so the orders are repeated after them.
         let bonds = bonds_decided(tables).map(|decided| settings_decided(tables).fold(decided, Seqno::max));
-        let applied = self.0.iter().map(|before| before.applied).chain([Seqno(0)]);
-        let all = settings_decided(tables).chain(bonds).zip(applied);
-        Self(all.map(|(decided, applied)| Progress { decided, applied }).collect())
+        // A new adapter gets its place before that of the bonds.
+        let mut applied = self.0.iter().map(|progress| progress.applied);
+        let adapters_before = settings_decided(before).count();
+        let mut all = Vec::new();
+        for (place, decided) in settings_decided(tables).enumerate() {
+            let applied = if place < adapters_before { applied.next() } else { None };
+            all.push(Progress { decided, applied: applied.unwrap_or(NEVER) });
+        }
+        all.extend(bonds.map(|decided| Progress { decided, applied: applied.next().unwrap_or(NEVER) }));
+        Self(all.into())
     }
 
     /// After a block that applied settings.
@@ -68,7 +78,7 @@ impl SettingsProgress {
         let mut all = self.0.to_vec();
         let of = match settings.adapter {
             AdapterId::GOVERNANCE => all.last_mut(),
-            adapter => all.get_mut(usize::from(adapter.0)),
+            _ => all.get_mut(usize::from(settings.recipient().0)),
         };
         of.into_iter().for_each(|of| of.applied = settings.at);
         Self(all.into())
@@ -93,7 +103,8 @@ impl SettingsProgress {
         };
         let settings = Bytes::copy_from_slice(&entry.settings);
         let adapter = AdapterId(u8::try_from(place).expect("adapters' ids are bytes"));
-        Some(DecidedSettings { adapter, at: self.0[place].decided, settings })
+        let decided = DecidedSettings { adapter, at: self.0[place].decided, settings };
+        Some(if self.0[place].applied == NEVER { decided.of_new_adapter(entry.name.as_str()) } else { decided })
     }
 }
 
@@ -118,7 +129,7 @@ pub fn is_as_decided(content: &Content, progress: &SettingsProgress, tables: &St
 pub fn record(decided: &DecidedSettings, executed: Executed) -> RequestRecord {
     let mut id = [0; 16];
     id[..8].copy_from_slice(&decided.at.0.to_le_bytes());
-    id[8] = decided.adapter.0;
+    id[8] = if decided.bonds().is_some() { AdapterId::GOVERNANCE.0 } else { decided.recipient().0 };
     let call = |outcome: synod_worker::Outcome| CallRecord {
         input: decided.to_bytes().into(),
         write_set: outcome.write_set,
@@ -176,7 +187,7 @@ mod tests {
         assert!(!begun.is_due() && begun.due(&tables("first", 1)).is_none());
 
         let later = tables("second", 7);
-        let progress = begun.with_governance(&later);
+        let progress = begun.with_governance(&tables("first", 1), &later);
         assert!(progress.is_due());
         assert_eq!(progress.due(&later), Some(decided(0, 7, "second")));
         let check = |applied: &[DecidedSettings], expected| {

@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_governance::entries::{AdapterEntry, Pause, Restart};
+use synod_governance::entries::{Pause, Restart};
 use synod_governance::{LastChange, Mode, Role, Rules, Settings, Tables, UnchangedTables};
 use synod_kv::{EntryRefused, State, WriteSet};
 use synod_types::{ActorId, AdapterId, LogIndex, NodeId, Seqno, Time};
@@ -104,7 +104,12 @@ impl GovernanceTables {
         usize::from(id.0) < self.tip().adapters.len()
     }
 
-    /// The adapters' names, in the order of their ids.
+    /// Whether an uncommitted block adds an adapter.
+    pub fn is_adding_adapter(&self) -> bool {
+        self.tip().adapters.len() > self.committed.adapters.len()
+    }
+
+    /// The adapters' names in the committed tables, in the order of their ids.
     pub fn adapters(&self) -> &[String] {
         &self.committed.adapters
     }
@@ -213,10 +218,9 @@ impl View {
             Some((before, unchanged)) if unchanged.actors() && unchanged.revoked() => before.last_change,
             _ => LastChange::of(&state),
         };
-        let name = |adapter: AdapterEntry| adapter.name.as_str().to_owned();
         let adapters = match shared {
             Some((before, unchanged)) if unchanged.adapters() => Arc::clone(&before.adapters),
-            _ => tables.adapters()?.into_iter().map(name).collect(),
+            _ => tables.adapter_names()?.into(),
         };
         let Settings { rules, state_quota_bytes: state_quota, epochs, restart, sample_percent, lease_seconds, .. } =
             tables.settings()?;

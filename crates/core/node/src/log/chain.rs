@@ -135,7 +135,7 @@ impl Position {
     pub fn with_governance(self, governance: Governance) -> Self {
         let Governance { tables, events, service } = governance;
         let mode = mode_of(&tables);
-        let settings = self.settings.with_governance(&tables);
+        let settings = self.settings.with_governance(&self.tables, &tables);
         let epoch = self.epoch.with_governance(&self.tables, &tables);
         let certification =
             self.certification.after_governance(&self.tip, &tables, self.kind() == Some(BlockKind::Recovery));

@@ -47,6 +47,7 @@ pub fn check(
         inventory: cx.inventory(),
     };
     transition.check_quorums()?;
+    transition.check_adapters(cx.governance().adapters())?;
     let Some(id) = accepted else { return check_automatic_step(&transition, events) };
     // No count can follow a proposal that standing rules accept at once, so the last counts must do.
     let since = if open.is_some() { id } else { 0 };

@@ -11,6 +11,7 @@ use crate::membership;
 use crate::node::Node;
 use crate::requests::inbox::Waiting;
 use crate::snapshot::Snapshot;
+use crate::types::StopReason;
 
 impl Node {
     /// Takes the steps towards the next certificate that are due.
@@ -96,6 +97,10 @@ impl Node {
         self.cx.commit_keys(&position);
         if position.record.count > 0 {
             self.commit_block(&position);
+            // The worker could not expand the adapter's writes, so this state must reach no snapshot.
+            if position.events.is_some() && self.cx.lacks_adapter(self.cx.governance().adapters()) {
+                self.stop(StopReason::AdapterUnknown);
+            }
             self.take_snapshot_if_due();
         }
         self.reads.answer_read_indexes(&mut self.cx, &mut self.requests);
@@ -143,7 +148,7 @@ impl Node {
     /// Takes a snapshot, if one is due and the last committed entry is a block: only blocks show that a snapshot belongs to a log.
     pub(super) fn take_snapshot_if_due(&mut self) {
         let is_block = self.cx.log().chain.committed().record.kind == EntryKind::Block;
-        if !self.cx.is_running() || !is_block || !self.snapshots.begin_if_due() {
+        if self.stopped || !self.cx.is_running() || !is_block || !self.snapshots.begin_if_due() {
             return;
         }
         let salt = self.cx.random();

@@ -125,6 +125,10 @@ impl Node {
     /// When the next block closes without further requests; `None` if there is none, or if it waits for other events.
     pub(super) fn block_closes_at(&self) -> Option<Time> {
         let closes_at = self.next_block_closes_at()?;
+        // The enclave learns of an adapter only from the committed tables, so that an ID never changes its meaning there.
+        if self.cx.governance().is_adding_adapter() {
+            return None;
+        }
         let is_free = self.leader.term.as_ref()?.executing.is_none();
         (is_free && self.may_propose() && self.can_add_layer()).then_some(closes_at)
     }

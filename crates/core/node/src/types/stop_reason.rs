@@ -61,6 +61,9 @@ pub enum StopReason {
         /// The highest one of this program.
         known: u32,
     },
+    /// Members have added an adapter that this program lacks.
+    #[error("members have added an adapter that this program lacks; start the node with a program that contains it")]
+    AdapterUnknown,
     /// The node renews its lease with a new enclave.
     #[error("restarting to renew the lease")]
     LeaseRenewal,
@@ -76,7 +79,7 @@ impl StopReason {
     /// Whether the node may be restarted with the same disk.
     pub const fn restart(&self) -> Restart {
         match self {
-            Self::Shutdown | Self::ProtocolUnknown { .. } => Restart::Allowed,
+            Self::Shutdown | Self::ProtocolUnknown { .. } | Self::AdapterUnknown => Restart::Allowed,
             Self::DiskRolledBack { .. } | Self::VoteRolledBack { .. } => Restart::Refused,
             Self::CredentialReplaced { .. } | Self::Suspended { .. } => Restart::Allowed,
             Self::LeaseRenewal | Self::BranchDropped { .. } => Restart::Required,

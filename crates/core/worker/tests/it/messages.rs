@@ -173,10 +173,10 @@ fn committing_unknown_blocks_panics() {
 }
 
 #[test]
-#[should_panic(expected = "calls name adapters of this network")]
-fn calling_an_unknown_adapter_panics() {
+fn calls_of_an_unknown_adapter_are_refused() {
     let call = Call { adapter: AdapterId(2), actor: crate::common::ACTOR, input: Bytes::new() };
-    worker().handle(ToWorker::Execute(Execute::one(env(2), vec![call])));
+    let executed = worker().handle(ToWorker::Execute(Execute::one(env(2), vec![call]))).unwrap();
+    assert_eq!(executed.outcomes[0].reply.status, 503);
 }
 
 #[test]

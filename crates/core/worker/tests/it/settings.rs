@@ -123,9 +123,8 @@ fn a_review_stops_proposals_but_not_decisions() {
 }
 
 #[test]
-#[should_panic(expected = "settings are those of this network's adapters")]
-fn configuring_an_unknown_adapter_panics() {
-    configure(&mut worker(), AdapterId(2), 7, "x");
+fn settings_of_an_unknown_adapter_are_refused() {
+    assert_eq!(configure(&mut worker(), AdapterId(2), 7, "x").outcomes[0].reply.status, 422);
 }
 
 #[test]

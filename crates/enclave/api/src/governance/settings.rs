@@ -8,10 +8,14 @@
 use bytes::Bytes;
 use synod_attest::VendorRoots;
 use synod_companion::bonds::{self, TermsUnavailable};
+use synod_governance::bounded::Name;
 use synod_governance::document::{Change, dry_run};
 use synod_governance::entries::BondRule;
+use synod_governance::protocol::LIFETIMES;
 use synod_governance::statement::{proposal_digest, proposed};
-use synod_governance::{Action, ActionReason, Env, ProposalBody, Read, Reason, Refused, SetAdapter, SetBond, Tables};
+use synod_governance::{
+    Action, ActionReason, BOND_ADAPTER, Env, ProposalBody, Read, Reason, Refused, SetAdapter, SetBond, Tables,
+};
 use synod_jail::{QueryFailed, WorkerHandle, block_on};
 use synod_node::governance_refusal;
 use synod_worker::Reply;
@@ -26,12 +30,14 @@ pub fn try_out(
     snapshot: &GovernanceSnapshot,
     actions: &[Action],
 ) -> Read<Result<Vec<Change>, Vec<ActionReason>>> {
-    let refused = refused(service, Tables(&snapshot.state), actions)?;
+    let mut refused = refused(service, Tables(&snapshot.state), actions)?;
     let tried = dry_run(&snapshot.state, &next_env(service, snapshot), actions)?;
     if refused.is_empty() {
         return Ok(tried);
     }
     let mut reasons = tried.err().unwrap_or_default();
+    // Governance names a missing adapter too.
+    refused.retain(|reason| !reasons.contains(reason));
     reasons.extend(refused);
     // Reasons against the combined result come last.
     reasons.sort_by_key(|reason| reason.action.unwrap_or(usize::MAX));
@@ -71,7 +77,10 @@ fn refusal_of_proposal(service: &Service, body: &ProposalBody) -> Read<Option<Re
     let Err(reasons) = try_out(service, &snapshot, &body.actions)? else { return Ok(None) };
     // The leader reports governance's own reasons when it orders the request.
     let is_adapters = |reason: &ActionReason| {
-        matches!(reason.reason, Reason::AdapterRefuses { .. } | Reason::BondTermsRefused { .. })
+        matches!(
+            reason.reason,
+            Reason::NoSuchAdapter { .. } | Reason::AdapterRefuses { .. } | Reason::BondTermsRefused { .. }
+        )
     };
     Ok(reasons.iter().any(is_adapters).then(|| governance_refusal(&Refused::Actions { reasons })))
 }
@@ -83,7 +92,7 @@ fn refused(service: &Service, tables: Tables<'_>, actions: &[Action]) -> Read<Ve
     let mut reasons = Vec::new();
     for (place, action) in actions.iter().enumerate() {
         let reason = match action {
-            Action::SetAdapter(action) => reason_against_settings(worker, action, protocol),
+            Action::SetAdapter(action) => reason_against_settings(service, action, protocol),
             Action::SetBond(SetBond { value }) => reason_against_bond_rule(worker, value, tables)?,
             _ => None,
         };
@@ -94,19 +103,27 @@ fn refused(service: &Service, tables: Tables<'_>, actions: &[Action]) -> Read<Ve
     Ok(reasons)
 }
 
-fn reason_against_settings(worker: &WorkerHandle, action: &SetAdapter, protocol: u32) -> Option<Reason> {
+fn reason_against_settings(service: &Service, action: &SetAdapter, protocol: u32) -> Option<Reason> {
     let SetAdapter { name, settings } = action;
-    // Governance itself refuses settings for an adapter that the network lacks.
-    let adapter = worker.find(name.as_str())?;
-    let tried = block_on(worker.try_settings(adapter, Bytes::copy_from_slice(settings), protocol));
+    let worker = &service.committed.worker;
+    if worker.find(name.as_str()).is_none() {
+        // If only some nodes have the adapter, the gate names one of the others.
+        let is_in_a_program = service.node.inventory().copies.values().any(|node| node.adapters.contains(name));
+        if protocol < LIFETIMES || !is_in_a_program {
+            return Some(Reason::NoSuchAdapter { name: name.clone() });
+        }
+    }
+    let tried = block_on(worker.try_settings(name.as_str().to_owned(), Bytes::copy_from_slice(settings), protocol));
     objection(tried).map(|why| Reason::AdapterRefuses { name: name.clone(), why })
 }
 
 fn reason_against_bond_rule(worker: &WorkerHandle, rule: &BondRule, tables: Tables<'_>) -> Read<Option<Reason>> {
     let terms = match bonds::terms_of(rule, tables) {
         Ok(terms) => terms,
-        // Governance itself refuses the rule for this reason.
-        Err(TermsUnavailable::AdapterMissing) => return Ok(None),
+        // The same proposal may add the adapter, but the token cannot exist before that.
+        Err(TermsUnavailable::AdapterMissing) => {
+            return Ok(Some(Reason::NoSuchAdapter { name: Name::new(BOND_ADAPTER).expect("it is a name") }));
+        }
         Err(TermsUnavailable::Tables(unreadable)) => return Err(unreadable),
     };
     let query = bonds::review(terms, rule.fund.0);

@@ -21,7 +21,7 @@ impl WorkerHandle {
         let handle = Self::new(kits.iter().map(|kit| kit.name.to_owned()).collect(), |_, _| ());
         let link = Link::new(Arc::default(), Arc::clone(&handle.0.published));
         let answers = std::array::from_fn(|_| AnswerPipe::new(Delivery(Arc::clone(&link))));
-        let dispatcher = Dispatcher::start(reader, kits, &synod_companion::BUILT_IN, None, answers, 2)?;
+        let dispatcher = Dispatcher::start(reader, &synod_companion::BUILT_IN, None, answers, 2)?;
         handle.0.direct.get_or_init(|| dispatcher);
         handle.0.published.set_committed(Seqno(u64::MAX));
         *handle.0.link.lock() = link;

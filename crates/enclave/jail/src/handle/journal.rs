@@ -66,6 +66,11 @@ impl Journal {
         Self { adapters, layers: VecDeque::new(), executions: VecDeque::new(), suspects: 0 }
     }
 
+    /// Replaces the names of the adapters, by ID, after members have added one.
+    pub fn set_adapters(&mut self, names: Vec<String>) {
+        self.adapters = names;
+    }
+
     /// Notes a command, and appends its frame.
     pub fn send(&mut self, mut command: Command, frames: &mut Vec<u8>) {
         if let Command::Execute(execute, ..) = &mut command
@@ -109,7 +114,7 @@ impl Journal {
                     // The reason is private: authorized clients find it in the node's status.
                     tracing::warn!(
                         target: "synod_enclave::worker",
-                        adapter = configure.decided.adapter.0,
+                        adapter = configure.decided.recipient().0,
                         decided = %configure.decided.at,
                         "an adapter refused settings that the members accepted"
                     );
@@ -150,24 +155,27 @@ impl Journal {
         }
         let mut write_sets = Vec::with_capacity(outcomes.len());
         for (call, outcome) in execute.calls.iter().zip(outcomes) {
-            write_sets
-                .extend(self.check_writes(call.adapter, "worker.used", outcome)?.map(|writes| (call.actor.id, writes)));
+            write_sets.extend(
+                self.check_writes(call.adapter, &["worker.used"], outcome)?.map(|writes| (call.actor.id, writes)),
+            );
         }
         Ok(write_sets)
     }
 
     /// The node relies on sealing this block.
     fn check_settings(&self, adapter: AdapterId, outcome: &Outcome) -> Result<EncodedWriteSet, WorkerMisbehaved> {
-        let writes = self.check_writes(adapter, "worker.settings", outcome)?.ok_or(WorkerMisbehaved::Inconsistent)?;
+        let writes = self
+            .check_writes(adapter, &["worker.settings", "worker.adapters"], outcome)?
+            .ok_or(WorkerMisbehaved::Inconsistent)?;
         let fits = writes.bytes().len() + outcome.reply.body.len() <= 2 * CALL_BYTES_MAX;
         if fits { Ok(writes) } else { Err(WorkerMisbehaved::TooLarge) }
     }
 
-    /// The writes may touch the maps and the notes of `adapter`, and one of the worker's own.
+    /// The writes may touch the maps and the notes of `adapter`, and these of the worker's own.
     fn check_writes(
         &self,
         adapter: AdapterId,
-        own_map: &str,
+        own_maps: &[&str],
         outcome: &Outcome,
     ) -> Result<Option<EncodedWriteSet>, WorkerMisbehaved> {
         let Outcome { write_set, claims, reply } = outcome;
@@ -181,7 +189,7 @@ impl Journal {
             let is_notes = map.strip_prefix(ABRIDGED_PREFIX) == Some(adapter);
             let is_adapters = map.strip_prefix(adapter.as_str()).is_some_and(|rest| rest.starts_with('.'));
             is_abridged |= is_notes;
-            is_foreign |= !(is_notes || is_adapters || map == own_map);
+            is_foreign |= !(is_notes || is_adapters || own_maps.contains(&map));
         });
         // Only an abridged reply may lack its claims.
         let has_claims = has_same_claims || is_abridged && reply.claims.is_none();

@@ -19,8 +19,8 @@ mod tests;
 mod watchdog;
 
 use std::io;
-use std::sync::Arc;
 use std::sync::mpsc::Sender;
+use std::sync::{Arc, OnceLock};
 
 use synod_node::{CommitPoint, Reexecution};
 use synod_transport::Lock;
@@ -49,13 +49,16 @@ use crate::protocol::blocks::{Command, Load};
 pub struct WorkerHandle(Arc<Shared>);
 
 struct Shared {
-    adapters: Vec<String>,
+    /// The names of the adapters in the genesis block, by ID.
+    founding: Vec<String>,
+    /// Those of the adapters that members have added. Each request looks for its name, so reads take no lock.
+    added: [OnceLock<String>; 1 << u8::BITS],
     commands: Lock<Commands>,
     link: Lock<Arc<Link>>,
     published: Arc<Published>,
     on_executed: Box<dyn Fn(Executed, Vec<u32>) + Send + Sync>,
     #[cfg(feature = "testing")]
-    direct: std::sync::OnceLock<crate::worker::dispatcher::Dispatcher>,
+    direct: OnceLock<crate::worker::dispatcher::Dispatcher>,
 }
 
 /// The commands for the current worker, or for the next one.
@@ -85,7 +88,7 @@ pub enum Work {
 }
 
 impl WorkerHandle {
-    /// A handle without a worker, for a network with these adapters by ID. `on_executed` gets the checked results, each with the
+    /// A handle without a worker, for a network that was founded with these adapters by ID. `on_executed` gets the checked results, each with the
     /// places of its [completed](synod_worker::Worker::take_completed) calls, and must not block.
     pub fn new(adapters: Vec<String>, on_executed: impl Fn(Executed, Vec<u32>) + Send + Sync + 'static) -> Self {
         let published = Arc::<Published>::default();
@@ -102,30 +105,45 @@ impl WorkerHandle {
             is_stopped: false,
         };
         Self(Arc::new(Shared {
-            adapters,
+            founding: adapters,
+            added: [const { OnceLock::new() }; _],
             commands: Lock::new(commands),
             link: Lock::new(link),
             published,
             on_executed: Box::new(on_executed),
             #[cfg(feature = "testing")]
-            direct: std::sync::OnceLock::new(),
+            direct: OnceLock::new(),
         }))
     }
 
-    /// The names of the network's adapters, by ID.
-    pub fn adapters(&self) -> &[String] {
-        &self.0.adapters
+    /// The names of the adapters in the genesis block, by ID. A worker finds the others in its state.
+    pub fn founding_adapters(&self) -> &[String] {
+        &self.0.founding
+    }
+
+    /// The names of the network's adapters, in the order of their IDs.
+    pub fn adapters(&self) -> impl Iterator<Item = &str> {
+        let added = self.0.added.iter().map_while(OnceLock::get);
+        self.0.founding.iter().chain(added).map(String::as_str)
+    }
+
+    /// Notes the names of all adapters in the committed tables. That list only grows.
+    pub fn note_adapters(&self, names: Vec<String>) {
+        for (known, name) in self.0.added.iter().zip(names.into_iter().skip(self.0.founding.len())) {
+            known.get_or_init(|| name);
+        }
+        self.0.commands.lock().journal.set_adapters(self.adapters().map(str::to_owned).collect());
     }
 
     /// The adapter with this name in paths.
     pub fn find(&self, name: &str) -> Option<AdapterId> {
-        let index = self.0.adapters.iter().position(|adapter| adapter == name)?;
+        let index = self.adapters().position(|adapter| adapter == name)?;
         u8::try_from(index).ok().map(AdapterId)
     }
 
     /// The name of an adapter of the network.
     pub fn name(&self, adapter: AdapterId) -> Option<&str> {
-        self.0.adapters.get(usize::from(adapter.0)).map(String::as_str)
+        self.adapters().nth(usize::from(adapter.0))
     }
 
     /// Whether a worker runs, and still has to publish a commit or to answer a query.

@@ -114,11 +114,11 @@ impl WorkerHandle {
     /// The adapter's reason against these settings in a network with this protocol number. May take some tens of milliseconds.
     pub async fn try_settings(
         &self,
-        adapter: AdapterId,
+        name: String,
         settings: Bytes,
         protocol: u32,
     ) -> Result<Option<String>, QueryFailed> {
-        self.value(&Query::TrySettings { adapter, settings, protocol }, |Objection(reason)| Some(reason)).await
+        self.value(&Query::TrySettings { name, settings, protocol }, |Objection(reason)| Some(reason)).await
     }
 
     /// The state of the actors that `reader` may see, with this `quota` for each.

@@ -32,7 +32,7 @@ pub enum Query {
     /// [`Replied`].
     Finish { adapter: AdapterId, actor: ActorFacts, token: Bytes, replies: Vec<Reply>, effort: Effort },
     /// [`Objection`].
-    TrySettings { adapter: AdapterId, settings: Bytes, protocol: u32 },
+    TrySettings { name: String, settings: Bytes, protocol: u32 },
     /// [`Usage`].
     Usage { reader: ActorFacts, quota: u64 },
     /// [`Health`].
@@ -204,7 +204,7 @@ encode_variants! {
         1 => Read { adapter, actor, query: BYTES, effort },
         2 => Finish { adapter, actor, token: BYTES, replies: List(ANY), effort },
         3 => Companion { kit: Text(ANY), query: BYTES, is_quick },
-        4 => TrySettings { adapter, settings: BYTES, protocol },
+        4 => TrySettings { name: Text(ANY), settings: BYTES, protocol },
         5 => Usage { reader, quota },
         6 => Health,
         7 => Speculate { adapter, context, calls: ListOf(ANY, BYTES) },

@@ -9,10 +9,10 @@ use synod_companion::CompanionKit;
 use synod_kv::{ReadBudget, State};
 use synod_lsm::Latest;
 use synod_types::limits::is_near_state_quota;
-use synod_types::{AdapterId, Encode, Encoder};
+use synod_types::{Encode, Encoder};
 use synod_worker::{
-    ActorFacts, ActorKind, AdapterKit, AdapterSettings, Frontend, Plan, Reader, Reply, Request, Speculations, Then,
-    state_used, state_used_by,
+    ActorFacts, ActorKind, AdapterSettings, Frontend, Plan, Reader, Reply, Request, Speculations, Then, state_used,
+    state_used_by,
 };
 
 use crate::protocol::queries::{
@@ -23,7 +23,6 @@ use crate::protocol::queries::{
 /// What queries can read.
 pub struct Sources {
     pub reader: Reader,
-    pub kits: Vec<AdapterKit>,
     pub companions: Vec<CompanionKit>,
     pub history: Option<Latest>,
 }
@@ -37,21 +36,23 @@ impl Sources {
         match query {
             Query::Plan { adapter, actor, request, wants, .. } => {
                 let request = request.get().expect("the manager has encoded it");
-                plan(self.frontend(adapter), state, wants, &actor, &request).encode(out);
+                plan(self.reader.frontend_in(state, adapter), state, wants, &actor, &request).encode(out);
             }
             Query::Speculate { adapter, context, calls } => {
-                Speculations(context.speculate(self.frontend(adapter), state, &calls)).encode(out);
+                Speculations(context.speculate(self.reader.frontend_in(state, adapter), state, &calls)).encode(out);
             }
             Query::Read { adapter, actor, query, effort } => {
-                Replied(read(state, effort, |state| self.frontend(adapter).read(state, &actor, &query))).encode(out);
+                Replied(read(state, effort, |state| {
+                    self.reader.frontend_in(state, adapter).read(state, &actor, &query)
+                }))
+                .encode(out);
             }
             Query::Finish { adapter, actor, token, replies, effort } => {
-                let finish = |state: &State| self.frontend(adapter).finish(state, &actor, &token, replies);
+                let finish =
+                    |state: &State| self.reader.frontend_in(state, adapter).finish(state, &actor, &token, replies);
                 Replied(read(state, effort, finish)).encode(out);
             }
-            Query::TrySettings { adapter, settings, protocol } => {
-                self.objection(adapter, &settings, protocol).encode(out)
-            }
+            Query::TrySettings { name, settings, protocol } => self.objection(&name, &settings, protocol).encode(out),
             Query::Usage { reader, quota } => usage(state, &reader, quota).encode(out),
             Query::Health => self.health(state).encode(out),
             Query::Companion { kit, query, .. } => {
@@ -63,12 +64,10 @@ impl Sources {
         }
     }
 
-    fn frontend(&self, adapter: AdapterId) -> &dyn Frontend {
-        &*self.kits[usize::from(adapter.0)].frontend
-    }
-
-    fn objection(&self, adapter: AdapterId, settings: &[u8], protocol: u32) -> Objection {
-        let name = self.kits[usize::from(adapter.0)].name;
+    fn objection(&self, name: &str, settings: &[u8], protocol: u32) -> Objection {
+        if !self.reader.has_kit(name) {
+            return Objection(Some("the program of this node lacks the adapter: upgrade all nodes first".into()));
+        }
         Objection(match self.reader.protocol_needed(name, settings) {
             needed if needed > protocol => {
                 Some(format!("they need protocol {needed}: upgrade all nodes, and raise it first with set_protocol"))
@@ -78,9 +77,9 @@ impl Sources {
     }
 
     fn health(&self, state: &State) -> Health {
-        let refused = |(kit, id): (&AdapterKit, u8)| Some((AdapterId(id), AdapterSettings::refused(state, kit.name)?));
+        let refused = |(id, name)| Some((id, AdapterSettings::refused(state, name)?));
         Health {
-            refused: self.kits.iter().zip(0..).filter_map(refused).collect(),
+            refused: self.reader.adapters(state).into_iter().filter_map(refused).collect(),
             is_history_damaged: self.history.as_ref().map(|history| history.get().is_damaged()),
         }
     }

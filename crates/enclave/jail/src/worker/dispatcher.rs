@@ -15,7 +15,7 @@ use synod_lsm::Latest;
 use synod_transport::Lock;
 use synod_transport::{Length, Pool};
 use synod_types::{ActorId, Encode, Seqno};
-use synod_worker::{AdapterKit, Reader};
+use synod_worker::Reader;
 
 use super::answers::Sources;
 use super::read_time::{Foreground, ReadTime};
@@ -48,14 +48,13 @@ impl Dispatcher {
     /// Starts the pools, for a machine with so many `cores`.
     pub fn start(
         reader: Reader,
-        kits: &[AdapterKit],
         companions: &[CompanionKit],
         history: Option<Latest>,
         answers: [Arc<AnswerPipe>; LANES],
         cores: usize,
     ) -> io::Result<Self> {
         Ok(Self {
-            sources: Arc::new(Sources { reader, kits: kits.to_vec(), companions: companions.to_vec(), history }),
+            sources: Arc::new(Sources { reader, companions: companions.to_vec(), history }),
             answers,
             // The busiest actor cannot occupy the last thread.
             plans: Pool::start("plan", cores.min(PLAN_CORES_MAX) + 1)?,
@@ -264,8 +263,8 @@ mod tests {
 
     #[test]
     fn a_brief_read_returns_undone_behind_a_large_or_slow_one() {
-        let kits = vec![AdapterKit { frontend: Arc::new(Echo), ..synod_log::kit() }];
-        let sources = Sources { reader: Worker::new(&kits).reader(), kits, companions: Vec::new(), history: None };
+        let kits = [synod_worker::AdapterKit { frontend: Arc::new(Echo), ..synod_log::kit() }];
+        let sources = Sources { reader: Worker::new(&kits).reader(), companions: Vec::new(), history: None };
         let is_done = |brief: BriefRead, size| {
             let actor = ActorFacts { id: ActorId::default(), kind: ActorKind::Participant };
             let query =

@@ -6,7 +6,7 @@ use std::sync::mpsc::Sender;
 
 use synod_kv::{Entry, StateBuilder};
 use synod_types::Encode;
-use synod_worker::{AdapterKit, Executed, ToWorker, Worker, WorkerSnapshot};
+use synod_worker::{Executed, ToWorker, Worker, WorkerSnapshot};
 
 use super::dispatcher::AnswerPipe;
 use super::files::ManagerFiles;
@@ -21,13 +21,13 @@ pub struct Loaded {
 }
 
 /// Builds the state, up to [`Load::Run`].
-pub fn load(manager: &mut Channel, kits: &[AdapterKit], files: &Arc<ManagerFiles>) -> io::Result<Loaded> {
-    let mut loaded = Loaded { worker: Worker::new(kits), history: None };
+pub fn load(manager: &mut Channel, new_worker: impl Fn() -> Worker, files: &Arc<ManagerFiles>) -> io::Result<Loaded> {
+    let mut loaded = Loaded { worker: new_worker(), history: None };
     let mut entries = StateBuilder::default();
     loop {
         match manager.receive()? {
             Load::Reset => {
-                loaded = Loaded { worker: Worker::new(kits), history: None };
+                loaded = Loaded { worker: new_worker(), history: None };
                 entries = StateBuilder::default();
             }
             Load::Entries(batch) => {

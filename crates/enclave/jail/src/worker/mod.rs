@@ -16,7 +16,7 @@ use std::{io, thread};
 
 use synod_companion::CompanionKit;
 use synod_node::adapters_named;
-use synod_worker::{AdapterKit, Reexecutor};
+use synod_worker::{AdapterKit, Reexecutor, Worker};
 
 use self::dispatcher::{AnswerPipe, Dispatcher};
 use self::executor::{Executor, Loaded};
@@ -58,8 +58,9 @@ pub fn serve(kits: &[AdapterKit], companions: &[CompanionKit], descriptors: Desc
     let hello: Hello = blocks.receive()?;
     blocks.send(&hello.confinement.enter(&numbers))?;
 
-    let kits = adapters_named(kits, hello.adapters.iter().map(String::as_str)).map_err(io::Error::other)?;
-    let Loaded { worker, history } = executor::load(&mut blocks, &kits, &Arc::new(ManagerFiles::new(files)))?;
+    let founding = adapters_named(kits, hello.adapters.iter().map(String::as_str)).map_err(io::Error::other)?;
+    let new_worker = || Worker::with_program(&founding, kits);
+    let Loaded { worker, history } = executor::load(&mut blocks, new_worker, &Arc::new(ManagerFiles::new(files)))?;
     let latest = history.as_ref().map(|history| history.store.latest());
     let (to_history, history_inbox) = channel();
     let flusher = history.as_ref().map(|history| history.flusher(to_history.clone()));
@@ -70,14 +71,15 @@ pub fn serve(kits: &[AdapterKit], companions: &[CompanionKit], descriptors: Desc
 
     let answers = answers.map(|pipe| AnswerPipe::new(io::PipeWriter::from(pipe)));
     let commits = Arc::clone(&answers[Lane::Commits as usize]);
-    let dispatcher = Dispatcher::start(worker.reader(), &kits, companions, latest.clone(), answers, cores)?;
+    let dispatcher = Dispatcher::start(worker.reader(), companions, latest.clone(), answers, cores)?;
     spawn("queries", exit, move || dispatcher.run(Receiver::new(queries)))?;
     spawn("copies", exit, move || handovers::send_copies(copies, latest.as_ref()))?;
 
     let (to_snapshots, states) = channel();
     spawn("snapshots", exit, move || handovers::send_snapshots(snapshots, states, &to_history))?;
     let (to_reexecution, bases) = channel();
-    spawn("reexecution", exit, move || handovers::reexecute(reexecution, bases, Reexecutor::new(&kits)))?;
+    let reexecutor = Reexecutor::with_program(&founding, kits);
+    spawn("reexecution", exit, move || handovers::reexecute(reexecution, bases, reexecutor))?;
     Executor { worker, flusher, commits, to_snapshots, to_reexecution }.run(blocks)
 }
 

@@ -237,7 +237,7 @@ fn explain(error: ClientError) -> Failure {
     match error {
         ClientError::Refused { status: 404, .. } => Failure::new(
             "this network lacks the adapter bitcoin",
-            "only the founding constitution can list it; to try it, run synod sandbox --cosigned --bitcoin",
+            "members add it with set_adapter; to try it, run synod sandbox --cosigned --bitcoin",
         ),
         other => other.into(),
     }

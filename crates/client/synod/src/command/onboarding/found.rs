@@ -101,7 +101,7 @@ fn founders(own: Application, files: &[std::path::PathBuf]) -> Result<Vec<Applic
     Ok(founders)
 }
 
-/// The adapters that need no further decisions. Members cannot add one later.
+/// The adapters that need no further decisions.
 fn usual_rules(name: &str, chain_id: Option<u64>, kits: &[AdapterKit]) -> String {
     // Above the IDs of most public chains, and within what wallets take.
     let random = || (1 << 30) + u64::from(u32::from_le_bytes(synod_crypto::random_bytes()) >> 2);

@@ -70,9 +70,12 @@ pub fn ask(
 }
 
 /// The questions to fetch now: the oldest ones of each actor. If they are too many, each actor keeps its first.
-pub(crate) fn open_questions(kits: &[AdapterKit], state: &State) -> Vec<(AdapterId, Asked)> {
+pub(crate) fn open_questions<'k>(
+    kits: impl Iterator<Item = (AdapterId, &'k AdapterKit)>,
+    state: &State,
+) -> Vec<(AdapterId, Asked)> {
     let mut ranked = Vec::new();
-    for (adapter, queue) in (0..).map(AdapterId).zip(kits).filter_map(|(id, kit)| Some((id, Queue::of(kit.name)?))) {
+    for (adapter, queue) in kits.filter_map(|(id, kit)| Some((id, Queue::of(kit.name)?))) {
         let mut next = queue.questions.range(state, ..).flatten().next();
         while let Some((first, Asked { id: QuestionId { actor, .. }, .. })) = next {
             let last = QuestionId { actor, seqno: Seqno(u64::MAX), place: u32::MAX }.key();

@@ -20,7 +20,7 @@ fn each_new_worker_wakes_the_listener() {
     });
 
     for _ in 0..2 {
-        let loader = Loader::start(&launcher, handle.adapters(), None).unwrap();
+        let loader = Loader::start(&launcher, handle.founding_adapters(), None).unwrap();
         let worker = handle.attach(loader, runtime.handle(), |_, _| Ok(())).unwrap();
         assert_eq!(Vec::from_iter(wakes.try_iter()), [true]);
         // A worker ends when the pipe with its commands closes.
