@@ -26,7 +26,7 @@ use crate::refused::Refused;
 use crate::request::Request;
 use crate::revocation::{revoke, revoke_below};
 use crate::tables::{PAUSE, ProposalId};
-use crate::{bonds, key_renewal, lease};
+use crate::{bonds, departure, key_renewal, lease};
 
 /// The result of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,6 +66,7 @@ pub fn execute(state: &State, env: &Env, caller: &Caller, request: &Request) -> 
         Request::RenewKey(renewal) => done(key_renewal::renew(&mut work, renewal))?,
         Request::ReportDeposit(report) => done(bonds::report(&mut work, report))?,
         Request::AdvanceBonds => done(bonds::advance(&mut work))?,
+        Request::AnnounceDeparture(nodes) => done(departure::announce(&mut work, nodes))?,
         Request::RenewLease(renewal) => done(lease::renew(&mut work, renewal))?,
     };
     let status = proposal.map(|id| status_of(&work, id)).transpose()?;

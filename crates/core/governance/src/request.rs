@@ -8,7 +8,7 @@ use crate::format::bounded::{Blob, List};
 use crate::format::macros::{record, tagged};
 use crate::lease::Renewal;
 use crate::limits::{
-    APPROVALS_MAX, CERTIFICATE_BYTES_MAX, CHAIN_CERTIFICATES_MAX, CRL_BYTES_MAX, EVIDENCE_BYTES_MAX,
+    APPROVALS_MAX, CERTIFICATE_BYTES_MAX, CHAIN_CERTIFICATES_MAX, CRL_BYTES_MAX, EVIDENCE_BYTES_MAX, NODES_MAX,
     STATEMENT_BYTES_MAX,
 };
 use crate::tables::PublicKeyDer;
@@ -61,6 +61,8 @@ tagged! {
         15 => ReportDeposit(DepositReport),
         /// Takes the steps of bonds that are due.
         16 => AdvanceBonds,
+        /// Records a [departure](crate::departure) of these nodes. Only nodes make this request.
+        17 => AnnounceDeparture(List<NodeId, NODES_MAX>),
     }
 }
 
@@ -104,6 +106,7 @@ impl Request {
                 | Self::RenewKey(_)
                 | Self::ReportDeposit(_)
                 | Self::AdvanceBonds
+                | Self::AnnounceDeparture(_)
         )
     }
 

@@ -3,7 +3,7 @@
 //! Each companion is a task on the thread `companions`. Requests to sources and copies of payloads run on other threads, so a
 //! slow server delays only the actors that ask it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -169,10 +169,10 @@ impl Driver {
                     fetching.abort();
                 }
             }
-            Action::ListPayloads => {
-                let payloads = self.payloads();
-                self.begin(async move { Event::PayloadsListed(payloads.list().await) });
-            }
+            Action::ListPayloads => match self.resources.payloads.clone() {
+                Some(payloads) => self.begin(async move { Event::PayloadsListed(payloads.list().await) }),
+                None => self.begin(async { Event::PayloadsListed(Some(BTreeSet::new())) }),
+            },
             Action::RemovePayloads(ids) => {
                 let payloads = self.payloads();
                 self.running.spawn(async move {
@@ -194,7 +194,7 @@ impl Driver {
     }
 
     fn payloads(&self) -> Arc<Payloads> {
-        self.resources.payloads.clone().expect("companions use payloads only on a node that stores them")
+        self.resources.payloads.clone().expect("companions change files only on a node that stores them")
     }
 }
 

@@ -1,10 +1,10 @@
 //! Counts a node's payloads for the [gate](synod_governance::gate), which keeps members from removing the last copy.
 //!
-//! A new proposal begins a count at once, because the leader waits for it before it orders a removal. A node that has
+//! A new [departure](synod_governance::departure) begins a count at once, because the leader waits for it. A node that has
 //! stopped sends no count, so each count also finds out what the other nodes must store.
 //!
 //! A node's tables run ahead of its worker, most of all after a restart. A count of that older state would miss payloads, so the
-//! node first catches up with each new proposal.
+//! node first catches up with each new departure.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -12,8 +12,8 @@ use std::time::Duration;
 use synod_companion::payloads::{NodeOwners, PayloadIds, PayloadQuery};
 use synod_companion::{Action, AnswerRefused, Companion, Event, Facts, Identity, Rounds};
 use synod_crypto::sha256;
+use synod_governance::Tables;
 use synod_governance::gate::{Holding, PAYLOAD_GROUPS_MAX, PayloadCopies, PayloadDuties, PayloadGroup};
-use synod_governance::{ProposalId, Tables};
 use synod_kv::State;
 use synod_types::codec::field::List;
 use synod_types::limits::NODES_MAX;
@@ -27,12 +27,12 @@ pub struct Census {
     listing: Listing,
     /// Each round waits until the worker has all that the network has committed.
     catching_up: Rounds,
-    /// The latest proposal when the last of those began.
-    awaited: ProposalId,
-    /// The latest proposal up to which the worker is known to have committed; `None` until it has first caught up.
-    confirmed: Option<ProposalId>,
-    /// That proposal when the last count began.
-    proposal: ProposalId,
+    /// The seqno of the latest departure when the last of those began.
+    awaited: u64,
+    /// The latest departure up to which the worker is known to have committed; `None` until it has first caught up.
+    confirmed: Option<u64>,
+    /// That departure when the last count began.
+    departure: u64,
     /// What the node was told last.
     reported: Option<PayloadCopies>,
     /// Likewise.
@@ -84,7 +84,7 @@ impl Companion for Census {
                 self.report(own.groups);
             }
         }
-        self.catch_up(now, facts.tables.proposals_last().expect(READABLE));
+        self.catch_up(now, facts.tables.departure().expect(READABLE).seqno);
         self.begin_count(now);
         Ok(())
     }
@@ -101,7 +101,7 @@ impl Companion for Census {
 
 impl Census {
     pub fn new(identity: &Identity) -> Self {
-        // These duties are older than any proposal, so a leader that has just started waits for its first count.
+        // These duties are older than any departure, so a leader that has just started waits for its first count.
         let first = Action::ReportHolding(Holding::Duties(PayloadDuties::default()));
         Self {
             node: identity.node,
@@ -109,14 +109,14 @@ impl Census {
             catching_up: Rounds::new(CATCH_UP_INTERVAL),
             awaited: 0,
             confirmed: None,
-            proposal: 0,
+            departure: 0,
             reported: None,
             reported_duties: PayloadDuties::default(),
             actions: VecDeque::from([first]),
         }
     }
 
-    fn catch_up(&mut self, now: Time, latest: ProposalId) {
+    fn catch_up(&mut self, now: Time, latest: u64) {
         if self.confirmed == Some(latest) {
             return self.catching_up.cancel();
         }
@@ -129,13 +129,13 @@ impl Census {
 
     fn begin_count(&mut self, now: Time) {
         let Some(confirmed) = self.confirmed else { return };
-        if confirmed > self.proposal {
+        if confirmed > self.departure {
             self.listing.hurry(now);
         }
         let waiting = self.actions.len();
         self.listing.begin(now, &mut self.actions);
         if self.actions.len() > waiting {
-            self.proposal = confirmed;
+            self.departure = confirmed;
         }
     }
 
@@ -149,7 +149,7 @@ impl Census {
     }
 
     fn report_duties(&mut self, tables: Tables<'_>, of_owners: &[Groups]) {
-        let mut duties = PayloadDuties { proposal: self.proposal, groups: BTreeMap::new() };
+        let mut duties = PayloadDuties { departure: self.departure, groups: BTreeMap::new() };
         for (node, entry) in tables.nodes().expect(READABLE) {
             if let Some(duty) = of_owners.iter().find(|duty| duty.holder == entry.owner) {
                 duties.groups.insert(node, duty.groups.clone());
@@ -162,7 +162,7 @@ impl Census {
     }
 
     fn report(&mut self, groups: Vec<PayloadGroup>) {
-        let copies = PayloadCopies { proposal: self.proposal, groups };
+        let copies = PayloadCopies { departure: self.departure, groups };
         if self.reported.as_ref() != Some(&copies) {
             self.reported = Some(copies.clone());
             self.actions.push_back(Action::ReportHolding(Holding::Payloads(copies)));

@@ -23,8 +23,12 @@ use crate::{has_records, held_by, record, record_for};
 pub const COMPANIONS: CompanionKit = CompanionKit { name: NAME, start, answer };
 
 fn start(identity: &Identity) -> Vec<Box<dyn Companion>> {
-    if !identity.stores_payloads || identity.adapter(NAME).is_none() {
+    if identity.adapter(NAME).is_none() {
         return Vec::new();
+    }
+    // As leader, even a node without files must know what the others store.
+    if !identity.stores_payloads {
+        return vec![Box::new(Census::new(identity))];
     }
     vec![Box::new(Removal::new()), Box::new(Repair::new(identity)), Box::new(Census::new(identity))]
 }

@@ -303,6 +303,7 @@ pub const fn request_name(request: &Request) -> &'static str {
         Request::RenewKey(_) => "renew_key",
         Request::ReportDeposit(_) => "report_deposit",
         Request::AdvanceBonds => "advance_bonds",
+        Request::AnnounceDeparture(_) => "announce_departure",
         Request::RenewLease(_) => "renew_lease",
     }
 }

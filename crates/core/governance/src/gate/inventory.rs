@@ -14,14 +14,13 @@ use synod_types::{Digest, NodeId, encode_fields};
 use super::Gate;
 use crate::format::bounded::Name;
 use crate::limits::ADAPTERS_MAX;
-use crate::tables::ProposalId;
 
 /// What one node knows about the holdings of all nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Inventory {
     /// The last announcement of each node. A node without one has all records.
     pub copies: BTreeMap<NodeId, Copies>,
-    /// What the nodes may have whose count of payloads is missing; `None` if this node stores no payloads.
+    /// What the nodes may have whose count of payloads is missing; `None` in a network without payloads.
     pub duties: Option<PayloadDuties>,
     /// The keys of the vault under which funds lie, or are about to.
     pub vault_keys: Vec<VaultKey>,
@@ -50,7 +49,7 @@ pub enum Holding {
 pub struct Copies {
     /// Whether the node has still to fetch older records.
     pub lacks_records: bool,
-    /// `None` until the node has counted its payloads, and if it stores none by design.
+    /// `None` until the node has counted its payloads.
     pub payloads: Option<PayloadCopies>,
     /// The adapters in its program; none until it has reported them.
     pub adapters: Vec<Name>,
@@ -59,8 +58,8 @@ pub struct Copies {
 /// A count of the payloads on one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PayloadCopies {
-    /// The latest proposal when the count began. The count includes what the node has stored before that proposal.
-    pub proposal: ProposalId,
+    /// The seqno of the last [departure](crate::departure) when the count began.
+    pub departure: u64,
     /// The groups of which the node has at least one payload.
     pub groups: Vec<PayloadGroup>,
 }
@@ -68,8 +67,8 @@ pub struct PayloadCopies {
 /// The payloads that each node must store, according to the records of the ledger. Each node works this out for itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PayloadDuties {
-    /// The latest proposal when this node began to read the records.
-    pub proposal: ProposalId,
+    /// The seqno of the last departure when this node began to read the records.
+    pub departure: u64,
     /// The groups that each node would report if it had all its payloads.
     pub groups: BTreeMap<NodeId, Vec<PayloadGroup>>,
 }
@@ -97,7 +96,7 @@ pub const PAYLOAD_GROUPS_MAX: usize = 256;
 
 encode_fields! {
     Copies as "copies of a node" { lacks_records, payloads, adapters: List(ADAPTERS_MAX) }
-    PayloadCopies { proposal, groups: List(PAYLOAD_GROUPS_MAX) }
+    PayloadCopies { departure, groups: List(PAYLOAD_GROUPS_MAX) }
     PayloadGroup { holders, gaps }
     VaultKey { holders: List(NODES_MAX), threshold }
 }
@@ -127,15 +126,12 @@ impl Inventory {
         Some(reported.adapters.iter().any(|adapter| adapter.as_str() == name))
     }
 
-    /// This inventory without the counts of payloads that began before `proposal`. Payloads may have arrived since.
+    /// This inventory without the counts of payloads that began before the departure with this seqno. Payloads may have arrived since.
     #[must_use]
-    pub fn counted_since(&self, proposal: ProposalId) -> Self {
+    pub fn counted_since(&self, departure: u64) -> Self {
         let mut recent = self.clone();
-        for (node, copies) in &mut recent.copies {
-            if let Some(outdated) = copies.payloads.take_if(|count| count.proposal < proposal) {
-                // A node that stores no payloads reads no records. The old count is then all that it knows.
-                recent.duties.get_or_insert_default().groups.entry(*node).or_insert(outdated.groups);
-            }
+        for copies in recent.copies.values_mut() {
+            copies.payloads.take_if(|count| count.departure < departure);
         }
         recent
     }

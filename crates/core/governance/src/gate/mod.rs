@@ -112,6 +112,11 @@ impl Gate {
         &self.voters
     }
 
+    /// Whether the node list has this slot.
+    pub fn lists(&self, node: NodeId) -> bool {
+        self.nodes.contains_key(&node)
+    }
+
     /// The listed nodes that are not suspended.
     pub fn active(&self) -> BTreeSet<NodeId> {
         self.nodes.keys().copied().filter(|node| !self.suspended.contains(node)).collect()

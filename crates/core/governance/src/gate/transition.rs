@@ -18,7 +18,7 @@ use crate::context::Env;
 use crate::entries::shares_needed;
 use crate::proposals::decide::apply_actions;
 use crate::protocol::LIFETIMES;
-use crate::tables::{ProposalId, Read, Tables};
+use crate::tables::{Read, Tables};
 
 /// The network before and after a governance transaction, as one node sees it.
 #[derive(Clone, Copy, Debug)]
@@ -66,15 +66,17 @@ pub enum Shortfall {
 }
 
 impl Shortfall {
+    /// The code of [`Self::Uncounted`].
+    pub const UNCOUNTED: &str = "PayloadsNotCounted";
+
     /// The stable code of the error.
     pub const fn code(self) -> &'static str {
         match self {
             Self::NoVoter | Self::Voters { .. } | Self::Group | Self::Cosigners | Self::CosignerNeeded { .. } => {
                 "TooFewNodesAnswer"
             }
-            Self::Uncounted { .. } | Self::Payloads { .. } | Self::Records | Self::Shares { .. } | Self::Vault => {
-                "LossNotAccepted"
-            }
+            Self::Uncounted { .. } => Self::UNCOUNTED,
+            Self::Payloads { .. } | Self::Records | Self::Shares { .. } | Self::Vault => "LossNotAccepted",
             Self::Adapter { .. } => "NodeLacksAdapter",
         }
     }
@@ -150,26 +152,35 @@ impl Transition<'_> {
         Ok(())
     }
 
-    /// Checks that enough nodes have counted their payloads since `proposal` was submitted, if it takes a node's files away.
-    /// `own` is the node whose inventory this is.
+    /// The nodes that a [departure](crate::departure) must name first. There are none in a network without payloads.
+    pub fn departing(&self) -> BTreeSet<NodeId> {
+        if self.must_keep(Loss::Payloads) && self.inventory.duties.is_some() {
+            self.losing_payloads()
+        } else {
+            BTreeSet::new()
+        }
+    }
+
+    /// Checks that enough nodes have counted their payloads since the departure with this seqno. `own` is the node whose inventory
+    /// this is.
     ///
     /// # Errors
     /// If a count that is still to come may change the answer.
-    pub fn check_counts(&self, own: NodeId, proposal: ProposalId) -> Result<(), Shortfall> {
-        if !self.must_keep(Loss::Payloads) || self.losing_payloads().is_empty() {
+    pub fn check_counts(&self, own: NodeId, departure: u64) -> Result<(), Shortfall> {
+        if self.departing().is_empty() {
             return Ok(());
         }
-        if self.inventory.duties.as_ref().is_some_and(|duties| duties.proposal < proposal) {
+        if self.inventory.duties.as_ref().is_some_and(|duties| duties.departure < departure) {
             return Err(Shortfall::Uncounted { node: own });
         }
         // A node with a hung worker never counts, and must not delay a removal that loses nothing.
-        let recent = self.inventory.counted_since(proposal);
+        let recent = self.inventory.counted_since(departure);
         let with_recent_counts = Transition { inventory: &recent, ..*self };
         if with_recent_counts.lost_payloads().is_empty() {
             return Ok(());
         }
         for &node in self.reachable {
-            if self.inventory.payloads(node).is_some_and(|count| count.proposal < proposal) {
+            if self.inventory.payloads(node).is_some_and(|count| count.departure < departure) {
                 return Err(Shortfall::Uncounted { node });
             }
         }
@@ -274,30 +285,6 @@ impl Transition<'_> {
         }
         let joined = after.owners_of(&(joined - &after.suspended)).len();
         Some(Shortfall::Shares { needed: after.shares_needed(), joined })
-    }
-}
-
-impl Tables<'_> {
-    /// The nodes that an open proposal would remove or give to another owner. Empty below [`LIFETIMES`], where no vote is refused for
-    /// a loss.
-    pub fn leaving_nodes(&self) -> Read<BTreeSet<NodeId>> {
-        let mut nodes = BTreeSet::new();
-        if self.protocol()? < LIFETIMES {
-            return Ok(nodes);
-        }
-        for id in self.open_proposals(0, usize::MAX)? {
-            let Some(proposal) = self.proposal(id)? else { continue };
-            nodes.extend(proposal.actions.iter().filter_map(leaving_node));
-        }
-        Ok(nodes)
-    }
-}
-
-fn leaving_node(action: &Action) -> Option<NodeId> {
-    match action {
-        Action::RemoveNode(removal) => Some(removal.node),
-        Action::ReplaceNode(change) if change.owner.is_some() => Some(change.node),
-        _ => None,
     }
 }
 

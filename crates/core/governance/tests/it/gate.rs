@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use synod_governance::bounded::List;
 use synod_governance::entries::QuorumSettings;
 use synod_governance::gate::{
     Gate, Holding, Inventory, Need, PayloadCopies, PayloadGroup, Shortfall, Transition, VaultKey,
@@ -156,7 +157,7 @@ fn the_last_copy_of_a_payload_goes_only_if_members_accept_that() {
         let mut inventory = Inventory::default();
         for (slot, gaps) in [(3, old), (4, new)] {
             let group = PayloadGroup { holders: Digest([1; 32]), gaps: gaps.map(|byte| Digest([byte; 32])) };
-            inventory.note(NodeId(slot), Holding::Payloads(PayloadCopies { proposal: 0, groups: vec![group] }));
+            inventory.note(NodeId(slot), Holding::Payloads(PayloadCopies { departure: 0, groups: vec![group] }));
         }
         inventory
     };
@@ -180,11 +181,19 @@ fn the_last_copy_of_a_payload_goes_only_if_members_accept_that() {
 }
 
 #[test]
-fn a_node_is_leaving_while_its_removal_is_open() {
+fn a_departure_replaces_the_last_one() {
+    let announce = |nodes: &[u64]| Request::AnnounceDeparture(List::new(Vec::from_iter(slots(nodes))).unwrap());
+    assert!(announce(&[]).is_for_nodes());
+    assert_eq!(announce(&[3]).to_bytes(), [17, 1, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0]);
     let mut world = World::of(&network("abc"));
-    assert!(world.tables().leaving_nodes().unwrap().is_empty());
-    world.propose(&org(b'a'), vec![removal(3)]).unwrap();
-    assert_eq!(world.tables().leaving_nodes().unwrap(), slots(&[3]));
+    world.request(&org(b'a'), &announce(&[3])).unwrap();
+    let first = world.tables().departure().unwrap();
+    assert_eq!(first.nodes[..], [NodeId(3)]);
+    world.request(&org(b'c'), &announce(&[])).unwrap();
+    let second = world.tables().departure().unwrap();
+    assert!(second.nodes.is_empty() && second.seqno > first.seqno);
+    let mut earlier = World::of(&Constitution { protocol: Some(SHARED_WORK), ..network("abc") });
+    assert!(matches!(earlier.request(&org(b'a'), &announce(&[3])), Err(Refused::ProtocolTooLow { .. })));
 }
 
 #[test]

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use synod_governance::bounded::List;
+use synod_governance::departure::Departure;
 use synod_governance::gate::{Shortfall, Transition};
 use synod_governance::statement::proposed;
-use synod_governance::{Event, ProposalId, Status, Tables, UnchangedTables};
+use synod_governance::{Event, ProposalId, Request, Status, Tables, UnchangedTables};
 use synod_kv::State;
 use synod_types::{LogIndex, NodeId, Time};
 use synod_worker::Reply;
@@ -12,6 +14,19 @@ use synod_worker::Reply;
 use crate::context::Context;
 use crate::governance::error;
 use crate::types::ClientRequest;
+
+/// Why the leader does not order a request yet.
+pub struct Postponed {
+    pub shortfall: Shortfall,
+    /// What the leader must order first.
+    pub first: Option<Request>,
+}
+
+impl From<Shortfall> for Postponed {
+    fn from(shortfall: Shortfall) -> Self {
+        Self { shortfall, first: None }
+    }
+}
 
 /// Checks `request`, which has these `events` and leads to the tables `after`.
 ///
@@ -23,7 +38,7 @@ pub fn check(
     request: &ClientRequest,
     events: &[Event],
     after: &State,
-) -> Result<(), Shortfall> {
+) -> Result<(), Postponed> {
     let before = cx.governance().state();
     let accepted = events.iter().find_map(accepted_proposal);
     if accepted.is_none() && UnchangedTables::between(before, after).nodes() {
@@ -48,16 +63,28 @@ pub fn check(
     };
     transition.check_quorums()?;
     transition.check_adapters(cx.governance().adapters())?;
-    let Some(id) = accepted else { return check_automatic_step(&transition, events) };
-    // No count can follow a proposal that standing rules accept at once, so the last counts must do.
-    let since = if open.is_some() { id } else { 0 };
-    transition.check_counts(cx.id(), since)?;
-    let recent = cx.inventory().counted_since(since);
+    if accepted.is_none() {
+        return Ok(check_automatic_step(&transition, events)?);
+    }
+    let departure = Tables::new(before).departure().expect("governance can decode its own tables");
+    check_announced(&transition, &departure)?;
+    transition.check_counts(cx.id(), departure.seqno)?;
+    let recent = cx.inventory().counted_since(departure.seqno);
     let with_recent_counts = Transition { inventory: &recent, ..transition };
     match with_recent_counts.losses().first() {
-        Some(loss) => Err(*loss),
+        Some(loss) => Err((*loss).into()),
         None => Ok(()),
     }
+}
+
+/// Checks that the last `departure` names all nodes that would lose their payloads.
+fn check_announced(transition: &Transition<'_>, departure: &Departure) -> Result<(), Postponed> {
+    let mut departing = transition.departing();
+    let Some(&node) = departing.iter().find(|node| !departure.nodes.contains(node)) else { return Ok(()) };
+    // Two removals would otherwise undo each other's departure again and again.
+    departing.extend(departure.nodes.iter().filter(|node| transition.before.lists(**node)));
+    let nodes = List::new(departing.into_iter().collect()).expect("all these nodes are listed");
+    Err(Postponed { shortfall: Shortfall::Uncounted { node }, first: Some(Request::AnnounceDeparture(nodes)) })
 }
 
 /// The response to a refused request. Not 409: the same ballot succeeds once nodes have started, or have made their copies.

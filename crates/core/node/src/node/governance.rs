@@ -12,6 +12,7 @@ use crate::governance::settings::record;
 use crate::governance::{
     Governance, admin_record, after, answer, bonds, carry_out, env_after, public_change, refusal, rotates,
 };
+use crate::membership::remainder::Postponed;
 use crate::membership::{key_renewal, protocol, remainder};
 use crate::node::Node;
 use crate::node::layers::{Done, Layer};
@@ -60,7 +61,9 @@ impl Node {
         }
         let service = rotates(before, &tables).then(|| self.cx.log().seals.next_service(parent, &parent.tip.salt));
         let mut change = public_change(before, &tables, service.as_deref());
-        if let Err(shortfall) = remainder::check(now, &self.cx, request, &outcome.events, &tables) {
+        if let Err(Postponed { shortfall, first }) = remainder::check(now, &self.cx, request, &outcome.events, &tables)
+        {
+            self.request_one_of(now, first.as_slice());
             return self.reads.refuse_as_leader(
                 &mut self.cx,
                 &mut self.requests,

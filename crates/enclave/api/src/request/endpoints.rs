@@ -1,10 +1,12 @@
 //! The requests that the node serves itself: attestation, metrics, payloads, certificates, queries and governance.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use serde_json::json;
+use serde_json::{Value, json};
 use synod_companion::payloads::{PayloadQuery, Refusal as PayloadRefusal, read_record};
+use synod_governance::gate::Shortfall;
 use synod_governance::statement::may_propose;
 use synod_ledger::{CertifiedReceipt, RootProof};
 use synod_node::{Query, QueryAnswer};
@@ -184,7 +186,17 @@ impl Exchange {
         {
             return Ok(Response { reply, txid: None });
         }
-        self.answer(AdapterId::GOVERNANCE, self.submit(AdapterId::GOVERNANCE, vec![request], Vec::new()), None).await
+        // The leader refuses a removal until the nodes have counted their payloads. That takes a moment, so clients need not notice.
+        let mut pause = COUNT_PAUSE_MIN;
+        loop {
+            let submission = self.submit(AdapterId::GOVERNANCE, vec![request.clone()], Vec::new());
+            let response = self.answer(AdapterId::GOVERNANCE, submission, None).await?;
+            if pause > COUNT_PAUSE_MAX || !awaits_counts(&response.reply) {
+                return Ok(response);
+            }
+            tokio::time::sleep(pause).await;
+            pause *= 2;
+        }
     }
 
     /// Checks a proposal in the thread pool. Later writes of the connection wait for the result.
@@ -207,3 +219,14 @@ impl Exchange {
         self.permit.as_ref().map_or_else(charge, |permit| Ok(Arc::clone(permit)))
     }
 }
+
+fn awaits_counts(reply: &Reply) -> bool {
+    let has_code = |body: Value| body["error"]["code"] == Shortfall::UNCOUNTED;
+    reply.status == 503 && serde_json::from_slice(&reply.body).is_ok_and(has_code)
+}
+
+/// The first pause before a node submits a removal again: a commit and a count of few payloads take about as long.
+const COUNT_PAUSE_MIN: Duration = Duration::from_millis(50);
+
+/// The last such pause. After 1.5 s in all, the client gets the refusal, and repeats the request itself.
+const COUNT_PAUSE_MAX: Duration = Duration::from_millis(800);

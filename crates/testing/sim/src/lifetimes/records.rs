@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
 use serde_json::{Value, json};
+use synod_companion::OwnCall;
 use synod_crypto::sha256;
-use synod_governance::Tables;
-use synod_types::{ActorId, NodeId, TxId};
+use synod_governance::bounded::List;
+use synod_governance::{Request, Tables};
+use synod_types::{ActorId, AdapterId, Encode, NodeId, TxId};
 
 use super::parties::Parties;
 use crate::adapters::Adapters;
@@ -175,24 +177,40 @@ async fn store_payload(author: User<'_>, holder: ActorId, content: &str) -> Chec
 /// Sends a content to a node, and returns whether that acknowledges it. A node that members may remove takes the steps of the
 /// enclave (`payloads/departure.rs`).
 async fn upload(task: &Task<'_>, node: NodeId, (id, holder): (u64, ActorId), content: &[u8]) -> Checked<bool> {
-    {
+    let departure = {
         let mut world = task.world();
         if !world.is_serving(node) || !world.store_payload(node, id, content)? {
             return Ok(false);
         }
-        let process = world.process(node).expect("it is serving");
-        let leaving = Tables::new(process.node.governance_tables().committed()).leaving_nodes().expect(READABLE);
-        if !leaving.contains(&node) {
-            return Ok(true);
+        let departure = tables_at(&world, node).expect("it is serving").departure().expect(READABLE);
+        if !departure.nodes.contains(&node) {
+            return Ok(believes_to_hold(&world, node, holder));
         }
-        for keeper in nodes_of(&world, holder).into_iter().filter(|keeper| !leaving.contains(keeper)) {
+        for keeper in nodes_of(&world, holder).into_iter().filter(|keeper| !departure.nodes.contains(keeper)) {
             if world.is_serving(keeper) && world.store_payload(keeper, id, content)? {
                 return Ok(true);
             }
         }
-    }
-    task.sleep(COUNT_WAIT).await;
-    Ok(nodes_of(&task.world(), holder).contains(&node))
+        let call = Request::AnnounceDeparture(List::default()).to_bytes().into();
+        world.schedule_own(node, vec![OwnCall { actor: holder, adapter: AdapterId::GOVERNANCE, call }])?;
+        departure
+    };
+    task.sleep(COMMIT_WAIT).await;
+    let world = task.world();
+    let is_superseded = |tables: Tables<'_>| tables.departure().expect(READABLE).seqno > departure.seqno;
+    Ok(tables_at(&world, node).is_some_and(is_superseded) && believes_to_hold(&world, node, holder))
+}
+
+/// The tables that a node has committed, if it runs.
+fn tables_at(world: &World, node: NodeId) -> Option<Tables<'_>> {
+    let process = world.machines[&node].process.as_ref()?;
+    Some(Tables::new(process.node.governance_tables().committed()))
+}
+
+/// Whether its own tables list `node` as one of `holder`.
+fn believes_to_hold(world: &World, node: NodeId, holder: ActorId) -> bool {
+    let entry = tables_at(world, node).and_then(|tables| tables.node(node).expect(READABLE));
+    entry.is_some_and(|entry| entry.owner == holder)
 }
 
 async fn succeed(user: User<'_>, request: &Http) -> Checked<bytes::Bytes> {
@@ -215,8 +233,8 @@ pub fn is_cosigned(world: &World) -> bool {
     world.tables().mode().expect(READABLE).is_cosigned()
 }
 
-/// How long a leaving node waits for its next count of payloads, as in the enclave.
-const COUNT_WAIT: Delay = Delay { min: 3_000_000, max: 3_000_000 };
+/// How long a leaving node waits for the commit of a later departure.
+const COMMIT_WAIT: Delay = Delay { min: 10_000, max: 300_000 };
 
 /// How often an author tries to send a content.
 const UPLOAD_ATTEMPTS: u32 = 5;

@@ -150,8 +150,7 @@ impl World {
             }
             Action::Schedule(calls) => {
                 self.probes.due_calls += calls.len() as u64;
-                let requests = calls.into_iter().map(|call| self.own_request(node, NO_SESSION, call)).collect();
-                self.event(node, synod_node::Event::Requests(requests))?;
+                self.schedule_own(node, calls)?;
             }
             Action::ReportDeposits(terms, deposits) => {
                 self.event(node, synod_node::Event::Deposits(Box::new(terms), deposits))?;
@@ -173,6 +172,12 @@ impl World {
             Action::SetGauge(..) => {}
         }
         Ok(())
+    }
+
+    /// Submits calls that a running node has made itself, and drops their results.
+    pub(crate) fn schedule_own(&mut self, node: NodeId, calls: Vec<OwnCall>) -> Checked {
+        let requests = calls.into_iter().map(|call| self.own_request(node, NO_SESSION, call)).collect();
+        self.event(node, synod_node::Event::Requests(requests))
     }
 
     fn own_request(&mut self, node: NodeId, token: u64, OwnCall { actor, adapter, call }: OwnCall) -> ClientRequest {
