@@ -12,11 +12,11 @@
 
 use synod_kv::Map;
 use synod_types::NodeId;
+use synod_types::limits::NODES_MAX;
 
 use crate::context::Work;
 use crate::format::bounded::List;
 use crate::format::macros::record;
-use crate::limits::NODES_MAX;
 use crate::protocol::LIFETIMES;
 use crate::refused::Refused;
 use crate::tables::{Read, Tables};

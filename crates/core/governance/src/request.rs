@@ -2,13 +2,14 @@
 
 use synod_crypto::SIGNATURE_SIZE;
 use synod_types::NodeId;
+use synod_types::limits::NODES_MAX;
 
 use crate::entries::{Deposit, EncodedProof};
 use crate::format::bounded::{Blob, List};
 use crate::format::macros::{record, tagged};
 use crate::lease::Renewal;
 use crate::limits::{
-    APPROVALS_MAX, CERTIFICATE_BYTES_MAX, CHAIN_CERTIFICATES_MAX, CRL_BYTES_MAX, EVIDENCE_BYTES_MAX, NODES_MAX,
+    APPROVALS_MAX, CERTIFICATE_BYTES_MAX, CHAIN_CERTIFICATES_MAX, CRL_BYTES_MAX, EVIDENCE_BYTES_MAX,
     STATEMENT_BYTES_MAX,
 };
 use crate::tables::PublicKeyDer;

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use synod_kv::{Map, State, Tx};
+use synod_types::codec::field::Text;
 use synod_types::{AdapterId, encode_fields};
 
 use crate::{ActorFacts, Adapter, AdapterKit, CallContext, Frontend, Plan, Reply, Request, SetupError};

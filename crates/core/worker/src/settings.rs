@@ -7,6 +7,7 @@
 
 use bytes::Bytes;
 use synod_kv::{EntryRefused, Lookup, Map, State, Tx, WriteSet};
+use synod_types::codec::field::{SharedBlob, Text};
 use synod_types::{AdapterId, Decode, DecodeError, Decoder, Encode, Encoder, Seqno, encode_fields, limits};
 
 use crate::block::CALL_BYTES_MAX;

@@ -15,8 +15,8 @@ use crate::settings::Delivery;
 use crate::slot::Slot;
 use crate::usage::{Payers, Usage};
 use crate::{
-    AdapterKit, AdapterSettings, Apply, BlockEnv, Call, Committed, Configure, DecidedSettings, Execute, Executed,
-    Outcome, Provenance, Reader, SetupError, Speculations, ToWorker, WorkerSnapshot, settings,
+    AdapterKit, AdapterSettings, Apply, BlockEnv, Call, Committed, Configure, Execute, Executed, Outcome, Provenance,
+    Reader, SetupError, Speculations, ToWorker, WorkerSnapshot, settings,
 };
 
 /// Holds the adapters and their maps.

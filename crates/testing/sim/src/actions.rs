@@ -127,6 +127,7 @@ impl World {
                 if let Some(process) = self.process(node) {
                     process.offer.last = governed.committed.0;
                 }
+                self.start_added_companions(node);
                 self.tables_reported(node, governed.txid, &governed.state)?;
             }
             Action::Stop { reason } => self.stopped(node, reason)?,

@@ -17,6 +17,8 @@ pub enum Adapters {
     All,
     /// The same without `bitcoin`, so that members can switch co-signatures off.
     AllButCustody,
+    /// Only the log, but the program has the others, so that members can add them.
+    LogAtFirst,
 }
 
 /// The Ethereum instance.
@@ -38,7 +40,7 @@ impl Adapters {
     /// The kits, in the order of their IDs. Each call makes new ones, so that nodes share no cache.
     pub fn kits(self) -> Vec<AdapterKit> {
         match self {
-            Self::Log => vec![fragile::kit()],
+            Self::Log | Self::LogAtFirst => vec![fragile::kit()],
             Self::All => vec![
                 fragile::kit(),
                 synod_evm::kit(),
@@ -51,11 +53,19 @@ impl Adapters {
         }
     }
 
+    /// The kits of the whole program if members can add any, and otherwise none.
+    pub fn addable(self) -> Vec<AdapterKit> {
+        match self {
+            Self::Log | Self::All => Vec::new(),
+            Self::AllButCustody | Self::LogAtFirst => Self::All.kits(),
+        }
+    }
+
     /// The kits of the companions.
     pub fn companions(self) -> Vec<CompanionKit> {
         match self {
             Self::Log => Vec::new(),
-            Self::All | Self::AllButCustody => {
+            Self::All | Self::AllButCustody | Self::LogAtFirst => {
                 [&BUILT_IN[..], &[synod_payloads::COMPANIONS, synod_bitcoin::COMPANIONS]].concat()
             }
         }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use synod_companion::{Identity, Ticket};
 use synod_crypto::{LedgerKeys, NodeKey};
+use synod_governance::gate::Holding;
 use synod_kv::DiskMaps;
 use synod_ledger::SealedBlock;
 use synod_lsm::{ManifestRefused, Snapshots, Store};
@@ -100,6 +101,8 @@ pub struct Process {
     reexecutor: Reexecutor,
     /// Its companions.
     pub(crate) companions: Vec<Hosted>,
+    /// What the last companions have started with.
+    pub(crate) identity: Identity,
     /// When it has started: the origin of the companions' clock.
     pub started_at: Instant,
     /// Whether its companions were last told that it leads.
@@ -357,22 +360,27 @@ impl Machine {
         }
         let mut actions: Vec<_> = std::iter::from_fn(|| start.poll_action()).collect();
         let mut node = start.finish(self.last_shown, disk.vote().map(Untrusted::new))?;
+        let program = consortium.adapters.addable();
+        if !program.is_empty() {
+            node.handle(self.last_shown, Event::Holding(Holding::adapters(program.iter().map(|kit| kit.name))));
+        }
         actions.extend(std::iter::from_fn(|| node.poll_action()));
         let kits = consortium.adapters.kits();
-        let worker = Worker::new(&kits);
+        let worker = Worker::with_program(&kits, &program);
         let identity = Identity {
             network: consortium.network,
             node: self.id,
             key: self.key.clone(),
-            adapters: kits.iter().map(|kit| kit.name.to_owned()).collect(),
+            adapters: node.governance_tables().adapters().to_vec(),
             stores_payloads: true,
         };
         let process = Process {
             node,
             reader: worker.reader(),
             worker,
-            reexecutor: Reexecutor::new(&kits),
+            reexecutor: Reexecutor::with_program(&kits, &program),
             companions: Hosted::start_all(&consortium.adapters.companions(), &identity),
+            identity,
             started_at: now,
             leads: false,
             block_time: Time(0),

@@ -26,6 +26,7 @@ struct Options {
     /// Those of each lifetime, in place of the drawn ones.
     operations: Option<Vec<Operation>>,
     shrinks: bool,
+    prints_plans: bool,
 }
 
 /// Runs a seed, and prints its events if asked to.
@@ -33,13 +34,14 @@ type Simulate = fn(u64, bool) -> Result<Report, Failure>;
 
 const USAGE: &str = "\
 usage: synod-sim [--seed N] [--count N] [--log] [--liars | --cosigned | --quorums | --relays | --upgrade | --product]
-       synod-sim [--seed N] [--count N] [--log] --lifetimes [--operations NAME[:PICK],...] [--no-shrink]
+       synod-sim [--seed N] [--count N] [--log] --lifetimes [--operations NAME[:PICK],...] [--no-shrink] [--plan]
 
 --seed N      the first seed; 0 by default
 --count N     the number of seeds; 1 by default
 --log         print each event
 --operations  carry out these operations in place of the drawn ones. PICK selects a node or an organisation; 0 is the oldest
---no-shrink   do not search for the fewest operations that cause a failure";
+--no-shrink   do not search for the fewest operations that cause a failure
+--plan        print each lifetime as a line of JSON, and run none";
 
 /// How many failures end a run: the first few are enough.
 const FAILURES_MAX: u64 = 10;
@@ -56,10 +58,15 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
+    let seeds = options.seed..options.seed.saturating_add(options.count);
+    if options.prints_plans {
+        seeds.for_each(|seed| say!("{}", lifetime(seed, &options).plan()));
+        return ExitCode::SUCCESS;
+    }
     let mut coverage = Coverage::new();
     let mut total = Probes::default();
     let (mut slowest, mut failures) = (0, 0);
-    for seed in options.seed..options.seed.saturating_add(options.count) {
+    for seed in seeds {
         let result = match options.run {
             Some(run) => run(seed, options.log).inspect_err(|failure| say!("{failure}")),
             None => live(seed, &options, &mut coverage),
@@ -90,8 +97,7 @@ fn main() -> ExitCode {
 
 /// Runs a lifetime. After a failure, prints it with the fewest operations that cause it.
 fn live(seed: u64, options: &Options, total: &mut Coverage) -> Result<Report, Failure> {
-    let lifetime =
-        options.operations.clone().map_or_else(|| Lifetime::draw(seed), |operations| Lifetime { seed, operations });
+    let lifetime = lifetime(seed, options);
     let (report, coverage) = lifetime.run(options.log).inspect_err(|failure| {
         say!("{failure}");
         if options.shrinks && options.operations.is_none() && !options.log {
@@ -103,6 +109,10 @@ fn live(seed: u64, options: &Options, total: &mut Coverage) -> Result<Report, Fa
     Ok(report)
 }
 
+fn lifetime(seed: u64, options: &Options) -> Lifetime {
+    options.operations.clone().map_or_else(|| Lifetime::draw(seed), |operations| Lifetime { seed, operations })
+}
+
 fn print_coverage(coverage: &Coverage) {
     say!("{:24}{}", "", MODES.map(|mode| format!("{mode:>11}")).concat());
     for kind in Kind::all() {
@@ -112,7 +122,15 @@ fn print_coverage(coverage: &Coverage) {
 }
 
 fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String> {
-    let mut options = Options { seed: 0, count: 1, log: false, run: Some(simulate), operations: None, shrinks: true };
+    let mut options = Options {
+        seed: 0,
+        count: 1,
+        log: false,
+        run: Some(simulate),
+        operations: None,
+        shrinks: true,
+        prints_plans: false,
+    };
     let mut kinds: Vec<Option<Simulate>> = Vec::new();
     while let Some(argument) = arguments.next() {
         let mut value = || arguments.next().ok_or_else(|| format!("{argument} needs a value"));
@@ -131,6 +149,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
             "--operations" => {
                 options.operations = Some(value()?.split_terminator(',').map(str::parse).collect::<Result<_, _>>()?);
             }
+            "--plan" => options.prints_plans = true,
             "--no-shrink" => options.shrinks = false,
             _ => return Err(format!("there is no option {argument}")),
         }
@@ -142,6 +161,9 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
     }
     if options.operations.is_some() && options.run.is_some() {
         return Err("--operations needs --lifetimes".into());
+    }
+    if options.prints_plans && options.run.is_some() {
+        return Err("--plan needs --lifetimes".into());
     }
     Ok(options)
 }

@@ -122,7 +122,7 @@ pub fn simulate_swarm(seed: u64, swarm: Swarm, prints: bool) -> Result<Report, F
     let served = match adapters {
         Adapters::Log => world.borrow_mut().run_until(faults_last),
         Adapters::All => applications::run(seed, &world),
-        Adapters::AllButCustody => unreachable!("only lifetimes have these adapters"),
+        Adapters::AllButCustody | Adapters::LogAtFirst => unreachable!("only lifetimes have these adapters"),
     };
     let mut world = world.into_inner();
     let outlasts_timeouts = seed.is_multiple_of(TIMEOUTS_OUTLASTED_EVERY) && !has_liar;

@@ -61,7 +61,8 @@ Other actions, with their keys:
   resume_network       after, root: as `synod node status` prints them
   set_blocks, set_epochs: value
   set_adapter          name, and settings or settings_file: the whole document;
-                       `synod constitution show --adapter NAME` prints the one in force
+                       `synod constitution show --adapter NAME` prints the one in force.
+                       A new name adds that adapter, under the policy of approve_code too
   grant_auditor        name, certificate, part: \"application\", \"administration\" or \"both\"
   revoke_auditor       key: the id that `synod identity show` prints of the auditor's certificate
   set_tee_rule         platform, value: { allowed, tcb_min, tcb_statuses, advisories_denied }

@@ -4,6 +4,7 @@
 
 mod accountability;
 mod actions;
+mod added_adapters;
 mod attestation;
 mod bonds;
 mod cost;

@@ -19,7 +19,7 @@ use crate::types::ClientRequest;
 pub struct Postponed {
     pub shortfall: Shortfall,
     /// What the leader must order first.
-    pub first: Option<Request>,
+    pub first: Option<Box<Request>>,
 }
 
 impl From<Shortfall> for Postponed {
@@ -84,7 +84,10 @@ fn check_announced(transition: &Transition<'_>, departure: &Departure) -> Result
     // Two removals would otherwise undo each other's departure again and again.
     departing.extend(departure.nodes.iter().filter(|node| transition.before.lists(**node)));
     let nodes = List::new(departing.into_iter().collect()).expect("all these nodes are listed");
-    Err(Postponed { shortfall: Shortfall::Uncounted { node }, first: Some(Request::AnnounceDeparture(nodes)) })
+    Err(Postponed {
+        shortfall: Shortfall::Uncounted { node },
+        first: Some(Box::new(Request::AnnounceDeparture(nodes))),
+    })
 }
 
 /// The response to a refused request. Not 409: the same ballot succeeds once nodes have started, or have made their copies.

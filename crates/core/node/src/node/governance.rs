@@ -63,7 +63,9 @@ impl Node {
         let mut change = public_change(before, &tables, service.as_deref());
         if let Err(Postponed { shortfall, first }) = remainder::check(now, &self.cx, request, &outcome.events, &tables)
         {
-            self.request_one_of(now, first.as_slice());
+            if let Some(first) = first {
+                self.request_one_of(now, &[*first]);
+            }
             return self.reads.refuse_as_leader(
                 &mut self.cx,
                 &mut self.requests,

@@ -3,8 +3,10 @@
 
 #![expect(clippy::unwrap_used, reason = "a test stops at what it does not expect")]
 
+mod added_adapters;
 mod clocks;
 mod cosigning;
+mod departures;
 mod disk_space;
 mod drift;
 mod epochs;

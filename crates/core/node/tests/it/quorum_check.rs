@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use synod_governance::bounded::{List, Name};
 use synod_governance::entries::{NodeGroup, QuorumSettings};
-use synod_governance::gate::{Holding, PayloadCopies, PayloadDuties, PayloadGroup};
-use synod_governance::protocol::{LIFETIMES, WIDE_AREA};
+use synod_governance::protocol::WIDE_AREA;
 use synod_governance::{Action, SetProtocol, SetQuorums};
 use synod_node::{Answer, Event, Refusal, StopReason};
-use synod_types::{Digest, NodeId, View};
+use synod_types::{NodeId, View};
 
 use crate::harness::{Cluster, put};
 use crate::membership::{
@@ -189,31 +188,4 @@ fn a_second_group_needs_a_current_voter() {
     run_until_voter(&mut cluster, NodeId(4));
     let answer = cluster.govern(leader, founder.id(), 51, ballot);
     assert!(body(&answer).1.contains("Accepted"), "{answer:?}");
-}
-
-#[test]
-fn a_removal_waits_until_another_node_has_the_payloads() {
-    let mut cluster = Cluster::with_constitution(3, |constitution| constitution.protocol = Some(LIFETIMES));
-    let leader = cluster.run_until_leader();
-    let [old, new] = others(&cluster, &[leader])[..] else { panic!("three nodes") };
-    let groups = vec![PayloadGroup { holders: Digest([1; 32]), gaps: None }];
-    let report = |cluster: &mut Cluster, node: NodeId, holding: Holding| {
-        cluster.event(node, Event::Holding(holding));
-        cluster.run_for(Duration::from_millis(200));
-    };
-    let count = |proposal: u64| Holding::Payloads(PayloadCopies { proposal, groups: groups.clone() });
-    let duties = |proposal: u64| Holding::Duties(PayloadDuties { proposal, groups: [(old, groups.clone())].into() });
-    report(&mut cluster, leader, duties(0));
-    propose(&mut cluster, leader, 50, vec![removal(old)]);
-    let founder = founder_of(&cluster);
-    let ballot = founder.accept_last(&cluster, leader);
-    let vote = |cluster: &mut Cluster| body(&cluster.govern(leader, founder.id(), 51, ballot.clone())).1;
-    assert!(vote(&mut cluster).contains(&format!("node {leader} has not yet reported")));
-    // The old node never counts.
-    report(&mut cluster, leader, duties(1));
-    assert!(vote(&mut cluster).contains("no remaining node that runs has a copy"));
-    report(&mut cluster, new, count(0));
-    assert!(vote(&mut cluster).contains(&format!("node {new} has not yet reported")));
-    report(&mut cluster, new, count(1));
-    assert!(vote(&mut cluster).contains("Accepted"));
 }

@@ -1,6 +1,7 @@
 //! The worker's messages, with a scripted adapter.
 
 mod abridged;
+mod added_adapters;
 mod blocks;
 mod common;
 mod messages;

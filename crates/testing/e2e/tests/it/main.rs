@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
 mod accountability;
+mod added_adapters;
 mod attestation;
 mod auditors;
 mod backup;

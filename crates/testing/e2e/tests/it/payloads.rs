@@ -150,3 +150,26 @@ fn a_write_is_answered_only_if_each_holder_has_synced_it() {
     assert_eq!(client.put(&path, "content").unwrap().status, 200);
     assert!(file(&sandbox.nodes[1], id).exists());
 }
+
+#[test]
+fn a_standing_rule_removes_no_last_copy() {
+    let sandbox = Sandbox::start();
+    let leaving = &sandbox.nodes[2];
+    sandbox.decide("action = 'set_auto_vote'\nkind = 'remove_node'\nvalue = { require = ['owner_is_proposer'] }");
+    fs::write(sandbox.dir.join("rule.toml"), "kinds = ['remove_node']\ncondition = { is = 'owner_is_proposer' }").unwrap();
+    shell(&sandbox, "for n in 1 2; do synod rule set rule.toml --identity members/member-$n || exit; done").succeeded();
+    fs::write(sandbox.dir.join("leave.toml"), "[[action]]\naction = 'remove_node'\nnode = 3").unwrap();
+    let leave = || shell(&sandbox, "synod proposal submit leave.toml --identity members/member-3 --json");
+    let delete = |id: u64| shell(&sandbox, &format!("synod payload delete {id}")).succeeded();
+
+    let first = put(&sandbox, &[leaving], b"just before the proposal");
+    let refused = leave();
+    assert!(refused.status != 0 && refused.stderr.contains("LossNotAccepted"), "{refused:?}");
+    // The refused removal has left its departure, which the node must supersede.
+    let second = put(&sandbox, &[leaving], b"while the node is departing");
+    assert!(file(leaving, first).exists() && file(leaving, second).exists());
+
+    delete(first);
+    delete(second);
+    assert_eq!(leave().succeeded().json()["status"], "Accepted");
+}

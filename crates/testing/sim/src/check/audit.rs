@@ -161,7 +161,7 @@ struct Replay<'a> {
 
 impl<'a> Replay<'a> {
     fn new(audit: &'a Audit<'a>, services: &'a Services, keys: LedgerKeys) -> Self {
-        let worker = Worker::new(&audit.consortium.adapters.kits());
+        let worker = Worker::with_program(&audit.consortium.adapters.kits(), &audit.consortium.adapters.addable());
         let mut observations: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (place, observation) in audit.history.observations.iter().enumerate() {
             observations.entry(observation.seqno).or_default().push(place);

@@ -14,6 +14,7 @@
 //! cargo run -p synod-sim -- --lifetimes --seed 7 --operations backup,recover
 //! ```
 
+mod adapters;
 mod checks;
 mod nodes;
 mod operation;
@@ -29,10 +30,15 @@ mod votes;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
+use serde_json::{Value, json};
+use synod_governance::Tables;
+
 use self::operator::{Operator, Shared, write_all_the_while};
 use crate::adapters::Adapters;
 use crate::check::Checked;
 use crate::clock::Instant;
+use crate::consortium::Consortium;
+use crate::governor::READABLE;
 use crate::prng::Prng;
 use crate::report::{Failure, Report};
 use crate::swarm::{Delay, RuleSet, Swarm, Workload};
@@ -50,7 +56,8 @@ pub struct Lifetime {
     pub operations: Vec<Operation>,
 }
 
-/// How often each kind of operation was carried out while each mode held.
+/// How often each kind of operation was carried out while each mode held. The released protocol must refuse a new adapter, so
+/// there the refusals count.
 pub type Coverage = BTreeMap<(Kind, &'static str), u64>;
 
 /// The modes in a [`Coverage`]. Several may hold at once.
@@ -79,6 +86,25 @@ impl Lifetime {
             }
             Err(violation) => Err(Failure { seed: self.seed, at: world.now(), option: " --lifetimes", violation }),
         }
+    }
+
+    /// The founding and the operations, for `crates/testing/lifetimes/run`, which plays them with real processes.
+    pub fn plan(&self) -> Value {
+        let swarm = founding(self.seed);
+        let consortium = Consortium::with_adapters(swarm.nodes, swarm.rules, swarm.adapters);
+        let tables = Tables::new(&consortium.tables);
+        let mode = tables.mode().expect(READABLE);
+        json!({
+            "seed": self.seed,
+            "nodes": swarm.nodes,
+            "protocol": mode.protocol(),
+            "cosigning": mode.is_cosigned(),
+            "signed_requests": mode.requires_signatures(),
+            "speculation": swarm.rules == RuleSet::Speculated,
+            "snapshots": swarm.snapshot_interval.is_some(),
+            "adapters": tables.adapter_names().expect(READABLE),
+            "operations": Vec::from_iter(self.operations.iter().map(Operation::to_string)),
+        })
     }
 
     /// A lifetime with as few of these operations as it takes to violate the same claim.
@@ -114,7 +140,7 @@ fn founding(seed: u64) -> Swarm {
     let drawn = Swarm::draw(seed);
     Swarm {
         rules,
-        adapters: *prng.pick(&[Adapters::Log, Adapters::All, Adapters::AllButCustody, Adapters::AllButCustody]),
+        adapters: *prng.pick(&[Adapters::LogAtFirst, Adapters::All, Adapters::AllButCustody, Adapters::LogAtFirst]),
         workload: Workload { clients: 0, ..Workload::none() },
         payload_copy: *prng.pick(&[Delay::QUICK, Delay { min: 500_000, max: 5_000_000 }]),
         reports_protocols: true,

@@ -62,6 +62,8 @@ kinds! {
     ToggleLeases "toggle-leases" 2,
     /// Raise the protocol number to the latest one.
     RaiseProtocol "raise-protocol" 2,
+    /// Add an adapter that the network lacks.
+    AddAdapter "add-adapter" 2,
     /// Copy the ledger.
     Backup "backup" 2,
     /// Lose all nodes and one share key, continue the last backup, and add nodes again.

@@ -2,18 +2,15 @@
 
 use std::cell::{Cell, RefCell};
 
-use synod_governance::bounded::{Name, TextBlob};
-use synod_governance::entries::AdapterEntry;
 use synod_governance::protocol::LATEST;
 use synod_governance::{Action, RotateServiceIdentity, SetCosigning, SetLease, SetProtocol, SetSignedRequests};
 use synod_types::NodeId;
 
 use super::operation::{Kind, Operation};
 use super::parties::Parties;
-use super::records::Record;
+use super::records::{Record, has_adapter};
 use super::recovery::Backup;
 use super::{Coverage, MODES};
-use crate::adapters::{self, Adapters};
 use crate::check::{Checked, Violation, violated};
 use crate::clock::Instant;
 use crate::consortium::Consortium;
@@ -159,6 +156,7 @@ impl<'t> Operator<'t> {
             }
             Kind::RaiseProtocol if mode.protocol() == LATEST => Ok(Outcome::Skipped),
             Kind::RaiseProtocol => self.raise_protocol().await,
+            Kind::AddAdapter => self.add_adapter(operation).await,
             Kind::Backup => {
                 self.back_up().await;
                 Ok(Outcome::Done)
@@ -170,11 +168,8 @@ impl<'t> Operator<'t> {
     /// The changelog asks members to vote for `unique_ids` afterwards.
     async fn raise_protocol(&self) -> Checked<Outcome> {
         self.decide_or_fail(vec![Action::SetProtocol(SetProtocol { number: LATEST })]).await?;
-        if self.task.world().swarm.adapters != Adapters::Log {
-            let name = Name::new(synod_payloads::NAME).expect("a name");
-            let settings = adapters::settings(synod_payloads::NAME, LATEST, &[]).into_bytes();
-            let settings = TextBlob::new(settings).expect("they are short");
-            self.decide_or_fail(vec![Action::SetAdapter(AdapterEntry { name, settings })]).await?;
+        if has_adapter(&self.task.world(), synod_payloads::NAME) {
+            self.decide_or_fail(vec![self.set_adapter(synod_payloads::NAME)?]).await?;
         }
         Ok(Outcome::Done)
     }

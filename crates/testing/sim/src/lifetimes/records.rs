@@ -11,7 +11,6 @@ use synod_governance::{Request, Tables};
 use synod_types::{ActorId, AdapterId, Encode, NodeId, TxId};
 
 use super::parties::Parties;
-use crate::adapters::Adapters;
 use crate::applications::ethereum::{self, Wallet};
 use crate::check::secrecy::MARKER;
 use crate::check::{Checked, violated};
@@ -53,11 +52,14 @@ impl Record {
         let other_id = parties.current[&other].user(task)?.actor.id;
         let content = format!("{MARKER} record {number}");
         let was_cosigned = is_cosigned(&task.world());
-        let kind = if task.world().swarm.adapters != Adapters::Log { task.prng().below(4) } else { 0 };
+        let kind = task.prng().below(4);
+        let has = |adapter: &str| has_adapter(&task.world(), adapter);
         let mut readers = BTreeSet::from([author, other]);
         let place = match kind {
-            1 | 2 if !nodes_of(&task.world(), other_id).is_empty() => store_payload(user, other_id, &content).await?,
-            3 => {
+            1 | 2 if has(synod_payloads::NAME) && !nodes_of(&task.world(), other_id).is_empty() => {
+                store_payload(user, other_id, &content).await?
+            }
+            3 if has(synod_evm::NAME) => {
                 readers = BTreeSet::from([author]);
                 let receipt = Wallet::new(user).send(Address::repeat_byte(0xaa), content.clone().into_bytes()).await?;
                 Place::Transaction(receipt.0["transactionHash"].clone())
@@ -91,6 +93,15 @@ impl Record {
     pub async fn check_lost(&self, task: &Task<'_>, parties: &Parties) -> Checked {
         if task.world().truth.view_of(self.txid.seqno) == Some(self.txid.view) {
             return violated("no ID names two things", format!("{} names another transaction", self.txid));
+        }
+        let adapter = match self.place {
+            Place::Message { .. } => synod_log::NAME,
+            Place::Payload { .. } => synod_payloads::NAME,
+            Place::Transaction(_) => synod_evm::NAME,
+        };
+        // The recovery may have lost the adapter too.
+        if !has_adapter(&task.world(), adapter) {
+            return Ok(());
         }
         for party in parties.current.values() {
             if self.is_found_by(party.user(task)?).await? {
@@ -227,6 +238,10 @@ pub fn nodes_of(world: &World, owner: ActorId) -> Vec<NodeId> {
     let mut nodes = world.tables().nodes().expect(READABLE);
     nodes.retain(|_, entry| entry.owner == owner);
     nodes.into_keys().collect()
+}
+
+pub fn has_adapter(world: &World, name: &str) -> bool {
+    world.tables().has_adapter(name).expect(READABLE)
 }
 
 pub fn is_cosigned(world: &World) -> bool {

@@ -3,20 +3,22 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
+use synod_governance::protocol::LIFETIMES;
 use synod_governance::{Action, RemoveNode, ReplaceNode, SetCosigning};
 use synod_types::NodeId;
 
 use super::nodes::{are_enough, voters};
-use super::records::{copies, is_cosigned};
-use crate::adapters::Adapters;
+use super::records::{copies, has_adapter, is_cosigned};
+use crate::governor::READABLE;
 use crate::world::World;
 
-/// What a proposal would do to the nodes.
+/// What a proposal would do.
 #[derive(Default)]
 struct Change {
     removed: BTreeSet<NodeId>,
     rekeyed: BTreeSet<NodeId>,
     cosigning: Option<bool>,
+    adapter: Option<String>,
 }
 
 /// Whether the `refusal` of a proposal with these `actions` names only causes that hold.
@@ -37,6 +39,7 @@ impl Change {
                 Action::RemoveNode(RemoveNode { node }) => change.removed.extend([node]),
                 Action::ReplaceNode(ReplaceNode { node, .. }) => change.rekeyed.extend([node]),
                 Action::SetCosigning(SetCosigning { value }) => change.cosigning = *value,
+                Action::SetAdapter(set) => change.adapter = Some(set.name.as_str().to_owned()),
                 _ => {}
             }
         }
@@ -48,7 +51,9 @@ impl Change {
         let remaining = &before - &self.removed;
         let unchanged = &remaining - &self.rekeyed;
         match code {
-            "CustodyNeedsCosigning" => self.cosigning == Some(false) && world.swarm.adapters == Adapters::All,
+            "CustodyNeedsCosigning" if self.adapter.as_deref() == Some(synod_bitcoin::NAME) => !is_cosigned(world),
+            "CustodyNeedsCosigning" => self.cosigning == Some(false) && has_adapter(world, synod_bitcoin::NAME),
+            "NoSuchAdapter" => self.adapter.is_some() && world.tables().protocol().expect(READABLE) < LIFETIMES,
             "NoVoter" | "NodeCount" => remaining.is_empty(),
             "TooFewNodesStay" => 2 * unchanged.len() <= remaining.len() || 2 * unchanged.len() < before.len(),
             "TooFewNodesAnswer" => {

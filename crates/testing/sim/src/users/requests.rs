@@ -73,6 +73,11 @@ impl User<'_> {
         let mut first_sent_at = self.task.world().now;
         loop {
             let connection = self.connect().await;
+            // Members have just added the adapter, and this node does not serve it yet.
+            if connection.reader.find(http.adapter).is_none() {
+                self.task.sleep(RETRY_PAUSE).await;
+                continue;
+            }
             let (path, query) = http.target.split_once('?').unwrap_or((&http.target, ""));
             let request = Request { method: http.method, path, query, body: &http.body, now: connection.time };
             let (calls, then) = match caught(connection.node, || connection.frontend(http).plan(&self.actor, &request))?

@@ -29,6 +29,20 @@ impl World {
         }
     }
 
+    /// Starts the companions of the adapters that members have added.
+    pub(super) fn start_added_companions(&mut self, node: NodeId) {
+        let mut kits = self.swarm.adapters.companions();
+        let Some(process) = self.process(node) else { return };
+        let adapters = process.node.governance_tables().adapters();
+        if adapters.len() == process.identity.adapters.len() {
+            return;
+        }
+        process.identity.adapters = adapters.to_vec();
+        kits.retain(|kit| process.companions.iter().all(|hosted| hosted.kit.name != kit.name));
+        process.companions.extend(Hosted::start_all(&kits, &process.identity));
+        self.announce_role(node);
+    }
+
     /// Tells all companions of a node of a commit, at a bounded rate.
     pub(super) fn announce_commit(&mut self, node: NodeId) {
         for place in self.companion_places(node) {
@@ -220,7 +234,7 @@ impl World {
     /// Answers a query on the committed state of a running node.
     fn answer_query(&self, node: NodeId, query: &Query) -> Checked<Bytes> {
         let process = self.machines[&node].process.as_ref().expect("only running nodes get queries");
-        let mut kits = process.companions.iter().map(|hosted| hosted.kit);
+        let mut kits = self.swarm.adapters.companions().into_iter();
         let kit = kits.find(|kit| kit.name == query.kit).expect("queries are for the kits of this program");
         match caught(node, || (kit.answer)(&process.reader, &process.reader.latest().state, &query.bytes))? {
             Ok(answer) => Ok(answer.into()),
