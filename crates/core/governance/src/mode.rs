@@ -60,6 +60,11 @@ impl Mode {
         self.is_cosigned && self.protocol >= LIFETIMES
     }
 
+    /// Whether new nodes can ask the co-signers to certify a snapshot.
+    pub const fn certifies_snapshots(self) -> bool {
+        self.is_cosigned() && self.protocol >= LIFETIMES
+    }
+
     /// Whether all nodes can decode the announcement of a node's [copies](crate::gate::Copies).
     pub const fn announces_copies(self) -> bool {
         self.protocol >= LIFETIMES

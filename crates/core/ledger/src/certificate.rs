@@ -111,6 +111,18 @@ impl Cosigners {
         statement.by == self.digest && self.key(node).is_some_and(is_valid)
     }
 
+    /// Whether these are the voters with the digest `trusted`, or certified `handovers` lead from those to these.
+    pub fn descend_from(&self, trusted: Digest, handovers: &[Handover]) -> bool {
+        // Handovers before the trusted voters are skipped, and so are those after a gap.
+        let mut current = trusted;
+        for Handover { from, certificate } in handovers {
+            if current != self.digest && from.digest == current && from.have_certified(certificate) {
+                current = certificate.statement.next.unwrap_or(current);
+            }
+        }
+        current == self.digest
+    }
+
     /// Whether all co-signatures of `certificate` are valid, and are enough.
     pub fn have_certified(&self, Certificate { statement, signatures }: &Certificate) -> bool {
         signatures.is_sorted_by(|a, b| a.0 < b.0)

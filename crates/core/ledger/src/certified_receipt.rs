@@ -90,14 +90,11 @@ impl RootProof {
         if !self.cosigners.have_certified(&self.certificate) {
             return Err(CertificateRefused::TooFewSignatures);
         }
-        // Handovers before the trusted voters are skipped, and so are those after a gap.
-        let mut current = trusted;
-        for Handover { from, certificate } in &self.handovers {
-            if current != self.cosigners.digest() && from.digest() == current && from.have_certified(certificate) {
-                current = certificate.statement.next.unwrap_or(current);
-            }
+        if self.cosigners.descend_from(trusted, &self.handovers) {
+            Ok(())
+        } else {
+            Err(CertificateRefused::OtherVoters)
         }
-        if current == self.cosigners.digest() { Ok(()) } else { Err(CertificateRefused::OtherVoters) }
     }
 }
 

@@ -219,6 +219,11 @@ impl Writer {
         self.ranges.last().map(|range| &range.last[..])
     }
 
+    /// The number of maps so far.
+    pub const fn maps(&self) -> usize {
+        self.ranges.len()
+    }
+
     /// Adds an entry. Keys must be ascending. Returns whether it has written to disk.
     pub fn add(&mut self, key: &[u8], value: &[u8]) -> io::Result<bool> {
         self.extend_ranges(key);

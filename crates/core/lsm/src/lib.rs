@@ -11,8 +11,10 @@
 mod copy;
 mod file;
 mod files;
+mod sequence;
 mod store;
 
 pub use copy::{CopyPart, FilesCopy};
 pub use files::{CACHE_BYTES, SortedFiles};
+pub use sequence::{SequenceWriter, read_sequence};
 pub use store::{Latest, ManifestRefused, Snapshots, Store};

@@ -82,7 +82,7 @@ pub enum ManifestRefused {
 const FILES_PER_LEVEL: usize = 4;
 
 /// Files of the last level are not merged: that would take too much time and space. They have some 30 GB.
-const LEVELS_MAX: u8 = 5;
+pub(crate) const LEVELS_MAX: u8 = 5;
 
 impl Store {
     /// Continues with the files of a manifest; without any if it is empty. `seed` must be random.
@@ -255,7 +255,7 @@ fn check_numbers(numbers: Vec<u64>) -> Result<BTreeSet<u64>, io::Error> {
     if is_last { Err(io::ErrorKind::InvalidData.into()) } else { Ok(numbers.into_iter().collect()) }
 }
 
-fn read(manifest: &[u8]) -> Result<Vec<Arc<SortedFile>>, DecodeError> {
+pub(crate) fn read(manifest: &[u8]) -> Result<Vec<Arc<SortedFile>>, DecodeError> {
     if manifest.is_empty() {
         return Ok(Vec::new());
     }

@@ -159,7 +159,7 @@ pub enum Action {
         committed: (LogIndex, Digest),
         /// Whether this node's state is the same.
         is_equal: bool,
-        /// Whether new nodes would accept the snapshot, if it is equal.
+        /// Whether new nodes would accept the snapshot on the word of this node. Otherwise, co-signers must certify it.
         may_be_copied: bool,
     },
     /// The node continues from a snapshot. This stands for all earlier reports.

@@ -87,8 +87,8 @@ pub use requests::inbox::{
 pub use requests::signatures::method_name;
 pub use requests::table::WINDOW as REQUEST_ID_WINDOW;
 pub use snapshot::{
-    MapsEnd, MapsSink, MapsSource, PublicState, ReceivedState, Snapshot, SnapshotCopy, SnapshotRefused, open_snapshot,
-    public_state,
+    CopyDigest, Export, MapsEnd, MapsSink, MapsSource, NoCosigners, PublicState, ReceivedState, Snapshot, SnapshotCopy,
+    SnapshotRefused, TrustAnchor, open_snapshot, public_state,
 };
 #[cfg(feature = "adversary")]
 pub use types::Lie;

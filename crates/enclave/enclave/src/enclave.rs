@@ -389,7 +389,10 @@ fn resume(
         session: EpochKeys::new(setup.keys.session.iter().take(1).cloned().collect(), manager.clone()),
         peers: setup.peers,
         own: node_key.clone(),
-        copy: CopySource::new(setup.ledger.clone()),
+        copy: CopySource::new(
+            setup.ledger.clone(),
+            setup.snapshots.as_ref().map(|settings| Arc::clone(&settings.history)),
+        ),
     };
     let first = Arc::new(ServiceIdentity::new(setup.keys.service.clone()));
     let config = Config { id, node_key, keys: setup.keys, seed: synod_crypto::random_bytes(), times: setup.times };

@@ -62,9 +62,9 @@ pub use snapshots::SnapshotSettings;
 pub use synod_api::{StartingConnection, StartingNode};
 pub use synod_jail::{Launcher, confine_child, is_worker_process, own_program, run_worker_process, spawn_confined};
 pub use synod_peers::{
-    Answer, ContinueError, CopyTarget, LockedError, LockedNode, MissingShares, OlderRecords, Outline, PeerAddresses,
-    Provision, ProvisionError, RENEWAL_PAUSE, RecordSource, RenewalAnswer, SlotUnknown, Stored, StoredLedger,
-    StoredSnapshots, request_renewal, seal_auditor_shares, seal_shares,
+    Answer, Confirmations, ContinueError, CopyTarget, LockedError, LockedNode, MissingShares, OlderRecords, Outline,
+    PeerAddresses, Provision, ProvisionError, RENEWAL_PAUSE, RecordSource, RenewalAnswer, SlotUnknown, Stored,
+    StoredLedger, StoredSnapshots, request_renewal, seal_auditor_shares, seal_shares,
 };
 pub use synod_transport::TlsSetupError;
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use synod_api::{Contents, Service};
+use synod_governance::{Mode, Tables};
 use synod_ledger::ServiceIdentity;
 use synod_node::{Action, NewService, RestoredHistory};
 use synod_peers::{KeyProvider, NodeKeys, Rotation};
@@ -59,6 +60,8 @@ impl Publisher {
                 if is_equal && may_be_copied {
                     keys.copy.note_committed(committed);
                     keys.copy.confirm(index);
+                } else if is_equal && Tables::new(&nodes.tables()).mode().is_ok_and(Mode::certifies_snapshots) {
+                    keys.copy.confirm_cosigned(index);
                 }
                 snapshots::compared(service, index, is_equal);
             }

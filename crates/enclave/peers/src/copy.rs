@@ -16,7 +16,9 @@
 //! sender must be in the last node list of that ledger, which must contain the new node too, and satisfy the members' rules for what nodes run.
 //! Otherwise, the node discards the copy. A removed node could send an older ledger, but only one from after the new node was added.
 //!
-//! **With co-signatures**, no node sends or accepts a copy, not even of a snapshot from before that mode: one lying sender could change the history.
+//! **With co-signatures**, one lying sender could change the history. Below protocol 6, no node then sends or accepts a copy. From then on,
+//! the co-signers certify it: see [`synod_node::CopyDigest`]. Such a copy begins with the frame `CERTIFIED`, its ledger ends at the snapshot,
+//! and its `HISTORY` has keys and values. A co-signer answers [`Asked::Digest`] with frames `DIGEST`, which are empty until it has the result.
 //!
 //! The records come from the disk of the sender, whose host may add some that were never committed. The chain shows this. Until it is checked,
 //! the vote record names none of them as committed.
@@ -64,9 +66,21 @@ pub enum Asked {
         /// The last one, a committed block.
         to: LogIndex,
     },
+    /// Only the digest of a certified copy.
+    Digest {
+        /// The entry of its snapshot.
+        snapshot: LogIndex,
+    },
 }
 
-encode_variants! { Asked as "request for a copy" { 1 => Whole, 2 => Outlined { whole_bytes }, 3 => Records { from, to } } }
+encode_variants! {
+    Asked as "request for a copy" {
+        1 => Whole,
+        2 => Outlined { whole_bytes },
+        3 => Records { from, to },
+        4 => Digest { snapshot },
+    }
+}
 
 pub const KEYS: u8 = 0;
 pub const STATE: u8 = 1;
@@ -75,6 +89,8 @@ pub const HISTORY: u8 = 3;
 pub const END: u8 = 4;
 pub const BUSY: u8 = 5;
 pub const OUTLINE: u8 = 6;
+pub const CERTIFIED: u8 = 7;
+pub const DIGEST: u8 = 8;
 
 /// Collects records in frames of the kind [`RECORDS`].
 pub struct RecordFrames {

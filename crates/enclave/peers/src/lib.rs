@@ -31,6 +31,7 @@ mod tls;
 
 pub use channels::{LinkFigures, Peers};
 pub use frame::{read_frame, write_frame};
+pub use locked::certified_copy::{Confirmation, Confirmations};
 pub use locked::copy_target::CopyTarget;
 pub use locked::older_records::OlderRecords;
 pub use locked::recover::{ContinueError, seal_auditor_shares, seal_shares};

@@ -22,7 +22,7 @@ use synod_attest::Binding;
 use synod_crypto::{HistoryKey, LedgerKeys, NetworkKeys, NodeKey, ServiceKey, SessionKeys, VerifyingKey, random_bytes};
 use synod_governance::Tables;
 use synod_ledger::{SealedBlock, check_genesis};
-use synod_node::{KeyRecords, RecoveryRecord, check_peer};
+use synod_node::{KeyRecords, NoCosigners, RecoveryRecord, check_peer};
 use synod_threshold::{PublicKey, SealedKeyShares, ShareRefused};
 use synod_transport::HANDSHAKE_TIME_MAX;
 use synod_types::boundary::LogRecord;
@@ -63,6 +63,12 @@ pub type PeerAddresses = Vec<(NodeId, String)>;
 /// Why a node did not get the keys.
 #[derive(Debug, thiserror::Error)]
 pub enum ProvisionError {
+    /// Co-signers are down, have no snapshot of that entry, or contradict the sender.
+    #[error("too few co-signers have confirmed the snapshot")]
+    Uncertified,
+    /// The node cannot tell whose confirmations would count.
+    #[error(transparent)]
+    NoCosigners(NoCosigners),
     /// The network does not know the node's key yet.
     #[error("the node is not in the node list yet")]
     NotListed,

@@ -83,8 +83,12 @@ impl World {
             Action::Snapshot(snapshot) => self.through_worker(node, Item::Snapshot(snapshot))?,
             Action::StateCompared { is_equal: true, index, committed, may_be_copied } => {
                 self.probes.states_compared += 1;
-                if let Some(process) = self.process(node).filter(|_| may_be_copied) {
-                    process.offer = Offer { snapshot: Some(index), last: committed.0 };
+                match self.process(node) {
+                    Some(process) if may_be_copied => {
+                        process.offer = Offer { snapshot: Some(index), last: committed.0, ..process.offer };
+                    }
+                    Some(process) => process.offer.cosigned = Some(index),
+                    None => {}
                 }
             }
             Action::StateCompared { index, .. } if self.truth.is_forked(index) => {}

@@ -3,6 +3,8 @@
 //! The steps and their order are those of the enclave (`peer/copy.rs`), with the same code for snapshots, history and vote records. The
 //! connection is not simulated. The new node may lose power before each step of its disk, and the sender may fail between two frames.
 
+mod certified;
+
 use std::convert::Infallible;
 use std::io;
 
@@ -26,6 +28,8 @@ pub struct Offer {
     pub snapshot: Option<LogIndex>,
     /// The last entry of the copy: that with the digest, or a later governance transaction.
     pub last: LogIndex,
+    /// The entry of a snapshot that co-signers may certify.
+    pub cosigned: Option<LogIndex>,
 }
 
 /// The new node has lost power.
@@ -41,9 +45,14 @@ impl World {
             return Ok(true);
         }
         let mut senders = self.machines.keys().filter_map(|sender| self.offer_to(node, *sender));
-        let Some((sender, snapshot, records)) = senders.next() else { return Ok(true) };
-        self.trace.note(self.now, node, "copies", &[("from", sender.0), ("snapshot", snapshot.0)]);
-        let copied = self.copy(node, sender, snapshot, &records);
+        let copied = if let Some((sender, snapshot, records)) = senders.next() {
+            self.trace.note(self.now, node, "copies", &[("from", sender.0), ("snapshot", snapshot.0)]);
+            self.copy(node, sender, snapshot, &records)
+        } else if let Some(certified) = self.certified_copy()? {
+            self.store_certified(node, certified)
+        } else {
+            return Ok(true);
+        };
         secrecy::check_history(node, &self.machines[&node].disk.history)?;
         if copied.is_err() {
             self.probes.copies_interrupted += 1;
@@ -62,7 +71,7 @@ impl World {
         if process.node.status().cosigners.is_some() {
             return None;
         }
-        let Offer { snapshot, last } = process.offer;
+        let Offer { snapshot, last, .. } = process.offer;
         let snapshot = snapshot.filter(|index| machine.disk.snapshot(*index).is_some())?;
         let records: Vec<_> = machine.disk.readable().take_while(|record| record.index <= last).cloned().collect();
         let governance = blocks(&records).filter(|block| block.header.kind.is_governance());
@@ -146,23 +155,41 @@ impl World {
         keys: &LedgerKeys,
         manifest: &[u8],
     ) -> Vec<Bytes> {
-        let with = |session: &_| NetworkKeys { service: keys.service.clone(), session: Clone::clone(session) };
-        let find = |check: Digest| keys.session.iter().find(|session| session.check_value() == check).map(with);
+        let find = |check: Digest| keys_with(keys, check);
         let sealed = self.machines[&sender].disk.snapshot(index).expect("the sender has offered it").to_vec();
         let sealed = sealed.into_iter().map(|part| Ok::<_, io::Error>(Untrusted::new(part)));
-        let [from, to] = [sender, node].map(|node| self.machines[&node].key.clone());
+        let from = self.machines[&sender].key.clone();
         let opened = open_snapshot(sealed, self.consortium.network, &from, find);
         let mut opened = opened.expect("a node reads its snapshot").map(|part| part.expect("no part is damaged"));
         let state = ReceivedState::new(&opened.next().expect("a snapshot has parts")).expect("this version wrote it");
-        let keys = with(state.session_keys(&keys.session).expect("the ledger has reached the snapshot"));
+        self.seal_copy(node, keys, &state, opened.map(|part| part.to_vec()), manifest)
+    }
+
+    /// Seals a snapshot with this `state` and the `later` parts for `node`.
+    fn seal_copy(
+        &mut self,
+        node: NodeId,
+        keys: &LedgerKeys,
+        state: &ReceivedState,
+        mut later: impl Iterator<Item = Vec<u8>>,
+        manifest: &[u8],
+    ) -> Vec<Bytes> {
+        let session = state.session_keys(&keys.session).expect("the ledger has reached the snapshot").clone();
+        let keys = NetworkKeys { service: keys.service.clone(), session };
         let mut parts = Vec::new();
         let write = |part| {
             parts.push(part);
             Ok::<_, Infallible>(())
         };
-        let Ok(mut copy) = SnapshotCopy::begin(&state, &keys, &to, self.node_seeds.bytes(), write);
-        let Ok(()) = opened.try_for_each(|part| copy.write(part.to_vec()));
+        let Ok(mut copy) = SnapshotCopy::begin(state, &keys, &self.machines[&node].key, self.node_seeds.bytes(), write);
+        let Ok(()) = later.try_for_each(|part| copy.write(part));
         let Ok(()) = copy.finish(manifest);
         parts
     }
+}
+
+/// The network's keys in the epoch with this check value.
+fn keys_with(keys: &LedgerKeys, check: Digest) -> Option<NetworkKeys> {
+    let session = keys.session.iter().find(|session| session.check_value() == check)?.clone();
+    Some(NetworkKeys { service: keys.service.clone(), session })
 }

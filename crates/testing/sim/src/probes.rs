@@ -103,6 +103,8 @@ probes! {
     starts_from_snapshots,
     /// Nodes that copied the ledger and the state of another one.
     copies,
+    /// Those among them whose copy the co-signers have confirmed.
+    copies_certified,
     /// Copies that ended early, because the sender failed or the new node lost power.
     copies_interrupted,
     /// Steps of disks during copies.

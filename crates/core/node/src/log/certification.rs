@@ -73,6 +73,18 @@ pub struct Records {
     is_recovering: bool,
 }
 
+impl Records {
+    /// The ended terms, oldest first.
+    pub fn terms(&self) -> &[Handover] {
+        &self.handovers
+    }
+
+    /// The co-signers before a change whose certificate is not recorded yet.
+    pub fn departing(&self) -> Option<&Cosigners> {
+        self.open.as_ref().map(|open| &open.from)
+    }
+}
+
 /// An entry that a later block has declared committed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Recorded {

@@ -68,7 +68,7 @@ impl<E, W: FnMut(Bytes) -> Result<(), E>> SnapshotCopy<W> {
 }
 
 /// The first part of a snapshot that another node has sent. A node starts from it only if the digest of the state is in the ledger.
-pub struct ReceivedState(NodeState);
+pub struct ReceivedState(pub(super) NodeState);
 
 impl ReceivedState {
     /// Reads it.
@@ -77,6 +77,12 @@ impl ReceivedState {
     /// If another version has written it.
     pub fn new(part: &[u8]) -> Result<Self, DecodeError> {
         Ok(Self(NodeState { is_copy: true, ..NodeState::from_bytes(part)? }))
+    }
+
+    /// Lets a node start from this state as from its own. The caller must not complete the snapshot before the co-signers have
+    /// confirmed its [`CopyDigest`](super::CopyDigest).
+    pub const fn expect_certification(&mut self) {
+        self.0.is_copy = false;
     }
 
     /// The last session keys in the state; `None` if `all` does not contain them.

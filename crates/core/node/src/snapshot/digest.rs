@@ -34,7 +34,7 @@ fn requests_digest(requests: &ExecutedRequests) -> Digest {
 }
 
 /// What all nodes have alike, apart from requests and maps. The keys of the service follow from the session keys and the log.
-fn shared_part(state: &NodeState) -> Vec<u8> {
+pub(super) fn shared_part(state: &NodeState) -> Vec<u8> {
     let mut out = Encoder::default();
     state.tip.encode(&mut out);
     state.settings.encode(&mut out);

@@ -11,6 +11,7 @@
 //! Only this node can read its snapshots, and only with the network's keys: see [`synod_crypto::SealingKey::snapshot`]. After its key
 //! was replaced, it reads its whole ledger once.
 
+mod certified;
 mod copy;
 pub mod digest;
 mod header;
@@ -41,6 +42,7 @@ use crate::log::history::History;
 use crate::log::{Log, NewService};
 use crate::requests::table::ExecutedRequests;
 
+pub use certified::{CopyDigest, Export, NoCosigners, TrustAnchor};
 pub use copy::{ReceivedState, SnapshotCopy, open_snapshot};
 pub use header::PublicState;
 pub use maps::{MapsEnd, MapsSink, MapsSource};
@@ -218,7 +220,7 @@ pub(crate) struct NodeState {
     pub announced: Option<Checkpoint>,
     /// See [`Schedule::grown`].
     pub grown: u64,
-    /// Whether another node has sent the state.
+    /// Whether another node has sent the state, and the ledger must confirm it.
     pub is_copy: bool,
     /// Stored only if there are any, so that other networks keep their format.
     pub certificates: Records,

@@ -28,8 +28,8 @@ use crate::requests::table::{ExecutedRequests, Known, RequestKey, RequestTable};
 /// The size at which a part is sealed: small enough to take little memory, and large enough for fast writes.
 const PART_BYTES: usize = 1 << 20;
 
-const REQUESTS: u8 = 0;
-const ENTRIES: u8 = 1;
+pub(super) const REQUESTS: u8 = 0;
+pub(super) const ENTRIES: u8 = 1;
 
 /// The maps of governance. All others belong to the worker.
 const GOVERNANCE: &str = "gov.";

@@ -16,7 +16,7 @@ use crate::recover::approvals;
 use crate::unlisted_peers::{append, remembered_with};
 
 /// Four voters that co-sign from the genesis block on, under the protocol of release 46d60007.
-fn founded() -> Cluster {
+pub fn founded() -> Cluster {
     Cluster::with_constitution(4, |constitution| {
         constitution.protocol = Some(SHARED_WORK);
         constitution.cosigning = Some(true);
@@ -24,7 +24,7 @@ fn founded() -> Cluster {
 }
 
 /// Replaces the founding node `old` by a new machine of the same owner. Its slot is higher by four.
-fn replace(cluster: &mut Cluster, old: u8) {
+pub fn replace(cluster: &mut Cluster, old: u8) {
     let founder = NodeId(old.into());
     let successor = NodeId(founder.0 + 4);
     let owner = Tables::new(&cluster.tables(founder)).node(founder).unwrap().unwrap().owner;
@@ -40,7 +40,7 @@ fn replace(cluster: &mut Cluster, old: u8) {
 }
 
 /// Stops all nodes, and continues the ledger of `from` with the new machine `rescue`.
-fn recover(cluster: &mut Cluster, from: NodeId, rescue: NodeId) {
+pub fn recover(cluster: &mut Cluster, from: NodeId, rescue: NodeId) {
     cluster.run_idle();
     cluster.nodes().for_each(|node| cluster.stop(node));
     let approvals = approvals(cluster, from, rescue);

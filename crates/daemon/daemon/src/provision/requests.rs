@@ -5,11 +5,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_enclave::{Answer, CopyTarget, LockedNode, MissingShares, Provision, ProvisionError, StoredSnapshots};
+use synod_enclave::{
+    Answer, Confirmations, CopyTarget, LockedNode, MissingShares, Provision, ProvisionError, StoredSnapshots,
+};
 use synod_host::{Acceptor, Host, NodeConfig, Permit, dial};
 use synod_tee::Platform;
 use synod_types::boundary::Append;
-use synod_types::{NodeId, Threshold};
+use synod_types::{LogIndex, NodeId, Threshold};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep_until};
@@ -142,9 +144,19 @@ impl<'a> KeyRequests<'a> {
         // Nodes of release 3541c2ab send only whole ledgers.
         let limits = host.whole_copy_bytes().map(Some).into_iter().chain([None]);
         let attempts = limits.flat_map(|limit| peers.iter().map(move |peer| (limit, peer)));
+        let mut uncertified = 0;
         for (whole_bytes, (peer, address)) in attempts {
             match self.copy_from(address, whole_bytes, slot, provision, host).await? {
                 Ok(()) => return Ok(!host.is_new()),
+                Err(error @ (ProvisionError::Uncertified | ProvisionError::NoCosigners(_))) => {
+                    let hint = hint(&error, self.dir);
+                    tracing::warn!(target: log::KEY_REQUESTS, %peer, %error, hint, "cannot use the state of this node");
+                    // Each attempt takes as long as a copy. Once an honest sender has failed, the others would too.
+                    uncertified += 1;
+                    if Threshold::Witnesses.is_met(uncertified, peers.len()) {
+                        break;
+                    }
+                }
                 Err(error) => {
                     tracing::warn!(target: log::KEY_REQUESTS, %peer, %error, "cannot copy the state of this node")
                 }
@@ -173,10 +185,13 @@ impl<'a> KeyRequests<'a> {
             written = host.write_behind(&append);
             written.as_ref().map_err(|error| io::Error::other(error.to_string())).copied()
         };
-        let target = CopyTarget { snapshots, history, whole_bytes, append: &mut append };
+        let others: Vec<_> = self.config.peers.values().filter(|other| *other != address).collect();
+        let node = &self.nodes[slot];
+        let ask_cosigners = |snapshot: LogIndex| ask_for_confirmations(node, &others, snapshot);
+        let target = CopyTarget { snapshots, history, whole_bytes, append: &mut append, ask_cosigners: &ask_cosigners };
         let copying = async {
             let io = dial(address).await?;
-            self.nodes[slot].copy(io, provision, target).await
+            node.copy(io, provision, target).await
         };
         let copied = copying.await;
         written.and_then(|()| host.sync()).hint("check the ledger's directory")?;
@@ -308,12 +323,27 @@ pub(super) fn hint(error: &ProvisionError, dir: &NodeDir) -> Option<&'static str
         ProvisionError::OtherNetwork { .. } => {
             Some("correct `network` or the peers in node.toml, and restart the node")
         }
+        ProvisionError::Uncertified => {
+            Some("list all voters under [peers], and give them the same snapshot_interval_mib")
+        }
         ProvisionError::Malformed(_)
+        | ProvisionError::NoCosigners(_)
         | ProvisionError::Share(_)
         | ProvisionError::Busy
         | ProvisionError::Copy(_)
         | ProvisionError::Connection(_) => None,
     }
+}
+
+/// Asks the peers at these addresses for the digest of their `snapshot`.
+fn ask_for_confirmations(node: &Arc<LockedNode>, addresses: &[&String], snapshot: LogIndex) -> Confirmations {
+    let mut confirmations = Confirmations::new();
+    for &address in addresses {
+        let node = Arc::clone(node);
+        let address = address.clone();
+        confirmations.spawn(async move { node.request_confirmation(dial(&address).await?, snapshot).await });
+    }
+    confirmations
 }
 
 fn load(dir: &NodeDir) -> Result<NodeConfig, Failure> {

@@ -10,7 +10,7 @@ use synod_enclave::{
     CopyTarget, LockedNode, OlderRecords, Provision, ProvisionError, Setup, SnapshotSettings, StoredLedger,
     StoredSnapshots,
 };
-use synod_governance::protocol::SHARED_WORK;
+use synod_governance::protocol::{LIFETIMES, SHARED_WORK};
 use synod_governance::{Action, RemoveNode, SetCosigning};
 use synod_ledger::{BlockHeader, BlockKind, Moment, PublicChange, SealedBlock, Sealer, check_genesis, open_admin};
 use synod_types::boundary::{Append, EntryKind, Listener, LogRecord, SealedFiles};
@@ -104,8 +104,13 @@ async fn ask_for(
         Ok(())
     };
     let snapshots = StoredSnapshots::new(Arc::<Files>::default());
-    let target =
-        CopyTarget { snapshots: snapshots.clone(), history: Arc::<Files>::default(), whole_bytes, append: &mut append };
+    let target = CopyTarget {
+        snapshots: snapshots.clone(),
+        history: Arc::<Files>::default(),
+        whole_bytes,
+        append: &mut append,
+        ask_cosigners: &|_| Default::default(),
+    };
     let copied = timeout(SOON, node.copy(near, &provision, target)).await.unwrap();
     if matches!(copied, Err(ProvisionError::Busy)) {
         // The sender has not yet noticed that the last copy failed.
@@ -177,6 +182,30 @@ async fn cosigning_ends_the_copies_of_earlier_snapshots() {
     let (copied, copy) = ask(&network, &host, 2).await;
     copied.unwrap();
     assert_eq!(copy, std::slice::from_ref(&network.genesis));
+}
+
+#[tokio::test]
+async fn a_copy_that_only_its_sender_confirms_is_discarded() {
+    let network = Network::with_actors(2, |genesis| {
+        genesis.constitution.protocol = Some(LIFETIMES);
+        genesis.constitution.cosigning = Some(true);
+    });
+    let served = Arc::new(Mutex::new(vec![network.genesis.clone()]));
+    let (host, _other) = start_two(&network, &served);
+    let mut client = network.connect(&host).await;
+    let first_error = async {
+        loop {
+            client.put(1, &"x".repeat(1_000)).await;
+            *served.lock().unwrap() = host.log();
+            let (copied, copy) = ask(&network, &host, 2).await;
+            assert_eq!(copy, std::slice::from_ref(&network.genesis));
+            if let Err(error) = copied {
+                break error;
+            }
+        }
+    };
+    let error = timeout(SOON, first_error).await.unwrap();
+    assert!(matches!(error, ProvisionError::Uncertified), "{error:?}");
 }
 
 #[tokio::test]

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use synod_crypto::{AuditorKeys, SessionKeys};
 use synod_governance::Tables;
-use synod_ledger::{DeferredChecks, KeyHistory, SealedBlock, Tip, VerifiedEntry, Verifier, check_genesis};
-use synod_node::{Audit, KeyRecords, ReceivedState};
+use synod_ledger::{Cosigners, DeferredChecks, KeyHistory, SealedBlock, Tip, VerifiedEntry, Verifier, check_genesis};
+use synod_node::{Audit, KeyRecords, ReceivedState, TrustAnchor};
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{Decode, Digest};
 
@@ -29,10 +29,19 @@ pub(super) struct Derived {
     key_records: KeyRecords,
     /// The state that the sender claims for a later entry.
     pub(super) expected: Option<ReceivedState>,
+    /// `None` unless co-signers are to certify that state.
+    anchor: Option<TrustAnchor>,
+    /// Those co-signers, once the ledger has reached the state.
+    pub(super) cosigners: Option<Cosigners>,
 }
 
 impl CheckedLedger {
-    pub(super) fn begin(genesis: &LogRecord, session: &[SessionKeys], chain: Digest) -> Result<Self, ProvisionError> {
+    pub(super) fn begin(
+        genesis: &LogRecord,
+        session: &[SessionKeys],
+        chain: Digest,
+        anchor: Option<TrustAnchor>,
+    ) -> Result<Self, ProvisionError> {
         let (public, tip) = check_genesis(&SealedBlock::from_shared(&genesis.payload)?).map_err(invalid)?;
         let derived = Derived {
             audit: Audit::new(AuditorKeys::new(session)),
@@ -40,6 +49,8 @@ impl CheckedLedger {
             key_history: KeyHistory::new(&public.keys),
             key_records: KeyRecords::default(),
             expected: None,
+            anchor,
+            cosigners: None,
         };
         let mut ledger = Self { verifier: Verifier::new(), chain, derived };
         ledger.check(genesis_file(genesis)?.1)?.verify()?;
@@ -75,23 +86,34 @@ impl CheckedLedger {
 
 impl Derived {
     fn add(&mut self, block: Option<&SealedBlock>, tip: &Tip) -> Result<(), ProvisionError> {
+        if self.cosigners.is_some() {
+            return Err(invalid("the ledger goes beyond the certified snapshot"));
+        }
         if let Some(block) = block {
             // Both ignore application blocks, which may not be verified yet.
             self.audit.block(block).map_err(invalid)?;
             self.key_records.note(block)?;
+            if let Some(anchor) = &mut self.anchor {
+                anchor.note(&block.header, Tables::new(self.audit.tables())).map_err(invalid)?;
+            }
         }
         self.tip = tip.clone();
         self.key_history.note(tip.signers.keys());
-        match self.expected.take_if(|state| state.index() == tip.index) {
-            Some(state) if !state.is_after(tip, &self.key_history, &self.key_records) => {
-                Err(invalid("the snapshot does not belong to the ledger"))
-            }
-            // Only the leader vouches for the digest of a snapshot.
-            Some(_) if Tables::new(self.audit.tables()).is_cosigned().map_err(invalid)? => {
-                Err(invalid("the network requires co-signatures, and a snapshot has none"))
-            }
-            _ => Ok(()),
+        let Some(state) = self.expected.take_if(|state| state.index() == tip.index) else { return Ok(()) };
+        if !state.is_after(tip, &self.key_history, &self.key_records) {
+            return Err(invalid("the snapshot does not belong to the ledger"));
         }
+        let tables = Tables::new(self.audit.tables());
+        let mode = tables.mode().map_err(invalid)?;
+        if let Some(anchor) = &self.anchor {
+            if !mode.certifies_snapshots() {
+                return Err(ProvisionError::Uncertified);
+            }
+            self.cosigners = Some(anchor.cosigners_of(&state, tables).map_err(ProvisionError::NoCosigners)?);
+        } else if mode.is_cosigned() {
+            return Err(invalid("the network requires co-signatures, and a snapshot has none"));
+        }
+        Ok(())
     }
 }
 

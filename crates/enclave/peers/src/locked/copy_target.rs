@@ -15,7 +15,7 @@ use bytes::{Bytes, BytesMut};
 use synod_crypto::{NetworkKeys, SealingKey, SessionKeys, VerifyingKey, random_bytes};
 use synod_governance::Tables;
 use synod_lsm::{CopyPart, FilesCopy};
-use synod_node::{ReceivedState, SnapshotCopy, check_peer, follower_vote};
+use synod_node::{ReceivedState, SnapshotCopy, TrustAnchor, check_peer, follower_vote};
 use synod_transport::{exporter, key_id};
 use synod_types::boundary::{Append, LogRecord, SealedFiles};
 use synod_types::chunk::read_record;
@@ -28,11 +28,13 @@ use zeroize::Zeroizing;
 
 use crate::attestation::{binding, exchange, prepare};
 use crate::copy::{
-    Asked, BUSY, END, FRAME_BYTES, FRAME_BYTES_MAX, HISTORY, KEYS, OUTLINE, RECORDS, SILENCE_MAX, STATE, invalid,
+    Asked, BUSY, CERTIFIED, DIGEST, END, FRAME_BYTES, FRAME_BYTES_MAX, HISTORY, KEYS, OUTLINE, RECORDS, SILENCE_MAX,
+    STATE, invalid,
 };
 use crate::frame::{read_frame, read_frame_into, write_frame};
 use crate::idle::IdleTimeout;
 use crate::locked::LockedNode;
+use crate::locked::certified_copy::{CertifiedCopy, Confirmation, Confirmations};
 use crate::locked::checked_ledger::CheckedLedger;
 use crate::provisioning::{PROVISION_TIME_MAX, Provision, ProvisionError};
 use crate::stored::StoredSnapshots;
@@ -48,6 +50,8 @@ pub struct CopyTarget<'h> {
     /// Writes to the ledger, which has only the genesis block. Records must be on disk before anything of the next call. A call without
     /// records precedes the history, so the ledger is on disk before the snapshot is.
     pub append: &'h mut (dyn FnMut(Append) -> io::Result<()> + Send),
+    /// Begins to [ask](LockedNode::request_confirmation) the other peers for the digest of their snapshot of an entry.
+    pub ask_cosigners: &'h (dyn Fn(LogIndex) -> Confirmations + Sync),
 }
 
 impl LockedNode {
@@ -73,6 +77,28 @@ impl LockedNode {
             receiving.discard_ledger()?;
         }
         received
+    }
+
+    /// Asks a running node for the digest of a certified copy of its `snapshot`.
+    ///
+    /// # Errors
+    /// If it has no such snapshot, or the connection fails.
+    pub async fn request_confirmation<S>(&self, io: S, snapshot: LogIndex) -> Result<Confirmation, ProvisionError>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let (mut tls, peer) = self.request_copy(io, Asked::Digest { snapshot }).await?;
+        let mut tls = IdleTimeout::new(&mut tls, SILENCE_MAX);
+        loop {
+            match &read_frame(&mut tls, 1 + size_of::<Digest>()).await?[..] {
+                [DIGEST] => {}
+                [DIGEST, digest @ ..] => {
+                    return Ok(Confirmation { key: peer.key, digest: Digest::from_bytes(digest)? });
+                }
+                [BUSY] => return Err(ProvisionError::Busy),
+                _ => return Err(invalid("the other node has no snapshot of that entry")),
+            }
+        }
     }
 
     /// Proves what this node runs, and asks for a copy.
@@ -143,7 +169,13 @@ struct Receiving<'c> {
     /// `None` after the end, and while `sealing` has it.
     history: Option<FilesCopy>,
     sealing: Option<JoinHandle<Result<FilesCopy, ProvisionError>>>,
-    /// Whether the sender was checked, with the complete ledger.
+    history_files: Arc<dyn SealedFiles>,
+    ask_cosigners: &'c (dyn Fn(LogIndex) -> Confirmations + Sync),
+    /// Whether the sender has announced a copy that co-signers certify.
+    needs_cosigners: bool,
+    /// That copy, from the first part of its state to its end.
+    certified: Option<CertifiedCopy>,
+    /// Whether the sender was checked with the complete ledger, or co-signers have confirmed it.
     is_sender_checked: bool,
     /// The snapshot and the manifest for its last part.
     ended: Option<(Parts, Vec<u8>)>,
@@ -155,7 +187,7 @@ type Parts = SnapshotCopy<Box<dyn FnMut(Bytes) -> io::Result<()>>>;
 
 impl<'c> Receiving<'c> {
     fn new(node: &'c LockedNode, provision: &'c Provision, target: CopyTarget<'c>, sending: Sending) -> Self {
-        let CopyTarget { snapshots, history, append, whole_bytes } = target;
+        let CopyTarget { snapshots, history, append, whole_bytes, ask_cosigners } = target;
         Self {
             node,
             provision,
@@ -171,7 +203,11 @@ impl<'c> Receiving<'c> {
             verifying: VecDeque::new(),
             index: LogIndex(0),
             snapshot: None,
-            history: Some(FilesCopy::begin(history, random_bytes())),
+            history: Some(FilesCopy::begin(Arc::clone(&history), random_bytes())),
+            history_files: history,
+            ask_cosigners,
+            needs_cosigners: false,
+            certified: None,
             sealing: None,
             is_sender_checked: false,
             ended: None,
@@ -195,7 +231,7 @@ impl<'c> Receiving<'c> {
                 tracing::info!(target: LOG_TARGET, "copying the ledger and the state of another node");
             }
             bytes += frame.len();
-            self.frame(*kind, frame.slice(1..))?;
+            self.frame(*kind, frame.slice(1..)).await?;
             if logged.elapsed() >= PROGRESS_EVERY {
                 tracing::info!(target: LOG_TARGET, mib = bytes >> 20, "copying the ledger and the state of another node");
                 logged = Instant::now();
@@ -212,7 +248,7 @@ impl<'c> Receiving<'c> {
         Ok(())
     }
 
-    fn frame(&mut self, kind: u8, content: Bytes) -> Result<(), ProvisionError> {
+    async fn frame(&mut self, kind: u8, content: Bytes) -> Result<(), ProvisionError> {
         if kind != RECORDS {
             self.write_verified(0)?;
         }
@@ -220,10 +256,16 @@ impl<'c> Receiving<'c> {
             self.history = Some(join(sealing)?);
         }
         match kind {
+            CERTIFIED if self.ledger.is_none() => {
+                self.needs_cosigners = true;
+                Ok(())
+            }
             KEYS => self.keys(&content),
             STATE => self.state(&content),
             OUTLINE => self.outline(&content),
             RECORDS => self.records(content),
+            HISTORY if self.needs_cosigners => self.certified.as_mut().ok_or_else(out_of_order)?.add_history(&content),
+            END if self.needs_cosigners => self.end_certified().await,
             HISTORY => self.history(content),
             END => self.end(),
             BUSY => Err(ProvisionError::Busy),
@@ -242,16 +284,27 @@ impl<'c> Receiving<'c> {
         let (chain, session) = opened.split_first_chunk().ok_or_else(out_of_order)?;
         let session = session.chunks(SessionKeys::SIZE).map(SessionKeys::from_bytes).collect::<Result<_, _>>();
         self.session = session.map_err(invalid)?;
-        self.ledger = Some(CheckedLedger::begin(&self.provision.genesis, &self.session, Digest(*chain))?);
+        let anchor = self.needs_cosigners.then(TrustAnchor::default);
+        self.ledger = Some(CheckedLedger::begin(&self.provision.genesis, &self.session, Digest(*chain), anchor)?);
         Ok(())
     }
 
     fn state(&mut self, part: &[u8]) -> Result<(), ProvisionError> {
         if let Some(snapshot) = &mut self.snapshot {
-            return Ok(snapshot.write(part.to_vec())?);
+            let part = match &mut self.certified {
+                Some(certified) => certified.add_part(part)?,
+                None => part.to_vec(),
+            };
+            return Ok(snapshot.write(part)?);
         }
         let ledger = self.ledger.as_mut().filter(|_| !self.is_sender_checked).ok_or_else(out_of_order)?;
-        let state = ReceivedState::new(part)?;
+        let mut state = ReceivedState::new(part)?;
+        if self.needs_cosigners {
+            state.expect_certification();
+            // Now, because newer snapshots soon replace that of the co-signers.
+            let confirmations = (self.ask_cosigners)(state.index());
+            self.certified = Some(CertifiedCopy::begin(&state, Arc::clone(&self.history_files), confirmations)?);
+        }
         let session = state.session_keys(&self.session).ok_or_else(|| invalid("the snapshot has other keys"))?;
         let keys = NetworkKeys { service: self.provision.keys.service.clone(), session: session.clone() };
         let (snapshots, index) = (self.snapshots.clone(), state.index());
@@ -275,12 +328,16 @@ impl<'c> Receiving<'c> {
         Ok(())
     }
 
+    /// Writes the last block of the outline, if there is one: the stored records begin with it.
+    fn end_outline(&mut self) -> Result<(), ProvisionError> {
+        self.awaits_outline = false;
+        let Some(first) = self.outlined.take() else { return Ok(()) };
+        self.write(Append { records: vec![first], ..Append::default() }, self.genesis())
+    }
+
     /// Begins to verify records, and writes earlier ones to the ledger meanwhile.
     fn records(&mut self, file: Bytes) -> Result<(), ProvisionError> {
-        self.awaits_outline = false;
-        if let Some(first) = self.outlined.take() {
-            self.write(Append { records: vec![first], ..Append::default() }, self.genesis())?;
-        }
+        self.end_outline()?;
         let pending = self.ledger.as_mut().filter(|_| !self.is_sender_checked).ok_or_else(out_of_order)?.check(file)?;
         self.verifying.push_back(thread::spawn(|| pending.verify()));
         self.write_verified(FRAMES_VERIFYING_MAX)
@@ -322,7 +379,12 @@ impl<'c> Receiving<'c> {
             return Ok(());
         }
         let genesis = self.genesis();
-        self.write(Append { truncate_from: Some(genesis.0.next()), ..Append::default() }, genesis)
+        self.write(Append { truncate_from: Some(genesis.0.next()), ..Append::default() }, genesis)?;
+        // The sender has chosen the view of those records. A vote record precedes its write, so this takes a second one.
+        self.written_view = Some(genesis.1);
+        self.write(Append::default(), genesis)?;
+        self.written_view = None;
+        Ok(())
     }
 
     /// Begins to seal parts of the history. Its first frame shows that the ledger is complete.
@@ -345,6 +407,21 @@ impl<'c> Receiving<'c> {
     fn end(&mut self) -> Result<(), ProvisionError> {
         let manifest = self.history.take_if(|_| self.is_sender_checked).ok_or_else(out_of_order)?.finish()?;
         // Last, because an error must leave it where `drop` finds it.
+        self.ended = Some((self.snapshot.take().ok_or_else(out_of_order)?, manifest));
+        Ok(())
+    }
+
+    /// Ends a copy once the co-signers have confirmed it. Only then do its records count as committed.
+    async fn end_certified(&mut self) -> Result<(), ProvisionError> {
+        // The outline may end at the snapshot.
+        self.end_outline()?;
+        let certified = self.certified.take().ok_or_else(out_of_order)?;
+        let derived = &self.ledger.as_ref().ok_or_else(out_of_order)?.derived;
+        let cosigners = derived.cosigners.as_ref().ok_or_else(|| invalid("the ledger ends before the snapshot"))?;
+        let last = (derived.tip.index, derived.tip.entry_view);
+        let manifest = certified.finish(cosigners, self.sending.key, derived.tip.seqno).await?;
+        self.write(Append::default(), last)?;
+        self.is_sender_checked = true;
         self.ended = Some((self.snapshot.take().ok_or_else(out_of_order)?, manifest));
         Ok(())
     }
@@ -380,6 +457,10 @@ impl Drop for Receiving<'_> {
     fn drop(&mut self) {
         // An incomplete history removes its file. The node must not have begun another one with that number by then.
         drop(self.sealing.take().map(JoinHandle::join));
+        // The operator has stopped the node. If the disk fails now, the next start reports that.
+        if self.needs_cosigners && !self.is_sender_checked {
+            let _ = self.discard_ledger();
+        }
         // Has no effect on a complete one.
         if self.ended.is_some() || self.snapshot.is_some() {
             self.snapshots.remove(self.index);

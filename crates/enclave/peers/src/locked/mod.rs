@@ -3,6 +3,7 @@
 //! If no node runs, the nodes of M actors restore the keys together: see [`RecoveryRecord`]. Each sends its actor's
 //! shares to the others. It checks them with the node list and the rules in the public part of its ledger.
 
+pub mod certified_copy;
 mod checked_ledger;
 pub mod copy_target;
 mod lost_records;

@@ -3,7 +3,8 @@
 use std::io;
 
 use bytes::{Bytes, BytesMut};
-use synod_ledger::Verifier;
+use synod_ledger::{SealedBlock, Verifier};
+use synod_types::Decode;
 use synod_types::boundary::{Append, EntryKind, LogRecord};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -51,7 +52,7 @@ impl OlderRecords {
         let (before, mut records) = (self.verifier.clone(), Vec::new());
         let verified = self.verifier.file(NAME, file, |entry| records.push(entry.record.clone())).map_err(invalid);
         let checked = verified.and_then(|()| match records.last() {
-            Some(last) if last.index >= self.end.index && *last != self.end => {
+            Some(last) if last.index >= self.end.index && !is_same_block(last, &self.end) => {
                 Err(invalid("the older records do not lead to the ledger of this node"))
             }
             Some(last) if last.kind == EntryKind::Block => Ok(()),
@@ -94,6 +95,12 @@ impl LockedNode {
         }
         Ok(())
     }
+}
+
+/// The chain does not cover signatures, so the sender of a copy may have signed its first block again.
+fn is_same_block(first: &LogRecord, second: &LogRecord) -> bool {
+    let header = |record: &LogRecord| SealedBlock::from_shared(&record.payload).map(|block| block.header);
+    matches!((header(first), header(second)), (Ok(first), Ok(second)) if first == second)
 }
 
 /// What errors call a frame.

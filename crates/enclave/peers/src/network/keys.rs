@@ -65,26 +65,12 @@ impl PeerNetwork {
             Ok(None)
         };
         if let Some((mut tls, asked)) = timeout(PROVISION_TIME_MAX, sending).await?? {
-            if self.may_send(asked) {
-                keys.provide_copy(asked, exporter, || self.listed_key(peer).map(drop), &mut tls).await?;
-            } else {
-                // The same answer as without a snapshot.
-                write_frame(&mut tls, &[]).await?;
-            }
+            let mode = Tables::new(&self.nodes.tables()).mode().expect("the node has read these tables");
+            keys.provide_copy(asked, mode, exporter, || self.listed_key(peer).map(drop), &mut tls).await?;
             return tls.shutdown().await;
         }
         tracing::info!(target: LOG_TARGET, peer = %peer.node, "answered a node that needs the network's keys");
         Ok(())
-    }
-
-    /// Whether a new node would accept this part of a [copy](crate::copy).
-    fn may_send(&self, asked: Asked) -> bool {
-        match asked {
-            Asked::Records { .. } => true,
-            Asked::Whole | Asked::Outlined { .. } => {
-                !Tables::new(&self.nodes.tables()).is_cosigned().expect("the node has read these tables")
-            }
-        }
     }
 
     /// The answer to a peer that only the record `asked` lists. A node that is still catching up may hold a share without which its leader

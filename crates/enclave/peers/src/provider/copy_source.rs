@@ -1,14 +1,18 @@
 //! The sender of a copy: reads the keys, the snapshot, the ledger and the history, and sends them as frames.
 
+mod certified;
+
 use std::io::{self, ErrorKind};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_crypto::{NetworkKeys, SealingKey, SessionKeys};
+use synod_governance::Mode;
 use synod_jail::WorkerHandle;
 use synod_node::{Refusal, open_snapshot};
 use synod_transport::Lock;
+use synod_types::boundary::SealedFiles;
 use synod_types::chunk::append_record;
 use synod_types::{Digest, Encode, Encoder, LogIndex};
 use tokio::io::AsyncWrite;
@@ -27,8 +31,12 @@ use crate::stored::StoredLedger;
 pub struct CopySource {
     ledger: StoredLedger,
     history: OnceLock<WorkerHandle>,
+    /// The files that snapshots list; `None` on a node that takes none.
+    history_files: Option<Arc<dyn SealedFiles>>,
     /// The entry of a snapshot whose digest is in the committed ledger.
     confirmed: Lock<Option<LogIndex>>,
+    /// The same while the network has co-signatures.
+    cosigned: Lock<Option<LogIndex>>,
     /// A committed block, and the chain up to it: that with the digest, the last governance transaction, or a later one.
     committed: Lock<(LogIndex, Digest)>,
     /// One fast copy at a time: it takes much of a disk and a core.
@@ -39,12 +47,14 @@ pub struct CopySource {
 
 impl CopySource {
     /// The ledger and the snapshots of this node.
-    pub fn new(ledger: StoredLedger) -> Self {
+    pub fn new(ledger: StoredLedger, history_files: Option<Arc<dyn SealedFiles>>) -> Self {
         let (history, confirmed) = (OnceLock::new(), Lock::new(None));
         Self {
             ledger,
             history,
+            history_files,
             confirmed,
+            cosigned: Lock::new(None),
             committed: Lock::new(Default::default()),
             turn: Semaphore::new(1),
             slow_turns: Semaphore::new(SLOW_COPIES_MAX),
@@ -62,6 +72,19 @@ impl CopySource {
         *self.confirmed.lock() = Some(index);
     }
 
+    /// Like [`Self::confirm`], with co-signatures. The other co-signers probably have a snapshot of that entry too.
+    pub fn confirm_cosigned(&self, index: LogIndex) {
+        *self.cosigned.lock() = Some(index);
+    }
+
+    /// The snapshot that a new node would accept in this mode.
+    fn offer(&self, mode: Mode) -> Option<LogIndex> {
+        if !mode.is_cosigned() {
+            return *self.confirmed.lock();
+        }
+        self.cosigned.lock().filter(|_| mode.certifies_snapshots())
+    }
+
     /// This block is committed, with this chain over all entries up to it.
     pub fn note_committed(&self, block: (LogIndex, Digest)) {
         *self.committed.lock() = block;
@@ -77,6 +100,7 @@ impl KeyProvider {
     pub(crate) async fn provide_copy<S>(
         self: &Arc<Self>,
         asked: Asked,
+        mode: Mode,
         exporter: [u8; 32],
         check_receiver: impl FnOnce() -> io::Result<()>,
         tls: &mut S,
@@ -84,7 +108,8 @@ impl KeyProvider {
     where
         S: AsyncWrite + Unpin,
     {
-        let (confirmed, provider) = (*self.copy.confirmed.lock(), Arc::clone(self));
+        let offered = self.copy.offer(mode);
+        let provider = Arc::clone(self);
         // Before the keys, so that these include all epochs up to that block.
         let committed = *self.copy.committed.lock();
         if let Asked::Records { from, to } = asked {
@@ -92,12 +117,25 @@ impl KeyProvider {
             let send =
                 move |sender: &_| send_records(provider.network, (provider.copy.ledger.records)(from), to, sender);
             stream(send, tls, drop).await?;
-        } else if let Some(confirmed) = confirmed {
+        } else if let Asked::Digest { snapshot } = asked {
+            if !mode.certifies_snapshots() {
+                return write_frame(tls, &[]).await;
+            }
+            let Ok(_turn) = self.copy.slow_turns.try_acquire() else { return write_frame(tls, &[BUSY]).await };
+            let session = self.session.all().await.ok_or_else(|| io::Error::other(Refusal::KeysUnavailable))?;
+            stream(move |sender: &_| provider.send_digest(snapshot, session, sender), tls, drop).await?;
+        } else if let Some(snapshot) = offered {
             let Ok(turn) = self.copy.turn.try_acquire() else { return write_frame(tls, &[BUSY]).await };
             let session = self.session.all().await.ok_or_else(|| io::Error::other(Refusal::KeysUnavailable))?;
             check_receiver()?;
             tracing::info!(target: LOG_TARGET, "a joining node copies the ledger and the state");
-            let send = move |sender: &_| provider.send_copy(asked, confirmed, committed, session, &exporter, sender);
+            let send = move |sender: &_| {
+                if mode.is_cosigned() {
+                    provider.send_certified(asked, snapshot, session, &exporter, sender)
+                } else {
+                    provider.send_copy(asked, snapshot, committed, session, &exporter, sender)
+                }
+            };
             let (begun, mut fast_turn, mut _slow_turn) = (Instant::now(), Some(turn), None);
             let change_turn_if_slow = |bytes| {
                 let is_slow = bytes < begun.elapsed().saturating_sub(SLOW_AFTER).as_secs() * SLOW_BYTES_PER_SECOND;
@@ -132,15 +170,8 @@ impl KeyProvider {
         let send = |kind: u8, content: &[u8]| send_frame(sender, [&[kind], content].concat().into());
         // Now, because a receiver that members remove during the copy gets nothing from afterwards.
         let history = self.copy.history.get().ok_or(ErrorKind::Unsupported)?.copy_history()?;
-        // Growth would leave copies of the keys in memory.
-        let mut exposed = Vec::with_capacity(chain.0.len() + session.len() * SessionKeys::SIZE);
-        exposed.extend_from_slice(&chain.0);
-        session.iter().for_each(|keys| exposed.extend_from_slice(&keys.expose_bytes()));
-        send(KEYS, &SealingKey::copy(&self.service, exporter).seal(0, 0, &[], exposed))?;
-        let find = |check: Digest| {
-            let session = session.iter().find(|session| session.check_value() == check)?.clone();
-            Some(NetworkKeys { service: self.service.clone(), session })
-        };
+        send(KEYS, &self.seal_keys(chain, &session, exporter))?;
+        let find = |check: Digest| self.keys_with(&session, check);
         // Before the ledger, because newer snapshots replace it.
         let parts = open_snapshot(self.copy.ledger.snapshots.parts(index), self.network, &self.own, find);
         for part in parts.map_err(io::Error::other)? {
@@ -164,6 +195,21 @@ impl KeyProvider {
         }
         send_frame(sender, frame.finish().into())?;
         send(END, &[])
+    }
+
+    /// The content of the frame `KEYS`.
+    fn seal_keys(&self, chain: Digest, session: &[SessionKeys], exporter: &[u8; 32]) -> Vec<u8> {
+        // Growth would leave copies of the keys in memory.
+        let mut exposed = Vec::with_capacity(chain.0.len() + session.len() * SessionKeys::SIZE);
+        exposed.extend_from_slice(&chain.0);
+        session.iter().for_each(|keys| exposed.extend_from_slice(&keys.expose_bytes()));
+        SealingKey::copy(&self.service, exporter).seal(0, 0, &[], exposed)
+    }
+
+    /// The network's keys in the epoch with this check value.
+    fn keys_with(&self, session: &[SessionKeys], check: Digest) -> Option<NetworkKeys> {
+        let session = session.iter().find(|session| session.check_value() == check)?.clone();
+        Some(NetworkKeys { service: self.service.clone(), session })
     }
 
     /// Sends the outline, if the receiver has asked for it and the host has it. Returns the last block that the receiver has then.

@@ -8,7 +8,7 @@ use synod_e2e::{Client, RunningNode, Sandbox, decide, join_node, run, status, wa
 use synod_types::LogIndex;
 use synod_types::chunk::file_name;
 
-use crate::snapshots::{sealed, write_until_copies_are_offered};
+use crate::snapshots::{compare_history, sealed, write_until_copies_are_offered};
 
 #[test]
 fn a_node_votes_before_it_has_the_older_records() {
@@ -117,4 +117,30 @@ fn nodes_without_the_keys_send_older_records() {
     let (founder, node) = (RunningNode::start(&stopped.nodes[0].dir), RunningNode::start(&dir));
     wait_until("the gap closes", || node.said().contains("the ledger is complete").then_some(()));
     assert!(node.said().contains("it needs the whole ledger"), "{}\n{}", node.said(), founder.said());
+}
+
+#[test]
+fn cosigners_certify_the_snapshot_of_a_new_node() {
+    let stopped = Sandbox::with_arguments(&["--cosigned", "--policy", "transparent"]).stop();
+    stopped.nodes.iter().for_each(|node| node.configure([("snapshot_interval_mib", 1.into())]));
+    let sandbox = stopped.resume();
+    sandbox.synod(&["bench", "erc20", "--transactions", "2000"]).succeeded();
+    let old = write(&sandbox, 1);
+    // More than one file, so that the copy has an outline.
+    write(&sandbox, 650);
+
+    // The second node must follow a handover.
+    let mut joined = Vec::new();
+    for id in [5, 6] {
+        write(&sandbox, 40);
+        write_until_copies_are_offered(&sandbox);
+        let dir = admit(&sandbox, id);
+        let node = RunningNode::start(&dir);
+        wait_for_vote(&sandbox, id);
+        assert!(node.said().contains("starting from a snapshot"), "{}", node.said());
+        wait_until("the gap closes", || node.said().contains("the ledger is complete").then_some(()));
+        compare_history(vec![sandbox.client(0), client(&sandbox, &dir)]);
+        assert_eq!(client(&sandbox, &dir).get(&format!("/node/receipt/{old}")).unwrap().status, 200);
+        joined.push(node);
+    }
 }

@@ -156,7 +156,8 @@ fn a_standing_rule_removes_no_last_copy() {
     let sandbox = Sandbox::start();
     let leaving = &sandbox.nodes[2];
     sandbox.decide("action = 'set_auto_vote'\nkind = 'remove_node'\nvalue = { require = ['owner_is_proposer'] }");
-    fs::write(sandbox.dir.join("rule.toml"), "kinds = ['remove_node']\ncondition = { is = 'owner_is_proposer' }").unwrap();
+    fs::write(sandbox.dir.join("rule.toml"), "kinds = ['remove_node']\ncondition = { is = 'owner_is_proposer' }")
+        .unwrap();
     shell(&sandbox, "for n in 1 2; do synod rule set rule.toml --identity members/member-$n || exit; done").succeeded();
     fs::write(sandbox.dir.join("leave.toml"), "[[action]]\naction = 'remove_node'\nnode = 3").unwrap();
     let leave = || shell(&sandbox, "synod proposal submit leave.toml --identity members/member-3 --json");

@@ -8,8 +8,8 @@ use synod_crypto::NetworkKeys;
 use synod_kv::DiskMaps;
 use synod_ledger::Checkpoint;
 use synod_node::{
-    Config, PublicState, ReceivedState, Snapshot, SnapshotCopy, SnapshotRefused, Start, StartError, follower_vote,
-    open_snapshot, public_state,
+    Config, Export, PublicState, ReceivedState, Snapshot, SnapshotCopy, SnapshotRefused, Start, StartError,
+    follower_vote, open_snapshot, public_state,
 };
 use synod_types::Untrusted;
 
@@ -81,6 +81,18 @@ impl Cluster {
             let Ok(()) = copy.write(part);
         }
         let Ok(()) = copy.finish(&[]);
+        parts
+    }
+
+    /// The parts of a certified copy of the newest snapshot of `node`.
+    pub fn export(&self, node: NodeId) -> Vec<Vec<u8>> {
+        let network = SealedBlock::from_bytes(&self.log(node)[0].payload).unwrap().header.network;
+        let keys = self.ledger_keys(node);
+        let keys = NetworkKeys { service: keys.service, session: keys.session.last().unwrap().clone() };
+        let snapshot = self.snapshot(node);
+        let mut export = Export::open(read(&snapshot), network, &self.keys[&node], |_| Some(keys)).unwrap().unwrap();
+        let mut parts = vec![export.state.to_vec()];
+        parts.extend(std::iter::from_fn(|| export.next_part().unwrap()));
         parts
     }
 

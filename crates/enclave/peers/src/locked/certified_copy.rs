@@ -1,0 +1,120 @@
+//! The receiver's part of a [certified snapshot](synod_node::CopyDigest): hashes the copy, and compares that with the co-signers.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Instant;
+
+use synod_crypto::random_bytes;
+use synod_ledger::Cosigners;
+use synod_lsm::SequenceWriter;
+use synod_node::{CopyDigest, ReceivedState};
+use synod_types::boundary::SealedFiles;
+use synod_types::{Decoder, Digest, NodeId, Seqno};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use crate::copy::{FRAME_BYTES_MAX, SILENCE_MAX};
+use crate::provisioning::ProvisionError;
+
+/// The digest that a peer has computed from its own snapshot.
+pub struct Confirmation {
+    /// The digest of the key with which the peer has authenticated.
+    pub(super) key: Digest,
+    pub(super) digest: Digest,
+}
+
+/// The running requests for [`Confirmation`]s.
+pub type Confirmations = JoinSet<Result<Confirmation, ProvisionError>>;
+
+/// A copy that co-signers have still to confirm.
+pub(super) struct CertifiedCopy {
+    digest: CopyDigest,
+    history: SequenceWriter,
+    confirmations: Confirmations,
+    begun: Instant,
+}
+
+impl CertifiedCopy {
+    pub(super) fn begin(
+        state: &ReceivedState,
+        files: Arc<dyn SealedFiles>,
+        confirmations: Confirmations,
+    ) -> Result<Self, ProvisionError> {
+        let history = SequenceWriter::begin(files, random_bytes());
+        Ok(Self { digest: CopyDigest::begin(state)?, history, confirmations, begun: Instant::now() })
+    }
+
+    /// Returns what the node may store of the next part of the snapshot.
+    pub(super) fn add_part(&mut self, part: &[u8]) -> Result<Vec<u8>, ProvisionError> {
+        // An honest sender has moved all history out of the parts.
+        Ok(self.digest.add_part(part, |_| ())?)
+    }
+
+    /// Stores a frame of the history.
+    pub(super) fn add_history(&mut self, content: &[u8]) -> Result<(), ProvisionError> {
+        let mut input = Decoder::new(content);
+        while !input.rest().is_empty() {
+            let key = input.bytes(FRAME_BYTES_MAX)?;
+            let value = input.bytes(FRAME_BYTES_MAX)?;
+            self.history.add(key, value)?;
+            self.digest.add_history(key, value);
+        }
+        Ok(())
+    }
+
+    /// Waits until enough `cosigners` have confirmed the copy, and returns the manifest of its history, which ends at `upto`.
+    /// `sender` is the digest of the sender's key.
+    pub(super) async fn finish(
+        self,
+        cosigners: &Cosigners,
+        sender: Digest,
+        upto: Seqno,
+    ) -> Result<Vec<u8>, ProvisionError> {
+        // Co-signers read as much as the sender, and a liar could claim progress for ever.
+        let patience = self.begun.elapsed() + SILENCE_MAX;
+        let own = Confirmation { key: sender, digest: self.digest.finish() };
+        if timeout(patience, are_enough(cosigners, own, self.confirmations)).await != Ok(true) {
+            return Err(ProvisionError::Uncertified);
+        }
+        Ok(self.history.finish(upto)?)
+    }
+}
+
+/// Whether the `first` confirmation and those of the `others` with the same digest are as many as a certificate needs.
+async fn are_enough(cosigners: &Cosigners, first: Confirmation, mut others: Confirmations) -> bool {
+    let mut keys = BTreeSet::from([first.key]);
+    while !cosigners.suffice(|node: NodeId| cosigners.key(node).is_some_and(|key| keys.contains(&key.digest()))) {
+        match others.join_next().await {
+            Some(Ok(Ok(other))) if other.digest == first.digest => _ = keys.insert(other.key),
+            Some(_) => {}
+            None => return false,
+        }
+    }
+    true
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_crypto::NodeKey;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_distinct_cosigners_with_the_same_digest_count() {
+        let key = |slot: u8| NodeKey::from_seed(&[slot; 32]).verifying_key().clone();
+        let voters = (1..=4).map(|slot| (NodeId(slot.into()), (slot, key(slot)))).collect();
+        let cosigners = Cosigners::new(Digest::default(), &voters).unwrap();
+        let confirmation = |slot, digest| Confirmation { key: key(slot).digest(), digest: Digest([digest; 32]) };
+        let rows = [
+            ([(2, 7), (3, 0), (4, 7)], true),
+            ([(2, 7), (3, 0), (4, 0)], false),
+            ([(2, 0), (3, 0), (4, 0)], false),
+            ([(1, 7), (2, 7), (2, 7)], false),
+            ([(2, 7), (5, 7), (6, 7)], false),
+        ];
+        for (answers, expected) in rows {
+            let others = answers.iter().map(|(slot, digest)| std::future::ready(Ok(confirmation(*slot, *digest))));
+            assert_eq!(are_enough(&cosigners, confirmation(1, 7), others.collect()).await, expected, "{answers:?}");
+        }
+    }
+}
