@@ -17,6 +17,14 @@ type Secret = Zeroizing<[u8; 32]>;
 /// Seals `plaintext` to `recipient`, and authenticates `info` and `aad`. `seed` must be random: the ephemeral key comes
 /// from it.
 pub fn seal(recipient: &PublicKey, info: &[u8], aad: &[u8], plaintext: &[u8], seed: &[u8; 32]) -> Vec<u8> {
+    let seal = || seal_base(recipient, info, aad, plaintext, seed);
+    #[cfg(feature = "remembered-shares")]
+    let seal = || crate::remembered::sealed(&[recipient.point(), info, aad, plaintext, seed], seal);
+    seal()
+}
+
+/// `SealBase` (section 6.1).
+fn seal_base(recipient: &PublicKey, info: &[u8], aad: &[u8], plaintext: &[u8], seed: &[u8; 32]) -> Vec<u8> {
     let ephemeral = PrivateKey::from_seed(seed);
     let dh = ephemeral.agree(recipient).expect("the ephemeral key is in memory");
     let (key, nonce) = key_schedule(&shared_secret(&dh, ephemeral.public_key(), recipient), info);

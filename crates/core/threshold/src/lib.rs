@@ -47,6 +47,8 @@ mod history;
 pub mod hpke;
 mod key;
 mod network;
+#[cfg(feature = "remembered-shares")]
+mod remembered;
 mod secret;
 mod share;
 
