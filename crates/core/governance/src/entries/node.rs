@@ -1,6 +1,8 @@
 //! Nodes and their addresses.
 
 // For parsing addresses only; `core` has no sockets.
+use std::sync::LazyLock;
+
 use core::net::IpAddr;
 
 use synod_crypto::{VerifyingKey, sha256};
@@ -54,7 +56,8 @@ impl NodeRole {
 impl NodeEntry {
     /// Whether the slot has no usable key. Its node gets no session keys and counts as offline, until members give it a new key.
     pub fn is_suspended(&self) -> bool {
-        self.public_key[..] == suspended_key().to_spki_der()
+        static ENCODED: LazyLock<Vec<u8>> = LazyLock::new(|| suspended_key().to_spki_der());
+        self.public_key[..] == ENCODED[..]
     }
 
     /// Whether the node can contribute to a quorum.
