@@ -274,7 +274,26 @@ impl Log {
 
     /// Entries `low .. high` from memory: as many as fit into `bytes_max`, but at least one. `None` if entry `low` is
     /// not in memory.
+    ///
+    /// A follower that does not know the leader accepts no append without a block. So unsigned entries at the end of a segment
+    /// continue in the next one, which this requests if necessary.
     pub fn read(&self, low: u64, high: u64, bytes_max: u64) -> Option<Vec<Entry>> {
+        let mut entries = self.read_adjacent(low, high, bytes_max)?;
+        while let Some(next) = entries.last().map(|last| last.index + 1)
+            && next < high.min(self.last() + 1)
+            && entries.iter().all(|entry| kind(entry) != EntryKind::Block)
+        {
+            let Some(following) = self.read_adjacent(next, high, bytes_max) else {
+                self.request_records(next, high);
+                break;
+            };
+            entries.extend(following);
+        }
+        Some(entries)
+    }
+
+    /// Like [`Self::read`], but only from the window or from one segment.
+    fn read_adjacent(&self, low: u64, high: u64, bytes_max: u64) -> Option<Vec<Entry>> {
         if low >= self.window_first {
             let place = usize::try_from(low - self.window_first).ok()?;
             let count = usize::try_from(high.saturating_sub(low)).ok()?;

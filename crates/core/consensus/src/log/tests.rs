@@ -141,6 +141,22 @@ fn released_entries_are_fetched_once() {
 }
 
 #[test]
+fn unsigned_entries_continue_beyond_their_segment() {
+    let read = |log: &Log, low| log.read(low, 8, 1).unwrap().iter().map(|entry| entry.index).collect::<Vec<_>>();
+    let mut log = log();
+    log.set_bytes_max(0);
+    log.release(5);
+    log.request_records(2, 8);
+    log.take_requested();
+    log.fetched(2, &records()[1..2]).unwrap();
+    assert_eq!(read(&log, 2), [2]);
+    assert_eq!(log.take_requested(), [(3, 5)]);
+    log.fetched(3, &records()[2..5]).unwrap();
+    assert_eq!(read(&log, 2), [2, 3], "in the next segment");
+    assert_eq!(read(&log, 5), [5, 6], "in the window");
+}
+
+#[test]
 fn unsigned_entries_are_read_with_the_next_block() {
     let log = log();
     for (place, record) in records().iter().enumerate().skip(1) {
