@@ -2,6 +2,7 @@
 //!
 //! `cargo bench -p synod-node --bench write_cost` prints microseconds of one core per write, for one node (the
 //! leader's part) and for three (the leader's and two followers'), for several sizes of blocks.
+//! An argument sets the number of writes, for `valgrind --tool=callgrind PROGRAM 5000`.
 
 #![expect(clippy::unwrap_used, dead_code, reason = "an example stops at what it does not expect")]
 
@@ -13,7 +14,7 @@ use std::time::Instant;
 use harness::{Cluster, put};
 
 fn main() {
-    let writes = 100_000;
+    let writes = std::env::args().find_map(|argument| argument.parse().ok()).unwrap_or(100_000);
     println!("nodes  block  us/write");
     for nodes in [1, 3] {
         for block in [10, 100, 1_000] {
