@@ -197,6 +197,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-crypto",
             "synod-governance",
             "synod-evm",
+            "synod-payloads",
             "synod-sawtooth",
             "synod-bitcoin",
             "synod-files",
