@@ -1,0 +1,81 @@
+"""Plays one plan: founds its network, and checks the claims after each operation."""
+
+import contextlib
+import shutil
+import tempfile
+import time
+import traceback
+from collections import Counter
+from pathlib import Path
+
+from checks import check_ledgers, check_step
+from claims import Violation, interrupted
+from founding import found
+from operations import OPERATIONS
+from plan import Operation, Plan
+from world import World
+
+# These operations concern all readers, so all records are read afterwards. After the others, a sample is read.
+READS_ALL = ["replace-actor-key", "recover"]
+
+# With this growth of the ledger in each step, nodes write a snapshot about every tenth step.
+STEP_GROWTH_KIB = 64
+
+
+class Lifetime:
+    def __init__(self, plan: Plan, *, is_verbose: bool) -> None:
+        self.plan = plan
+        self.is_verbose = is_verbose
+        # How often each kind of operation was carried out while each mode held.
+        self.coverage: Counter[tuple[str, str]] = Counter()
+        self.begun: list[Operation] = []
+        self.stage = "the founding"
+        self.failure: str | None = None
+        self.kept: Path | None = None
+        self.records = 0
+        self.seconds = 0.0
+
+    def play(self, *, keeps_folder: bool) -> None:
+        """Runs to the end or to the first failure. A failure keeps the folder in any case."""
+        started = time.monotonic()
+        folder = Path(tempfile.mkdtemp(prefix=f"synod-lifetime-{self.plan.seed}-"))
+        with contextlib.closing(World(folder, self.plan)) as world:
+            try:
+                self.live(world)
+            except Violation as violation:
+                self.failure = f"{violation}\n{world.monitor.summary()}"
+            except Exception:
+                self.failure = traceback.format_exc()
+        self.records = len(world.application.records) + len(world.application.lost)
+        self.seconds = time.monotonic() - started
+        if keeps_folder or (self.failure and not interrupted.is_set()):
+            self.kept = folder
+        else:
+            shutil.rmtree(folder)
+
+    def live(self, world: World) -> None:
+        found(world, self.plan)
+        for operation in self.plan.operations:
+            self.begun.append(operation)
+            self.stage = f"step {len(self.begun)}, {operation}"
+            self.step(world, operation)
+        self.stage = "the last checks"
+        check_step(world, reads_all=True)
+        check_ledgers(world)
+
+    def step(self, world: World, operation: Operation) -> None:
+        started = time.monotonic()
+        modes = world.consortium.modes()
+        world.synod.note(f"== {self.stage}")
+        world.grow_ledger(STEP_GROWTH_KIB)
+        world.application.resume()
+        is_done = OPERATIONS[operation.kind](world, operation)
+        world.monitor.await_nodes()
+        world.application.pause()
+        if is_done:
+            check_step(world, reads_all=operation.kind in READS_ALL)
+            self.coverage.update((operation.kind, mode) for mode in modes)
+        world.client.close()
+        if self.is_verbose:
+            outcome = f"{'done' if is_done else 'skipped'} in {time.monotonic() - started:.1f} s"
+            print(f"     seed {self.plan.seed}, {self.stage} ({', '.join(modes)}): {outcome}", flush=True)
