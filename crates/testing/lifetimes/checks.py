@@ -13,11 +13,12 @@ from world import World
 
 Item = TypeVar("Item")
 
-# How many records are read after most operations.
-SAMPLE_SIZE = 4
+# Verifying a receipt costs a command, so only one in this many fetched receipts is verified.
+RECEIPTS_PER_VERIFICATION = 10
 
 
-def check_step(world: World, *, reads_all: bool) -> None:
+def check_step(world: World, sample_size: int) -> None:
+    """Checks the network, and up to `sample_size` each of the records, the lost records and the receipts."""
     world.monitor.await_nodes()
     check_commits(world)
     check_nodes(world)
@@ -27,17 +28,17 @@ def check_step(world: World, *, reads_all: bool) -> None:
     check_copies(world)
 
     records = world.application.records
-    lost = world.application.lost
-    for record in records if reads_all else sample(records, SAMPLE_SIZE):
+    for record in sample(records, sample_size):
         check_readers(world, record)
-    for record in lost if reads_all else sample(lost, 1):
+    for record in sample(world.application.lost, sample_size):
         check_lost(world, record)
 
     # Only its author gets the receipt of a private record.
     provable = [record for record in records if record.author in world.consortium.parties]
-    for record in provable if reads_all else sample(provable, SAMPLE_SIZE):
+    chosen = sample(provable, sample_size)
+    for record in chosen:
         fetch_receipt(world, record)
-    for record in sample(provable, SAMPLE_SIZE if reads_all else 1):
+    for record in chosen[::RECEIPTS_PER_VERIFICATION]:
         verify_receipt(world, record)
 
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import shutil
+import sys
 import tempfile
 import time
 import traceback
@@ -15,8 +16,9 @@ from operations import OPERATIONS
 from plan import Operation, Plan
 from world import World
 
-# These operations concern all readers, so all records are read afterwards. After the others, a sample is read.
-READS_ALL = ["replace-actor-key", "recover"]
+# How many records are read after most operations, and after those that concern all readers. The last checks read all.
+SAMPLE_SIZE = 4
+LARGER_SAMPLE_SIZES = {"replace-actor-key": 40, "recover": 40}
 
 # With this growth of the ledger in each step, nodes write a snapshot about every tenth step.
 STEP_GROWTH_KIB = 64
@@ -60,7 +62,7 @@ class Lifetime:
             self.stage = f"step {len(self.begun)}, {operation}"
             self.step(world, operation)
         self.stage = "the last checks"
-        check_step(world, reads_all=True)
+        check_step(world, sample_size=sys.maxsize)
         check_ledgers(world)
 
     def step(self, world: World, operation: Operation) -> None:
@@ -73,7 +75,7 @@ class Lifetime:
         world.monitor.await_nodes()
         world.application.pause()
         if is_done:
-            check_step(world, reads_all=operation.kind in READS_ALL)
+            check_step(world, LARGER_SAMPLE_SIZES.get(operation.kind, SAMPLE_SIZE))
             self.coverage.update((operation.kind, mode) for mode in modes)
         world.client.close()
         if self.is_verbose:
