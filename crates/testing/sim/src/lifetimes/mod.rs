@@ -138,9 +138,11 @@ fn founding(seed: u64) -> Swarm {
     let mut prng = Prng::new(seed, "founding");
     let (nodes, rules) = *prng.pick(&FOUNDINGS);
     let drawn = Swarm::draw(seed);
+    // Founders are refused custody without co-signatures.
+    let most = if rules.is_cosigned() { Adapters::All } else { Adapters::AllButCustody };
     Swarm {
         rules,
-        adapters: *prng.pick(&[Adapters::LogAtFirst, Adapters::All, Adapters::AllButCustody, Adapters::LogAtFirst]),
+        adapters: *prng.pick(&[Adapters::LogAtFirst, most, Adapters::AllButCustody, Adapters::LogAtFirst]),
         workload: Workload { clients: 0, ..Workload::none() },
         payload_copy: *prng.pick(&[Delay::QUICK, Delay { min: 500_000, max: 5_000_000 }]),
         reports_protocols: true,
