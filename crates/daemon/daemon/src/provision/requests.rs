@@ -144,16 +144,19 @@ impl<'a> KeyRequests<'a> {
         // Nodes of release 3541c2ab send only whole ledgers.
         let limits = host.whole_copy_bytes().map(Some).into_iter().chain([None]);
         let attempts = limits.flat_map(|limit| peers.iter().map(move |peer| (limit, peer)));
-        let mut uncertified = 0;
+        let mut uncertified = BTreeSet::new();
         for (whole_bytes, (peer, address)) in attempts {
+            if uncertified.contains(peer) {
+                continue;
+            }
             match self.copy_from(address, whole_bytes, slot, provision, host).await? {
                 Ok(()) => return Ok(!host.is_new()),
                 Err(error @ (ProvisionError::Uncertified | ProvisionError::NoCosigners(_))) => {
                     let hint = hint(&error, self.dir);
                     tracing::warn!(target: log::KEY_REQUESTS, %peer, %error, hint, "cannot use the state of this node");
                     // Each attempt takes as long as a copy. Once an honest sender has failed, the others would too.
-                    uncertified += 1;
-                    if Threshold::Witnesses.is_met(uncertified, peers.len()) {
+                    uncertified.insert(*peer);
+                    if Threshold::Witnesses.is_met(uncertified.len(), peers.len()) {
                         break;
                     }
                 }

@@ -458,7 +458,7 @@ impl Drop for Receiving<'_> {
         // An incomplete history removes its file. The node must not have begun another one with that number by then.
         drop(self.sealing.take().map(JoinHandle::join));
         // The operator has stopped the node. If the disk fails now, the next start reports that.
-        if self.needs_cosigners && !self.is_sender_checked {
+        if !self.is_sender_checked {
             let _ = self.discard_ledger();
         }
         // Has no effect on a complete one.
