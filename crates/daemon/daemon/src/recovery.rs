@@ -1,5 +1,6 @@
 //! Continues a copy of a lost network's ledger in the directory of a new node: the last step of `synod recover`.
 
+use std::fs::{self, File};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -48,6 +49,7 @@ impl Recovery<'_> {
             return Err(Failure::new("the members approved another node", NEW_NODE));
         }
         let ledger = dir.join(LEDGER);
+        remove_if_unused(&ledger);
         if !is_vacant(&ledger) {
             return Err(already_exists(&ledger, NEW_NODE));
         }
@@ -68,6 +70,16 @@ impl Recovery<'_> {
             Failure::new(error, hint)
         })?;
         Ok(continued)
+    }
+}
+
+/// Removes a ledger's directory that has only a free lock. A node that was started before the recovery leaves that behind.
+fn remove_if_unused(ledger: &Path) {
+    let path = ledger.join("lock");
+    let Ok(lock) = File::open(&path) else { return };
+    if lock.try_lock().is_ok() && fs::read_dir(ledger).is_ok_and(|entries| entries.count() == 1) {
+        // The caller reports a directory that remains.
+        let _ = fs::remove_file(path).and_then(|()| fs::remove_dir(ledger));
     }
 }
 
@@ -105,3 +117,26 @@ const fn continue_hint(error: &HostError) -> &'static str {
 }
 
 const NEW_NODE: &str = "set --dir to the directory that synod node init created for the new node";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_directory_without_a_ledger_or_a_node_is_removed() {
+        let folder = tempfile::tempdir().unwrap();
+        let ledger = folder.path().join(LEDGER);
+        fs::create_dir(&ledger).unwrap();
+        let lock = File::create(ledger.join("lock")).unwrap();
+        lock.lock().unwrap();
+        remove_if_unused(&ledger);
+        lock.unlock().unwrap();
+        fs::write(ledger.join("vote"), "").unwrap();
+        remove_if_unused(&ledger);
+        assert!(ledger.join("lock").exists());
+
+        fs::remove_file(ledger.join("vote")).unwrap();
+        remove_if_unused(&ledger);
+        assert!(!ledger.exists());
+    }
+}
