@@ -265,10 +265,7 @@ impl Refused {
             |problem: &Problem| format!("{}:{}:{}: {}", path.display(), problem.line, problem.column, problem.reason);
         let lines: Vec<_> = problems.iter().map(line).collect();
         let what = format!("the constitution is invalid\n{}", lines.join("\n"));
-        Failure::new(
-            what,
-            "correct these lines, and check again with `synod constitution check FILE`; see examples/governance/constitution.toml",
-        )
+        Failure::new(what, "correct these lines, and run the command again; see examples/governance/constitution.toml")
     }
 }
 
