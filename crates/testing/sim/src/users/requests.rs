@@ -1,7 +1,7 @@
 //! The path of a user's request, as in a session of the enclave: plan, then read, or submit and finish.
 
 use bytes::Bytes;
-use synod_node::{Answer, ClientRequest, Event, Query, QueryAnswer, Refusal};
+use synod_node::{Answer, ClientRequest, Event, Lie, Query, QueryAnswer, Refusal};
 use synod_types::limits::RETRY_TIME_MAX;
 use synod_types::{AdapterId, Encode, NodeId, RequestId, Time};
 use synod_worker::{Frontend, Method, Plan, Reader, Reply, Request, SpeculationContext, Then};
@@ -184,7 +184,9 @@ impl User<'_> {
             Delivery::Written(answer) => {
                 let mut world = self.task.world();
                 world.truth.must_be_committed(node, answer.txid)?;
-                if answer.replies.iter().any(|reply| reply.writes) {
+                // This liar executes a retry again. If that changes nothing, it tells its own client a later transaction.
+                let is_trusted = world.liars.get(&node) != Some(&Lie::RepeatRequest);
+                if is_trusted && answer.replies.iter().any(|reply| reply.writes) {
                     world.history.submitted.get_mut(&request_id).expect("it was noted").txid = Some(answer.txid);
                     self.task.last_write.set(answer.txid);
                 }
