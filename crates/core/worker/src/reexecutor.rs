@@ -27,7 +27,8 @@ pub enum Inconclusive {
     /// See [`crate::Adapter::is_repeatable`] and [`crate::mark_migrated`].
     #[error("an adapter cannot repeat one of the calls")]
     NotRepeatable,
-    /// The host could otherwise change the result, and make this node accuse an honest one.
+    /// The host could otherwise change the result, and make this node accuse an honest one. The same applies if the files
+    /// contain later transactions.
     #[error("a file with history is not readable")]
     HistoryUnreadable,
 }
@@ -137,6 +138,10 @@ impl Reexecutor {
 
     fn without_effect(&mut self, run: impl FnOnce(&mut Worker) -> Vec<Outcome>) -> Result<Vec<Outcome>, Inconclusive> {
         let to = self.worker.tip();
+        // A new node may have copied files that are newer than its state. A call would then find its own result in the history.
+        if self.worker.layers().tip().disk_maps().is_some_and(|disk| disk.upto() > to) {
+            return Err(Inconclusive::HistoryUnreadable);
+        }
         let outcomes = run(&mut self.worker);
         self.worker.handle(ToWorker::Truncate { to });
         if self.read_failed.load(Ordering::Relaxed) { Err(Inconclusive::HistoryUnreadable) } else { Ok(outcomes) }

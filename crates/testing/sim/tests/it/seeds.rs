@@ -91,6 +91,13 @@ fn seeds_with_all_adapters_use_every_feature() {
     assert_eq!(total.stopped_by_liars, 0, "a stopped run skips the last checks of its applications");
 }
 
+/// A new node copies files with history that are newer than its snapshot, and samples a block of Sawtooth from that time.
+#[test]
+fn a_node_with_copied_history_accuses_no_honest_leader() {
+    let report = simulate_product(2485, false).unwrap_or_else(|failure| panic!("{failure}"));
+    assert_eq!(report.probes.copies, 1);
+}
+
 /// Signatures are random, and the vault's key must not depend on them.
 #[test]
 fn a_seed_with_custody_gives_the_same_event_log() {
