@@ -103,8 +103,6 @@ probes! {
     starts_from_snapshots,
     /// Nodes that copied the ledger and the state of another one.
     copies,
-    /// Those among them whose copy the co-signers have confirmed.
-    copies_certified,
     /// Copies that ended early, because the sender failed or the new node lost power.
     copies_interrupted,
     /// Steps of disks during copies.
@@ -203,4 +201,6 @@ probes! {
     suspensions,
     /// Disaster recoveries.
     recoveries,
+    /// Copies that the co-signers have confirmed. A few seeds with all adapters have them too.
+    copies_certified,
 }
