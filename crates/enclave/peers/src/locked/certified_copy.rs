@@ -13,6 +13,7 @@ use synod_types::{Decoder, Digest, NodeId, Seqno};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use super::copy_target::LOG_TARGET;
 use crate::copy::{FRAME_BYTES_MAX, SILENCE_MAX};
 use crate::provisioning::ProvisionError;
 
@@ -84,10 +85,16 @@ impl CertifiedCopy {
 async fn are_enough(cosigners: &Cosigners, first: Confirmation, mut others: Confirmations) -> bool {
     let mut keys = BTreeSet::from([first.key]);
     while !cosigners.suffice(|node: NodeId| cosigners.key(node).is_some_and(|key| keys.contains(&key.digest()))) {
-        match others.join_next().await {
-            Some(Ok(Ok(other))) if other.digest == first.digest => _ = keys.insert(other.key),
-            Some(_) => {}
-            None => return false,
+        let Some(result) = others.join_next().await else { return false };
+        match result {
+            Ok(Ok(other)) if other.digest == first.digest => {
+                keys.insert(other.key);
+            }
+            Ok(Ok(other)) => {
+                tracing::warn!(target: LOG_TARGET, key = %other.key, "a peer's snapshot differs from the copy");
+            }
+            Ok(Err(error)) => tracing::info!(target: LOG_TARGET, %error, "a peer did not confirm the copy"),
+            Err(error) => tracing::warn!(target: LOG_TARGET, %error, "a request to confirm the copy was aborted"),
         }
     }
     true

@@ -484,4 +484,4 @@ const FRAMES_VERIFYING_MAX: usize = 4;
 const PROGRESS_EVERY: Duration = Duration::from_secs(10);
 
 /// The name by which operators filter these messages.
-const LOG_TARGET: &str = "synod_enclave::peer::copy::target";
+pub(super) const LOG_TARGET: &str = "synod_enclave::peer::copy::target";
