@@ -31,6 +31,12 @@ fn a_cosigned_network_outlives_its_founding_nodes() {
 }
 
 #[test]
+fn new_nodes_of_a_cosigned_network_copy_certified_snapshots() {
+    let probes = run(&Lifetime::draw(10));
+    assert!(probes.copies_certified > 0, "{probes:?}");
+}
+
+#[test]
 fn a_suspension_leaves_the_share_with_its_owner() {
     assert_eq!(run(&with_operations(6, "toggle-leases,maintenance")).suspensions, 1);
 }
