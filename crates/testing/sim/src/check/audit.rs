@@ -353,8 +353,10 @@ impl<'a> Replay<'a> {
             self.check_random(asked.calls.iter().zip(&answer.replies), answer.txid)?;
         }
         for (id, submitted) in &self.audit.history.submitted {
+            let Some(txid) = submitted.txid else { continue };
             let in_ledger = self.done.get(id).map(|done| done.txid);
-            if let Some(txid) = submitted.txid.filter(|txid| Some(*txid) != in_ledger) {
+            let is_repeated = submitted.may_be_repeated && in_ledger.is_some_and(|first| first.seqno < txid.seqno);
+            if in_ledger != Some(txid) && !is_repeated {
                 let seen = format!("request {id} was answered with {txid}, and the ledger has {in_ledger:?}");
                 return violated("acknowledged requests are in the ledger", seen);
             }

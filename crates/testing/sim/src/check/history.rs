@@ -66,6 +66,9 @@ pub struct Submitted {
     pub calls: Vec<Bytes>,
     /// Its last transaction, if a response has said that it wrote.
     pub txid: Option<TxId>,
+    /// Whether the response came from a liar that executes retries again.
+    /// If that changes nothing, the liar tells its own client a later transaction.
+    pub may_be_repeated: bool,
 }
 
 /// A read from a committed snapshot.
@@ -135,7 +138,8 @@ impl History {
 
     /// Adds a request of an application or a companion, unless it is a retry.
     pub fn note_submitted(&mut self, request: &ClientRequest) {
-        let submitted = || Submitted { actor: request.actor, calls: request.calls.clone(), txid: None };
+        let submitted =
+            || Submitted { actor: request.actor, calls: request.calls.clone(), txid: None, may_be_repeated: false };
         self.submitted.entry(request.request_id).or_insert_with(submitted);
     }
 

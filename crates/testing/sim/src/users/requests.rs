@@ -184,10 +184,11 @@ impl User<'_> {
             Delivery::Written(answer) => {
                 let mut world = self.task.world();
                 world.truth.must_be_committed(node, answer.txid)?;
-                // This liar executes a retry again. If that changes nothing, it tells its own client a later transaction.
-                let is_trusted = world.liars.get(&node) != Some(&Lie::RepeatRequest);
-                if is_trusted && answer.replies.iter().any(|reply| reply.writes) {
-                    world.history.submitted.get_mut(&request_id).expect("it was noted").txid = Some(answer.txid);
+                if answer.replies.iter().any(|reply| reply.writes) {
+                    let may_be_repeated = world.liars.get(&node) == Some(&Lie::RepeatRequest);
+                    let submitted = world.history.submitted.get_mut(&request_id).expect("it was noted");
+                    submitted.txid = Some(answer.txid);
+                    submitted.may_be_repeated = may_be_repeated;
                     self.task.last_write.set(answer.txid);
                 }
                 Ok(Some(answer))

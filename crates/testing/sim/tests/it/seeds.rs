@@ -98,6 +98,12 @@ fn a_node_with_copied_history_accuses_no_honest_leader() {
     assert_eq!(report.probes.copies, 1);
 }
 
+/// A liar executes a retry again, and answers its own client with a later transaction.
+#[test]
+fn a_request_that_a_liar_repeats_is_in_the_ledger() {
+    assert_eq!(simulate_product(2689, false).err(), None);
+}
+
 /// Signatures are random, and the vault's key must not depend on them.
 #[test]
 fn a_seed_with_custody_gives_the_same_event_log() {
