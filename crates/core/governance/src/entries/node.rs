@@ -1,8 +1,8 @@
 //! Nodes and their addresses.
 
-// For parsing addresses only; `core` has no sockets.
 use std::sync::LazyLock;
 
+// For parsing addresses only; `core` has no sockets.
 use core::net::IpAddr;
 
 use synod_crypto::{VerifyingKey, sha256};
