@@ -109,3 +109,35 @@ const NAME: &str = "older records";
 /// After this many refused frames in a row, the fetch of older records begins again. The earlier ones may be the wrong ones: a disk may hold
 /// blocks that were signed, but never committed.
 const REFUSED_MAX: u32 = 8;
+
+#[cfg(test)]
+mod tests {
+    use synod_crypto::{ServiceKey, SessionKeys};
+    use synod_ledger::{AdminRecord, Content, GenesisParts, seal_genesis};
+    use synod_types::{Epoch, NodeId, Time};
+
+    use super::*;
+
+    fn block() -> SealedBlock {
+        let service = ServiceKey::generate();
+        let content = Content { setup: Some(Default::default()), ..Content::default() };
+        let parts = GenesisParts { content: &content, admin: &AdminRecord::default(), admin_is_public: false };
+        let nodes = [(NodeId(1), service.verifying_key().clone())].into();
+        let session = SessionKeys::generate(Epoch(1));
+        seal_genesis(&service, nodes, &session, [0; 32], Time(0), parts, |_| Default::default()).unwrap().block
+    }
+
+    #[test]
+    fn the_same_block_may_have_other_signatures() {
+        let mut signed_again = block();
+        let original = signed_again.to_record();
+        signed_again.node_signature.0[0] ^= 1;
+        signed_again.service_signature.0[0] ^= 1;
+        assert!(is_same_block(&original, &signed_again.to_record()));
+        assert!(!is_same_block(&original, &block().to_record()));
+
+        let malformed = LogRecord { payload: Bytes::new(), ..original.clone() };
+        assert!(!is_same_block(&original, &malformed));
+        assert!(!is_same_block(&malformed, &malformed));
+    }
+}
