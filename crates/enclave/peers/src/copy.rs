@@ -21,15 +21,15 @@
 //! and its `HISTORY` has keys and values. A co-signer answers [`Asked::Digest`] with frames `DIGEST`, which are empty until it has the result.
 //!
 //! The records come from the disk of the sender, whose host may add some that were never committed. The chain shows this. Until it is checked,
-//! the vote record names none of them as committed.
+//! the node seals no vote record.
 //!
 //! **With an outline**, the node verifies the changes of the signers and executes the governance requests in it, and fetches the blocks between
 //! them while it runs. No chain covers an outline. So the sender's host can omit a block on which nothing later depends; the state still comes from
 //! its enclave. A former node, with its key and the service's, can omit its removal. It could do that in a whole ledger too, by signing another
 //! end, because ballots name no root.
 //!
-//! **After a crash** during a copy, the verified records stay. The node applies them when it starts, and gets the rest from the leader. Records
-//! after an outline stay only once the sender is checked.
+//! **After a failure or a crash**, the host discards a copy that has no vote record yet. Otherwise, the records stay even without the snapshot.
+//! The node applies them when it starts, and gets the rest from the leader.
 
 use std::error::Error;
 use std::io;

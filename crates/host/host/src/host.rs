@@ -210,16 +210,33 @@ impl Host {
         Ok(self.ledger.write(std::slice::from_ref(append))?)
     }
 
-    /// Like [`Self::write`] for a copy from another node. Records are on disk when the next call returns, or [`Self::sync`].
-    /// The first one may leave a [gap](Self::gap), if [`Self::whole_copy_bytes`] allows it.
+    /// Whether the node may take a copy: its ledger [is new](Self::is_new), and it has no vote record.
     ///
     /// # Errors
-    /// If the disk fails, or they do not continue the ledger.
-    pub fn write_behind(&mut self, append: &Append) -> Result<(), HostError> {
+    /// If the vote record is unreadable.
+    pub fn may_copy(&self) -> Result<bool, HostError> {
+        Ok(self.ledger.may_copy()?)
+    }
+
+    /// Like [`Self::write`] for a copy from another node. Records are on disk when the next call returns, or [`Self::sync`].
+    /// The first one may leave a [gap](Self::gap), if [`Self::whole_copy_bytes`] allows it. An append with a vote record ends the
+    /// copy. Until then, the copy is unchecked, and a start discards it.
+    ///
+    /// # Errors
+    /// If the disk fails, the records do not continue the ledger, or the node [may not copy](Self::may_copy).
+    pub fn write_copy(&mut self, append: &Append) -> Result<(), HostError> {
         Ok(self.ledger.write_copy(append)?)
     }
 
-    /// Syncs the records of [`Self::write_behind`].
+    /// Removes the records of [`Self::write_copy`], unless a vote record has followed them.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn discard_unchecked_copy(&mut self) -> Result<(), HostError> {
+        Ok(self.ledger.discard_unchecked_copy()?)
+    }
+
+    /// Syncs the records of [`Self::write_copy`].
     ///
     /// # Errors
     /// If the disk fails.

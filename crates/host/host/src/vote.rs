@@ -49,6 +49,14 @@ pub fn sync(directory: &Path, fsync: Fsync) -> Result<(), LedgerError> {
     }
 }
 
+/// Whether the vote file is readable and contains [`UNCHECKED_COPY`].
+pub fn marks_unchecked_copy(directory: &Path) -> bool {
+    matches!(read(directory), Ok(Some(vote)) if vote == UNCHECKED_COPY)
+}
+
+/// Takes the place of the vote record while a new node copies a ledger. Every sealed record is longer.
+pub const UNCHECKED_COPY: &[u8] = b"unchecked copy\n";
+
 const NAME: &str = "vote";
 const NAME_TEMPORARY: &str = "vote.new";
 

@@ -68,7 +68,11 @@ pub fn unlock(
             () = stop => Ok(None),
         }
     })?;
-    let Some((slot, provision)) = found else { return Ok(None) };
+    let Some((slot, provision)) = found else {
+        // The process may continue with this ledger, after an order of the operator.
+        host.discard_unchecked_copy().hint("check the ledger's directory")?;
+        return Ok(None);
+    };
     install(dir, &slots[slot], &provision, platform)?;
     // Only now, because a copy must come from a peer that the operator has configured.
     dir.add_peers(provision.peers.iter().filter(|(peer, _)| *peer != provision.slot).cloned())?;

@@ -104,7 +104,7 @@ impl<'a> KeyRequests<'a> {
                 Some((peer, slot, answer)) = answered.recv() => match self.receive(peer, answer)? {
                     Some(Answer::Provision(provision)) => {
                         host.begin(&provision.genesis).hint("check the ledger's directory")?;
-                        if !host.is_new() {
+                        if !host.may_copy().hint("check the ledger's directory")? {
                             return Ok((slot, *provision));
                         }
                         before_copy(&self.slots[slot], &provision)?;
@@ -185,7 +185,7 @@ impl<'a> KeyRequests<'a> {
         let (snapshots, history) = (StoredSnapshots::new(host.snapshots()), host.history_for_copy());
         let mut written = Ok(());
         let mut append = |append: Append| {
-            written = host.write_behind(&append);
+            written = host.write_copy(&append);
             written.as_ref().map_err(|error| io::Error::other(error.to_string())).copied()
         };
         let others: Vec<_> = self.config.peers.values().filter(|other| *other != address).collect();
@@ -197,7 +197,7 @@ impl<'a> KeyRequests<'a> {
             node.copy(io, provision, target).await
         };
         let copied = copying.await;
-        written.and_then(|()| host.sync()).hint("check the ledger's directory")?;
+        written.and_then(|()| host.discard_unchecked_copy()).hint("check the ledger's directory")?;
         Ok(copied)
     }
 

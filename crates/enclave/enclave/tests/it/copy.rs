@@ -88,18 +88,18 @@ async fn ask_for(
     host.accept_at(Listener::Peer, far);
     let mut log = vec![network.genesis.clone()];
     let mut writes = 0;
+    let mut is_accepted = false;
     let mut append = |append: Append| {
-        // Otherwise, a node that crashes now would find records of a view without its vote, and refuse its disk.
-        assert!(append.vote.is_some() || writes > 0, "a vote comes first");
+        assert!(!is_accepted, "the vote record comes last");
         assert!(writes <= writes_max, "nothing follows a failed write");
         writes += 1;
         if writes > writes_max {
             return Err(io::ErrorKind::StorageFull.into());
         }
-        // A crash would leave a forged record on disk, even if the copy discards it later.
+        // Only verified records reach the disk.
         let genuine = host.log();
         assert!(append.records.iter().all(|record| *record == genuine[record.index.0 as usize - 1]));
-        log.retain(|record| append.truncate_from.is_none_or(|from| record.index < from));
+        is_accepted = append.vote.is_some();
         log.extend(append.records);
         Ok(())
     };
@@ -115,6 +115,9 @@ async fn ask_for(
     if matches!(copied, Err(ProvisionError::Busy)) {
         // The sender has not yet noticed that the last copy failed.
         return Box::pin(ask_for(network, host, slot.0, writes_max, whole_bytes)).await;
+    }
+    if !is_accepted {
+        log.truncate(1);
     }
     assert_eq!(snapshots.list().unwrap().len(), usize::from(copied.is_ok() && log.len() > 1));
     (copied, log)

@@ -9,7 +9,7 @@ use synod_ledger::Cosigners;
 use synod_lsm::SequenceWriter;
 use synod_node::{CopyDigest, ReceivedState};
 use synod_types::boundary::SealedFiles;
-use synod_types::{Decoder, Digest, NodeId, Seqno};
+use synod_types::{Decoder, Digest, NodeId};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -63,21 +63,16 @@ impl CertifiedCopy {
         Ok(())
     }
 
-    /// Waits until enough `cosigners` have confirmed the copy, and returns the manifest of its history, which ends at `upto`.
+    /// Waits until enough `cosigners` have confirmed the copy, and returns its unfinished history.
     /// `sender` is the digest of the sender's key.
-    pub(super) async fn finish(
-        self,
-        cosigners: &Cosigners,
-        sender: Digest,
-        upto: Seqno,
-    ) -> Result<Vec<u8>, ProvisionError> {
+    pub(super) async fn confirm(self, cosigners: &Cosigners, sender: Digest) -> Result<SequenceWriter, ProvisionError> {
         // Co-signers read as much as the sender, and a liar could claim progress for ever.
         let patience = self.begun.elapsed() + SILENCE_MAX;
         let own = Confirmation { key: sender, digest: self.digest.finish() };
         if timeout(patience, are_enough(cosigners, own, self.confirmations)).await != Ok(true) {
             return Err(ProvisionError::Uncertified);
         }
-        Ok(self.history.finish(upto)?)
+        Ok(self.history)
     }
 }
 

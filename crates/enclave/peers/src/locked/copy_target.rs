@@ -47,16 +47,16 @@ pub struct CopyTarget<'h> {
     pub history: Arc<dyn SealedFiles>,
     /// The size from which the records before the snapshot are left out; `None` if the ledger must have no gap.
     pub whole_bytes: Option<u64>,
-    /// Writes to the ledger, which has only the genesis block. Records must be on disk before anything of the next call. A call without
-    /// records precedes the history, so the ledger is on disk before the snapshot is.
+    /// Writes to the ledger, which has only the genesis block. The last call has the only vote record, which accepts the
+    /// copy: all records must be on disk before it. No snapshot or history file is complete before that call.
     pub append: &'h mut (dyn FnMut(Append) -> io::Result<()> + Send),
     /// Begins to [ask](LockedNode::request_confirmation) the other peers for the digest of their snapshot of an entry.
     pub ask_cosigners: &'h (dyn Fn(LogIndex) -> Confirmations + Sync),
 }
 
 impl LockedNode {
-    /// Copies the ledger and the state of a running node, which has sent `provision`. Without a snapshot, it sends nothing. After a failure, the
-    /// ledger reaches the sender's last block, or has only the genesis block.
+    /// Copies the ledger and the state of a running node, which has sent `provision`. Without a snapshot, it sends nothing. After a failure, a
+    /// cancellation or a crash, the host must discard the records unless a vote record has followed them.
     ///
     /// # Errors
     /// If the other node sends something invalid, the connection fails, or the disk is full.
@@ -72,11 +72,7 @@ impl LockedNode {
         let asked = target.whole_bytes.map_or(Asked::Whole, |whole_bytes| Asked::Outlined { whole_bytes });
         let (mut tls, sending) = self.request_copy(io, asked).await?;
         let mut receiving = Receiving::new(self, provision, target, sending);
-        let received = receiving.run(&mut IdleTimeout::new(&mut tls, SILENCE_MAX)).await;
-        if received.is_err() && !receiving.is_sender_checked {
-            receiving.discard_ledger()?;
-        }
-        received
+        receiving.run(&mut IdleTimeout::new(&mut tls, SILENCE_MAX)).await
     }
 
     /// Asks a running node for the digest of a certified copy of its `snapshot`.
@@ -153,12 +149,10 @@ struct Receiving<'c> {
     awaits_outline: bool,
     /// Its last block so far, with which the stored records begin.
     outlined: Option<LogRecord>,
-    /// The vote record of the last write.
-    vote: Bytes,
     /// The session keys of all epochs.
     session: Vec<SessionKeys>,
-    /// The view of the last written record. `None` before the first one, and after a failed write.
-    written_view: Option<View>,
+    /// The last written record.
+    written: Option<(LogIndex, View)>,
     /// `None` before the keys.
     ledger: Option<CheckedLedger>,
     /// The frames of records that are not written yet, oldest first.
@@ -196,9 +190,8 @@ impl<'c> Receiving<'c> {
             append,
             awaits_outline: whole_bytes.is_some(),
             outlined: None,
-            vote: Bytes::new(),
             session: Vec::new(),
-            written_view: None,
+            written: None,
             ledger: None,
             verifying: VecDeque::new(),
             index: LogIndex(0),
@@ -264,10 +257,8 @@ impl<'c> Receiving<'c> {
             STATE => self.state(&content),
             OUTLINE => self.outline(&content),
             RECORDS => self.records(content),
-            HISTORY if self.needs_cosigners => self.certified.as_mut().ok_or_else(out_of_order)?.add_history(&content),
-            END if self.needs_cosigners => self.end_certified().await,
             HISTORY => self.history(content),
-            END => self.end(),
+            END => self.end().await,
             BUSY => Err(ProvisionError::Busy),
             _ => Err(Decoder::new(&content).reading("kind of frame").error(DecodeReason::ValueNotAllowed).into()),
         }
@@ -332,7 +323,7 @@ impl<'c> Receiving<'c> {
     fn end_outline(&mut self) -> Result<(), ProvisionError> {
         self.awaits_outline = false;
         let Some(first) = self.outlined.take() else { return Ok(()) };
-        self.write(Append { records: vec![first], ..Append::default() }, self.genesis())
+        self.write(vec![first])
     }
 
     /// Begins to verify records, and writes earlier ones to the ledger meanwhile.
@@ -348,50 +339,34 @@ impl<'c> Receiving<'c> {
         while self.verifying.len() > remaining
             && let Some(oldest) = self.verifying.pop_front()
         {
-            self.write(Append { records: join(oldest)?, ..Append::default() }, self.genesis())?;
+            self.write(join(oldest)?)?;
         }
         Ok(())
     }
 
-    fn genesis(&self) -> (LogIndex, View) {
-        let LogRecord { index, view, .. } = self.provision.genesis;
-        (index, view)
+    fn write(&mut self, records: Vec<LogRecord>) -> Result<(), ProvisionError> {
+        self.written = records.last().map(|last| (last.index, last.view));
+        Ok((self.append)(Append { records, ..Append::default() })?)
     }
 
-    /// Writes `append`, after a vote record according to which the entries up to `committed` are committed.
-    fn write(&mut self, append: Append, committed: (LogIndex, View)) -> Result<(), ProvisionError> {
+    /// Makes the checked ledger permanent, with a vote record according to which all its entries are committed.
+    fn accept_ledger(&mut self) -> Result<(), ProvisionError> {
         let Provision { keys, slot, .. } = self.provision;
-        // After a failure, the content of this disk is unknown, so nothing else may be written.
-        let previous = self.written_view.take();
-        // The view comes from verified records only.
-        let view = append.records.last().map(|last| last.view).or(previous).ok_or_else(out_of_order)?;
-        let vote = follower_vote(&keys.service, *slot, self.node.network, view, committed, &append.records);
-        // It rarely changes, and replacing it takes two syncs. Equal records have equal ciphertexts.
-        let has_changed = std::mem::replace(&mut self.vote, vote.clone()) != vote;
-        (self.append)(Append { vote: has_changed.then_some(vote), ..append })?;
-        self.written_view = Some(view);
+        let (index, view) = self.written.ok_or_else(out_of_order)?;
+        let vote = follower_vote(&keys.service, *slot, self.node.network, view, (index, view), &[]);
+        (self.append)(Append { vote: Some(vote), ..Append::default() })?;
+        self.is_sender_checked = true;
         Ok(())
     }
 
-    /// Removes all records but the genesis block.
-    fn discard_ledger(&mut self) -> Result<(), ProvisionError> {
-        if self.written_view.is_none() {
-            return Ok(());
-        }
-        let genesis = self.genesis();
-        self.write(Append { truncate_from: Some(genesis.0.next()), ..Append::default() }, genesis)?;
-        // The sender has chosen the view of those records. A vote record precedes its write, so this takes a second one.
-        self.written_view = Some(genesis.1);
-        self.write(Append::default(), genesis)?;
-        self.written_view = None;
-        Ok(())
-    }
-
-    /// Begins to seal parts of the history. Its first frame shows that the ledger is complete.
+    /// Begins to seal parts of the history. Without co-signers, its first frame shows that the ledger is complete.
     fn history(&mut self, content: Bytes) -> Result<(), ProvisionError> {
+        if self.needs_cosigners {
+            return self.certified.as_mut().ok_or_else(out_of_order)?.add_history(&content);
+        }
         if !self.is_sender_checked {
-            self.write(Append::default(), self.check_sender()?)?;
-            self.is_sender_checked = true;
+            self.check_sender()?;
+            self.accept_ledger()?;
         }
         let mut history = self.history.take().ok_or_else(out_of_order)?;
         self.sealing = Some(thread::spawn(move || {
@@ -404,30 +379,33 @@ impl<'c> Receiving<'c> {
         Ok(())
     }
 
-    fn end(&mut self) -> Result<(), ProvisionError> {
-        let manifest = self.history.take_if(|_| self.is_sender_checked).ok_or_else(out_of_order)?.finish()?;
+    async fn end(&mut self) -> Result<(), ProvisionError> {
+        let manifest = if self.needs_cosigners {
+            self.end_certified().await?
+        } else {
+            self.history.take_if(|_| self.is_sender_checked).ok_or_else(out_of_order)?.finish()?
+        };
         // Last, because an error must leave it where `drop` finds it.
         self.ended = Some((self.snapshot.take().ok_or_else(out_of_order)?, manifest));
         Ok(())
     }
 
-    /// Ends a copy once the co-signers have confirmed it. Only then do its records count as committed.
-    async fn end_certified(&mut self) -> Result<(), ProvisionError> {
+    /// Accepts the ledger once the co-signers have confirmed the copy. Returns the manifest of the history.
+    async fn end_certified(&mut self) -> Result<Vec<u8>, ProvisionError> {
         // The outline may end at the snapshot.
         self.end_outline()?;
         let certified = self.certified.take().ok_or_else(out_of_order)?;
         let derived = &self.ledger.as_ref().ok_or_else(out_of_order)?.derived;
         let cosigners = derived.cosigners.as_ref().ok_or_else(|| invalid("the ledger ends before the snapshot"))?;
-        let last = (derived.tip.index, derived.tip.entry_view);
-        let manifest = certified.finish(cosigners, self.sending.key, derived.tip.seqno).await?;
-        self.write(Append::default(), last)?;
-        self.is_sender_checked = true;
-        self.ended = Some((self.snapshot.take().ok_or_else(out_of_order)?, manifest));
-        Ok(())
+        let upto = derived.tip.seqno;
+        let history = certified.confirm(cosigners, self.sending.key).await?;
+        // First, because a complete history file would outlast a discarded ledger, and the next copy needs its number.
+        self.accept_ledger()?;
+        Ok(history.finish(upto)?)
     }
 
-    /// Checks the sender with the node list and the rules at the end of the ledger, which is complete. Returns its last entry.
-    fn check_sender(&self) -> Result<(LogIndex, View), ProvisionError> {
+    /// Checks the sender with the node list and the rules at the end of the ledger, which is complete.
+    fn check_sender(&self) -> Result<(), ProvisionError> {
         assert!(self.verifying.is_empty(), "all records are verified before a frame of another kind");
         let ledger = self.ledger.as_ref().ok_or_else(out_of_order)?;
         if ledger.derived.expected.is_some() {
@@ -449,7 +427,7 @@ impl<'c> Receiving<'c> {
         let binding = binding(*exporter, self.node.network, *sender);
         let checked = check_peer(ledger.derived.audit.tables(), *slot, evidence, &binding, *began);
         checked.map_err(invalid)?.map_err(invalid)?;
-        Ok((ledger.derived.tip.index, ledger.derived.tip.entry_view))
+        Ok(())
     }
 }
 
@@ -457,10 +435,6 @@ impl Drop for Receiving<'_> {
     fn drop(&mut self) {
         // An incomplete history removes its file. The node must not have begun another one with that number by then.
         drop(self.sealing.take().map(JoinHandle::join));
-        // The operator has stopped the node. If the disk fails now, the next start reports that.
-        if !self.is_sender_checked {
-            let _ = self.discard_ledger();
-        }
         // Has no effect on a complete one.
         if self.ended.is_some() || self.snapshot.is_some() {
             self.snapshots.remove(self.index);

@@ -131,9 +131,9 @@ impl Device {
         self.vote.clone()
     }
 
-    /// Replaces the vote record. It is on disk when this returns.
-    pub fn replace_vote(&mut self, vote: &Bytes) -> Result<(), LedgerError> {
-        self.vote = Some(vote.clone());
+    /// Replaces or removes the vote record. The change is on disk when this returns.
+    pub fn replace_vote(&mut self, vote: Option<Bytes>) -> Result<(), LedgerError> {
+        self.vote = vote;
         self.write_state()?;
         self.sync()
     }

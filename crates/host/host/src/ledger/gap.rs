@@ -3,7 +3,7 @@
 //! ```text
 //! ledger_<1>.chunk       only the genesis block
 //! ledger_<end>.chunk     the first file that the snapshot needs, and later ones
-//! older.new/             empty. The copy is not checked yet, so a start removes it
+//! older.new/             empty. An earlier release has left an unchecked copy, so a start removes it
 //! older/                 a ledger of its own, which grows from the genesis block up to the end of the gap
 //! older.done/            that ledger is complete, and its files are moving into the gap
 //! ```
@@ -123,30 +123,22 @@ impl Ledger {
         matches!(self.storage, Storage::Directory { .. })
     }
 
-    /// Like [`Self::write_behind`] for a copy from another node. Its first record may leave a gap after the genesis block. That
-    /// becomes final with an append that changes no records.
-    ///
-    /// # Errors
-    /// As [`Self::write`].
-    pub fn write_copy(&mut self, append: &Append) -> Result<(), LedgerError> {
-        let unchecked = self.directory.join(UNCHECKED);
-        let first = append.records.first().map(|first| first.index);
-        if let Some(end) = first.filter(|end| *end > START && self.next_index() == Some(START) && self.allows_gap()) {
-            fs::create_dir_all(&unchecked).map_err(doing("make", &unchecked))?;
-            sync::directory(&self.directory, self.fsync)?;
-            self.begin_file(end)?;
-        }
-        self.write_behind(append)?;
-        if first.is_none() && unchecked.is_dir() {
-            match self.files.get(1).map(|file| file.first_index) {
-                None => fs::remove_dir(&unchecked).map_err(doing("remove", &unchecked))?,
-                Some(end) => {
-                    rename(&self.directory, UNCHECKED, OLDER, self.fsync)?;
-                    self.note_gap(end);
-                }
-            }
-        }
+    /// Continues a ledger that has only the genesis block at `end`.
+    pub(super) fn begin_gap(&mut self, end: LogIndex) -> Result<(), LedgerError> {
+        let older = self.directory.join(OLDER);
+        fs::create_dir_all(&older).map_err(doing("make", &older))?;
+        self.begin_file(end)?;
+        self.note_gap(end);
         Ok(())
+    }
+
+    /// Forgets the gap, once the records after it are removed.
+    pub(super) fn abandon_gap(&mut self) -> Result<(), LedgerError> {
+        if self.gap.take().is_none() {
+            return Ok(());
+        }
+        let older = self.directory.join(OLDER);
+        fs::remove_dir_all(&older).map_err(doing("remove", &older))
     }
 
     pub(super) fn note_gap(&mut self, end: LogIndex) {
@@ -176,9 +168,10 @@ impl Ledger {
     }
 }
 
-/// Whether the node with this ledger has still to fetch older records.
+/// Whether the node with this ledger has still to fetch older records, or to finish its copy.
 pub fn has_gap(directory: &Path) -> bool {
-    [UNCHECKED, OLDER, COMPLETE].iter().any(|name| directory.join(name).is_dir())
+    vote::marks_unchecked_copy(directory)
+        || [UNCHECKED, OLDER, COMPLETE].iter().any(|name| directory.join(name).is_dir())
 }
 
 /// Completes or undoes what a crash has interrupted. Returns the end of the gap, if one remains.
@@ -186,14 +179,17 @@ pub(super) fn recover(directory: &Path, fsync: Fsync) -> Result<Option<LogIndex>
     if directory.join(COMPLETE).is_dir() {
         move_complete(directory, fsync)?;
     }
-    let paths = chunk_paths(directory)?;
+    let mut paths = chunk_paths(directory)?;
     let unchecked = directory.join(UNCHECKED);
-    if unchecked.is_dir() {
-        // The node has never run, so it has promised nothing.
+    if unchecked.is_dir() || vote::marks_unchecked_copy(directory) {
+        // The node has promised nothing. These files are removed unread, because a crash may have left any subset of them.
         for (_, path) in paths.iter().skip(1) {
             let _ = fs::remove_file(path.with_extension(index_file::EXTENSION));
             fs::remove_file(path).map_err(doing("remove", path))?;
         }
+        paths.truncate(1);
+    }
+    if unchecked.is_dir() {
         vote::remove(directory)?;
         sync::directory(directory, fsync)?;
         fs::remove_dir(&unchecked).map_err(doing("remove", &unchecked))?;

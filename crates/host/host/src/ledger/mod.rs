@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! lock                              locked while a process uses the directory
-//! vote                              the last vote record
+//! vote                              the last vote record, or the mark of an unchecked copy
 //! ledger_<first index>.chunk ...    the records, see synod_types::chunk
 //! ledger_<first index>.index ...    for each full chunk file, see index_file
 //! ```
@@ -23,6 +23,7 @@ mod outline;
 mod read;
 mod repair;
 pub mod slots;
+mod unchecked;
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -123,10 +124,7 @@ impl Ledger {
 
     fn write_unsynced(&mut self, appends: &[Append]) -> Result<(), LedgerError> {
         if let Some(vote) = appends.iter().rev().find_map(|append| append.vote.as_ref()) {
-            match &mut self.storage {
-                Storage::Directory { .. } => vote::replace(&self.directory, vote, self.fsync)?,
-                Storage::Device(device) => device.replace_vote(vote)?,
-            }
+            self.replace_vote(vote)?;
         }
         for append in appends {
             if let Some(from) = append.truncate_from {
@@ -136,6 +134,13 @@ impl Ledger {
             append.records.iter().try_for_each(|record| self.append(record))?;
         }
         self.flush()
+    }
+
+    fn replace_vote(&mut self, vote: &Bytes) -> Result<(), LedgerError> {
+        match &mut self.storage {
+            Storage::Directory { .. } => vote::replace(&self.directory, vote, self.fsync),
+            Storage::Device(device) => device.replace_vote(Some(vote.clone())),
+        }
     }
 
     /// Sets the network of an empty ledger.

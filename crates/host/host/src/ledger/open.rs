@@ -19,14 +19,21 @@ use crate::{sync, vote};
 impl Ledger {
     /// Creates `directory` if it is missing, and locks it. It may also be a [device]. Checks every file that the node needs to start,
     /// truncates a torn tail, and syncs everything, because the node will depend on it. The files before the newest snapshot
-    /// are checked when they are read.
+    /// are checked when they are read. Discards an [unchecked copy](Self::discard_unchecked_copy).
     ///
     /// # Errors
     /// If another process has locked the directory, or a file is in a state that no crash explains.
     pub fn open(directory: &Path, network: Digest, fsync: Fsync) -> Result<Self, LedgerError> {
-        if device::is_device(directory) {
-            return Self::open_device(directory, network, fsync);
-        }
+        let mut ledger = if device::is_device(directory) {
+            Self::open_device(directory, network, fsync)?
+        } else {
+            Self::open_directory(directory, network, fsync)?
+        };
+        ledger.discard_unchecked_copy()?;
+        Ok(ledger)
+    }
+
+    fn open_directory(directory: &Path, network: Digest, fsync: Fsync) -> Result<Self, LedgerError> {
         fs::create_dir_all(directory).map_err(doing("make", directory))?;
         let lock = lock(directory)?;
         let mut ledger = Self::empty(directory, network, fsync, Storage::Directory { _lock: lock });

@@ -35,13 +35,13 @@ fn open(directory: &TempDir) -> Ledger {
 fn copied(directory: &TempDir) -> Ledger {
     let mut ledger = open(directory);
     ledger.begin(&record(1)).unwrap();
-    ledger.write_copy(&Append { vote: Some(Bytes::from_static(b"vote")), ..append(40..60) }).unwrap();
+    ledger.write_copy(&append(40..60)).unwrap();
     ledger
 }
 
 fn joined(directory: &TempDir) -> Ledger {
     let mut ledger = copied(directory);
-    ledger.write_copy(&Append::default()).unwrap();
+    ledger.write_copy(&Append { vote: Some(Bytes::from_static(b"vote")), ..Append::default() }).unwrap();
     ledger
 }
 
@@ -117,10 +117,18 @@ fn an_unchecked_copy_leaves_nothing() {
 
     let discarded = TempDir::new().unwrap();
     let mut ledger = copied(&discarded);
-    ledger.write_copy(&Append { truncate_from: Some(START), ..Append::default() }).unwrap();
+    ledger.discard_unchecked_copy().unwrap();
+    assert!(ledger.gap().is_none() && !has_gap(discarded.path()));
     ledger.write_copy(&append(2..9)).unwrap();
-    assert!(!has_gap(discarded.path()));
     assert_eq!(indexes(&ledger.reader(), 1).unwrap(), Vec::from_iter(1..9));
+}
+
+#[test]
+fn an_unchecked_copy_of_an_earlier_release_leaves_nothing() {
+    let directory = TempDir::new().unwrap();
+    drop(joined(&directory));
+    rename(directory.path(), OLDER, UNCHECKED, Fsync::Never).unwrap();
+    assert!(open(&directory).may_copy().unwrap() && !has_gap(directory.path()));
 }
 
 #[test]
