@@ -4,7 +4,7 @@
 //! Three rules close that gap, without a clock:
 //!
 //! 1. Before the leader orders a decision that takes files from nodes, it records a *departure* that names these nodes.
-//! 2. It then trusts only counts that began after the last departure in its log.
+//! 2. It then trusts only counts that began after the last departure in its log, of nodes that still run.
 //! 3. A node that the last departure names acknowledges a content only if a node that stays has it too, or if a later departure
 //!    is committed. It can request one that names no node, which sends the leader back to the first step.
 //!

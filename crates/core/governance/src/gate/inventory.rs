@@ -136,6 +136,16 @@ impl Inventory {
         recent
     }
 
+    /// This inventory with only the counts of payloads that these nodes have made.
+    #[must_use]
+    pub fn counted_by(&self, nodes: &BTreeSet<NodeId>) -> Self {
+        let mut current = self.clone();
+        for (node, copies) in &mut current.copies {
+            copies.payloads.take_if(|_| !nodes.contains(node));
+        }
+        current
+    }
+
     /// Whether a funded key could no longer sign with the `running` nodes, if the nodes `lost` lose their shares.
     ///
     /// A key that lacks shares already does not count: only the council can move its funds, whatever happens to the nodes.

@@ -53,13 +53,17 @@ pub fn check(
     let peers = cx.peer_liveness(now).into_iter();
     let with_log = peers.filter(|(_, peer)| peer.matched > LogIndex(0)).map(|(node, _)| node);
     let joined: BTreeSet<NodeId> = with_log.chain(cx.voters().iter().copied()).collect();
+    let reachable = cx.reachable(now);
+    // The departure of an abandoned removal stays in force, so a count that began after it may be months old. Running nodes
+    // repeat their counts. For a stopped node, the records decide, as they would after a new departure.
+    let inventory = cx.inventory().counted_by(&reachable);
     let transition = Transition {
         before: &cx.gate(before),
         after: &cx.gate(after),
         actions: &actions,
-        reachable: &cx.reachable(now),
+        reachable: &reachable,
         joined: &joined,
-        inventory: cx.inventory(),
+        inventory: &inventory,
     };
     transition.check_quorums()?;
     transition.check_adapters(cx.governance().adapters())?;
@@ -69,7 +73,7 @@ pub fn check(
     let departure = Tables::new(before).departure().expect("governance can decode its own tables");
     check_announced(&transition, &departure)?;
     transition.check_counts(cx.id(), departure.seqno)?;
-    let recent = cx.inventory().counted_since(departure.seqno);
+    let recent = inventory.counted_since(departure.seqno);
     let with_recent_counts = Transition { inventory: &recent, ..transition };
     match with_recent_counts.losses().first() {
         Some(loss) => Err((*loss).into()),

@@ -60,6 +60,13 @@ impl Removal {
         self.send(node, Event::Holding(Holding::Payloads(PayloadCopies { departure, groups: groups.to_vec() })));
     }
 
+    /// The old node counts these groups, and stops. Returns once the leader misses it.
+    fn count_and_stop(&mut self, groups: &[PayloadGroup]) {
+        self.count(self.old, self.departure(), groups);
+        self.cluster.stop(self.old);
+        self.cluster.run_for(Duration::from_secs(10));
+    }
+
     /// The leader learns from the records that the old node may have payloads.
     fn count_duties(&mut self) {
         let duties = PayloadDuties { departure: self.departure(), groups: [(self.old, vec![GROUP])].into() };
@@ -78,6 +85,23 @@ fn a_removal_waits_until_another_node_has_the_payloads() {
     removal.vote(&format!("node {} has not yet reported", removal.new));
     removal.count(removal.new, removal.departure(), &[GROUP]);
     removal.vote("Accepted");
+}
+
+#[test]
+fn an_old_count_does_not_hide_later_payloads() {
+    let mut removal = Removal::begin();
+    removal.count_and_stop(&[]);
+    removal.count_duties();
+    removal.vote("LossNotAccepted");
+}
+
+#[test]
+fn an_old_count_does_not_protect_deleted_payloads() {
+    let mut removal = Removal::begin();
+    removal.count_and_stop(&[GROUP]);
+    let duties = PayloadDuties { departure: removal.departure(), groups: [(removal.old, Vec::new())].into() };
+    removal.send(removal.leader, Event::Holding(Holding::Duties(duties)));
+    removal.vote("\"Accepted\"");
 }
 
 #[test]
