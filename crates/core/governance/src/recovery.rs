@@ -88,10 +88,11 @@ pub(crate) fn recover(work: &mut Work<'_>, approvals: &[Statement]) -> Result<()
 /// The recovery that these statements approve, and the members who signed them.
 fn approved(work: &Work<'_>, approvals: &[Statement]) -> Result<(RecoveryBody, BTreeSet<ActorId>), Refused> {
     let (mut recovery, mut members) = (None, BTreeSet::new());
-    for statement in approvals {
-        let (body, member, _) = opened::<RecoveryBody>(work, statement)?;
+    for (statement, place) in approvals.iter().zip(1..) {
+        let refused = |why| Refused::Approval { place, why: Box::new(why) };
+        let (body, member, _) = opened::<RecoveryBody>(work, statement).map_err(refused)?;
         if !work.tables().is_member(&member)? {
-            return Err(Refused::NotAMember { id: member });
+            return Err(refused(Refused::NotAMember { id: member }));
         }
         if *recovery.get_or_insert_with(|| body.clone()) != body {
             return Err(Refused::OtherRecovery { id: member });

@@ -189,6 +189,14 @@ coded! {
         /// The members approved the recovery of a ledger with another end.
         #[error("the members approved another history than that of this ledger")]
         OtherHistory => "use the copy of the ledger for which the recovery was planned",
+        /// One approval of a recovery is not a member's valid statement.
+        #[error("signed approval {place} is refused: {why}")]
+        Approval {
+            /// Its position, from 1.
+            place: usize,
+            /// The reason.
+            why: Box<Self>,
+        } => "let the member approve the plan again, with the key that members registered last; or leave out this approval",
         /// The members approved different recoveries.
         #[error("{id} approved another recovery than the other members")]
         OtherRecovery {

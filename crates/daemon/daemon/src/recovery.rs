@@ -5,12 +5,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use synod_enclave::LockedNode;
+use synod_enclave::{ContinueError, LockedNode};
 use synod_files::SMALL_FILE_BYTES_MAX;
-use synod_governance::AddNode;
+use synod_governance::{AddNode, Refused};
 use synod_host::{HostError, NodeConfig, is_vacant, write_ledger};
 use synod_ledger::{GovernancePublic, SealedBlock};
-use synod_node::Recovered;
+use synod_node::{RecoverError, Recovered};
 use synod_types::{Decode, Digest, NodeId, TxId};
 
 use crate::failure::{Failure, Hint, already_exists};
@@ -70,6 +70,14 @@ impl Recovery<'_> {
             Failure::new(error, hint)
         })?;
         Ok(continued)
+    }
+}
+
+/// The index in [`Approvals::statements`] of the statement that has caused this failure of [`Recovery::continue_copy`].
+pub fn refused_statement(failure: &Failure) -> Option<usize> {
+    match failure.error().downcast_ref()? {
+        ContinueError::Refused(RecoverError::Refused(Refused::Approval { place, .. })) => place.checked_sub(1),
+        _ => None,
     }
 }
 

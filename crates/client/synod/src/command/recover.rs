@@ -15,15 +15,17 @@ use serde_json::json;
 use synod_attest::Evidence;
 use synod_client::governance::finish as assemble;
 use synod_client::{Identity, now};
-use synod_crypto::{VerifyingKey, sha256};
+use synod_crypto::statement::SignedStatement;
+use synod_crypto::{Certificate, VerifyingKey, sha256};
 use synod_daemon::file::{Access, write, write_new};
 use synod_daemon::node_dir::{APPROVALS, NodeDir};
-use synod_daemon::recovery::{Approvals, Continued, MORE_SHARES, Recovery, seal_shares};
+use synod_daemon::recovery::{Approvals, Continued, MORE_SHARES, Recovery, refused_statement, seal_shares};
 use synod_daemon::setup::path;
 use synod_daemon::{disclosure, ledger_files, vm};
 use synod_describe::{events, evidence};
 use synod_files::LARGE_FILE_BYTES_MAX;
 use synod_governance::bounded::Blob;
+use synod_governance::limits::CHAIN_CERTIFICATES_MAX;
 use synod_governance::statement::prepare as prepare_statement;
 use synod_governance::{Action, AddNode, Admission, Constitution, RecoveryBody, Statement, Tables};
 use synod_kv::State;
@@ -274,6 +276,9 @@ fn approve(args: &RecoverApproveArgs, kits: &[AdapterKit]) -> Result<(), Failure
         (_, Some(file), Some(signature)) => Some(signed_elsewhere(file, signature, &plan)?),
         _ => None,
     };
+    if let Some(statement) = &statement {
+        check_signer(statement, &known)?;
+    }
     let shares = key.map(|key| shares_for_node(&key, &plan)).transpose()?;
     let approval = ApprovalFile {
         statement,
@@ -283,6 +288,32 @@ fn approve(args: &RecoverApproveArgs, kits: &[AdapterKit]) -> Result<(), Failure
     let text = serde_json::to_string_pretty(&approval).expect("an approval has a JSON form");
     write_new(&args.out, text.as_bytes(), Access::Public)?;
     eprintln!("hint: send {} to the operator of the new node", args.out.display());
+    Ok(())
+}
+
+/// Refuses a key that `known` shows to be retired. The ledger lists the members only in its encrypted part.
+fn check_signer(statement: &Statement, known: &Constitution) -> Result<(), Failure> {
+    if known.actors.is_empty() {
+        eprintln!("your key   not checked: --constitution shows whether members have replaced it");
+        return Ok(());
+    }
+    let chain = SignedStatement::read(statement, CHAIN_CERTIFICATES_MAX).hint(LONG_CHAIN)?.unsigned.chain;
+    let keys: Vec<_> = chain.into_iter().filter_map(|der| Some(Certificate::from_der(der).ok()?.actor_id())).collect();
+    if keys.iter().any(|key| known.actor_with_key(key).is_some()) {
+        return Ok(());
+    }
+    // An actor's ID is the digest of its first key.
+    if let Some(name) = keys.iter().find_map(|key| known.name_of(key)) {
+        return Err(Failure::new(
+            format!("this key of {name:?} is retired: members have replaced it"),
+            "sign with the key that members registered last",
+        ));
+    }
+    // The saved constitution may be older than the key, and a lost network cannot show a newer one.
+    eprintln!(
+        "warning: the constitution does not list your key; unless members registered it later, \
+         synod recover finish refuses this approval"
+    );
     Ok(())
 }
 
@@ -331,17 +362,29 @@ pub fn own_key(share_key: Option<&str>, node: Option<&Path>) -> Result<Option<Sh
 }
 
 fn finish(args: &RecoverFinishArgs, json: bool) -> Result<(), Failure> {
-    let (plan, approvals) = (Plan::load(&args.plan)?, read_approvals(&args.approvals)?);
+    let plan = Plan::load(&args.plan)?;
+    let (approvals, signed_files) = read_approvals(&args.approvals)?;
     if let Some(address) = &args.vm {
+        show_numbers(&signed_files);
         check_share_count(&plan, &approvals)?;
         let continued = wait_for(continue_in_vm(address, args, &approvals))?;
         return report(&continued, "the node starts by itself", json);
     }
     match (&args.ledger, NodeDir::new(&args.dir).creates_keys_at_start()) {
-        (Some(copy), false) => continue_copy(&plan, &approvals, copy, &args.dir, json),
-        (None, true) => pass_to_machine(&plan, &approvals, &args.dir, json),
+        (Some(copy), false) => continue_copy(&plan, &approvals, &signed_files, copy, &args.dir, json),
+        (None, true) => {
+            show_numbers(&signed_files);
+            pass_to_machine(&plan, &approvals, &args.dir, json)
+        }
         (Some(_), true) => Err(Failure::new("this node continues the ledger on its own disk", "leave out --ledger")),
         (None, false) => Err(Failure::new("the node has no ledger", "set --ledger to the copy that the plan names")),
+    }
+}
+
+/// A node in a VM gets no file names, so it refuses an approval by its number.
+fn show_numbers(signed_files: &[&Path]) {
+    for (file, place) in signed_files.iter().zip(1..) {
+        eprintln!("signed approval {place}: {}", file.display());
     }
 }
 
@@ -385,9 +428,21 @@ fn pass_to_machine(plan: &Plan, approvals: &Approvals, dir: &Path, json: bool) -
 }
 
 /// Continues `copy` in the directory of the new node.
-fn continue_copy(plan: &Plan, approvals: &Approvals, copy: &Path, dir: &Path, json: bool) -> Result<(), Failure> {
+fn continue_copy(
+    plan: &Plan,
+    approvals: &Approvals,
+    signed_files: &[&Path],
+    copy: &Path,
+    dir: &Path,
+    json: bool,
+) -> Result<(), Failure> {
     let recovery = Recovery { network: plan.network, node: &plan.body.node, approvals };
-    let continued = recovery.continue_copy(copy, &NodeDir::new(dir))?;
+    let continued = recovery.continue_copy(copy, &NodeDir::new(dir)).map_err(|failure| {
+        match refused_statement(&failure).and_then(|index| signed_files.get(index)) {
+            Some(file) => Failure::new(format!("{}: {}", file.display(), failure.message()), failure.hint()),
+            None => failure.into(),
+        }
+    })?;
     report(&continued, &format!("start the node with synod node run --dir {}", dir.display()), json)
 }
 
@@ -404,7 +459,9 @@ fn report(continued: &Continued, start: &str, json: bool) -> Result<(), Failure>
     Ok(())
 }
 
-fn read_approvals(files: &[PathBuf]) -> Result<Approvals, Failure> {
+/// The content of these files, and the file of each statement.
+fn read_approvals(files: &[PathBuf]) -> Result<(Approvals, Vec<&Path>), Failure> {
+    let mut signed_files = Vec::new();
     let mut approvals = Approvals::default();
     for file in files {
         let refused = |why: String| {
@@ -412,14 +469,17 @@ fn read_approvals(files: &[PathBuf]) -> Result<Approvals, Failure> {
         };
         let approval: ApprovalFile =
             synod_files::json(file, LARGE_FILE_BYTES_MAX).hint("let this organisation approve the plan again")?;
-        approvals.statements.extend(approval.statement);
+        if let Some(statement) = approval.statement {
+            approvals.statements.push(statement);
+            signed_files.push(file.as_path());
+        }
         if let (Some(holder), Some(shares)) = (approval.holder, approval.shares) {
             let holder = ActorId::from_hex(&holder).ok_or_else(|| refused("the share holder is malformed".into()))?;
             let shares = SealedKeyShares::from_bytes(&shares).map_err(|error| refused(error.to_string()))?;
             approvals.shares.push((holder, shares));
         }
     }
-    Ok(approvals)
+    Ok((approvals, signed_files))
 }
 
 const BOTH_COPIES: &str = "To check this, add the copy that the plan names with a second --ledger";

@@ -32,7 +32,8 @@ fn a_majority_of_the_members_replaces_all_nodes_by_a_new_one() {
         "the same member twice"
     );
     assert_eq!(refused(&[own(&a), other(&b)]), Refused::OtherRecovery { id: b.id() });
-    assert!(matches!(refused(&[own(&a), own(&outsider)]), Refused::Identity { .. }));
+    let unknown = refused(&[own(&a), own(&outsider)]);
+    assert!(matches!(unknown, Refused::Approval { place: 2, why } if why.code() == "Identity"));
     for wrong in
         [RecoveryBody { last: body.last + 1, ..body.clone() }, RecoveryBody { root: Digest([1; 32]), ..body.clone() }]
     {

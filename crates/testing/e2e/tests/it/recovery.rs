@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use synod_e2e::{Finished, free_ports, synod};
+use synod_e2e::{Finished, Sandbox, free_ports, synod};
 
 /// The script checks most of it itself.
 #[test]
@@ -21,4 +21,39 @@ fn the_recovery_example_continues_the_ledger() {
     for line in ["node 4 continues the ledger with transaction 1", "the price is 42", "approved by \"member-"] {
         assert!(story.stdout.contains(line), "{line} in\n{}", story.stdout);
     }
+}
+
+/// Members replace the key of the second one. The first one then plans and approves a recovery.
+const REPLACE_AND_PLAN: &str = r#"set -e; cd "$SYNOD_DIR"
+synod identity new --ca --name successor --out successor
+printf '[[action]]\naction = "replace_member"\nid = "member-2"\ncertificate_file = "successor.crt"\n' > replace.toml
+id=$(synod proposal submit replace.toml --identity members/member-2 --json | jq .proposal)
+synod constitution show > earlier.toml
+for n in 1 3; do synod ballot submit $id accept --identity members/member-$n; done
+synod constitution show > in-force.toml
+synod backup copy --node node-1
+synod node vouch --dir rescue --issuer members/member-1
+synod node init --dir rescue --name rescue --owner members/member-1.crt --address rescue.test:7000 \
+    --client-address 127.0.0.1:0 --peer-address 127.0.0.1:0 > rescue.toml
+synod recover plan --ledger copy --node rescue.toml --out plan.json
+synod recover approve plan.json --ledger copy --identity members/member-1 --share-key members/member-1.share --out 1.json --yes"#;
+
+#[test]
+fn approvals_of_retired_keys_are_refused_by_name() {
+    let sandbox = Sandbox::with_arguments(&["--nodes=1"]);
+    sandbox.shell(REPLACE_AND_PLAN).succeeded();
+    let recover = |line: &str| sandbox.shell(&format!("cd $SYNOD_DIR && synod recover {line} --ledger copy"));
+    let approve = |options: &str| recover(&format!("approve plan.json --yes {options}"));
+
+    let refused = approve("--identity members/member-2 --constitution in-force.toml --out old.json");
+    assert!(refused.status == 1 && refused.stderr.contains("is retired"), "{refused:?}");
+    let unchecked = approve("--identity members/member-2 --out old.json").succeeded();
+    assert!(unchecked.stderr.contains("your key   not checked"), "{unchecked:?}");
+    let refused = recover("finish plan.json --dir rescue 1.json old.json");
+    assert!(refused.status == 1 && refused.stderr.contains("error: old.json: "), "{refused:?}");
+
+    // An outdated constitution must not prevent a recovery.
+    let warned = approve("--identity successor --constitution earlier.toml --out new.json").succeeded();
+    assert!(warned.stderr.contains("does not list your key"), "{warned:?}");
+    recover("finish plan.json --dir rescue 1.json new.json").succeeded();
 }
