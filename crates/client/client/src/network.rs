@@ -104,6 +104,15 @@ impl Network {
         identity.pinned_network = read_network_id(&base.join(NETWORK_ID_FILE))?;
         Ok(Self { service, identity, nodes })
     }
+
+    /// Reads only the nodes of the network file at `path`. Its identity need not be usable.
+    ///
+    /// # Errors
+    /// If the file cannot be read or is not valid.
+    pub fn load_nodes(path: impl AsRef<Path>) -> Result<Vec<NodeEntry>, ClientError> {
+        let (file, base) = read_file(path.as_ref())?;
+        resolve(file.nodes, file.encapsulate, path.as_ref(), &base)
+    }
 }
 
 /// The ID in the file at `path`; `None` if there is no such file.

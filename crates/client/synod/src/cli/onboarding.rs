@@ -98,9 +98,12 @@ pub struct DoctorArgs {
     /// The node's directory, or that of its organisation.
     #[arg(long, default_value = ".")]
     pub dir: PathBuf,
-    /// The network file with which to ask the running nodes [default: network.json beside the node's directory].
+    /// The network file [default: network.json beside the node's directory].
     #[arg(long = "nodes", env = "SYNOD_NODES", value_name = "FILE")]
     pub network: Option<PathBuf>,
+    /// Your identity.
+    #[arg(long, env = "SYNOD_IDENTITY", value_name = "PATH")]
+    pub identity: Option<PathBuf>,
 }
 
 const EXAMPLE: &str = "\

@@ -228,8 +228,8 @@ fn network_with(file: &Path, line: &NodeLine) -> Result<(PathBuf, String), Failu
 /// Adds the local nodes of the network file that joined after the template node.
 fn add_peers(file: &Path, own: NodeId, peers: &mut BTreeMap<NodeId, String>) {
     // The file was readable a moment ago. Remote nodes have to be added by hand.
-    let Ok(network) = Network::load(file) else { return };
-    for node in network.nodes.into_iter().filter(|node| node.id < own) {
+    let Ok(nodes) = Network::load_nodes(file) else { return };
+    for node in nodes.into_iter().filter(|node| node.id < own) {
         let config = node.dir.and_then(|dir| NodeConfig::load(&dir.join(NODE_CONFIG)).ok());
         if let Some(place) = config.map(|config| config.peer_address).filter(|place| is_specific_address(place)) {
             peers.entry(node.id).or_insert(place);

@@ -71,8 +71,8 @@ async fn copy_from_vm(address: &str, node: &Path, dir: &Path) -> Result<Copy, Fa
 
 /// The directory of the first node in the network file that is on this machine.
 fn local_node(network: &Path) -> Result<PathBuf, Failure> {
-    let network = Network::load(network).hint("set --node to a node's directory")?;
-    let node = network.nodes.into_iter().find_map(|node| node.dir);
+    let nodes = Network::load_nodes(network).hint("set --node to a node's directory")?;
+    let node = nodes.into_iter().find_map(|node| node.dir);
     node.ok_or("the network file names no node on this machine").hint("set --node to a node's directory")
 }
 

@@ -80,7 +80,7 @@ pub async fn doctor(args: DoctorArgs, json: bool) -> Result<ExitCode, Failure> {
     findings.push(machine::disk(&config));
     findings.extend(network::ports(&config, is_running).await);
     findings.extend(network::peers(&dir, &config).await);
-    findings.extend(network::running_nodes(&dir, network_file.as_deref(), is_running).await);
+    findings.extend(network::running_nodes(&dir, network_file.as_deref(), args.identity.as_deref(), is_running).await);
 
     let is_ok = findings.iter().all(|finding| finding.result != Outcome::Failed);
     output::json_or_text(json, &json!({"ok": is_ok, "running": is_running, "findings": findings}), || {

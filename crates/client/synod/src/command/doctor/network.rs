@@ -72,8 +72,13 @@ pub(super) async fn peers(dir: &NodeDir, config: &NodeConfig) -> Vec<Finding> {
     findings
 }
 
-/// The identity in the network file, the clock, and the node's own status.
-pub(super) async fn running_nodes(dir: &NodeDir, network_file: Option<&Path>, is_running: bool) -> Vec<Finding> {
+/// The identity, the clock, and the node's own status. `identity` replaces that of the network file.
+pub(super) async fn running_nodes(
+    dir: &NodeDir,
+    network_file: Option<&Path>,
+    identity: Option<&Path>,
+    is_running: bool,
+) -> Vec<Finding> {
     let Some(path) = network_file else {
         return vec![Finding::new(
             "clock",
@@ -83,7 +88,7 @@ pub(super) async fn running_nodes(dir: &NodeDir, network_file: Option<&Path>, is
         )];
     };
     let options = ClientOptions { response_timeout: RESPONSE_TIME_MAX, ..ClientOptions::default() };
-    let client = match Network::load(path).and_then(|network| Client::with_options(network, options)) {
+    let client = match Network::load_as(path, identity).and_then(|network| Client::with_options(network, options)) {
         Ok(client) => client,
         Err(error) => {
             return vec![Finding::new("network file", Outcome::Failed, synod_host::explained(&error), error.hint())];
