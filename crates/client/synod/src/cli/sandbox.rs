@@ -95,8 +95,8 @@ pub struct SandboxArgs {
     /// network file), SYNOD_DIR (the network's directory), SYNOD_CONSOLE_URL, and synod's own directory first in PATH.
     #[arg(long, value_name = "CMD")]
     pub exec: Option<String>,
-    /// The port of the Ethereum JSON-RPC URL and of the console; 0 selects a free one [default: 8545; with --exec, or without
-    /// the adapter evm: 0].
+    /// The port of the Ethereum JSON-RPC URL and of the console; 0 selects a free one [default: 8545; with --exec, or if founded
+    /// without evm: 0].
     #[arg(long, value_name = "PORT")]
     pub rpc_port: Option<u16>,
     /// For test suites of contracts: serve the Ethereum URL with Foundry's anvil, which must be in PATH.

@@ -5,7 +5,7 @@ pub mod backup;
 pub mod bench;
 pub mod bitcoin;
 pub mod bonds;
-mod constitution_text;
+pub mod constitution_text;
 pub mod contract;
 pub mod decrypt;
 pub mod doctor;

@@ -95,7 +95,7 @@ impl NetworkDir {
     }
 
     /// Whether the network was founded with the Ethereum adapter, as a new one without a constitution file is.
-    pub fn has_ethereum(&self) -> bool {
+    pub fn was_founded_with_ethereum(&self) -> bool {
         let genesis = fs::read_to_string(self.path.join(GENESIS)).ok();
         let genesis = genesis.and_then(|text| Document::parse(&text).ok());
         genesis.is_none_or(|genesis| has_ethereum(genesis.constitution()))

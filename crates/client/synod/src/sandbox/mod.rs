@@ -17,6 +17,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use synod_client::governance::Governance;
 use synod_client::{Client, ClientOptions, NETWORK_FILE, Network, NodeEntry, Request};
 use synod_console::Abis;
 use synod_daemon::platform;
@@ -27,10 +28,11 @@ use synod_worker::AdapterKit;
 use self::controls::Controls;
 use self::supervise::{Killer, Supervisor};
 use crate::cli::SandboxArgs;
+use crate::command::constitution_text::parse_constitution;
 use crate::command::gateway::load_abis;
 use crate::command::node;
-use crate::failure::{Failure, Hint};
-use crate::founding::Founding;
+use crate::failure::{Failure, Hint, SAME_VERSION};
+use crate::founding::{Founding, has_ethereum};
 use crate::local_network::{ACCOUNTS, LocalNode, NetworkDir, genesis};
 use crate::{output, signals};
 
@@ -49,9 +51,11 @@ pub async fn sandbox(args: SandboxArgs, kits: &[AdapterKit], json: bool) -> Resu
     let dir = NetworkDir::lock(&path)?;
     let founding = founding(&dir, &args, kits)?;
     let abis = load_abis(&args.abis)?;
+    let can_run_ethereum = kits.iter().any(|kit| kit.name == synod_evm::NAME);
+    let may_have_added_ethereum = can_run_ethereum && dir.is_made();
     // Open the port first, so that an error there leaves no incomplete network.
-    let has_ethereum = kits.iter().any(|kit| kit.name == synod_evm::NAME)
-        && founding.as_ref().map_or_else(|| dir.has_ethereum(), Founding::has_ethereum);
+    let has_ethereum =
+        can_run_ethereum && founding.as_ref().map_or_else(|| dir.was_founded_with_ethereum(), Founding::has_ethereum);
     let needs_known_port = args.exec.is_none() && (has_ethereum || args.dev);
     let rpc_port = args.rpc_port.unwrap_or(if needs_known_port { DEFAULT_RPC_PORT } else { 0 });
     let anvil = if args.dev { Some(development::DevelopmentChain::start(rpc_port).await?) } else { None };
@@ -65,11 +69,13 @@ pub async fn sandbox(args: SandboxArgs, kits: &[AdapterKit], json: bool) -> Resu
     let killer = Killer::default();
     let gateway = gateway(port, &dir, &network, abis, killer.clone())?;
     let rpc = anvil.as_ref().map(|anvil| anvil.url.clone()).or_else(|| has_ethereum.then(|| gateway.url()));
-    let urls = Urls { rpc, console: gateway.console_url().expect("the gateway of a sandbox has a console") };
+    let rpc_if_added = (rpc.is_none() && may_have_added_ethereum).then(|| gateway.url());
+    let urls =
+        Urls { rpc, rpc_if_added, console: gateway.console_url().expect("the gateway of a sandbox has a console") };
 
     let supervisor = Supervisor::start(nodes, &killer);
     let served = tokio::spawn(gateway.serve());
-    let outcome = work(&args, json, &dir, network, &urls, &supervisor).await;
+    let outcome = work(&args, json, &dir, network, urls, &supervisor).await;
     served.abort();
     let stopping = output::spinner("stopping the nodes");
     supervisor.stop().await;
@@ -81,6 +87,8 @@ pub async fn sandbox(args: SandboxArgs, kits: &[AdapterKit], json: bool) -> Resu
 struct Urls {
     /// `None` without Ethereum.
     rpc: Option<String>,
+    /// The value of `rpc` if members have added Ethereum by vote. Only the running nodes know that.
+    rpc_if_added: Option<String>,
     console: String,
 }
 
@@ -108,19 +116,37 @@ async fn work(
     json: bool,
     dir: &NetworkDir,
     network: Network,
-    urls: &Urls,
+    mut urls: Urls,
     supervisor: &Supervisor,
 ) -> Result<ExitCode, Failure> {
+    let start = async {
+        wait_until_ready(network.clone(), dir.path(), supervisor, args.exec.as_ref().map(|_| READY_WITHIN)).await?;
+        if let Some(url) = urls.rpc_if_added.take() {
+            match runs_ethereum(dir).await {
+                Ok(is_added) => urls.rpc = is_added.then_some(url),
+                Err(failure) => eprintln!("warning: cannot list the network's adapters: {}", failure.message()),
+            }
+        }
+        Ok::<_, Failure>(())
+    };
     tokio::select! {
-        ready = wait_until_ready(network.clone(), dir.path(), supervisor, args.exec.as_ref().map(|_| READY_WITHIN)) => ready?,
+        ready = start => ready?,
         () = signals::stop() => return Ok(ExitCode::from(exec::STOPPED)),
     }
     if let Some(command) = &args.exec {
-        return exec::exec(command, dir, urls).await;
+        return exec::exec(command, dir, &urls).await;
     }
-    show::show(dir, &network, urls, args.dir.is_none(), json)?;
+    show::show(dir, &network, &urls, args.dir.is_none(), json)?;
     signals::stop().await;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Whether the constitution in force has the Ethereum adapter.
+async fn runs_ethereum(dir: &NetworkDir) -> Result<bool, Failure> {
+    // The identity may have been replaced during the start.
+    let client = Client::with_options(Network::load(dir.path())?, ClientOptions::default())?;
+    let in_force = Governance::new(&client).constitution().await?.view;
+    Ok(has_ethereum(&parse_constitution(&in_force.toml, SAME_VERSION)?))
 }
 
 /// Reads the constitution file of a new network. Writes nothing.

@@ -52,6 +52,7 @@ fn added_adapters_serve_at_once_and_after_a_restart() {
     fs::write(&file, CONSTITUTION).unwrap();
     let sandbox = Sandbox::with_arguments(&["--constitution", &file, "--identity", &north, "--nodes", "4"]);
 
+    assert_eq!(sandbox.rpc_url, "");
     for (name, settings, reason) in [("evn", "", "no adapter \"evn\""), ("corda", "[", "refuses the settings")] {
         let refused = propose(&sandbox, &[(name, settings)]);
         assert!(refused.status != 0 && refused.stderr.contains(reason), "{refused:?}");
@@ -78,6 +79,7 @@ fn added_adapters_serve_at_once_and_after_a_restart() {
     });
 
     let sandbox = sandbox.stop().resume();
+    assert!(sandbox.rpc_url.starts_with("http://127.0.0.1:"), "{:?}", sandbox.rpc_url);
     check_ethereum(&sandbox);
     assert_eq!(run(&sandbox, &format!("synod payload get {id}")).succeeded().stdout, "invoice");
     let stopped = sandbox.stop();
