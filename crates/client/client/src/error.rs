@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use synod_files::FileError;
+use synod_files::{FileError, Remedy};
 use synod_types::NodeId;
 
 use crate::LinkError;
@@ -88,6 +88,13 @@ impl ClientError {
         move |error| match error {
             FileError::Unreadable { path, error } => Self::FileUnreadable { what, path, source: error },
             FileError::Invalid { path, reason } => Self::FileNotValid { what, path, reason },
+            FileError::Encrypted { path, reason, remedy } => {
+                let what = match remedy {
+                    Remedy::Passphrase => ENCRYPTED_FILE,
+                    Remedy::Conversion => LEGACY_KEY,
+                };
+                Self::FileNotValid { what, path, reason }
+            }
         }
     }
 
@@ -97,12 +104,19 @@ impl ClientError {
         Self::Refused { node, status: response.status, message: response.summary(), hint }
     }
 
+    /// Whether a file may be the right one, but could not be decrypted.
+    pub fn is_about_encryption(&self) -> bool {
+        matches!(self, Self::FileNotValid { what: ENCRYPTED_FILE | LEGACY_KEY, .. })
+    }
+
     /// The recommended next step, to be printed after `hint:`.
     pub fn hint(&self) -> &str {
         match self {
             Self::FileUnreadable { what: "certificate" | "key", .. } => {
                 "use --identity PATH with PATH.crt and PATH.key, such as members/member-1, or correct the network file"
             }
+            Self::FileNotValid { what: ENCRYPTED_FILE, .. } => Remedy::Passphrase.hint(),
+            Self::FileNotValid { what: LEGACY_KEY, .. } => Remedy::Conversion.hint(),
             Self::FileNotValid { what: "key", .. } => {
                 "use one private key as PEM, DER or PKCS #12, or the URI of a key in an HSM"
             }
@@ -141,3 +155,9 @@ impl ClientError {
 fn after(retries: std::time::Duration) -> String {
     if retries.is_zero() { String::new() } else { format!(" within {retries:?}") }
 }
+
+/// The `what` of a file whose passphrase is wrong or missing.
+const ENCRYPTED_FILE: &str = "encrypted file";
+
+/// The `what` of a key with an outdated encryption.
+const LEGACY_KEY: &str = "legacy key";

@@ -25,7 +25,9 @@ impl Authority {
     /// # Errors
     /// If a file is unusable, or nodes would refuse the leaves of this certificate.
     pub fn open(path: &Path) -> Result<Self, Failure> {
-        let identity = Identity::load_pair(path).map_err(|error| Failure::new(error, WITHOUT_KEY))?;
+        let identity = Identity::load_pair(path).map_err(|error| {
+            if error.is_about_encryption() { error.into() } else { Failure::new(error, WITHOUT_KEY) }
+        })?;
         let chain = identity.certificates().iter().map(|der| Certificate::from_der(der.to_vec()));
         let chain: Vec<_> = chain.collect::<Result<_, _>>().hint(WITHOUT_KEY)?;
         check_can_issue(chain[0].der()).hint("use another CA")?;

@@ -4,6 +4,8 @@ use std::error::Error;
 use std::path::Path;
 use std::{fmt, io};
 
+use synod_files::FileError;
+
 use crate::terminal::printable;
 
 /// An error that ends the program.
@@ -16,8 +18,15 @@ pub struct Failure {
 
 impl Failure {
     /// Creates a failure from an error and a hint, which is printed after `hint:`.
+    ///
+    /// [`FileError::Encrypted`] keeps its own hint. The caller's is about a wrong file, and may advise replacing a good key.
     pub fn new(error: impl Into<Box<dyn Error + Send + Sync>>, hint: impl Into<String>) -> Self {
-        Self { error: error.into(), hint: hint.into(), exit: 1 }
+        let error = error.into();
+        let hint = match error.downcast_ref() {
+            Some(FileError::Encrypted { remedy, .. }) => remedy.hint().to_owned(),
+            _ => hint.into(),
+        };
+        Self { error, hint, exit: 1 }
     }
 
     /// Sets a specific exit status.
@@ -66,24 +75,15 @@ impl fmt::Display for Failure {
     }
 }
 
-impl From<synod_files::FileError> for Failure {
-    fn from(error: synod_files::FileError) -> Self {
+impl From<FileError> for Failure {
+    fn from(error: FileError) -> Self {
         let hint = match error {
-            synod_files::FileError::Unreadable { .. } => "check the path",
-            synod_files::FileError::Invalid { .. } => "correct the file, or use another one",
+            FileError::Unreadable { .. } => "check the path",
+            FileError::Invalid { .. } => "correct the file, or use another one",
+            FileError::Encrypted { remedy, .. } => remedy.hint(),
         };
-        unusable_file(error, hint)
+        Self::new(error, hint)
     }
-}
-
-/// The failure for a file that may be encrypted. `hint` applies unless only the passphrase is wrong or missing.
-pub(crate) fn unusable_file(error: synod_files::FileError, hint: &str) -> Failure {
-    // The reasons exist only as text.
-    if matches!(&error, synod_files::FileError::Invalid { reason, .. } if reason.contains("passphrase")) {
-        let variable = synod_files::PASSPHRASE_VARIABLE;
-        return Failure::new(error, format!("set {variable} to a file whose first line is the right passphrase"));
-    }
-    Failure::new(error, hint)
 }
 
 /// Converts a read error for a path from the user.
@@ -146,13 +146,12 @@ mod tests {
 
     #[test]
     fn a_wrong_passphrase_has_its_own_hint() {
-        let hint = |reason: String| {
-            let error = synod_files::FileError::Invalid { path: "platform.key".into(), reason };
-            unusable_file(error, "restore it").hint().to_owned()
-        };
-        let wrong = synod_files::DecryptError::WrongPassphrase.to_string();
-        assert!(hint(wrong).contains(synod_files::PASSPHRASE_VARIABLE));
-        assert_eq!(hint("the private key is damaged".into()), "restore it");
+        let hint = |error: FileError| Failure::new(error, "restore it").hint().to_owned();
+        let remedy = synod_files::Remedy::Passphrase;
+        let locked = FileError::Encrypted { path: "platform.key".into(), reason: String::new(), remedy };
+        assert!(hint(locked).contains(synod_files::PASSPHRASE_VARIABLE));
+        let invalid = FileError::Invalid { path: "plan.json".into(), reason: "unknown field `passphrase`".into() };
+        assert_eq!(hint(invalid), "restore it");
     }
 
     #[test]

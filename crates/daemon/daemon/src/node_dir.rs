@@ -20,7 +20,7 @@ use synod_tee::Platform;
 use synod_types::boundary::LogRecord;
 use synod_types::{Decode, Digest, NodeId};
 
-use crate::failure::{Failure, Hint, unusable_file};
+use crate::failure::{Failure, Hint};
 use crate::file::{Access, write};
 
 /// The directory of one node. It may not exist yet.
@@ -54,7 +54,7 @@ impl NodeDir {
     pub fn operator_key(&self) -> Result<Option<ActorKey>, Failure> {
         let path = self.join(OPERATOR_KEY);
         let key = path.exists().then(|| synod_files::p256_key(&path)).transpose();
-        key.map_err(|error| unusable_file(error, "restore the file that synod node init --keys-at-start created"))
+        key.hint("restore the file that synod node init --keys-at-start created")
     }
 
     /// Replaces `node.toml`.
@@ -145,7 +145,7 @@ impl Deref for NodeDir {
 /// # Errors
 /// With `hint`, if the file is unusable.
 pub fn read_certificate(path: &Path, hint: &str) -> Result<Certificate, Failure> {
-    synod_files::certificate(path).map_err(|error| unusable_file(error, hint))
+    synod_files::certificate(path).hint(hint)
 }
 
 /// The file of a sealed key in a node's directory, and the name under which the key is sealed.

@@ -40,7 +40,19 @@ pub enum StoredKey {
 }
 
 /// Decrypts a part that is PKCS #12.
-type Open<'a> = &'a dyn Fn(&[u8]) -> Result<Decrypted, String>;
+type Open<'a> = &'a dyn Fn(&[u8]) -> Result<Decrypted, FileError>;
+
+/// Why a part of a file is not usable.
+enum PartError {
+    Invalid(String),
+    Unopened(FileError),
+}
+
+impl<R: Into<String>> From<R> for PartError {
+    fn from(reason: R) -> Self {
+        Self::Invalid(reason.into())
+    }
+}
 
 impl Contents {
     /// Reads a file. Decrypts PKCS #12, but no single key.
@@ -50,7 +62,10 @@ impl Contents {
     pub fn read(path: &Path) -> Result<Self, FileError> {
         let bytes = Zeroizing::new(crate::bytes(path, SMALL_FILE_BYTES_MAX)?);
         let mut contents = Self::default();
-        contents.add_file(&bytes, &|der| passphrase::open(der, path)).map_err(invalid(path))?;
+        contents.add_file(&bytes, &|der| passphrase::open(der, path)).map_err(|error| match error {
+            PartError::Invalid(reason) => invalid(path)(reason),
+            PartError::Unopened(error) => error,
+        })?;
         Ok(contents)
     }
 
@@ -68,7 +83,7 @@ impl Contents {
         }
     }
 
-    fn add_file(&mut self, bytes: &[u8], open: Open<'_>) -> Result<(), String> {
+    fn add_file(&mut self, bytes: &[u8], open: Open<'_>) -> Result<(), PartError> {
         match bytes {
             [] => return Err("the file is empty".into()),
             [0xfe, 0xed, 0xfe, 0xed, ..] | [0xce, 0xce, 0xce, 0xce, ..] => {
@@ -96,7 +111,7 @@ impl Contents {
         blocks(&text)?.into_iter().try_for_each(|block| self.add_block(block, open))
     }
 
-    fn add_all(&mut self, bytes: &[u8], open: Open<'_>) -> Result<(), String> {
+    fn add_all(&mut self, bytes: &[u8], open: Open<'_>) -> Result<(), PartError> {
         let mut read = 0;
         for element in der::elements(bytes).take_while(|element| element.tag == SEQUENCE) {
             self.add(element.raw, open)?;
@@ -106,7 +121,7 @@ impl Contents {
         if bytes[read..].iter().all(is_padding) { Ok(()) } else { Err("its DER is incomplete or damaged".into()) }
     }
 
-    fn add_block(&mut self, Block { label, bytes }: Block, open: Open<'_>) -> Result<(), String> {
+    fn add_block(&mut self, Block { label, bytes }: Block, open: Open<'_>) -> Result<(), PartError> {
         match bytes {
             None => self.keys.push(StoredKey::LegacyEncrypted),
             Some(bytes) if label.starts_with("SYNOD ") => {
@@ -121,13 +136,13 @@ impl Contents {
             Some(bytes) => match der::elements(&bytes).next().filter(|first| first.tag == SEQUENCE) {
                 Some(first) => self.add(first.raw, open)?,
                 None if label.is_empty() => {}
-                None => return Err(format!("the PEM block {label} is damaged: its content is not DER")),
+                None => return Err(format!("the PEM block {label} is damaged: its content is not DER").into()),
             },
         }
         Ok(())
     }
 
-    fn add(&mut self, der: &[u8], open: Open<'_>) -> Result<(), String> {
+    fn add(&mut self, der: &[u8], open: Open<'_>) -> Result<(), PartError> {
         let tags: Vec<_> = der::fields(der).map(|field| field.tag).take(3).collect();
         match tags[..] {
             [SEQUENCE, SEQUENCE, BIT_STRING] => self.add_signed(der)?,
@@ -136,7 +151,7 @@ impl Contents {
             }
             [SEQUENCE, OCTET_STRING] => self.keys.push(StoredKey::Encrypted(der.to_vec())),
             [SEQUENCE, BIT_STRING] | [INTEGER, INTEGER] => self.others.push("a public key".into()),
-            [INTEGER, SEQUENCE, ..] => self.add_decrypted(&open(der)?)?,
+            [INTEGER, SEQUENCE, ..] => self.add_decrypted(&open(der).map_err(PartError::Unopened)?)?,
             [OBJECT_IDENTIFIER, FIRST_OPTIONAL] => self.add_pkcs7(der)?,
             _ => self.others.push("DER of an unknown kind".into()),
         }
@@ -177,7 +192,7 @@ impl Contents {
     }
 }
 
-/// Whether this content of a file has a part that needs a [`Decryptor`](crate::Decryptor). Decrypts nothing.
+/// Whether this content of a file has a part that is PKCS #12 or an encrypted key. Decrypts nothing.
 pub fn is_encrypted(bytes: &[u8]) -> bool {
     let has_pkcs12 = Cell::new(false);
     let mut contents = Contents::default();
@@ -186,7 +201,8 @@ pub fn is_encrypted(bytes: &[u8]) -> bool {
         has_pkcs12.set(true);
         Ok(Decrypted::default())
     });
-    has_pkcs12.get() || contents.keys.iter().any(|key| matches!(key, StoredKey::Encrypted(_)))
+    has_pkcs12.get()
+        || contents.keys.iter().any(|key| matches!(key, StoredKey::Encrypted(_) | StoredKey::LegacyEncrypted))
 }
 
 /// The tag `[0]` of a constructed value.

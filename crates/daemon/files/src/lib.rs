@@ -50,6 +50,35 @@ pub enum FileError {
         /// The cause, and where it helps, the way to convert the file.
         reason: String,
     },
+    /// It may be the right file, but it could not be decrypted.
+    #[error("{}: {reason}", path.display())]
+    Encrypted {
+        /// The file.
+        path: PathBuf,
+        /// The cause.
+        reason: String,
+        /// What makes the file usable.
+        remedy: Remedy,
+    },
+}
+
+/// What makes an encrypted file usable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Remedy {
+    /// The right passphrase.
+    Passphrase,
+    /// A conversion, because the key has an outdated encryption.
+    Conversion,
+}
+
+impl Remedy {
+    /// The next step, to be printed after `hint:`.
+    pub const fn hint(self) -> &'static str {
+        match self {
+            Self::Passphrase => "set SYNOD_KEY_PASSPHRASE_FILE to a file whose first line is the right passphrase",
+            Self::Conversion => "convert the key with openssl pkcs8 -topk8, and use the new file in its place",
+        }
+    }
 }
 
 /// Reads a file of at most `bytes_max` bytes. It may be a pipe.

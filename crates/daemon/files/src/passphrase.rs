@@ -11,6 +11,8 @@ use synod_crypto::sha256;
 use synod_types::Digest;
 use zeroize::Zeroizing;
 
+use crate::{FileError, Remedy, invalid};
+
 /// The environment variable that names a file with the passphrase of encrypted keys.
 pub const PASSPHRASE_VARIABLE: &str = "SYNOD_KEY_PASSPHRASE_FILE";
 
@@ -48,11 +50,15 @@ pub fn decrypt_with(decryptor: Decryptor) -> bool {
 }
 
 /// Decrypts a part of the file at `path`. Tries no passphrase, then the user's.
-pub fn open(der: &[u8], path: &Path) -> Result<Decrypted, String> {
+pub fn open(der: &[u8], path: &Path) -> Result<Decrypted, FileError> {
     // Programs read their identity again and again, to notice a new one. They must neither ask nor derive a key each time.
     static OPENED: Mutex<VecDeque<(Digest, Decrypted)>> = Mutex::new(VecDeque::new());
 
-    let decrypt = DECRYPTOR.get().ok_or("it is PKCS #12 or an encrypted key, and this process decrypts no files")?;
+    let decrypt = DECRYPTOR
+        .get()
+        .ok_or("it is PKCS #12 or an encrypted key, and this process decrypts no files")
+        .map_err(invalid(path))?;
+    let locked = |reason| FileError::Encrypted { path: path.into(), reason, remedy: Remedy::Passphrase };
     let mut opened = OPENED.lock().unwrap_or_else(PoisonError::into_inner);
     let digest = sha256(&[der]);
     if let Some((_, decrypted)) = opened.iter().find(|(known, _)| *known == digest) {
@@ -60,9 +66,12 @@ pub fn open(der: &[u8], path: &Path) -> Result<Decrypted, String> {
     }
     let mut result = decrypt(der, "");
     if matches!(result, Err(DecryptError::WrongPassphrase)) {
-        result = decrypt(der, &passphrase(path)?);
+        result = decrypt(der, &passphrase(path).map_err(locked)?);
     }
-    let decrypted = result.map_err(|error| error.to_string())?;
+    let decrypted = result.map_err(|error| match error {
+        DecryptError::WrongPassphrase => locked(error.to_string()),
+        DecryptError::Unusable(reason) => invalid(path)(reason),
+    })?;
     opened.push_front((digest, decrypted.clone()));
     opened.truncate(OPENED_MAX);
     Ok(decrypted)

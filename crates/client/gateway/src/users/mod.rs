@@ -125,7 +125,7 @@ impl Settings {
     fn read(path: &Path) -> Result<Self, GatewayError> {
         let text = synod_files::text(path, synod_files::SMALL_FILE_BYTES_MAX).map_err(|error| match error {
             FileError::Unreadable { error, .. } => error.to_string(),
-            FileError::Invalid { reason, .. } => reason,
+            FileError::Invalid { reason, .. } | FileError::Encrypted { reason, .. } => reason,
         });
         let settings = text.and_then(|text| Self::parse(&text));
         settings.map_err(|reason| GatewayError::UsersNotValid { path: path.into(), reason })

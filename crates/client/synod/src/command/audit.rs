@@ -57,8 +57,11 @@ pub fn exported_keys(file: &Path) -> Result<Option<AuditorKeys>, Failure> {
 /// # Errors
 /// If the file contains none.
 pub fn private_key(file: &Path) -> Result<NodeKey, Failure> {
-    let key = synod_files::p256_key(file).map_err(|error| format!("there are no auditor's keys in {error}"));
-    key.hint("use the auditor's private key, or export the keys with synod node auditor-key --dir NODE --out FILE")
+    let hint = "use the auditor's private key, or export the keys with synod node auditor-key --dir NODE --out FILE";
+    synod_files::p256_key(file).map_err(|error| match error {
+        synod_files::FileError::Encrypted { .. } => error.into(),
+        _ => Failure::new(format!("there are no auditor's keys in {error}"), hint),
+    })
 }
 
 /// Executes the governance transactions of a ledger again, block by block.

@@ -175,6 +175,7 @@ impl From<GatewayError> for Failure {
     fn from(error: GatewayError) -> Self {
         let hint = match &error {
             GatewayError::Client(error) => error.hint().to_owned(),
+            GatewayError::Tls(error) if error.is_about_encryption() => error.hint().to_owned(),
             GatewayError::Tls(_) => "use --tls PATH with a matching PATH.crt and PATH.key in PEM".to_owned(),
             GatewayError::UsersNotValid { .. } => "synod gateway --help shows the form of the file".to_owned(),
             GatewayError::Provider(_) => {

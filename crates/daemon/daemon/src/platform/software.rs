@@ -15,7 +15,7 @@ use synod_tee::{Build, Platform};
 use zeroize::Zeroizing;
 
 use crate::clock::now;
-use crate::failure::{Failure, Hint, unusable_file};
+use crate::failure::{Failure, Hint};
 use crate::file::{Access, keep_old, write, write_new};
 use crate::node_dir::SLOT_KEY_FILE;
 
@@ -23,7 +23,7 @@ use crate::node_dir::SLOT_KEY_FILE;
 pub(super) fn open(node: &Path) -> Result<Platform, Failure> {
     let key = read_key(&key_file(node)?)?;
     let hint = "create it with your organisation's key: synod node vouch --dir DIR --issuer PATH";
-    let certificates = synod_files::chain(&endorsements_file(node)?).map_err(|error| unusable_file(error, hint))?;
+    let certificates = synod_files::chain(&endorsements_file(node)?).hint(hint)?;
     let certificates = certificates.iter().map(|certificate| certificate.der().to_vec()).collect();
     Ok(Platform::new(key, certificates, build()?))
 }
@@ -134,7 +134,7 @@ pub const VOUCHED_DAYS: u32 = 365;
 fn read_key(path: &Path) -> Result<PlatformKey, Failure> {
     let hint = "copy platform.key from the machine on which the node was created: the node's key is sealed to it; if it is lost, \
                 create a new one: synod node vouch --dir DIR --issuer PATH";
-    synod_files::p256_key(path).map_err(|error| unusable_file(error, hint))
+    synod_files::p256_key(path).hint(hint)
 }
 
 /// The file of the platform's key, next to the directory `node`.

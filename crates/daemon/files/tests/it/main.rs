@@ -33,6 +33,8 @@ fn encrypted_files_are_recognised_without_a_decryptor() {
         assert!(synod_files::is_encrypted(content));
         assert!(synod_files::is_encrypted(synod_crypto::pem::encode("ANY LABEL", content).as_bytes()));
     }
+    let legacy = "-----BEGIN KEY-----\nProc-Type: 4,ENCRYPTED\n\nAAAA\n-----END KEY-----\n";
+    assert!(synod_files::is_encrypted(legacy.as_bytes()));
     let plain_key = synod_crypto::ActorKey::generate().expose_pem();
     for content in [plain_key.as_bytes(), b"", b"{}", &PKCS12[..6]] {
         assert!(!synod_files::is_encrypted(content), "{content:?}");

@@ -107,7 +107,13 @@ fn one_file_is_an_identity() {
         &Sandbox::with_arguments(&["--nodes=1"]),
         r#"authority bank $P256; register bank; issue desk bank leaf
 openssl pkcs12 -export -in desk.crt -inkey desk.key -passout pass:secret -out bundle.pfx
-fails SYNOD_KEY_PASSPHRASE_FILE put bundle.pfx
+fails 'hint: set SYNOD_KEY_PASSPHRASE_FILE' put bundle.pfx
+cp desk.crt old.crt
+for encrypt in 'ec -aes256' 'pkcs8 -topk8 -v1 PBE-SHA1-3DES'; do
+    openssl $encrypt -in desk.key -passout pass:secret -out old.key
+    fails 'hint: convert the key' put old
+    fails 'hint: convert the key' synod share show old.key
+done
 printf 'secret\r\n' | iconv -t UTF-16 > passphrase
 SYNOD_KEY_PASSPHRASE_FILE=passphrase put bundle.pfx
 cat bank.crt desk.key desk.pem > all.pem; put all.pem"#,
