@@ -53,7 +53,9 @@ impl PeerNetwork {
             let found = keys.find(asked.as_ref()).await;
             self.listed_key(peer)?;
             let answer = match (found, asked) {
-                (Some((session, history)), _) => keys.provision(peer.node, &session, &history),
+                (Some((session, history)), _) => {
+                    keys.provision(peer.node, &session, &history, |node| self.nodes.has_left(node))
+                }
                 // This node lags behind, the epoch's first block was never committed, or too few nodes run to restore old keys.
                 (None, Some(asked)) => {
                     Answer::shares(keys.network, &asked, std::slice::from_ref(&keys.own), &recipient)?

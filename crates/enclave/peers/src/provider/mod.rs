@@ -46,13 +46,20 @@ impl KeyProvider {
         Some((session.clone(), HistoryKey::of_first_epoch(&network_keys(first))))
     }
 
-    /// Encodes these keys for the node in `slot`.
-    pub(crate) fn provision(&self, slot: NodeId, session: &SessionKeys, history: &HistoryKey) -> Vec<u8> {
+    /// Encodes these keys for the node in `slot`. It adds the addresses to its `node.toml`, so removed nodes are left out.
+    pub(crate) fn provision(
+        &self,
+        slot: NodeId,
+        session: &SessionKeys,
+        history: &HistoryKey,
+        was_removed: impl Fn(NodeId) -> bool,
+    ) -> Vec<u8> {
+        let peers: Vec<_> = self.peers.iter().filter(|(node, _)| !was_removed(*node)).collect();
         let mut out = Encoder::default();
         PROVISION.encode(&mut out);
         slot.encode(&mut out);
-        out.count(self.peers.len());
-        for (node, address) in &self.peers {
+        out.count(peers.len());
+        for (node, address) in peers {
             node.encode(&mut out);
             out.bytes(address.as_bytes());
         }

@@ -50,6 +50,16 @@ fn nodes_join_lead_and_leave_by_vote() {
     assert_eq!(put.status, 200, "{}", put.text());
     wait_until("all nodes agree", || agree(&sandbox).then_some(()));
 
+    // The other nodes still have the address of the removed one, and must not pass it on.
+    process.stop();
+    let settings = node_4.join("node.toml");
+    let cleaned: String = read(&settings).split_inclusive('\n').filter(|line| !line.starts_with("1 = ")).collect();
+    assert_ne!(read(&settings), cleaned);
+    fs::write(&settings, &cleaned).expect("a file can be written");
+    process = RunningNode::start(&node_4);
+    wait_until("the new node is back", || role(&sandbox, 4).filter(|role| role == "follower" || role == "leader"));
+    assert_eq!(read(&settings), cleaned);
+
     process.stop();
     let stopped = sandbox.stop();
     for id in 1..=4 {
