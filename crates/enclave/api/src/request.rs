@@ -143,7 +143,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
             let body = Bytes::copy_from_slice(body);
             later(async move { exchange.govern(route, body).await })
         }
-        Route::Status => later(async move { exchange.query(Query::Status).await }),
+        Route::Status => later(async move { exchange.status().await }),
         Route::Transaction(txid) => later(async move { exchange.query(Query::Transaction(txid)).await }),
         Route::TransactionAt(seqno) => later(async move { exchange.query(Query::TransactionAt(seqno)).await }),
         Route::Receipt(txid) => later(async move { exchange.query(Query::Receipt(txid, actor.id)).await }),

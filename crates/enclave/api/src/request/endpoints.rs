@@ -124,6 +124,12 @@ impl Exchange {
         Ok(Response { reply: Reply::text(200, service.committed.certificates.lock().clone()), txid: Some(txid) })
     }
 
+    /// Reads the node's status.
+    pub(super) async fn status(&self) -> Result<Response, Failed> {
+        self.connection.service.admission.serving.pause_decided().await;
+        self.query(Query::Status).await
+    }
+
     /// Queries the node.
     pub(super) async fn query(&self, query: Query) -> Result<Response, Failed> {
         let service = &self.connection.service;
