@@ -65,7 +65,7 @@ impl<'o> Migration<'o> {
     /// The vote record of a node that has all blocks. It says that they are committed.
     pub fn vote(&self, node: NodeId) -> Bytes {
         let (view, last) = (self.tip.entry_view, LogIndex(self.old.newest.blocks()));
-        follower_vote(self.sealer.service().key(), node, self.tip.network, view, (last, view), &[])
+        follower_vote(self.sealer.service().key(), node, self.tip.network, (last, view))
     }
 
     /// The next record of the new ledger; `None` after the last one.

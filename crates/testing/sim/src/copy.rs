@@ -1,6 +1,6 @@
 //! A new node copies the ledger and the state of a running one before its first start.
 //!
-//! The steps and their order are those of the enclave (`peer/copy.rs`), with the same code for snapshots, history and vote records. The
+//! The steps and their order are those of the enclave (`locked/copy_target.rs`), with the same code for snapshots, history and vote records. The
 //! connection is not simulated. The new node may lose power before each step of its disk, and the sender may fail between two frames.
 
 mod certified;
@@ -44,6 +44,7 @@ impl World {
         if self.machines[&node].disk.readable().count() > 1 || self.machines[&node].incarnation > 0 {
             return Ok(true);
         }
+        let before = self.machines[&node].disk.image();
         let mut senders = self.machines.keys().filter_map(|sender| self.offer_to(node, *sender));
         let copied = if let Some((sender, snapshot, records)) = senders.next() {
             self.trace.note(self.now, node, "copies", &[("from", sender.0), ("snapshot", snapshot.0)]);
@@ -58,9 +59,13 @@ impl World {
             self.probes.copies_interrupted += 1;
             self.trace.note(self.now, node, "loses power while it copies", &[]);
             self.machine(node).disk.end_with(Ending::Power);
-            // The next start copies again only if the disk has no further record.
-            self.machine(node).disk.open().expect("a power loss leaves a readable disk");
         }
+        let disk = &mut self.machine(node).disk;
+        // A host discards a copy that the enclave has not accepted with a vote record.
+        if disk.image().vote.is_none() {
+            disk.put_back(before);
+        }
+        disk.open().expect("a copy leaves a readable disk");
         Ok(copied.is_ok())
     }
 
@@ -109,25 +114,20 @@ impl World {
         Ok(())
     }
 
-    /// Writes the records in frames that end with a block. None count as committed before the last one. Returns whether all arrived.
+    /// Writes the records in frames that end with a block, and then the vote record. Returns whether all arrived.
     fn copy_records(&mut self, node: NodeId, keys: &LedgerKeys, records: &[LogRecord]) -> Result<bool, PowerLoss> {
-        let end = |record: &LogRecord| (record.index, record.view);
-        let (genesis, mut last) = (end(&records[0]), end(&records[0]));
-        let network = self.consortium.network;
-        let vote =
-            |view, committed, next: &[_]| Some(follower_vote(&keys.service, node, network, view, committed, next));
         let blocks_per_frame = self.chance.between(1, records.len() as u64) as usize;
         let blocks: Vec<_> = records[1..].split_inclusive(|record| record.kind == EntryKind::Block).collect();
         for records in blocks.chunks(blocks_per_frame).map(<[_]>::concat) {
             if self.healed_at.is_none() && self.chance.chance(SENDER_FAILS_PPM) {
-                let (truncate_from, vote) = (Some(genesis.0.next()), vote(last.1, genesis, &[]));
                 self.probes.copies_interrupted += 1;
-                return self.copy_append(node, Append { truncate_from, vote, ..Append::default() }).map(|()| false);
+                return Ok(false);
             }
-            last = end(records.last().expect("a frame has a block"));
-            self.copy_append(node, Append { vote: vote(last.1, genesis, &records), records, ..Append::default() })?;
+            self.copy_append(node, Append { records, ..Append::default() })?;
         }
-        self.copy_append(node, Append { vote: vote(last.1, last, &[]), ..Append::default() }).map(|()| true)
+        let last = records.last().expect("a ledger has the genesis block");
+        let vote = follower_vote(&keys.service, node, self.consortium.network, (last.index, last.view));
+        self.copy_append(node, Append { vote: Some(vote), ..Append::default() }).map(|()| true)
     }
 
     fn copy_append(&mut self, node: NodeId, append: Append) -> Result<(), PowerLoss> {

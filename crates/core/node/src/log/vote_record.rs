@@ -229,17 +229,10 @@ impl VoteRecord {
     }
 }
 
-/// The sealed vote record of a new node that copies a log. It has not voted. All entries up to `synced` are committed and on its disk. It may
-/// have others, with views up to `view`, and `next` follows.
-pub fn follower_vote(
-    service: &ServiceKey,
-    node: NodeId,
-    network: Digest,
-    view: View,
-    synced: (LogIndex, View),
-    next: &[LogRecord],
-) -> Bytes {
-    let record = VoteRecord::first(Vote { view, voted_for: None }, synced, next);
+/// The sealed vote record of a new node that has copied a log up to the committed entry `last`. It has not voted.
+pub fn follower_vote(service: &ServiceKey, node: NodeId, network: Digest, last: (LogIndex, View)) -> Bytes {
+    let (_, view) = last;
+    let record = VoteRecord::first(Vote { view, voted_for: None }, last, &[]);
     record.seal(&SealingKey::vote(service, node), network)
 }
 

@@ -353,7 +353,7 @@ impl<'c> Receiving<'c> {
     fn accept_ledger(&mut self) -> Result<(), ProvisionError> {
         let Provision { keys, slot, .. } = self.provision;
         let (index, view) = self.written.ok_or_else(out_of_order)?;
-        let vote = follower_vote(&keys.service, *slot, self.node.network, view, (index, view), &[]);
+        let vote = follower_vote(&keys.service, *slot, self.node.network, (index, view));
         (self.append)(Append { vote: Some(vote), ..Append::default() })?;
         self.is_sender_checked = true;
         Ok(())

@@ -105,7 +105,7 @@ impl Cluster {
     ) -> Result<(), StartError> {
         let network = SealedBlock::from_bytes(&log[0].payload).unwrap().header.network;
         let last = log.last().map(|last| (last.index, last.view)).unwrap();
-        let vote = follower_vote(&self.ledger_keys(node).service, node, network, last.1, last, &[]);
+        let vote = follower_vote(&self.ledger_keys(node).service, node, network, last);
         let machine = self.machines.get_mut(&node).unwrap();
         // Its peers remember how it has voted.
         machine.vote = machine.vote.take().filter(|_| machine.log == log).or(Some(vote));
