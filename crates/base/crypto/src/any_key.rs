@@ -70,7 +70,10 @@ impl Algorithm {
             Self::Es384 => &ECDSA_P384_SHA384_FIXED,
             Self::EdDsa => &ED25519,
         };
-        verify_raw(algorithm, spki_der, message, signature)
+        // The key determines the algorithm.
+        crate::remembered::pure("verify with any key", &[signature, spki_der, message], || {
+            verify_raw(algorithm, spki_der, message, signature)
+        })
     }
 }
 

@@ -17,8 +17,7 @@ mod digest;
 pub mod issue;
 pub mod labels;
 pub mod pem;
-#[cfg(feature = "remembered-signatures")]
-mod remembered;
+pub mod remembered;
 mod request_ids;
 pub mod rotated;
 mod seal;

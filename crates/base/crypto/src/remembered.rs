@@ -1,39 +1,42 @@
-//! Lets the simulator skip the verification of signatures that its own thread has made. Only builds with the feature
-//! `remembered-signatures` contain it.
+//! Lets the simulator compute each costly result once. Without the feature `remembered-signatures`, nothing is remembered.
 //!
-//! All simulated nodes share one thread, and each verifies what the others sign. That takes more than half of a run. The results
-//! stay the same: any other signature, such as a forged or damaged one, is verified as usual.
+//! All simulated nodes share one thread. Each verifies what the others sign and repeats their dealings, also whenever it starts.
+//! That takes most of a run. Only pure functions are remembered, under all their arguments, so the results stay the same: a
+//! forged or damaged signature is verified as usual.
+//!
+//! The arguments and results include secrets, which are never erased. `.ci/run` checks that the release lacks the feature.
 
-use std::cell::RefCell;
-use std::collections::BTreeSet;
-
-use synod_types::Digest;
-
-use crate::digest::sha256;
-
-thread_local! {
-    static MADE: RefCell<BTreeSet<Digest>> = const { RefCell::new(BTreeSet::new()) };
+/// The result of `compute`, which must depend only on the name `function` and on these `arguments`.
+#[cfg(not(feature = "remembered-signatures"))]
+pub fn pure<T: Clone + 'static>(_function: &str, _arguments: &[&[u8]], compute: impl FnOnce() -> T) -> T {
+    compute()
 }
 
-/// Notes that the private half of the point `key` has made this signature of `message`.
-pub fn note(key: &[u8; 65], message: &[u8], signature: &[u8; 64]) {
-    MADE.with_borrow_mut(|made| {
-        if made.len() == SIGNATURES_MAX {
-            made.clear();
+/// The result of `compute`, which must depend only on the name `function` and on these `arguments`.
+#[cfg(feature = "remembered-signatures")]
+pub fn pure<T: Clone + 'static>(function: &str, arguments: &[&[u8]], compute: impl FnOnce() -> T) -> T {
+    let parts = arguments.iter().copied().chain([function.as_bytes()]);
+    let mut call = synod_types::Encoder::with_capacity(parts.clone().map(|part| size_of::<u32>() + part.len()).sum());
+    parts.for_each(|part| call.bytes(part));
+    let call = call.finish();
+    if let Some(result) = RESULTS.with_borrow(|results| results.get(&call)?.downcast_ref().cloned()) {
+        return result;
+    }
+    let result = compute();
+    RESULTS.with_borrow_mut(|results| {
+        if results.len() == REMEMBERED_RESULTS_MAX {
+            results.clear();
         }
-        made.insert(digest(key, message, signature));
+        results.insert(call, Box::new(result.clone()));
     });
+    result
 }
 
-/// Whether [`note`] has got these arguments.
-pub fn contains(key: &[u8; 65], message: &[u8], signature: &[u8; 64]) -> bool {
-    MADE.with_borrow(|made| made.contains(&digest(key, message, signature)))
+#[cfg(feature = "remembered-signatures")]
+thread_local! {
+    static RESULTS: std::cell::RefCell<std::collections::HashMap<Vec<u8>, Box<dyn std::any::Any>>> = Default::default();
 }
 
-/// Only the last part varies in size, so no two inputs give the same bytes.
-fn digest(key: &[u8; 65], message: &[u8], signature: &[u8; 64]) -> Digest {
-    sha256(&[key, signature, message])
-}
-
-/// The most signatures that a simulator remembers: those of some ten runs.
-const SIGNATURES_MAX: usize = 1 << 17;
+/// The most results that a simulator remembers: those of a few runs.
+#[cfg(feature = "remembered-signatures")]
+const REMEMBERED_RESULTS_MAX: usize = 1 << 15;

@@ -13,10 +13,11 @@ use zeroize::Zeroizing;
 use crate::digest::{HmacKey, derive, sha256};
 use crate::labels;
 use crate::pem;
+use crate::remembered;
 use crate::verify::{Signature, VerifyingKey, labelled};
 
 /// The purpose of a signing key.
-pub trait Purpose {
+pub trait Purpose: Clone + 'static {
     /// The name of the purpose, for `Debug` output and key derivation.
     const NAME: &'static str;
 }
@@ -98,7 +99,7 @@ impl<P: Purpose> SigningKey<P> {
         let mut der = Zeroizing::new(vec![0x30, 0x31, 0x02, 0x01, 0x01, 0x04, 0x20]);
         der.extend_from_slice(scalar);
         der.extend_from_slice(&[0xa0, 0x0a, 0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07]);
-        Self::from_der(&der)
+        remembered::pure("parse a scalar", &[P::NAME.as_bytes(), scalar], || Self::from_der(&der))
     }
 
     fn of_pair(pair: EcdsaKeyPair) -> Self {
@@ -163,7 +164,7 @@ impl<P: Purpose> SigningKey<P> {
         let signature = self.pair.sign(&SystemRandom::new(), message).expect("signing with a checked key succeeds");
         let signature = Signature(signature.as_ref().try_into().expect("a fixed-size signature has 64 bytes"));
         #[cfg(feature = "remembered-signatures")]
-        crate::remembered::note(self.public.point(), message, &signature.0);
+        self.public.remember(message, &signature);
         signature
     }
 

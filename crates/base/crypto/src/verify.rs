@@ -7,7 +7,7 @@ use synod_types::codec::DecodeReason;
 use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, encode_fields};
 
 use crate::digest::sha256;
-use crate::pem;
+use crate::{pem, remembered};
 
 /// The size of a signature, in bytes: r and s, 32 bytes each, big-endian.
 pub const SIGNATURE_SIZE: usize = 64;
@@ -52,8 +52,10 @@ impl VerifyingKey {
         if point[0] != UNCOMPRESSED {
             return Err(SignatureInvalid);
         }
-        let parsed = ParsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, point).map_err(|_| SignatureInvalid)?;
-        Ok(Self { point, parsed, digest: sha256(&[&SPKI_PREFIX, &point]) })
+        remembered::pure("parse a point", &[&point], || {
+            let parsed = ParsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, point).map_err(|_| SignatureInvalid)?;
+            Ok(Self { point, parsed, digest: sha256(&[&SPKI_PREFIX, &point]) })
+        })
     }
 
     /// Parses a DER SubjectPublicKeyInfo (RFC 5480) for the named curve P-256.
@@ -94,11 +96,15 @@ impl VerifyingKey {
     /// # Errors
     /// If the signature is not valid.
     pub fn verify(&self, message: &[u8], signature: &Signature) -> Result<(), SignatureInvalid> {
-        #[cfg(feature = "remembered-signatures")]
-        if crate::remembered::contains(&self.point, message, &signature.0) {
-            return Ok(());
-        }
-        self.parsed.verify_sig(message, &signature.0).map_err(|_| SignatureInvalid)
+        remembered::pure("verify", &[&signature.0, &self.point, message], || {
+            self.parsed.verify_sig(message, &signature.0).map_err(|_| SignatureInvalid)
+        })
+    }
+
+    /// Notes that the private half of this key has just made `signature`.
+    #[cfg(feature = "remembered-signatures")]
+    pub(crate) fn remember(&self, message: &[u8], signature: &Signature) {
+        let _ = remembered::pure("verify", &[&signature.0, &self.point, message], || Ok::<_, SignatureInvalid>(()));
     }
 
     /// Verifies a signature of `message` with `label`; see [`crate::SigningKey::sign_labelled`].

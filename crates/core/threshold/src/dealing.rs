@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use p256::Scalar;
 use p256::elliptic_curve::sec1::ToEncodedPoint;
 use rand_chacha::rand_core::CryptoRng;
-use synod_crypto::sha256;
+use synod_crypto::{remembered, sha256};
 use synod_types::codec::DecodeReason;
 use synod_types::limits::NODES_MAX;
 use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder};
@@ -231,6 +231,7 @@ impl Decode for Dealing {
 fn commitment(input: &mut Decoder<'_>) -> Result<p256::PublicKey, DecodeError> {
     let at = input.reading("commitment").clone();
     let bytes: [u8; 33] = input.array()?;
-    let point = if matches!(bytes[0], 2 | 3) { p256::PublicKey::from_sec1_bytes(&bytes).ok() } else { None };
+    let decompress = || p256::PublicKey::from_sec1_bytes(&bytes).ok();
+    let point = if matches!(bytes[0], 2 | 3) { remembered::pure("decompress", &[&bytes], decompress) } else { None };
     point.ok_or_else(|| at.error(DecodeReason::ValueNotAllowed))
 }

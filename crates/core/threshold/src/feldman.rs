@@ -8,8 +8,9 @@ use std::iter;
 
 use aws_lc_rs::agreement::{ECDH_P256, PrivateKey};
 use p256::elliptic_curve::Field;
-use p256::{ProjectivePoint, PublicKey, Scalar};
+use p256::{AffinePoint, ProjectivePoint, PublicKey, Scalar};
 use rand_chacha::rand_core::CryptoRng;
+use synod_crypto::remembered;
 use zeroize::Zeroizing;
 
 use crate::secret::random_scalar;
@@ -28,9 +29,14 @@ pub fn split(
     (commitments, Zeroizing::new((1..=count).map(scalar).map(evaluate).collect()))
 }
 
-fn commit(coefficient: &Scalar) -> PublicKey {
-    let point = times_generator(coefficient).to_affine();
-    PublicKey::from_affine(point).expect("coefficients are not zero")
+/// Multiplies the generator by a secret other than zero, in constant time. AWS-LC has tables for this, and the crate `p256` has not.
+fn commit(secret: &Scalar) -> PublicKey {
+    let bytes = Zeroizing::new(<[u8; 32]>::from(secret.to_bytes()));
+    remembered::pure("commit", &[&*bytes], || {
+        let key = PrivateKey::from_private_key(&ECDH_P256, &*bytes).expect("each scalar but zero is a private key");
+        let point = key.compute_public_key().expect("a valid private key has a public key");
+        PublicKey::from_sec1_bytes(point.as_ref()).expect("a public key is on the curve")
+    })
 }
 
 /// Whether `share` has this index in the dealing with these commitments. The secret has index 0.
@@ -39,18 +45,11 @@ pub fn verify(commitments: &[PublicKey], index: usize, share: &Scalar) -> bool {
         .iter()
         .rev()
         .fold(ProjectivePoint::IDENTITY, |sum, point| times(sum, index) + point.to_projective());
-    times_generator(share) == expected
+    times_generator(share) == expected.to_affine()
 }
 
-/// Multiplies the generator by a secret, in constant time. AWS-LC has tables for this, and the crate `p256` has not.
-fn times_generator(secret: &Scalar) -> ProjectivePoint {
-    if secret.is_zero().into() {
-        return ProjectivePoint::IDENTITY;
-    }
-    let bytes = Zeroizing::new(<[u8; 32]>::from(secret.to_bytes()));
-    let key = PrivateKey::from_private_key(&ECDH_P256, &*bytes).expect("each scalar but zero is a private key");
-    let point = key.compute_public_key().expect("a valid private key has a public key");
-    PublicKey::from_sec1_bytes(point.as_ref()).expect("a public key is on the curve").to_projective()
+fn times_generator(secret: &Scalar) -> AffinePoint {
+    if secret.is_zero().into() { AffinePoint::IDENTITY } else { *commit(secret).as_affine() }
 }
 
 /// Multiplies by doubling and adding. Indices are public and have at most 8 bits; a multiplication by a scalar handles 256.
@@ -84,7 +83,7 @@ mod tests {
     #[test]
     fn both_libraries_multiply_alike() {
         for secret in [Scalar::ZERO, Scalar::ONE, scalar(77).invert().unwrap(), -Scalar::ONE] {
-            assert_eq!(times_generator(&secret), ProjectivePoint::GENERATOR * secret);
+            assert_eq!(times_generator(&secret), (ProjectivePoint::GENERATOR * secret).to_affine());
         }
     }
 }

@@ -5,6 +5,7 @@
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use aws_lc_rs::hmac;
+use synod_crypto::remembered;
 use zeroize::Zeroizing;
 
 use crate::key::{KeyAgreement, KeyUnavailable, PrivateKey, PublicKey};
@@ -17,10 +18,9 @@ type Secret = Zeroizing<[u8; 32]>;
 /// Seals `plaintext` to `recipient`, and authenticates `info` and `aad`. `seed` must be random: the ephemeral key comes
 /// from it.
 pub fn seal(recipient: &PublicKey, info: &[u8], aad: &[u8], plaintext: &[u8], seed: &[u8; 32]) -> Vec<u8> {
-    let seal = || seal_base(recipient, info, aad, plaintext, seed);
-    #[cfg(feature = "remembered-shares")]
-    let seal = || crate::remembered::sealed(&[recipient.point(), info, aad, plaintext, seed], seal);
-    seal()
+    remembered::pure("seal", &[seed, recipient.point(), info, aad, plaintext], || {
+        seal_base(recipient, info, aad, plaintext, seed)
+    })
 }
 
 /// `SealBase` (section 6.1).

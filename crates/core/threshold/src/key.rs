@@ -3,7 +3,7 @@
 use std::fmt;
 
 use aws_lc_rs::agreement::{self, ECDH_P256, ParsedPublicKey, UnparsedPublicKey};
-use synod_crypto::{Purpose, SigningKey, VerifyingKey, sha256};
+use synod_crypto::{Purpose, SigningKey, VerifyingKey, remembered, sha256};
 use zeroize::Zeroizing;
 
 use crate::hpke;
@@ -108,7 +108,7 @@ impl<P: Purpose> From<&SigningKey<P>> for PrivateKey {
 /// The public half of a node's key.
 impl From<&VerifyingKey> for PublicKey {
     fn from(key: &VerifyingKey) -> Self {
-        Self::from_point(key.point()).expect("a node's key is on P-256")
+        Self(*key.point())
     }
 }
 
@@ -118,9 +118,14 @@ impl KeyAgreement for PrivateKey {
     }
 
     fn agree(&self, peer: &PublicKey) -> Result<Zeroizing<[u8; 32]>, KeyUnavailable> {
-        let peer = parse(&peer.0).expect("the point was checked");
-        let secret = agreement::agree(&self.key, peer, (), |x| x.try_into().map(Zeroizing::new).map_err(drop));
-        Ok(secret.expect("two valid keys on one curve agree on a point"))
+        // Both sides get the same secret, and a public key determines its private key.
+        let mut points: [&[u8]; 2] = [&self.public.0, &peer.0];
+        points.sort_unstable();
+        Ok(remembered::pure("agree", &points, || {
+            let peer = parse(&peer.0).expect("the point was checked");
+            let secret = agreement::agree(&self.key, peer, (), |x| x.try_into().map(Zeroizing::new).map_err(drop));
+            secret.expect("two valid keys on one curve agree on a point")
+        }))
     }
 }
 

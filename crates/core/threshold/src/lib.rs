@@ -47,8 +47,6 @@ mod history;
 pub mod hpke;
 mod key;
 mod network;
-#[cfg(feature = "remembered-shares")]
-mod remembered;
 mod secret;
 mod share;
 

@@ -9,6 +9,9 @@ use synod_sim::{
     simulate_relays, simulate_upgrade,
 };
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Prints a line. Ignores a closed pipe.
 macro_rules! say {
     ($($text:tt)*) => {{
@@ -39,7 +42,7 @@ usage: synod-sim [--seed N] [--count N] [--log] [--liars | --cosigned | --quorum
 --seed N      the first seed; 0 by default
 --count N     the number of seeds; 1 by default
 --log         print each event
---operations  carry out these operations in place of the drawn ones. PICK selects a node or an organisation; 0 is the oldest
+--operations  carry out up to 40 operations in place of the drawn ones. PICK selects a node or an organisation; 0 is the oldest
 --no-shrink   do not search for the fewest operations that cause a failure
 --plan        print each lifetime as a line of JSON, and run none";
 

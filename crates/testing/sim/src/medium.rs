@@ -6,6 +6,7 @@
 //! it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_types::LogIndex;
@@ -15,8 +16,8 @@ use crate::prng::Prng;
 /// The files and the vote of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Image {
-    /// Chunk files, by the index of their first record.
-    pub files: BTreeMap<LogIndex, Vec<u8>>,
+    /// Chunk files, by the index of their first record. Images share the files that have not changed.
+    pub files: BTreeMap<LogIndex, Arc<Vec<u8>>>,
     /// The vote record.
     pub vote: Option<Bytes>,
 }
@@ -43,7 +44,7 @@ impl Medium {
         let last = self.last_file();
         self.image.files.iter().map(move |(first, bytes)| {
             let appended = if Some(*first) == last { &self.appended[..] } else { &[] };
-            (*first, Bytes::from([bytes, appended].concat()))
+            (*first, Bytes::from([&bytes[..], appended].concat()))
         })
     }
 
@@ -84,17 +85,17 @@ impl Medium {
 
     /// Syncs everything.
     pub fn sync(&mut self) {
-        if let Some(mut file) = self.image.files.last_entry() {
-            file.get_mut().append(&mut self.appended);
-        }
         self.before = None;
+        if let Some(mut file) = self.image.files.last_entry() {
+            Arc::make_mut(file.get_mut()).append(&mut self.appended);
+        }
     }
 
     /// Creates a file. [`Medium::sync`] makes it durable.
     pub fn begin(&mut self, first: LogIndex, header: &[u8]) {
         self.sync();
         self.before = Some((self.image.clone(), Vec::new()));
-        self.image.files.insert(first, header.to_vec());
+        self.image.files.insert(first, Arc::new(header.to_vec()));
     }
 
     /// Truncates a file and removes all later ones. [`Medium::sync`] makes it durable.
@@ -102,7 +103,7 @@ impl Medium {
         let before = (self.image.clone(), self.appended.clone());
         self.sync();
         self.image.files.retain(|first, _| *first <= file);
-        self.image.files.get_mut(&file).expect("records lie in files").truncate(offset);
+        Arc::make_mut(self.image.files.get_mut(&file).expect("records lie in files")).truncate(offset);
         self.before = Some(before);
     }
 
@@ -149,8 +150,8 @@ impl Medium {
         // happen if the last byte begins a sector.
         let zeros = if kept + zeros == appended.len() && zeros == 1 { 0 } else { zeros };
         if let Some(mut file) = self.image.files.last_entry() {
-            file.get_mut().extend_from_slice(&appended[..kept]);
-            file.get_mut().extend(std::iter::repeat_n(0, zeros));
+            Arc::make_mut(file.get_mut()).extend_from_slice(&appended[..kept]);
+            Arc::make_mut(file.get_mut()).extend(std::iter::repeat_n(0, zeros));
         }
     }
 

@@ -188,7 +188,7 @@ impl<'a> Replay<'a> {
         let differs =
             |refused: String| Violation { claim: "members' requests give what is written", seen: seen(refused) };
         self.governance.block(block).map_err(|refused| differs(refused.to_string()))?;
-        if self.audit.truth.tables_digest(header.first_seqno) != Some(self.governance.tables().digest()) {
+        if !self.audit.truth.has_tables(header.first_seqno, self.governance.tables()) {
             return Err(differs("nodes told other tables".into()));
         }
         let opened = self.open(block)?;

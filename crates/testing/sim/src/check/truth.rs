@@ -28,9 +28,9 @@ pub struct Truth {
     configurations: Vec<(LogIndex, Configuration)>,
     /// The quorums after each governance transaction.
     quorums: BTreeMap<Seqno, QuorumRule>,
-    /// The latest governance tables that any node has reported, their transaction, and the digests of all earlier ones.
+    /// The latest governance tables that any node has reported, their transaction, and all earlier ones.
     tables: State,
-    governed: BTreeMap<Seqno, (NodeId, Digest)>,
+    governed: BTreeMap<Seqno, (NodeId, State)>,
     /// The new service keys, by the transaction that decided each.
     rotated: BTreeMap<Seqno, (NodeId, VerifyingKey)>,
     /// The transaction of the last recovery.
@@ -175,9 +175,8 @@ impl Truth {
     /// # Errors
     /// If another node has reported other tables.
     pub fn governed(&mut self, node: NodeId, seqno: Seqno, state: &State) -> Checked {
-        let digest = state.digest();
-        let (other, known) = *self.governed.entry(seqno).or_insert((node, digest));
-        if known != digest {
+        let (other, known) = self.governed.entry(seqno).or_insert_with(|| (node, state.clone()));
+        if !are_equal(known, state) {
             let seen = format!("nodes {other} and {node} differ after seqno {seqno}");
             return violated("governance tables are equal at a seqno", seen);
         }
@@ -219,9 +218,9 @@ impl Truth {
         self.governed.last_key_value().map_or(Seqno(1), |(seqno, _)| *seqno)
     }
 
-    /// The digest of the tables after `seqno`.
-    pub fn tables_digest(&self, seqno: Seqno) -> Option<Digest> {
-        self.governed.get(&seqno).map(|(_, digest)| *digest)
+    /// Whether nodes have reported these tables after `seqno`.
+    pub fn has_tables(&self, seqno: Seqno, tables: &State) -> bool {
+        self.governed.get(&seqno).is_some_and(|(_, known)| are_equal(known, tables))
     }
 
     /// The last slot that was ever listed.
@@ -449,4 +448,11 @@ impl Truth {
 /// The last transaction in this entry or before it.
 pub fn last_seqno(record: &LogRecord) -> Seqno {
     Seqno(record.first_seqno.0 - 1 + u64::from(record.count))
+}
+
+/// Whether two states have the same keys, versions and values. This is much faster than comparing their digests.
+fn are_equal(one: &State, other: &State) -> bool {
+    let [one, other] =
+        [one, other].map(|state| state.entries().map(|entry| (entry.map, entry.key, entry.version, entry.value)));
+    one.eq(other)
 }
