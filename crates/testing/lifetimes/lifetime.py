@@ -16,6 +16,9 @@ from operations import OPERATIONS
 from plan import Operation, Plan
 from world import World
 
+# How many operations a lifetime carries out, the last of its plan included. A plan has spare ones.
+OPERATIONS_MAX = 40
+
 # How many records are read after most operations, and after those that concern all readers. The last checks read all.
 SAMPLE_SIZE = 4
 LARGER_SAMPLE_SIZES = {"replace-actor-key": 40, "recover": 40}
@@ -57,15 +60,20 @@ class Lifetime:
 
     def live(self, world: World) -> None:
         found(world, self.plan)
-        for operation in self.plan.operations:
+        done = 0
+        for number, operation in enumerate(self.plan.operations, start=1):
+            if done + 1 == OPERATIONS_MAX and number < len(self.plan.operations):
+                continue
             self.begun.append(operation)
             self.stage = f"step {len(self.begun)}, {operation}"
-            self.step(world, operation)
+            if self.step(world, operation):
+                done += 1
         self.stage = "the last checks"
         check_step(world, sample_size=sys.maxsize)
         check_ledgers(world)
 
-    def step(self, world: World, operation: Operation) -> None:
+    def step(self, world: World, operation: Operation) -> bool:
+        """Returns whether the operation was carried out."""
         started = time.monotonic()
         modes = world.consortium.modes()
         world.synod.note(f"== {self.stage}")
@@ -81,3 +89,4 @@ class Lifetime:
         if self.is_verbose:
             outcome = f"{'done' if is_done else 'skipped'} in {time.monotonic() - started:.1f} s"
             print(f"     seed {self.plan.seed}, {self.stage} ({', '.join(modes)}): {outcome}", flush=True)
+        return is_done

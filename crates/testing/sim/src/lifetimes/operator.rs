@@ -10,7 +10,7 @@ use super::operation::{Kind, Operation};
 use super::parties::Parties;
 use super::records::{Record, has_adapter};
 use super::recovery::Backup;
-use super::{Coverage, MODES};
+use super::{Coverage, MODES, OPERATIONS};
 use crate::check::{Checked, Violation, violated};
 use crate::clock::Instant;
 use crate::consortium::Consortium;
@@ -101,12 +101,18 @@ impl<'t> Operator<'t> {
         self.allow_time();
         self.register_share_keys().await?;
         self.back_up().await;
+        let mut done = 0;
         for (number, operation) in (1..).zip(operations) {
+            if done + 1 == OPERATIONS && number < operations.len() {
+                continue;
+            }
             let in_step = |violation: Violation| Violation {
                 seen: format!("step {number}, {operation}: {}", violation.seen),
                 ..violation
             };
-            self.step(*operation).await.map_err(in_step)?;
+            if self.step(*operation).await.map_err(in_step)? == Outcome::Done {
+                done += 1;
+            }
         }
         self.allow_time();
         self.pause_applications().await;
@@ -115,18 +121,19 @@ impl<'t> Operator<'t> {
         self.audit().await
     }
 
-    async fn step(&mut self, operation: Operation) -> Checked {
+    async fn step(&mut self, operation: Operation) -> Checked<Outcome> {
         self.allow_time();
         self.shared.may_write.set(true);
         self.task.remark(|| operation.to_string());
         let modes = modes(&self.task.world());
         if self.perform(operation).await? == Outcome::Skipped {
-            return Ok(());
+            return Ok(Outcome::Skipped);
         }
         for mode in modes {
             *self.shared.coverage.borrow_mut().entry((operation.kind, mode)).or_default() += 1;
         }
-        self.check_step(operation.kind).await
+        self.check_step(operation.kind).await?;
+        Ok(Outcome::Done)
     }
 
     async fn perform(&mut self, operation: Operation) -> Checked<Outcome> {
