@@ -29,7 +29,7 @@ pub enum Inconclusive {
     NotRepeatable,
     /// The host could otherwise change the result, and make this node accuse an honest one. The same applies if the files
     /// contain later transactions.
-    #[error("a file with history is not readable")]
+    #[error("a file with history is unreadable, or newer than the state")]
     HistoryUnreadable,
 }
 
@@ -185,5 +185,47 @@ impl DiskMaps for WatchedDisk {
 
     fn manifest(&self) -> Vec<u8> {
         self.disk.manifest()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_kv::State;
+
+    use super::*;
+
+    /// Files without entries that reach up to a transaction.
+    struct FilesUpto(Seqno);
+
+    impl DiskMaps for FilesUpto {
+        fn upto(&self) -> Seqno {
+            self.0
+        }
+
+        fn get(&self, _: &MapName, _: &[u8], _: &ReadBudget) -> Result<Option<Value>, HistoryError> {
+            Ok(None)
+        }
+
+        fn first(&self, _: &MapName, _: &[u8], _: &[u8], _: &ReadBudget) -> Result<Option<(Key, Value)>, HistoryError> {
+            Ok(None)
+        }
+
+        fn files(&self) -> Vec<u64> {
+            Vec::new()
+        }
+
+        fn manifest(&self) -> Vec<u8> {
+            Vec::new()
+        }
+    }
+
+    #[test]
+    fn history_that_is_newer_than_the_state_is_inconclusive() {
+        for (upto, expected) in [(7, None), (8, Some(Inconclusive::HistoryUnreadable))] {
+            let state = State::default().with_disk_maps(Arc::new(FilesUpto(Seqno(upto))));
+            let mut reexecutor = Reexecutor::new(&[]);
+            reexecutor.reset(WorkerSnapshot { seqno: Seqno(7), state, payers: Vec::new() });
+            assert_eq!(reexecutor.without_effect(|_| Vec::new()).err(), expected);
+        }
     }
 }

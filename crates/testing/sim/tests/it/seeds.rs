@@ -91,13 +91,6 @@ fn seeds_with_all_adapters_use_every_feature() {
     assert_eq!(total.stopped_by_liars, 0, "a stopped run skips the last checks of its applications");
 }
 
-/// A new node copies files with history that are newer than its snapshot, and samples a block of Sawtooth from that time.
-#[test]
-fn a_node_with_copied_history_accuses_no_honest_leader() {
-    let report = simulate_product(2485, false).unwrap_or_else(|failure| panic!("{failure}"));
-    assert_eq!(report.probes.copies, 1);
-}
-
 /// A liar executes a retry again, and answers its own client with a later transaction.
 #[test]
 fn a_request_that_a_liar_repeats_is_in_the_ledger() {
