@@ -312,6 +312,11 @@ impl Node {
         self.cx.inventory()
     }
 
+    /// This node, and the peers to which it has a channel.
+    pub fn connected(&self) -> impl Iterator<Item = NodeId> + '_ {
+        self.cx.channels().connected().chain([self.cx.id()])
+    }
+
     /// Notifies `probe` of the stages that blocks pass in this node.
     pub fn set_probe(&mut self, probe: impl Probe + 'static) {
         self.probe = Box::new(probe);

@@ -40,6 +40,7 @@ pub struct NodeLink {
     leads: watch::Sender<bool>,
     voters: Lock<BTreeSet<NodeId>>,
     inventory: Lock<Arc<Inventory>>,
+    connected: Lock<Vec<NodeId>>,
     /// [`u64::MAX`] for none.
     speculation_gas_min: AtomicU64,
 }
@@ -66,6 +67,7 @@ impl NodeLink {
             leads: watch::Sender::new(false),
             voters: Lock::default(),
             inventory: Lock::default(),
+            connected: Lock::default(),
             speculation_gas_min: AtomicU64::new(u64::MAX),
         }
     }
@@ -119,6 +121,18 @@ impl NodeLink {
         if *known != *voters {
             *known = voters.clone();
         }
+    }
+
+    /// Sets [`synod_node::Node::connected`].
+    pub fn set_connected(&self, nodes: impl Iterator<Item = NodeId>) {
+        let mut connected = self.connected.lock();
+        connected.clear();
+        connected.extend(nodes);
+    }
+
+    /// This node, and the peers to which it has a channel.
+    pub fn connected(&self) -> BTreeSet<NodeId> {
+        self.connected.lock().iter().copied().collect()
     }
 
     /// The voters of consensus; none until the node takes part.

@@ -274,6 +274,7 @@ impl Manager {
         let is_leader = status.role == Role::Leader;
         self.service.node.set_leads(is_leader);
         self.service.node.set_gate_facts(self.node.voters(), self.node.inventory());
+        self.service.node.set_connected(self.node.connected());
         self.service.node.set_speculation_gas_min(self.node.speculation_gas_min());
         metrics.set_status(&status);
         // A follower forwards requests and executes none.

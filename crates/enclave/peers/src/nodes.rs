@@ -310,9 +310,9 @@ impl NodeKeys {
         if list.was_removed(own) { Vec::new() } else { list.active_nodes().filter(|node| *node > own).collect() }
     }
 
-    /// Whether `own` was removed.
-    pub(crate) fn has_left(&self, own: NodeId) -> bool {
-        self.list.borrow().was_removed(own)
+    /// Whether `node` was removed.
+    pub(crate) fn has_left(&self, node: NodeId) -> bool {
+        self.list.borrow().was_removed(node)
     }
 
     /// Whether the node list contains the slot of `peer` with another key.

@@ -20,8 +20,10 @@ pub fn reasons(
         return Ok(Vec::new());
     }
     let env = next_env(service, snapshot);
+    // Like the leader, ignore the last count of a stopped node.
+    let inventory = service.node.inventory().counted_by(&service.node.connected());
     let mut reasons = Vec::new();
-    for shortfall in gate::dry_run(&snapshot.state, &env, actions, &voters, &service.node.inventory())? {
+    for shortfall in gate::dry_run(&snapshot.state, &env, actions, &voters, &inventory)? {
         // Any actor may try any removal, and would learn which organisations share payloads.
         if let Shortfall::Payloads { node } = shortfall
             && Tables::new(&snapshot.state).node(node)?.is_none_or(|entry| entry.owner != *reader)
