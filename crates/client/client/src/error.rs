@@ -89,11 +89,12 @@ impl ClientError {
             FileError::Unreadable { path, error } => Self::FileUnreadable { what, path, source: error },
             FileError::Invalid { path, reason } => Self::FileNotValid { what, path, reason },
             FileError::Encrypted { path, reason, remedy } => {
-                let what = match remedy {
+                // The released variant has no field for the remedy, so a label in the reason stands for it.
+                let label = match remedy {
                     Remedy::Passphrase => ENCRYPTED_FILE,
                     Remedy::Conversion => LEGACY_KEY,
                 };
-                Self::FileNotValid { what, path, reason }
+                Self::FileNotValid { what, path, reason: format!("{label}{reason}") }
             }
         }
     }
@@ -106,7 +107,7 @@ impl ClientError {
 
     /// Whether a file may be the right one, but could not be decrypted.
     pub fn is_about_encryption(&self) -> bool {
-        matches!(self, Self::FileNotValid { what: ENCRYPTED_FILE | LEGACY_KEY, .. })
+        matches!(self, Self::FileNotValid { reason, .. } if reason.starts_with(ENCRYPTED_FILE) || reason.starts_with(LEGACY_KEY))
     }
 
     /// The recommended next step, to be printed after `hint:`.
@@ -115,8 +116,8 @@ impl ClientError {
             Self::FileUnreadable { what: "certificate" | "key", .. } => {
                 "use --identity PATH with PATH.crt and PATH.key, such as members/member-1, or correct the network file"
             }
-            Self::FileNotValid { what: ENCRYPTED_FILE, .. } => Remedy::Passphrase.hint(),
-            Self::FileNotValid { what: LEGACY_KEY, .. } => Remedy::Conversion.hint(),
+            Self::FileNotValid { reason, .. } if reason.starts_with(ENCRYPTED_FILE) => Remedy::Passphrase.hint(),
+            Self::FileNotValid { reason, .. } if reason.starts_with(LEGACY_KEY) => Remedy::Conversion.hint(),
             Self::FileNotValid { what: "key", .. } => {
                 "use one private key as PEM, DER or PKCS #12, or the URI of a key in an HSM"
             }
@@ -156,8 +157,8 @@ fn after(retries: std::time::Duration) -> String {
     if retries.is_zero() { String::new() } else { format!(" within {retries:?}") }
 }
 
-/// The `what` of a file whose passphrase is wrong or missing.
-const ENCRYPTED_FILE: &str = "encrypted file";
+/// The label of a file whose passphrase is wrong or missing.
+const ENCRYPTED_FILE: &str = "encrypted file: ";
 
-/// The `what` of a key with an outdated encryption.
-const LEGACY_KEY: &str = "legacy key";
+/// The label of a key with an outdated encryption.
+const LEGACY_KEY: &str = "legacy key: ";
