@@ -196,7 +196,7 @@ coded! {
             place: usize,
             /// The reason.
             why: Box<Self>,
-        } => "let the member approve the plan again, with the key that members registered last; or leave out this approval",
+        } => "let the member approve the plan again, with the key that it had when the copy ended; or leave out this approval",
         /// The members approved different recoveries.
         #[error("{id} approved another recovery than the other members")]
         OtherRecovery {

@@ -306,7 +306,7 @@ fn check_signer(statement: &Statement, known: &Constitution) -> Result<(), Failu
     if let Some(name) = keys.iter().find_map(|key| known.name_of(key)) {
         return Err(Failure::new(
             format!("this key of {name:?} is retired: members have replaced it"),
-            "sign with the key that members registered last",
+            "sign with the new key; if the copy ends before the replacement, keep this key and leave out --constitution",
         ));
     }
     // The saved constitution may be older than the key, and a lost network cannot show a newer one.
