@@ -27,7 +27,11 @@ impl Ledger {
     ///
     /// # Errors
     /// As [`Self::write`], or if the ledger [may not take a copy](Self::may_copy).
+    ///
+    /// # Panics
+    /// If `append` truncates the log.
     pub fn write_copy(&mut self, append: &Append) -> Result<(), LedgerError> {
+        assert!(append.truncate_from.is_none(), "a copy only grows, or is discarded as a whole");
         if !self.has_unchecked_copy()? {
             if !self.may_copy()? {
                 return Err(LedgerError::NotEmpty { path: self.directory.clone() });
@@ -136,6 +140,18 @@ mod tests {
                 assert_eq!(content(&open(path)), (1, None));
             }
         });
+    }
+
+    #[test]
+    fn a_start_completes_an_interrupted_discard() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path();
+        open(path).write(&[records(1..2)]).unwrap();
+        open(path).write_copy(&records(2..20)).unwrap();
+        let files = crate::ledger::open::chunk_paths(path).unwrap();
+        assert!(files.len() > 2);
+        std::fs::remove_file(&files[1].1).unwrap();
+        assert_eq!(content(&open(path)), (1, None));
     }
 
     #[test]
