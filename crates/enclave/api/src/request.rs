@@ -135,6 +135,10 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
             let signed = options.signature.map(|header| signed(connection, target, &request, &header));
             later(Exchange { signed, ..exchange }.call_adapter(adapter, &request))
         }
+        Route::UnknownAdapter(name) => {
+            let name = name.to_owned();
+            later(async move { exchange.refuse_adapter(&name).await })
+        }
         Route::Governance(GovRoute::Events(after)) => {
             let watch = Watch::begin(service, actor.id, options.last_event.or(after))?;
             Ok(Responding::Now(Outcome::Events(Box::new(watch))))

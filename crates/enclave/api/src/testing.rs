@@ -6,8 +6,8 @@ use std::sync::{Arc, Condvar, Mutex};
 
 use bytes::Bytes;
 use synod_crypto::{Certificate, PlatformKey};
-use synod_governance::bounded::{Blob, Name};
-use synod_governance::entries::{CertificateDer, CrlEntry};
+use synod_governance::bounded::{Blob, Name, TextBlob};
+use synod_governance::entries::{AdapterEntry, CertificateDer, CrlEntry};
 use synod_governance::{ActorEntry, Pins, Role};
 use synod_kv::{Map, State, Tx, Value};
 use synod_node::{Answer, ClientRequest, Event as NodeEvent, Query, QueryAnswer, Refusal};
@@ -309,6 +309,18 @@ impl Tables {
         self.write(|tx| REVOKED.put(tx, &certificate.actor_id(), &entry))
     }
 
+    /// Lists one adapter.
+    #[must_use]
+    pub fn with_adapter(self, name: &str) -> Self {
+        let entry = AdapterEntry { name: Name::new(name).unwrap(), settings: TextBlob::new(Vec::new()).unwrap() };
+        self.write(|tx| ADAPTERS.put(tx, &0, &entry))
+    }
+
+    /// These tables, without a change of the actors that sessions know.
+    pub fn snapshot(&self) -> GovernanceSnapshot {
+        GovernanceSnapshot::new(TxId::new(View(2), self.seqno), Time(0), self.state.clone())
+    }
+
     fn write(mut self, change: impl FnOnce(&mut Tx<'_>)) -> Self {
         let before = self.state.clone();
         let mut tx = Tx::new(&before);
@@ -320,6 +332,7 @@ impl Tables {
 }
 
 const ACTORS: Map<ActorId, ActorEntry> = Map::from_static("gov.actors");
+const ADAPTERS: Map<u8, AdapterEntry> = Map::from_static("gov.adapters");
 const REVOKED: Map<ActorId, CrlEntry> = Map::from_static("gov.revoked");
 
 /// Runs all tasks until none can continue.

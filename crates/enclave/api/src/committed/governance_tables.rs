@@ -5,6 +5,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use synod_governance::Tables;
 use synod_kv::State;
 use synod_types::{Time, TxId};
 use synod_worker::Reply;
@@ -25,12 +26,20 @@ pub struct GovernanceSnapshot {
     pub(crate) state: State,
     /// The encoded constitution, cached after the first request: it is long, and the same for all clients.
     pub(crate) constitution: OnceLock<Reply>,
+    /// The names of the adapters, cached likewise, because their entries contain long settings.
+    adapters: OnceLock<Vec<String>>,
 }
 
 impl GovernanceSnapshot {
     /// The tables after transaction `txid`.
     pub const fn new(txid: TxId, time: Time, state: State) -> Self {
-        Self { txid, time, state, constitution: OnceLock::new() }
+        Self { txid, time, state, constitution: OnceLock::new(), adapters: OnceLock::new() }
+    }
+
+    /// Whether the network has the adapter `name`.
+    pub(crate) fn has_adapter(&self, name: &str) -> bool {
+        let read = || Tables::new(&self.state).adapter_names().expect("the node has read these tables");
+        self.adapters.get_or_init(read).iter().any(|known| known == name)
     }
 }
 

@@ -9,7 +9,7 @@ use synod_companion::payloads::{PayloadQuery, Refusal as PayloadRefusal, read_re
 use synod_governance::gate::Shortfall;
 use synod_governance::statement::may_propose;
 use synod_ledger::{CertifiedReceipt, RootProof};
-use synod_node::{Query, QueryAnswer};
+use synod_node::{Query, QueryAnswer, Refusal};
 use synod_transport::Permit;
 use synod_types::{AdapterId, Decode, Digest, Encode, Time, TxId};
 use synod_worker::{ContentType, Reply};
@@ -122,6 +122,17 @@ impl Exchange {
         // The certificates are replaced before the snapshot, so they are at least as new as the snapshot.
         let txid = service.committed.latest();
         Ok(Response { reply: Reply::text(200, service.committed.certificates.lock().clone()), txid: Some(txid) })
+    }
+
+    /// Refuses a request for an adapter that the worker does not serve. Members may have added it, and clients take status 404 as
+    /// final. So only recent tables can say that the network lacks it.
+    pub(super) async fn refuse_adapter(&self, name: &str) -> Result<Response, Failed> {
+        self.wait_for_application_state().await?;
+        if !self.connection.service.committed.tables.latest().has_adapter(name) {
+            return Err(Refusal::NoSuchAdapter.into());
+        }
+        let message = "members have added this adapter, but this node does not serve it yet";
+        Err(Failure::new(503, "AdapterNotReady", message, "retry with the same request id").into())
     }
 
     /// Reads the node's status.

@@ -23,6 +23,8 @@ pub enum Route<'a> {
         /// The query string.
         query: &'a str,
     },
+    /// The same with the name of an adapter that this node's worker does not serve.
+    UnknownAdapter(&'a str),
     /// `/gov/…`
     Governance(GovRoute),
     /// `GET /node/status`
@@ -72,7 +74,13 @@ impl Route<'_> {
     pub const fn is_about_the_node(&self) -> bool {
         !matches!(
             self,
-            Self::App { .. } | Self::Governance(_) | Self::Service | Self::Usage | Self::Payload(..) | Self::Erasures
+            Self::App { .. }
+                | Self::UnknownAdapter(_)
+                | Self::Governance(_)
+                | Self::Service
+                | Self::Usage
+                | Self::Payload(..)
+                | Self::Erasures
         )
     }
 }
@@ -89,7 +97,7 @@ pub fn route<'a>(
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
     if let Some(rest) = path.strip_prefix("/app/") {
         let (name, path) = rest.split_once('/').unwrap_or((rest, ""));
-        let adapter = find(name).ok_or_else(|| Failure::from(synod_node::Refusal::NoSuchAdapter))?;
+        let Some(adapter) = find(name) else { return Ok(Route::UnknownAdapter(name)) };
         return Ok(Route::App { adapter, path, query });
     }
     if let Some(path) = path.strip_prefix("/gov/") {
@@ -210,7 +218,7 @@ mod tests {
         check(Get, "/node/seqno/2.14", Err(404));
         check(Get, "/node/tx", Err(404));
         check(Get, "/node/", Err(404));
-        check(Get, "/app/evm/x", Err(404));
+        check(Get, "/app/evm/x", Ok(Route::UnknownAdapter("evm")));
         check(Get, "/", Err(404));
         check(Get, "/liveness", Ok(Route::Probe(Probe::Liveness)));
         check(Get, "/readiness?minPeers=1", Ok(Route::Probe(Probe::Readiness)));

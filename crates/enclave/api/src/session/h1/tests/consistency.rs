@@ -199,3 +199,20 @@ async fn lagging_nodes_catch_up_before_denying_a_transaction() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_lagging_node_does_not_deny_an_added_adapter() {
+    let world = World::new();
+    let mut client = client(&world);
+    world.service.committed.tables.replace(crate::testing::Tables::default().with_adapter("added").snapshot());
+    for (availability, adapter, expected) in [
+        (Availability::Joining, "other", (503, "NodeJoining")),
+        (Availability::Available, "added", (503, "AdapterNotReady")),
+        (Availability::Available, "other", (404, "NoSuchAdapter")),
+    ] {
+        world.service.admission.serving.set(availability);
+        client.send(&format!("GET /app/{adapter}/x HTTP/1.1\r\nhost: a\r\n\r\n")).await;
+        let (status, body) = client.answers().await.remove(0);
+        assert_eq!((status, error_code(&body).as_str()), expected);
+    }
+}
