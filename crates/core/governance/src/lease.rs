@@ -145,7 +145,8 @@ fn appraise(
         let key = VerifyingKey::from_spki_der(&entry.public_key).ok()?;
         key.verify_labelled(labels::SIGN_RENEWAL, &signed(binding, &renewal.evidence), &signature).ok()
     };
-    is_signed().ok_or_else(|| refused("the node has not signed it for the open challenge".into()))?;
+    // A node that has been away may answer an earlier challenge before it has caught up. That says nothing about its evidence.
+    is_signed().ok_or(Refused::NotDue)?;
     let evidence = Evidence::from_bytes(&renewal.evidence).map_err(|_| EvidenceRefused::Malformed { what: "evidence" });
     let (Some(policy), Some(admitted)) = (work.tables().node_policy()?, &entry.claims) else {
         // Without rules, members have not asked what nodes run.

@@ -160,6 +160,18 @@ fn a_lease_is_renewed_by_a_new_enclave_with_approved_code() {
 }
 
 #[test]
+fn an_answer_to_an_earlier_challenge_is_not_bad_evidence() {
+    let (org, node) = (Org::new("Alpha"), NodeId(1));
+    let mut world = network(&org, 3, None);
+    challenge(&mut world, &org, node);
+    let late = renewal(&world, &org, node, 2, BUILD);
+    world.request(&org, &renewal(&world, &org, node, 1, BUILD)).unwrap();
+    challenge(&mut world, &org, node);
+    assert_eq!(world.request(&org, &late), Err(Refused::NotDue));
+    world.request(&org, &renewal(&world, &org, node, 2, BUILD)).unwrap();
+}
+
+#[test]
 fn silent_nodes_are_suspended_while_a_quorum_remains() {
     let org = Org::new("Alpha");
     let mut world = network(&org, 3, None);

@@ -124,6 +124,8 @@ impl Leases {
             }
             _ if is_new => {
                 *response = Some((binding, None));
+                // The pause after a refusal could outlast the time to answer this challenge.
+                *attest_again_at = None;
                 cx.emit(Action::Attest(binding));
             }
             _ => return Some(Duty::Restart),
