@@ -182,6 +182,30 @@ mod tests {
     }
 
     #[test]
+    fn an_added_adapter_does_not_take_the_place_of_the_bonds() {
+        let with_entry = |mut tables: State, map, key: &[u8], value: &[u8], seqno| {
+            let mut writes = synod_kv::WriteSet::default();
+            writes.put(&synod_kv::MapName::from_static(map), key, value);
+            tables.apply(&writes, Seqno(seqno));
+            tables
+        };
+        let orders = |at| decided(AdapterId::GOVERNANCE.0, at, "");
+        let bonded = with_entry(tables("first", 1), "gov.bond_orders", &[], &[0], 5);
+        let progress = SettingsProgress::begin(&bonded).applied(&orders(5));
+        assert!(!progress.is_due());
+
+        let mut entry = Tables::new(&bonded).adapters().unwrap().remove(0);
+        entry.name = synod_governance::bounded::Name::new("corda").unwrap();
+        let extended = with_entry(bonded.clone(), "gov.adapters", &[2], &entry.to_bytes(), 7);
+        let progress = progress.with_governance(&bonded, &extended);
+        let addition = decided(2, 7, "first").of_new_adapter("corda");
+        assert_eq!(progress.due(&extended), Some(addition.clone()));
+        let progress = progress.applied(&addition);
+        assert!(progress.is_due(), "the orders are repeated after new settings");
+        assert!(!progress.applied(&orders(7)).is_due());
+    }
+
+    #[test]
     fn only_pending_settings_are_accepted() {
         let begun = SettingsProgress::begin(&tables("first", 1));
         assert!(!begun.is_due() && begun.due(&tables("first", 1)).is_none());
