@@ -4,7 +4,7 @@ use serde_json::Value;
 use synod_governance::bounded::{Blob, List, Note};
 use synod_governance::protocol::LIFETIMES;
 use synod_governance::statement::proposal_digest;
-use synod_governance::{AcceptLoss, Action, BallotBody, Choice, Loss, ProposalBody, Request, Status};
+use synod_governance::{AcceptLoss, Action, BallotBody, Choice, Loss, ProposalBody, Request, Status, Tables};
 use synod_worker::Reply;
 
 use super::operator::{Operator, Outcome};
@@ -40,6 +40,8 @@ impl Operator<'_> {
         let parties = self.shared.parties();
         let mut members: Vec<_> = parties.members().iter().map(|number| &parties.current[number]).collect();
         self.task.prng().shuffle(&mut members);
+        // A member may get no response to the ballot that removes it, so it votes first.
+        members.sort_by_cached_key(|member| !loses_its_id(member, actions, self.task.world().tables()));
         let consortium = self.task.world().consortium.clone();
         let body = ProposalBody {
             proposer: members[0].user(self.task)?.actor.id,
@@ -76,7 +78,12 @@ impl Operator<'_> {
         let until = self.task.world().now.plus(PATIENCE);
         loop {
             let reply = user.govern(request).await?;
-            if reply.status != 503 || self.task.world().now >= until {
+            if reply.status != 503 {
+                return Ok(reply);
+            }
+            // Each upload to a leaving node begins a new count. Its result is the answer, unless it never comes.
+            let is_counting = error_of(&reply)["code"] == "PayloadsNotCounted";
+            if self.task.world().now >= until.plus(if is_counting { PATIENCE } else { 0 }) {
                 return Ok(reply);
             }
             self.task.sleep(RETRY_PAUSE).await;
@@ -90,6 +97,15 @@ impl Operator<'_> {
         }
         actions
     }
+}
+
+fn loses_its_id(member: &Party, actions: &[Action], tables: Tables<'_>) -> bool {
+    let has_id = |id| member.actor_under(tables).is_some_and(|actor| actor.id == id);
+    actions.iter().any(|action| match action {
+        Action::RemoveMember(remove) => has_id(remove.id),
+        Action::ReplaceMember(replace) => tables.protocol().expect(READABLE) < LIFETIMES && has_id(replace.id),
+        _ => false,
+    })
 }
 
 fn error_of(reply: &Reply) -> Value {
