@@ -106,7 +106,7 @@ fn three_organisations_found_a_network_and_a_fourth_joins() {
             .iter()
             .all(|check| all.doctor("east", "ok").contains(&check.to_string()))
     );
-    all.at("east", r#"jq '.identity.key = "absent.key"' network.json > keyless.json"#).succeeded();
+    all.at("east", r#"sed 's/"key": *"[^"]*"/"key": "absent.key"/' network.json > keyless.json"#).succeeded();
     assert!(all.at("east", "synod doctor --nodes keyless.json").stdout.contains("absent.key"));
     all.retry("east", "SYNOD_IDENTITY=desk synod doctor --nodes keyless.json");
     all.at("east", "synod log put --key 1 --message moored").succeeded();
