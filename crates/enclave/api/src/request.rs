@@ -137,6 +137,8 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         }
         Route::UnknownAdapter(name) => {
             let name = name.to_owned();
+            // A read may see slightly older state, but a write must not be refused because of it.
+            let exchange = Exchange { linearizable: linearizable || method != Method::Get, ..exchange };
             later(async move { exchange.refuse_adapter(&name).await })
         }
         Route::Governance(GovRoute::Events(after)) => {

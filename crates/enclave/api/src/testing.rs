@@ -214,6 +214,22 @@ impl World {
         self.inbox.lock().unwrap().try_iter().map(requests).collect()
     }
 
+    /// Answers all queries for a read index, and returns the submitted requests.
+    pub async fn submitted_beside_read_indexes(&self) -> Vec<ClientRequest> {
+        let mut submitted = Vec::new();
+        loop {
+            let Ok(message) = self.inbox.lock().unwrap().try_recv() else { return submitted };
+            match message {
+                ToManager::Event(NodeEvent::Requests(requests)) => submitted.extend(requests),
+                ToManager::Event(NodeEvent::Query { token, query: Query::ReadIndex }) => {
+                    self.answer(token, Ok(QueryAnswer::ReadIndex(self.service.committed.latest())));
+                    settle().await;
+                }
+                other => panic!("{other:?}"),
+            }
+        }
+    }
+
     /// The queries that the sessions have sent since the last call.
     pub fn queries(&self) -> Vec<(u64, Query)> {
         let query = |message| match message {

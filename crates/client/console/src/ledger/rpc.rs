@@ -6,6 +6,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use synod_client::Request;
+use synod_types::TxId;
 
 use crate::Console;
 use crate::response::Problem;
@@ -93,7 +94,8 @@ impl<'c> Chain<'c> {
             kind: String,
             policy: String,
         }
-        let response = console.client.send(Request::get("/app/evm/")).await?;
+        // Older state suffices, so that the page also opens without a quorum.
+        let response = console.client.send(Request::get("/app/evm/").at_least(TxId::default())).await?;
         let List { mut instances } = match response.error() {
             Some(error) if error.code == "NoSuchAdapter" => List::default(),
             _ => parse(&response)?,

@@ -60,7 +60,7 @@ async fn outcome(pieces: &[&[u8]]) -> (String, Vec<Vec<Bytes>>) {
     }
     far.shutdown().await.unwrap();
     settle().await;
-    let requests = world.submitted().concat();
+    let requests = world.submitted_beside_read_indexes().await;
     requests.iter().for_each(|request| world.commit(request));
     world.expire_waits();
     settle().await;

@@ -216,3 +216,15 @@ async fn a_lagging_node_does_not_deny_an_added_adapter() {
         assert_eq!((status, error_code(&body).as_str()), expected);
     }
 }
+
+#[tokio::test]
+async fn a_write_to_an_unknown_adapter_waits_for_the_latest_tables() {
+    let world = World::new();
+    let mut client = client(&world);
+    client.send("PUT /app/added/x HTTP/1.1\r\nhost: a\r\ncontent-length: 0\r\n\r\n").await;
+    assert_eq!(client.answers().await, []);
+    let (token, _) = world.queries().remove(0);
+    world.service.committed.tables.replace(crate::testing::Tables::default().with_adapter("added").snapshot());
+    world.answer(token, Ok(QueryAnswer::ReadIndex(world.service.committed.latest())));
+    assert_eq!(client.statuses().await, [503]);
+}

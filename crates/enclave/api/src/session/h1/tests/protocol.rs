@@ -31,7 +31,7 @@ async fn requests_are_parsed_from_parts_of_any_size() {
             tokio::task::yield_now().await;
         }
         settle().await;
-        for request in world.submitted().concat() {
+        for request in world.submitted_beside_read_indexes().await {
             world.commit(&request);
         }
         assert_eq!(client.answers().await.len(), 3, "{step}");
