@@ -16,8 +16,9 @@ from operations import OPERATIONS
 from plan import Operation, Plan
 from world import World
 
-# How many operations a lifetime carries out, the last of its plan included. A plan has spare ones.
-OPERATIONS_MAX = 40
+# The fewest operations that a drawn lifetime carries out. Its plan has spare ones before the closing operations.
+OPERATIONS_MIN = 40
+CLOSING_OPERATIONS = 2
 
 # How many records are read after most operations, and after those that concern all readers. The last checks read all.
 SAMPLE_SIZE = 4
@@ -62,7 +63,7 @@ class Lifetime:
         found(world, self.plan)
         done = 0
         for number, operation in enumerate(self.plan.operations, start=1):
-            if done + 1 == OPERATIONS_MAX and number < len(self.plan.operations):
+            if done + 1 == OPERATIONS_MIN and number + CLOSING_OPERATIONS <= len(self.plan.operations):
                 continue
             self.begun.append(operation)
             self.stage = f"step {len(self.begun)}, {operation}"

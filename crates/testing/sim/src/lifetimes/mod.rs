@@ -6,7 +6,7 @@
 //! - old receipts can be fetched and verify, and no ID names two things;
 //! - the network commits, and the share keys of all organisations but one restore its keys.
 //!
-//! Members may be refused an operation, but only with a true reason. Each lifetime ends with a recovery and new nodes, and with
+//! Members may be refused an operation, but only with a true reason. Each lifetime ends with a new node and a recovery, and with
 //! the [audit](crate::check::audit). Links and disks have no random faults here, because the other kinds of seeds explore those.
 //!
 //! ```text
@@ -52,7 +52,7 @@ pub use self::operation::{Kind, Operation};
 pub struct Lifetime {
     /// Selects how the network is founded, and all timing.
     pub seed: u64,
-    /// What happens to it. Once 39 of these have been carried out, only the last one follows.
+    /// What happens to it. Once 39 of these have been carried out, only the last two follow.
     pub operations: Vec<Operation>,
 }
 
@@ -68,7 +68,7 @@ impl Lifetime {
     pub fn draw(seed: u64) -> Self {
         let mut prng = Prng::new(seed, "operations");
         let mut operations: Vec<_> = (0..OPERATIONS_DRAWN).map(|_| Operation::draw(&mut prng)).collect();
-        operations.push(Operation { kind: Kind::Recover, pick: 0 });
+        operations.extend(CLOSING.map(|kind| Operation { kind, pick: 0 }));
         Self { seed, operations }
     }
 
@@ -162,7 +162,10 @@ const FOUNDINGS: [(u64, RuleSet); 6] = [
     (4, RuleSet::ReleasedCosigned),
 ];
 
-/// The operations that a lifetime carries out.
+/// The last operations of a drawn lifetime. A full network skips the first.
+const CLOSING: [Kind; 2] = [Kind::AddNode, Kind::Recover];
+
+/// The fewest operations that a drawn lifetime carries out.
 const OPERATIONS: usize = 40;
 
 /// The operations that are drawn for a lifetime. About a sixth of them have no object, or are refused.

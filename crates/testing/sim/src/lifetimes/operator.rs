@@ -10,7 +10,7 @@ use super::operation::{Kind, Operation};
 use super::parties::Parties;
 use super::records::{Record, has_adapter};
 use super::recovery::Backup;
-use super::{Coverage, MODES, OPERATIONS};
+use super::{CLOSING, Coverage, MODES, OPERATIONS};
 use crate::check::{Checked, Violation, violated};
 use crate::clock::Instant;
 use crate::consortium::Consortium;
@@ -103,7 +103,7 @@ impl<'t> Operator<'t> {
         self.back_up().await;
         let mut done = 0;
         for (number, operation) in (1..).zip(operations) {
-            if done + 1 == OPERATIONS && number < operations.len() {
+            if done + 1 == OPERATIONS && number + CLOSING.len() <= operations.len() {
                 continue;
             }
             let in_step = |violation: Violation| Violation {
