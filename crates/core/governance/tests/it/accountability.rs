@@ -164,9 +164,10 @@ fn an_answer_to_an_earlier_challenge_is_not_bad_evidence() {
     let (org, node) = (Org::new("Alpha"), NodeId(1));
     let mut world = network(&org, 3, None);
     challenge(&mut world, &org, node);
-    let late = renewal(&world, &org, node, 2, BUILD);
-    world.request(&org, &renewal(&world, &org, node, 1, BUILD)).unwrap();
-    challenge(&mut world, &org, node);
+    let earlier = synod_governance::entries::Challenge { time: 0, root: Digest([9; 32]) };
+    let launch = Digest([2; 32]);
+    let binding = earlier.binding(NETWORK, key(node).verifying_key().digest(), launch);
+    let late = Request::RenewLease(Renewal::new(node, launch, &binding, b"evidence", &key(node)).unwrap());
     assert_eq!(world.request(&org, &late), Err(Refused::NotDue));
     world.request(&org, &renewal(&world, &org, node, 2, BUILD)).unwrap();
 }

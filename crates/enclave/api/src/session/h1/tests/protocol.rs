@@ -31,7 +31,7 @@ async fn requests_are_parsed_from_parts_of_any_size() {
             tokio::task::yield_now().await;
         }
         settle().await;
-        for request in world.submitted_beside_read_indexes().await {
+        for request in world.submitted().concat() {
             world.commit(&request);
         }
         assert_eq!(client.answers().await.len(), 3, "{step}");
@@ -160,7 +160,7 @@ async fn random_input_is_answered_or_refused() {
         far.write_all(&bytes).await.unwrap();
         far.shutdown().await.unwrap();
         settle().await;
-        for request in world.submitted().concat() {
+        for request in world.submitted_beside_read_indexes().await {
             world.commit(&request);
         }
         settle().await;
