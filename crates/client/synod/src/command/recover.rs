@@ -298,7 +298,11 @@ fn check_signer(statement: &Statement, known: &Constitution) -> Result<(), Failu
         return Ok(());
     }
     let chain = SignedStatement::read(statement, CHAIN_CERTIFICATES_MAX).hint(LONG_CHAIN)?.unsigned.chain;
-    let keys: Vec<_> = chain.into_iter().filter_map(|der| Some(Certificate::from_der(der).ok()?.actor_id())).collect();
+    let mut keys = Vec::new();
+    for der in chain {
+        let certificate = Certificate::from_der(der).hint("check the certificates of the identity that has signed")?;
+        keys.push(certificate.actor_id());
+    }
     if keys.iter().any(|key| known.actor_with_key(key).is_some()) {
         return Ok(());
     }
