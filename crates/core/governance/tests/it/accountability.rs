@@ -161,7 +161,8 @@ fn a_lease_is_renewed_by_a_new_enclave_with_approved_code() {
 
 #[test]
 fn an_answer_to_an_earlier_challenge_is_not_bad_evidence() {
-    let (org, node) = (Org::new("Alpha"), NodeId(1));
+    let org = Org::new("Alpha");
+    let node = NodeId(1);
     let mut world = network(&org, 3, None);
     challenge(&mut world, &org, node);
     let earlier = synod_governance::entries::Challenge { time: 0, root: Digest([9; 32]) };
