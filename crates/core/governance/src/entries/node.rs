@@ -102,12 +102,12 @@ impl Address {
     pub fn new(text: impl Into<String>) -> Result<Self, AddressRefused> {
         let text = text.into();
         let (host, port) = text.rsplit_once(':').ok_or(AddressRefused)?;
-        let number: u16 = port.parse().map_err(|_| AddressRefused)?;
+        let is_port = port.parse::<u16>().is_ok() && !port.starts_with(['0', '+']);
         let is_host = match host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
             Some(v6) => matches!(v6.parse(), Ok(IpAddr::V6(ip)) if ip.to_string() == v6),
             None => is_ip4(host) || is_dns_name(host),
         };
-        if is_host && number != 0 && number.to_string() == port { Ok(Self(text)) } else { Err(AddressRefused) }
+        if is_host && is_port { Ok(Self(text)) } else { Err(AddressRefused) }
     }
 
     /// The part before the port.
@@ -116,8 +116,9 @@ impl Address {
     }
 }
 
+/// The parser refuses leading zeros, so it accepts one spelling of each address.
 fn is_ip4(host: &str) -> bool {
-    matches!(host.parse(), Ok(IpAddr::V4(ip)) if ip.to_string() == host)
+    matches!(host.parse(), Ok(IpAddr::V4(_)))
 }
 
 /// RFC 1123, section 2.1. The last label must not be all digits, so that no name looks like an IP address.
