@@ -90,7 +90,9 @@ impl Shortfall {
             Self::CosignerNeeded { .. } => {
                 "add voters until four organisations have one, and replace one key at a time; if the key is stolen, remove the node"
             }
-            Self::Uncounted { .. } => "send the ballot again in a few seconds; if that does not help, restart the node",
+            Self::Uncounted { .. } => {
+                "send the ballot again in a few seconds, or after running uploads; if that does not help, restart the node"
+            }
             Self::Payloads { .. } => {
                 "let another node of a holder copy them first, or add the action accept_loss with loss = \"payloads\""
             }
