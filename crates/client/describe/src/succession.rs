@@ -1,5 +1,6 @@
 //! What a proposal does to the data of actors, for members who are about to vote.
 
+use synod_governance::entries::CertificateDer;
 use synod_governance::protocol::LIFETIMES;
 use synod_governance::{Action, Constitution, ReplaceActor};
 use synod_types::{ActorId, Time};
@@ -25,7 +26,7 @@ fn of_action(action: &Action, protocol: u32, constitution: &Constitution) -> Str
             if changes_key(replace, constitution) =>
         {
             let actor = name(&replace.id);
-            let old_key = line("old key", "stops working as soon as members accept");
+            let old_key = old_key_lines(replace, constitution);
             if protocol < LIFETIMES || matches!(action, Action::ResetMember(_)) {
                 let loss = format!("{actor} gets a new ID, and loses its private data and its rights in adapters");
                 return line("warning", &loss) + &old_key;
@@ -53,6 +54,27 @@ fn of_action(action: &Action, protocol: u32, constitution: &Constitution) -> Str
 fn changes_key(replace: &ReplaceActor, constitution: &Constitution) -> bool {
     let key = replace.certificate.as_ref().and_then(|certificate| certificate.actor_id());
     key.is_some_and(|key| constitution.actor_with_key(&key) != Some(replace.id))
+}
+
+/// What ends with the old key, and which other keys outlive it.
+fn old_key_lines(replace: &ReplaceActor, constitution: &Constitution) -> String {
+    let mut text = line("old key", "stops working as soon as members accept");
+    let owns_node = constitution.nodes.values().any(|node| node.owner == replace.id);
+    if owns_node || constitution.share_keys.contains_key(&replace.id) {
+        text += &line("other keys", "this action replaces no share key or node key; after a theft, replace those too");
+    }
+    if gives_up_authority(replace, constitution) {
+        text += &line("warning", "the new certificate is not a CA, so it cannot issue identities or vouch for nodes");
+    }
+    text
+}
+
+/// Whether the actor's certificate is a CA, and the new one is not.
+fn gives_up_authority(replace: &ReplaceActor, constitution: &Constitution) -> bool {
+    let is_authority = |der: &CertificateDer| der.read().is_ok_and(|certificate| certificate.is_authority());
+    let listed = constitution.actors.iter().find(|(_, actor)| constitution.id_of(actor) == Some(replace.id));
+    let was_authority = listed.is_some_and(|(_, actor)| is_authority(&actor.certificate));
+    was_authority && !replace.certificate.as_ref().is_some_and(is_authority)
 }
 
 fn inheritance(heir: &str, predecessor: &ActorId) -> String {
@@ -92,9 +114,9 @@ fn line(name: &str, value: &str) -> String {
 #[cfg(test)]
 mod tests {
     use synod_crypto::ActorKey;
-    use synod_crypto::x509::{Validity, organisation_certificate};
-    use synod_governance::bounded::Name;
-    use synod_governance::entries::{CertificateDer, Pins};
+    use synod_crypto::x509::{Validity, actor_certificate, organisation_certificate};
+    use synod_governance::bounded::{Blob, Name};
+    use synod_governance::entries::Pins;
     use synod_governance::{AddActor, LinkActor, Role, SetProtocol};
 
     use super::*;
@@ -107,6 +129,43 @@ mod tests {
             "Alpha",
             Validity::days(NOW, 9),
         ))
+    }
+
+    fn leaf(seed: u8) -> CertificateDer {
+        CertificateDer::of(&actor_certificate(&ActorKey::from_seed(&[seed; 32]), "Alpha", Validity::days(NOW, 9)))
+    }
+
+    fn constitution(protocol: u32, certificate: CertificateDer) -> Constitution {
+        let mut constitution = Constitution::named(Name::new("net").unwrap());
+        constitution.protocol = Some(protocol);
+        let actor = AddActor { name: Name::new("Alpha").unwrap(), certificate, pins: Pins::default() };
+        constitution.actors.push((Role::Member, actor));
+        constitution
+    }
+
+    fn replacement_lines(constitution: &Constitution, new: CertificateDer) -> String {
+        let id = constitution.actor_named("Alpha").unwrap();
+        let replace = ReplaceActor { id, name: None, certificate: Some(new), pins: None };
+        lines(&[Action::ReplaceMember(replace)], constitution, NOW)
+    }
+
+    #[test]
+    fn ballots_warn_if_a_leaf_replaces_an_authority() {
+        for (old, new, warns) in
+            [(certificate(1), leaf(2), true), (certificate(1), certificate(2), false), (leaf(1), leaf(2), false)]
+        {
+            let text = replacement_lines(&constitution(LIFETIMES, old), new);
+            assert_eq!(text.contains("is not a CA"), warns, "{text}");
+        }
+    }
+
+    #[test]
+    fn ballots_say_that_a_share_key_stays() {
+        let mut constitution = constitution(LIFETIMES, certificate(1));
+        assert!(!replacement_lines(&constitution, certificate(2)).contains("share key"));
+        let share_key = Blob::new(ActorKey::from_seed(&[3; 32]).verifying_key().to_spki_der()).unwrap();
+        constitution.share_keys.insert(certificate(1).actor_id().unwrap(), share_key);
+        assert!(replacement_lines(&constitution, certificate(2)).contains("replaces no share key"));
     }
 
     #[test]
@@ -125,12 +184,7 @@ mod tests {
             (LIFETIMES - 1, vec![raise, Action::ReplaceMember(replace(2))], true, false),
         ];
         for (protocol, actions, discloses, loses) in rows {
-            let mut constitution = Constitution::named(Name::new("net").unwrap());
-            constitution.protocol = Some(protocol);
-            let actor =
-                AddActor { name: Name::new("Alpha").unwrap(), certificate: certificate(1), pins: Pins::default() };
-            constitution.actors.push((Role::Member, actor));
-            let text = lines(&actions, &constitution, NOW);
+            let text = lines(&actions, &constitution(protocol, certificate(1)), NOW);
             assert_eq!(text.contains("will read everything"), discloses, "{text}");
             assert_eq!(text.contains(" loses "), loses, "{text}");
             let replaces_key = (discloses || loses) && !matches!(actions[0], Action::LinkActor(_));
