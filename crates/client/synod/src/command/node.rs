@@ -1,5 +1,6 @@
 //! `synod node status`, and the entry point of `synod node run`.
 
+mod cosigners;
 mod damage;
 mod links;
 mod protocol;
@@ -181,11 +182,8 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
         {
             output::text(&links::text(leader.id, &leader.links))?;
         }
-        let mut cosigners: Vec<_> = nodes.nodes.iter().filter_map(|node| node.cosigners.as_ref()).collect();
-        cosigners.dedup();
-        for CosignerDigests { first, current, .. } in cosigners {
-            output::text(&format!("first co-signers    {first}\ncurrent co-signers  {current}\n"))?;
-        }
+        let digests = nodes.nodes.iter().filter_map(|node| Some((node.id, node.cosigners.as_ref()?)));
+        output::text(&cosigners::text(digests))?;
         output::text(&certificates_text(&nodes.certificates, now().seconds()))?;
         output::text(&protocol::text(nodes.nodes.iter().map(|node| (node.id, node.protocol))))?;
         nodes.keys.iter().try_for_each(|keys| output::text(&keys.text()))?;
@@ -209,6 +207,12 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
         }
         for file in &node.damaged_files {
             eprintln!("{}", damage::warning(node.id, file));
+        }
+        if node.role.as_deref() == Some("resuming") {
+            eprintln!(
+                "hint: node {} waits for most voters; if they run, add them to [peers] in its node.toml",
+                node.id
+            );
         }
         if let Some(missing) = node.missing_records {
             eprintln!(

@@ -132,7 +132,7 @@ fn role(own: NodeId, status: &NodeStatus) -> Finding {
             "node",
             Outcome::Failed,
             format!("{message}, but knows no leader"),
-            "start more nodes, and check the peers",
+            "start more nodes, and check that [peers] in node.toml lists every current node",
         ),
         (_, Some(missing)) => Finding::new(
             "node",
