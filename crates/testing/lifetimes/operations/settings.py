@@ -1,7 +1,8 @@
 """The votes on the network as a whole: its modes, its protocol, its adapters and its service key."""
 
 import adapters
-from claims import Violation
+from claims import Violation, expect
+from commands import CommandFailed
 from consortium import LEASE_SECONDS, PROTOCOL_LATEST, PROTOCOL_LIFETIMES
 from plan import Operation
 from votes import action
@@ -43,12 +44,24 @@ def toggle_leases(world: World, _operation: Operation) -> bool:
     return True
 
 
+def try_latest_protocol(world: World) -> bool:
+    """A new protocol needs every node, so members may be refused while a lease restarts one."""
+    try:
+        world.votes.decide(action("set_protocol", number=PROTOCOL_LATEST))
+    except CommandFailed as refusal:
+        if not world.consortium.is_leased or "ProtocolUnknown" not in refusal.stderr:
+            raise
+        world.votes.withdraw_open_proposals()
+        return False
+    return True
+
+
 def raise_protocol(world: World, _operation: Operation) -> bool:
     """The changelog asks members to vote for unique IDs of payloads afterwards."""
     consortium = world.consortium
     if consortium.protocol == PROTOCOL_LATEST:
         return False
-    world.votes.decide(action("set_protocol", number=PROTOCOL_LATEST))
+    expect("valid decisions are accepted", "set_protocol", lambda: try_latest_protocol(world))
     consortium.protocol = PROTOCOL_LATEST
     if "payloads" in consortium.adapters:
         world.votes.decide(action("set_adapter", name="payloads", settings=adapters.settings("payloads", consortium)))
