@@ -21,7 +21,7 @@ pub fn report(error: &clap::Error, arguments: &[OsString]) -> ExitCode {
 fn hint(error: &clap::Error, arguments: &[OsString]) -> Option<String> {
     match error.kind() {
         ErrorKind::MissingRequiredArgument if is_missing(error, "--nodes") => {
-            Some("run the `export` line that synod sandbox printed, or set the network's directory with --nodes".into())
+            Some("run the `export` line that synod sandbox or synod network accept printed, or set the network's directory with --nodes".into())
         }
         ErrorKind::UnknownArgument if is_for_sandbox(arguments) => {
             let options: Vec<_> = arguments.iter().skip(1).map(|word| word.to_string_lossy()).collect();

@@ -67,7 +67,7 @@ fn verify(args: &LedgerArgs, json: bool) -> Result<(), Failure> {
     }
     if let Some(torn) = &report.torn_tail {
         eprintln!(
-            "a torn write at byte {} of {}, as a crash leaves it: not counted, not tampering",
+            "a torn write at byte {} of {}, as a crash or a truncated copy leaves it: not counted",
             torn.offset, torn.file
         );
     }

@@ -279,8 +279,8 @@ fn refused(error: ReceiptError) -> Failure {
             do not rely on it"
         }
         ReceiptError::NotCertified(CertificateRefused::OtherVoters) => {
-            "name voters of this network from before the transaction, and from after any recovery or change of voters without \
-            co-signatures before it. If that fails, do not rely on the receipt"
+            "with --cosigners, name voters of this network from before the transaction, and from after any recovery or change of \
+            voters without co-signatures before it. If that fails, do not rely on the receipt"
         }
         ReceiptError::Receipt(ReceiptRefused::Malformed { .. })
         | ReceiptError::NotCertified(CertificateRefused::Malformed) => {

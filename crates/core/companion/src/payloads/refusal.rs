@@ -73,7 +73,8 @@ impl Refusal {
             }
             Self::ContentMissing => (
                 503,
-                "try another holder's node, or wait for the content; if its put was interrupted, delete it and store it again",
+                "try another holder's node, or wait for the content; if its put was interrupted, delete it and store it again; \
+                 after a recovery, copy the saved ledger/payloads to the node",
             ),
             Self::HolderWithoutNode => {
                 (409, "name only actors that own a node; synod constitution show lists the owners")

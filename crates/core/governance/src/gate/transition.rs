@@ -94,7 +94,8 @@ impl Shortfall {
                 "send the ballot again in a few seconds, or after running uploads; if that does not help, restart the node"
             }
             Self::Payloads { .. } => {
-                "let another node of a holder copy them first, or add the action accept_loss with loss = \"payloads\""
+                "start or add another node of a holder and wait until it has copied them, \
+                 or add the action accept_loss with loss = \"payloads\""
             }
             Self::Records => {
                 "wait until a remaining node has fetched them, or add the action accept_loss with loss = \"records\""

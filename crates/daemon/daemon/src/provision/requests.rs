@@ -55,7 +55,8 @@ impl<'a> KeyRequests<'a> {
         if config.network == NO_NETWORK {
             return Err(Failure::new(
                 "node.toml names no network",
-                "set `network` to the ID that synod network new printed; in a recovery, run synod recover finish first",
+                "run synod network accept, or set `network` to the ID that synod network new printed; \
+                 in a recovery, run synod recover finish first",
             ));
         }
         let mut requests = Self {

@@ -102,15 +102,19 @@ impl From<Refusal> for Failure {
                 "check the client's clock, and that the time is in microseconds; then sign again and retry with the same request id",
             ),
             Refusal::TooLarge => (413, "TooLarge", "split the request"),
-            Refusal::NoSuchAdapter => (404, "NoSuchAdapter", "use /app/<adapter>/… with an adapter of this network"),
+            Refusal::NoSuchAdapter => (
+                404,
+                "NoSuchAdapter",
+                "use /app/<adapter>/… with an adapter of this network; members add one with set_adapter",
+            ),
         };
         Self::new(status, code, refusal.to_string(), hint)
     }
 }
 
-/// Two causes: the members do not know the certificate, or the chain lacks the certificate that they know.
+/// The members do not know the certificate or have retired it, or the chain lacks the certificate that they know.
 const NOT_AUTHORIZED: &str = "if an authority issued the certificate, append the actor's registered certificate to the same file; \
-                              otherwise ask the members to add its key";
+                              if members have replaced the key, use the new one; otherwise ask the members to add its key";
 
 #[cfg(test)]
 mod tests {
