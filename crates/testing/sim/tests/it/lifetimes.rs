@@ -12,6 +12,12 @@ fn with_operations(seed: u64, operations: &str) -> Lifetime {
     Lifetime { seed, operations: operations.split(',').map(|operation| operation.parse().unwrap()).collect() }
 }
 
+fn beginning_of(seed: u64, steps: usize) -> Lifetime {
+    let mut lifetime = Lifetime::draw(seed);
+    lifetime.operations.truncate(steps);
+    lifetime
+}
+
 #[test]
 fn a_drawn_lifetime_keeps_all_promises() {
     let (report, coverage) = Lifetime::draw(2).run(false).unwrap_or_else(|failure| panic!("{failure}"));
@@ -42,6 +48,16 @@ fn new_nodes_of_a_cosigned_network_copy_certified_snapshots() {
 #[test]
 fn a_suspension_leaves_the_share_with_its_owner() {
     assert_eq!(run(&with_operations(6, "toggle-leases,maintenance")).suspensions, 1);
+}
+
+#[test]
+fn members_raise_the_protocol_while_a_lease_restarts_a_node() {
+    assert!(run(&beginning_of(756, 17)).lease_restarts > 0);
+}
+
+#[test]
+fn a_write_is_repeated_if_members_require_signatures_meanwhile() {
+    assert!(run(&beginning_of(1_216, 14)).decisions > 0);
 }
 
 #[test]
