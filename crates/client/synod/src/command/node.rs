@@ -210,7 +210,7 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
         }
         if node.role.as_deref() == Some("resuming") {
             eprintln!(
-                "hint: node {} waits for most voters; if they run, add them to [peers] in its node.toml",
+                "hint: if node {} stays resuming, start most voters, list them under [peers] in its node.toml, and read its log",
                 node.id
             );
         }

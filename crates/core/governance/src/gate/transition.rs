@@ -91,7 +91,8 @@ impl Shortfall {
                 "add voters until four organisations have one, and replace one key at a time; if the key is stolen, remove the node"
             }
             Self::Uncounted { .. } => {
-                "send the ballot again in a few seconds, or after running uploads; if that does not help, restart the node"
+                "send the ballot again in a few seconds, or when current uploads have finished; \
+                 if that does not help, restart the node"
             }
             Self::Payloads { .. } => {
                 "start or add another node of a holder and wait until it has copied them, \
