@@ -49,7 +49,7 @@ def try_latest_protocol(world: World) -> bool:
     try:
         world.votes.decide(action("set_protocol", number=PROTOCOL_LATEST))
     except CommandFailed as refusal:
-        if not world.consortium.is_leased or "ProtocolUnknown" not in refusal.stderr:
+        if "ProtocolUnknown" not in refusal.stderr:
             raise
         world.votes.withdraw_open_proposals()
         return False

@@ -7,7 +7,7 @@ use synod_governance::statement::proposal_digest;
 use synod_governance::{AcceptLoss, Action, BallotBody, Choice, Loss, ProposalBody, Request, Status, Tables};
 use synod_worker::Reply;
 
-use super::operator::{Operator, Outcome, is_leased};
+use super::operator::{Operator, Outcome};
 use super::parties::Party;
 use super::refusals::is_true_reason;
 use crate::check::{Checked, violated};
@@ -78,7 +78,7 @@ impl Operator<'_> {
         let until = self.task.world().now.plus(PATIENCE);
         loop {
             let reply = user.govern(request).await?;
-            if !self.asks_to_wait(&reply) {
+            if !asks_to_wait(&reply) {
                 return Ok(reply);
             }
             // Each upload to a leaving node begins a new count. Its result is the answer, unless it never comes.
@@ -88,12 +88,6 @@ impl Operator<'_> {
             }
             self.task.sleep(RETRY_PAUSE).await;
         }
-    }
-
-    /// A new protocol needs every node, and a lease may be restarting one.
-    fn asks_to_wait(&self, reply: &Reply) -> bool {
-        let lacks_node = reply.status >= 400 && error_of(reply)["code"] == "ProtocolUnknown";
-        reply.status == 503 || (lacks_node && is_leased(&self.task.world()))
     }
 
     /// These actions, and members' consent to lose the payloads that only the removed nodes have.
@@ -112,6 +106,11 @@ fn loses_its_id(member: &Party, actions: &[Action], tables: Tables<'_>) -> bool 
         Action::ReplaceMember(replace) => tables.protocol().expect(READABLE) < LIFETIMES && has_id(replace.id),
         _ => false,
     })
+}
+
+/// A new protocol needs every node, and a lease may be restarting one, even just after members have switched leases off.
+fn asks_to_wait(reply: &Reply) -> bool {
+    reply.status == 503 || (reply.status >= 400 && error_of(reply)["code"] == "ProtocolUnknown")
 }
 
 fn error_of(reply: &Reply) -> Value {
