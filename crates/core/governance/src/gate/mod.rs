@@ -7,7 +7,7 @@
 //! |---|---|
 //! | the leader, before it orders a change of the nodes; dry runs | [`Transition`], with the [`Inventory`] that companions report |
 //! | convictions | [`Tables::may_suspend`], [`Tables::may_remove`] |
-//! | leases, bonds | [`Gate::can_spare`] |
+//! | leases, bonds | [`Gate::can_spare`]; the leader also [`Gate::joined_can_spare`] |
 //! | the reserve of disk space | [`Gate::commits`] |
 //! | the key manager | [`Gate::majorities_have_shares`] |
 //! | `synod node status`, the console, warnings | [`Gate::margin`] |
@@ -162,6 +162,17 @@ impl Gate {
             return after.cosigners().count() >= Threshold::PARTIES_TO_TOLERATE_A_LIAR;
         }
         after.margin(Need::Certificates, &after.active()).is_some_and(|margin| margin > 0)
+    }
+
+    /// Whether the nodes that have `joined` can spare `node`. An admitted node may never join, which the tables do not show.
+    pub fn joined_can_spare(&self, node: NodeId, joined: &BTreeSet<NodeId>) -> bool {
+        if self.protocol < LIFETIMES {
+            return true;
+        }
+        let missing_shares =
+            |gate: &Self| gate.shares_needed().saturating_sub(gate.owners_of(&(joined - &gate.suspended)).len());
+        self.clone().among(joined).can_spare(node)
+            && missing_shares(&self.with_suspension(node)) <= missing_shares(self)
     }
 
     /// The actors that hold a share of the network's keys, in the order of their first slots.

@@ -51,6 +51,8 @@ pub enum Shortfall {
     Cosigners,
     #[error("the other voters are too few to co-sign without node {node}, which is down until it has its new key")]
     CosignerNeeded { node: NodeId },
+    #[error("node {node} is needed until the admitted nodes have joined")]
+    Needed { node: NodeId },
     #[error("node {node} has not yet reported which payloads it has")]
     Uncounted { node: NodeId },
     #[error("node {node} may have payloads of which no remaining node that runs has a copy")]
@@ -72,9 +74,12 @@ impl Shortfall {
     /// The stable code of the error.
     pub const fn code(self) -> &'static str {
         match self {
-            Self::NoVoter | Self::Voters { .. } | Self::Group | Self::Cosigners | Self::CosignerNeeded { .. } => {
-                "TooFewNodesAnswer"
-            }
+            Self::NoVoter
+            | Self::Voters { .. }
+            | Self::Group
+            | Self::Cosigners
+            | Self::CosignerNeeded { .. }
+            | Self::Needed { .. } => "TooFewNodesAnswer",
             Self::Uncounted { .. } => Self::UNCOUNTED,
             Self::Payloads { .. } | Self::Records | Self::Shares { .. } | Self::Vault => "LossNotAccepted",
             Self::Adapter { .. } => "NodeLacksAdapter",
@@ -90,6 +95,7 @@ impl Shortfall {
             Self::CosignerNeeded { .. } => {
                 "add voters until four organisations have one, and replace one key at a time; if the key is stolen, remove the node"
             }
+            Self::Needed { .. } => "start the admitted nodes, or remove them",
             Self::Uncounted { .. } => {
                 "send the ballot again in a few seconds, or when current uploads have finished; \
                  if that does not help, restart the node"
@@ -207,6 +213,20 @@ impl Transition<'_> {
             losses.push(Shortfall::Vault);
         }
         losses
+    }
+
+    /// Checks the suspension of nodes that have not lied.
+    ///
+    /// # Errors
+    /// If the vault needs them, or the nodes that have joined cannot spare them.
+    pub fn check_suspension(&self) -> Result<(), Shortfall> {
+        if self.locks_vault() {
+            return Err(Shortfall::Vault);
+        }
+        match self.changed().into_iter().find(|node| !self.before.joined_can_spare(*node, self.joined)) {
+            Some(node) => Err(Shortfall::Needed { node }),
+            None => Ok(()),
+        }
     }
 
     /// Whether a funded key could no longer sign.

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use synod_governance::bounded::List;
-use synod_governance::entries::QuorumSettings;
+use synod_governance::bounded::{Blob, List};
+use synod_governance::entries::{QuorumSettings, suspended_key};
 use synod_governance::gate::{
     Gate, Holding, Inventory, Need, PayloadCopies, PayloadGroup, Shortfall, Transition, VaultKey,
 };
@@ -103,6 +103,23 @@ fn a_lease_leaves_cosigners_that_tolerate_a_liar() {
             Constitution { protocol: Some(protocol), lease_seconds: Some(LEASE.as_secs()), ..cosigned(owners) };
         assert_eq!(end_lease(&mut World::of(&network), 2).is_ok(), is_suspended, "{owners} under {protocol}");
     }
+}
+
+#[test]
+fn a_suspension_counts_only_on_nodes_that_have_joined() {
+    let check = |mut network: Constitution, joined: &[u64]| {
+        let (joined, inventory) = (&slots(joined), &Inventory::default());
+        let before = &Gate::of_constitution(&network).among(joined);
+        assert!(Gate::of_constitution(&network).can_spare(NodeId(2)));
+        network.nodes.get_mut(&NodeId(2)).unwrap().public_key = Blob::new(suspended_key().to_spki_der()).unwrap();
+        let after = &Gate::of_constitution(&network).among(joined);
+        Transition { before, after, actions: &[], reachable: joined, joined, inventory }.check_suspension()
+    };
+    assert_eq!(check(cosigned("abcde"), &[1, 2, 3, 4]), Err(Shortfall::Needed { node: NodeId(2) }));
+    assert_eq!(check(cosigned("abcde"), &[1, 2, 3, 4, 5]), Ok(()));
+    assert_eq!(check(network("abac"), &[1, 2, 3]), Err(Shortfall::Needed { node: NodeId(2) }));
+    assert_eq!(check(network("abac"), &[1, 2, 3, 4]), Ok(()));
+    assert_eq!(check(network("abaac"), &[1, 3, 4]), Ok(()), "a node that never joined is no loss");
 }
 
 #[test]

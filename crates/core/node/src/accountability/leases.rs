@@ -151,8 +151,13 @@ impl Leases {
         }
         let consensus = cx.consensus()?;
         if let Some((node, challenge)) = challenged(holders) {
+            if !may_suspend(cx, node) {
+                // The node may be starting just when the network can spare it again. It then gets the full time.
+                self.waiting = None;
+                return None;
+            }
             let waited = self.waited(now, consensus.view(), Awaited::Response(challenge));
-            return (waited >= Lease::response_time(length) && may_suspend(cx, node)).then_some(node);
+            return (waited >= Lease::response_time(length)).then_some(node);
         }
         let gate = committed_gate(cx);
         let reachable = cx.reachable(now);
@@ -241,10 +246,12 @@ fn must_keep_running(cx: &Context, holders: &[Holder], node: NodeId) -> bool {
     !entry.seals_keys() && !survives_restart(cx, &gate, node, entry, &gate.active())
 }
 
-/// Whether enough remains if `node` is suspended. Governance decides by the listed voters, so this does too.
+/// Whether enough remains if `node` is suspended. Governance counts the listed voters, and the leader those that have joined.
 fn may_suspend(cx: &Context, node: NodeId) -> bool {
     let gate = cx.committed_tables().gate().expect(READABLE);
-    gate.can_spare(node) && !cx.inventory().locks_vault(&gate, &BTreeSet::from([node]), &gate.active())
+    let joining = gate.voters() - cx.voters();
+    let is_spare = gate.can_spare(node) && gate.joined_can_spare(node, &(&gate.active() - &joining));
+    is_spare && !cx.inventory().locks_vault(&gate, &BTreeSet::from([node]), &gate.active())
 }
 
 /// The node with an open challenge.

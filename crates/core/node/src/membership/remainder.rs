@@ -106,11 +106,8 @@ fn accepted_proposal(event: &Event) -> Option<ProposalId> {
     }
 }
 
-/// A suspension must not lock the vault. Convictions and key renewals may: the node's share is stolen or lost already.
+/// A suspension must not take the last margin. Convictions and key renewals may: the node's share is stolen or lost already.
 fn check_automatic_step(transition: &Transition<'_>, events: &[Event]) -> Result<(), Shortfall> {
     let suspends = events.iter().any(|event| matches!(event, Event::LeaseEnded { .. } | Event::BondMissing { .. }));
-    if suspends && transition.locks_vault() {
-        return Err(Shortfall::Vault);
-    }
-    Ok(())
+    if suspends { transition.check_suspension() } else { Ok(()) }
 }

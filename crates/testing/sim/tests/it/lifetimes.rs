@@ -61,6 +61,11 @@ fn a_write_is_repeated_if_members_require_signatures_meanwhile() {
 }
 
 #[test]
+fn an_admission_does_not_suspend_a_node_that_has_just_returned() {
+    assert!(run(&beginning_of(3_403, 31)).lease_restarts > 0);
+}
+
+#[test]
 fn the_same_lifetime_gives_the_same_event_log() {
     let lifetime = with_operations(8, "add-member,replace-actor-key,replace-machine,recover");
     assert_eq!(lifetime.run(false), lifetime.run(false));
