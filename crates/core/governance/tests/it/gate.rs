@@ -108,7 +108,8 @@ fn a_lease_leaves_cosigners_that_tolerate_a_liar() {
 #[test]
 fn a_suspension_counts_only_on_nodes_that_have_joined() {
     let check = |mut network: Constitution, joined: &[u64]| {
-        let (joined, inventory) = (&slots(joined), &Inventory::default());
+        let joined = &slots(joined);
+        let inventory = &Inventory::default();
         let before = &Gate::of_constitution(&network).among(joined);
         assert!(Gate::of_constitution(&network).can_spare(NodeId(2)));
         network.nodes.get_mut(&NodeId(2)).unwrap().public_key = Blob::new(suspended_key().to_spki_der()).unwrap();

@@ -31,7 +31,8 @@ mod tests {
 
     #[test]
     fn nodes_are_named_only_if_they_differ() {
-        let (old, new) = (digests("aa"), digests("bb"));
+        let old = digests("aa");
+        let new = digests("bb");
         assert_eq!(text([(1, &new), (3, &new)].into_iter()), "first co-signers    aa\ncurrent co-signers  bb\n");
         assert_eq!(
             text([(1, &new), (2, &old), (3, &new)].into_iter()),
