@@ -122,6 +122,11 @@ impl Gate {
         self.nodes.keys().copied().filter(|node| !self.suspended.contains(node)).collect()
     }
 
+    /// The active nodes that may have joined, given the `voters` of consensus. Only the leader knows more about other roles.
+    pub fn possibly_joined(&self, voters: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+        &self.active() - &(&self.voters - voters)
+    }
+
     /// Whether the `running` nodes meet `need`.
     pub fn is_met(&self, need: Need, running: &BTreeSet<NodeId>) -> bool {
         let running = running - &self.suspended;
@@ -169,8 +174,10 @@ impl Gate {
         if self.protocol < LIFETIMES {
             return true;
         }
+        // A new leader cannot tell a stopped validator from one that never joined, so `node` itself may have a share.
+        let with_shares = joined | &BTreeSet::from([node]);
         let missing_shares =
-            |gate: &Self| gate.shares_needed().saturating_sub(gate.owners_of(&(joined - &gate.suspended)).len());
+            |gate: &Self| gate.shares_needed().saturating_sub(gate.owners_of(&(&with_shares - &gate.suspended)).len());
         self.clone().among(joined).can_spare(node)
             && missing_shares(&self.with_suspension(node)) <= missing_shares(self)
     }

@@ -31,7 +31,8 @@ pub struct Transition<'t> {
     pub actions: &'t [Action],
     /// The nodes that respond.
     pub reachable: &'t BTreeSet<NodeId>,
-    /// The nodes that have the ledger, even if they are down. A node that members have only admitted lacks it.
+    /// The nodes that are known to have the ledger, even if they are down. A node that members have only admitted lacks it. A
+    /// validator that stopped before the last election is missing here too.
     pub joined: &'t BTreeSet<NodeId>,
     /// What the nodes hold.
     pub inventory: &'t Inventory,
@@ -293,7 +294,9 @@ impl Transition<'_> {
     fn loses_records(&self) -> bool {
         let removed = self.removed();
         let has_records = |node: &NodeId| self.joined.contains(node) && self.inventory.has_records(*node);
-        removed.iter().any(has_records) && !self.reachable.difference(&removed).any(has_records)
+        let may_have_joined = |node: &NodeId| self.joined.contains(node) || !self.before.nodes[node].role.is_voter();
+        let may_have_records = |node: &NodeId| may_have_joined(node) && self.inventory.has_records(*node);
+        removed.iter().any(may_have_records) && !self.reachable.difference(&removed).any(has_records)
     }
 
     /// A new organisation raises the threshold at once, but its node can open the share only after it has joined.
@@ -334,8 +337,7 @@ pub fn dry_run(
     if !apply_actions(&mut tx, env, actions)?.is_empty() {
         return Ok(Vec::new());
     }
-    let joining = &listed.voters - voters;
-    let joined = &listed.active() - &joining;
+    let joined = listed.possibly_joined(voters);
     let before = listed.among(voters);
     let after = Gate::of(Tables::new(&tx))?.among(voters);
     let transition =

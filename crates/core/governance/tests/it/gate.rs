@@ -36,6 +36,12 @@ fn cosigned(owners: &str) -> Constitution {
     Constitution { cosigning: Some(true), ..network(owners) }
 }
 
+fn with_validator(owners: &str, slot: u64) -> Constitution {
+    let mut network = network(owners);
+    network.nodes.get_mut(&NodeId(slot)).unwrap().role = NodeRole::Validator;
+    network
+}
+
 fn slots(slots: &[u64]) -> BTreeSet<NodeId> {
     slots.iter().copied().map(NodeId).collect()
 }
@@ -120,7 +126,9 @@ fn a_suspension_counts_only_on_nodes_that_have_joined() {
     assert_eq!(check(cosigned("abcde"), &[1, 2, 3, 4, 5]), Ok(()));
     assert_eq!(check(network("abac"), &[1, 2, 3]), Err(Shortfall::Needed { node: NodeId(2) }));
     assert_eq!(check(network("abac"), &[1, 2, 3, 4]), Ok(()));
-    assert_eq!(check(network("abaac"), &[1, 3, 4]), Ok(()), "a node that never joined is no loss");
+    // A new leader does not know whether a stopped validator has joined.
+    assert_eq!(check(with_validator("abaac", 2), &[1, 3, 4]), Err(Shortfall::Needed { node: NodeId(2) }));
+    assert_eq!(check(with_validator("abaac", 2), &[1, 3, 4, 5]), Ok(()));
 }
 
 #[test]
@@ -220,6 +228,7 @@ fn one_remaining_node_must_have_the_older_records() {
     inventory.note(NodeId(2), Holding::Records { are_missing: true });
     assert_eq!(shortfalls(&network("aa"), &[1, 2], &inventory, &[removal(1)]), [Shortfall::Records]);
     assert!(shortfalls(&network("aaa"), &[1, 2, 3], &inventory, &[removal(1)]).is_empty());
+    assert_eq!(shortfalls(&with_validator("aa", 1), &[2], &inventory, &[removal(1)]), [Shortfall::Records]);
 }
 
 #[test]

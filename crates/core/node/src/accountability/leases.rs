@@ -151,7 +151,7 @@ impl Leases {
         }
         let consensus = cx.consensus()?;
         if let Some((node, challenge)) = challenged(holders) {
-            if !may_suspend(cx, node) {
+            if !may_suspend(cx, node, &cx.joined(now)) {
                 // The node may be starting just when the network can spare it again. It then gets the full time.
                 self.waiting = None;
                 return None;
@@ -191,7 +191,9 @@ impl Leases {
         let has_expired = |leader: &NodeId| {
             holders.iter().any(|(node, _, lease)| node == leader && !lease.as_ref().is_some_and(is_valid))
         };
-        let is_waiting = challenged(holders).is_some_and(|(node, _)| !may_suspend(cx, node));
+        // A follower cannot tell which validators have joined. In doubt it deposes, so that they are no excuse for a leader.
+        let is_needed = |node| !may_suspend(cx, node, &listed_gate(cx).possibly_joined(cx.voters()));
+        let is_waiting = challenged(holders).is_some_and(|(node, _)| is_needed(node));
         let is_blocked = |leader| is_waiting || must_keep_running(cx, holders, leader);
         match consensus.leader().filter(|leader| has_expired(leader) && !is_blocked(*leader)) {
             Some(leader) if self.waited(now, consensus.view(), Awaited::Leader) >= length => {
@@ -220,6 +222,11 @@ impl Leases {
 /// A node that is not suspended, with its lease.
 type Holder = (NodeId, NodeEntry, Option<Lease>);
 
+/// The committed gate as governance sees it, with the voters that have not yet joined.
+fn listed_gate(cx: &Context) -> Gate {
+    cx.committed_tables().gate().expect(READABLE)
+}
+
 fn committed_gate(cx: &Context) -> Gate {
     cx.gate(cx.governance().committed())
 }
@@ -247,10 +254,9 @@ fn must_keep_running(cx: &Context, holders: &[Holder], node: NodeId) -> bool {
 }
 
 /// Whether enough remains if `node` is suspended. Governance counts the listed voters, and the leader those that have joined.
-fn may_suspend(cx: &Context, node: NodeId) -> bool {
-    let gate = cx.committed_tables().gate().expect(READABLE);
-    let joining = gate.voters() - cx.voters();
-    let is_spare = gate.can_spare(node) && gate.joined_can_spare(node, &(&gate.active() - &joining));
+fn may_suspend(cx: &Context, node: NodeId, joined: &BTreeSet<NodeId>) -> bool {
+    let gate = listed_gate(cx);
+    let is_spare = gate.can_spare(node) && committed_gate(cx).joined_can_spare(node, joined);
     is_spare && !cx.inventory().locks_vault(&gate, &BTreeSet::from([node]), &gate.active())
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use synod_governance::Tables;
 use synod_governance::gate::{Copies, Gate, Holding, Inventory};
 use synod_kv::State;
-use synod_types::{NodeId, Time};
+use synod_types::{LogIndex, NodeId, Time};
 
 use crate::context::Context;
 use crate::log::synced::REPEAT_DELAY;
@@ -32,6 +32,12 @@ impl Context {
     pub fn reachable(&self, now: Time) -> BTreeSet<NodeId> {
         let peers = self.peer_liveness(now).into_iter().filter(|(_, peer)| peer.is_reachable);
         peers.map(|(node, _)| node).chain([self.id]).collect()
+    }
+
+    /// As leader: the voters of consensus, and the other participants that have acknowledged an entry in this view.
+    pub fn joined(&self, now: Time) -> BTreeSet<NodeId> {
+        let with_log = self.peer_liveness(now).into_iter().filter(|(_, peer)| peer.matched > LogIndex(0));
+        with_log.map(|(node, _)| node).chain(self.voters().iter().copied()).collect()
     }
 
     /// What this node and its peers hold beside their logs.

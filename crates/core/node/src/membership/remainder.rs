@@ -1,14 +1,12 @@
 //! The leader asks the [gate](synod_governance::gate) whether enough remains, before it orders a governance transaction.
 
-use std::collections::BTreeSet;
-
 use synod_governance::bounded::List;
 use synod_governance::departure::Departure;
 use synod_governance::gate::{Shortfall, Transition};
 use synod_governance::statement::proposed;
 use synod_governance::{Event, ProposalId, Request, Status, Tables, UnchangedTables};
 use synod_kv::State;
-use synod_types::{LogIndex, NodeId, Time};
+use synod_types::Time;
 use synod_worker::Reply;
 
 use crate::context::Context;
@@ -50,9 +48,6 @@ pub fn check(
         // Standing rules accept a proposal in the transaction that submits it.
         None => request.calls.iter().find_map(|call| proposed(call)).map(|body| body.actions).unwrap_or_default(),
     };
-    let peers = cx.peer_liveness(now).into_iter();
-    let with_log = peers.filter(|(_, peer)| peer.matched > LogIndex(0)).map(|(node, _)| node);
-    let joined: BTreeSet<NodeId> = with_log.chain(cx.voters().iter().copied()).collect();
     let reachable = cx.reachable(now);
     // The departure of an abandoned removal stays in force, so a count that began after it may be months old. Running nodes
     // repeat their counts. For a stopped node, the records decide, as they would after a new departure.
@@ -62,7 +57,7 @@ pub fn check(
         after: &cx.gate(after),
         actions: &actions,
         reachable: &reachable,
-        joined: &joined,
+        joined: &cx.joined(now),
         inventory: &inventory,
     };
     transition.check_quorums()?;
