@@ -45,6 +45,8 @@ class Consortium:
     requires_signatures: bool
     adapters: list[str]
     is_leased: bool = False
+    # Until this monotonic time, a lease that members have switched off may still be restarting a node.
+    last_lease_ends: float = 0.0
     next_slot: int = 1
     # The current organisations by their actor IDs, oldest first.
     parties: dict[str, Party] = field(default_factory=dict)

@@ -1,5 +1,7 @@
 """The votes on the network as a whole: its modes, its protocol, its adapters and its service key."""
 
+import time
+
 import adapters
 from claims import Violation, expect
 from commands import CommandFailed
@@ -41,6 +43,7 @@ def toggle_leases(world: World, _operation: Operation) -> bool:
     was_leased = world.consortium.is_leased
     world.votes.decide(action("set_lease") if was_leased else action("set_lease", seconds=LEASE_SECONDS))
     world.consortium.is_leased = not was_leased
+    world.consortium.last_lease_ends = time.monotonic() + LEASE_SECONDS
     return True
 
 
@@ -49,7 +52,8 @@ def try_latest_protocol(world: World) -> bool:
     try:
         world.votes.decide(action("set_protocol", number=PROTOCOL_LATEST))
     except CommandFailed as refusal:
-        if "ProtocolUnknown" not in refusal.stderr:
+        may_be_restarting = world.consortium.is_leased or time.monotonic() < world.consortium.last_lease_ends
+        if "ProtocolUnknown" not in refusal.stderr or not may_be_restarting:
             raise
         world.votes.withdraw_open_proposals()
         return False

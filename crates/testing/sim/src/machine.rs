@@ -47,6 +47,8 @@ pub struct Machine {
     pub incarnation: u64,
     /// Until when the machine is paused.
     pub paused_until: Instant,
+    /// When its node last stopped to renew its lease.
+    pub lease_restart_at: Option<Instant>,
     /// What happens to the machine.
     pub fate: Fate,
     /// Why the node was refused.
@@ -235,6 +237,7 @@ impl Machine {
             process: None,
             incarnation: 0,
             paused_until: Instant(0),
+            lease_restart_at: None,
             fate: Fate::Honest,
             refusal: None,
             last_shown: Time(0),

@@ -197,6 +197,8 @@ probes! {
     double_spends_refused,
     /// Decisions that the network has refused with a true reason.
     decisions_refused,
+    /// Requests for a new protocol that members have repeated, because a lease was restarting a node.
+    protocol_votes_repeated,
     /// Nodes whose lease has ended.
     suspensions,
     /// Disaster recoveries.

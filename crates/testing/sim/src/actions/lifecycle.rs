@@ -29,7 +29,10 @@ impl World {
             _ if rolled_back => return violated("only rolled-back disks are refused", reason.to_string()),
             _ => {
                 self.probes.branches_dropped += u64::from(matches!(reason, StopReason::BranchDropped { .. }));
-                self.probes.lease_restarts += u64::from(reason == StopReason::LeaseRenewal);
+                if reason == StopReason::LeaseRenewal {
+                    self.probes.lease_restarts += 1;
+                    self.machine(node).lease_restart_at = Some(self.now);
+                }
                 self.switch_off(node, Ending::Process);
                 let after = self.chance.between(1_000, 500_000);
                 self.plan_start(after, node);

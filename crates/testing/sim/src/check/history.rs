@@ -12,8 +12,9 @@ use super::truth::Truth;
 use super::{Checked, violated};
 use crate::fragile;
 
-/// The authentication of all clients: always valid, because they have no certificates.
-pub const VALIDITY: SessionValidity = SessionValidity { seqno: Seqno(u64::MAX), valid_until: Time(u64::MAX) };
+/// The authentication of all clients: always valid, because they have no certificates. It differs from
+/// [`SessionValidity::OF_NODE`], with which the leader would take an unsigned request for scheduled work.
+pub const VALIDITY: SessionValidity = SessionValidity { seqno: Seqno(u64::MAX), valid_until: Time(u64::MAX - 1) };
 
 /// A call of the log adapter.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -13,6 +13,7 @@ use super::refusals::is_true_reason;
 use crate::check::{Checked, violated};
 use crate::governor::{READABLE, sign};
 use crate::swarm::Delay;
+use crate::world::World;
 
 impl Operator<'_> {
     /// Has members accept these actions, unless the network refuses them for a true reason.
@@ -78,7 +79,9 @@ impl Operator<'_> {
         let until = self.task.world().now.plus(PATIENCE);
         loop {
             let reply = user.govern(request).await?;
-            if !asks_to_wait(&reply) {
+            if awaits_restarted_node(&self.task.world(), &reply) {
+                self.task.world().probes.protocol_votes_repeated += 1;
+            } else if reply.status != 503 {
                 return Ok(reply);
             }
             // Each upload to a leaving node begins a new count. Its result is the answer, unless it never comes.
@@ -109,14 +112,19 @@ fn loses_its_id(member: &Party, actions: &[Action], tables: Tables<'_>) -> bool 
 }
 
 /// A new protocol needs every node, and a lease may be restarting one, even just after members have switched leases off.
-fn asks_to_wait(reply: &Reply) -> bool {
-    reply.status == 503 || (reply.status >= 400 && error_of(reply)["code"] == "ProtocolUnknown")
+fn awaits_restarted_node(world: &World, reply: &Reply) -> bool {
+    let last_restart = world.machines.values().filter_map(|machine| machine.lease_restart_at).max();
+    let is_restarting = last_restart.is_some_and(|at| world.now < at.plus(RESTART_TIME_MAX));
+    is_restarting && reply.status >= 400 && error_of(reply)["code"] == "ProtocolUnknown"
 }
 
 fn error_of(reply: &Reply) -> Value {
     let mut body: Value = serde_json::from_slice(&reply.body).expect("governance responds with JSON");
     body["error"].take()
 }
+
+/// How long a node may take to restart and reconnect, in microseconds.
+const RESTART_TIME_MAX: u64 = 10_000_000;
 
 /// How long members repeat a request that the network asks them to repeat, in microseconds.
 const PATIENCE: u64 = 20_000_000;

@@ -1,7 +1,7 @@
 //! The path of a user's request, as in a session of the enclave: plan, then read, or submit and finish.
 
 use bytes::Bytes;
-use synod_node::{Answer, ClientRequest, Event, Lie, Query, QueryAnswer, Refusal, SessionValidity};
+use synod_node::{Answer, ClientRequest, Event, Lie, Query, QueryAnswer, Refusal};
 use synod_types::limits::RETRY_TIME_MAX;
 use synod_types::{AdapterId, Encode, NodeId, RequestId, Time};
 use synod_worker::{Frontend, Method, Plan, Reader, Reply, Request, SpeculationContext, Then};
@@ -167,7 +167,7 @@ impl User<'_> {
             token: NO_SESSION,
             connection: self.task.number as u64,
             actor: self.actor.id,
-            validity: SESSION,
+            validity: VALIDITY,
             request_id,
             adapter,
             calls,
@@ -250,9 +250,6 @@ impl World {
         self.queue.push(self.now.plus(after), ScheduledEvent::Resume { task, response: Some((token, delivery)) });
     }
 }
-
-/// Always valid, but not [`SessionValidity::OF_NODE`], with which the leader would take an unsigned request for scheduled work.
-const SESSION: SessionValidity = SessionValidity { valid_until: Time(u64::MAX - 1), ..VALIDITY };
 
 /// The pause before a request goes to another node.
 const RETRY_PAUSE: Delay = Delay { min: 5_000, max: 200_000 };

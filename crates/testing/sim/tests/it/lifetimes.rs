@@ -52,7 +52,7 @@ fn a_suspension_leaves_the_share_with_its_owner() {
 
 #[test]
 fn members_raise_the_protocol_while_a_lease_restarts_a_node() {
-    assert!(run(&beginning_of(756, 17)).lease_restarts > 0);
+    assert!(run(&beginning_of(756, 17)).protocol_votes_repeated > 0);
 }
 
 #[test]
