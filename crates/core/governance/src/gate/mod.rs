@@ -174,8 +174,7 @@ impl Gate {
         if self.protocol < LIFETIMES {
             return true;
         }
-        // A new leader cannot tell a stopped validator from one that never joined, so `node` itself may have a share.
-        let with_shares = joined | &BTreeSet::from([node]);
+        let with_shares = self.joined_or_leaving(joined, &BTreeSet::from([node]));
         let missing_shares =
             |gate: &Self| gate.shares_needed().saturating_sub(gate.owners_of(&(&with_shares - &gate.suspended)).len());
         self.clone().among(joined).can_spare(node)
@@ -224,6 +223,13 @@ impl Gate {
         let has_quorum = self.is_met(Need::Commits, &active) && self.is_met(Need::Elections, &active);
         // In earlier protocols, every share holder has a node that is not suspended.
         has_quorum && (self.protocol < LIFETIMES || self.is_met(Need::Shares, &active))
+    }
+
+    /// The nodes that have `joined`, and the validators and replicas among those `leaving`.
+    ///
+    /// A new leader cannot tell whether a stopped node without a vote ever joined. In doubt, its departure counts as a loss.
+    fn joined_or_leaving(&self, joined: &BTreeSet<NodeId>, leaving: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+        joined | &(leaving - &voters(&self.nodes))
     }
 
     fn with_suspension(&self, node: NodeId) -> Self {

@@ -293,15 +293,15 @@ impl Transition<'_> {
 
     fn loses_records(&self) -> bool {
         let removed = self.removed();
-        let has_records = |node: &NodeId| self.joined.contains(node) && self.inventory.has_records(*node);
-        let may_have_joined = |node: &NodeId| self.joined.contains(node) || !self.before.nodes[node].role.is_voter();
-        let may_have_records = |node: &NodeId| may_have_joined(node) && self.inventory.has_records(*node);
-        removed.iter().any(may_have_records) && !self.reachable.difference(&removed).any(has_records)
+        let joined = self.before.joined_or_leaving(self.joined, &removed);
+        let has_records = |node: &NodeId| joined.contains(node) && self.inventory.has_records(*node);
+        removed.iter().any(has_records) && !self.reachable.difference(&removed).any(has_records)
     }
 
     /// A new organisation raises the threshold at once, but its node can open the share only after it has joined.
     fn lost_shares(&self) -> Option<Shortfall> {
-        let Self { before, after, joined, .. } = *self;
+        let Self { before, after, .. } = *self;
+        let joined = &before.joined_or_leaving(self.joined, &self.removed());
         if after.is_met(Need::Shares, joined) || !before.is_met(Need::Shares, joined) {
             return None;
         }

@@ -126,6 +126,7 @@ fn a_suspension_counts_only_on_nodes_that_have_joined() {
     assert_eq!(check(cosigned("abcde"), &[1, 2, 3, 4, 5]), Ok(()));
     assert_eq!(check(network("abac"), &[1, 2, 3]), Err(Shortfall::Needed { node: NodeId(2) }));
     assert_eq!(check(network("abac"), &[1, 2, 3, 4]), Ok(()));
+    assert_eq!(check(network("abaac"), &[1, 3, 4]), Ok(()), "a voter that never joined is no loss");
     // A new leader does not know whether a stopped validator has joined.
     assert_eq!(check(with_validator("abaac", 2), &[1, 3, 4]), Err(Shortfall::Needed { node: NodeId(2) }));
     assert_eq!(check(with_validator("abaac", 2), &[1, 3, 4, 5]), Ok(()));
@@ -229,6 +230,13 @@ fn one_remaining_node_must_have_the_older_records() {
     assert_eq!(shortfalls(&network("aa"), &[1, 2], &inventory, &[removal(1)]), [Shortfall::Records]);
     assert!(shortfalls(&network("aaa"), &[1, 2, 3], &inventory, &[removal(1)]).is_empty());
     assert_eq!(shortfalls(&with_validator("aa", 1), &[2], &inventory, &[removal(1)]), [Shortfall::Records]);
+}
+
+#[test]
+fn a_stopped_validator_may_have_a_needed_share() {
+    let check = |network: &Constitution| shortfalls(network, &[1, 3, 4], &Inventory::default(), &[removal(2)]);
+    assert_eq!(check(&with_validator("abaac", 2)), [Shortfall::Shares { needed: 2, joined: 1 }]);
+    assert!(check(&network("abaac")).is_empty());
 }
 
 #[test]
