@@ -51,7 +51,7 @@ pub enum ClientError {
     #[error("the network file lists no node of the payload's holders")]
     NoHolderListed,
     /// No node served the request before the retries ended.
-    #[error("no node served the request{}; node {node} failed", after(*within))]
+    #[error("no node served the request{}; node {node} {}", after(*within), conduct(source))]
     NoNodeAnswered {
         /// The time spent on retries.
         within: std::time::Duration,
@@ -80,6 +80,14 @@ pub enum ClientError {
         /// The reason.
         what: String,
     },
+}
+
+/// A node that gives a reason may be healthy, so it has not failed.
+const fn conduct(error: &LinkError) -> &'static str {
+    match error {
+        LinkError::Refused { .. } | LinkError::Busy(_) | LinkError::Outdated(_) => "declined",
+        _ => "failed",
+    }
 }
 
 impl ClientError {

@@ -13,8 +13,8 @@ pub enum LedgerCommand {
     ///
     /// Does not read snapshots and history: only their node can decrypt them.
     ///
-    /// A torn tail after a crash is not tampering. Prints the last signed and the last known committed transaction
-    /// separately.
+    /// An incomplete last write is no error, because a crash leaves one. So does a truncated copy: check the last signed and
+    /// the last known committed transaction, which the command prints.
     Verify(LedgerArgs),
     /// Print one line per log entry, with the data that is visible without keys.
     ///

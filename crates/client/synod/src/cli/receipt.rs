@@ -98,7 +98,7 @@ pub struct ReceiptVerifyArgs {
     /// The message.
     #[arg(long, requires = "key", value_name = "TEXT")]
     pub message: Option<String>,
-    /// The ID of the actor that has written the message, if it is private.
+    /// The ID of the actor that has written the message, if it is private. synod identity show prints it for a certificate.
     #[arg(long, requires = "key", value_name = "ID")]
     pub author: Option<B256>,
     /// Check that the transaction was the Ethereum transaction with this hash.
