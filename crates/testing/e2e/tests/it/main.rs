@@ -26,6 +26,7 @@ mod format_switch;
 mod gateway;
 mod governance;
 mod governance_load;
+mod guides;
 mod interrupted_copies;
 mod json_api;
 mod key_renewal;

@@ -1,0 +1,78 @@
+#!/usr/bin/env python3
+"""The blocks of commands in the manual's guides.
+
+blocks.py print PAGE TEXT    prints the only block of docs/src/PAGE.md that contains TEXT
+blocks.py check              fails if nothing accounts for a block of commands
+"""
+
+import re
+import sys
+import textwrap
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+ROOT = HERE.parents[2]
+MANUAL = ROOT / "docs/src"
+GUIDES = ["start", "concepts", "develop", "govern", "operate"]
+
+# The module `documents` of the end-to-end tests runs these, and compares the indented output that follows them.
+MARKED = re.compile(r"<!-- run in a sandbox: begin -->.*?<!-- run in a sandbox: end -->(\n+    [^\n]*)*", re.DOTALL)
+BLOCK = re.compile(
+    r"^ *```(?P<language>\S*)\n(?P<fenced>.*?)^ *```|(?<=\n\n)(?P<indented>(    [^\n]*\n+)+)", re.DOTALL | re.MULTILINE
+)
+TOML = re.compile(r"\[|\w+ = ")
+CALL = re.compile(r"^[^#\n]*\b(?:follow|follow_in_background) (\w+/[\w-]+) '([^']*)'", re.MULTILINE)
+
+
+def blocks_of(page: str) -> list[str]:
+    """The indented blocks, the shell blocks and the transcripts of a page."""
+    blocks = []
+    for match in BLOCK.finditer(MARKED.sub("", (MANUAL / f"{page}.md").read_text())):
+        text = textwrap.dedent(match["indented"] or match["fenced"]).strip()
+        if match["indented"] or match["language"] in ("sh", "bash", "console") or text.startswith("$ "):
+            blocks.append(text)
+    return blocks
+
+
+def find(page: str, text: str) -> str:
+    blocks = [block for block in blocks_of(page) if text in block]
+    if text in blocks:
+        return text
+    if len(blocks) != 1:
+        sys.exit(f"error: {len(blocks)} blocks of {page}.md contain {text!r}")
+    return blocks[0]
+
+
+def accounted_blocks() -> set[tuple[str, str]]:
+    names = [name for script in HERE.glob("*.sh") for name in CALL.findall(script.read_text())]
+    for line in (HERE / "elsewhere.txt").read_text().splitlines():
+        if not line or line.startswith("#"):
+            continue
+        page, place, text = line.split(maxsplit=2)
+        if place not in ("cloud", "hardware", "untested") and not (ROOT / place).exists():
+            sys.exit(f"error: elsewhere.txt names {place}, which does not exist")
+        names.append((page, text))
+    return {(page, find(page, text)) for page, text in names}
+
+
+def check() -> None:
+    accounted = accounted_blocks()
+    pages = [f"{guide}/{file.stem}" for guide in GUIDES for file in sorted((MANUAL / guide).glob("*.md"))]
+    errors = [
+        f"error: no test runs this block of {page}.md: {block.splitlines()[0]}"
+        for page in pages
+        for block in blocks_of(page)
+        if (page, block) not in accounted and not TOML.match(block)
+    ]
+    if errors:
+        sys.exit("\n".join([*errors, "hint: follow it in a script of crates/testing/guides, or see elsewhere.txt"]))
+
+
+if __name__ == "__main__":
+    match sys.argv[1:]:
+        case ["print", page_name, wanted]:
+            print(find(page_name, wanted))
+        case ["check"]:
+            check()
+        case _:
+            sys.exit(__doc__)

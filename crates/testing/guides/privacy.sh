@@ -1,0 +1,27 @@
+#!/usr/bin/env bash
+# Logins, auditors and party keys in a confidential network, whose members get notified.
+# shellcheck source=reader.bash
+source "$(dirname "$0")/reader.bash"
+
+follow_in_background develop/confidential-contracts 'synod sandbox' --policy '--rpc-port 0 --policy' >sandbox.log
+enter_sandbox
+declare gateway_port webhook_port
+take_port gateway_port
+replacements+=(8546 "$gateway_port")
+follow_in_background develop/confidential-contracts 'synod gateway'
+eventually cast chain-id --rpc-url "http://127.0.0.1:$gateway_port"
+
+take_port webhook_port
+node --eval 'http.createServer((request, response) => request.on("end", () => response.end()).pipe(process.stdout))
+    .listen(process.argv[1], "127.0.0.1")' "$webhook_port" >events.txt &
+eventually curl --silent "http://127.0.0.1:$webhook_port"
+follow_in_background govern/vote 'gov watch' 9000 "$webhook_port" --json '--json --after 0'
+
+export KEY=0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80
+follow develop/confidential-contracts 'synod_login' >balance.txt
+grep -xE '[1-9][0-9]+' balance.txt
+cast logs --from-block 0 --rpc-url "http://127.0.0.1:$gateway_port/main/audit" && exit 1
+follow develop/confidential-contracts '.auditors' 'cast logs' 'eventually cast logs'
+follow develop/privacy-groups '.parties'
+prints BULeR8Jy synod constitution show --adapter evm
+eventually grep accepted events.txt
