@@ -175,10 +175,8 @@ impl Gate {
             return true;
         }
         let with_shares = self.joined_or_leaving(joined, &BTreeSet::from([node]));
-        let missing_shares =
-            |gate: &Self| gate.shares_needed().saturating_sub(gate.owners_of(&(&with_shares - &gate.suspended)).len());
         self.clone().among(joined).can_spare(node)
-            && missing_shares(&self.with_suspension(node)) <= missing_shares(self)
+            && self.with_suspension(node).missing_shares(&with_shares) <= self.missing_shares(&with_shares)
     }
 
     /// The actors that hold a share of the network's keys, in the order of their first slots.
@@ -230,6 +228,11 @@ impl Gate {
     /// A new leader cannot tell whether a stopped node without a vote ever joined. In doubt, its departure counts as a loss.
     fn joined_or_leaving(&self, joined: &BTreeSet<NodeId>, leaving: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
         joined | &(leaving - &voters(&self.nodes))
+    }
+
+    /// How many more share holders than the owners of these `nodes` a restart needs.
+    fn missing_shares(&self, nodes: &BTreeSet<NodeId>) -> usize {
+        self.shares_needed().saturating_sub(self.owners_of(&(nodes - &self.suspended)).len())
     }
 
     fn with_suspension(&self, node: NodeId) -> Self {

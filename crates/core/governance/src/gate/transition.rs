@@ -15,7 +15,7 @@ use synod_types::NodeId;
 use super::{Gate, Inventory, Need};
 use crate::actions::{AcceptLoss, Action, Loss};
 use crate::context::Env;
-use crate::entries::shares_needed;
+use crate::entries::{shares_needed, voters};
 use crate::proposals::decide::apply_actions;
 use crate::protocol::LIFETIMES;
 use crate::tables::{Read, Tables};
@@ -302,11 +302,13 @@ impl Transition<'_> {
     fn lost_shares(&self) -> Option<Shortfall> {
         let Self { before, after, .. } = *self;
         let joined = &before.joined_or_leaving(self.joined, &self.removed());
-        if after.is_met(Need::Shares, joined) || !before.is_met(Need::Shares, joined) {
+        // Stopped validators may have joined, so the network may have a margin to lose even if the leader knows of none.
+        let at_most = &(joined | &(&before.active() - &voters(&before.nodes)));
+        if after.missing_shares(joined) <= before.missing_shares(joined) || !before.is_met(Need::Shares, at_most) {
             return None;
         }
         // Where even one more organisation takes the margin, as in a network of one, growth has no safer order.
-        let present = before.owners_of(&(joined - &before.suspended)).len();
+        let present = before.owners_of(&(at_most - &before.suspended)).len();
         if shares_needed(before.share_threshold, present + 1) > present {
             return None;
         }

@@ -237,6 +237,10 @@ fn a_stopped_validator_may_have_a_needed_share() {
     let check = |network: &Constitution| shortfalls(network, &[1, 3, 4], &Inventory::default(), &[removal(2)]);
     assert_eq!(check(&with_validator("abaac", 2)), [Shortfall::Shares { needed: 2, joined: 1 }]);
     assert!(check(&network("abaac")).is_empty());
+    let vote = |actions: &[Action]| shortfalls(&with_validator("abaac", 2), &[1, 3, 4], &Inventory::default(), actions);
+    let admission = Action::AddNode(new_node("new", org(b'f').id()));
+    assert_eq!(vote(&[admission]), [Shortfall::Shares { needed: 3, joined: 1 }]);
+    assert!(vote(&[removal(5)]).is_empty());
 }
 
 #[test]
