@@ -27,7 +27,10 @@ CALL = re.compile(r"^[^#\n]*\b(?:follow|follow_in_background) (\w+/[\w-]+) '([^'
 def blocks_of(page: str) -> list[str]:
     """The indented blocks, the shell blocks and the transcripts of a page."""
     blocks = []
-    for match in BLOCK.finditer(MARKED.sub("", (MANUAL / f"{page}.md").read_text())):
+    source = (MANUAL / f"{page}.md").read_text()
+    if f"{page}.md" in (ROOT / "crates/testing/e2e/tests/it/documents.rs").read_text():
+        source = MARKED.sub("", source)
+    for match in BLOCK.finditer(source):
         text = textwrap.dedent(match["indented"] or match["fenced"]).strip()
         if match["indented"] or match["language"] in ("sh", "bash", "console") or text.startswith("$ "):
             blocks.append(text)

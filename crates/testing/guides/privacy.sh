@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Logins, auditors and party keys in a confidential network, whose members get notified.
+# Logins, auditors and party keys in a confidential network, whose members get notified and switch on co-signatures.
 # shellcheck source=reader.bash
 source "$(dirname "$0")/reader.bash"
 
@@ -25,3 +25,8 @@ follow develop/confidential-contracts '.auditors' 'cast logs' 'eventually cast l
 follow develop/privacy-groups '.parties'
 prints BULeR8Jy synod constitution show --adapter evm
 eventually grep accepted events.txt
+
+# The block is a transcript: drop its prompts, and compare its output.
+shown='co-signed by 3 of 3 voters'
+follow govern/cosigning 'safe.toml' '$ ' '' "$shown" '' >certified.txt
+grep -x "$shown" certified.txt
