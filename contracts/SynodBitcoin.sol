@@ -30,7 +30,7 @@ contract SynodBitcoin is ConfidentialERC20 {
         return 8;
     }
 
-    /// @notice The nodes call this for a deposit, and for a withdrawal that they cannot pay. It is not repeated if it reverts.
+    /// @notice The nodes call this for a deposit, and for a withdrawal that they cannot pay. If it reverts, they repeat it under a new number.
     function mint(address account, uint64 amount, uint64 /* number */ ) external {
         if (msg.sender != NODES) revert CallerIsNotTheNodes();
         _mint(account, amount);

@@ -153,6 +153,9 @@ GET /app/bitcoin/withdrawals?before=9
 GET /app/bitcoin/watched?from=0
 POST /app/bitcoin/addresses {{"account":"0x0000000000000000000000000000000000000001"}}
 POST /app/bitcoin/reserves
+POST /app/bitcoin/vault
+GET /app/bitcoin/debts
+GET /app/bitcoin/settlements?before=9
 POST /app/bitcoin/headers
 POST /app/bitcoin/proofs {proof}
 POST /app/bitcoin/relay {{"fee_rate":2,"scanned":0}}"""
@@ -185,6 +188,14 @@ GET /v1/proposals?status=all
 GET /v1/proposals/{proposal}
 GET /v1/rules
 GET /v1/events?after=0
+GET /v1/bitcoin/status
+POST /v1/bitcoin/addresses {{"account":"0x0000000000000000000000000000000000000001"}}
+POST /v1/bitcoin/vault
+POST /v1/bitcoin/reserves
+GET /v1/bitcoin/deposits?before=9
+GET /v1/bitcoin/withdrawals?before=9
+GET /v1/bitcoin/debts
+GET /v1/bitcoin/settlements?before=9
 POST /v1/dry-run {actions}
 POST /v1/proposals {actions}
 POST /v1/ballots {{"proposal":{proposal},"choice":"accept"}}
@@ -326,7 +337,7 @@ class _Sandbox:
     def ask_the_gateway(self) -> None:
         ports = "--rpc-port 0 --tessera-port 0 --corda-port 0 --sawtooth-port 0 --sawtooth-component 127.0.0.1:0"
         arguments = [os.environ["PROGRAM"], "gateway", "--json", "--console", *ports.split()]
-        arguments += ["--api", "nodes,receipts,log,payloads,governance,signing"]
+        arguments += ["--api", "nodes,receipts,log,payloads,governance,signing,bitcoin"]
         with subprocess.Popen(arguments, stdout=subprocess.PIPE) as gateway:
             try:
                 urls = json.loads(gateway.stdout.readline() if gateway.stdout else "")

@@ -36,7 +36,7 @@ writeFileSync("council.json", JSON.stringify(council));
 const settings = {
   network: "regtest",
   token: { instance: "main", address: token.target },
-  council: { threshold: 2, keys: council.map((key) => key.known) },
+  council: { threshold: 2, keys: council.map((key) => `${key.known}/<0;1>/*`) },
 };
 decide(`action = "set_adapter"\nname = "bitcoin"\nsettings = '${JSON.stringify(settings)}'`);
 const options = ["--rpc-port", "0", "--bitcoind", BITCOIND_URL, "--bitcoind-cookie", "bitcoind/regtest/.cookie"];
@@ -45,6 +45,7 @@ process.on("exit", () => relay.kill());
 relay.unref();
 const first = await until("a key", () => bitcoin("status").keys[0]);
 console.log(`${first.threshold} of ${first.holders} organisations sign for ${first.vault_address}`);
+writeFileSync("vault.txt", bitcoin("vault").descriptor);
 
 console.log("\n== Members pay 0.01 BTC for fees. That is the first vault");
 pay(first.vault_address, 0.01);
@@ -86,7 +87,6 @@ decide('action = "remove_node"\nnode = 5');
 const second = await until("a new key", () => bitcoin("status").keys[1]);
 await confirm();
 console.log(`${second.threshold} of ${second.holders} organisations sign for ${second.vault_address}`);
-writeFileSync("vault.txt", second.descriptor);
 
 console.log("\n== A receipt states the reserves, and bitcoind agrees");
 const reserves = bitcoin("reserves");

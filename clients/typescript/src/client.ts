@@ -71,6 +71,48 @@ export class Client {
     return (await this.#http.call<"put_group">("PUT", path, once(options), { actors })).txid;
   }
 
+  // Bitcoin
+
+  /** The vault, its keys, and what needs attention. */
+  async getBitcoinStatus(): Promise<Schemas["BitcoinStatus"]> {
+    return this.#http.call<"get_bitcoin_status">("GET", "bitcoin/status");
+  }
+
+  /** The deposit address of an Ethereum account. Ask again before each deposit. */
+  async createBitcoinAddress(account: string): Promise<Schemas["StatedBitcoinDepositAddress"]> {
+    return this.#http.call<"create_bitcoin_address">("POST", "bitcoin/addresses", undefined, { account });
+  }
+
+  /** States the vault's address and descriptor in a transaction, which has a receipt. */
+  async stateBitcoinVault(): Promise<Schemas["StatedBitcoinVaultAddress"]> {
+    return this.#http.call<"state_bitcoin_vault">("POST", "bitcoin/vault");
+  }
+
+  /** States the vault's value and its debts in a transaction, which has a receipt. */
+  async stateBitcoinReserves(): Promise<Schemas["StatedBitcoinReserves"]> {
+    return this.#http.call<"state_bitcoin_reserves">("POST", "bitcoin/reserves");
+  }
+
+  /** The latest 100 deposits below the number `before` to this actor's addresses and to the reserve. */
+  async listBitcoinDeposits(query: { before?: number } = {}): Promise<Schemas["BitcoinDeposit"][]> {
+    return (await this.#http.call<"list_bitcoin_deposits">("GET", "bitcoin/deposits", query)).items;
+  }
+
+  /** The latest 100 withdrawals below the number `before` that this actor has submitted. */
+  async listBitcoinWithdrawals(query: { before?: number } = {}): Promise<Schemas["BitcoinWithdrawal"][]> {
+    return (await this.#http.call<"list_bitcoin_withdrawals">("GET", "bitcoin/withdrawals", query)).items;
+  }
+
+  /** The debts that may need a vote. A participant sees only its own. */
+  async listBitcoinDebts(): Promise<Schemas["BitcoinDebt"][]> {
+    return (await this.#http.call<"list_bitcoin_debts">("GET", "bitcoin/debts")).items;
+  }
+
+  /** For members, the latest 100 decisions on debts below the number `before`. */
+  async listBitcoinSettlements(query: { before?: number } = {}): Promise<Schemas["BitcoinSettlement"][]> {
+    return (await this.#http.call<"list_bitcoin_settlements">("GET", "bitcoin/settlements", query)).items;
+  }
+
   // Payloads
 
   /** Stores just under 6 MiB at most on the nodes of `holders`, and the digest in the ledger. */

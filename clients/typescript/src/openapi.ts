@@ -21,6 +21,142 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/bitcoin/addresses": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Gets the deposit address of an Ethereum account. */
+        post: operations["create_bitcoin_address"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/bitcoin/debts": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the debts that may need a vote. A participant sees only its own. */
+        get: operations["list_bitcoin_debts"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/bitcoin/deposits": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the latest hundred deposits to this actor's addresses and to the reserve. */
+        get: operations["list_bitcoin_deposits"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/bitcoin/reserves": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** States the vault's value and its debts in a transaction. */
+        post: operations["state_bitcoin_reserves"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/bitcoin/settlements": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the latest hundred decisions on debts, for members. */
+        get: operations["list_bitcoin_settlements"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/bitcoin/status": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Reads the vault, its keys, and what needs attention. */
+        get: operations["get_bitcoin_status"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/bitcoin/vault": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** States the vault's address and descriptor in a transaction. */
+        post: operations["state_bitcoin_vault"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/bitcoin/withdrawals": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the latest hundred withdrawals that this actor has submitted. */
+        get: operations["list_bitcoin_withdrawals"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/constitution": {
         parameters: {
             query?: never;
@@ -424,6 +560,169 @@ export interface components {
          * @description Bytes in base64 (RFC 4648, section 4), with padding.
          */
         Base64: string;
+        /** @description Something that members can end with the action `settle_bitcoin`. */
+        BitcoinDebt: {
+            /** @description Only for the actor that has asked for the address, or has submitted the withdrawal. */
+            account: string | null;
+            /** Format: uint64 */
+            amount: number;
+            /** @description Why it is open. */
+            detail: string;
+            /** @description `mint`, `deposit`, `withdrawal`, `payout` or `payment`, then a colon and a number. */
+            id: string;
+        };
+        BitcoinDebtList: {
+            items: components["schemas"]["BitcoinDebt"][];
+        };
+        BitcoinDeposit: {
+            /** @description `None` for a payment to the reserve. */
+            account: string | null;
+            /**
+             * Format: uint64
+             * @description The tokens that it gives, once that is final.
+             */
+            credit: number | null;
+            /** @description The status as a sentence. */
+            detail: string;
+            /** Format: uint64 */
+            number: number;
+            outpoint: string;
+            /** @description `confirming`, `waiting`, `sweeping`, `minting`, `minted`, `reserve`, `too_small`, `too_large`, `taken`, `refused` or `settled`. */
+            status: string;
+            /** Format: uint64 */
+            value: number;
+        };
+        BitcoinDepositList: {
+            items: components["schemas"]["BitcoinDeposit"][];
+        };
+        BitcoinInFlight: {
+            /** Format: uint32 */
+            confirmations: number;
+            /** Format: uint64 */
+            fee_rate: number;
+            /** @description The last version that is signed, in hexadecimal digits. */
+            signed: string | null;
+            /** @description That of the version that is mined, or else of the latest. */
+            txid: string;
+        };
+        BitcoinKey: {
+            /**
+             * @description Whether the council can find it on Bitcoin.
+             * @default false
+             */
+            announced: boolean;
+            descriptor: string;
+            /** Format: uint */
+            holders: number;
+            /**
+             * Format: uint32
+             * @description Counts the keys from 0. Earlier releases leave it out.
+             */
+            number: number | null;
+            /** Format: uint16 */
+            threshold: number;
+            /** @description Payments to it go to the reserve. */
+            vault_address: string;
+        };
+        /** @description An accepted action `settle_bitcoin`. */
+        BitcoinSettlement: {
+            /** Format: uint64 */
+            amount: number;
+            debt: string;
+            /** @description The status as a sentence. */
+            detail: string;
+            /** Format: uint64 */
+            number: number;
+            /** @description `waiting`, `closed`, `credited`, `paying`, `paid` or `refused`. */
+            status: string;
+            to: string | null;
+        };
+        BitcoinSettlementList: {
+            items: components["schemas"]["BitcoinSettlement"][];
+        };
+        BitcoinStatus: {
+            /**
+             * Format: uint32
+             * @description No deposit address has this number or a higher one.
+             */
+            addresses: number;
+            /** @description What needs attention, as sentences. */
+            alerts: string[];
+            /**
+             * Format: uint32
+             * @description The height up to which any relay has searched.
+             * @default 0
+             */
+            best_relay_height: number;
+            /** Format: uint64 */
+            fee_rate: number;
+            instance: string;
+            /** @description While a key is generated, the IDs of the organisations whose nodes it waits for. */
+            key_awaits: string[] | null;
+            /** @description Oldest first. A key appears again when a node with a new key has taken over a share of it, up to 16 times. */
+            keys: components["schemas"]["BitcoinKey"][];
+            /** @description `main`, `signet`, `testnet4` or `regtest`. */
+            network: string;
+            /**
+             * Format: uint32
+             * @description The height up to which this actor's relay has searched, by its last report. Earlier releases leave it out.
+             */
+            own_relay_height: number | null;
+            paused: boolean;
+            /** @description The same, while a node with a new key gets the shares of its organisation. */
+            repair_awaits: string[] | null;
+            /**
+             * Format: uint32
+             * @description The height after which this actor's relay should begin to search.
+             */
+            scanned: number;
+            /** Format: uint64 */
+            supply: number;
+            tip: components["schemas"]["BitcoinTip"];
+            token: string;
+            transaction: components["schemas"]["BitcoinInFlight"] | null;
+            /** Format: uint64 */
+            unpaid: number;
+            vault: components["schemas"]["BitcoinVault"] | null;
+        };
+        BitcoinTip: {
+            hash: string;
+            /** Format: uint32 */
+            height: number;
+        };
+        BitcoinVault: {
+            address: string;
+            /** Format: uint64 */
+            age_seconds: number;
+            outpoint: string;
+            /** Format: uint64 */
+            reserve: number;
+            /** Format: uint64 */
+            value: number;
+        };
+        BitcoinWithdrawal: {
+            account: string;
+            /** @description `None` if the script has no address. */
+            address: string | null;
+            /** Format: uint64 */
+            amount: number;
+            /** @description The status as a sentence. */
+            detail: string;
+            /** Format: uint64 */
+            number: number;
+            /**
+             * Format: uint64
+             * @description What the recipient has got, once that is final.
+             */
+            paid: number | null;
+            /** @description `waiting`, `paying`, `paid`, `returned`, `unbacked`, `held` or `settled`. */
+            status: string;
+            /** @description The hash of the Ethereum transaction. */
+            transaction: string;
+        };
+        BitcoinWithdrawalList: {
+            items: components["schemas"]["BitcoinWithdrawal"][];
+        };
         /** @description One difference. */
         Change: {
             after: string | null;
@@ -553,6 +852,10 @@ export interface components {
             digest?: components["schemas"]["Digest"] | null;
             /** Format: uint64 */
             proposal: number;
+        };
+        /** @description The account that gets the tokens. */
+        NewBitcoinAddress: {
+            account: string;
         };
         /** @description A message of up to 64 KiB. */
         NewMessage: {
@@ -784,6 +1087,53 @@ export interface components {
             };
             txid: string | null;
         };
+        /** @description A statement, and the transaction whose receipt proves it. `synod receipt verify --bitcoin` reads this form. */
+        StatedBitcoinDepositAddress: {
+            account: string;
+            address: string;
+            /**
+             * Format: uint64
+             * @description The cap of a day.
+             */
+            deposit_max: number;
+            /** Format: uint64 */
+            deposit_min: number;
+            descriptor: string;
+            /**
+             * Format: uint32
+             * @description The address has this number in the descriptor.
+             */
+            number: number;
+            txid: components["schemas"]["TransactionId"];
+        };
+        /** @description A statement, and the transaction whose receipt proves it. `synod receipt verify --bitcoin` reads this form. */
+        StatedBitcoinReserves: {
+            block: string;
+            /** Format: uint32 */
+            height: number;
+            network: string;
+            /** @description The transaction that spends the vault, and is not final yet. */
+            spent_by: string | null;
+            /** Format: uint64 */
+            supply: number;
+            /**
+             * Format: uint64
+             * @description The ledger's time, in seconds since 1970.
+             */
+            time: number;
+            txid: components["schemas"]["TransactionId"];
+            /** Format: uint64 */
+            unpaid: number;
+            /** Format: uint64 */
+            value: number;
+            vault: string;
+        };
+        /** @description A statement, and the transaction whose receipt proves it. `synod receipt verify --bitcoin` reads this form. */
+        StatedBitcoinVaultAddress: {
+            descriptor: string;
+            txid: components["schemas"]["TransactionId"];
+            vault_address: string;
+        };
         /** @description A payload that a node of each holder has on disk. */
         StoredPayload: {
             payload: components["schemas"]["Payload"];
@@ -860,6 +1210,201 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Submitted"];
+                };
+            };
+            "4XX": components["responses"]["Error"];
+            "5XX": components["responses"]["Error"];
+        };
+    };
+    create_bitcoin_address: {
+        parameters: {
+            query?: {
+                request_id?: components["schemas"]["RequestId"];
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["NewBitcoinAddress"];
+            };
+        };
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["StatedBitcoinDepositAddress"];
+                };
+            };
+            "4XX": components["responses"]["Error"];
+            "5XX": components["responses"]["Error"];
+        };
+    };
+    list_bitcoin_debts: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["BitcoinDebtList"];
+                };
+            };
+            "4XX": components["responses"]["Error"];
+            "5XX": components["responses"]["Error"];
+        };
+    };
+    list_bitcoin_deposits: {
+        parameters: {
+            query?: {
+                /** @description Lists only lower numbers. */
+                before?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["BitcoinDepositList"];
+                };
+            };
+            "4XX": components["responses"]["Error"];
+            "5XX": components["responses"]["Error"];
+        };
+    };
+    state_bitcoin_reserves: {
+        parameters: {
+            query?: {
+                request_id?: components["schemas"]["RequestId"];
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["StatedBitcoinReserves"];
+                };
+            };
+            "4XX": components["responses"]["Error"];
+            "5XX": components["responses"]["Error"];
+        };
+    };
+    list_bitcoin_settlements: {
+        parameters: {
+            query?: {
+                /** @description Lists only lower numbers. */
+                before?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["BitcoinSettlementList"];
+                };
+            };
+            "4XX": components["responses"]["Error"];
+            "5XX": components["responses"]["Error"];
+        };
+    };
+    get_bitcoin_status: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["BitcoinStatus"];
+                };
+            };
+            "4XX": components["responses"]["Error"];
+            "5XX": components["responses"]["Error"];
+        };
+    };
+    state_bitcoin_vault: {
+        parameters: {
+            query?: {
+                request_id?: components["schemas"]["RequestId"];
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["StatedBitcoinVaultAddress"];
+                };
+            };
+            "4XX": components["responses"]["Error"];
+            "5XX": components["responses"]["Error"];
+        };
+    };
+    list_bitcoin_withdrawals: {
+        parameters: {
+            query?: {
+                /** @description Lists only lower numbers. */
+                before?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["BitcoinWithdrawalList"];
                 };
             };
             "4XX": components["responses"]["Error"];

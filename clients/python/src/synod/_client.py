@@ -78,6 +78,44 @@ class Client:
         """Replaces a group of readers."""
         return self._write(f"groups/{_segment(name)}", {"actors": list(actors)}, request_id)
 
+    # Bitcoin
+
+    def get_bitcoin_status(self) -> models.BitcoinStatus:
+        """The vault, its keys, and what needs attention."""
+        return self._http.call(models.BitcoinStatus, "GET", "bitcoin/status")
+
+    def create_bitcoin_address(self, account: str) -> models.StatedBitcoinDepositAddress:
+        """The deposit address of an Ethereum account. Ask again before each deposit."""
+        return self._http.call(models.StatedBitcoinDepositAddress, "POST", "bitcoin/addresses", {"account": account})
+
+    def state_bitcoin_vault(self) -> models.StatedBitcoinVaultAddress:
+        """States the vault's address and descriptor in a transaction, which has a receipt."""
+        return self._http.call(models.StatedBitcoinVaultAddress, "POST", "bitcoin/vault")
+
+    def state_bitcoin_reserves(self) -> models.StatedBitcoinReserves:
+        """States the vault's value and its debts in a transaction, which has a receipt."""
+        return self._http.call(models.StatedBitcoinReserves, "POST", "bitcoin/reserves")
+
+    def list_bitcoin_deposits(self, *, before: int | None = None) -> list[models.BitcoinDeposit]:
+        """The latest 100 deposits below the number `before` to this actor's addresses and to the reserve."""
+        return self._http.call(list[models.BitcoinDeposit], "GET", "bitcoin/deposits", field="items", before=before)
+
+    def list_bitcoin_withdrawals(self, *, before: int | None = None) -> list[models.BitcoinWithdrawal]:
+        """The latest 100 withdrawals below the number `before` that this actor has submitted."""
+        return self._http.call(
+            list[models.BitcoinWithdrawal], "GET", "bitcoin/withdrawals", field="items", before=before
+        )
+
+    def list_bitcoin_debts(self) -> list[models.BitcoinDebt]:
+        """The debts that may need a vote. A participant sees only its own."""
+        return self._http.call(list[models.BitcoinDebt], "GET", "bitcoin/debts", field="items")
+
+    def list_bitcoin_settlements(self, *, before: int | None = None) -> list[models.BitcoinSettlement]:
+        """For members, the latest 100 decisions on debts below the number `before`."""
+        return self._http.call(
+            list[models.BitcoinSettlement], "GET", "bitcoin/settlements", field="items", before=before
+        )
+
     # Payloads
 
     def create_payload(self, content: str | bytes, holders: Iterable[str]) -> models.StoredPayload:

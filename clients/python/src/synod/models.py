@@ -326,3 +326,155 @@ class NewStatement(TypedDict, total=False):
     withdrawal: int
     rule: dict[str, Any]
     rule_removal: str
+
+
+@dataclass(frozen=True)
+class BitcoinTip:
+    """The last block of Bitcoin that the network knows."""
+
+    height: int
+    hash: str
+
+
+@dataclass(frozen=True)
+class BitcoinKey:
+    """A key of the vault."""
+
+    number: int | None
+    descriptor: str
+    vault_address: str
+    holders: int
+    threshold: int
+    announced: bool
+
+
+@dataclass(frozen=True)
+class BitcoinVault:
+    """The output with all funds. Amounts of bitcoin are in satoshis."""
+
+    outpoint: str
+    address: str
+    value: int
+    reserve: int
+    age_seconds: int
+
+
+@dataclass(frozen=True)
+class BitcoinInFlight:
+    """The transaction of the vault that is not final yet."""
+
+    txid: str
+    fee_rate: int
+    confirmations: int
+    signed: str | None
+
+
+@dataclass(frozen=True)
+class BitcoinStatus:
+    """The vault, its keys, and what needs attention."""
+
+    network: str
+    tip: BitcoinTip
+    keys: list[BitcoinKey]
+    key_awaits: list[str] | None
+    repair_awaits: list[str] | None
+    addresses: int
+    instance: str
+    token: str
+    vault: BitcoinVault | None
+    supply: int
+    unpaid: int
+    fee_rate: int
+    transaction: BitcoinInFlight | None
+    paused: bool
+    alerts: list[str]
+    scanned: int
+    own_relay_height: int | None
+    best_relay_height: int
+
+
+@dataclass(frozen=True)
+class StatedBitcoinDepositAddress:
+    """An account's deposit address. The receipt of `txid` proves it."""
+
+    address: str
+    account: str
+    number: int
+    descriptor: str
+    deposit_min: int
+    deposit_max: int
+    txid: str
+
+
+@dataclass(frozen=True)
+class StatedBitcoinVaultAddress:
+    """Where payments to the reserve go. The receipt of `txid` proves it."""
+
+    vault_address: str
+    descriptor: str
+    txid: str
+
+
+@dataclass(frozen=True)
+class StatedBitcoinReserves:
+    """The vault and its debts at one block, with `time` in seconds. The receipt of `txid` proves it."""
+
+    network: str
+    block: str
+    height: int
+    time: int
+    vault: str
+    value: int
+    spent_by: str | None
+    supply: int
+    unpaid: int
+    txid: str
+
+
+@dataclass(frozen=True)
+class BitcoinDeposit:
+    """A payment to an account's address, or to the reserve."""
+
+    number: int
+    outpoint: str
+    account: str | None
+    value: int
+    status: str
+    detail: str
+    credit: int | None
+
+
+@dataclass(frozen=True)
+class BitcoinWithdrawal:
+    """Tokens that an account has burnt for bitcoin."""
+
+    number: int
+    transaction: str
+    account: str
+    address: str | None
+    amount: int
+    status: str
+    detail: str
+    paid: int | None
+
+
+@dataclass(frozen=True)
+class BitcoinDebt:
+    """Something that members can end with the action `settle_bitcoin`."""
+
+    id: str
+    amount: int
+    account: str | None
+    detail: str
+
+
+@dataclass(frozen=True)
+class BitcoinSettlement:
+    """An accepted action `settle_bitcoin`."""
+
+    number: int
+    debt: str
+    amount: int
+    to: str | None
+    status: str
+    detail: str

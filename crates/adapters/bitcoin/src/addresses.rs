@@ -6,6 +6,7 @@ use synod_types::{ActorId, encode_fields};
 
 use crate::descriptor::Outputs;
 use crate::refusal::Refusal;
+use crate::revision;
 use crate::stored::{Consensus, Records as _};
 
 #[derive(Clone)]
@@ -27,12 +28,18 @@ pub fn of_owner(tx: &mut Tx<'_>, number: u32, descriptor: &str, owner: Owner) ->
     if let Some(place) = OWNED.find(tx, &(owner.0, number, owner.1)) {
         return Ok(at(tx, place));
     }
-    let count = COUNTS.find(tx, &owner.0).unwrap_or(0);
+    let counts_by_key = revision::is_second(tx);
+    let count = if counts_by_key { COUNTS_BY_KEY.find(tx, &(owner.0, number)) } else { COUNTS.find(tx, &owner.0) };
+    let count = count.unwrap_or(0);
     if count == ADDRESSES_PER_ACTOR_MAX {
         return Err(Refusal::TooManyAddresses);
     }
     let address = issue(tx, number, descriptor, Some(owner));
-    COUNTS.put(tx, &owner.0, &(count + 1));
+    if counts_by_key {
+        COUNTS_BY_KEY.put(tx, &(owner.0, number), &(count + 1));
+    } else {
+        COUNTS.put(tx, &owner.0, &(count + 1));
+    }
     OWNED.put(tx, &(owner.0, number, owner.1), &address.number);
     Ok(address)
 }
@@ -79,6 +86,15 @@ pub fn scripts(view: &impl Lookup, from: u32, count: usize) -> impl Iterator<Ite
     ADDRESSES.from(view, from, count).into_iter().map(|(_, address)| address.script)
 }
 
+pub fn clear(tx: &mut Tx<'_>) {
+    ADDRESSES.clear(tx);
+    PLACES.clear(tx);
+    VAULTS.clear(tx);
+    OWNED.clear(tx);
+    COUNTS_BY_KEY.clear(tx);
+    COUNTS.clear(tx);
+}
+
 encode_fields! {
     #[format(1u8)]
     Address { key, number, script: Consensus, merkle_root, owner }
@@ -91,7 +107,10 @@ static PLACES: Map<Vec<u8>, u32> = Map::from_static("bitcoin.addresses.scripts")
 static VAULTS: Map<u32, u32> = Map::from_static("bitcoin.addresses.vaults");
 static OWNED: Map<(ActorId, u32, [u8; 20]), u32> = Map::from_static("bitcoin.addresses.owned");
 
+static COUNTS_BY_KEY: Map<(ActorId, u32), u32> = Map::from_static("bitcoin.addresses.counts_by_key");
+
+/// The first revision counts across all keys.
 static COUNTS: Map<ActorId, u32> = Map::from_static("bitcoin.addresses.counts");
 
-/// The most deposit addresses of one actor. Each relay keeps all in memory, and the council has to search them.
+/// The most deposit addresses of one actor under one key. Each relay keeps all in memory, and the council has to search them.
 const ADDRESSES_PER_ACTOR_MAX: u32 = 100_000;

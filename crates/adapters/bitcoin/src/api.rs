@@ -6,22 +6,30 @@
 //! | `POST addresses` | `{"account"}` | [`DepositAddress`] |
 //! | `GET deposits?before=N`, `GET withdrawals?before=N` | | the latest 100 of [`Deposit`] or [`Withdrawal`] that the actor may read |
 //! | `POST reserves` | | [`Reserves`] |
+//! | `POST vault` | | [`VaultAddress`] |
+//! | `GET debts` | | up to 100 of [`Debt`] for each cause |
+//! | `GET settlements?before=N` | | for members, the latest 100 of [`Settlement`] |
 //! | `GET watched?from=N` | | [`Watched`] |
 //! | `POST headers` | 80 bytes for each | `{}` |
 //! | `POST proofs` | an encoded [`Proof`](crate::Proof) | `{}` |
 //! | `POST relay` | [`RelayReport`] | `{}` |
 #![expect(missing_docs, reason = "the names of most fields say what they are")]
 
+use bitcoin::Address;
+use bitcoin::address::NetworkUnchecked;
 use serde::{Deserialize, Serialize};
 use synod_crypto::sha256;
 use synod_types::Digest;
 
+use crate::descriptor::{Outputs, has_child_keys};
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "BitcoinStatus"))]
 pub struct Status {
-    /// `main` or `regtest`.
+    /// `main`, `signet`, `testnet4` or `regtest`.
     pub network: String,
     pub tip: Tip,
-    /// Oldest first.
+    /// Oldest first. A key appears again when a node with a new key has taken over a share of it, up to 16 times.
     pub keys: Vec<Key>,
     /// While a key is generated, the IDs of the organisations whose nodes it waits for.
     pub key_awaits: Option<Vec<String>>,
@@ -41,24 +49,37 @@ pub struct Status {
     pub alerts: Vec<String>,
     /// The height after which this actor's relay should begin to search.
     pub scanned: u32,
+    /// The height up to which this actor's relay has searched, by its last report. Earlier releases leave it out.
+    pub own_relay_height: Option<u32>,
+    /// The height up to which any relay has searched.
+    #[serde(default)]
+    pub best_relay_height: u32,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "BitcoinTip"))]
 pub struct Tip {
     pub height: u32,
     pub hash: String,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "BitcoinKey"))]
 pub struct Key {
+    /// Counts the keys from 0. Earlier releases leave it out.
+    pub number: Option<u32>,
     pub descriptor: String,
     /// Payments to it go to the reserve.
     pub vault_address: String,
     pub holders: usize,
     pub threshold: u16,
+    /// Whether the council can find it on Bitcoin.
+    #[serde(default)]
+    pub announced: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "BitcoinVault"))]
 pub struct Vault {
     pub outpoint: String,
     pub address: String,
@@ -68,6 +89,7 @@ pub struct Vault {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "BitcoinInFlight"))]
 pub struct InFlight {
     /// That of the version that is mined, or else of the latest.
     pub txid: String,
@@ -78,6 +100,7 @@ pub struct InFlight {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "BitcoinDepositAddress"))]
 pub struct DepositAddress {
     pub address: String,
     pub account: String,
@@ -90,13 +113,14 @@ pub struct DepositAddress {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "BitcoinDeposit"))]
 pub struct Deposit {
     pub number: u64,
     pub outpoint: String,
     /// `None` for a payment to the reserve.
     pub account: Option<String>,
     pub value: u64,
-    /// `confirming`, `waiting`, `sweeping`, `minting`, `minted`, `reserve`, `too_small`, `too_large`, `taken` or `refused`.
+    /// `confirming`, `waiting`, `sweeping`, `minting`, `minted`, `reserve`, `too_small`, `too_large`, `taken`, `refused` or `settled`.
     pub status: String,
     /// The status as a sentence.
     pub detail: String,
@@ -105,6 +129,7 @@ pub struct Deposit {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "BitcoinWithdrawal"))]
 pub struct Withdrawal {
     pub number: u64,
     /// The hash of the Ethereum transaction.
@@ -113,7 +138,7 @@ pub struct Withdrawal {
     /// `None` if the script has no address.
     pub address: Option<String>,
     pub amount: u64,
-    /// `waiting`, `paying`, `paid`, `returned` or `unbacked`.
+    /// `waiting`, `paying`, `paid`, `returned`, `unbacked`, `held` or `settled`.
     pub status: String,
     /// The status as a sentence.
     pub detail: String,
@@ -121,8 +146,44 @@ pub struct Withdrawal {
     pub paid: Option<u64>,
 }
 
+/// Where payments to the reserve go, under the newest key.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "BitcoinVaultAddress"))]
+pub struct VaultAddress {
+    pub vault_address: String,
+    pub descriptor: String,
+}
+
+/// Something that members can end with the action `settle_bitcoin`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "BitcoinDebt"))]
+pub struct Debt {
+    /// `mint`, `deposit`, `withdrawal`, `payout` or `payment`, then a colon and a number.
+    pub id: String,
+    pub amount: u64,
+    /// Only for the actor that has asked for the address, or has submitted the withdrawal.
+    pub account: Option<String>,
+    /// Why it is open.
+    pub detail: String,
+}
+
+/// An accepted action `settle_bitcoin`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "BitcoinSettlement"))]
+pub struct Settlement {
+    pub number: u64,
+    pub debt: String,
+    pub amount: u64,
+    pub to: Option<String>,
+    /// `waiting`, `closed`, `credited`, `paying`, `paid` or `refused`.
+    pub status: String,
+    /// The status as a sentence.
+    pub detail: String,
+}
+
 /// The vault and its debts, as of a block of Bitcoin.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "BitcoinReserves"))]
 pub struct Reserves {
     pub network: String,
     pub block: String,
@@ -148,16 +209,40 @@ pub struct Watched {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RelayReport {
-    /// Its bitcoind's estimate.
+    /// Its bitcoind's estimate, and at least the minimum of its mempool.
     pub fee_rate: Option<u64>,
     /// The height up to which it has searched.
     pub scanned: u32,
 }
 
-impl DepositAddress {
-    /// The digest in its receipt: SHA-256 of `synod bitcoin address v1 ADDRESS ACCOUNT`.
+impl VaultAddress {
+    /// The digest in its receipt: SHA-256 of `synod bitcoin vault v1 ADDRESS DESCRIPTOR`.
     pub fn claims(&self) -> Digest {
-        sha256(&[format!("synod bitcoin address v1 {} {}", self.address, self.account).as_bytes()])
+        sha256(&[format!("synod bitcoin vault v1 {} {}", self.vault_address, self.descriptor).as_bytes()])
+    }
+}
+
+impl DepositAddress {
+    /// Whether the descriptor has this address at this number. An address commits to all its keys, so its receipt then covers them.
+    pub fn follows_from_descriptor(&self) -> bool {
+        let Ok(outputs) = Outputs::parse(&self.descriptor) else { return false };
+        let Ok(address) = self.address.parse::<Address<NetworkUnchecked>>() else { return false };
+        let script = address.assume_checked().script_pubkey();
+        outputs.has_ranged_council() && outputs.derive(self.number).is_some_and(|output| output.script == script)
+    }
+
+    /// The digest in its receipt: SHA-256 of `synod bitcoin address v1 ADDRESS ACCOUNT`.
+    ///
+    /// An address does not commit to the extended key from which its internal key is derived. For such a descriptor, the text is
+    /// therefore `synod bitcoin address v2 ADDRESS ACCOUNT DESCRIPTOR`.
+    pub fn claims(&self) -> Digest {
+        let Self { address, account, descriptor, .. } = self;
+        let text = if has_child_keys(descriptor) {
+            format!("v2 {address} {account} {descriptor}")
+        } else {
+            format!("v1 {address} {account}")
+        };
+        sha256(&[b"synod bitcoin address ", text.as_bytes()])
     }
 }
 
@@ -169,6 +254,13 @@ impl Reserves {
         let fields = format!("{network} {block} {height} {time} {vault} {value} {spent_by} {supply} {unpaid}");
         sha256(&[b"synod bitcoin reserves v1 ", fields.as_bytes()])
     }
+}
+
+/// Whether an Ethereum account is in one case, or has the checksum of EIP-55. Tokens for a mistyped account would be lost.
+pub fn has_valid_checksum(account: &str) -> bool {
+    let digits = account.trim_start_matches("0x");
+    let is_mixed = digits != digits.to_lowercase() && digits != digits.to_uppercase();
+    !is_mixed || alloy_primitives::Address::parse_checksummed(format!("0x{digits}"), None).is_ok()
 }
 
 /// Satoshis as bitcoin, with all eight decimals.

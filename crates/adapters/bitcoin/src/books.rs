@@ -7,9 +7,9 @@ use synod_kv::{Lookup, Map, Tx};
 use synod_types::{ActorId, Time, encode_fields};
 
 use crate::addresses::Owner;
-use crate::keys;
 use crate::settings::Settings;
 use crate::stored::Records as _;
+use crate::{headers, keys};
 
 /// In satoshis. The vault has at least their sum, and the rest is its reserve.
 #[derive(Clone, Copy, Default)]
@@ -45,6 +45,19 @@ pub fn burn(tx: &mut Tx<'_>, amount: u64) -> bool {
     left.inspect(|&supply| DEBTS.put(tx, &(), &Debts { supply, unpaid: unpaid + amount })).is_some()
 }
 
+/// Takes back a mint that the token has refused.
+pub fn cancel_mint(tx: &mut Tx<'_>, amount: u64) {
+    let debts = debts(tx);
+    // A faulty token may have burnt what it never minted.
+    DEBTS.put(tx, &(), &Debts { supply: debts.supply.saturating_sub(amount), ..debts });
+}
+
+/// Turns a part of the reserve into an unpaid withdrawal.
+pub fn begin_payout(tx: &mut Tx<'_>, amount: u64) {
+    let debts = debts(tx);
+    DEBTS.put(tx, &(), &Debts { unpaid: debts.unpaid + amount, ..debts });
+}
+
 pub fn end_withdrawal(tx: &mut Tx<'_>, amount: u64) {
     let debts = debts(tx);
     DEBTS.put(tx, &(), &Debts { unpaid: debts.unpaid - amount, ..debts });
@@ -72,7 +85,7 @@ const fn hour(time: Time) -> u64 {
 pub struct Relay {
     pub at: Time,
     pub fee_rate: Option<u64>,
-    /// The height up to which it has searched. Only that relay uses it.
+    /// The height up to which it has searched.
     pub scanned: u32,
 }
 
@@ -84,14 +97,35 @@ pub fn relay(view: &impl Lookup, actor: ActorId) -> Option<Relay> {
     RELAYS.find(view, &actor)
 }
 
-/// The lower median of the recent estimates of the nodes' owners, within the members' bounds. A replacement mends a rate that is too low.
+/// The highest block that a relay has searched. Other actors count only if no owner of a node has a relay.
+pub fn searched(view: &impl Lookup) -> u32 {
+    // A relay sends a block's header before it searches the block.
+    let tip = headers::tip(view).height;
+    let height = |relay: Relay| Some(relay.scanned).filter(|scanned| *scanned <= tip);
+    let of_owners = keys::payers(view).into_iter().filter_map(|owner| height(relay(view, owner)?));
+    let of_all = || RELAYS.range(view, ..).flatten().filter_map(|(_, relay)| height(relay)).max();
+    of_owners.max().or_else(of_all).unwrap_or(0)
+}
+
+/// The [`estimate`] within the members' bounds. A replacement mends a rate that is too low.
 pub fn fee_rate(view: &impl Lookup, now: Time, settings: &Settings) -> u64 {
+    estimate(view, now).clamp(settings.fee_rate_min, settings.fee_rate_max)
+}
+
+/// The lower median of the recent estimates of the nodes' owners, or 0.
+pub fn estimate(view: &impl Lookup, now: Time) -> u64 {
     let relays = keys::payers(view).into_iter().filter_map(|owner| relay(view, owner));
     let mut rates: Vec<_> =
         relays.filter(|it| now.since(it.at) < ESTIMATE_AGE_MAX).filter_map(|it| it.fee_rate).collect();
     rates.sort_unstable();
     let median = rates.get(rates.len().saturating_sub(1) / 2).copied();
-    median.unwrap_or(0).clamp(settings.fee_rate_min, settings.fee_rate_max)
+    median.unwrap_or(0)
+}
+
+pub fn clear(tx: &mut Tx<'_>) {
+    DEBTS.clear(tx);
+    MOVED.clear(tx);
+    RELAYS.clear(tx);
 }
 
 encode_fields! {

@@ -2,7 +2,7 @@
 
 use bitcoin::block::Header;
 use synod_crypto::sha256;
-use synod_frost::Message;
+use synod_frost::{Message, Step};
 use synod_kv::{Map, Tx};
 use synod_types::codec::field::ListOf;
 use synod_types::{Digest, Seqno, encode_variants};
@@ -14,7 +14,7 @@ use crate::proof::Proof;
 use crate::refusal::Refusal;
 use crate::settings::Settings;
 use crate::stored::Consensus;
-use crate::{addresses, keys, repairs, status, transitions, withdrawals};
+use crate::{addresses, keys, repairs, revision, status, transitions, withdrawals};
 
 pub enum Call {
     /// Do what is due. The leader schedules it.
@@ -29,6 +29,7 @@ pub enum Call {
     },
     Address([u8; 20]),
     Reserves,
+    VaultAddress,
 }
 
 impl Call {
@@ -36,6 +37,15 @@ impl Call {
         let (now, actor) = (context.block.time, context.actor.id);
         match self {
             Self::Advance => transitions::advance(tx, now, id(context), settings),
+            // An earlier release cannot decode these calls.
+            Self::VaultAddress | Self::Message(Message { step: Step::Complaint, .. }) if !revision::is_second(tx) => {
+                return Err(Refusal::RequestNotValid);
+            }
+            Self::Message(message) if message.step == Step::Complaint => {
+                if keys::receive_complaint(tx, &message).is_err() {
+                    return Err(Refusal::MessageNotAwaited);
+                }
+            }
             Self::Message(message) => {
                 let records = [keys::receive, repairs::receive, transitions::receive];
                 if !records.into_iter().any(|receive| receive(tx, now, &message).is_ok()) {
@@ -46,11 +56,14 @@ impl Call {
             Self::Prove(proof) => transitions::prove(tx, settings, &proof)?,
             Self::Relay { fee_rate, scanned } => books::put_relay(tx, actor, &Relay { at: now, fee_rate, scanned }),
             Self::Address(account) => {
-                // A recovery may also have forgotten who has the next numbers.
-                let (number, key) = keys::newest(tx).filter(|(_, key)| key.is_held(tx)).ok_or(Refusal::KeyNotReady)?;
+                let (number, key) = keys::for_addresses(tx).ok_or(Refusal::KeyNotReady)?;
                 let address = addresses::of_owner(tx, number, &key.descriptor, (actor, account))?;
                 let address = status::address(tx, settings, &address);
                 return Ok(stated(tx, context, status::reply(&address).private(), address.claims()));
+            }
+            Self::VaultAddress => {
+                let address = status::vault_address(tx, settings).ok_or(Refusal::KeyNotReady)?;
+                return Ok(stated(tx, context, status::reply(&address), address.claims()));
             }
             Self::Reserves => {
                 withdrawals::take_burns(tx, now, settings);
@@ -84,5 +97,6 @@ encode_variants! {
         4 => Relay { fee_rate, scanned },
         5 => Address(account),
         6 => Reserves,
+        7 => VaultAddress,
     }
 }

@@ -7,20 +7,24 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_companion::reports::voters;
+use synod_bridge::{Probe, TOKEN_ADAPTER};
+use synod_companion::custody::CustodyQuery;
+use synod_companion::reports::{mandate, voters};
 use synod_companion::{
-    Action, AnswerRefused, Companion, CompanionKit, Event, Facts, Identity, OwnCall, Query, Rounds, Ticket,
+    Action, AnswerRefused, Companion, CompanionKit, Event, Facts, Identity, Objection, OwnCall, Rounds, Ticket,
 };
 use synod_frost::Fault;
-use synod_governance::Mode;
 use synod_governance::gate::{Holding, VaultKey};
+use synod_governance::{Mode, SettleBitcoin};
 use synod_kv::State;
-use synod_types::{AdapterId, Decode, DecodeError, Encode, NodeId, Time};
-use synod_worker::Reader;
+use synod_types::{ActorId, AdapterId, Decode, DecodeError, Encode, NodeId, Time};
 use synod_worker::voters::Voters;
+use synod_worker::{ActorFacts, ActorKind, Reader};
 
+use crate::refusal::Refusal;
+use crate::settings::{self, Settings};
 use crate::signer::{Duties, Signer, message_call};
-use crate::{NAME, settings};
+use crate::{NAME, settlements};
 
 /// The companion of the adapter.
 pub const COMPANIONS: CompanionKit = CompanionKit { name: NAME, start, answer };
@@ -73,8 +77,7 @@ impl Companion for Custodian {
             _ => {}
         }
         if self.rounds.begin(now) {
-            let query = Query { kit: NAME, bytes: facts.time.to_bytes().into(), is_quick: false };
-            self.actions.push_back(Action::Query(query));
+            self.actions.push_back(Action::Query(CustodyQuery::Duties(facts.time).into()));
         }
         Ok(())
     }
@@ -113,8 +116,8 @@ impl Custodian {
         let Ok(Some(entry)) = facts.tables.node(self.node) else { return VecDeque::new() };
         let Some(voters) = voters(facts.tables) else { return VecDeque::new() };
         let mut calls = Vec::new();
-        if facts.is_leader && voters != duties.voters {
-            calls.push(voters.to_call());
+        if facts.is_leader {
+            calls.extend(news_of_governance(facts, duties, &voters));
         }
         if facts.tables.mode().is_ok_and(Mode::is_cosigned) {
             calls.extend(self.sign(duties, &voters, facts.entropy));
@@ -146,8 +149,44 @@ impl Custodian {
     }
 }
 
-fn answer(_reader: &Reader, state: &State, query: &[u8]) -> Result<Vec<u8>, DecodeError> {
-    Ok(duties(state, Time::from_bytes(query)?).to_bytes())
+/// The call that tells the adapter what it does not know yet.
+fn news_of_governance(facts: &Facts<'_>, duties: &Duties, voters: &Voters) -> Option<Bytes> {
+    let has_other_voters = *voters != duties.voters;
+    if !facts.tables.mode().is_ok_and(Mode::has_mandates) {
+        return has_other_voters.then(|| voters.to_call());
+    }
+    let Ok(mandate) = mandate(facts.tables, duties.next_settlement) else { return None };
+    let has_conviction = duties.convictions != Some(mandate.convictions);
+    (has_other_voters || has_conviction || mandate.settlement.is_some()).then(|| mandate.to_call())
+}
+
+fn answer(reader: &Reader, state: &State, query: &[u8]) -> Result<Vec<u8>, DecodeError> {
+    Ok(match CustodyQuery::from_bytes(query)? {
+        CustodyQuery::Duties(now) => duties(state, now).to_bytes(),
+        CustodyQuery::Token(proposed) => Objection(probe_token(reader, state, &proposed).err()).to_bytes(),
+        CustodyQuery::Settlement(orders) => Objection(review_settlement(state, &orders).err()).to_bytes(),
+    })
+}
+
+/// Only a new token is probed, so that a broken one cannot prevent a pause.
+fn probe_token(reader: &Reader, state: &State, proposed: &[u8]) -> Result<(), String> {
+    if settings::is_empty(proposed) {
+        return Ok(());
+    }
+    let token = Settings::parse(proposed)?.token.id();
+    if settings::in_force(state).is_some_and(|old| old.token.id() == token) {
+        return Ok(());
+    }
+    let adapter = reader.find(TOKEN_ADAPTER).ok_or("the token needs the adapter evm, which this network lacks")?;
+    let (address, instance) = token;
+    let node = ActorFacts { id: ActorId::default(), kind: ActorKind::Participant };
+    let reply = reader.frontend_in(state, adapter).read(state, &node, &Probe { instance, address }.to_bytes());
+    if reply.status == 200 { Ok(()) } else { Err(String::from_utf8_lossy(&reply.body).into_owned()) }
+}
+
+fn review_settlement(state: &State, orders: &[SettleBitcoin]) -> Result<(), String> {
+    let settings = settings::in_force(state).ok_or_else(|| Refusal::CustodyNotConfigured.to_string())?;
+    settlements::review(state, &settings, orders).map_err(|refused| refused.to_string())
 }
 
 /// What `state` asks of holders at this time; `None` until members have configured custody.

@@ -1,5 +1,6 @@
 //! The council's way to the funds when the network has stopped. It needs only the descriptor.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use bitcoin::absolute::LockTime;
@@ -19,20 +20,19 @@ pub enum NoPsbt {
     /// Its number is higher, or it belongs to another key.
     #[error("coin {0} is not among the addresses that were searched")]
     CoinUnknown(OutPoint),
-    /// Nodes would not relay the transaction.
-    #[error("the coins are too many for one transaction")]
-    TooLarge,
     /// Nothing would be left.
     #[error("the coins do not cover the fee")]
     FeeTooHigh,
 }
 
-/// An unsigned transaction that pays all `coins` to `recipient`. It is valid once each of them has been unspent for a week.
+/// An unsigned transaction that pays `coins` to `recipient`. It is valid once each of them has been unspent for a week.
+///
+/// It leaves out coins that are worth less than their fee, and takes the largest ones if nodes would not relay all at once.
 ///
 /// Bitcoin Core can sign it, but would not set the sequence of the inputs itself.
 ///
 /// # Errors
-/// If a coin is not among the first `range` of the `outputs`, or nodes would not relay the result.
+/// If a coin is not among the first `range` of the `outputs`, or nothing would be left.
 pub fn psbt(
     outputs: &Outputs,
     range: u32,
@@ -40,6 +40,10 @@ pub fn psbt(
     recipient: ScriptBuf,
     fee_rate: u64,
 ) -> Result<Psbt, NoPsbt> {
+    let witness = outputs.derive(0).and_then(|first| first.descriptor.max_weight_to_satisfy().ok());
+    let input_weight =
+        TxIn::default().segwit_weight() + witness.filter(|_| !coins.is_empty()).ok_or(NoPsbt::NoCoins)?;
+    let coins = &worth_spending(coins, input_weight, fee_rate);
     let mut found: BTreeMap<_, _> = coins.values().map(|coin| (&coin.script_pubkey, None)).collect();
     let mut derived = (0..range).map_while(|number| outputs.derive(number));
     while let Some(output) = found.values().any(Option::is_none).then(|| derived.next()).flatten() {
@@ -56,12 +60,7 @@ pub fn psbt(
         coins.keys().map(|it| TxIn { previous_output: *it, sequence: COUNCIL_DELAY, ..TxIn::default() }).collect();
     let output = vec![spend::output(recipient, 0)];
     let mut transaction = Transaction { version: Version::TWO, lock_time: LockTime::ZERO, input, output };
-    let witness = descriptors.first().and_then(|it| it.max_weight_to_satisfy().ok()).ok_or(NoPsbt::NoCoins)?;
-    // Witnesses add a marker of two bytes, and a count for each input.
-    let weight = transaction.weight() + (witness + Weight::from_wu(1)) * coins.len() as u64 + Weight::from_wu(2);
-    if weight > Transaction::MAX_STANDARD_WEIGHT {
-        return Err(NoPsbt::TooLarge);
-    }
+    let weight = OVERHEAD + input_weight * coins.len() as u64;
     let total = coins.values().fold(0, |sum: u64, coin| sum.saturating_add(coin.value.to_sat()));
     let value = total.checked_sub(weight.to_vbytes_ceil().saturating_mul(fee_rate)).filter(|value| *value >= DUST);
     transaction.output[0].value = Amount::from_sat(value.ok_or(NoPsbt::FeeTooHigh)?);
@@ -73,3 +72,14 @@ pub fn psbt(
     }
     Ok(psbt)
 }
+
+fn worth_spending(coins: &BTreeMap<OutPoint, TxOut>, input_weight: Weight, fee_rate: u64) -> BTreeMap<OutPoint, TxOut> {
+    let fee = input_weight.to_vbytes_ceil().saturating_mul(fee_rate);
+    let mut largest: Vec<_> = coins.clone().into_iter().filter(|(_, coin)| coin.value.to_sat() > fee).collect();
+    largest.sort_by_key(|(_, coin)| Reverse(coin.value));
+    largest.truncate(((Transaction::MAX_STANDARD_WEIGHT - OVERHEAD) / input_weight) as usize);
+    largest.into_iter().collect()
+}
+
+/// The weight without inputs: twelve bytes of version, counts and lock time, the largest standard output, and the marker of witnesses.
+const OVERHEAD: Weight = Weight::from_wu(4 * (12 + 43) + 2);

@@ -5,6 +5,7 @@ use bitcoin::{OutPoint, Transaction, Txid};
 use synod_kv::{Lookup, Map, Tx};
 use synod_types::{ActorId, Time, encode_fields, encode_variants};
 
+use crate::addresses::Owner;
 use crate::settings::Settings;
 use crate::stored::{Consensus, Records as _};
 use crate::{addresses, headers, mined};
@@ -23,15 +24,11 @@ pub struct Deposit {
 #[derive(Clone, PartialEq, Eq)]
 pub enum State {
     /// Not yet in the vault.
-    Open {
-        deferred_until: Time,
-    },
+    Open { deferred_until: Time },
+    /// Neither in the vault nor in the queue: see [`crate::stranded`].
     TooSmall,
     /// `mint` is `None` for a payment to the reserve.
-    Swept {
-        txid: Txid,
-        mint: Option<u64>,
-    },
+    Swept { txid: Txid, mint: Option<u64> },
     /// It is the vault, or was.
     Vault,
 }
@@ -49,7 +46,26 @@ impl Deposit {
     }
 
     pub fn is_for_reserve(&self, view: &impl Lookup) -> bool {
-        addresses::at(view, self.address).owner.is_none()
+        self.owner(view).is_none()
+    }
+
+    /// Who gets its tokens.
+    pub fn owner(&self, view: &impl Lookup) -> Option<Owner> {
+        addresses::at(view, self.address).owner.filter(|_| !self.is_settled(view))
+    }
+
+    /// Whether members have ended its owner's claim.
+    pub fn is_settled(&self, view: &impl Lookup) -> bool {
+        SETTLED.has(view, &serialize(&self.outpoint))
+    }
+
+    pub const fn is_outside_vault(&self) -> bool {
+        matches!(self.state, State::Open { .. } | State::TooSmall)
+    }
+
+    /// Whether the council can spend it, or can within a day.
+    pub fn is_aged(&self, view: &impl Lookup, now: Time) -> bool {
+        mined::age(view, now, self.outpoint.txid) >= 6 * 24 * 3_600
     }
 
     fn place_in_queue(&self, view: &impl Lookup, number: u64) -> Option<(u8, u64, u64)> {
@@ -101,8 +117,28 @@ pub fn end_deferrals(tx: &mut Tx<'_>) {
     }
 }
 
+/// The numbers of the first deposits of accounts that have been deferred.
+pub fn deferred(view: &impl Lookup, count: usize) -> Vec<u64> {
+    QUEUE.from(view, (1, 1, 0), count).into_iter().map(|((.., number), _)| number).collect()
+}
+
+/// Takes a deposit off the queue, and makes it the reserve's.
+pub fn disown(tx: &mut Tx<'_>, number: u64) {
+    // Its place in the queue depends on its owner.
+    set_state(tx, number, State::TooSmall);
+    SETTLED.put(tx, &serialize(&at(tx, number).outpoint), &true);
+}
+
+pub fn count(view: &impl Lookup) -> u64 {
+    DEPOSITS.last(view).map_or(0, |(number, _)| number + 1)
+}
+
+pub fn from(view: &impl Lookup, first: u64, count: usize) -> Vec<(u64, Deposit)> {
+    DEPOSITS.from(view, first, count)
+}
+
 pub fn add(tx: &mut Tx<'_>, deposit: &Deposit) {
-    let number = DEPOSITS.last(tx).map_or(0, |(number, _)| number + 1);
+    let number = count(tx);
     NUMBERS.put(tx, &serialize(&deposit.outpoint), &number);
     put(tx, number, deposit);
     if deposit.state != State::Vault {
@@ -147,6 +183,14 @@ pub fn readable(view: &impl Lookup, actor: ActorId, before: u64, count: usize) -
     numbers
 }
 
+pub fn clear(tx: &mut Tx<'_>) {
+    DEPOSITS.clear(tx);
+    NUMBERS.clear(tx);
+    SETTLED.clear(tx);
+    QUEUE.clear(tx);
+    READERS.clear(tx);
+}
+
 encode_fields! {
     #[format(1u8)]
     Deposit { outpoint: Consensus, address, value, confirmations_min, state }
@@ -161,6 +205,7 @@ static DEPOSITS: Map<u64, Deposit> = Map::from_static("bitcoin.deposits");
 
 /// By outpoint.
 static NUMBERS: Map<Vec<u8>, u64> = Map::from_static("bitcoin.deposits.numbers");
+static SETTLED: Map<Vec<u8>, bool> = Map::from_static("bitcoin.deposits.settled");
 
 /// The open ones, by group, end of the deferral, and number.
 static QUEUE: Map<(u8, u64, u64), bool> = Map::from_static("bitcoin.deposits.queue");

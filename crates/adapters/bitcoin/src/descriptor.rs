@@ -2,22 +2,29 @@
 //!
 //! P is the holders' key. The others are the council's, and count only after a week. Number 0 is the vault, and each account has a higher one.
 //! So the descriptor alone finds all funds, even if the ledger is lost.
+//!
+//! Hardware wallets accept only extended keys (BIP 388). If the council's keys end in `/<0;1>/*`, P is therefore an extended key
+//! too, with a fixed chain code. All outputs are on the first of the two paths, so the descriptor names only that one.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::sync::LazyLock;
 
-use bitcoin::hashes::Hash as _;
+use bitcoin::bip32::{ChildNumber, Fingerprint, Xpub};
+use bitcoin::hashes::{Hash as _, sha256};
 use bitcoin::hex::DisplayHex as _;
-use bitcoin::secp256k1::{Secp256k1, VerifyOnly};
-use bitcoin::{Network, ScriptBuf, Sequence};
+use bitcoin::secp256k1::{Parity, Secp256k1, VerifyOnly, XOnlyPublicKey};
+use bitcoin::{Network, NetworkKind, ScriptBuf, Sequence};
 use miniscript::descriptor::{DescriptorPublicKey, Wildcard};
 use miniscript::{DefiniteDescriptorKey, Descriptor};
 use serde::Deserialize;
+use synod_crypto::remembered;
 
 /// How long an output is locked against the council: 1,182 units of 512 seconds, which is a week (BIP 68).
 pub const COUNCIL_DELAY: Sequence = Sequence(1 << 22 | 1_182);
 
 /// The descriptor of one key.
+#[derive(Clone)]
 pub struct Outputs(Descriptor<DescriptorPublicKey>);
 
 /// The output with one number.
@@ -35,6 +42,10 @@ impl Outputs {
     /// # Errors
     /// If it is malformed, or has another form. The message contains nothing of `text`, which might have a private key.
     pub fn parse(text: &str) -> Result<Self, &'static str> {
+        remembered::pure("parse a descriptor", &[text.as_bytes()], || Self::parse_and_derive(text))
+    }
+
+    fn parse_and_derive(text: &str) -> Result<Self, &'static str> {
         let descriptor: Descriptor<DescriptorPublicKey> = text
             .parse()
             .map_err(|_| "the descriptor is malformed, has a private key, or does not match its checksum")?;
@@ -50,6 +61,99 @@ impl Outputs {
         let merkle_root = taproot.spend_info().merkle_root()?.to_byte_array();
         Some(Output { script: taproot.script_pubkey(), merkle_root, descriptor })
     }
+
+    /// Whether each key of the council is an extended one with a wildcard. A fixed key could match one address, and hide the others.
+    pub fn has_ranged_council(&self) -> bool {
+        let Descriptor::Tr(taproot) = &self.0 else { return false };
+        taproot.leaves().all(|leaf| leaf.miniscript().iter_pk().all(|key| key.has_wildcard()))
+    }
+
+    /// The script that [announcements](crate::announcement) pay to. Only the council can spend from it.
+    ///
+    /// # Panics
+    /// Never: the council's part was parsed before.
+    pub fn beacon(&self) -> ScriptBuf {
+        let outputs = Self::of(UNSPENDABLE_KEY, &self.council()).expect("the council's part is valid");
+        outputs.derive(0).expect("parsing has derived it").script
+    }
+
+    /// The template and the keys that a hardware wallet registers (BIP 388), if the descriptor has that form.
+    pub fn wallet_policy(&self) -> Option<(String, Vec<String>)> {
+        let mut template = String::new();
+        let mut keys = Vec::new();
+        let text = format!("{:#}", self.0);
+        for part in text.split_inclusive(['(', ',', ')']) {
+            match part.split_once(FIRST_PATH) {
+                Some((key, separator)) => {
+                    template += &format!("@{}/**{separator}", keys.len());
+                    keys.push(key.to_owned());
+                }
+                None => template += part,
+            }
+        }
+        has_child_keys(&text).then_some((template, keys))
+    }
+
+    /// The descriptors with this council and another key of the holders, in both forms. None if `key` is not a point.
+    pub(crate) fn with_key(&self, key: [u8; 32]) -> Vec<Self> {
+        let council = self.council();
+        [Self::of(&key.to_lower_hex_string(), &council), Self::extended(key, &council)].into_iter().flatten().collect()
+    }
+
+    fn of(key: &str, council: &str) -> Result<Self, &'static str> {
+        Self::parse(&format!("tr({key},{})", council.replace(BOTH_PATHS, FIRST_PATH)))
+    }
+
+    fn extended(key: [u8; 32], council: &str) -> Result<Self, &'static str> {
+        let network = Self::of(UNSPENDABLE_KEY, council)?.network();
+        let key = extended_key(key, network).ok_or("the holders' key is not a point of the curve")?;
+        Self::of(&format!("{key}{FIRST_PATH}"), council)
+    }
+
+    /// Whether its extended keys are for the main network, or for tests.
+    pub fn network(&self) -> NetworkKind {
+        let is_main = |key| matches!(key, DescriptorPublicKey::XPub(key) if key.xkey.network.is_mainnet());
+        if self.0.iter_pk().any(is_main) { NetworkKind::Main } else { NetworkKind::Test }
+    }
+
+    /// The council's part.
+    fn council(&self) -> String {
+        let text = format!("{:#}", self.0);
+        let tree = text.split_once(',').and_then(|(_, rest)| rest.strip_suffix(')'));
+        tree.expect("parsing has found a script tree").to_owned()
+    }
+}
+
+/// With its checksum.
+impl fmt::Display for Outputs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// Whether each output of this descriptor has its own child of the holders' key.
+pub(crate) fn has_child_keys(descriptor: &str) -> bool {
+    descriptor.split_once(',').is_some_and(|(key, _)| key.ends_with(FIRST_PATH))
+}
+
+/// What the output with this number adds to the holders' `key`, in a descriptor that [has child keys](has_child_keys).
+pub(crate) fn child_offset(key: [u8; 32], number: u32) -> Option<[u8; 32]> {
+    let root = extended_key(key, NetworkKind::Main)?;
+    let path = ChildNumber::Normal { index: 0 };
+    let (first, _) = root.ckd_pub_tweak(path).ok()?;
+    let (second, _) = root.ckd_pub(&CURVE, path).ok()?.ckd_pub_tweak(number.into()).ok()?;
+    Some(first.add_tweak(&second.into()).ok()?.secret_bytes())
+}
+
+fn extended_key(key: [u8; 32], network: NetworkKind) -> Option<Xpub> {
+    Some(Xpub {
+        network,
+        depth: 0,
+        parent_fingerprint: Fingerprint::default(),
+        child_number: ChildNumber::Normal { index: 0 },
+        public_key: XOnlyPublicKey::from_slice(&key).ok()?.public_key(Parity::Even),
+        chain_code: sha256::Hash::hash(b"synod bitcoin chain code v1").to_byte_array().into(),
+    })
 }
 
 static CURVE: LazyLock<Secp256k1<VerifyOnly>> = LazyLock::new(Secp256k1::verification_only);
@@ -72,9 +176,14 @@ impl Council {
         }
         let mut seen = BTreeSet::new();
         for (number, key) in (1..).zip(self.keys()) {
-            let flaw = match key.parse() {
+            let flaw = match key.replace(BOTH_PATHS, FIRST_PATH).parse() {
                 Ok(DescriptorPublicKey::XPub(key)) if key.xkey.network != network.into() => "is for another network",
                 Ok(DescriptorPublicKey::XPub(key)) if !seen.insert(key.xkey.public_key) => "is listed twice",
+                Ok(DescriptorPublicKey::XPub(parsed))
+                    if self.is_wallet_policy() && !(key.ends_with(BOTH_PATHS) && parsed.derivation_path.len() == 1) =>
+                {
+                    "must have only /<0;1>/* after its extended key, as must all keys if one has that path"
+                }
                 Ok(DescriptorPublicKey::XPub(key))
                     if key.wildcard == Wildcard::Unhardened
                         && key.derivation_path.into_iter().all(|step| step.is_normal()) =>
@@ -86,9 +195,17 @@ impl Council {
             };
             return Err(format!("key {number} of the council {flaw}"));
         }
-        // Any valid key of the holders gives the same result.
-        let generator = bitcoin::secp256k1::constants::GENERATOR_X;
-        descriptor(generator, &self.script()).map(drop).map_err(Into::into)
+        self.outputs().map(drop).map_err(Into::into)
+    }
+
+    /// A descriptor with this council, and without holders.
+    pub(crate) fn outputs(&self) -> Result<Outputs, &'static str> {
+        Outputs::of(UNSPENDABLE_KEY, &self.script())
+    }
+
+    /// Whether the keys have the form of BIP 388.
+    pub(crate) fn is_wallet_policy(&self) -> bool {
+        self.keys().any(|key| key.ends_with(BOTH_PATHS))
     }
 
     /// The council's part of a descriptor.
@@ -98,14 +215,28 @@ impl Council {
     }
 
     fn keys(&self) -> impl Iterator<Item = String> {
-        self.keys.iter().map(|key| if key.contains('*') { key.trim().to_owned() } else { format!("{}/*", key.trim()) })
+        self.keys.iter().map(|key| {
+            if key.contains('*') { key.trim().replace("/**", BOTH_PATHS) } else { format!("{}/*", key.trim()) }
+        })
     }
 }
 
 /// The descriptor with its checksum.
 pub(crate) fn descriptor(key: [u8; 32], council: &str) -> Result<String, &'static str> {
-    Outputs::parse(&format!("tr({},{council})", key.as_hex())).map(|outputs| outputs.0.to_string())
+    let outputs = if council.contains(BOTH_PATHS) {
+        Outputs::extended(key, council)?
+    } else {
+        Outputs::of(&key.to_lower_hex_string(), council)?
+    };
+    Ok(outputs.to_string())
 }
+
+/// The paths for receiving and for change (BIP 389).
+const BOTH_PATHS: &str = "/<0;1>/*";
+const FIRST_PATH: &str = "/0/*";
+
+/// The point H of BIP 341, whose private key is unknown.
+const UNSPENDABLE_KEY: &str = "50929b74c1a04954b78b4b6035e97a5e078a5a0f28ec96d547bfee9ace803ac0";
 
 /// The most keys of a council. Each address derives all of them.
 const COUNCIL_KEYS_MAX: usize = 20;

@@ -5,7 +5,7 @@ use serde::Deserialize;
 use synod_kv::{State, Tx};
 use synod_types::{Decode, Digest, Encode, Time};
 use synod_worker::voters::Voters;
-use synod_worker::{ActorFacts, Due, Frontend, Method, Plan, Reply, Request, Then};
+use synod_worker::{ActorFacts, ActorKind, Due, Frontend, Method, Plan, Reply, Request, Then};
 
 use crate::api::{RelayReport, Watched};
 use crate::call::Call;
@@ -14,7 +14,7 @@ use crate::proof::Proof;
 use crate::query::Query;
 use crate::refusal::Refusal;
 use crate::settings::{self, parse_account};
-use crate::{addresses, deposits, keys, status, transitions, vault, withdrawals};
+use crate::{addresses, deposits, keys, status, stranded, trail, transitions, withdrawals};
 
 pub struct CustodyFrontend;
 
@@ -48,7 +48,8 @@ impl Frontend for CustodyFrontend {
             }
             Ok(Query::Watched { from }) => {
                 let waiting = deposits::waiting(state, WATCHED_MAX).into_iter().map(|(_, deposit)| deposit.outpoint);
-                let outpoints = vault::vault(state).map(|vault| vault.outpoint).into_iter().chain(waiting);
+                let outpoints =
+                    trail::watched(state).into_iter().chain(waiting).chain(stranded::watched(state, WATCHED_MAX));
                 status::reply(&Watched {
                     scripts: addresses::scripts(state, from, WATCHED_MAX)
                         .map(|script| script.to_hex_string())
@@ -56,17 +57,25 @@ impl Frontend for CustodyFrontend {
                     outpoints: outpoints.map(|outpoint| outpoint.to_string()).collect(),
                 })
             }
+            Ok(Query::Debts) => status::reply(&status::debts(state, &settings, actor, LISTED_MAX)),
+            Ok(Query::Settlements { before }) => {
+                let count = if actor.kind == ActorKind::Member { LISTED_MAX } else { 0 };
+                status::reply(&status::settlements(state, before, count))
+            }
             Err(_) => Refusal::RequestNotValid.reply(),
         }
     }
 
     /// The organisations take turns, so that one at its quota stops nothing.
     fn due(&self, state: &State, now: Time) -> Vec<Due> {
-        let (payers, mut trial) = (keys::payers(state), Tx::new(state));
-        let Some(settings) = settings::in_force(state).filter(|_| !payers.is_empty()) else { return Vec::new() };
-        transitions::advance(&mut trial, now, Digest([0; 32]), &settings);
-        let actor = payers[now.seconds() as usize % payers.len()];
-        Vec::from_iter(trial.has_written().then(|| Due { actor, call: Call::Advance.to_bytes().into() }))
+        let payers = keys::payers(state);
+        let Some(&actor) = payers.get(now.seconds() as usize % payers.len().max(1)) else { return Vec::new() };
+        let mut trial = Tx::new(state);
+        if let Some(settings) = settings::in_force(state) {
+            transitions::advance(&mut trial, now, Digest([0; 32]), &settings);
+        }
+        let is_due = trial.has_written() || settings::are_postponed(state);
+        Vec::from_iter(is_due.then(|| Due { actor, call: Call::Advance.to_bytes().into() }))
     }
 
     fn takes_long(&self, _query: &[u8]) -> bool {
@@ -83,6 +92,8 @@ fn query(&Request { path, query, now, .. }: &Request<'_>) -> Result<Query, Refus
         "status" if query.is_empty() => Some(Query::Status(now)),
         "deposits" => number("before=", u64::MAX).map(|before| Query::Deposits { now, before }),
         "withdrawals" => number("before=", u64::MAX).map(|before| Query::Withdrawals { before }),
+        "debts" if query.is_empty() => Some(Query::Debts),
+        "settlements" => number("before=", u64::MAX).map(|before| Query::Settlements { before }),
         "watched" => number("from=", 0).and_then(|from| from.try_into().ok()).map(|from| Query::Watched { from }),
         _ => None,
     };
@@ -104,6 +115,7 @@ fn call(&Request { path, query, body, .. }: &Request<'_>) -> Result<Call, Refusa
             Err(_) => None,
         },
         "reserves" => Some(Call::Reserves),
+        "vault" => Some(Call::VaultAddress),
         "headers" if body.len() <= 80 * HEADERS_PER_REQUEST_MAX => {
             body.chunks(80).map(|header| deserialize(header).ok()).collect::<Option<_>>().map(Call::Headers)
         }
@@ -119,7 +131,7 @@ fn call(&Request { path, query, body, .. }: &Request<'_>) -> Result<Call, Refusa
 /// The most deposits or withdrawals in one response.
 const LISTED_MAX: usize = 100;
 
-/// The most scripts, and the most outpoints, in one response to a relay: less than a megabyte.
+/// The most scripts, and the most outpoints of each kind, in one response to a relay: less than two megabytes.
 const WATCHED_MAX: usize = 5_000;
 
 /// The largest request, in bytes. Without witnesses, the two transactions of a proof have at most a million together.

@@ -25,14 +25,8 @@ pub struct Block {
 
 /// Begins at a checkpoint. It may change only while no header follows it.
 pub fn begin(tx: &mut Tx<'_>, network: Network, height: u32, header: Header) -> Result<(), String> {
-    let (hash, limit) = (header.block_hash(), Params::new(network).max_attainable_target);
-    if !height.is_multiple_of(PERIOD) || height > CHECKPOINT_HEIGHT_MAX {
-        return Err(format!("the checkpoint's height must be a multiple of {PERIOD}, and a height of Bitcoin"));
-    }
-    let is_regtest = header.bits == Params::REGTEST.max_attainable_target.to_compact_lossy();
-    if header.target() > limit || !header.target().is_met_by(hash) || is_regtest != (network == Network::Regtest) {
-        return Err("the checkpoint's header is not one of this network".into());
-    }
+    check_checkpoint(network, height, &header)?;
+    let hash = header.block_hash();
     match BEST.from(tx, 0, 2)[..] {
         [first, ..] if first == (height, hash.to_byte_array()) => return Ok(()),
         [_, _] => return Err("the network and the checkpoint cannot change once a relay has sent headers".into()),
@@ -47,6 +41,18 @@ pub fn begin(tx: &mut Tx<'_>, network: Network, height: u32, header: Header) -> 
     Ok(())
 }
 
+pub fn check_checkpoint(network: Network, height: u32, header: &Header) -> Result<(), String> {
+    let (hash, limit) = (header.block_hash(), Params::new(network).max_attainable_target);
+    if !height.is_multiple_of(PERIOD) || height > CHECKPOINT_HEIGHT_MAX {
+        return Err(format!("the checkpoint's height must be a multiple of {PERIOD}, and a height of Bitcoin"));
+    }
+    let is_regtest = header.bits == Params::REGTEST.max_attainable_target.to_compact_lossy();
+    if header.target() > limit || !header.target().is_met_by(hash) || is_regtest != (network == Network::Regtest) {
+        return Err("the checkpoint's header is not one of this network".into());
+    }
+    Ok(())
+}
+
 /// Adds a header, unless it is known.
 pub fn add(tx: &mut Tx<'_>, now: Time, network: Network, header: Header) -> Result<(), Refusal> {
     let hash = header.block_hash();
@@ -55,24 +61,44 @@ pub fn add(tx: &mut Tx<'_>, now: Time, network: Network, header: Header) -> Resu
     }
     let parent = block(tx, header.prev_blockhash).ok_or(Refusal::ParentUnknown)?;
     let height = parent.height + 1;
-    let (bits, period_began) = match height % PERIOD {
-        0 => (next_bits(network, parent.period_began, &parent.header), header.time),
-        _ => (parent.header.bits, parent.period_began),
-    };
+    let begins_period = height.is_multiple_of(PERIOD);
+    let period_began = if begins_period { header.time } else { parent.period_began };
+    let period_bits = PERIOD_BITS.find(tx, header.prev_blockhash.as_ref());
+    let period_bits = period_bits.map_or(parent.header.bits, CompactTarget::from_consensus);
+    let bits = required_bits(network, &parent, period_bits, header.time);
+    let warps_time = network == Network::Testnet4
+        && begins_period
+        && header.time < parent.header.time.saturating_sub(TIME_WARP_SECONDS_MAX);
     if height + FORK_DEPTH_MAX <= tip(tx).height {
         Err(Refusal::ForkTooDeep)
     } else if header.bits != bits {
         Err(Refusal::WrongTarget)
     } else if !header.target().is_met_by(hash) {
         Err(Refusal::TooLittleWork)
-    } else if median_time(tx, parent).is_some_and(|median| header.time <= median) {
+    } else if warps_time || median_time(tx, parent).is_some_and(|median| header.time <= median) {
         Err(Refusal::HeaderTooOld)
     } else if u64::from(header.time) > now.seconds() + FUTURE_SECONDS_MAX {
         Err(Refusal::HeaderTooNew)
     } else {
         let work = (Work::from_be_bytes(parent.work) + header.work()).to_be_bytes();
         insert(tx, Block { header, height, work, period_began });
+        if !begins_period && bits != period_bits {
+            PERIOD_BITS.put(tx, hash.as_ref(), &period_bits.to_consensus());
+        }
         Ok(())
+    }
+}
+
+/// The target of a block with this `time` after `parent`, whose period has the target `period_bits`.
+///
+/// On testnet4, a block after a long gap has the easiest target, which does not count for the next period (BIP 94).
+fn required_bits(network: Network, parent: &Block, period_bits: CompactTarget, time: u32) -> CompactTarget {
+    if (parent.height + 1).is_multiple_of(PERIOD) {
+        next_bits(network, parent.period_began, &Header { bits: period_bits, ..parent.header })
+    } else if network == Network::Testnet4 && time.saturating_sub(parent.header.time) > EASY_BLOCK_GAP_SECONDS {
+        Params::TESTNET4.max_attainable_target.to_compact_lossy()
+    } else {
+        period_bits
     }
 }
 
@@ -112,6 +138,12 @@ pub fn is_stale(view: &impl Lookup, now: Time) -> bool {
     now.seconds() > u64::from(tip(view).header.time) + TIP_AGE_SECONDS_MAX
 }
 
+pub fn clear(tx: &mut Tx<'_>) {
+    BLOCKS.clear(tx);
+    BEST.clear(tx);
+    PERIOD_BITS.clear(tx);
+}
+
 /// Of chains with equal work, the first one stays.
 fn insert(tx: &mut Tx<'_>, new: Block) {
     let old = tip(tx);
@@ -147,6 +179,15 @@ static BLOCKS: Map<[u8; 32], Block> = Map::from_static("bitcoin.blocks");
 /// The hashes of the best chain, by height.
 static BEST: Map<u32, [u8; 32]> = Map::from_static("bitcoin.best");
 
+/// The target of its period, by the hash of each block of testnet4 that has an easier one.
+static PERIOD_BITS: Map<[u8; 32], u32> = Map::from_static("bitcoin.blocks.period_bits");
+
+/// The gap after which a block of testnet4 has the easiest target.
+const EASY_BLOCK_GAP_SECONDS: u32 = 20 * 60;
+
+/// How far the first block of a period of testnet4 may be behind its parent, in seconds (BIP 94).
+const TIME_WARP_SECONDS_MAX: u32 = 600;
+
 /// The blocks between two changes of the target.
 const PERIOD: u32 = 2_016;
 
@@ -171,6 +212,25 @@ mod tests {
     use synod_kv::State;
 
     use super::*;
+
+    #[test]
+    fn only_testnet4_has_easy_blocks_and_they_do_not_last() {
+        const EASY: u32 = 0x1d00_ffff;
+        const HARD: u32 = 0x1a04_0000;
+        const WEEK: u32 = 7 * 24 * 3_600;
+        for (network, height, gap, expected) in [
+            (Network::Testnet4, 7, 1_200, HARD),
+            (Network::Testnet4, 7, 1_201, EASY),
+            (Network::Testnet4, 2_015, 1_201, 0x1a02_0000),
+            (Network::Signet, 7, 1_201, HARD),
+            (Network::Bitcoin, 7, 1_201, HARD),
+        ] {
+            let header = Header { time: WEEK, ..genesis_block(Network::Testnet4).header };
+            let parent = Block { header, height, work: [0; 32], period_began: 0 };
+            let bits = required_bits(network, &parent, CompactTarget::from_consensus(HARD), WEEK + gap);
+            assert_eq!(bits.to_consensus(), expected, "{network}, {height}, {gap}");
+        }
+    }
 
     #[test]
     fn a_shorter_chain_with_more_work_wins() {

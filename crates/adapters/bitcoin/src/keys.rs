@@ -1,4 +1,5 @@
-//! The keys of the vault. Other voters or another council get a new key, because dealing the old one again would revoke no share.
+//! The keys of the vault. Other organisations or another council get a new key, because dealing the old one again would revoke no share.
+//! [`crate::rotation`] has the other causes.
 
 use std::time::Duration;
 
@@ -8,10 +9,11 @@ use synod_types::codec::field::Text;
 use synod_types::{ActorId, Digest, Time, encode_fields};
 use synod_worker::voters::Voters;
 
-use crate::addresses;
-use crate::descriptor::descriptor;
+use crate::descriptor::{Outputs, descriptor, has_child_keys};
 use crate::settings::Settings;
+use crate::spend::Spend;
 use crate::stored::Records as _;
+use crate::{addresses, revision, rotation};
 
 /// A key that all its holders have used once.
 pub struct Key {
@@ -27,6 +29,24 @@ impl Key {
     pub fn is_held(&self, view: &impl Lookup) -> bool {
         let left = voters(view).0.into_iter().filter(|(_, key)| self.ceremony.holders().contains(key));
         left.count() >= self.ceremony.threshold().into()
+    }
+
+    pub fn public_key(&self) -> [u8; 32] {
+        self.ceremony.public_key().expect("its ceremony has ended")
+    }
+
+    pub fn outputs(&self) -> Outputs {
+        Outputs::parse(&self.descriptor).expect("the descriptor was checked")
+    }
+
+    /// Whether repairs can give each of these `voters` the share of its organisation, and no other organisation has one.
+    fn can_pass_to(&self, view: &impl Lookup, voters: &Voters) -> bool {
+        let has_own_share_or_none = |(owner, node): &(ActorId, [u8; 65])| {
+            let own = self.voters.0.iter().position(|(dealt_to, _)| dealt_to == owner);
+            let held = self.ceremony.holders().iter().position(|holder| holder == node);
+            own.is_some() && (held.is_none() || held == own)
+        };
+        voters.0.len() == self.voters.0.len() && voters.0.iter().all(has_own_share_or_none) && self.is_held(view)
     }
 }
 
@@ -60,6 +80,34 @@ pub fn newest(view: &impl Lookup) -> Option<(u32, Key)> {
     KEYS.last(view)
 }
 
+/// The key for new deposit addresses, and its number, if it can sign.
+pub fn for_addresses(view: &impl Lookup) -> Option<(u32, Key)> {
+    let (newest, _) = addresses::of_newest_vault(view)?;
+    let number = if revision::is_second(view) { rotation::key_for_addresses(view) } else { newest };
+    // A recovery may also have forgotten who has the next numbers.
+    Some((number, key(view, number))).filter(|(_, key)| key.is_held(view))
+}
+
+/// For each input, the number of its address if that uses a child of its key.
+pub fn children(view: &impl Lookup, spend: &Spend) -> Vec<Option<u32>> {
+    let mut parents = spend.keys();
+    parents.retain(|number| has_child_keys(&key(view, *number).descriptor));
+    let mut children = Vec::new();
+    for coin in &spend.inputs {
+        let place = addresses::find(view, &coin.output.script_pubkey).filter(|_| parents.contains(&coin.key));
+        children.push(place.map(|place| addresses::at(view, place).number));
+    }
+    children
+}
+
+/// Has the voters generate another key. A thief may also know a share of the key in the making.
+pub fn replace_newest(tx: &mut Tx<'_>) {
+    end_generation(tx);
+    if let Some((newest, _)) = addresses::of_newest_vault(tx) {
+        rotation::distrust(tx, newest);
+    }
+}
+
 pub fn key(view: &impl Lookup, number: u32) -> Key {
     KEYS.find(view, &number).expect("records name only keys that exist")
 }
@@ -77,9 +125,14 @@ pub fn advance(tx: &mut Tx<'_>, now: Time, id: Digest, settings: &Settings) {
     let (voters, council) = (voters(tx), settings.council.script());
     let is_wanted = |its_voters: &Voters, its_council: &str| *its_voters == voters && its_council == council;
     let running = generation(tx);
-    if voters.0.len() < HOLDERS_MIN || newest(tx).is_some_and(|(_, key)| is_wanted(&key.voters, &key.council)) {
-        running.iter().for_each(|_| GENERATION.remove(tx, &()));
-        return;
+    let stays = |(number, key): (u32, Key)| {
+        if !revision::is_second(tx) {
+            return is_wanted(&key.voters, &key.council);
+        }
+        key.council == council && key.can_pass_to(tx, &voters) && !rotation::is_due(tx, now, number)
+    };
+    if voters.0.len() < HOLDERS_MIN || newest(tx).is_some_and(stays) {
+        return end_generation(tx);
     }
     let attempts = match running.filter(|running| is_wanted(&running.voters, &running.council)) {
         Some(running) if now.since(running.began) < CEREMONY_TIMEOUT * (running.attempts + 1).min(20) => return,
@@ -101,10 +154,36 @@ pub fn receive(tx: &mut Tx<'_>, now: Time, message: &Message) -> Result<(), Refu
     let Generation { ceremony, voters, council, .. } = running;
     let descriptor = descriptor(public_key, &council).expect("the settings had a valid council");
     let (number, key) = (newest(tx).map_or(0, |(number, _)| number + 1), Key { ceremony, voters, council, descriptor });
-    GENERATION.remove(tx, &());
+    end_generation(tx);
     put(tx, number, &key);
     addresses::issue(tx, number, &key.descriptor, None);
     Ok(())
+}
+
+/// Records a holder's complaint about the running ceremony. Each organisation has one until the generation ends.
+pub fn receive_complaint(tx: &mut Tx<'_>, message: &Message) -> Result<(), Refused> {
+    let Generation { ceremony, voters, .. } = generation(tx).ok_or(Refused::NotAwaited)?;
+    let (sender, accused) = ceremony.read_complaint(message)?;
+    if COMPLAINTS.has(tx, &voters.0[sender].0) {
+        return Err(Refused::NotAwaited);
+    }
+    COMPLAINTS.put(tx, &voters.0[sender].0, &voters.0[accused].0);
+    Ok(())
+}
+
+/// Each organisation that has complained, with the one that it accuses.
+pub fn complaints(view: &impl Lookup) -> Vec<(ActorId, ActorId)> {
+    COMPLAINTS.from(view, ActorId([0; 32]), usize::MAX)
+}
+
+pub fn clear(tx: &mut Tx<'_>) {
+    KEYS.clear(tx);
+    end_generation(tx);
+}
+
+fn end_generation(tx: &mut Tx<'_>) {
+    GENERATION.clear(tx);
+    COMPLAINTS.clear(tx);
 }
 
 encode_fields! {
@@ -119,6 +198,7 @@ const TEXT: Text = Text(synod_types::limits::VALUE_BYTES_MAX);
 static VOTERS: Map<(), Voters> = Map::from_static("bitcoin.voters");
 static KEYS: Map<u32, Key> = Map::from_static("bitcoin.keys");
 static GENERATION: Map<(), Generation> = Map::from_static("bitcoin.generation");
+static COMPLAINTS: Map<ActorId, ActorId> = Map::from_static("bitcoin.generation.complaints");
 
 /// The fewest organisations that hold a key. With three, each could block it.
 pub const HOLDERS_MIN: usize = synod_types::Threshold::PARTIES_TO_TOLERATE_A_LIAR;

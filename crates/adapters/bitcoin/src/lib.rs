@@ -13,33 +13,47 @@
 //! [`api`] has the requests.
 
 mod addresses;
+mod alerts;
+pub mod announcement;
 pub mod api;
 mod books;
 mod call;
 mod companion;
 pub mod council;
+mod debts;
+mod decisions;
 mod deposits;
 pub mod descriptor;
 mod frontend;
 mod headers;
 mod keys;
 mod mined;
+mod mints;
 mod plan;
 mod proof;
 mod query;
 mod refusal;
+mod rehearsal;
 mod repairs;
+mod revision;
+mod rotation;
 mod settings;
+mod settlements;
 mod signer;
 mod spend;
 mod status;
 mod stored;
+mod stranded;
+mod trail;
 mod transitions;
+mod unexplained;
+mod unknown_vaults;
 mod vault;
 mod withdrawals;
 
 use std::sync::Arc;
 
+use synod_companion::custody::Mandate;
 use synod_kv::Tx;
 use synod_types::Decode;
 use synod_worker::voters::Voters;
@@ -50,6 +64,7 @@ pub use crate::companion::{COMPANIONS, duties};
 pub use crate::headers::{HEADERS_PER_REQUEST_MAX, next_bits};
 pub use crate::proof::{Proof, Watch};
 use crate::refusal::Refusal;
+pub use crate::settings::council_of;
 pub use crate::signer::{Duties, Signer, message_call};
 pub use crate::withdrawals::is_standard;
 
@@ -66,10 +81,7 @@ struct Custody;
 
 impl Adapter for Custody {
     fn genesis(&mut self, tx: &mut Tx<'_>, settings: &[u8]) -> Result<(), SetupError> {
-        settings::configure(tx, settings).map_err(|reason| SetupError { adapter: NAME, reason })?;
-        deposits::end_deferrals(tx);
-        settings::in_force(tx).iter().for_each(|settings| transitions::publish_token(tx, settings));
-        Ok(())
+        decisions::configure(tx, settings).map_err(|reason| SetupError { adapter: NAME, reason })
     }
 
     fn configure(&mut self, tx: &mut Tx<'_>, _old: &[u8], new: &[u8]) -> Result<(), SetupError> {
@@ -80,9 +92,8 @@ impl Adapter for Custody {
         settings::review(new).map_err(|reason| SetupError { adapter: NAME, reason })
     }
 
-    /// From this protocol on, nodes check the call with the [`Voters`].
-    fn protocol_needed(&self, _settings: &[u8]) -> u32 {
-        5
+    fn protocol_needed(&self, settings: &[u8]) -> u32 {
+        settings::protocol_needed(settings)
     }
 
     fn is_repeatable(&self, _input: &[u8]) -> bool {
@@ -91,9 +102,17 @@ impl Adapter for Custody {
 
     fn execute(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8]) -> Reply {
         let mut execute = || {
+            if settings::are_postponed(tx) && matches!(Call::from_bytes(input), Ok(Call::Advance)) {
+                decisions::continue_to_next_network(tx);
+                return Ok(Reply::text(200, "").with_writes());
+            }
             let settings = settings::in_force(tx).ok_or(Refusal::CustodyNotConfigured)?;
             if let Some(voters) = Voters::of_call(input) {
                 keys::set_voters(tx, &voters);
+                return Ok(Reply::text(200, "").with_writes());
+            }
+            if let Some(mandate) = Mandate::of_call(input) {
+                decisions::obey(tx, &mandate);
                 return Ok(Reply::text(200, "").with_writes());
             }
             Call::from_bytes(input).map_err(|_| Refusal::RequestNotValid)?.execute(tx, context, &settings)

@@ -9,6 +9,7 @@ use synod_kv::{Lookup, Map, Tx};
 use synod_types::Time;
 
 use crate::headers;
+use crate::stored::Records as _;
 
 pub fn record(tx: &mut Tx<'_>, txid: Txid, block: BlockHash) {
     add(tx, &BLOCKS, (txid.to_byte_array(), block.to_byte_array()));
@@ -41,6 +42,11 @@ pub fn last_height(view: &impl Lookup, txid: Txid) -> u32 {
 /// The transaction of the best chain that spends this output.
 pub fn spender(view: &impl Lookup, outpoint: OutPoint) -> Option<Txid> {
     paired(view, &SPENDS, key(outpoint)).map(Txid::from_byte_array).find(|txid| confirmations(view, *txid) > 0)
+}
+
+pub fn clear(tx: &mut Tx<'_>) {
+    BLOCKS.clear(tx);
+    SPENDS.clear(tx);
 }
 
 fn blocks(view: &impl Lookup, txid: Txid) -> impl Iterator<Item = BlockHash> {

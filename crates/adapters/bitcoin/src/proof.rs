@@ -7,6 +7,8 @@ use bitcoin::{Block, BlockHash, OutPoint, ScriptBuf, Transaction, TxMerkleNode};
 use synod_types::codec::field::List;
 use synod_types::encode_fields;
 
+use crate::announcement;
+use crate::spend::is_by_holders;
 use crate::stored::Consensus;
 
 /// A transaction, and its way to the Merkle root.
@@ -86,7 +88,7 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// The proofs of the transactions that pay a script or spend an outpoint. Adds the outputs that it finds to the outpoints.
+    /// The proofs of the transactions that pay a script, spend an outpoint or announce a key. Adds the outputs that it finds to the outpoints.
     pub fn scan(&mut self, block: &Block) -> Vec<Proof> {
         let mut places = Vec::new();
         for (place, transaction) in block.txdata.iter().enumerate() {
@@ -97,6 +99,12 @@ impl Watch {
             {
                 let txid = transaction.compute_txid();
                 self.outpoints.extend(paid.into_iter().map(|vout| OutPoint { txid, vout }));
+                // After a recovery, the vault may have moved to a key that the ledger has forgotten.
+                if is_by_holders(transaction) {
+                    self.outpoints.insert(OutPoint { txid, vout: 0 });
+                }
+                places.push(place);
+            } else if announcement::beacon(transaction).is_some() {
                 places.push(place);
             }
         }

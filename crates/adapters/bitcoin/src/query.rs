@@ -7,6 +7,8 @@ pub enum Query {
     Deposits { now: Time, before: u64 },
     Withdrawals { before: u64 },
     Watched { from: u32 },
+    Debts,
+    Settlements { before: u64 },
 }
 
 encode_variants! {
@@ -15,5 +17,7 @@ encode_variants! {
         1 => Deposits { now, before },
         2 => Withdrawals { before },
         3 => Watched { from },
+        4 => Debts,
+        5 => Settlements { before },
     }
 }

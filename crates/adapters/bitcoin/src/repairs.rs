@@ -1,7 +1,6 @@
 //! Gives an organisation's shares to its voter when that has a new key, as after an upgrade.
 //!
-//! The change also begins a new key for the vault. But the move takes an hour or more, and deposits to the old addresses may come for weeks. Without
-//! repairs, two upgrades in that time could leave these funds to the council.
+//! So the vault keeps its key, and its addresses. Earlier keys are repaired too, because deposits to them may come for years.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,7 +15,7 @@ use synod_worker::voters::Voters;
 
 use crate::keys::{self, Key};
 use crate::stored::Records as _;
-use crate::{addresses, vault};
+use crate::{addresses, revision, rotation, vault};
 
 /// The repairs for one list of voters. They run one after the other.
 pub struct Repairs {
@@ -80,11 +79,18 @@ pub fn receive(tx: &mut Tx<'_>, now: Time, message: &Message) -> Result<(), Refu
     let mut key = keys::key(tx, *number);
     if repair.receive(&mut key.ceremony, message)? {
         keys::put(tx, *number, &key);
+        if revision::is_second(tx) && *number == repairs.newest {
+            rotation::note_renewal(tx, now, *number);
+        }
         begin_next(tx, message.id, Repairs { since: now, ..repairs });
     } else {
         REPAIRS.put(tx, &(), &repairs);
     }
     Ok(())
+}
+
+pub fn clear(tx: &mut Tx<'_>) {
+    REPAIRS.clear(tx);
 }
 
 fn begin_next(tx: &mut Tx<'_>, salt: Digest, repairs: Repairs) {

@@ -4,17 +4,17 @@ use bitcoin::block::Header;
 use bitcoin::consensus::encode::deserialize_hex;
 use bitcoin::constants::genesis_block;
 use bitcoin::hex::FromHex as _;
-use bitcoin::{CompactTarget, Network, OutPoint, Target};
+use bitcoin::{Address, CompactTarget, Network, OutPoint, Script, Target};
 use serde::Deserialize;
-use synod_bridge::MINTED;
+use synod_governance::protocol::{LIFETIMES, SHARED_WORK};
 use synod_kv::{Lookup, Map, Tx};
 use synod_types::codec::field::Blob;
 use synod_types::encode_fields;
 use synod_types::limits::VALUE_BYTES_MAX;
 
-use crate::descriptor::Council;
+use crate::descriptor::{Council, Outputs};
+use crate::spend;
 use crate::stored::Records as _;
-use crate::{headers, spend};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -40,14 +40,18 @@ pub struct Settings {
     #[serde(default)]
     pub paused: bool,
     new_vault: Option<String>,
+    /// Members change it to get a new key.
+    pub key_epoch: Option<u32>,
 }
 
-/// Test networks have other rules for the target, and the security of signet is not in its headers.
+/// Headers of test networks are cheap, and those of signet lack its signatures. So any actor could forge test coins.
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Chain {
     Main,
     Regtest,
+    Signet,
+    Testnet4,
 }
 
 #[derive(Deserialize)]
@@ -69,21 +73,45 @@ pub fn in_force(view: &impl Lookup) -> Option<Settings> {
     SETTINGS.find(view, &()).map(|json| serde_json::from_slice(&json.0).expect("`configure` has parsed them"))
 }
 
-/// Checks and stores new settings. They may be empty at first, because the token needs a running network.
-pub fn configure(tx: &mut Tx<'_>, json: &[u8]) -> Result<(), String> {
-    let (json, old) = (without_mark(json), in_force(tx));
-    if old.is_none() && json.trim_ascii().is_empty() {
-        return Ok(());
-    }
-    let new: Settings = serde_json::from_slice(json).map_err(|error| error.to_string())?;
-    new.check()?;
-    if old.as_ref().is_some_and(|old| !old.token.is_same(&new.token)) && MINTED.last(tx).is_some() {
-        return Err("the token cannot change after its first mint".into());
-    }
-    let (height, header) = new.checkpoint()?;
-    headers::begin(tx, new.network(), height, header)?;
-    SETTINGS.put(tx, &(), &Json(json.to_vec()));
-    Ok(())
+/// Stores settings that [`Settings::parse`] has accepted.
+pub fn put(tx: &mut Tx<'_>, json: &[u8]) {
+    SETTINGS.put(tx, &(), &Json(without_mark(json).to_vec()));
+}
+
+/// Ends the settings in force, and stores these for later.
+pub fn postpone(tx: &mut Tx<'_>, json: &[u8]) {
+    SETTINGS.remove(tx, &());
+    POSTPONED.put(tx, &(), &Json(json.to_vec()));
+}
+
+pub fn are_postponed(view: &impl Lookup) -> bool {
+    POSTPONED.has(view, &())
+}
+
+pub fn take_postponed(tx: &mut Tx<'_>) -> Option<Vec<u8>> {
+    POSTPONED.take(tx, &()).map(|json| json.0)
+}
+
+pub fn is_empty(json: &[u8]) -> bool {
+    without_mark(json).trim_ascii().is_empty()
+}
+
+/// The lowest protocol whose nodes all know these settings, and check the call that names the voters.
+pub fn protocol_needed(json: &[u8]) -> u32 {
+    let Ok(settings) = Settings::parse(json) else { return SHARED_WORK };
+    // An earlier release refuses this key even with the value null.
+    let has_key_epoch = serde_json::from_slice::<serde_json::Value>(without_mark(json))
+        .is_ok_and(|fields| fields.get("key_epoch").is_some());
+    let is_rehearsal = matches!(settings.network, Chain::Signet | Chain::Testnet4);
+    if has_key_epoch || is_rehearsal || settings.council.is_wallet_policy() { LIFETIMES } else { SHARED_WORK }
+}
+
+/// A descriptor with the council of these settings, from which [announcements](crate::announcement) lead to the real ones.
+///
+/// # Errors
+/// If the settings are not valid.
+pub fn council_of(json: &[u8]) -> Result<Outputs, String> {
+    Ok(Settings::parse(json)?.council.outputs()?)
 }
 
 /// Refuses an early checkpoint of the main network. The first relay could continue it with cheap headers, and lock the real chain out.
@@ -104,10 +132,23 @@ fn without_mark(json: &[u8]) -> &[u8] {
 }
 
 impl Settings {
+    pub fn parse(json: &[u8]) -> Result<Self, String> {
+        let settings: Self = serde_json::from_slice(without_mark(json)).map_err(|error| error.to_string())?;
+        settings.check()?;
+        Ok(settings)
+    }
+
+    /// The address of a script on this network, if it has one.
+    pub fn address_text(&self, script: &[u8]) -> Option<String> {
+        Address::from_script(Script::from_bytes(script), self.network()).ok().map(|address| address.to_string())
+    }
+
     pub const fn network(&self) -> Network {
         match self.network {
             Chain::Main => Network::Bitcoin,
             Chain::Regtest => Network::Regtest,
+            Chain::Signet => Network::Signet,
+            Chain::Testnet4 => Network::Testnet4,
         }
     }
 
@@ -143,10 +184,11 @@ impl Settings {
         }
     }
 
-    fn checkpoint(&self) -> Result<(u32, Header), String> {
+    pub fn checkpoint(&self) -> Result<(u32, Header), String> {
         match (&self.checkpoint, self.network) {
             (None, Chain::Regtest) => Ok((0, genesis_block(Network::Regtest).header)),
             (None, Chain::Main) => Err("the main network needs a recent checkpoint: {\"height\", \"header\"}".into()),
+            (None, _) => Err("this network needs a recent checkpoint: {\"height\", \"header\"}".into()),
             (Some(Checkpoint { height, header }), _) => {
                 deserialize_hex(header).map(|header| (*height, header)).map_err(|_| {
                     "the checkpoint's header must be 160 hexadecimal digits, as from getblockheader HASH false".into()
@@ -161,8 +203,9 @@ impl Token {
         parse_account(&self.address)
     }
 
-    fn is_same(&self, other: &Self) -> bool {
-        (&self.instance, self.address()) == (&other.instance, other.address())
+    /// Its address and its instance. The settings must be valid.
+    pub fn id(&self) -> ([u8; 20], String) {
+        (self.address().expect("the settings were checked"), self.instance.clone())
     }
 }
 
@@ -180,9 +223,10 @@ struct Json(Vec<u8>);
 encode_fields! { Json { 0: Blob(VALUE_BYTES_MAX) } }
 
 static SETTINGS: Map<(), Json> = Map::from_static("bitcoin.settings");
+static POSTPONED: Map<(), Json> = Map::from_static("bitcoin.settings.postponed");
 
 /// The highest cap of the fee rate, in satoshis for each virtual byte. Bitcoin Core takes more for a mistake.
-const FEE_RATE_MAX: u64 = 10_000;
+pub const FEE_RATE_MAX: u64 = 10_000;
 
 /// The easiest target of a checkpoint on the main network: a difficulty of about 5 * 10^13.
 const CHECKPOINT_BITS_MAX: u32 = 0x1705_a000;

@@ -18,12 +18,16 @@ use crate::call::Call;
 use crate::deposits::QUEUE_SEARCH_MAX;
 use crate::settings::Settings;
 use crate::spend::Spend;
-use crate::{addresses, deposits, keys, mined, repairs, status, vault};
+use crate::{addresses, alerts, deposits, keys, mined, repairs, revision, settlements, vault};
 
 /// What the state asks of holders, and what their operators should know.
 pub struct Duties {
     /// The voters as the adapter knows them. The leader sends newer ones.
     pub voters: Voters,
+    /// What the last mandate has said about convictions; `None` before the first one.
+    pub convictions: Option<u64>,
+    /// The number of the first order of the members that the adapter lacks.
+    pub next_settlement: u64,
     /// The age of the vault in seconds, or 0.
     pub vault_age: u64,
     /// The number of alerts in the status.
@@ -33,6 +37,8 @@ pub struct Duties {
     generation: Option<Ceremony>,
     repair: Option<(Ceremony, Repair)>,
     spend: Option<Spend>,
+    /// See [`Spend::items`].
+    children: Vec<Option<u32>>,
     /// The open rounds for that transaction, each with the number and the record of its key.
     rounds: Vec<(u32, (Ceremony, Round))>,
 }
@@ -46,8 +52,11 @@ impl Duties {
         let repair = repairs::repairs(view).and_then(|repairs| repairs.running);
         Self {
             voters: keys::voters(view),
+            convictions: revision::convictions(view),
+            next_settlement: settlements::next_number(view),
+            children: spend.as_ref().map(|spend| keys::children(view, spend)).unwrap_or_default(),
             vault_age: vault.map_or(0, |vault| vault.age(view, now)),
-            alerts: status::alerts(view, now, settings).len() as u64,
+            alerts: alerts::alerts(view, now, settings).len() as u64,
             funded_keys: funded_keys(view),
             generation: keys::generation(view).map(|generation| generation.ceremony),
             repair: repair.map(|(key, repair)| (keys::key(view, key).ceremony, repair)),
@@ -68,7 +77,9 @@ fn funded_keys(view: &impl Lookup) -> Vec<VaultKey> {
         && !matches!(vault.halt(view), Some(vault::Halt::Spent(_)))
     {
         places.push(vault.address);
-        places.extend(vault::flight(view).map(|(_, latest)| latest.address));
+        // Any version may be mined, and the next one moves to the newest key.
+        places.extend(vault::versions(view).into_iter().map(|(_, version)| version.address));
+        places.extend(addresses::of_newest_vault(view).map(|(_, place)| place));
     }
     for (_, deposit) in deposits::waiting(view, QUEUE_SEARCH_MAX) {
         if mined::spender(view, deposit.outpoint).is_none() {
@@ -76,7 +87,7 @@ fn funded_keys(view: &impl Lookup) -> Vec<VaultKey> {
         }
     }
     let numbers: BTreeSet<u32> = places.into_iter().map(|place| addresses::at(view, place).key).collect();
-    let ceremonies = numbers.into_iter().map(|number| keys::key(view, number).ceremony);
+    let ceremonies = numbers.into_iter().rev().take(FUNDED_KEYS_MAX).map(|number| keys::key(view, number).ceremony);
     ceremonies
         .map(|ceremony| VaultKey { holders: ceremony.holders().to_vec(), threshold: ceremony.threshold() })
         .collect()
@@ -99,7 +110,17 @@ impl Signer {
     ///
     /// `voters` must come from the node's own tables, not from its worker: see [`Holder::repair`].
     pub fn step(&mut self, duties: &Duties, voters: &Voters, entropy: &[u8; 32]) -> Vec<Result<Message, Fault>> {
-        let mut results = Vec::from_iter(duties.generation.iter().map(|ceremony| self.0.generate(ceremony, entropy)));
+        // A node that members have just replaced, perhaps for a stolen key, must not get a share of the next key.
+        let is_among_voters =
+            |ceremony: &&Ceremony| ceremony.holders().iter().eq(voters.0.iter().map(|(_, node)| node));
+        let mut results = Vec::from_iter(
+            duties.generation.iter().filter(is_among_voters).map(|ceremony| self.0.generate(ceremony, entropy)),
+        );
+        if let (Some(ceremony), Some(Err(Fault::Cheated(accused)))) = (&duties.generation, results.first())
+            && duties.convictions.is_some()
+        {
+            results.push(Ok(self.0.complain(ceremony, *accused)));
+        }
         if let Some((ceremony, repair)) = &duties.repair {
             let nodes = Vec::from_iter(voters.0.iter().map(|(_, node)| *node));
             results.push(self.0.repair(ceremony, repair, &nodes, &sha256(&[b"synod bitcoin repair v1", entropy]).0));
@@ -107,7 +128,7 @@ impl Signer {
         if let Some(spend) = &duties.spend {
             for (place, (key, (ceremony, round))) in duties.rounds.iter().enumerate() {
                 let entropy = sha256(&[b"synod bitcoin nonces v1", entropy, &[place as u8]]);
-                results.push(self.0.sign(ceremony, round, &spend.items(*key), &entropy.0));
+                results.push(self.0.sign(ceremony, round, &spend.items(*key, ceremony, &duties.children), &entropy.0));
             }
         }
         self.0.forget_finished();
@@ -123,12 +144,15 @@ pub fn message_call(message: Message) -> Bytes {
 encode_fields! {
     Duties as "duties" {
         voters,
+        convictions,
+        next_settlement,
         vault_age,
         alerts,
         funded_keys: List(FUNDED_KEYS_MAX),
         generation,
         repair,
         spend,
+        children: List(ITEMS_MAX),
         rounds: List(ITEMS_MAX),
     }
 }

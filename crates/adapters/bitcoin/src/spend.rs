@@ -9,11 +9,12 @@ use bitcoin::hashes::Hash as _;
 use bitcoin::sighash::{Prevouts, SighashCache};
 use bitcoin::transaction::Version;
 use bitcoin::{Amount, OutPoint, ScriptBuf, Sequence, TapSighashType, Transaction, TxIn, TxOut, Witness};
-use synod_frost::{ITEMS_MAX, Item};
+use synod_frost::{Ceremony, ITEMS_MAX, Item};
 use synod_types::codec::field::List;
 use synod_types::encode_fields;
 
 use crate::addresses::Address;
+use crate::descriptor::child_offset;
 use crate::stored::Consensus;
 
 #[derive(Clone)]
@@ -26,7 +27,7 @@ pub struct Spend {
 #[derive(Clone)]
 pub struct Coin {
     outpoint: OutPoint,
-    output: TxOut,
+    pub output: TxOut,
     pub key: u32,
     merkle_root: [u8; 32],
 }
@@ -67,22 +68,43 @@ impl Spend {
         self.signed(|_| Some([0; 64])).expect("each input has got a signature").vsize() as u64
     }
 
+    /// What the inputs have beyond the outputs.
+    pub fn surplus(&self) -> Option<u64> {
+        let paid = self.outputs.iter().map(|output| output.value.to_sat()).sum();
+        self.inputs.iter().map(Coin::value).sum::<u64>().checked_sub(paid)
+    }
+
     pub fn keys(&self) -> BTreeSet<u32> {
         self.inputs.iter().map(|coin| coin.key).collect()
     }
 
     /// What the holders of `key` sign, in the order of the inputs (BIP 341).
-    pub fn items(&self, key: u32) -> Vec<Item> {
+    ///
+    /// `children` has the number of each input's address, where that uses a child of its key.
+    pub fn items(&self, key: u32, ceremony: &Ceremony, children: &[Option<u32>]) -> Vec<Item> {
         let spent: Vec<_> = self.inputs.iter().map(|coin| &coin.output).collect();
         let unsigned = self.unsigned();
         let mut hashes = SighashCache::new(&unsigned);
         let item = |(index, coin): (usize, &Coin)| {
             let digest =
                 hashes.taproot_key_spend_signature_hash(index, &Prevouts::All(&spent), TapSighashType::Default);
-            Item { digest: digest.expect("each input has its output").to_byte_array(), merkle_root: coin.merkle_root }
+            let child = children.get(index).copied().flatten();
+            let offset = child.and_then(|number| child_offset(ceremony.public_key()?, number));
+            Item {
+                digest: digest.expect("each input has its output").to_byte_array(),
+                merkle_root: coin.merkle_root,
+                offset,
+            }
         };
         self.inputs.iter().enumerate().filter(|(_, coin)| coin.key == key).map(item).collect()
     }
+}
+
+/// Whether only the holders can have signed the network's inputs of this transaction. The council's script needs a relative lock
+/// time in its input (BIP 112).
+pub fn is_by_holders(transaction: &Transaction) -> bool {
+    transaction.version == Version(3)
+        && transaction.input.iter().all(|input| input.sequence == Sequence::ENABLE_RBF_NO_LOCKTIME)
 }
 
 pub const fn output(script_pubkey: ScriptBuf, value: u64) -> TxOut {
@@ -91,12 +113,19 @@ pub const fn output(script_pubkey: ScriptBuf, value: u64) -> TxOut {
 
 /// Each user pays as if the transaction were for that user alone. What a batch saves goes to the reserve.
 pub const fn deposit_fee(rate: u64) -> u64 {
-    (BASE_VBYTES + 58) * rate
+    (BASE_VBYTES + INPUT_VBYTES) * rate
 }
 
 pub const fn withdrawal_fee(script_bytes: usize, rate: u64) -> u64 {
-    (BASE_VBYTES + 9 + script_bytes as u64) * rate
+    (BASE_VBYTES + output_vbytes(script_bytes)) * rate
 }
+
+pub const fn output_vbytes(script_bytes: usize) -> u64 {
+    9 + script_bytes as u64
+}
+
+/// The size of one more input.
+pub const INPUT_VBYTES: u64 = 58;
 
 /// The most deposits of a transaction. With the withdrawals, it has 7,300 of the 10,000 virtual bytes that version 3 allows.
 pub const DEPOSITS_MAX: usize = 50;

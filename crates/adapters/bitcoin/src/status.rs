@@ -1,24 +1,25 @@
 //! The state in the words of the [API](crate::api).
 
-use bitcoin::Script;
 use bitcoin::consensus::encode::serialize_hex;
 use bitcoin::hex::DisplayHex as _;
 use serde::Serialize;
-use synod_bridge::{MINTED, MINTS, next_number};
+use synod_bridge::MINTS;
 use synod_kv::Lookup;
 use synod_types::{ActorId, Time};
-use synod_worker::Reply;
+use synod_worker::{ActorFacts, ActorKind, Reply};
 
 use crate::addresses::{self, Address};
-use crate::api::{self, btc};
-use crate::deposits::{QUEUE_SEARCH_MAX, State};
-use crate::keys::{Generation, HOLDERS_MIN};
+use crate::alerts::alerts;
+use crate::debts::{self, Debt, DebtId};
+use crate::deposits::State;
+use crate::keys::Generation;
 use crate::refusal::Refusal;
 use crate::settings::Settings;
+use crate::settlements::{self, Outcome};
 use crate::stored::Records as _;
-use crate::vault::{self, FINAL_CONFIRMATIONS, Halt, Version};
+use crate::vault::{self, FINAL_CONFIRMATIONS, Version};
 use crate::withdrawals::{self, Reason};
-use crate::{books, deposits, headers, keys, mined, repairs};
+use crate::{api, books, deposits, headers, keys, mined, mints, repairs, rotation, stranded};
 
 pub fn reply(value: &impl Serialize) -> Reply {
     Reply::json(200, serde_json::to_vec(value).expect("these types have JSON"))
@@ -26,17 +27,6 @@ pub fn reply(value: &impl Serialize) -> Reply {
 
 pub fn status(view: &impl Lookup, now: Time, settings: &Settings, actor: ActorId) -> api::Status {
     let (tip, debts, vault) = (headers::tip(view), books::debts(view), vault::vault(view));
-    let text = |place| address_text(settings, &addresses::at(view, place).script).unwrap_or_default();
-    let key = |number| {
-        let key = keys::key(view, number);
-        let (holders, threshold) = (key.ceremony.holders().len(), key.ceremony.threshold());
-        api::Key {
-            descriptor: key.descriptor,
-            vault_address: text(addresses::of_vault(view, number)),
-            holders,
-            threshold,
-        }
-    };
     let in_flight = in_flight(view).map(|(version, confirmations)| api::InFlight {
         txid: version.spend.unsigned().compute_txid().to_string(),
         fee_rate: version.fee_rate(),
@@ -46,7 +36,7 @@ pub fn status(view: &impl Lookup, now: Time, settings: &Settings, actor: ActorId
     api::Status {
         network: settings.network().to_core_arg().into(),
         tip: api::Tip { height: tip.height, hash: tip.header.block_hash().to_string() },
-        keys: addresses::of_newest_vault(view).into_iter().flat_map(|(newest, _)| 0..=newest).map(key).collect(),
+        keys: key_entries(view, settings),
         key_awaits: key_awaits(view),
         repair_awaits: repair_awaits(view),
         addresses: addresses::count(view),
@@ -54,7 +44,7 @@ pub fn status(view: &impl Lookup, now: Time, settings: &Settings, actor: ActorId
         token: account_text(settings.token.address().unwrap_or_default()),
         vault: vault.map(|vault| api::Vault {
             outpoint: vault.outpoint.to_string(),
-            address: text(vault.address),
+            address: address_at(view, settings, vault.address),
             value: vault.value,
             reserve: vault.reserve(view),
             age_seconds: vault.age(view, now),
@@ -66,6 +56,8 @@ pub fn status(view: &impl Lookup, now: Time, settings: &Settings, actor: ActorId
         paused: settings.paused,
         alerts: alerts(view, now, settings),
         scanned: scanned(view, actor),
+        own_relay_height: Some(books::relay(view, actor).map_or(0, |relay| relay.scanned)),
+        best_relay_height: books::searched(view),
     }
 }
 
@@ -76,57 +68,83 @@ fn scanned(view: &impl Lookup, actor: ActorId) -> u32 {
     reported.min(vault).saturating_sub(2 * FINAL_CONFIRMATIONS).max(headers::checkpoint(view))
 }
 
-pub fn alerts(view: &impl Lookup, now: Time, settings: &Settings) -> Vec<String> {
-    let (mut alerts, vault) = (Vec::new(), vault::vault(view));
-    let mut alert = |applies: bool, text: &str| alerts.extend(applies.then(|| text.to_owned()));
-    let holders = format!("A key needs co-signatures, and voters of at least {HOLDERS_MIN} organisations.");
-    alert(keys::voters(view).0.len() < HOLDERS_MIN, &holders);
-    let is_late = keys::generation(view).is_some_and(|generation| generation.attempts > 0);
-    alert(is_late, "The generation of a key does not end. It needs a running node of every organisation.");
-    let is_late = repairs::repairs(view).is_some_and(|repairs| repairs.running.is_some() && repairs.failures > 0);
-    alert(is_late, "The repair of a share does not end. Keep all voters running, and give no other one a new key.");
-    alert(
-        headers::is_stale(view, now),
-        "The last header is more than three hours old, so nothing is minted. Check the relays.",
-    );
-    let overdue = MINTS.find(view, &next_number(&MINTED, view)).filter(|mint| now.since(mint.since).as_secs() > 120);
-    alert(overdue.is_some() && !settings.paused, "Mints are overdue. Check that the token has code on its instance.");
-    let unswept = deposits::waiting(view, QUEUE_SEARCH_MAX).into_iter().map(|(_, deposit)| deposit.outpoint);
-    let is_old = unswept
-        .filter(|it| mined::spender(view, *it).is_none())
-        .any(|it| mined::age(view, now, it.txid) >= AGE_ALERT_SECONDS);
-    alert(is_old, "A deposit has waited for two days. After seven, the council can spend it. Check the caps.");
-    let reserve_min = btc(settings.reserve_min());
-    let Some(vault) = vault else {
-        let text = format!("There is no vault. Pay to the vault's address: deposits need a reserve of {reserve_min}.");
-        alert(addresses::count(view) > 0, &text);
-        return alerts;
-    };
-    let text = format!("The reserve is below {reserve_min}, so deposits wait. Pay to the vault's address.");
-    alert(vault.reserve(view) < settings.reserve_min(), &text);
-    let is_held = keys::key(view, addresses::at(view, vault.address).key).is_held(view);
-    alert(
-        !is_held,
-        "Too few voters have a share of the vault's key. Unless its former nodes run, only the council can move the vault.",
-    );
-    let age = vault.age(view, now);
-    alert(
-        age >= AGE_ALERT_SECONDS,
-        &format!("The vault has not moved for {} hours. After 168, the council can spend it.", age / 3_600),
-    );
-    match vault.halt(view) {
-        Some(Halt::Reorganised) => alert(true, "Nothing moves: a reorganisation has undone the vault's transaction."),
-        Some(Halt::Spent(by)) => {
-            alert(true, &format!("Nothing moves: the unknown transaction {by} has spent the vault."))
-        }
-        None => {}
+/// An entry for each key, and one more for each node that has taken over a share of it. Programs wait for that entry after a renewal.
+fn key_entries(view: &impl Lookup, settings: &Settings) -> Vec<api::Key> {
+    let mut entries = Vec::new();
+    for number in addresses::of_newest_vault(view).into_iter().flat_map(|(newest, _)| 0..=newest) {
+        let key = keys::key(view, number);
+        let entry = api::Key {
+            number: Some(number),
+            vault_address: address_at(view, settings, addresses::of_vault(view, number)),
+            holders: key.ceremony.holders().len(),
+            threshold: key.ceremony.threshold(),
+            announced: rotation::is_announced(view, number),
+            descriptor: key.descriptor,
+        };
+        let renewals = rotation::renewals(view, number).min(RENEWALS_LISTED_MAX);
+        entries.extend(std::iter::repeat_n(entry, 1 + renewals as usize));
     }
-    alerts
+    entries
+}
+
+/// The vault's address under the newest key, if that can sign.
+pub fn vault_address(view: &impl Lookup, settings: &Settings) -> Option<api::VaultAddress> {
+    let (number, key) = keys::newest(view).filter(|(_, key)| key.is_held(view))?;
+    let vault_address = address_at(view, settings, addresses::of_vault(view, number));
+    Some(api::VaultAddress { vault_address, descriptor: key.descriptor })
+}
+
+/// Members read all debts, because they vote on them. Only a debt's own actor reads its account.
+pub fn debts(view: &impl Lookup, settings: &Settings, reader: &ActorFacts, count: usize) -> Vec<api::Debt> {
+    let mut listed = Vec::new();
+    for (id, Debt { amount, owner, detail }) in debts::open(view, settings, count) {
+        let account = owner.filter(|(actor, _)| *actor == reader.id).map(|(_, account)| account_text(account));
+        if account.is_some() || reader.kind == ActorKind::Member {
+            listed.push(api::Debt { id: id.to_string(), amount, account, detail });
+        }
+    }
+    listed
+}
+
+pub fn settlements(view: &impl Lookup, before: u64, count: usize) -> Vec<api::Settlement> {
+    let mut listed = Vec::new();
+    for (number, order, outcome) in settlements::latest(view, before, count) {
+        let (status, detail) = match outcome {
+            None => ("waiting", "It waits for the end of the vault's transaction, or for a new vault.".into()),
+            Some(Outcome::Closed) => ("closed", "The debt is closed.".into()),
+            Some(Outcome::Refused { reason, .. }) => ("refused", format!("When its turn came, {reason}.")),
+            Some(Outcome::Credited { mint }) => {
+                ("credited", format!("The tokens {}.", tokens(view, mint, "are minted")))
+            }
+            Some(Outcome::PaidOut { payout }) => match withdrawals::state(view, payout) {
+                withdrawals::State::Paid { txid, .. } => ("paid", format!("Transaction {txid} has paid it.")),
+                withdrawals::State::Settled => ("closed", "A later decision has ended its payment.".into()),
+                _ => (
+                    "paying",
+                    format!("Until its transaction is final, it is the debt {}.", DebtId::Withdrawal(payout)),
+                ),
+            },
+        };
+        let debt = order.debt.as_str().to_owned();
+        let to = order.to.map(|to| to.as_str().to_owned());
+        listed.push(api::Settlement { number, debt, amount: order.amount, to, status: status.into(), detail });
+    }
+    listed
+}
+
+/// What has become of the tokens of a mint, after the words "The tokens".
+fn tokens(view: &impl Lookup, mint: u64, if_minted: &str) -> String {
+    match mints::outcome(view, mint) {
+        mints::Outcome::Minted => if_minted.into(),
+        mints::Outcome::Pending => "are about to be minted".into(),
+        mints::Outcome::Refused => format!("are owed as {}, which their contract has refused", DebtId::Mint(mint)),
+        mints::Outcome::Settled => "were refused by their contract, and members have settled that debt".into(),
+    }
 }
 
 pub fn address(view: &impl Lookup, settings: &Settings, address: &Address) -> api::DepositAddress {
     api::DepositAddress {
-        address: address_text(settings, &address.script).unwrap_or_default(),
+        address: settings.address_text(address.script.as_bytes()).unwrap_or_default(),
         account: account_text(address.owner.unwrap_or_default().1),
         number: address.number,
         descriptor: keys::key(view, address.key).descriptor,
@@ -159,33 +177,34 @@ pub fn deposits(view: &impl Lookup, now: Time, settings: &Settings, numbers: Vec
     let one = |number| {
         let deposit = deposits::at(view, number);
         let confirmations = deposit.confirmations(view);
-        let taken = mined::spender(view, deposit.outpoint).filter(|txid| !vault::is_version(view, *txid));
+        let taken = stranded::taker(view, &deposit);
+        let cause = || debts::why_unswept(view, settings, &deposit);
         let sweep = in_flight.as_ref().filter(|(version, _)| version.deposits.iter().any(|it| it.0 == number));
         let mint = if let State::Swept { mint, .. } = deposit.state { mint } else { None };
         let (status, detail) = match (&deposit.state, taken, sweep) {
-            (State::TooSmall, ..) => {
-                ("too_small", "It is below the smallest deposit. Only the council can return it.".into())
-            }
+            _ if deposit.is_settled(view) => ("settled", "Members have settled it.".into()),
+            (State::TooSmall, None, _) => ("too_small", cause()),
             (State::Vault | State::Swept { mint: None, .. }, ..) => ("reserve", "It is part of the reserve.".into()),
-            (State::Swept { txid, mint: Some(mint) }, ..) => match MINTED.find(view, mint) {
-                Some(true) => ("minted", format!("Transaction {txid} has moved it to the vault.")),
-                Some(false) => ("refused", "It is in the vault, but the token has refused the mint.".into()),
-                None => (
+            (State::Swept { txid, mint: Some(mint) }, ..) => match mints::outcome(view, *mint) {
+                mints::Outcome::Minted => ("minted", format!("Transaction {txid} has moved it to the vault.")),
+                mints::Outcome::Refused => {
+                    ("refused", format!("It is in the vault, but the token has refused {}.", DebtId::Mint(*mint)))
+                }
+                mints::Outcome::Settled => {
+                    ("settled", "The token has refused the mint, and members have settled it.".into())
+                }
+                mints::Outcome::Pending => (
                     "minting",
                     "It is in the vault, and waits for its mint. The status shows a pause or an alert.".into(),
                 ),
             },
-            (_, Some(taken), _) => ("taken", format!("Transaction {taken} has spent it, and is not the network's.")),
+            (_, Some(_), _) => ("taken", cause()),
             (_, _, Some(sweep)) => ("sweeping", progress(view, sweep)),
             _ if confirmations < deposit.confirmations_min => {
                 ("confirming", format!("It has {confirmations} of {} confirmations.", deposit.confirmations_min))
             }
-            _ if deposit.value > settings.deposits_per_day && !deposit.is_for_reserve(view) => {
-                ("too_large", "It exceeds the cap of a whole day, which members can raise.".into())
-            }
-            _ if !deposit.is_spendable(view, now) => {
-                ("waiting", "It could not be swept, and is tried again daily.".into())
-            }
+            _ if deposit.value > settings.deposits_per_day && !deposit.is_for_reserve(view) => ("too_large", cause()),
+            _ if !deposit.is_spendable(view, now) => ("waiting", cause()),
             _ => ("waiting", why_waiting(settings, "the caps of the vault and the day, if the reserve suffices")),
         };
         api::Deposit {
@@ -211,6 +230,10 @@ pub fn withdrawals(view: &impl Lookup, settings: &Settings, numbers: Vec<u64>) -
             (State::Open, Some(payment)) => ("paying", progress(view, payment)),
             (State::Open, None) => ("waiting", why_waiting(settings, "the cap of the day")),
             (State::Paid { txid, .. }, _) => ("paid", format!("Transaction {txid} has paid it.")),
+            (State::Held { txid }, _) => {
+                ("held", format!("Transaction {txid} may have paid it before a recovery. Members decide."))
+            }
+            (State::Settled, _) => ("settled", "Members have settled it.".into()),
             (State::Unbacked, _) => ("unbacked", "The token has burnt more than the network has minted.".into()),
             (State::Returned { reason, mint }, _) => {
                 let cause = match reason {
@@ -218,19 +241,14 @@ pub fn withdrawals(view: &impl Lookup, settings: &Settings, numbers: Vec<u64>) -
                     Reason::FeeTooHigh => "The fee exceeded its limit, or left too little of its amount",
                     Reason::AboveDailyCap => "It exceeds the cap of a whole day",
                 };
-                let tokens = match MINTED.find(view, &mint) {
-                    Some(true) => "are back",
-                    Some(false) => "should be back, but their contract has refused the mint",
-                    None => "are about to be minted again",
-                };
-                ("returned", format!("{cause}. The tokens {tokens}."))
+                ("returned", format!("{cause}. The tokens {}.", tokens(view, mint, "are back")))
             }
         };
         api::Withdrawal {
             number,
             transaction: format!("0x{}", burn.transaction.as_hex()),
             account: account_text(burn.account),
-            address: address_text(settings, Script::from_bytes(&burn.script)),
+            address: settings.address_text(&burn.script),
             amount: burn.amount,
             status: status.into(),
             detail,
@@ -272,13 +290,13 @@ fn repair_awaits(view: &impl Lookup) -> Option<Vec<String>> {
     Some(repairs::repairs(view)?.awaited(view)?.into_iter().map(|owner| owner.to_hex()).collect())
 }
 
-fn address_text(settings: &Settings, script: &Script) -> Option<String> {
-    bitcoin::Address::from_script(script, settings.network()).ok().map(|address| address.to_string())
+fn address_at(view: &impl Lookup, settings: &Settings, place: u32) -> String {
+    settings.address_text(addresses::at(view, place).script.as_bytes()).unwrap_or_default()
 }
 
 fn account_text(account: [u8; 20]) -> String {
     format!("0x{}", account.as_hex())
 }
 
-/// The age of an output that raises an alert: one rotation has failed, and five days are left.
-const AGE_ALERT_SECONDS: u64 = 48 * 3_600;
+/// The most renewals of one key that the status lists: several upgrades. Leases can renew a node every hour.
+const RENEWALS_LISTED_MAX: u32 = 16;

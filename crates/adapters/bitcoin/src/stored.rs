@@ -1,7 +1,7 @@
 //! How records are stored.
 
 use bitcoin::consensus::{Decodable, Encodable, deserialize_partial, serialize};
-use synod_kv::{KeyCodec, Lookup, Map, ValueCodec};
+use synod_kv::{KeyCodec, Lookup, Map, Tx, ValueCodec};
 use synod_types::codec::DecodeReason;
 use synod_types::codec::field::FieldCodec;
 use synod_types::{DecodeError, Decoder, Encoder};
@@ -22,12 +22,16 @@ impl<T: Encodable + Decodable> FieldCodec<T> for Consensus {
     }
 }
 
-/// Reads of a map that only this code writes. A damaged record fails the call: taking it for absent could mint or pay twice.
+/// Access to a map that only this code writes. A damaged record fails the call: taking it for absent could mint or pay twice.
 pub trait Records<K, V> {
     fn find(&self, view: &impl Lookup, key: &K) -> Option<V>;
     fn last(&self, view: &impl Lookup) -> Option<(K, V)>;
     /// The first `count` records from `key` on.
     fn from(&self, view: &impl Lookup, key: K, count: usize) -> Vec<(K, V)>;
+    /// Removes a record. Writes nothing if there is none.
+    fn take(&self, tx: &mut Tx<'_>, key: &K) -> Option<V>;
+    /// Removes all records, up to [`CLEARED_MAX`]. Writes nothing if there are none.
+    fn clear(&self, tx: &mut Tx<'_>);
 }
 
 impl<K: KeyCodec, V: ValueCodec> Records<K, V> for Map<K, V> {
@@ -42,6 +46,18 @@ impl<K: KeyCodec, V: ValueCodec> Records<K, V> for Map<K, V> {
     fn from(&self, view: &impl Lookup, key: K, count: usize) -> Vec<(K, V)> {
         self.range(view, key..).take(count).map(|record| record.expect(OWN)).collect()
     }
+
+    fn take(&self, tx: &mut Tx<'_>, key: &K) -> Option<V> {
+        self.find(tx, key).inspect(|_| self.remove(tx, key))
+    }
+
+    fn clear(&self, tx: &mut Tx<'_>) {
+        let keys: Vec<K> = self.range(tx, ..).take(CLEARED_MAX).map(|record| record.expect(OWN).0).collect();
+        keys.iter().for_each(|key| self.remove(tx, key));
+    }
 }
 
 const OWN: &str = "this adapter has written the record";
+
+/// The most records of one map that a call removes. Those of all maps together fit into a block.
+pub const CLEARED_MAX: usize = 2_048;

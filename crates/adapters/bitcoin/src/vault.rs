@@ -5,7 +5,7 @@
 
 use bitcoin::{OutPoint, Transaction, Txid};
 use synod_frost::{ITEMS_MAX, Round};
-use synod_kv::{Lookup, Map};
+use synod_kv::{Lookup, Map, Tx};
 use synod_types::codec::field::{List, Optional};
 use synod_types::{Time, encode_fields};
 
@@ -23,6 +23,7 @@ pub struct Vault {
 /// The transaction in flight.
 pub struct Flight {
     pub latest: Txid,
+    /// When its signing began. In the second revision, this moves on when a key has signed.
     pub latest_since: Time,
     /// The height of the tip when the first version began.
     pub began_at: u32,
@@ -58,7 +59,24 @@ pub enum Halt {
     Spent(Txid),
 }
 
+impl Flight {
+    /// Whether the holders of this key have signed the latest version.
+    pub fn has_signed(&self, key: u32) -> bool {
+        self.rounds.iter().any(|(number, round)| *number == key && round.signatures().is_some())
+    }
+}
+
 impl Version {
+    /// Whether a mempool takes it in place of a version with this fee: it pays that, and its own size on top (BIP 125, rules 3 and 4).
+    pub fn outbids(&self, fee: u64) -> bool {
+        self.fee >= fee + self.spend.vbytes()
+    }
+
+    /// Whether it [announces](crate::announcement) the key of the new vault.
+    pub fn announces_key(&self) -> bool {
+        self.spend.outputs.iter().any(|output| output.script_pubkey.is_op_return())
+    }
+
     /// What miners get.
     pub fn fee_rate(&self) -> u64 {
         self.fee / self.spend.vbytes()
@@ -101,12 +119,28 @@ pub fn version(view: &impl Lookup, txid: Txid) -> Option<Version> {
     VERSIONS.find(view, txid.as_ref())
 }
 
+/// All versions, by transaction ID.
+pub fn versions(view: &impl Lookup) -> Vec<([u8; 32], Version)> {
+    VERSIONS.from(view, [0; 32], usize::MAX)
+}
+
+/// Forgets the transaction in flight. None of its versions may be able to become final.
+pub fn end_flight(tx: &mut Tx<'_>) {
+    FLIGHT.clear(tx);
+    versions(tx).iter().for_each(|(txid, _)| VERSIONS.remove(tx, txid));
+}
+
 pub fn is_version(view: &impl Lookup, txid: Txid) -> bool {
     VERSIONS.has(view, txid.as_ref())
 }
 
 pub fn is_final(view: &impl Lookup, txid: Txid) -> bool {
     mined::confirmations(view, txid) >= FINAL_CONFIRMATIONS
+}
+
+pub fn clear(tx: &mut Tx<'_>) {
+    VAULT.clear(tx);
+    end_flight(tx);
 }
 
 encode_fields! {

@@ -51,6 +51,20 @@ pub struct Burn {
     pub fee_max: u64,
 }
 
+/// A read of the adapter `evm`: can this contract be the token? Any other status than 200 comes with the reason as text.
+pub struct Probe {
+    /// Its Ethereum instance.
+    pub instance: String,
+    /// Its address.
+    pub address: [u8; 20],
+}
+
+/// The first byte of an encoded [`Probe`]. No request of a client becomes such a read.
+pub const PROBE: u8 = 0xff;
+
+/// The adapter that has the token.
+pub const TOKEN_ADAPTER: &str = "evm";
+
 /// The longest standard output script, in bytes.
 pub const SCRIPT_BYTES_MAX: usize = 34;
 
@@ -75,6 +89,8 @@ pub fn next_number<V: ValueCodec>(map: &Map<u64, V>, view: &impl Lookup) -> u64 
 }
 
 encode_fields! {
+    #[format(PROBE)]
+    Probe { instance: Text(64), address }
     #[format(1u8)]
     Token { instance: Text(64), address, is_paused, payers: List(NODES_MAX) }
     #[format(1u8)]

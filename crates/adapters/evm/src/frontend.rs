@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use serde_json::{Value, json};
+use synod_bridge::{PROBE, Probe};
 use synod_kv::{Lookup, State};
 use synod_types::{Decode, Digest, Encode, Time};
 use synod_worker::{
@@ -53,6 +54,13 @@ impl Frontend for EvmFrontend {
                 .map_err(|_| HttpError::bad_request("the query does not decode"))
                 .and_then(|query| self.answer(state, &query))
                 .unwrap_or_else(|error| error.reply()),
+            Some((&PROBE, _)) if let Ok(probe) = Probe::from_bytes(query) => {
+                match crate::live::token_probe::objection(state, &self.codes, &probe) {
+                    Ok(None) => Reply::text(200, ""),
+                    Ok(Some(reason)) => Reply::text(422, reason),
+                    Err(damaged) => HttpError::from(damaged).reply(),
+                }
+            }
             _ => HttpError::bad_request("the query does not decode").reply(),
         }
     }

@@ -1,5 +1,6 @@
 //! A client of a whole network: selects a node, retries at others, and reads its own writes.
 
+mod own_nodes;
 mod queries;
 mod sending;
 mod signing;
@@ -21,6 +22,7 @@ use crate::{
     tls_config,
 };
 
+use self::own_nodes::OwnNodes;
 use self::signing::{SignFor, Signer};
 
 pub(crate) use self::sending::is_unavailable;
@@ -79,6 +81,7 @@ struct Inner {
     hedges: Semaphore,
     mark: Mutex<Option<TxId>>,
     ids: Mutex<RequestIds>,
+    own_nodes: OwnNodes,
     sign_for: SignFor,
     /// Held while the nodes are asked for it.
     learning: tokio::sync::Mutex<()>,
@@ -130,6 +133,7 @@ impl Client {
             hedges: Semaphore::new(HEDGES_MAX),
             mark: Mutex::default(),
             ids: Mutex::default(),
+            own_nodes: OwnNodes::default(),
             sign_for: SignFor::default(),
             learning: tokio::sync::Mutex::default(),
         };

@@ -154,7 +154,7 @@ impl ClientError {
             Self::NoNodeAnswered { source: LinkError::Removed(_), .. } => "list the current nodes in the network file",
             Self::NoNodeAnswered { source, .. } => source
                 .proxy_hint()
-                .unwrap_or("see which nodes are running with synod node status; start them with synod node run, or a sandbox with synod sandbox --dir. A write that has reached a node may still be executed"),
+                .unwrap_or("see which nodes are running with synod node status; start them with synod node run, or a sandbox with synod sandbox --dir. With co-signatures, only your own nodes in the network file serve applications. A write that has reached a node may still be executed"),
             Self::Refused { hint, .. } => hint.as_deref().unwrap_or("see the message of the node"),
             Self::InvalidResponse { .. } => "check that client and nodes have the same version",
         }

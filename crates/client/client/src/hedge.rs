@@ -4,6 +4,8 @@
 //! therefore also goes to the next node, and the first response wins (Dean and Barroso, "The tail at scale", 2013).
 //! Writes keep their id at every node, so they are executed once.
 
+use std::collections::BTreeSet;
+
 use synod_types::NodeId;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
@@ -24,7 +26,7 @@ pub(crate) struct Failed {
 
 impl Client {
     /// Sends a request to the preferred node, and to one more node whenever the last one stays silent. The node that
-    /// responds first becomes the preferred one.
+    /// responds first becomes the preferred one. If there are `own` nodes, no others are asked.
     ///
     /// # Errors
     /// If the preferred node fails at once, or stays silent while all others fail.
@@ -32,20 +34,26 @@ impl Client {
         &self,
         request: &Request,
         headers: &'static str,
+        own: Option<&BTreeSet<NodeId>>,
         give_up_at: Instant,
     ) -> Result<Response, Failed> {
-        let (nodes, first) = self.known();
+        let (nodes, mut first) = self.known();
+        let is_allowed = |place: &usize| own.is_none_or(|own| own.contains(&nodes.at(*place).entry.id));
+        if !is_allowed(&first) {
+            let node = nodes.at(first).entry.id;
+            // The network file may have changed just now.
+            let unlisted = Failed { place: first, node, error: LinkError::NotKnown { node } };
+            first = nodes.after(first).into_iter().find(is_allowed).ok_or(unlisted)?;
+            self.prefer(first);
+        }
         let ask = |place| {
             let (client, node, request) = (self.clone(), nodes.at(place).clone(), request.clone());
             async move {
                 let answer = client.ask(&node, request, headers, give_up_at).await;
-                let error = match answer {
+                // Also for a refusal: after a recovery, the mark may be a lost transaction. The node's last one has a later view, and replaces it.
+                let error = match answer.inspect(|response| client.note_from(node.entry.id, response)) {
                     Ok(response) if !is_unavailable(&response) => return Ok((place, response)),
-                    Ok(response) => {
-                        // After a recovery, the mark may be a lost transaction. The node's last one has a later view, and replaces it.
-                        client.note(&response);
-                        LinkError::unavailable(&response)
-                    }
+                    Ok(response) => LinkError::unavailable(&response),
                     Err(error) => error,
                 };
                 Err(Failed { place, node: node.entry.id, error })
@@ -66,7 +74,7 @@ impl Client {
             Some(answer) = race.next() => return answer.map(|(_, response)| response),
             permit = self.hedges().acquire() => permit,
         };
-        let mut order = nodes.after(first).into_iter();
+        let mut order = Vec::from_iter(nodes.after(first).into_iter().filter(is_allowed)).into_iter();
         let (mut asked, mut last, mut denied) = (vec![first], None, None);
         let (place, response) = loop {
             let answer = match order.next() {

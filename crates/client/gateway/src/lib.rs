@@ -35,6 +35,7 @@ mod answer;
 mod api;
 mod bitcoind;
 mod console;
+mod constitution;
 mod corda;
 mod error;
 mod ethereum;
@@ -61,7 +62,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use synod_client::attestation::Requirement;
-use synod_client::governance::{Governance, GovernanceError};
+use synod_client::governance::Governance;
 use synod_client::{Client, ClientError, ClientOptions, Network};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
@@ -123,6 +124,7 @@ pub struct Gateway {
     network_file: Option<PathBuf>,
     /// The identity, if it differs from the network file's.
     identity: Option<PathBuf>,
+    follows_recoveries: bool,
     bitcoind: Option<Bitcoind>,
 }
 
@@ -141,9 +143,17 @@ impl Gateway {
     /// If the network's certificates are unusable.
     pub fn on(port: Port, network: Network, access: Access) -> Result<Self, GatewayError> {
         let options = ClientOptions { connections: UPSTREAM_CONNECTIONS, ..ClientOptions::default() };
-        let state = GatewayState::new(Client::with_options(network, options)?, access);
+        let state = GatewayState::new(Client::with_options(network, options)?.staying_with_own_nodes(), access);
         let ports = vec![(Protocol::Ethereum, port)];
-        Ok(Self { ports, state, certificate: None, network_file: None, identity: None, bitcoind: None })
+        Ok(Self {
+            ports,
+            state,
+            certificate: None,
+            network_file: None,
+            identity: None,
+            follows_recoveries: false,
+            bitcoind: None,
+        })
     }
 
     /// Serves another port too.
@@ -192,6 +202,12 @@ impl Gateway {
     #[must_use]
     pub fn following(self, path: PathBuf) -> Self {
         Self { network_file: Some(path), ..self }
+    }
+
+    /// Sets whether the gateway takes the constitution from new nodes, if its [network file](Self::following) lists no earlier one.
+    #[must_use]
+    pub fn following_recoveries(self, follows_recoveries: bool) -> Self {
+        Self { follows_recoveries, ..self }
     }
 
     /// Uses the identity at `path`, if given, instead of the network file's.
@@ -260,9 +276,9 @@ impl Gateway {
             }
         };
         let follow_the_file = async {
-            if let Some(path) = self.network_file {
+            if let Some(path) = &self.network_file {
                 let warn = |error: &ClientError| eprintln!("warning: {error}; keeping the current nodes and identity");
-                state.client.follow(&path, self.identity.as_deref(), warn).await;
+                state.client.follow(path, self.identity.as_deref(), warn).await;
             }
         };
         let run_the_console = async {
@@ -270,49 +286,29 @@ impl Gateway {
                 console.run().await;
             }
         };
+        let path = self.network_file.as_deref().filter(|_| self.follows_recoveries);
+        let recoveries = path.map(|path| constitution::NetworkFile { path, identity: self.identity.as_deref() });
         tokio::join!(
             run_the_console,
             follow_the_users,
             follow_the_certificate,
             follow_the_leader(&state),
-            follow_the_constitution(&state.client),
+            constitution::follow(&state.client, recoveries),
             follow_the_file,
         );
     }
 }
 
-/// Prefers the leader while there are requests, because followers forward writes to it.
+/// Prefers the leader while there are requests, because followers forward writes to it. With co-signatures, a claim to lead
+/// must attract no clients.
 async fn follow_the_leader(state: &GatewayState) {
     let mut seen = 0;
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         let now = state.requests.load(Ordering::Relaxed);
-        if now != seen {
+        if now != seen && !state.client.distrusts_other_nodes() {
             seen = now;
             state.client.prefer_leader().await;
-        }
-    }
-}
-
-/// Keeps the requirement up to date: members admit nodes and code while the gateway runs.
-async fn follow_the_constitution(client: &Client) {
-    let mut has_warned = false;
-    while let Some(requirement) = client.requirement() {
-        tokio::time::sleep(CONSTITUTION_EVERY).await;
-        // One node must not decide the rules for all.
-        match Requirement::try_agreed(client, requirement.assurance).await {
-            Ok(current) => {
-                has_warned = false;
-                if current.constitution != requirement.constitution {
-                    client.require(current);
-                }
-            }
-            Err(GovernanceError::InvalidResponse { why }) if !has_warned => {
-                has_warned = true;
-                eprintln!("warning: {}; keeping the current rules for nodes", why.escape_debug());
-            }
-            // The next round asks again.
-            Err(_) => {}
         }
     }
 }
@@ -381,9 +377,6 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// The minimum time between searches for the leader.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-
-/// How often the constitution is read: a new node is admitted some time before the last old one leaves.
-const CONSTITUTION_EVERY: Duration = Duration::from_secs(5);
 
 /// The number of connections to the current node: a slow call delays only requests on its own connection.
 const UPSTREAM_CONNECTIONS: usize = 4;

@@ -86,8 +86,9 @@ impl Probes {
 async fn any_node_is_ready(client: Client) -> bool {
     let give_up_at = Instant::now() + READINESS_TIMEOUT;
     let mut asked = JoinSet::new();
-    for node in client.nodes() {
-        asked.spawn(becomes_ready(client.clone(), node.id, give_up_at));
+    let own = timeout_at(give_up_at - READINESS_TIMEOUT / 2, client.own_nodes()).await.unwrap_or_default();
+    for node in own.unwrap_or_else(|| client.nodes().iter().map(|node| node.id).collect()) {
+        asked.spawn(becomes_ready(client.clone(), node, give_up_at));
     }
     let first = async {
         while let Some(is_ready) = asked.join_next().await {

@@ -2,6 +2,7 @@
 //!
 //! The network trusts no relay, and one honest relay is enough. It stores nothing: the ledger knows where it should begin.
 
+use std::error::Error;
 use std::time::{Duration, Instant};
 
 use bitcoin::Block;
@@ -9,10 +10,10 @@ use bitcoin::consensus::encode::deserialize_hex;
 use bitcoin::hex::FromHex as _;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
-use serde_json::json;
+use serde_json::{Value, json};
 use synod_bitcoin::api::{RelayReport, Status, Watched};
 use synod_bitcoin::{HEADERS_PER_REQUEST_MAX, Watch};
-use synod_client::{Client, Request};
+use synod_client::{Client, ClientError, Request};
 use synod_types::Encode as _;
 
 use crate::Bitcoind;
@@ -23,6 +24,7 @@ pub(crate) async fn run(client: Client, bitcoind: Bitcoind) {
         client,
         bitcoind,
         watch: Watch::default(),
+        last_script: None,
         sent: String::new(),
         scanned: None,
         broadcast: None,
@@ -50,13 +52,16 @@ struct Relay {
     client: Client,
     bitcoind: Bitcoind,
     watch: Watch,
+    /// The last script in the network's list that `watch` has.
+    last_script: Option<String>,
     /// The last header that the network has got from this relay.
     sent: String,
-    /// The last block that it has searched.
-    scanned: Option<String>,
+    /// The height and the hash of the last block that it has searched.
+    scanned: Option<(u32, String)>,
     /// The transaction that bitcoind has taken, and its height then. Mempools forget, so each block repeats it.
     broadcast: Option<(String, u32)>,
-    reported: Option<Instant>,
+    /// The time and the fee rate of its last report.
+    reported: Option<(Instant, Option<u64>)>,
 }
 
 /// The result of `getblockchaininfo`.
@@ -65,6 +70,9 @@ struct Chain {
     chain: String,
     blocks: u32,
     bestblockhash: String,
+    /// The first block that bitcoind has not pruned.
+    #[serde(default)]
+    pruneheight: u32,
 }
 
 impl Relay {
@@ -78,6 +86,15 @@ impl Relay {
                 "bitcoind follows the network {}, but the settings name {}",
                 chain.chain, status.network
             ));
+        }
+        // A recovery from a backup forgets headers and proofs. A slower relay of the same actor looks alike, so go back no further
+        // than needed: otherwise, the two could undo each other's progress for ever.
+        if let Some(reported) = status.own_relay_height
+            && self.scanned.as_ref().is_some_and(|(height, _)| reported < *height)
+        {
+            let height = reported.saturating_sub(REWIND_BLOCKS).max(status.scanned).min(chain.blocks);
+            self.scanned = Some((height, self.hash_at(height).await?));
+            self.sent.clear();
         }
         let followed = match self.send_headers(&chain, &status).await {
             Ok(()) => self.scan(&chain, &status).await,
@@ -111,14 +128,7 @@ impl Relay {
 
     /// Proves what the next blocks have for the network, and reports how far it has come.
     async fn scan(&mut self, chain: &Chain, status: &Status) -> Result<(), String> {
-        let found = match &self.scanned {
-            Some(hash) => self.on_best_chain(hash).await?,
-            None => None,
-        };
-        let (mut last, mut scanned) = match found {
-            Some(found) => found,
-            None => (status.scanned, self.hash_at(status.scanned).await?),
-        };
+        let (mut last, mut scanned) = self.last_searched(chain, status).await?;
         let heights = last + 1..=chain.blocks.min(last + BLOCKS_PER_TURN_MAX);
         let has_news = !heights.is_empty();
         if has_news {
@@ -138,14 +148,43 @@ impl Relay {
                 }
             }
             (last, scanned) = (height, block.block_hash().to_string());
-            self.scanned = Some(scanned.clone());
+            self.scanned = Some((last, scanned.clone()));
         }
-        if has_news || self.reported.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
-            let report = json!(RelayReport { fee_rate: self.fee_rate().await, scanned: last }).to_string();
-            self.post("relay", report.into(), None).await?;
-            self.reported = Some(Instant::now());
+        let fee_rate = self.fee_rate().await;
+        // A mempool can fill up between two blocks.
+        let is_outdated = |(at, before): (Instant, Option<u64>)| {
+            at.elapsed() >= REPORT_INTERVAL || fee_rate > before.map(|rate| rate.saturating_add(rate / 4))
+        };
+        if has_news || self.reported.is_none_or(is_outdated) {
+            self.post("relay", json!(RelayReport { fee_rate, scanned: last }).to_string().into(), None).await?;
+            self.reported = Some((Instant::now(), fee_rate));
+            self.scanned = Some((last, scanned));
         }
         Ok(())
+    }
+
+    /// The height and the hash of the block after which the search continues. It skips pruned blocks that another relay has searched.
+    async fn last_searched(&self, chain: &Chain, status: &Status) -> Result<(u32, String), String> {
+        let own = match &self.scanned {
+            Some((_, hash)) => self.on_best_chain(hash).await?,
+            None => None,
+        };
+        let height = own.as_ref().map_or(status.scanned, |(height, _)| *height);
+        let last_pruned = chain.pruneheight.saturating_sub(1);
+        if last_pruned > height.max(status.best_relay_height) {
+            return Err(format!(
+                "bitcoind has pruned block {last_pruned}, which no relay has searched; use one that has it"
+            ));
+        }
+        if height < last_pruned {
+            eprintln!(
+                "warning: bitcoind has pruned the blocks up to {last_pruned}; the relay relies on an earlier search of them"
+            );
+        }
+        match own {
+            Some(own) if height >= last_pruned => Ok(own),
+            _ => Ok((height.max(last_pruned), self.hash_at(height.max(last_pruned)).await?)),
+        }
     }
 
     /// The height and the hash of the block `hash`, or of its last ancestor on bitcoind's best chain. `None` if bitcoind knows of none.
@@ -169,9 +208,14 @@ impl Relay {
 
     async fn update_watch(&mut self, status: &Status) -> Result<(), String> {
         loop {
-            let Watched { scripts, outpoints } =
-                self.get(&format!("watched?from={}", self.watch.scripts.len())).await?;
             let known = self.watch.scripts.len();
+            let Watched { scripts, outpoints } = self.get(&format!("watched?from={}", known.saturating_sub(1))).await?;
+            // After a recovery from a backup, the list continues with other addresses.
+            if known > 0 && scripts.first() != self.last_script.as_ref() {
+                self.watch.scripts.clear();
+                continue;
+            }
+            self.last_script = scripts.last().cloned();
             self.watch.outpoints = outpoints.iter().filter_map(|outpoint| outpoint.parse().ok()).collect();
             self.watch.scripts.extend(scripts.iter().filter_map(|script| bitcoin::ScriptBuf::from_hex(script).ok()));
             if self.watch.scripts.len() == known || self.watch.scripts.len() >= status.addresses as usize {
@@ -199,15 +243,18 @@ impl Relay {
         }
     }
 
-    /// In satoshis for each virtual byte. A new bitcoind has no estimate.
+    /// The higher of the estimate and the mempool's minimum, in satoshis for each virtual byte. A new bitcoind has no estimate.
     async fn fee_rate(&self) -> Option<u64> {
-        #[derive(Deserialize)]
-        struct Estimate {
-            /// In bitcoin for a thousand virtual bytes.
-            feerate: f64,
-        }
-        let Estimate { feerate } = self.bitcoind.call("estimatesmartfee", json!([3])).await.ok()?;
-        Some(((feerate * 1e8).round() as u64).div_ceil(1_000))
+        let estimate = self.rate("estimatesmartfee", json!([3]), "feerate").await;
+        let minimum = self.rate("getmempoolinfo", json!([]), "mempoolminfee").await;
+        // The minimum of a mempool with room says nothing, and would lower the median of the relays.
+        estimate.max(minimum.filter(|rate| *rate > 1))
+    }
+
+    /// Reads a field that is in bitcoin for a thousand virtual bytes.
+    async fn rate(&self, method: &str, params: Value, field: &str) -> Option<u64> {
+        let Ok(answer) = self.bitcoind.call::<Value>(method, params).await else { return None };
+        Some(((answer[field].as_f64()? * 1e8).round() as u64).div_ceil(1_000))
     }
 
     async fn hash_at(&self, height: u32) -> Result<String, String> {
@@ -216,13 +263,13 @@ impl Relay {
 
     async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, String> {
         let request = Request { linearizable: true, ..Request::get(format!("/app/bitcoin/{path}")) };
-        self.client.send_json(request).await.map(|(value, _)| value).map_err(|error| error.to_string())
+        self.client.send_json(request).await.map(|(value, _)| value).map_err(|error| with_cause(&error))
     }
 
     /// Returns false if the network refuses with the `expected` code.
     async fn post(&self, path: &str, body: Vec<u8>, expected: Option<&str>) -> Result<bool, String> {
         let response = self.client.send(Request::post(format!("/app/bitcoin/{path}"), body)).await;
-        let response = response.map_err(|error| error.to_string())?;
+        let response = response.map_err(|error| with_cause(&error))?;
         let is_expected = response.error().is_some_and(|error| Some(&*error.code) == expected);
         if response.is_success() || is_expected {
             Ok(!is_expected)
@@ -230,6 +277,11 @@ impl Relay {
             Err(format!("the network refuses POST {path}: {}", response.summary()))
         }
     }
+}
+
+fn with_cause(error: &ClientError) -> String {
+    let causes = std::iter::successors(Some(error as &dyn Error), |error| Error::source(*error));
+    Vec::from_iter(causes.map(ToString::to_string)).join(": ")
 }
 
 const MALFORMED: &str = "bitcoind has sent a malformed block or header";
@@ -248,3 +300,6 @@ const BLOCKS_PER_TURN_MAX: u32 = 200;
 
 /// How far the relay goes back to find where two chains have parted, in blocks. Nodes accept no deeper fork.
 const SEARCH_DEPTH_MAX: u32 = 2_016;
+
+/// How far before its last recorded report the relay searches again, in blocks. That report may be from another branch.
+const REWIND_BLOCKS: u32 = 12;

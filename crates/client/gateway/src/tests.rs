@@ -64,6 +64,9 @@ fn transaction(id: u64) -> Vec<u8> {
 
 fn accept() -> impl Fn(&Seen) -> Reaction {
     |seen| {
+        if seen.head.starts_with("GET /node/status ") {
+            return Reaction::Answer(200, "", b"{}".to_vec());
+        }
         assert!(seen.head.starts_with("POST /app/evm/main HTTP/1.1\r\n"), "{}", seen.head);
         Reaction::Answer(200, "synod-txid: 2.5\r\n", br#"{"jsonrpc":"2.0","id":1,"result":"0x1"}"#.to_vec())
     }
@@ -116,7 +119,8 @@ async fn transactions_of_a_lost_node_are_retried_under_the_same_id() {
     // The tool sends the same transaction again.
     assert_eq!(ask(&mut stream, "POST", "", &transaction(1)).await.status, 200);
     let id = |seen: &Seen| seen.header("synod-request-id").map(str::to_owned);
-    let ids: Vec<_> = lost.seen().iter().chain(&live.seen()).map(id).collect();
+    let ids: Vec<_> =
+        lost.seen().iter().chain(&live.seen()).filter(|seen| seen.head.starts_with("POST")).map(id).collect();
     let [Some(first), Some(retry), Some(repeat)] = &ids[..] else { panic!("{ids:?}") };
     assert_eq!(first, retry);
     assert_ne!(first, repeat, "the nodes report the duplicate");
@@ -259,5 +263,5 @@ async fn new_nodes_in_the_network_file_are_used_without_a_restart() {
     std::fs::write(&file, "").unwrap();
     list(&[line(&lost, 1), line(&joined, 4)]);
     assert_eq!(asked.await.unwrap(), 200);
-    assert_eq!(joined.seen().len(), 1);
+    assert_eq!(joined.seen().iter().filter(|seen| seen.head.starts_with("POST")).count(), 1);
 }

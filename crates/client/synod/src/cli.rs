@@ -255,7 +255,7 @@ impl NetworkArgs {
     /// # Errors
     /// If one of the files is unreadable or invalid.
     pub fn client(&self) -> Result<Client, ClientError> {
-        Client::with_options(self.load()?, crate::output::client_options())
+        Ok(Client::with_options(self.load()?, crate::output::client_options())?.staying_with_own_nodes())
     }
 }
 

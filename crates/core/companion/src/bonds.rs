@@ -8,12 +8,13 @@ use std::time::Duration;
 use synod_governance::entries::{Amount, BondRule, Deposit};
 use synod_governance::{BOND_ADAPTER, Tables};
 use synod_kv::{EntryRefused, State};
-use synod_types::codec::field::{List, Optional, Text};
+use synod_types::codec::field::List;
 use synod_types::{AdapterId, Decode, DecodeError, Digest, Encode, Time, encode_fields, encode_variants};
 use synod_worker::{BondTerms, Reader};
 
 use crate::companion::{Action, AnswerRefused, Companion, Event, Facts, Query};
 use crate::kit::{CompanionKit, Identity};
+use crate::objection::Objection;
 use crate::rounds::Rounds;
 
 pub(crate) const KIT: CompanionKit = CompanionKit { name: "bonds", start, answer };
@@ -51,17 +52,9 @@ pub fn terms_of(rule: &BondRule, tables: Tables<'_>) -> Result<BondTerms, TermsU
     Ok(BondTerms { adapter, instance: rule.instance.as_str().into(), token: rule.token.0, amount: rule.amount.0 })
 }
 
-/// Asks why members should not vote on these terms, with this address for forfeited bonds. [`objection`] reads the answer.
+/// Asks why members should not vote on these terms, with this address for forfeited bonds. The answer is an [`Objection`].
 pub fn review(terms: BondTerms, fund: [u8; 20]) -> Query {
     Query { kit: KIT.name, bytes: BondQuery::Review { terms, fund }.to_bytes().into(), is_quick: true }
-}
-
-/// Reads the answer to [`review`].
-///
-/// # Errors
-/// If it is malformed.
-pub fn objection(answer: &[u8]) -> Result<Option<String>, AnswerRefused> {
-    Ok(Objection::from_bytes(answer)?.0)
 }
 
 struct Watcher {
@@ -139,14 +132,11 @@ enum BondQuery {
 
 struct Deposits(Vec<(Digest, u128)>);
 
-struct Objection(Option<String>);
-
 encode_variants! { BondQuery { 0 => Deposits(terms), 1 => Review { terms, fund } } }
 
 // Only the size of the worker's messages limits the list of deposits.
 encode_fields! {
     Deposits as "deposits" { 0: List(usize::MAX) }
-    Objection as "objection" { 0: Optional(Text(OBJECTION_BYTES_MAX)) }
 }
 
 #[expect(deprecated, reason = "programs that replace or wrap the adapter for bonds implement these released methods")]
@@ -160,6 +150,3 @@ fn answer(reader: &Reader, state: &State, query: &[u8]) -> Result<Vec<u8>, Decod
 
 /// How often a node reads the deposits. Each round records at most one.
 const INTERVAL: Duration = Duration::from_millis(500);
-
-/// An adapter's reason against terms for bonds, in bytes: far more than a sentence.
-const OBJECTION_BYTES_MAX: usize = 64 << 10;

@@ -23,8 +23,10 @@
 
 pub mod bonds;
 mod companion;
+pub mod custody;
 mod due;
 mod kit;
+mod objection;
 pub mod payloads;
 pub mod reports;
 mod rounds;
@@ -32,6 +34,7 @@ pub mod sources;
 
 pub use crate::companion::{Action, AnswerRefused, Companion, Event, Facts, Fetch, OwnCall, Query, Ticket};
 pub use crate::kit::{CompanionKit, Identity};
+pub use crate::objection::Objection;
 pub use crate::rounds::Rounds;
 
 /// The companions that every program needs, whatever its adapters.

@@ -1,7 +1,7 @@
 //! The calls that only companions may make. Nodes check them, because the worker has neither keys nor the constitution.
 //!
 //! A [`Report`] must have the signature of a voter, and name the panel that follows from the constitution. A call with the
-//! [`Voters`] must name those of the constitution.
+//! [`Voters`] must name those of the constitution, and a [`Mandate`] must agree with it in all parts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,10 +10,12 @@ use synod_crypto::{NodeKey, Signature, VerifyingKey, labels};
 use synod_governance::entries::Agreement;
 use synod_governance::{Mode, Tables};
 use synod_kv::EntryRefused;
-use synod_misbehaviour::Statement;
-use synod_types::{AdapterId, Digest, Encode, Encoder, NodeId};
+use synod_misbehaviour::{Proof, Statement};
+use synod_types::{AdapterId, Decode, Digest, Encode, Encoder, NodeId};
 use synod_worker::sources::{Fetched, Panel, Report, is_report};
 use synod_worker::voters::Voters;
+
+use crate::custody::Mandate;
 
 /// Why a request with a report, or with the voters, may not be in a block. Clients get `SignatureInvalid` for every cause.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -40,6 +42,9 @@ pub enum ReportRefused {
     /// The adapter would give shares of a key to other nodes.
     #[error("the call names other voters than the constitution")]
     WrongVoters,
+    /// The adapter would move money without a vote, or keep a key of which a liar has a share.
+    #[error("the call names another order or conviction than governance has recorded")]
+    WrongMandate,
     /// Governance did not write this entry of the node list.
     #[error("the listed key of node {node} is invalid")]
     ListedKeyInvalid { node: NodeId },
@@ -68,6 +73,18 @@ pub fn report_call(
 pub fn voters(tables: Tables<'_>) -> Option<Voters> {
     let Ok(mode) = tables.mode() else { return None };
     voters_by_owner(tables, mode).ok()
+}
+
+/// The mandate under `tables`, with the order that has the number `next_settlement` if there is one.
+///
+/// # Errors
+/// If governance did not write these tables.
+pub fn mandate(tables: Tables<'_>, next_settlement: u64) -> Result<Mandate, ReportRefused> {
+    Ok(Mandate {
+        voters: voters_by_owner(tables, tables.mode()?)?,
+        convictions: convictions(tables)?,
+        settlement: tables.settlement(next_settlement)?.map(|order| (next_settlement, order)),
+    })
 }
 
 /// The block that a request is meant for.
@@ -107,9 +124,27 @@ impl ReportCheck<'_> {
     }
 
     fn voters(&self, call: &[u8]) -> Result<(), ReportRefused> {
-        let claimed = Voters::of_call(call).ok_or(ReportRefused::Malformed)?;
+        let claimed = match Mandate::of_call(call) {
+            Some(mandate) if self.mode.has_mandates() => {
+                self.mandate(&mandate)?;
+                mandate.voters
+            }
+            _ => Voters::of_call(call).ok_or(ReportRefused::Malformed)?,
+        };
         if claimed != voters_by_owner(self.tables, self.mode)? {
             return Err(ReportRefused::WrongVoters);
+        }
+        Ok(())
+    }
+
+    fn mandate(&self, claimed: &Mandate) -> Result<(), ReportRefused> {
+        if claimed.convictions != convictions(self.tables)? {
+            return Err(ReportRefused::WrongMandate);
+        }
+        if let Some((number, order)) = &claimed.settlement
+            && self.tables.settlement(*number)?.as_ref() != Some(order)
+        {
+            return Err(ReportRefused::WrongMandate);
         }
         Ok(())
     }
@@ -194,6 +229,19 @@ fn voters_by_owner(tables: Tables<'_>, mode: Mode) -> Result<Voters, ReportRefus
         by_owner.entry(entry.owner).or_insert(*key.point());
     }
     Ok(Voters(by_owner.into_iter().collect()))
+}
+
+/// See [`Mandate::convictions`]. A convicted node that is still listed would get a share of the next key too.
+fn convictions(tables: Tables<'_>) -> Result<u64, EntryRefused> {
+    let mut sum: u64 = 0;
+    for conviction in tables.convictions()? {
+        if let Ok(proof) = Proof::from_bytes(&conviction.proof)
+            && tables.culprit(&proof)?.is_none_or(|node| node.is_suspended())
+        {
+            sum = sum.wrapping_add(conviction.seqno);
+        }
+    }
+    Ok(sum)
 }
 
 fn listed_key(node: NodeId, spki_der: &[u8]) -> Result<VerifyingKey, ReportRefused> {

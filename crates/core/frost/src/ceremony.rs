@@ -12,7 +12,7 @@ use synod_crypto::sha256;
 use synod_threshold::hpke;
 use synod_types::codec::field::List;
 use synod_types::limits::NODES_MAX;
-use synod_types::{Digest, Encode, Time, encode_fields};
+use synod_types::{Decode, Digest, Encode, Time, encode_fields};
 
 use self::repair::Repaired;
 use crate::message::{BODIES, Bodies};
@@ -107,6 +107,21 @@ impl Ceremony {
         Ok(())
     }
 
+    /// The places of the sender and of the accused, if `message` is a complaint about this ceremony. Either of them may be the liar.
+    ///
+    /// # Errors
+    /// If it is another message, or not valid.
+    pub fn read_complaint(&self, message: &Message) -> Result<(usize, usize), Refused> {
+        if message.id != self.id || message.step != Step::Complaint {
+            return Err(Refused::NotAwaited);
+        }
+        let sender = message.verify(&self.holders)?;
+        match u16::from_bytes(&message.body) {
+            Ok(accused) if accused < self.size() => Ok((sender, accused.into())),
+            _ => Err(Refused::Malformed),
+        }
+    }
+
     /// Undoes the repairs of the share at `place`. It was dealt to `first_holder`, who can still open it.
     pub fn restore(&mut self, place: usize, first_holder: [u8; 65]) {
         (self.holders[place], self.repaired[place]) = (first_holder, None);
@@ -128,7 +143,7 @@ impl Ceremony {
 
     /// What all holders sign before the key is used. No transaction has this digest.
     pub(crate) fn test_item(&self) -> Item {
-        Item { digest: sha256(&[b"synod frost test item v1", &self.id.0]).0, merkle_root: self.id.0 }
+        Item { digest: sha256(&[b"synod frost test item v1", &self.id.0]).0, merkle_root: self.id.0, offset: None }
     }
 
     /// The first messages of all holders; `None` while one is missing.

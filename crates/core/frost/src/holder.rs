@@ -11,12 +11,13 @@ use frost_secp256k1_tr::round2::sign_with_tweak;
 use frost_secp256k1_tr::{Error, Field as _, Secp256K1ScalarField, rand_core};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
-use synod_crypto::{NodeKey, labels};
+use synod_crypto::{NodeKey, labels, remembered};
 use synod_threshold::{PrivateKey, PublicKey, hpke};
 use synod_types::{Digest, Encode, redacted_debug};
 use zeroize::Zeroizing;
 
 use crate::ceremony::KEY_SHARE_SIZE;
+use crate::offset::child_share;
 use crate::{Ceremony, Item, Message, Round, Step};
 
 /// A node that has shares. Its methods return a message until the record contains it.
@@ -103,7 +104,8 @@ impl Holder {
                 Some((body, Secret::Nonces(nonces))) if round.nonces[place].as_ref() == Some(&body) => {
                     let sign = |(index, (item, nonces)): (usize, (&Item, &SigningNonces))| {
                         let package = round.package(ceremony, index, item)?;
-                        Some(sign_with_tweak(&package, nonces, share, Some(&item.merkle_root)).ok()?.serialize())
+                        let share = child_share(share, item.offset).ok()?;
+                        Some(sign_with_tweak(&package, nonces, &share, Some(&item.merkle_root)).ok()?.serialize())
                     };
                     let shares = items.iter().zip(&nonces).enumerate().map(sign).collect::<Option<Vec<_>>>();
                     Ok((shares.ok_or(Fault::Outdated)?.concat(), None))
@@ -111,6 +113,12 @@ impl Holder {
                 _ => Err(Fault::Outdated),
             }
         })
+    }
+
+    /// The message that publishes a [`Fault::Cheated`]. Without it, this holder would only look absent.
+    pub fn complain(&self, ceremony: &Ceremony, accused: usize) -> Option<Message> {
+        let place = ceremony.holders.iter().position(|holder| holder == self.key.verifying_key().point())?;
+        Some(Message::new(ceremony.id, place as u16, Step::Complaint, (accused as u16).to_bytes(), &self.key))
     }
 
     /// Wipes the secrets of all ceremonies and rounds that were not passed to this holder since the last call.
@@ -151,7 +159,11 @@ impl Holder {
             let key = PrivateKey::from(&self.key);
             let share = match ceremony.repaired.get(place) {
                 Some(Some(repaired)) => repair::open_repaired(ceremony, place, repaired, &key)?,
-                _ => open_share(ceremony, place, &key)?,
+                _ => {
+                    remembered::pure("open a share", &[&ceremony.to_bytes(), self.key.verifying_key().point()], || {
+                        open_share(ceremony, place, &key)
+                    })?
+                }
             };
             self.shares.insert(ceremony.id, share);
         }

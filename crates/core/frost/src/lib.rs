@@ -19,6 +19,7 @@
 mod ceremony;
 mod holder;
 mod message;
+mod offset;
 #[cfg(test)]
 mod tests;
 

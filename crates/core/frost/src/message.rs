@@ -36,6 +36,8 @@ pub enum Step {
     Sigma = 5,
     /// The new key has checked its share. The body is empty.
     Confirmation = 6,
+    /// The place of a holder whose proof or key share is invalid.
+    Complaint = 7,
 }
 
 /// Why a message changes nothing.
@@ -83,4 +85,4 @@ pub(crate) const BODIES: ListOf<Optional<Blob>> = ListOf(NODES_MAX, Optional(Blo
 const BODY_BYTES_MAX: usize = 16 << 10;
 
 encode_fields! { Message as "message of a holder" { id, holder, step, body: Blob(BODY_BYTES_MAX), signature } }
-encode_variants! { Step { Commitment, KeyShares, Nonces, SignatureShares, Deltas, Sigma, Confirmation } }
+encode_variants! { Step { Commitment, KeyShares, Nonces, SignatureShares, Deltas, Sigma, Confirmation, Complaint } }

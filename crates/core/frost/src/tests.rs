@@ -3,8 +3,10 @@ use synod_types::{Decode, Digest, Encode, Time};
 
 use super::*;
 
-const ITEMS: [Item; 2] =
-    [Item { digest: [1; 32], merkle_root: [2; 32] }, Item { digest: [3; 32], merkle_root: [4; 32] }];
+const ITEMS: [Item; 2] = [
+    Item { digest: [1; 32], merkle_root: [2; 32], offset: None },
+    Item { digest: [3; 32], merkle_root: [4; 32], offset: Some([5; 32]) },
+];
 const NOW: Time = Time(0);
 
 fn key(place: usize) -> NodeKey {

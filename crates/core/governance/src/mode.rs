@@ -43,6 +43,11 @@ impl Mode {
         self.protocol >= SHARED_WORK
     }
 
+    /// Whether nodes pass convictions and the orders of members to the adapter `bitcoin`, which then follows its second revision.
+    pub const fn has_mandates(self) -> bool {
+        self.protocol >= LIFETIMES
+    }
+
     /// Whether members have decided that voters co-sign.
     ///
     /// This is the decision. Around a switch and during a recovery, only the log shows whether an entry needs a certificate.

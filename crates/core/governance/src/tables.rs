@@ -9,7 +9,7 @@ use std::ops::Bound;
 use synod_kv::{Entries, EntryRefused, KeyCodec, Lookup, Map, Order, State};
 use synod_types::{ActorId, AdapterId, Decode, Decoder, Digest, NodeId, QuorumRule, Seqno, Time};
 
-use crate::actions::{ActionKind, PolicyKey};
+use crate::actions::{ActionKind, PolicyKey, SettleBitcoin};
 use crate::entries::{
     ActorEntry, AdapterEntry, AuditorEntry, AutoVote, BallotRecord, Bond, BondRule, CodeEntry, Consequences,
     Conviction, CrlEntry, Decision, Deposit, Epochs, FirmwareEntry, KeyRenewals, Lease, Measurement, NetworkEntry,
@@ -97,6 +97,8 @@ pub(crate) const BOND_ORDERS: Map<(), Mark> = Map::from_static("gov.bond_orders"
 pub(crate) const BOND_DEADLINES: Map<NodeId, u64> = Map::from_static("gov.bond_deadlines");
 /// The last report of each voter.
 pub(crate) const DEPOSITS: Map<NodeId, Deposit> = Map::from_static("gov.deposits");
+/// The orders for the vault, by their consecutive numbers.
+pub(crate) const SETTLEMENTS: Map<u64, SettleBitcoin> = Map::from_static("gov.settlements");
 pub(crate) const LEASES: Map<NodeId, Lease> = Map::from_static("gov.leases");
 /// Entries of removed nodes stay, and have no effect.
 pub(crate) const OPERATOR_KEYS: Map<NodeId, PublicKeyDer> = Map::from_static("gov.operator_keys");

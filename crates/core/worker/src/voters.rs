@@ -10,7 +10,7 @@ use synod_types::{ActorId, Decode, Encode, encode_fields};
 pub struct Voters(pub Vec<(ActorId, [u8; 65])>);
 
 /// How the call begins. No other call may begin so.
-const PREFIX: &[u8] = b"\xffsynod voters v1\0";
+pub const PREFIX: &[u8] = b"\xffsynod voters v1\0";
 
 impl Voters {
     /// Whether `input` claims to be such a call.

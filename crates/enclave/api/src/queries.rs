@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use synod_governance::{Read, Tables};
 use synod_node::{CosignerDigests, Query, QueryAnswer, Refusal, Status, TxStatus};
-use synod_types::{AdapterId, TxId};
+use synod_types::{ActorId, AdapterId, TxId};
 use synod_worker::{ContentType, Reply, SettingsRefused};
 
 use crate::http::error::Failure;
@@ -17,13 +18,13 @@ pub const fn is_denial(answer: &Result<QueryAnswer, Refusal>) -> bool {
 }
 
 /// Converts the node's answer into a response.
-pub async fn response(service: &Service, query: Query, answer: QueryAnswer) -> Response {
+pub async fn response(service: &Service, caller: ActorId, query: Query, answer: QueryAnswer) -> Response {
     let txid = match query {
         Query::Transaction(txid) | Query::Receipt(txid, _) | Query::Certificate(txid) => Some(txid),
         Query::Status | Query::TransactionAt(_) | Query::ReadIndex => None,
     };
     match answer {
-        QueryAnswer::Status(status) => Response { reply: status_reply(service, &status).await, txid: None },
+        QueryAnswer::Status(status) => Response { reply: status_reply(service, caller, &status).await, txid: None },
         QueryAnswer::Transaction(status) => transaction(txid, status),
         QueryAnswer::TransactionAt(txid) => transaction(Some(txid), TxStatus::Committed),
         QueryAnswer::Receipt(bytes) | QueryAnswer::Certificate(bytes) => {
@@ -55,7 +56,15 @@ pub fn committed(txid: &TxId) -> Reply {
     json(&serde_json::json!({ "committed": txid.to_string() }))
 }
 
-async fn status_reply(service: &Service, status: &Status) -> Reply {
+/// The slots of the nodes that `caller` owns, if voters co-sign. Its clients then stay with these.
+fn own_nodes(tables: Tables<'_>, caller: ActorId) -> Read<Option<Vec<u64>>> {
+    if !tables.mode()?.is_cosigned() {
+        return Ok(None);
+    }
+    Ok(Some(tables.nodes()?.iter().filter(|(_, node)| node.owner == caller).map(|(slot, _)| slot.0).collect()))
+}
+
+async fn status_reply(service: &Service, caller: ActorId, status: &Status) -> Reply {
     let worker = &service.committed.worker;
     let health = in_time(worker.health()).await;
     let mut shown = serde_json::json!({
@@ -85,6 +94,9 @@ async fn status_reply(service: &Service, status: &Status) -> Reply {
     });
     if let Some(CosignerDigests { first, current }) = status.cosigners {
         shown["cosigners"] = serde_json::json!({ "first": first.to_hex(), "current": current.to_hex() });
+    }
+    if let Ok(Some(own)) = own_nodes(Tables(&service.committed.tables.latest().state), caller) {
+        shown["own_nodes"] = own.into();
     }
     let voters: Vec<u64> = service.node.voters().into_iter().map(|voter| voter.0).collect();
     if !voters.is_empty() {

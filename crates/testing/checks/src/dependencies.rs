@@ -284,7 +284,16 @@ const MAY_NAME: &[(&str, &[&str])] = &[
     ("synod-pki", &["synod-types", "synod-crypto", "synod-attest", "synod-tools"]),
     (
         "synod-regtest",
-        &["synod-types", "synod-crypto", "synod-kv", "synod-worker", "synod-bridge", "synod-frost", "synod-bitcoin"],
+        &[
+            "synod-types",
+            "synod-crypto",
+            "synod-kv",
+            "synod-worker",
+            "synod-bridge",
+            "synod-companion",
+            "synod-frost",
+            "synod-bitcoin",
+        ],
     ),
     ("synod-model", &[]),
     ("synod-scripts", &[]),

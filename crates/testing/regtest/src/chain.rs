@@ -45,6 +45,14 @@ impl Chain {
         OutPoint { txid: self.spend(coin, outputs), vout: 0 }
     }
 
+    /// Pays from a coin that no block has created. There is no limit to these, but Bitcoin Core would refuse them.
+    pub fn pay_from_nowhere(&mut self, outputs: &[(ScriptBuf, u64)]) -> OutPoint {
+        let coin = OutPoint { txid: Txid::hash(&self.pool.len().to_le_bytes()), vout: 0 };
+        self.outputs.insert(coin, TxOut { value: Amount::from_int_btc(50), script_pubkey: anyone().to_p2wsh() });
+        self.unspent.insert(coin);
+        OutPoint { txid: self.spend(coin, outputs), vout: 0 }
+    }
+
     /// Spends the input of a payment again. Miners prefer the later one.
     ///
     /// # Panics
@@ -146,9 +154,32 @@ impl Chain {
         self.unspent().filter(|(_, it)| it.script_pubkey == *script).map(|(_, it)| it.value.to_sat()).collect()
     }
 
-    fn fee_rate(&self, transaction: &Transaction) -> u64 {
+    /// Whether the best chain has this transaction.
+    pub fn is_mined(&self, txid: Txid) -> bool {
+        self.transactions().any(|transaction| transaction.compute_txid() == txid)
+    }
+
+    /// What miners have got from the network and its council.
+    pub fn fees_of_taproot_spends(&self) -> u64 {
+        let spends_taproot =
+            |transaction: &&Transaction| self.outputs[&transaction.input[0].previous_output].script_pubkey.is_p2tr();
+        self.transactions().filter(spends_taproot).map(|transaction| self.fee(transaction)).sum()
+    }
+
+    /// In satoshis for each virtual byte.
+    pub fn fee_rate(&self, transaction: &Transaction) -> u64 {
+        self.fee(transaction) / transaction.vsize() as u64
+    }
+
+    /// In satoshis.
+    pub fn fee(&self, transaction: &Transaction) -> u64 {
         let spent: Amount = transaction.input.iter().map(|input| self.outputs[&input.previous_output].value).sum();
-        (spent - transaction.output.iter().map(|output| output.value).sum()).to_sat() / transaction.vsize() as u64
+        (spent - transaction.output.iter().map(|output| output.value).sum()).to_sat()
+    }
+
+    /// Those of the best chain, without coinbases.
+    fn transactions(&self) -> impl Iterator<Item = &Transaction> {
+        self.blocks.iter().flat_map(|block| &block.txdata[1..])
     }
 
     fn note_outputs(&mut self, transaction: &Transaction) -> Txid {

@@ -1,6 +1,6 @@
 //! What must hold of custody. The simulation of this crate checks it on one ledger, and `synod-sim` on whole networks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bitcoin::{OutPoint, ScriptBuf, Txid};
 use synod_bitcoin::api::{Deposit, Status, Withdrawal};
@@ -214,7 +214,8 @@ pub fn is_under_newest_key(status: &Status) -> bool {
 
 /// The values of the unspent outputs at the vault's addresses under all keys.
 fn vault_outputs(chain: &Chain, status: &Status) -> Vec<u64> {
-    status.keys.iter().flat_map(|key| chain.paid_to(&script(&key.vault_address))).collect()
+    let addresses = BTreeSet::from_iter(status.keys.iter().map(|key| &key.vault_address));
+    addresses.into_iter().flat_map(|address| chain.paid_to(&script(address))).collect()
 }
 
 const fn broken<T>(claim: &'static str, seen: String) -> Result<T, Broken> {

@@ -5,9 +5,11 @@
 
 mod chain;
 pub mod checks;
+mod council;
 mod simulation;
 mod world;
 
 pub use chain::Chain;
+pub use council::council_sweeps;
 pub use simulation::{Counts, simulate};
-pub use world::{ACTOR, World, council_key, recipient, script, settings};
+pub use world::{ACTOR, World, council_key, hardware_council, recipient, script, settings};

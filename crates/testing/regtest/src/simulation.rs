@@ -187,8 +187,11 @@ impl Simulation {
         }
     }
 
-    /// The old node keeps running until the end, because late deposits may need its share.
+    /// Only once, because late deposits need the other shares of the first key.
     fn replace_holder(&mut self) {
+        if self.counts.contains_key("changes of voters") {
+            return;
+        }
         let (place, new) = (self.below(self.voters.len() as u64) as usize, self.highest_node() + 1);
         self.count("changes of voters");
         self.voters[place] = new;
@@ -306,7 +309,7 @@ impl Simulation {
             ("deposits undone", outcomes.undone),
             ("withdrawals paid", outcomes.paid),
             ("withdrawals returned", outcomes.returned),
-            ("new keys", status.keys.len() as u64 - 1),
+            ("new keys", status.keys.last().and_then(|key| key.number).map_or(0, u64::from)),
         ]);
     }
 

@@ -13,9 +13,10 @@ use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use synod_bitcoin::api::{Deposit, DepositAddress, RelayReport, Status, Watched, Withdrawal};
+use synod_bitcoin::api::{Debt, Deposit, DepositAddress, RelayReport, Settlement, Status, Watched, Withdrawal};
 use synod_bitcoin::{Duties, Signer, Watch, message_call};
 use synod_bridge::{BURNS, Burn, MINTED, MINTS, TOKEN, next_number};
+use synod_companion::custody::Mandate;
 use synod_crypto::NodeKey;
 use synod_frost::Message;
 use synod_kv::{State, Tx};
@@ -46,6 +47,12 @@ pub struct World {
     pub fee_rate: Option<u64>,
     /// The lowest fee rate that miners take.
     pub mined_from: u64,
+    /// Whether the network has protocol 5, and so sends no mandates.
+    pub is_released: bool,
+    /// Whether the token refuses mints.
+    pub token_refuses: bool,
+    /// What mandates say about convictions.
+    pub convictions: u64,
     /// The randomness of the test and of the nodes.
     pub rng: ChaCha20Rng,
     /// The organisation of each node that has replaced another. Otherwise it has the number of its node.
@@ -67,6 +74,13 @@ pub fn settings(token: &str) -> Value {
     json!({"network": "regtest", "token": {"instance": "main", "address": token}, "council": {"threshold": 2, "keys": keys}})
 }
 
+/// The same council, with its keys in the form of hardware wallets.
+pub fn hardware_council() -> Value {
+    let curve = Secp256k1::new();
+    let keys = [1, 2, 3].map(|member| format!("{}/<0;1>/*", Xpub::from_priv(&curve, &council_key(member))));
+    json!({"threshold": 2, "keys": keys})
+}
+
 /// The script of a recipient outside the network.
 pub fn recipient(number: u8) -> ScriptBuf {
     [&[0, 20][..], &[number; 20]].concat().into()
@@ -85,6 +99,9 @@ impl World {
             scanned: Vec::new(),
             fee_rate: None,
             mined_from: 0,
+            is_released: false,
+            token_refuses: false,
+            convictions: 0,
             rng: ChaCha20Rng::seed_from_u64(seed),
             owners: BTreeMap::new(),
             settings: settings(&account_text(0xee)),
@@ -95,7 +112,15 @@ impl World {
 
     /// A network whose nodes from 1 to `nodes` hold a vault of 0.01 BTC.
     pub fn funded(seed: u64, nodes: u8) -> Self {
-        let mut world = Self::unconfigured(seed);
+        Self::fund(Self::unconfigured(seed), nodes)
+    }
+
+    /// The same with protocol 5.
+    pub fn released(seed: u64, nodes: u8) -> Self {
+        Self::fund(Self { is_released: true, ..Self::unconfigured(seed) }, nodes)
+    }
+
+    fn fund(mut world: Self, nodes: u8) -> Self {
         world.configure(&json!({})).expect("the settings are valid");
         world.set_voters(1..=nodes);
         world.run();
@@ -126,7 +151,19 @@ impl World {
             voters.0.push((ActorId([self.owner(node); 32]), *Self::key(node).verifying_key().point()));
             self.signers.entry(node).or_insert_with(|| Signer::new(Self::key(node)));
         }
-        self.execute(ACTOR, &voters.to_call());
+        let mandate = Mandate { voters, convictions: self.convictions, settlement: None };
+        self.execute(ACTOR, &if self.is_released { mandate.voters.to_call() } else { mandate.to_call() });
+    }
+
+    /// Passes an action `settle_bitcoin` with these fields to the adapter. A leader may send it twice.
+    pub fn settle(&mut self, order: Value) {
+        let Duties { voters, next_settlement, .. } = self.duties(&self.state);
+        let settlement = Some((next_settlement, serde_json::from_value(order).expect("it is an order")));
+        let call = Mandate { voters, convictions: self.convictions, settlement }.to_call();
+        for _ in 0..2 {
+            self.execute(ACTOR, &call);
+            self.run();
+        }
     }
 
     /// Stops the node `old` for good, and gives its organisation the node `new`, which still has to become a voter.
@@ -180,6 +217,16 @@ impl World {
     /// The latest withdrawals, newest first.
     pub fn withdrawals(&mut self) -> Vec<Withdrawal> {
         self.get("withdrawals")
+    }
+
+    /// The open debts.
+    pub fn debts(&mut self) -> Vec<Debt> {
+        self.get("debts")
+    }
+
+    /// The latest settlements, newest first.
+    pub fn settlements(&mut self) -> Vec<Settlement> {
+        self.get("settlements")
     }
 
     /// The script of the vault under the newest key.
@@ -242,9 +289,11 @@ impl World {
             && TOKEN.get(&self.state, &()).expect("it decodes").is_some_and(|token| !token.is_paused)
         {
             let mut tx = Tx::new(&self.state);
-            MINTED.put(&mut tx, &next_number(&MINTED, &self.state), &true);
+            MINTED.put(&mut tx, &next_number(&MINTED, &self.state), &!self.token_refuses);
             self.state.apply(&tx.into_write_set(), self.seqno);
-            *self.balances.entry(mint.account[0]).or_default() += mint.amount;
+            if !self.token_refuses {
+                *self.balances.entry(mint.account[0]).or_default() += mint.amount;
+            }
         }
         !due.is_empty()
     }

@@ -28,6 +28,7 @@ struct Options {
     run: Option<Simulate>,
     /// Those of each lifetime, in place of the drawn ones.
     operations: Option<Vec<Operation>>,
+    has_vault: bool,
     shrinks: bool,
     prints_plans: bool,
 }
@@ -37,13 +38,14 @@ type Simulate = fn(u64, bool) -> Result<Report, Failure>;
 
 const USAGE: &str = "\
 usage: synod-sim [--seed N] [--count N] [--log] [--liars | --cosigned | --quorums | --relays | --upgrade | --product]
-       synod-sim [--seed N] [--count N] [--log] --lifetimes [--operations NAME[:PICK],...] [--no-shrink] [--plan]
+       synod-sim [--seed N] [--count N] [--log] --lifetimes [--operations NAME[:PICK],...] [--no-shrink] [--plan | --vault]
 
 --seed N      the first seed; 0 by default
 --count N     the number of seeds; 1 by default
 --log         print each event
 --operations  carry out up to 40 operations in place of the drawn ones. PICK selects a node or an organisation; 0 is the oldest
 --no-shrink   do not search for the fewest operations that cause a failure
+--vault       let the network hold bitcoin, and pay all of it out in the end
 --plan        print each lifetime as a line of JSON, and run none";
 
 /// How many failures end a run: the first few are enough.
@@ -93,7 +95,7 @@ fn main() -> ExitCode {
     say!("{} seeds, {failures} failures; slowest recovery {slowest} us", options.count);
     total.named().for_each(|(name, count)| say!("{count:>12}  {name}"));
     if options.run.is_none() {
-        print_coverage(&coverage);
+        print_coverage(&coverage, options.has_vault);
     }
     if failures == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
@@ -113,12 +115,16 @@ fn live(seed: u64, options: &Options, total: &mut Coverage) -> Result<Report, Fa
 }
 
 fn lifetime(seed: u64, options: &Options) -> Lifetime {
-    options.operations.clone().map_or_else(|| Lifetime::draw(seed), |operations| Lifetime { seed, operations })
+    match options.operations.clone() {
+        Some(operations) => Lifetime { seed, has_vault: options.has_vault, operations },
+        None if options.has_vault => Lifetime::draw_with_vault(seed),
+        None => Lifetime::draw(seed),
+    }
 }
 
-fn print_coverage(coverage: &Coverage) {
+fn print_coverage(coverage: &Coverage, has_vault: bool) {
     say!("{:24}{}", "", MODES.map(|mode| format!("{mode:>11}")).concat());
-    for kind in Kind::all() {
+    for kind in Kind::all().filter(|kind| kind.weight(has_vault) > 0) {
         let counts = MODES.map(|mode| format!("{:11}", coverage.get(&(kind, mode)).unwrap_or(&0)));
         say!("{:24}{}", kind.name(), counts.concat());
     }
@@ -131,6 +137,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
         log: false,
         run: Some(simulate),
         operations: None,
+        has_vault: false,
         shrinks: true,
         prints_plans: false,
     };
@@ -152,6 +159,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
             "--operations" => {
                 options.operations = Some(value()?.split_terminator(',').map(str::parse).collect::<Result<_, _>>()?);
             }
+            "--vault" => options.has_vault = true,
             "--plan" => options.prints_plans = true,
             "--no-shrink" => options.shrinks = false,
             _ => return Err(format!("there is no option {argument}")),
@@ -167,6 +175,9 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
     }
     if options.prints_plans && options.run.is_some() {
         return Err("--plan needs --lifetimes".into());
+    }
+    if options.has_vault && (options.run.is_some() || options.prints_plans) {
+        return Err("--vault needs --lifetimes, and has no --plan".into());
     }
     Ok(options)
 }

@@ -205,4 +205,16 @@ probes! {
     recoveries,
     /// Copies that the co-signers have confirmed. A few seeds with all adapters have them too.
     copies_certified,
+    /// Rises of fees that have evicted a transaction of the vault.
+    fee_spikes,
+    /// Mints that a paused token has refused, and has accepted later.
+    mints_repeated,
+    /// Debts of the vault that members have ended by a vote.
+    debts_settled,
+    /// Withdrawals that were repeated after a recovery, and not paid again.
+    withdrawals_held,
+    /// Lifetimes at whose end the nodes have paid out all bitcoin.
+    payouts_by_nodes,
+    /// Lifetimes at whose end the council has done so.
+    payouts_by_council,
 }

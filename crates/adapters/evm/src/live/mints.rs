@@ -37,11 +37,8 @@ impl NextMint {
     }
 
     pub(crate) fn transaction(&self, chain: &Chain) -> SignedTransaction {
-        let account = Address::from(self.mint.account).into_word();
-        let words = [account, U256::from(self.mint.amount).into(), U256::from(self.number).into()];
-        let selector = keccak256("mint(address,uint64,uint64)");
-        let input = selector[..4].iter().copied().chain(words.into_iter().flat_map(|word| word.0));
-        system::transaction(chain, self.token.address.into(), input.collect())
+        let input = input(self.mint.account.into(), self.mint.amount, self.number);
+        system::transaction(chain, self.token.address.into(), input)
     }
 
     pub(crate) fn record(&self, tx: &mut Tx<'_>, is_accepted: bool) {
@@ -51,6 +48,13 @@ impl NextMint {
     fn is_late(&self, now: Time) -> bool {
         now.since(self.mint.since) >= MINT_TIMEOUT
     }
+}
+
+/// The call of the token's function `mint`.
+pub(crate) fn input(account: Address, amount: u64, number: u64) -> Vec<u8> {
+    let words = [account.into_word(), U256::from(amount).into(), U256::from(number).into()];
+    let selector = keccak256("mint(address,uint64,uint64)");
+    selector[..4].iter().copied().chain(words.into_iter().flat_map(|word| word.0)).collect()
 }
 
 /// The calls for the next mints. Each names the mint's own actor. If that is removed or at its quota, an organisation steps in for the

@@ -5,6 +5,7 @@ pub(crate) mod burns;
 pub(crate) mod mints;
 pub(crate) mod sources;
 pub(crate) mod system;
+pub(crate) mod token_probe;
 pub(crate) mod trailing;
 
 use alloy_consensus::Header;

@@ -61,20 +61,22 @@ impl Client {
                 request.at_least = named.into_iter().chain(self.mark()).max_by_key(|txid| txid.seqno);
             }
             let signed_for = self.inner.sign_for.get();
-            let Failed { place, node, error } = match self.send_hedged(&request, headers, give_up_at).await {
-                Ok(response) if self.must_sign_again(&response, signed_for).await => continue,
-                Ok(response) => {
-                    self.note(&response);
-                    return Ok(response);
-                }
-                Err(failed) => failed,
-            };
+            let own = self.own_nodes_for(&request, give_up_at).await;
+            let Failed { place, node, error } =
+                match self.send_hedged(&request, headers, own.as_ref(), give_up_at).await {
+                    Ok(response) if self.must_sign_again(&response, signed_for).await => continue,
+                    Ok(response) => return Ok(response),
+                    Err(failed) => failed,
+                };
             self.switch_node(place);
             let is_cut_off = matches!(error, LinkError::Outdated(_)) && began_at.elapsed() >= OUTDATED_TIME_MAX;
             if is_cut_off || error.is_lasting() {
                 refusing.insert(node);
             }
-            let is_hopeless = self.known().0.all().iter().all(|known| refusing.contains(&known.entry.id));
+            let is_hopeless = match &own {
+                Some(own) => own.is_subset(&refusing),
+                None => self.known().0.all().iter().all(|known| refusing.contains(&known.entry.id)),
+            };
             let again_at = Instant::now() + pause;
             match error {
                 LinkError::Refused { message, hint } if is_hopeless => {
@@ -104,7 +106,7 @@ impl Client {
         if self.must_sign_again(&response, signed_for).await {
             response = self.ask(known, request.clone(), "", self.answer_until()).await?;
         }
-        self.note(&response);
+        self.note_from(node, &response);
         Ok(response)
     }
 
@@ -136,7 +138,7 @@ impl Client {
         while let Ok(Some(answer)) = timeout_at(until, asked.join_next()).await {
             let (place, answer) = answer.expect("asking a node does not panic");
             if let Ok(response) = &answer {
-                self.note(response);
+                self.note_from(answers[place].0, response);
                 until = until.min(Instant::now() + OTHERS_WITHIN_MIN.max(2 * asked_at.elapsed()));
             }
             answers[place].1 = answer;
@@ -172,8 +174,9 @@ impl Client {
         Instant::now() + self.inner.options.response_timeout
     }
 
-    pub(crate) fn note(&self, response: &Response) {
-        if let Some(txid) = response.txid {
+    /// Raises the mark. A foreign node could raise it so far that the own nodes never reach it.
+    pub(crate) fn note_from(&self, node: NodeId, response: &Response) {
+        if let Some(txid) = response.txid.filter(|_| !self.is_foreign(node)) {
             self.raise_mark(txid);
         }
     }

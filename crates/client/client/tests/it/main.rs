@@ -6,6 +6,7 @@ mod common;
 mod dialling;
 mod governance;
 mod hedging;
+mod own_nodes;
 mod pipelining;
 mod time_provider;
 mod virtual_time;

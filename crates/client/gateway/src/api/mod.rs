@@ -4,6 +4,7 @@
 //! [`ROUTES`] lists each operation with its handler. The types of the handler give both the parsers and the [OpenAPI document](openapi).
 
 mod actors;
+mod bitcoin;
 mod error;
 mod governance;
 mod log;
@@ -46,11 +47,14 @@ pub enum ApiPart {
     Governance,
     /// Proposals and ballots that the gateway signs.
     Signing,
+    /// The custody of bitcoin.
+    Bitcoin,
 }
 
 impl ApiPart {
     /// All parts.
-    pub const ALL: &[Self] = &[Self::Nodes, Self::Receipts, Self::Log, Self::Payloads, Self::Governance, Self::Signing];
+    pub const ALL: &[Self] =
+        &[Self::Nodes, Self::Receipts, Self::Log, Self::Payloads, Self::Governance, Self::Signing, Self::Bitcoin];
 
     /// Its name in options and in the OpenAPI document.
     pub const fn name(self) -> &'static str {
@@ -61,13 +65,21 @@ impl ApiPart {
             Self::Payloads => "payloads",
             Self::Governance => "governance",
             Self::Signing => "signing",
+            Self::Bitcoin => "bitcoin",
         }
     }
 }
 
 static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
-    let parts =
-        [nodes::routes, receipts::routes, log::routes, payloads::routes, governance::routes, statements::routes];
+    let parts = [
+        nodes::routes,
+        receipts::routes,
+        log::routes,
+        payloads::routes,
+        governance::routes,
+        statements::routes,
+        bitcoin::routes,
+    ];
     parts.into_iter().flat_map(|routes| routes()).collect()
 });
 

@@ -14,20 +14,34 @@ pub enum BitcoinCommand {
     Status(NetworkArgs),
     /// Get the address at which deposits mint tokens for an Ethereum account.
     ///
-    /// Ask again before each deposit: the address changes with the holders of the key. For a large one, verify the certified receipt.
+    /// Ask again before each deposit: the address changes with the vault's key. For a large one, verify the certified receipt.
     Address(BitcoinAddressArgs),
     /// List the latest deposits to this identity's addresses and to the reserve, with their status.
     Deposits(BitcoinListArgs),
     /// List the latest withdrawals that this identity has submitted, with their status.
     Withdrawals(BitcoinListArgs),
+    /// List the debts that may need a vote, for the action settle_bitcoin. A participant sees only its own.
+    Debts(NetworkArgs),
+    /// List what has become of the latest actions settle_bitcoin. Only members see them.
+    Settlements(BitcoinListArgs),
+    /// State the vault's address and descriptor in a transaction, which has a receipt. Needs protocol 6.
+    Vault(NetworkArgs),
     /// Print the output script of an address, for the token's function withdraw.
     Script(BitcoinScriptArgs),
     /// State the vault, the supply and the unpaid withdrawals in a transaction, which has a receipt.
     #[command(after_help = RESERVES_EXAMPLE)]
     Reserves(NetworkArgs),
+    /// Print the descriptor of the beacon, to which each announcement of a key pays. Needs no network.
+    #[command(after_help = KEYS_EXAMPLE)]
+    Beacon(BitcoinCouncilArgs),
+    /// Print the descriptor of each key that the beacon's transactions announce. Needs no network.
+    ///
+    /// With --json, each key also has its wallet policy (BIP 388), if the council's keys end in `/<0;1>/*`.
+    #[command(after_help = KEYS_EXAMPLE)]
+    Keys(BitcoinKeysArgs),
     /// Write the council's transaction as a PSBT. Needs no network.
     ///
-    /// It is valid once each coin has been unspent for a week.
+    /// It is valid once each coin has been unspent for a week. It leaves out dust, and coins beyond the size of one transaction.
     #[command(after_help = RECOVER_EXAMPLE)]
     Recover(BitcoinRecoverArgs),
 }
@@ -42,12 +56,9 @@ pub struct BitcoinAddressArgs {
     pub account: Address,
 }
 
-/// Tokens for a mistyped account would be lost, so mixed case must be the checksum of EIP-55.
 fn account(text: &str) -> Result<Address, &'static str> {
     let address: Address = text.parse().map_err(|_| "write 0x and 40 hexadecimal digits")?;
-    let digits = text.trim_start_matches("0x");
-    let is_mixed = digits != digits.to_lowercase() && digits != digits.to_uppercase();
-    if is_mixed && !address.to_checksum(None).ends_with(digits) { Err("its checksum is wrong") } else { Ok(address) }
+    if synod_bitcoin::api::has_valid_checksum(text) { Ok(address) } else { Err("its checksum is wrong") }
 }
 
 /// A page of a list.
@@ -67,6 +78,28 @@ pub struct BitcoinScriptArgs {
     pub network: NetworkArgs,
     /// The Bitcoin address. It must be of the network that the vault is on.
     pub address: String,
+}
+
+/// What the council knows.
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+pub struct BitcoinCouncilArgs {
+    /// The file with any descriptor of this council.
+    #[arg(long, value_name = "FILE")]
+    pub descriptor: Option<PathBuf>,
+    /// The file with settings of the adapter that name this council, if it has no descriptor.
+    #[arg(long, value_name = "FILE")]
+    pub settings: Option<PathBuf>,
+}
+
+/// Where the council looks for keys.
+#[derive(Debug, Args)]
+pub struct BitcoinKeysArgs {
+    #[command(flatten)]
+    pub council: BitcoinCouncilArgs,
+    /// The file with the transactions that pay to the beacon, one on each line, in hexadecimal digits.
+    #[arg(long, value_name = "FILE")]
+    pub transactions: Option<PathBuf>,
 }
 
 /// What the council spends, and to whom.
@@ -94,6 +127,11 @@ Example:
   synod bitcoin reserves --json > reserves.json
   synod receipt get $(jq -r .txid reserves.json) --certified --out reserves.receipt
   synod receipt verify reserves.receipt --bitcoin reserves.json --genesis LEDGER_DIR";
+
+const KEYS_EXAMPLE: &str = r#"Example:
+  bitcoin-cli scantxoutset start "[\"$(synod bitcoin beacon --descriptor vault.txt)\"]" |
+    jq -r '.unspents[] | "\(.txid) 0 \(.blockhash)"' | xargs -rL1 bitcoin-cli getrawtransaction > announcements.txt
+  synod bitcoin keys --descriptor vault.txt --transactions announcements.txt"#;
 
 const RECOVER_EXAMPLE: &str = r#"Example:
   bitcoin-cli scantxoutset start "[{\"desc\": \"$(cat vault.txt)\", \"range\": 9999}]" > coins.json

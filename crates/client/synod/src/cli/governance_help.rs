@@ -54,6 +54,7 @@ Other actions, with their keys:
   set_signed_requests  value: true if actors must sign their writes
   set_bond             value: { instance, token, amount, notice_seconds, fund }
   settle_bond          bond: its key in `synod node bonds`; forfeit: true or false
+  settle_bitcoin       debt and amount: see `synod bitcoin debts`; remedy: \"credit\", \"close\" or \"pay\"; to
   approve_source       name, origin, paths, askers, roots or roots_file; optional: methods, actors,
                        credential, response_bytes_max, timeout_ms, requests_per_minute, agreement
   remove_source        name

@@ -91,12 +91,13 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
     }
     let api = match args.api {
         Some(parts) if parts.is_empty() => {
-            ApiPart::ALL.iter().copied().filter(|part| *part != ApiPart::Signing).collect()
+            ApiPart::ALL.iter().copied().filter(|part| !matches!(part, ApiPart::Signing | ApiPart::Bitcoin)).collect()
         }
         parts => parts.unwrap_or_default(),
     };
     let gateway = gateway.with_api(&api).requiring(requirement).with_users(users).with_tls(certificate);
     let gateway = gateway.with_bitcoind(bitcoind).following(args.network.network).acting_as(args.network.identity);
+    let gateway = gateway.following_recoveries(args.trust.constitution.is_none());
     print_urls(&gateway, json)?;
     tokio::select! {
         () = gateway.serve() => {}

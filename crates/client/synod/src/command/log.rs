@@ -56,7 +56,7 @@ async fn ids_of(client: &Client, actors: &[String]) -> Result<Vec<String>, Failu
 async fn get(args: LogGetArgs, json: bool) -> Result<(), Failure> {
     // Without a minimum transaction, read linearizably: users expect to see the latest writes of others.
     let options = ClientOptions { reads_own_writes: false, ..output::client_options() };
-    let client = Client::with_options(args.network.load()?, options)?;
+    let client = Client::with_options(args.network.load()?, options)?.staying_with_own_nodes();
     let mut request = Request::get(match ids_of(&client, args.author.as_slice()).await?.pop() {
         Some(author) => format!("/app/log/private/{}?author={author}", args.key),
         None => format!("/app/log/{}", args.key),

@@ -72,6 +72,10 @@ fn verify(args: &ReceiptVerifyArgs, json: bool) -> Result<(), Failure> {
         Some(event) => Some(proven_event(args, event, &verified)?),
         None => proven(args, &verified)?,
     };
+    if args.bitcoin.is_some() && certified.is_none() {
+        eprintln!("warning: one lying node could have made this receipt, because no certificate was verified");
+        eprintln!("hint: fetch it with --certified, and verify it with --genesis LEDGER_DIR");
+    }
     let claims = verified.claims.map(|claims| claims.to_hex());
     if json {
         return output::json(&json!({

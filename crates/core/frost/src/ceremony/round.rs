@@ -6,12 +6,13 @@ use std::time::Duration;
 use frost_secp256k1_tr::round1::{NonceCommitment, SigningCommitments};
 use frost_secp256k1_tr::round2::SignatureShare;
 use frost_secp256k1_tr::{Error, Identifier, SigningPackage, aggregate_with_tweak};
-use synod_crypto::sha256;
+use synod_crypto::{remembered, sha256};
 use synod_types::codec::field::List;
 use synod_types::limits::NODES_MAX;
-use synod_types::{Digest, Time, encode_fields};
+use synod_types::{Digest, Encode, Time, encode_fields};
 
 use crate::message::{BODIES, Bodies};
+use crate::offset::child_keys;
 use crate::{Ceremony, Message, Refused, Step};
 
 /// What one signature covers.
@@ -21,6 +22,8 @@ pub struct Item {
     pub digest: [u8; 32],
     /// The root of the scripts with which the key is tweaked (BIP 341).
     pub merkle_root: [u8; 32],
+    /// For a child key, the scalar that is added to the key with an even y-coordinate before that tweak (BIP 32).
+    pub offset: Option<[u8; 32]>,
 }
 
 /// An attempt to sign some items. The first holders that send nonces are its signers.
@@ -91,7 +94,7 @@ impl Round {
         }
         self.shares[place] = Some(body.clone());
         if self.awaited().is_empty() {
-            match self.aggregate(ceremony, items) {
+            match self.aggregate_once(ceremony, items) {
                 Ok(signatures) => self.signatures = signatures,
                 Err(error) => {
                     self.begin_again(now, error.culprits().into_iter().filter_map(|it| ceremony.place_of(it)))
@@ -124,6 +127,14 @@ impl Round {
         Some(SigningPackage::new(commitments, &item.digest))
     }
 
+    /// Every simulated node repeats this work.
+    fn aggregate_once(&self, ceremony: &Ceremony, items: &[Item]) -> Result<Vec<[u8; 64]>, Error> {
+        let encoded = items.iter().flat_map(|item| ((item.digest, item.merkle_root), item.offset).to_bytes());
+        let arguments: [&[u8]; 4] =
+            [&self.to_bytes(), &ceremony.id.0, ceremony.points.as_flattened(), &Vec::from_iter(encoded)];
+        remembered::pure("aggregate", &arguments, || self.aggregate(ceremony, items))
+    }
+
     fn aggregate(&self, ceremony: &Ceremony, items: &[Item]) -> Result<Vec<[u8; 64]>, Error> {
         let keys = ceremony.public_keys().ok_or(Error::MalformedVerifyingKey)?;
         let signature = |(index, item): (usize, &Item)| {
@@ -131,6 +142,7 @@ impl Round {
             let shares =
                 parts(ceremony, &self.shares, index, SHARE_SIZE, |part| SignatureShare::deserialize(part).ok());
             let shares = shares.ok_or(Error::MalformedSignature)?;
+            let keys = child_keys(&keys, item.offset)?;
             let signature = aggregate_with_tweak(&package, &shares, &keys, Some(&item.merkle_root))?;
             signature.serialize()?.try_into().map_err(|_| Error::MalformedSignature)
         };

@@ -31,6 +31,7 @@ mod set_role;
 mod set_share_key;
 mod set_tee_rule;
 mod settings;
+mod settle_bitcoin;
 mod sources;
 
 pub use accept_loss::{AcceptLoss, Loss};
@@ -57,7 +58,7 @@ pub use revoke_auditor::RevokeAuditor;
 pub(crate) use roster::Roster;
 pub use rotate_service_identity::RotateServiceIdentity;
 pub(crate) use rotate_service_identity::request_rotation;
-pub use set_adapter::SetAdapter;
+pub use set_adapter::{CUSTODY_ADAPTER, SetAdapter};
 pub use set_auto_vote::SetAutoVote;
 pub use set_operator_key::SetOperatorKey;
 pub use set_policy::SetPolicy;
@@ -72,6 +73,7 @@ pub use settings::{
     SetBlocks, SetConsequences, SetCosigning, SetElectionTimeout, SetEpochs, SetLease, SetProposalExpiry, SetRestart,
     SetSample, SetShareThreshold, SetSignedRequests, SetSpeculation, SetStateQuota,
 };
+pub use settle_bitcoin::{Remedy, SettleBitcoin};
 pub use sources::{ApproveSource, RemoveSource};
 
 use synod_kv::{KeyBuffer, KeyCodec, Tx};
@@ -329,13 +331,14 @@ registry! {
     54 => LinkActor(LinkActor), "link_actor", "Gives an actor the ID and the data of its predecessor, in place of its own.";
     55 => RestoreActor(RestoreActor), "restore_actor", "Adds a participant with the ID and the data of a former actor.";
     56 => AcceptLoss(AcceptLoss), "accept_loss", "Accepts a loss that the proposal's other actions cause.";
+    57 => SettleBitcoin(SettleBitcoin), "settle_bitcoin", "Credits, closes or pays a debt of the vault, or spends from its reserve.";
 }
 
 impl ActionKind {
     /// The first [protocol](crate::protocol) that has this kind.
     pub const fn protocol(self) -> u32 {
         match self {
-            Self::AcceptLoss => protocol::LIFETIMES,
+            Self::AcceptLoss | Self::SettleBitcoin => protocol::LIFETIMES,
             Self::SetProtocol => protocol::CORPORATE_PKI,
             Self::ApproveFirmware | Self::RemoveFirmware | Self::SetOperatorKey => protocol::CLOUDS,
             Self::SetElectionTimeout | Self::SetQuorums => protocol::WIDE_AREA,
@@ -366,6 +369,8 @@ impl ActionKind {
             Self::SetBond | Self::SettleBond => Some(Self::RemoveNode),
             // Both decide what leaves the enclaves.
             Self::ApproveSource | Self::RemoveSource => Some(Self::SetAdapter),
+            // New settings can give the funds to another council.
+            Self::SettleBitcoin => Some(Self::SetAdapter),
             Self::SetSpeculation => Some(Self::SetSample),
             Self::ResetMember | Self::LinkActor => Some(Self::ReplaceMember),
             Self::RestoreActor => Some(Self::AddParticipant),

@@ -392,6 +392,12 @@ coded! {
         /// The network has the adapter `bitcoin`, or would get it.
         #[error("the custody of bitcoin needs co-signatures")]
         CustodyNeedsCosigning => "turn them on first, and keep them: otherwise one broken node could invent a withdrawal",
+        /// The adapter `bitcoin` could not carry out an order. Only a node's check before the vote returns this.
+        #[error("the vault cannot settle this: {why}")]
+        SettlementRefused {
+            /// The reason.
+            why: String,
+        } => "`synod bitcoin debts` lists the debts and their amounts, and `synod bitcoin status` the reserve",
     }
 }
 

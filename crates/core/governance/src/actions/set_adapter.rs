@@ -62,4 +62,4 @@ impl SetAdapter {
 }
 
 /// The adapter that holds bitcoin.
-pub(super) const CUSTODY_ADAPTER: &str = "bitcoin";
+pub const CUSTODY_ADAPTER: &str = "bitcoin";

@@ -7,6 +7,7 @@
 //! |---|---|---|
 //! | a [succession](super::succession) without the old key's consent | discloses an actor's data | `grant_auditor` |
 //! | `set_adapter` for an adapter that the network lacks | lets further code run on all data | `approve_code` |
+//! | `settle_bitcoin` | moves money | `approve_code` |
 
 use crate::actions::{Action, ActionKind, PolicyKey};
 use crate::entries::{PolicyCount, Proposal};
@@ -22,7 +23,8 @@ pub(crate) fn further_policies(
     proposal: &Proposal,
 ) -> Read<Vec<PolicyCount>> {
     let mut policies = Vec::from_iter(auditor_policy(tables, facts, id, proposal)?);
-    if !adapter_additions(tables, &proposal.actions)?.is_empty() {
+    let moves_money = proposal.actions.iter().any(|action| matches!(action, Action::SettleBitcoin(_)));
+    if moves_money || !adapter_additions(tables, &proposal.actions)?.is_empty() {
         let key = PolicyKey::Kind(ActionKind::ApproveCode);
         let (_, policy) = tables.policy_in_force(key)?;
         let verdict = policy.evaluate(&facts.signed_tally(id)?);

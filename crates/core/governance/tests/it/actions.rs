@@ -98,6 +98,8 @@ fn each_kind_of_action_changes_only_its_own_entries() {
     ]);
     // See `gate.rs`.
     executed.insert(ActionKind::AcceptLoss);
+    // See `added_adapters.rs`.
+    executed.insert(ActionKind::SettleBitcoin);
     // See `succession.rs`.
     executed.extend([ActionKind::ResetMember, ActionKind::LinkActor, ActionKind::RestoreActor]);
     // See `sources.rs`.

@@ -60,3 +60,18 @@ fn additions_that_cannot_work_are_refused() {
         assert_eq!(refusals(world.propose(&a, set(adapter, ""))), [code]);
     }
 }
+
+#[test]
+fn a_settlement_needs_the_policy_of_approve_code() {
+    let (mut world, [a, b, _]) = lax(LIFETIMES);
+    let order = |amount| SettleBitcoin { debt: name("reserve"), amount, remedy: Remedy::Pay, to: Some(name("there")) };
+    let orders = || vec![Action::SettleBitcoin(order(1)), Action::SettleBitcoin(order(2))];
+    assert_eq!(refusals(world.propose(&a, orders()))[0], "NoSuchAdapter");
+    world.decide(&[&a, &b], vec![Action::SetCosigning(SetCosigning { value: Some(true) })]);
+    assert_eq!(world.decide(&[&a, &b], set("bitcoin", "")), Status::Accepted);
+    let id = world.propose(&a, orders()).unwrap();
+    assert_eq!(world.accept(&a, id), Status::Open);
+    assert_eq!(world.accept(&b, id), Status::Accepted);
+    let recorded = [0, 1, 2].map(|number| world.tables().settlement(number).unwrap());
+    assert_eq!(recorded, [Some(order(1)), Some(order(2)), None]);
+}

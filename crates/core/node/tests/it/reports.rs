@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use synod_companion::reports::{ReportCheck, ReportRefused, report_call, voters};
+use synod_companion::custody::Mandate;
+use synod_companion::reports::{ReportCheck, ReportRefused, mandate, report_call, voters};
 use synod_crypto::x509::{Validity, actor_certificate};
 use synod_crypto::{NodeKey, Signature};
+use synod_governance::bounded::Name;
 use synod_governance::protocol::{LIFETIMES, SHARED_WORK, WIDE_AREA};
-use synod_governance::{Role, Tables};
+use synod_governance::{Remedy, Role, SettleBitcoin, Tables};
 use synod_kv::{MapName, State, WriteSet};
 use synod_node::Genesis;
-use synod_types::{ActorId, AdapterId, Digest, NodeId, Seqno, Time};
+use synod_types::{ActorId, AdapterId, Digest, Encode, NodeId, Seqno, Time};
 use synod_worker::Method;
 use synod_worker::sources::{Asked, Failure, Fetched, Question, QuestionId, Report, is_report};
 use synod_worker::voters::Voters;
@@ -179,4 +181,22 @@ fn malformed_tables_allow_no_report() {
     let honest = call(&tables(true), 1, 1).unwrap();
     let without_nodes = with_entry(tables(true), "gov.nodes", &[0, 0, 0, 0, 0, 0, 0, 2], &[7, 7, 7]);
     assert!(matches!(check(&without_nodes, &honest), Err(ReportRefused::Tables(_))));
+}
+
+#[test]
+fn only_decided_settlements_reach_an_adapter() {
+    let order = SettleBitcoin { debt: Name::new("reserve").unwrap(), amount: 7, remedy: Remedy::Pay, to: None };
+    let released = with_entry(tables(true), "gov.settlements", &[0; 8], &order.to_bytes());
+    let current = with_entry(released.clone(), "gov.protocol", &[], &LIFETIMES.to_bytes());
+    let decided = mandate(Tables::new(&current), 0).unwrap();
+    assert_eq!(decided.settlement, Some((0, order.clone())));
+    assert_eq!(check(&current, &decided.to_call()), Ok(()));
+    assert_eq!(check(&released, &decided.to_call()), Err(ReportRefused::Malformed));
+    for forged in [
+        Mandate { settlement: Some((1, order.clone())), ..decided.clone() },
+        Mandate { settlement: Some((0, SettleBitcoin { amount: 8, ..order })), ..decided.clone() },
+        Mandate { convictions: 1, ..decided },
+    ] {
+        assert_eq!(check(&current, &forged.to_call()), Err(ReportRefused::WrongMandate));
+    }
 }

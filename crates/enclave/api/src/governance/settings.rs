@@ -8,13 +8,16 @@
 use bytes::Bytes;
 use synod_attest::VendorRoots;
 use synod_companion::bonds::{self, TermsUnavailable};
+use synod_companion::custody::CustodyQuery;
+use synod_companion::{Objection, Query};
 use synod_governance::bounded::Name;
 use synod_governance::document::{Change, dry_run};
 use synod_governance::entries::BondRule;
 use synod_governance::protocol::LIFETIMES;
 use synod_governance::statement::{proposal_digest, proposed};
 use synod_governance::{
-    Action, ActionReason, BOND_ADAPTER, Env, ProposalBody, Read, Reason, Refused, SetAdapter, SetBond, Tables,
+    Action, ActionReason, BOND_ADAPTER, CUSTODY_ADAPTER, Env, ProposalBody, Read, Reason, Refused, SetAdapter, SetBond,
+    Tables,
 };
 use synod_jail::{QueryFailed, WorkerHandle, block_on};
 use synod_node::governance_refusal;
@@ -59,7 +62,8 @@ pub fn next_env(service: &Service, snapshot: &GovernanceSnapshot) -> Env {
 /// The response to a proposal whose settings an adapter rejects. Proposals that already exist are submitted, and get
 /// the response of the existing one. May take some tens of milliseconds.
 pub fn refusal(service: &Service, request: &[u8]) -> Option<Reply> {
-    let is_for_adapters = |action: &Action| matches!(action, Action::SetAdapter(_) | Action::SetBond(_));
+    let is_for_adapters =
+        |action: &Action| matches!(action, Action::SetAdapter(_) | Action::SetBond(_) | Action::SettleBitcoin(_));
     let body = proposed(request).filter(|body| body.actions.iter().any(is_for_adapters))?;
     match refusal_of_proposal(service, &body) {
         Ok(reply) => reply,
@@ -79,21 +83,30 @@ fn refusal_of_proposal(service: &Service, body: &ProposalBody) -> Read<Option<Re
     let is_adapters = |reason: &ActionReason| {
         matches!(
             reason.reason,
-            Reason::NoSuchAdapter { .. } | Reason::AdapterRefuses { .. } | Reason::BondTermsRefused { .. }
+            Reason::NoSuchAdapter { .. }
+                | Reason::AdapterRefuses { .. }
+                | Reason::BondTermsRefused { .. }
+                | Reason::SettlementRefused { .. }
         )
     };
     Ok(reasons.iter().any(is_adapters).then(|| governance_refusal(&Refused::Actions { reasons })))
 }
 
-/// The adapters' reasons against the settings and the rules for bonds in these actions.
+/// The adapters' reasons against the settings, the rules for bonds and the settlements in these actions.
 fn refused(service: &Service, tables: Tables<'_>, actions: &[Action]) -> Read<Vec<ActionReason>> {
     let worker = &service.committed.worker;
     let protocol = tables.protocol()?;
     let mut reasons = Vec::new();
+    let mut orders = Vec::new();
     for (place, action) in actions.iter().enumerate() {
         let reason = match action {
             Action::SetAdapter(action) => reason_against_settings(service, action, protocol),
             Action::SetBond(SetBond { value }) => reason_against_bond_rule(worker, value, tables)?,
+            Action::SettleBitcoin(order) if protocol >= LIFETIMES && worker.find(CUSTODY_ADAPTER).is_some() => {
+                orders.push(order.clone());
+                ask(worker, CustodyQuery::Settlement(orders.clone()).into())
+                    .map(|why| Reason::SettlementRefused { why })
+            }
             _ => None,
         };
         if let Some(reason) = reason {
@@ -114,7 +127,11 @@ fn reason_against_settings(service: &Service, action: &SetAdapter, protocol: u32
         }
     }
     let tried = block_on(worker.try_settings(name.as_str().to_owned(), Bytes::copy_from_slice(settings), protocol));
-    objection(tried).map(|why| Reason::AdapterRefuses { name: name.clone(), why })
+    let mut why = objection(tried);
+    if why.is_none() && name.as_str() == CUSTODY_ADAPTER {
+        why = ask(worker, CustodyQuery::Token(Bytes::copy_from_slice(settings)).into());
+    }
+    why.map(|why| Reason::AdapterRefuses { name: name.clone(), why })
 }
 
 fn reason_against_bond_rule(worker: &WorkerHandle, rule: &BondRule, tables: Tables<'_>) -> Read<Option<Reason>> {
@@ -126,9 +143,12 @@ fn reason_against_bond_rule(worker: &WorkerHandle, rule: &BondRule, tables: Tabl
         }
         Err(TermsUnavailable::Tables(unreadable)) => return Err(unreadable),
     };
-    let query = bonds::review(terms, rule.fund.0);
-    let tried = block_on(worker.inquire(query, |answer| bonds::objection(&answer)));
-    Ok(objection(tried).map(|why| Reason::BondTermsRefused { why }))
+    Ok(ask(worker, bonds::review(terms, rule.fund.0)).map(|why| Reason::BondTermsRefused { why }))
+}
+
+/// The worker's answer to a query that returns an [`Objection`].
+fn ask(worker: &WorkerHandle, query: Query) -> Option<String> {
+    objection(block_on(worker.inquire(query, |answer| Objection::read(&answer))))
 }
 
 /// A check that has failed counts as an objection.

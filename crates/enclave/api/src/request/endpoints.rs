@@ -155,7 +155,7 @@ impl Exchange {
             service.committed.reached(committed.seqno).await.map_err(|Expired| not_yet_applied(service))?;
             answer = service.node.query(query, self.kept.clone()).await;
         }
-        Ok(queries::response(service, query, answer?).await)
+        Ok(queries::response(service, self.actor.id, query, answer?).await)
     }
 
     /// Reads a receipt, and the certificate of its root.

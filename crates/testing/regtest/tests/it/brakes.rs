@@ -80,6 +80,8 @@ fn a_ledger_that_has_forgotten_a_payment_halts_until_members_name_a_vault() {
     world.mine(7);
     assert!(has_alert(&mut world, "unknown transaction") && world.chain.paid_to(&recipient(2)).is_empty());
     let vault = world.vault_script();
+    let first = world.status().keys.remove(0).descriptor;
+    world.chain.add(synod_regtest::council_sweeps(&world.chain, &first, 1, &recipient(9)).remove(0));
     let [small, large] = [40_000_000, 60_000_000].map(|value| world.chain.pay(&[(vault.clone(), value)]));
     for (named, is_halted) in [(small, true), (large, false)] {
         world.configure(&json!({"new_vault": named.to_string()})).unwrap();
@@ -101,26 +103,6 @@ fn a_deposit_that_the_council_has_taken_mints_nothing() {
     assert_eq!(
         (deposit_statuses(&mut world).pop().unwrap(), withdrawal_statuses(&mut world)),
         ("taken".into(), vec!["paid".into()])
-    );
-}
-
-#[test]
-fn a_deposit_to_a_lost_key_does_not_block_the_vault() {
-    let mut world = world();
-    let old = world.address(2);
-    world.set_voters([1, 2, 5, 6]);
-    world.mine(8);
-    world.chain.pay(&[(old.clone(), 200_000)]);
-    world.mine(8);
-    assert_eq!(deposit_statuses(&mut world), ["minted"; 2], "the old holders still run");
-    world.signers.retain(|node, _| ![3, 4].contains(node));
-    world.chain.pay(&[(old, 200_000)]);
-    world.mine(2);
-    world.withdraw(1, recipient(1), 1_000_000, 1_000);
-    world.mine(15);
-    assert_eq!(
-        (deposit_statuses(&mut world).pop().unwrap(), withdrawal_statuses(&mut world)),
-        ("waiting".into(), vec!["paid".into()])
     );
 }
 

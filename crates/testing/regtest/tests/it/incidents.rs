@@ -39,7 +39,7 @@ fn a_slow_transaction_is_replaced_until_it_is_mined() {
     let reserve = world.status().vault.unwrap().reserve;
     world.mine(30);
     assert_eq!(world.chain.paid_to(&recipient(1)), [1_000_000 - 27 * 142]);
-    assert_eq!(withdrawal_statuses(&mut world), ["paid", "returned"], "an owner pays no more than it has accepted");
+    assert_eq!(world.chain.paid_to(&recipient(2)), [1_000_000 - 7 * 142], "an owner pays no more than it has accepted");
     assert!(world.status().vault.unwrap().reserve >= reserve, "nor does the reserve pay for it");
 }
 

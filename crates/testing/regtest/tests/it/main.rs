@@ -2,9 +2,13 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod brakes;
+mod debts;
+mod fees;
 mod incidents;
 mod judge;
+mod keys;
 mod light_client;
+mod recovery;
 mod repairs;
 mod requests;
 
@@ -28,6 +32,14 @@ fn deposit_statuses(world: &mut World) -> Vec<String> {
 
 fn withdrawal_statuses(world: &mut World) -> Vec<String> {
     world.withdrawals().into_iter().rev().map(|it| it.status).collect()
+}
+
+fn debt_ids(world: &mut World) -> Vec<String> {
+    world.debts().into_iter().map(|debt| debt.id).collect()
+}
+
+fn account(number: u8) -> String {
+    format!("0x{}", format!("{number:02x}").repeat(20))
 }
 
 fn has_alert(world: &mut World, words: &str) -> bool {

@@ -44,10 +44,12 @@ fn a_key_that_the_vault_has_left_is_repaired_too() {
     let first_address = world.address(2);
     for old in 1..=3 {
         renew(&mut world, &mut voters, old);
+        world.configure(&serde_json::json!({"key_epoch": old})).unwrap();
         world.run();
         world.mine(7);
         let status = world.status();
-        assert_eq!(status.vault.unwrap().address, status.keys[usize::from(old)].vault_address);
+        assert_eq!(status.vault.unwrap().address, status.keys.last().unwrap().vault_address);
+        assert_eq!(status.keys.last().unwrap().number, Some(old.into()));
     }
     world.chain.pay(&[(first_address, 200_000)]);
     world.mine(8);
@@ -134,11 +136,9 @@ fn an_organisation_returns_to_its_first_node_without_helpers() {
     let (mut world, mut voters) = (world(), [1, 2, 3, 4]);
     renew(&mut world, &mut voters, 1);
     world.run();
-    let first_address = world.status().keys[0].vault_address.clone();
     world.set_voters(1..=4);
     world.signers.retain(|node, _| *node <= 3);
-    // Only a replacement with a higher fee is mined.
-    world.mined_from = 3;
-    world.mine(15);
-    assert_ne!(world.status().vault.unwrap().address, first_address);
+    world.withdraw(1, recipient(1), 1_000_000, 1_000);
+    world.mine(7);
+    assert_eq!(world.chain.paid_to(&recipient(1)).len(), 1);
 }

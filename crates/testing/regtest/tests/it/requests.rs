@@ -16,7 +16,7 @@ fn wrong_settings_are_refused_with_their_cause() {
     for (change, words) in [
         (json!({"network": "main"}), "accept_unaudited_code"),
         (json!({"network": "main", "accept_unaudited_code": true}), "for another network"),
-        (json!({"network": "signet"}), "expected `main` or `regtest`"),
+        (json!({"network": "testnet"}), "`signet`, `testnet4`"),
         (json!({"checkpoint": {"height": 1, "header": header}}), "multiple of 2016"),
         (json!({"checkpoint": {"height": 2016, "header": header}}), "cannot change"),
         (json!({"checkpoint": {"height": 0, "header": "00"}}), "160 hexadecimal digits"),
@@ -30,7 +30,8 @@ fn wrong_settings_are_refused_with_their_cause() {
         (council(2, &[&key]), "a threshold from 1"),
         (council(1, &[&key, &format!("{key}/1/*")]), "key 2 of the council is listed twice"),
         (council(1, &[&format!("{key}/0h/*")]), "unhardened"),
-        (council(1, &[&format!("{key}/<0;1>/*")]), "one path"),
+        (council(1, &[&format!("{key}/<2;3>/*")]), "one path"),
+        (council(1, &[&format!("{key}/7/<0;1>/*")]), "only /<0;1>/*"),
         (council(1, &[&format!("{key}/*),pk({key}")]), "not an extended public key"),
         (council(1, &[&private]), "is a private key"),
         (json!({"vault_max": 10}), "below deposit_min"),
@@ -95,7 +96,9 @@ fn only_the_owners_of_nodes_estimate_fees() {
 /// Nodes and auditors of later releases execute these calls again. Encryption to holders is seeded, and their signatures are not stored.
 #[test]
 fn the_stored_state_is_unchanged() {
-    let mut world = world();
+    let mut world = World::released(1, 4);
+    world.deposit(1, 50_000_000);
+    world.mine(8);
     world.withdraw(1, recipient(1), 1_000_000, 1_000);
     world.replace_node(1, 5);
     world.set_voters(2..=5);

@@ -122,7 +122,9 @@ impl World {
             // The second is any earlier transaction.
             let written = [upto, Seqno(1 + upto.0.wrapping_mul(7_919) % upto.0)];
             let written = written.map(|seqno| (seqno, journal().get(&snapshot.state, &seqno.0.to_be_bytes())));
-            if self.swarm.adapters == Adapters::Log || upto.0.is_multiple_of(STATE_COMPARED_EVERY) {
+            let interval =
+                if self.swarm.rules.is_cosigned() { COSIGNED_STATE_COMPARED_EVERY } else { STATE_COMPARED_EVERY };
+            if self.swarm.adapters == Adapters::Log || upto.0.is_multiple_of(interval) {
                 self.compare_state(node)?;
             }
             for (seqno, found) in written {
@@ -187,6 +189,9 @@ impl World {
 
 /// With all adapters, hashing each committed state would take a quarter of a run. So only some are compared, and the last.
 const STATE_COMPARED_EVERY: u64 = 8;
+
+/// Co-signers also compare the writes of every block themselves.
+const COSIGNED_STATE_COMPARED_EVERY: u64 = 64;
 
 /// The gas that the worker uses per microsecond.
 const GAS_PER_MICROSECOND: u64 = 1_000;

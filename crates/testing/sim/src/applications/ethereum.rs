@@ -11,6 +11,7 @@ use crate::check::{Checked, violated};
 use crate::users::{Http, User};
 
 /// An account, and the organisation that submits its transactions.
+#[derive(Clone)]
 pub struct Wallet<'t> {
     pub user: User<'t>,
     pub address: Address,

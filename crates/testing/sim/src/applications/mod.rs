@@ -12,7 +12,7 @@
 
 mod bonds;
 mod corda;
-mod custody;
+pub(crate) mod custody;
 pub(crate) mod ethereum;
 mod payloads;
 mod sawtooth;

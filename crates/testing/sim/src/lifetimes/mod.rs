@@ -12,6 +12,7 @@
 //! ```text
 //! cargo run -p synod-sim -- --lifetimes --count 20                        shrinks each failing sequence
 //! cargo run -p synod-sim -- --lifetimes --seed 7 --operations backup,recover
+//! cargo run -p synod-sim -- --lifetimes --vault                           with bitcoin, and a final payout in place of the recovery
 //! ```
 
 mod adapters;
@@ -25,6 +26,7 @@ mod records;
 mod recovery;
 mod refusals;
 mod shrink;
+mod vault;
 mod votes;
 
 use std::cell::{Cell, RefCell};
@@ -52,6 +54,8 @@ pub use self::operation::{Kind, Operation};
 pub struct Lifetime {
     /// Selects how the network is founded, and all timing.
     pub seed: u64,
+    /// Whether the network holds bitcoin.
+    pub has_vault: bool,
     /// What happens to it. Once 39 of these have been carried out, only the last two follow.
     pub operations: Vec<Operation>,
 }
@@ -67,9 +71,16 @@ impl Lifetime {
     /// Draws the lifetime of `seed`.
     pub fn draw(seed: u64) -> Self {
         let mut prng = Prng::new(seed, "operations");
-        let mut operations: Vec<_> = (0..OPERATIONS_DRAWN).map(|_| Operation::draw(&mut prng)).collect();
+        let mut operations: Vec<_> = (0..OPERATIONS_DRAWN).map(|_| Operation::draw(&mut prng, false)).collect();
         operations.extend(CLOSING.map(|kind| Operation { kind, pick: 0 }));
-        Self { seed, operations }
+        Self { seed, has_vault: false, operations }
+    }
+
+    /// Draws a lifetime with a funded vault.
+    pub fn draw_with_vault(seed: u64) -> Self {
+        let mut prng = Prng::new(seed, "operations");
+        let operations = (0..OPERATIONS_DRAWN).map(|_| Operation::draw(&mut prng, true)).collect();
+        Self { seed, has_vault: true, operations }
     }
 
     /// Runs it to the end, including the audit. With `prints`, each event is a line on stdout.
@@ -77,20 +88,21 @@ impl Lifetime {
     /// # Errors
     /// The first violation.
     pub fn run(&self, prints: bool) -> Result<(Report, Coverage), Failure> {
-        let world = RefCell::new(World::new(self.seed, founding(self.seed), prints));
+        let world = RefCell::new(World::new(self.seed, founding(self.seed, self.has_vault), prints));
         let lived = self.live(&world);
         let world = world.into_inner();
+        let option = if self.has_vault { " --lifetimes --vault" } else { " --lifetimes" };
         match lived {
             Ok(coverage) => {
                 Ok((Report { trace: world.trace.digest(), probes: world.final_probes(), recovery: 0 }, coverage))
             }
-            Err(violation) => Err(Failure { seed: self.seed, at: world.now(), option: " --lifetimes", violation }),
+            Err(violation) => Err(Failure { seed: self.seed, at: world.now(), option, violation }),
         }
     }
 
     /// The founding and the operations, for `crates/testing/lifetimes/run`, which plays them with real processes.
     pub fn plan(&self) -> Value {
-        let swarm = founding(self.seed);
+        let swarm = founding(self.seed, self.has_vault);
         let consortium = Consortium::with_adapters(swarm.nodes, swarm.rules, swarm.adapters);
         let tables = Tables::new(&consortium.tables);
         let mode = tables.mode().expect(READABLE);
@@ -111,10 +123,10 @@ impl Lifetime {
     #[must_use]
     pub fn shrunk(&self, failure: &Failure) -> Self {
         let fails = |operations: &[Operation]| {
-            let shorter = Self { seed: self.seed, operations: operations.to_vec() };
+            let shorter = Self { operations: operations.to_vec(), ..*self };
             shorter.run(false).is_err_and(|other| other.violation.claim == failure.violation.claim)
         };
-        Self { seed: self.seed, operations: shrink::shrink(self.operations.clone(), fails) }
+        Self { operations: shrink::shrink(self.operations.clone(), fails), ..*self }
     }
 
     fn live(&self, world: &RefCell<World>) -> Checked<Coverage> {
@@ -125,7 +137,7 @@ impl Lifetime {
         let writing = Task::new(world, self.seed, 1, "the applications");
         let operator = Operator::new(&operating, &shared, &deadline);
         let stories: Vec<(_, Story<'_>)> = vec![
-            (&operating, Box::pin(operator.operate(&self.operations))),
+            (&operating, Box::pin(operator.operate(&self.operations, self.has_vault))),
             (&writing, Box::pin(write_all_the_while(&writing, &shared))),
         ];
         users::run(world, stories, &deadline)?;
@@ -134,15 +146,17 @@ impl Lifetime {
 }
 
 /// The network of `seed` on its first day.
-fn founding(seed: u64) -> Swarm {
+fn founding(seed: u64, has_vault: bool) -> Swarm {
     let mut prng = Prng::new(seed, "founding");
-    let (nodes, rules) = *prng.pick(&FOUNDINGS);
+    let (nodes, rules) = *prng.pick(if has_vault { &FOUNDINGS_WITH_VAULT[..] } else { &FOUNDINGS });
     let drawn = Swarm::draw(seed);
     // Founders are refused custody without co-signatures.
     let most = if rules.is_cosigned() { Adapters::All } else { Adapters::AllButCustody };
+    let adapters = *prng.pick(&[Adapters::LogAtFirst, most, Adapters::AllButCustody, Adapters::LogAtFirst]);
     Swarm {
         rules,
-        adapters: *prng.pick(&[Adapters::LogAtFirst, most, Adapters::AllButCustody, Adapters::LogAtFirst]),
+        // Some networks add custody later.
+        adapters: if has_vault && adapters == Adapters::LogAtFirst { most } else { adapters },
         workload: Workload { clients: 0, ..Workload::none() },
         payload_copy: *prng.pick(&[Delay::QUICK, Delay { min: 500_000, max: 5_000_000 }]),
         reports_protocols: true,
@@ -161,6 +175,9 @@ const FOUNDINGS: [(u64, RuleSet); 6] = [
     (4, RuleSet::Signed),
     (4, RuleSet::ReleasedCosigned),
 ];
+
+const FOUNDINGS_WITH_VAULT: [(u64, RuleSet); 3] =
+    [(4, RuleSet::Cosigned), (4, RuleSet::Signed), (5, RuleSet::Cosigned)];
 
 /// The last operations of a drawn lifetime. A full network skips the first.
 const CLOSING: [Kind; 2] = [Kind::AddNode, Kind::Recover];

@@ -13,6 +13,7 @@ use synod_types::{ActorId, NodeId};
 use super::operation::Operation;
 use super::operator::{LEASE_SECONDS, Operator, Outcome, is_leased};
 use super::records::{Place, copies, is_cosigned, nodes_of};
+use super::refusals::locks_vault;
 use crate::check::Checked;
 use crate::check::secrecy::MARKER;
 use crate::disk::Ending;
@@ -38,22 +39,34 @@ impl Operator<'_> {
     }
 
     pub async fn remove_node(&self, operation: Operation) -> Checked<Outcome> {
-        self.remove(self.pick_node(operation)).await
+        self.remove(&[self.pick_node(operation)]).await
+    }
+
+    pub async fn remove_two_nodes(&self, operation: Operation) -> Checked<Outcome> {
+        let next = Operation { pick: operation.pick + 1, ..operation };
+        match [operation, next].map(|operation| self.pick_node(operation)) {
+            [first, second] if first == second => Ok(Outcome::Skipped),
+            nodes => self.remove(&nodes).await,
+        }
     }
 
     pub async fn replace_machine(&self, operation: Operation) -> Checked<Outcome> {
+        // With three organisations, the vault keeps members from removing the old machines.
+        if self.vault.is_some() && self.listed().len() > NODES_MAX {
+            return Ok(Outcome::Skipped);
+        }
         let old = self.pick_node(operation);
         let NodeEntry { owner, role, .. } = entry(&self.task.world(), old);
         if self.add_node(owner, role).await? == Outcome::Skipped {
             return Ok(Outcome::Skipped);
         }
-        self.remove(old).await
+        self.remove(&[old]).await
     }
 
     /// Members accept the loss of what only that disk had.
     pub async fn lose_disk(&self, operation: Operation) -> Checked<Outcome> {
         let lost = self.pick_node(operation);
-        if !self.may_stop(lost).await? {
+        if !self.may_stop(lost).await? || locks_vault(&self.task.world(), &BTreeSet::from([lost])) {
             return Ok(Outcome::Skipped);
         }
         self.pause_applications().await;
@@ -130,18 +143,19 @@ impl Operator<'_> {
         self.await_configuration().await
     }
 
-    /// The node keeps running until the others have followed the decision.
-    async fn remove(&self, node: NodeId) -> Checked<Outcome> {
-        if self.decide(vec![Action::RemoveNode(RemoveNode { node })]).await? == Outcome::Skipped {
+    /// The nodes keep running until the others have followed the decision.
+    async fn remove(&self, nodes: &[NodeId]) -> Checked<Outcome> {
+        let actions = nodes.iter().map(|&node| Action::RemoveNode(RemoveNode { node })).collect();
+        if self.decide(actions).await? == Outcome::Skipped {
             return Ok(Outcome::Skipped);
         }
         // Under an earlier protocol, nodes must do what the last release does, and nothing guards the last copy.
         if self.task.world().tables().protocol().expect(READABLE) < LIFETIMES {
             self.pause_applications().await;
-            self.give_up_payloads(&[node]);
+            self.give_up_payloads(nodes);
         }
         self.await_configuration().await?;
-        self.task.world().retire_machine(node);
+        nodes.iter().for_each(|node| self.task.world().retire_machine(*node));
         Ok(Outcome::Done)
     }
 
@@ -240,9 +254,11 @@ pub fn are_enough(world: &World, is_cosigned: bool, running: &BTreeSet<NodeId>, 
     if !is_cosigned {
         return 2 * running.len() > voters.len();
     }
-    let owners =
-        |nodes: &BTreeSet<NodeId>| BTreeSet::from_iter(nodes.iter().map(|node| entry(world, *node).owner)).len();
-    3 * running.len() > 2 * voters.len() && 3 * owners(running) > 2 * owners(voters)
+    let owners = BTreeSet::from_iter(voters.iter().map(|node| entry(world, *node).owner));
+    let count =
+        |nodes: &BTreeSet<NodeId>, owner| nodes.iter().filter(|node| entry(world, **node).owner == owner).count();
+    let signing = owners.iter().filter(|owner| 2 * count(running, **owner) > count(voters, **owner)).count();
+    3 * running.len() > 2 * voters.len() && 3 * signing > 2 * owners.len()
 }
 
 /// The listed voters.

@@ -15,65 +15,88 @@ pub struct Operation {
 }
 
 macro_rules! kinds {
-    ($($(#[$doc:meta])* $kind:ident $name:literal $weight:literal,)*) => {
+    ($($(#[$doc:meta])* $kind:ident $name:literal $weight:literal $vault_weight:literal,)*) => {
         /// The kinds of operations.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Kind {
             $($(#[$doc])* $kind,)*
         }
 
-        /// Each kind with its name, and how often it is drawn.
-        const KINDS: &[(Kind, &str, usize)] = &[$((Kind::$kind, $name, $weight),)*];
+        /// Each kind with its name, and how often it is drawn without and with a vault.
+        const KINDS: &[(Kind, &str, [usize; 2])] = &[$((Kind::$kind, $name, [$weight, $vault_weight]),)*];
     };
 }
 
 kinds! {
     /// Add a voter.
-    AddNode "add-node" 2,
+    AddNode "add-node" 2 3,
     /// Add a node that only validates.
-    AddValidator "add-validator" 1,
+    AddValidator "add-validator" 1 1,
     /// Remove a node.
-    RemoveNode "remove-node" 2,
+    RemoveNode "remove-node" 2 2,
     /// Add a node for an organisation, and remove its old one as soon as the new one follows.
-    ReplaceMachine "replace-machine" 5,
+    ReplaceMachine "replace-machine" 5 3,
     /// Lose a node with its disk. Members remove it, and add another.
-    LoseDisk "lose-disk" 2,
+    LoseDisk "lose-disk" 2 2,
     /// Damage a node's newest snapshot and one of its payloads, and restart it.
-    DamageDisk "damage-disk" 2,
+    DamageDisk "damage-disk" 2 1,
     /// Give a node a new key.
-    RenewNodeKey "renew-node-key" 2,
+    RenewNodeKey "renew-node-key" 2 2,
     /// Stop a node for longer than its lease, if it has one.
-    Maintenance "maintenance" 2,
+    Maintenance "maintenance" 2 2,
     /// Cut the power of all nodes.
-    RestartAll "restart-all" 2,
+    RestartAll "restart-all" 2 1,
     /// Admit a member with a share key.
-    AddMember "add-member" 2,
+    AddMember "add-member" 2 1,
     /// Remove a member with its nodes.
-    RemoveMember "remove-member" 1,
+    RemoveMember "remove-member" 1 1,
     /// Give a member or a participant a new key.
-    ReplaceActorKey "replace-actor-key" 2,
+    ReplaceActorKey "replace-actor-key" 2 1,
     /// Give the service a new key.
-    RotateService "rotate-service" 1,
+    RotateService "rotate-service" 1 1,
     /// Switch co-signatures on, or off.
-    ToggleCosigning "toggle-cosigning" 1,
+    ToggleCosigning "toggle-cosigning" 1 0,
     /// Switch signed requests on, or off.
-    ToggleSignedRequests "toggle-signed-requests" 1,
+    ToggleSignedRequests "toggle-signed-requests" 1 1,
     /// Switch leases on, or off.
-    ToggleLeases "toggle-leases" 2,
+    ToggleLeases "toggle-leases" 2 1,
     /// Raise the protocol number to the latest one.
-    RaiseProtocol "raise-protocol" 2,
+    RaiseProtocol "raise-protocol" 2 0,
     /// Add an adapter that the network lacks.
-    AddAdapter "add-adapter" 2,
+    AddAdapter "add-adapter" 2 0,
     /// Copy the ledger.
-    Backup "backup" 2,
+    Backup "backup" 2 2,
     /// Lose all nodes and one share key, continue the last backup, and add nodes again.
-    Recover "recover" 1,
+    Recover "recover" 1 1,
+    /// Remove two nodes by one vote.
+    RemoveTwoNodes "remove-two-nodes" 0 1,
+    /// Pay bitcoin to a customer's address.
+    Deposit "deposit" 0 6,
+    /// Withdraw a part of a customer's bitcoin.
+    Withdraw "withdraw" 0 4,
+    /// Mine some blocks, or as many as the vault needs to come to rest.
+    Mine "mine" 0 5,
+    /// Undo up to five blocks.
+    Reorganise "reorganise" 0 3,
+    /// Let fees rise under a batch of withdrawals.
+    FeeSpike "fee-spike" 0 2,
+    /// Pause the token, or end its pause.
+    ToggleToken "toggle-token" 0 2,
+    /// Have the nodes generate a new key for the vault.
+    ReplaceVaultKey "replace-vault-key" 0 1,
+    /// Credit or pay all debts, withdraw from the reserve, and copy the ledger.
+    SettleDebts "settle-debts" 0 1,
 }
 
 impl Kind {
     /// All kinds.
     pub fn all() -> impl Iterator<Item = Self> {
         KINDS.iter().map(|(kind, ..)| *kind)
+    }
+
+    /// How often it is drawn.
+    pub const fn weight(self, has_vault: bool) -> usize {
+        KINDS[self as usize].2[has_vault as usize]
     }
 
     /// Its name on the command line.
@@ -84,8 +107,8 @@ impl Kind {
 
 impl Operation {
     /// A random operation. Half of them pick the oldest node or organisation, so that most lifetimes outlast all founders.
-    pub fn draw(prng: &mut Prng) -> Self {
-        let weighted: Vec<_> = KINDS.iter().flat_map(|(kind, _, weight)| std::iter::repeat_n(*kind, *weight)).collect();
+    pub fn draw(prng: &mut Prng, has_vault: bool) -> Self {
+        let weighted: Vec<_> = Kind::all().flat_map(|kind| std::iter::repeat_n(kind, kind.weight(has_vault))).collect();
         let kind = *prng.pick(&weighted);
         Self { kind, pick: if prng.chance(500_000) { 0 } else { prng.index(7) } }
     }

@@ -10,6 +10,7 @@ use super::operation::{Kind, Operation};
 use super::parties::Parties;
 use super::records::{Record, has_adapter};
 use super::recovery::Backup;
+use super::vault::{Custody, Vault};
 use super::{CLOSING, Coverage, MODES, OPERATIONS};
 use crate::check::{Checked, Violation, violated};
 use crate::clock::Instant;
@@ -36,6 +37,7 @@ pub struct Operator<'t> {
     pub task: &'t Task<'t>,
     pub shared: &'t Shared,
     pub backup: Option<Backup>,
+    pub vault: Option<Vault<'t>>,
     /// The records that recoveries have lost.
     pub lost: Vec<Record>,
     /// How many keys of actors the lifetime has made.
@@ -93,13 +95,16 @@ pub async fn write_all_the_while(task: &Task<'_>, shared: &Shared) -> Checked {
 
 impl<'t> Operator<'t> {
     pub const fn new(task: &'t Task<'t>, shared: &'t Shared, deadline: &'t Cell<Instant>) -> Self {
-        Self { task, shared, backup: None, lost: Vec::new(), identities: 0, deadline }
+        Self { task, shared, backup: None, vault: None, lost: Vec::new(), identities: 0, deadline }
     }
 
     /// The story of the operator.
-    pub async fn operate(mut self, operations: &[Operation]) -> Checked {
+    pub async fn operate(mut self, operations: &[Operation], has_vault: bool) -> Checked {
         self.allow_time();
         self.register_share_keys().await?;
+        if has_vault {
+            self.vault = Some(Vault::found(&self).await?);
+        }
         self.back_up().await;
         let mut done = 0;
         for (number, operation) in (1..).zip(operations) {
@@ -117,6 +122,7 @@ impl<'t> Operator<'t> {
         self.allow_time();
         self.pause_applications().await;
         self.shared.has_ended.set(true);
+        self.with_vault(async |custody| custody.pay_out().await).await?;
         self.check_all_records().await?;
         self.audit().await
     }
@@ -133,11 +139,16 @@ impl<'t> Operator<'t> {
             *self.shared.coverage.borrow_mut().entry((operation.kind, mode)).or_default() += 1;
         }
         self.check_step(operation.kind).await?;
+        self.with_vault(async |custody| custody.check().await).await?;
         Ok(Outcome::Done)
     }
 
     async fn perform(&mut self, operation: Operation) -> Checked<Outcome> {
         let mode = self.task.world().tables().mode().expect(READABLE);
+        // A second failure during a repair or a move can lock the vault, and the manual says so.
+        if matches!(operation.kind, Kind::LoseDisk) {
+            self.with_vault(async |custody| custody.finish().await).await?;
+        }
         match operation.kind {
             Kind::AddNode => self.add_voter(operation).await,
             Kind::AddValidator => self.add_validator(operation).await,
@@ -169,7 +180,34 @@ impl<'t> Operator<'t> {
                 Ok(Outcome::Done)
             }
             Kind::Recover => self.recover(operation).await,
+            Kind::RemoveTwoNodes => self.remove_two_nodes(operation).await,
+            Kind::Deposit
+            | Kind::Withdraw
+            | Kind::Mine
+            | Kind::Reorganise
+            | Kind::FeeSpike
+            | Kind::ToggleToken
+            | Kind::ReplaceVaultKey
+            | Kind::SettleDebts => {
+                let outcome = self.with_vault(async |custody| custody.perform(operation).await).await?;
+                // As the manual asks: a recovery would open the debts again.
+                if operation.kind == Kind::SettleDebts {
+                    self.back_up().await;
+                }
+                Ok(outcome.unwrap_or(Outcome::Skipped))
+            }
         }
+    }
+
+    /// Does `work` if the network has a vault.
+    pub async fn with_vault<T>(
+        &mut self,
+        work: impl AsyncFnOnce(&mut Custody<'_, 't>) -> Checked<T>,
+    ) -> Checked<Option<T>> {
+        let Some(mut vault) = self.vault.take() else { return Ok(None) };
+        let result = Box::pin(work(&mut vault.with(self))).await;
+        self.vault = Some(vault);
+        result.map(Some)
     }
 
     /// The changelog asks members to vote for `unique_ids` afterwards.

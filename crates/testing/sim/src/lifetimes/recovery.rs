@@ -41,6 +41,9 @@ impl Operator<'_> {
         let mut ledger: Vec<_> = world.machines[&leader].disk.durable().cloned().collect();
         while ledger.pop_if(|record| record.kind != EntryKind::Block).is_some() {}
         let records = self.shared.records.borrow().clone();
+        if let Some(vault) = &mut self.vault {
+            vault.note_backup();
+        }
         self.backup =
             Some(Backup { ledger, tables: world.truth.tables().clone(), parties: self.shared.parties(), records });
     }
@@ -65,6 +68,7 @@ impl Operator<'_> {
             }
         }
         self.decide_or_fail(vec![Action::RotateServiceIdentity(RotateServiceIdentity {})]).await?;
+        self.with_vault(async |custody| custody.restore().await).await?;
         // A second recovery from the same backup would fork the ledger.
         self.back_up().await;
         self.task.world().probes.recoveries += 1;

@@ -9,6 +9,7 @@ use synod_types::NodeId;
 
 use super::nodes::{are_enough, voters};
 use super::records::{copies, has_adapter, is_cosigned};
+use super::vault::current_reader;
 use crate::governor::READABLE;
 use crate::world::World;
 
@@ -29,6 +30,18 @@ pub fn is_true_reason(world: &World, actions: &[Action], refusal: &Value) -> boo
         Some(reasons) => reasons.iter().all(holds),
         None => holds(refusal),
     }
+}
+
+/// Whether a funded key has a share on one of the `lost` nodes, and too few on the others that run.
+pub fn locks_vault(world: &World, lost: &BTreeSet<NodeId>) -> bool {
+    let duties =
+        current_reader(world).and_then(|reader| synod_bitcoin::duties(&reader.latest().state, world.latest_block));
+    duties.into_iter().flat_map(|duties| duties.funded_keys).any(|key| {
+        let mut holders = world.listed();
+        holders.retain(|node| key.holders.contains(world.machines[node].key.verifying_key().point()));
+        let remaining = holders.iter().filter(|node| !lost.contains(node) && world.is_serving(**node));
+        holders.iter().any(|node| lost.contains(node)) && remaining.count() < key.threshold.into()
+    })
 }
 
 impl Change {
@@ -55,12 +68,17 @@ impl Change {
             "CustodyNeedsCosigning" => self.cosigning == Some(false) && has_adapter(world, synod_bitcoin::NAME),
             "NoSuchAdapter" => self.adapter.is_some() && world.tables().protocol().expect(READABLE) < LIFETIMES,
             "NoVoter" | "NodeCount" => remaining.is_empty(),
-            "TooFewNodesStay" => 2 * unchanged.len() <= remaining.len() || 2 * unchanged.len() < before.len(),
+            "TooFewNodesStay" => {
+                2 * unchanged.len() <= remaining.len() || 2 * unchanged.len() <= before.len() && before.len() > 2
+            }
             "TooFewNodesAnswer" => {
                 let running = unchanged.into_iter().filter(|node| world.is_serving(*node)).collect();
                 !are_enough(world, self.cosigning.unwrap_or(is_cosigned(world)), &running, &remaining)
             }
-            "LossNotAccepted" => self.removed.iter().any(|node| self.has_last_copy(world, *node)),
+            "LossNotAccepted" => {
+                self.removed.iter().any(|node| self.has_last_copy(world, *node))
+                    || locks_vault(world, &(&self.removed | &self.rekeyed))
+            }
             _ => false,
         }
     }

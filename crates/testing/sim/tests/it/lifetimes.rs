@@ -9,7 +9,11 @@ fn run(lifetime: &Lifetime) -> Probes {
 }
 
 fn with_operations(seed: u64, operations: &str) -> Lifetime {
-    Lifetime { seed, operations: operations.split(',').map(|operation| operation.parse().unwrap()).collect() }
+    Lifetime {
+        seed,
+        has_vault: false,
+        operations: operations.split(',').map(|operation| operation.parse().unwrap()).collect(),
+    }
 }
 
 fn beginning_of(seed: u64, steps: usize) -> Lifetime {
@@ -77,4 +81,13 @@ fn operations_are_read_as_they_are_printed() {
         assert_eq!(operation.to_string().parse(), Ok(operation));
     }
     assert!("add-nodes".parse::<Operation>().unwrap_err().contains("add-node, "));
+}
+
+#[test]
+fn a_lifetime_with_a_vault_pays_out_every_satoshi() {
+    let operations = "toggle-token,deposit,deposit:1,reorganise,mine,toggle-token,renew-node-key,remove-two-nodes,\
+                      backup,fee-spike:1,replace-vault-key,mine,recover";
+    let probes = run(&Lifetime { has_vault: true, ..with_operations(1, operations) });
+    assert!(probes.mints_repeated > 0 && probes.withdrawals_held > 0 && probes.decisions_refused > 0, "{probes:?}");
+    assert_eq!(probes.payouts_by_nodes + probes.payouts_by_council, 1);
 }

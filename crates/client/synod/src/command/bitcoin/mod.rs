@@ -1,5 +1,6 @@
 //! `synod bitcoin`.
 
+mod keys;
 mod recover;
 
 use std::fmt::Write as _;
@@ -10,10 +11,10 @@ use ::bitcoin::{Address, Network, ScriptBuf};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use synod_bitcoin::api::{Deposit, DepositAddress, Reserves, Status, Withdrawal, btc};
-use synod_bitcoin::descriptor::Outputs;
+use synod_bitcoin::api::{Debt, Deposit, DepositAddress, Reserves, Settlement, Status, VaultAddress, Withdrawal, btc};
 use synod_client::{Client, ClientError, Request};
 use synod_files::SMALL_FILE_BYTES_MAX;
+use synod_governance::protocol::LIFETIMES;
 use synod_governance::{Action, Constitution};
 use synod_ledger::adapter_claims;
 
@@ -61,6 +62,13 @@ pub async fn bitcoin(command: BitcoinCommand, json: bool) -> Result<(), Failure>
             };
             list(&args, "withdrawals", json, line).await
         }
+        BitcoinCommand::Debts(network) => {
+            print_list(&get::<Vec<_>>(&network, "debts").await?, "debts", json, debt_line)
+        }
+        BitcoinCommand::Settlements(args) => list(&args, "settlements", json, settlement_line).await,
+        BitcoinCommand::Vault(network) => vault(&network, json).await,
+        BitcoinCommand::Beacon(args) => keys::beacon(&args, json),
+        BitcoinCommand::Keys(args) => keys::keys(&args, json),
         BitcoinCommand::Script(args) => script(&args, json).await,
         BitcoinCommand::Reserves(network) => {
             let stated: Stated<Reserves> = post(&network, "reserves", String::new()).await?;
@@ -86,23 +94,44 @@ pub async fn warn_of_repair(client: &Client, constitution: &Constitution, action
     }
 }
 
-/// What a receipt proves about the output of `reserves` or `address` in `file`.
+/// What a receipt proves about the output of `reserves`, `vault` or `address` in `file`.
 pub fn statement(file: &Path) -> Result<Statement, Failure> {
     #[derive(Deserialize)]
-    #[serde(untagged, expecting = "it has neither reserves nor an address")]
+    #[serde(untagged, expecting = "it has neither reserves nor an address of an account or the vault")]
     enum Content {
         Reserves(Reserves),
         Address(DepositAddress),
+        Vault(VaultAddress),
     }
-    let content = synod_files::json(file, SMALL_FILE_BYTES_MAX);
-    let (claims, words, facts) =
-        match content.hint("use the output of synod bitcoin reserves or address, with --json")? {
-            Content::Reserves(reserves) => (reserves.claims(), words(&reserves), json!(reserves)),
-            Content::Address(it) => {
-                let words = format!("deposits to {} mint tokens for {}", it.address, it.account);
-                (it.claims(), words, json!({"address": it.address, "account": it.account}))
-            }
-        };
+    let hint = "use the output of synod bitcoin reserves, vault or address, with --json";
+    let fields: serde_json::Value = synod_files::json(file, SMALL_FILE_BYTES_MAX).hint(hint)?;
+    // A reader of the file would take the fields of a second statement for proven.
+    let has = |name| fields.get(name).is_some();
+    if has("address") && has("vault_address")
+        || has("vault") && ["address", "vault_address", "descriptor"].into_iter().any(has)
+    {
+        return Err(Failure::new("the file mixes two statements", "the file was altered: do not rely on it"));
+    }
+    let (claims, words, facts) = match Content::deserialize(&fields).hint(hint)? {
+        Content::Reserves(reserves) => (reserves.claims(), words(&reserves), json!(reserves)),
+        Content::Address(deposit) if !deposit.follows_from_descriptor() => {
+            return Err(Failure::new(
+                "the address does not follow from the descriptor",
+                "the file was altered: do not rely on it",
+            ));
+        }
+        Content::Address(deposit) => {
+            let DepositAddress { address, account, number, descriptor, .. } = &deposit;
+            let words =
+                format!("deposits to {address}, number {number} of the file's descriptor, mint tokens for {account}");
+            let facts = json!({"address": address, "account": account, "number": number, "descriptor": descriptor});
+            (deposit.claims(), words, facts)
+        }
+        Content::Vault(vault) => {
+            let words = format!("the vault had the address {}, and the file's descriptor", vault.vault_address);
+            (vault.claims(), words, json!(vault))
+        }
+    };
     Ok(Statement { claims: adapter_claims(synod_bitcoin::NAME, claims), words, facts })
 }
 
@@ -117,9 +146,8 @@ struct Stated<T> {
 /// Derives the address again: the council finds only payments to the descriptor.
 async fn address(BitcoinAddressArgs { network, account }: &BitcoinAddressArgs, json: bool) -> Result<(), Failure> {
     let stated: Stated<DepositAddress> = post(network, "addresses", json!({"account": account}).to_string()).await?;
-    let DepositAddress { address, number, descriptor, deposit_min, deposit_max, .. } = &stated.value;
-    let derived = Outputs::parse(descriptor).ok().and_then(|outputs| outputs.derive(*number));
-    if derived.map(|output| output.script) != Some(parse_address(address)?.1) {
+    let DepositAddress { address, deposit_min, deposit_max, .. } = &stated.value;
+    if !stated.value.follows_from_descriptor() {
         return Err(Failure::new(
             "the node's address does not follow from its descriptor",
             "report the node to the members",
@@ -130,12 +158,33 @@ async fn address(BitcoinAddressArgs { network, account }: &BitcoinAddressArgs, j
     paused.into_iter().chain(status.alerts.iter().map(String::as_str)).for_each(|alert| eprintln!("warning: {alert}"));
     if !json {
         let (least, most) = (btc(*deposit_min), btc(*deposit_max));
-        eprintln!("pay {least} to {most} at a time: a smaller deposit mints nothing, and is not returned");
+        eprintln!("pay {least} to {most} at a time: any other amount waits for a vote of the members");
         eprintln!(
             "hint: this is the word of one node; before a large deposit, use --json and synod receipt verify --bitcoin"
         );
     }
     output::json_or_text(json, &stated, || format!("{address}\n"))
+}
+
+async fn vault(network: &NetworkArgs, json: bool) -> Result<(), Failure> {
+    if network.client()?.protocol().await?.in_force < LIFETIMES {
+        return Err(Failure::new(
+            format!("a statement of the vault's address needs protocol {LIFETIMES}"),
+            "members raise it with set_protocol; until then, compare synod bitcoin status with other organisations",
+        ));
+    }
+    let stated: Stated<VaultAddress> = post(network, "vault", String::new()).await?;
+    output::json_or_text(json, &stated, || format!("{}\n", stated.value.vault_address))
+}
+
+fn debt_line(Debt { id, amount, account, detail }: &Debt) -> String {
+    let owner = account.as_ref().map(|account| format!(" for {account}")).unwrap_or_default();
+    format!("{id}  {amount} satoshis{owner}\n   {detail}\n")
+}
+
+fn settlement_line(Settlement { number, debt, amount, to, status, detail }: &Settlement) -> String {
+    let recipient = to.as_ref().map(|to| format!(" to {to}")).unwrap_or_default();
+    format!("{number}  {status}  {amount} satoshis of {debt}{recipient}\n   {detail}\n")
 }
 
 async fn script(BitcoinScriptArgs { network, address }: &BitcoinScriptArgs, json: bool) -> Result<(), Failure> {
@@ -169,6 +218,10 @@ async fn list<T: DeserializeOwned + Serialize>(
     line: impl Fn(&T) -> String,
 ) -> Result<(), Failure> {
     let all: Vec<T> = get(network, &format!("{what}?before={}", before.unwrap_or(u64::MAX))).await?;
+    print_list(&all, what, json, line)
+}
+
+fn print_list<T: Serialize>(all: &[T], what: &str, json: bool, line: impl Fn(&T) -> String) -> Result<(), Failure> {
     if all.is_empty() && !json {
         eprintln!("there are no {what} that this identity may read");
     }
@@ -191,7 +244,9 @@ fn describe(status: &Status) -> String {
             if it.signed.is_some() { format!("{} confirmations", it.confirmations) } else { "not signed yet".into() };
         row("in flight", format!("{} at {} sat/vB, {state}", it.txid, it.fee_rate));
     }
-    for (number, key) in status.keys.iter().enumerate().rev() {
+    let mut keys = status.keys.clone();
+    keys.dedup_by(|key, before| key.descriptor == before.descriptor);
+    for (number, key) in keys.iter().enumerate().rev() {
         row(&format!("key {number}"), format!("{} of {} organisations sign", key.threshold, key.holders));
         let has_vault = status.vault.as_ref().is_some_and(|vault| vault.address == key.vault_address);
         row(

@@ -6,8 +6,7 @@ use serde::Deserialize;
 use serde_json::json;
 use synod_bitcoin::api::btc;
 use synod_bitcoin::council::{NoPsbt, psbt};
-use synod_bitcoin::descriptor::Outputs;
-use synod_files::{LARGE_FILE_BYTES_MAX, SMALL_FILE_BYTES_MAX};
+use synod_files::LARGE_FILE_BYTES_MAX;
 
 use crate::cli::BitcoinRecoverArgs;
 use crate::failure::{Failure, Hint};
@@ -31,11 +30,9 @@ struct Unspent {
 }
 
 pub fn recover(args: &BitcoinRecoverArgs, json: bool) -> Result<(), Failure> {
-    let descriptor = synod_files::text(&args.descriptor, SMALL_FILE_BYTES_MAX)?;
-    let outputs =
-        Outputs::parse(descriptor.trim()).hint("the file has one descriptor, as synod bitcoin status prints it")?;
+    let outputs = super::keys::read_descriptor(&args.descriptor)?;
     let (address, recipient) = super::parse_address(&args.to)?;
-    if address.is_valid_for_network(Network::Bitcoin) == descriptor.contains("tpub") {
+    if address.is_valid_for_network(Network::Bitcoin) != outputs.network().is_mainnet() {
         return Err(Failure::new("the address and the descriptor are of different networks", "check --to"));
     }
     let hint = "the file has the result of bitcoin-cli scantxoutset: see --help";
@@ -48,13 +45,17 @@ pub fn recover(args: &BitcoinRecoverArgs, json: bool) -> Result<(), Failure> {
         let hint = match error {
             NoPsbt::NoCoins => "scan a larger range, and the descriptors of the other keys",
             NoPsbt::CoinUnknown(_) => "use the descriptor of the scan, and a --range as large as its own",
-            NoPsbt::TooLarge => "split the list of unspents between several files",
             NoPsbt::FeeTooHigh => "lower --fee-rate",
         };
         Failure::new(error, hint)
     })?;
     let (text, value) = (BASE64_STANDARD.encode(psbt.serialize()), psbt.unsigned_tx.output[0].value.to_sat());
     let fee = psbt.fee().map_or(0, Amount::to_sat);
+    let left = coins.values().map(|coin| coin.value.to_sat()).fold(0, u64::saturating_add).saturating_sub(value + fee);
+    if let count @ 1.. = coins.len() - psbt.inputs.len() {
+        eprintln!("warning: {count} coins with {} are left out: they do not cover their fee, or do not fit", btc(left));
+        eprintln!("hint: unless they are dust, scan again once this transaction is mined");
+    }
     if !json {
         eprintln!(
             "the PSBT pays {} of {} coins to {}, and a fee of {}",
@@ -64,7 +65,7 @@ pub fn recover(args: &BitcoinRecoverArgs, json: bool) -> Result<(), Failure> {
             btc(fee)
         );
     }
-    output::json_or_text(json, &json!({"psbt": text, "value": value, "fee": fee}), || format!("{text}\n"))
+    output::json_or_text(json, &json!({"psbt": text, "value": value, "fee": fee, "left": left}), || format!("{text}\n"))
 }
 
 fn coin(Unspent { txid, vout, script, amount }: &Unspent) -> Option<(OutPoint, TxOut)> {

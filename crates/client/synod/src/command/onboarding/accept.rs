@@ -48,6 +48,8 @@ pub fn accept(args: &NetworkAcceptArgs, json: bool) -> Result<(), Failure> {
             file.nodes.push(NodeLine { id: node.slot, url: format!("https://{}", node.address), dir });
         }
     }
+    // Clients begin with the first node.
+    file.nodes.sort_by_key(|node| node.dir.is_none());
     write(&clients, format!("{:#}\n", json!(file)).as_bytes(), Access::Public)?;
 
     eprintln!("{} and node.toml list {} nodes", clients.display(), file.nodes.len());

@@ -94,6 +94,12 @@ impl Custody {
         });
     }
 
+    /// What a dry run of this action prints on standard error.
+    fn dry_run(&self, action: &str) -> String {
+        fs::write(self.sandbox.dir.join("tried.toml"), format!("[[action]]\n{action}")).unwrap();
+        self.sandbox.shell("synod proposal submit net/tried.toml --dry-run --identity net/members/member-1").stderr
+    }
+
     pub fn paid_to(&self, script: &ScriptBuf) -> Vec<u64> {
         self.chain.lock().unwrap().paid_to(script)
     }
@@ -115,6 +121,13 @@ fn a_deposit_is_minted_and_withdrawn_under_two_keys() {
     assert!(sandbox.synod(&["bitcoin", "status"]).stderr.contains("members have not configured"));
 
     let owner = account(sandbox, 0);
+    // These contracts revert on every call, and accept every call.
+    for (code, words) in [("0x625f5ffd5f526003601df3", "does not mint"), ("0x60015ff3", "from any account")] {
+        let wrong = it.send(&["--create", code]).succeeded().json()["contractAddress"].as_str().unwrap().to_owned();
+        let refusal =
+            it.dry_run(&format!("action = 'set_adapter'\nname = 'bitcoin'\nsettings = '{}'", settings(&wrong)));
+        assert!(refusal.contains(words), "{refusal}");
+    }
     let token = it.deploy_token();
     let _relay = it.start_relay();
 
@@ -153,6 +166,16 @@ fn a_deposit_is_minted_and_withdrawn_under_two_keys() {
     assert_eq!(statuses, json!(["paid", "returned"]));
     assert_eq!(it.balance(&token), 3_000_000 - 5 * 169);
 
+    let treasury = Address::from_script(&recipient(2), Network::Regtest).unwrap();
+    let payout = |amount: u64| {
+        format!("action = 'settle_bitcoin'\ndebt = 'reserve'\namount = {amount}\nremedy = 'pay'\nto = '{treasury}'")
+    };
+    assert!(it.dry_run(&format!("{0}\n[[action]]\n{0}", payout(600_000))).contains("can spare only"));
+    sandbox.decide(&payout(300_000));
+    it.confirm();
+    assert_eq!(it.paid_to(&recipient(2)), [300_000 - 5 * 142]);
+    assert_eq!(it.bitcoin(&["settlements"]), json!({"settlements": []}), "a participant reads none");
+
     sandbox.decide(&format!("action = 'remove_node'\nnode = {}", if leader(sandbox).id == 5 { 4 } else { 5 }));
     let second = it.wait_for("status", "/keys/1");
     it.confirm();
@@ -164,7 +187,8 @@ fn a_deposit_is_minted_and_withdrawn_under_two_keys() {
     fs::write(sandbox.dir.join("address.json"), address.to_string()).unwrap();
     let told = sandbox.shell(
         r#"set -e; cd "$SYNOD_DIR"; synod bitcoin reserves --json > reserves.json
-        for name in address reserves; do
+        curl -sf -X POST "$SYNOD_RPC_URL/v1/bitcoin/vault" > vault.json
+        for name in address reserves vault; do
             synod receipt get $(jq -r .txid $name.json) --certified --out $name.receipt
             synod receipt verify $name.receipt --bitcoin $name.json --genesis node-1/ledger
         done
@@ -182,7 +206,7 @@ fn a_deposit_is_minted_and_withdrawn_under_two_keys() {
         "{console}"
     );
 
-    // Half of the holders lose their keys. A late payment to the old address is still swept.
+    // Half of the holders lose their keys. The vault keeps its own, and still sweeps a payment.
     let renew = |node: u64| sandbox.shell(&format!("synod node renew --dir net/node-{node} > {node}.toml")).succeeded();
     let accept = |node: u64| decide(&sandbox.dir, &sandbox.dir.with_file_name(format!("{node}.toml")));
     let wait_for_shares = |key: usize| {
@@ -204,10 +228,11 @@ fn a_deposit_is_minted_and_withdrawn_under_two_keys() {
     wait_for_shares(2);
     accept(1);
     wait_for_shares(3);
+    assert_eq!(it.bitcoin(&["status"])["keys"][3]["descriptor"], second["descriptor"]);
     it.pay(&second["vault_address"], 200_000);
-    wait_within(Duration::from_secs(120), "all funds have left the old key", || {
+    wait_within(Duration::from_secs(120), "the payment is in the vault", || {
         it.mine(1);
         thread::sleep(Duration::from_millis(500));
-        it.paid_to(&script_of(&second["vault_address"])).is_empty().then_some(())
+        (it.paid_to(&script_of(&second["vault_address"])).len() == 1).then_some(())
     });
 }

@@ -163,7 +163,7 @@ fn cloud_rows() -> [Row; 3] {
 }
 
 /// The actions that are tested with the features that they control.
-const WITH_OWN_TESTS: [&str; 18] = [
+const WITH_OWN_TESTS: [&str; 19] = [
     "reset_member",
     "link_actor",
     "restore_actor",
@@ -172,6 +172,7 @@ const WITH_OWN_TESTS: [&str; 18] = [
     "remove_source",
     "set_bond",
     "settle_bond",
+    "settle_bitcoin",
     "set_role",
     "begin_epoch",
     "resume_network",

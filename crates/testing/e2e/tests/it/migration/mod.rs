@@ -20,6 +20,7 @@ use std::{env, fs};
 
 use synod_e2e::{Finished, Sandbox, run, status, wait_until};
 
+use crate::custody::Custody;
 use crate::snapshots::{has_confirmed_state, write_until_copies_are_offered};
 
 #[test]
@@ -37,10 +38,11 @@ fn the_network_of_46d60007_continues() {
     basics::check(&sandbox);
     receipts::check(&sandbox);
     network::write_accounts(&sandbox);
-    let sandbox = vault::check(sandbox);
+    let Custody { sandbox, chain } = vault::check(sandbox);
     let sandbox = bonds::check(sandbox);
     let sandbox = source::check(sandbox);
     privacy_group::check(&sandbox);
+    let sandbox = vault::check_under_protocol_6(Custody { sandbox, chain });
     audit(&sandbox);
 }
 

@@ -30,7 +30,7 @@ pub fn record(sandbox: Sandbox) -> Sandbox {
 }
 
 /// The old shares sign a withdrawal, and sweep a new deposit to the old address. The chain verifies their signatures.
-pub fn check(sandbox: Sandbox) -> Sandbox {
+pub fn check(sandbox: Sandbox) -> Custody {
     let notes = read_notes(&sandbox, "vault");
     let token = notes["token"].as_str().unwrap();
     let custody = Custody { sandbox, chain: Arc::new(Mutex::new(restore_chain(&notes))) };
@@ -52,6 +52,22 @@ pub fn check(sandbox: Sandbox) -> Sandbox {
 
     deposit(&custody, token, &notes["address"]);
     assert_eq!(custody.bitcoin(&["status"])["keys"].as_array().unwrap().len(), 1, "only the recorded key has signed");
+    custody
+}
+
+/// They do the same under protocol 6, which also announces the old key.
+pub fn check_under_protocol_6(custody: Custody) -> Sandbox {
+    let notes = read_notes(&custody.sandbox, "vault");
+    let token = notes["token"].as_str().unwrap();
+    custody.sandbox.decide("action = 'set_protocol'\nnumber = 6");
+    custody.wait_for("vault", "/vault_address");
+    let _relay = custody.start_relay();
+    let recipient = recipient(2);
+    custody.send(&[token, "withdraw(bytes,uint64,uint64)", &recipient.to_hex_string(), "2000000", "1000"]).succeeded();
+    custody.confirm();
+    assert_eq!(custody.paid_to(&recipient), [2_000_000 - FEE_RATE * WITHDRAWAL_VBYTES]);
+    deposit(&custody, token, &notes["address"]);
+    assert_eq!(custody.bitcoin(&["status"])["keys"][0]["announced"], true);
     custody.sandbox
 }
 

@@ -1,6 +1,6 @@
 //! Users deposit and withdraw bitcoin. Until the faults end, miners leave transactions out, undo blocks, and spend deposits twice.
 
-mod relay;
+pub mod relay;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -38,8 +38,11 @@ struct Custody<'t> {
     blocks_wanted: u64,
 }
 
+/// The compiled token.
+pub const TOKEN: &str = include_str!("../../../contracts/Bitcoin.json");
+
 /// The chain at the beginning of each run. Mining it takes as long as many transactions.
-static FIRST_CHAIN: LazyLock<Chain> = LazyLock::new(|| Chain::new(EPOCH.seconds() as u32));
+pub static FIRST_CHAIN: LazyLock<Chain> = LazyLock::new(|| Chain::new(EPOCH.seconds() as u32));
 
 pub async fn run(task: &Task<'_>) -> Checked {
     let user = task.user(1);
@@ -75,7 +78,7 @@ pub async fn run(task: &Task<'_>) -> Checked {
 
 /// Deploys the token, and has members name it in the settings.
 async fn configure(user: User<'_>) -> Checked<Address> {
-    let token = Wallet::new(user).deploy(include_str!("../../../contracts/Bitcoin.json"), &[]).await?;
+    let token = Wallet::new(user).deploy(TOKEN, &[]).await?;
     ethereum::protect(user, token, json!({"functions": {"withdraw(bytes,uint64,uint64)": ["everyone"]}})).await?;
     let settings = synod_regtest::settings(&token.to_string()).to_string().into_bytes();
     let entry =
@@ -213,7 +216,7 @@ impl Custody<'_> {
         let probes = &mut self.user.task.world().probes;
         probes.deposits_minted += outcomes.minted;
         probes.withdrawals_paid += outcomes.paid;
-        probes.vault_keys_replaced += status.keys.len() as u64 - 1;
+        probes.vault_keys_replaced += status.keys.last().and_then(|key| key.number).map_or(0, u64::from);
         Ok(())
     }
 
@@ -237,4 +240,4 @@ const RESERVE: u64 = 1_000_000;
 const SWEPT_AFTER: u64 = 2;
 
 /// The confirmations after which a transaction is final.
-const FINAL_AFTER: u64 = 6;
+pub const FINAL_AFTER: u64 = 6;

@@ -12,6 +12,7 @@ use synod_types::Encode;
 use crate::check::{Checked, violated};
 use crate::users::{Http, User};
 
+#[derive(Clone)]
 pub struct Relay<'t> {
     user: User<'t>,
     /// The blocks that it has searched, by height.

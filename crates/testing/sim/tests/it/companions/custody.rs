@@ -1,5 +1,5 @@
 use serde_json::json;
-use synod_companion::reports::voters;
+use synod_companion::reports::{mandate, voters};
 use synod_companion::{Action, Event, OwnCall, Ticket};
 use synod_governance::Tables;
 use synod_kv::{MapName, WriteSet};
@@ -70,6 +70,6 @@ fn a_lost_message_is_sent_again_unchanged() {
 fn the_leader_corrects_the_voters_of_the_adapter() {
     let (mut driver, _) = generating(RuleSet::Default);
     driver.is_leader = true;
-    let none = voters(Tables::new(&driver.tables)).unwrap();
+    let none = mandate(Tables::new(&driver.tables), 0).unwrap();
     assert_eq!(submitted(driver.commit()).unwrap().call, none.to_call());
 }
