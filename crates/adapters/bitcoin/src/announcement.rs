@@ -4,7 +4,7 @@
 //! addresses so far in four big-endian bytes. The other pays dust to the *beacon*, an address that depends only on the council's
 //! keys. A scan of the unspent outputs finds the beacon's coins, and so these transactions, without an index of the chain.
 
-use bitcoin::{Script, ScriptBuf, Transaction, TxOut};
+use bitcoin::{ScriptBuf, Transaction, TxOut};
 
 use crate::descriptor::Outputs;
 use crate::spend::{self, VAULT_DUST};
@@ -31,16 +31,15 @@ impl Announcement {
     }
 }
 
-/// The beacon that `transaction` pays, if it has the form of an announcement by any network.
-pub(crate) fn beacon(transaction: &Transaction) -> Option<&Script> {
-    let [vault, .., marker, beacon] = &transaction.output[..] else { return None };
-    let has_form = spend::is_by_holders(transaction)
+/// Whether `transaction` has the form of an announcement by any network.
+pub(crate) fn has_form(transaction: &Transaction) -> bool {
+    let [vault, .., marker, beacon] = &transaction.output[..] else { return false };
+    spend::is_by_holders(transaction)
         && vault.script_pubkey.is_p2tr()
         && marker.script_pubkey.is_op_return()
         && marker.script_pubkey.len() == 2 + DATA_SIZE
         && beacon.script_pubkey.is_p2tr()
-        && beacon.value.to_sat() == VAULT_DUST;
-    has_form.then_some(&beacon.script_pubkey)
+        && beacon.value.to_sat() == VAULT_DUST
 }
 
 /// The outputs that announce `key`, whose descriptor is `outputs`.

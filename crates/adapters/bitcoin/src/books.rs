@@ -99,12 +99,19 @@ pub fn relay(view: &impl Lookup, actor: ActorId) -> Option<Relay> {
 
 /// The highest block that a relay has searched. Other actors count only if no owner of a node has a relay.
 pub fn searched(view: &impl Lookup) -> u32 {
+    let of_all = || highest_search(view, RELAYS.range(view, ..).flatten().map(|(_, relay)| relay));
+    searched_by_owners(view).or_else(of_all).unwrap_or(0)
+}
+
+/// The highest block that the relay of a node's owner has searched.
+pub fn searched_by_owners(view: &impl Lookup) -> Option<u32> {
+    highest_search(view, keys::payers(view).into_iter().filter_map(|owner| relay(view, owner)))
+}
+
+fn highest_search(view: &impl Lookup, relays: impl Iterator<Item = Relay>) -> Option<u32> {
     // A relay sends a block's header before it searches the block.
     let tip = headers::tip(view).height;
-    let height = |relay: Relay| Some(relay.scanned).filter(|scanned| *scanned <= tip);
-    let of_owners = keys::payers(view).into_iter().filter_map(|owner| height(relay(view, owner)?));
-    let of_all = || RELAYS.range(view, ..).flatten().filter_map(|(_, relay)| height(relay)).max();
-    of_owners.max().or_else(of_all).unwrap_or(0)
+    relays.map(|relay| relay.scanned).filter(|scanned| *scanned <= tip).max()
 }
 
 /// The [`estimate`] within the members' bounds. A replacement mends a rate that is too low.

@@ -86,7 +86,7 @@ impl DebtId {
                 let unexplained::Payment { txid, output } = unexplained::find(view, number)?;
                 let recipient = settings.address_text(output.script_pubkey.as_bytes()).unwrap_or_default();
                 let meaning = if unexplained::is_vault(view, number) {
-                    "That may be the vault of an earlier recovery, so all withdrawals are held until members close this."
+                    "That is the latest announcement of an unknown vault. While this is open, each new withdrawal is held."
                 } else {
                     "The recovery has lost the burn, so its tokens exist again."
                 };

@@ -104,7 +104,7 @@ impl Watch {
                     self.outpoints.insert(OutPoint { txid, vout: 0 });
                 }
                 places.push(place);
-            } else if announcement::beacon(transaction).is_some() {
+            } else if announcement::has_form(transaction) {
                 places.push(place);
             }
         }

@@ -17,7 +17,7 @@ use crate::settings::{Settings, parse_account};
 use crate::spend::{self, DUST, VAULT_DUST};
 use crate::stored::Records as _;
 use crate::vault::{self, Vault};
-use crate::{api, books, keys, mints, withdrawals};
+use crate::{api, books, keys, mints, unexplained, withdrawals};
 
 /// What has become of an order.
 pub enum Outcome {
@@ -63,6 +63,12 @@ pub enum OrderRefused {
     ReserveTooLow(u64),
     #[error("members have moved to another network of Bitcoin")]
     NetworkChanged,
+    #[error("lost nodes may have paid this already; check the list of debts, and vote again")]
+    MayBePaid,
+    #[error(
+        "an unknown vault may have paid this already; first close what it has paid, and then its own entry in the debts"
+    )]
+    UnknownVault,
 }
 
 /// A valid order.
@@ -138,6 +144,7 @@ fn check(view: &impl Lookup, settings: &Settings, order: &SettleBitcoin) -> Resu
         Remedy::Close if to.is_some() => return Err(OrderRefused::RecipientNotAllowed),
         Remedy::Close => return Ok(Settlement { debt, recipient: None }),
         _ if matches!(debt, Some(DebtId::Payment(_))) => return Err(OrderRefused::NotOwed),
+        _ if unexplained::has_vault(view) => return Err(OrderRefused::UnknownVault),
         Remedy::Credit => Recipient::Account(account(view, owner, to).ok_or(OrderRefused::AccountNotValid)?),
         Remedy::Pay => Recipient::Script(script(settings, order.amount, to)?),
     };
@@ -153,6 +160,18 @@ fn check(view: &impl Lookup, settings: &Settings, order: &SettleBitcoin) -> Resu
 pub fn latest(view: &impl Lookup, before: u64, count: usize) -> Vec<(u64, SettleBitcoin, Option<Outcome>)> {
     let orders = ORDERS.range_back(view, ..before).flatten().take(count);
     orders.map(|(number, order)| (number, order, OUTCOMES.find(view, &number))).collect()
+}
+
+/// Refuses the waiting orders that would override a hold. Members may have decided on them before the network knew of its cause.
+pub fn refuse_doubtful(tx: &mut Tx<'_>, now: Time) {
+    for (number, _) in WAITING.from(tx, 0, usize::MAX) {
+        let order = ORDERS.find(tx, &number).expect("only orders wait");
+        let debt = DebtId::parse(order.debt.as_str());
+        let is_held = matches!(debt, Some(DebtId::Withdrawal(withdrawal)) if withdrawals::is_held(tx, withdrawal));
+        if is_held || unexplained::has_vault(tx) {
+            end(tx, number, &Outcome::Refused { reason: OrderRefused::MayBePaid.to_string(), at: now });
+        }
+    }
 }
 
 /// Refuses the orders that wait, because their debts are gone.

@@ -136,9 +136,6 @@ fn follow_lost_vault(tx: &mut Tx<'_>, now: Time, settings: &Settings, lost: &Vau
     {
         adopt_named(tx, now, settings);
     }
-    if let Some(new) = vault(tx).filter(|new| new.outpoint != lost.outpoint) {
-        unknown_vaults::review(tx, lost, &new);
-    }
 }
 
 /// Passes a holder's message to the signing of the latest version.
@@ -255,7 +252,12 @@ fn adopt_named(tx: &mut Tx<'_>, now: Time, settings: &Settings) {
     if let Some(outpoint) = settings.new_vault()
         && let Ok(named) = candidate(tx, now, settings, outpoint)
     {
+        let lost = vault(tx);
         adopt(tx, named);
+        if let Some(lost) = lost.filter(|_| revision::is_second(tx)) {
+            unknown_vaults::review(tx, &lost);
+            settlements::refuse_doubtful(tx, now);
+        }
     }
 }
 
@@ -266,6 +268,8 @@ pub enum Unfit {
     Unknown,
     #[error("is not final yet")]
     NotFinal,
+    #[error("is in a block that no relay of a node's owner has searched yet")]
+    NotSearched,
     #[error("is spent, or too small to be swept")]
     Spent,
     #[error("is under a key that cannot sign")]
@@ -284,7 +288,8 @@ pub fn candidate(
     let (number, deposit) = deposits::find(view, outpoint).ok_or(Unfit::Unknown)?;
     let address = addresses::at(view, deposit.address);
     let mut needed = books::debts(view).total() + VAULT_DUST;
-    if revision::is_second(view) && VAULT.has(view, &()) {
+    let is_successor = revision::is_second(view) && VAULT.has(view, &());
+    if is_successor {
         // Its first transaction must announce its key, or a later recovery could miss it.
         needed += announcement::cost(settings.fee_rate_max);
     }
@@ -292,6 +297,9 @@ pub fn candidate(
         Err(Unfit::Unknown)
     } else if !is_final(view, outpoint.txid) {
         Err(Unfit::NotFinal)
+    } else if is_successor && books::searched_by_owners(view) < Some(mined::last_height(view, outpoint.txid)) {
+        // Any actor can prove this payment, and leave out what another vault has paid before.
+        Err(Unfit::NotSearched)
     } else if revision::is_second(view) && !keys::key(view, address.key).is_held(view) {
         Err(Unfit::KeyLost)
     } else if !deposit.is_spendable(view, now) {

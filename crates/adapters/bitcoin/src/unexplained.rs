@@ -44,6 +44,10 @@ pub fn add_vault(tx: &mut Tx<'_>, vault: &Payment) {
     VAULTS.put(tx, &number, &true);
 }
 
+pub fn has_vault(view: &impl Lookup) -> bool {
+    VAULTS.last(view).is_some()
+}
+
 pub fn is_vault(view: &impl Lookup, number: u64) -> bool {
     VAULTS.has(view, &number)
 }

@@ -341,7 +341,11 @@ impl World {
         let mut watch = Watch { scripts, outpoints: outpoints.iter().flat_map(|outpoint| outpoint.parse()).collect() };
         new.iter().flat_map(|block| watch.scan(block)).for_each(|proof| self.post("proofs", &proof.to_bytes()));
         let report = json!(RelayReport { fee_rate: self.fee_rate, scanned: self.scanned.len() as u32 - 1 }).to_string();
-        self.request(ActorId([1; 32]), "relay", Some(report.as_bytes())).expect("the report is valid");
+        let owner = match self.duties(&self.state).voters.0.first() {
+            Some((owner, _)) if !self.is_released => *owner,
+            _ => ActorId([1; 32]),
+        };
+        self.request(owner, "relay", Some(report.as_bytes())).expect("the report is valid");
     }
 
     /// Passes the signed transaction to the miners.

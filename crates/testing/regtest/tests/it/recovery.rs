@@ -120,12 +120,15 @@ fn a_second_recovery_from_one_backup_pays_nothing_again() {
         world.signers.clear();
         world.set_voters(voters);
         let_the_council_act(&mut world);
+        world.settle(json!({"debt": "withdrawal:0", "amount": 1_000_000, "remedy": "pay", "to": address(1)}));
         world.configure(&json!({"paused": false})).unwrap();
         fund_new_vault(&mut world);
         world.withdraw(1, recipient(2), 2_000_000, 1_000);
         world.mine(20);
         assert_eq!([1, 2].map(|number| world.chain.paid_to(&recipient(number)).len()), [1; 2]);
     }
+    // Members may have decided on this before the network has found the other vault.
+    world.settle(json!({"debt": "withdrawal:0", "amount": 1_000_000, "remedy": "pay", "to": address(1)}));
     assert_eq!(debt_ids(&mut world), ["withdrawal:0", "withdrawal:1", "payment:0"]);
     for debt in world.debts() {
         world.settle(json!({"debt": debt.id, "amount": debt.amount, "remedy": "close"}));

@@ -38,6 +38,8 @@ impl Custody<'_, '_> {
         let outpoint = self.top_up(collected.max(status.supply + status.unpaid) + RESERVE).await?;
         self.configure("new_vault", json!(outpoint.to_string())).await?;
         self.mine(FINAL_AFTER).await?;
+        // This also reports how far the relays have searched.
+        self.estimate(2).await?;
         self.await_quiet().await?;
         self.check().await?;
         self.set_token_paused(false).await?;

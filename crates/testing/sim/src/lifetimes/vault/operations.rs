@@ -191,5 +191,6 @@ impl Custody<'_, '_> {
 /// Below `deposit_min`, and above every fee.
 const SMALL_DEPOSIT: u64 = 90_000;
 
-/// The fee rate before a spike, and the number of withdrawals in the batch. The last batch costs more than the reserve has.
-const SPIKES: [(u64, usize); 4] = [(2, 2), (20, 6), (90, 3), (150, 40)];
+/// The fee rate before a spike, and the number of withdrawals in the batch. The last batch costs more than the reserve has,
+/// and one replacement does not take its rate to the cap.
+const SPIKES: [(u64, usize); 4] = [(2, 2), (20, 6), (90, 3), (130, 40)];
