@@ -5,7 +5,7 @@ pragma solidity ^0.8.20;
 interface ISources {
     enum Method { Get, Post, Put, Delete }
 
-    /// @notice How a question has ended. Only `Answered` has a value.
+    /// @notice How a question has ended. Only `Answered` has a value. Only a write with a key can be `Unknown`.
     enum Outcome {
         Answered,
         SourceUnknown,
@@ -21,14 +21,15 @@ interface ISources {
         ValueMissing,
         Disagreed,
         CredentialUnusable,
-        CredentialEchoed
+        CredentialEchoed,
+        Unknown
     }
 
     /// @param id What `ask` has returned.
     /// @param status The HTTP status; 0 without a response.
     /// @param time When the response arrived, in seconds since 1970.
     /// @param value A JSON string without its quotes and escapes, or any other value as the server has written it.
-    /// @param isNumber Whether `value` is a decimal number whose magnitude is below 1.7e20.
+    /// @param isNumber Whether `value` is a decimal number whose magnitude is below 5.7e58, or 1.7e20 before revision 3.
     /// @param number That number times 1e18.
     struct Answer {
         bytes32 id;
@@ -42,9 +43,9 @@ interface ISources {
 
     /// @notice Asks a source once this transaction is committed. A later transaction calls `onAnswer` of the caller.
     /// @param source The name under which members have approved the source.
-    /// @param path Path and query, percent-encoded; at most 2,048 bytes.
+    /// @param path Path and query, percent-encoded; at most 2,048 bytes. That of a write may end in "#" and a key.
     /// @param body JSON for `Post` and `Put`; at most 4,096 bytes.
-    /// @param pointer Selects a value, such as "/rates/USD" (RFC 6901). The empty one selects the whole body.
+    /// @param pointer Selects a value, such as "/rates/USD" (RFC 6901) or an XPath. The empty one selects the whole body.
     function ask(string calldata source, Method method, string calldata path, bytes calldata body, string calldata pointer)
         external
         returns (bytes32 id);
@@ -68,6 +69,21 @@ abstract contract SynodSources {
     /// @dev Gets the value at `pointer`: see `ISources.ask`.
     function _get(string memory source, string memory path, string memory pointer) internal returns (bytes32 id) {
         return SOURCES.ask(source, ISources.Method.Get, path, "", pointer);
+    }
+
+    /// @dev Posts `body`. If the outcome is `Unknown`, call this in a later transaction with the same arguments: the server then
+    /// gets the same `Idempotency-Key`. With another path or body, it is another write. This needs protocol 6.
+    /// @param key Names this write among those of the contract, such as the number of an order.
+    function _postWithKey(string memory source, string memory path, bytes memory body, string memory pointer, uint256 key)
+        internal
+        returns (bytes32 id)
+    {
+        // A path must be text, so each half of a byte becomes a letter.
+        bytes memory letters = new bytes(64);
+        for (uint256 place = 0; place < 64; place++) {
+            letters[place] = bytes1(uint8(0x61 + ((key >> (4 * place)) & 15)));
+        }
+        return SOURCES.ask(source, ISources.Method.Post, string.concat(path, "#", string(letters)), body, pointer);
     }
 
     /// @dev Check `answer.outcome` first. Answers may arrive in another order than their questions.

@@ -13,7 +13,7 @@ mod http_response;
 use http_response::{HttpResponse, ResponseDecoder, ResponseError, ResponseLimits};
 
 fn decode(bytes: &[u8], piece_size: usize, limits: ResponseLimits) -> Result<HttpResponse, ResponseError> {
-    bytes.chunks(piece_size).try_fold(ResponseDecoder::new(limits), ResponseDecoder::push)?.finish()
+    bytes.chunks(piece_size).try_fold(ResponseDecoder::new(limits).accepting_gzip(), ResponseDecoder::push)?.finish()
 }
 
 fuzz_target!(|input: &[u8]| {
@@ -23,5 +23,6 @@ fuzz_target!(|input: &[u8]| {
     assert_eq!(decode(bytes, 1 + usize::from(*piece_size), limits), whole);
     if let Ok(response) = whole {
         assert!(response.body.len() <= limits.body_bytes_max);
+        assert!(!response.is_gzip() || response.header("content-encoding").is_some());
     }
 });

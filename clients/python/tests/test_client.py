@@ -70,7 +70,7 @@ def proxy(handle):
                 self.end_headers()
                 self.wfile.write(response[1])
 
-        do_PUT = do_POST = do_GET
+        do_PUT = do_DELETE = do_POST = do_GET
 
         def log_message(self, *_):
             pass
@@ -163,6 +163,18 @@ class Data(Case):
         for wrong in [{"success": False}, {"instance": "other"}, {"imported": True}]:
             self.refuses("OtherClaims", service.verify, receipt, claims.ethereum_transaction(hash, **wrong))
 
+    def test_an_account_logs_in(self):
+        def wallet(*words):
+            return subprocess.check_output(["cast", "wallet", *words, "--private-key", "07" * 32], text=True).strip()
+
+        def sign(text):
+            return bytes.fromhex(wallet("sign", text)[2:])
+
+        token = first.login(wallet("address"), sign)
+        logout = {"jsonrpc": "2.0", "id": 1, "method": "synod_revoke", "params": []}
+        self.assertIn("result", urllib3.request("POST", f"{FIRST_URL}/main/t/{token}", json=logout).json())
+        self.assertIn("has not signed", self.refuses("LoginRefused", first.login, "0x" + "11" * 20, sign).message)
+
     def test_nodes_have_a_status_and_evidence(self):
         self.assertEqual(len([node.status.role for node in participant.list_nodes()]), 3)
         self.assertEqual(participant.get_evidence().network, constitution.network)
@@ -179,10 +191,33 @@ class Connections(Case):
         with proxy(lose_the_first) as url, Client(url) as client:
             txid = client.put_message(3, "once")
             self.assertEqual([json.loads(body)["txid"] for _, body in responses], [txid, txid])
-            responses.clear()
-            self.refuses("ConnectionFailed", client.propose, ACTIONS)
-            self.assertEqual(len(responses), 1)
         self.assertEqual(*(first.put_message(3, "twice", request_id="ab" * 16) for _ in range(2)))
+
+    def test_each_write_runs_once_behind_a_balancer(self):
+        responses = []
+
+        def lose_every_other(_, body, forward):
+            responses.append(forward(body))
+            return (502 + len(responses) % 3, b"<html>") if len(responses) % 2 else responses[-1]
+
+        def once(result):
+            self.assertEqual(*responses[-2:])
+            return result
+
+        with proxy(lose_every_other) as url, Client(url) as client:
+            stored = once(client.create_payload("passport", [reader]))
+            self.assertEqual(first.get_payload_content(stored.payload.id).content, b"passport")
+            once(client.delete_payload(stored.payload.id))
+            for signer in [None, member]:
+                proposal = first.get_proposal(once(client.propose(ACTIONS, signer=signer)).proposal)
+                once(client.vote(proposal.id, "reject", digest=proposal.digest, signer=signer))
+
+    def test_an_error_says_when_a_write_may_have_run(self):
+        statuses = [502, 403, 403]
+        with proxy(lambda *_: (statuses.pop(0), b"<html>")) as url, Client(url) as client:
+            unknown, refused = (self.refuses("HttpError", client.put_message, 3, "") for _ in range(2))
+        self.assertEqual((unknown.may_have_run, len(unknown.request_id), refused.may_have_run), (True, 32, False))
+        self.assertIn("may have run", unknown.hint)
 
     def test_errors_have_reasons(self):
         error = self.refuses(".*", first.dry_run, [{"action": "remove_node", "node": 9}])

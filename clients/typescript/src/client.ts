@@ -29,8 +29,8 @@ export interface Message {
 /**
  * A client of one gateway. Each failure is a `SynodError`.
  *
- * After a broken connection, the client repeats reads and writes of the log. Such a write carries a request ID, so it is
- * executed once.
+ * The client repeats a request after a broken connection, and after the statuses 502 to 504. Each write carries a
+ * request ID, so it is executed once.
  */
 export class Client {
   readonly #http: Http;
@@ -54,7 +54,7 @@ export class Client {
     return decoded(await this.#http.call<"get_message">("GET", `log/${u64(key)}`));
   }
 
-  /** Writes a message for `readers`: IDs of actors, `group:NAME` or `everyone`. Each author has its own keys. */
+  /** Writes a message for `readers`: names or IDs of actors, `group:NAME` or `everyone`. Each author has its own keys. */
   async putPrivateMessage(key: Key, message: Content, readers: string[], options: WriteOptions = {}): Promise<string> {
     const body = { ...encoded(message), readers };
     return (await this.#http.call<"put_private_message">("PUT", `private-log/${u64(key)}`, once(options), body)).txid;
@@ -79,18 +79,18 @@ export class Client {
   }
 
   /** The deposit address of an Ethereum account. Ask again before each deposit. */
-  async createBitcoinAddress(account: string): Promise<Schemas["StatedBitcoinDepositAddress"]> {
-    return this.#http.call<"create_bitcoin_address">("POST", "bitcoin/addresses", undefined, { account });
+  async createBitcoinAddress(account: string, options: WriteOptions = {}): Promise<Schemas["StatedBitcoinDepositAddress"]> {
+    return this.#http.call<"create_bitcoin_address">("POST", "bitcoin/addresses", once(options), { account });
   }
 
   /** States the vault's address and descriptor in a transaction, which has a receipt. */
-  async stateBitcoinVault(): Promise<Schemas["StatedBitcoinVaultAddress"]> {
-    return this.#http.call<"state_bitcoin_vault">("POST", "bitcoin/vault");
+  async stateBitcoinVault(options: WriteOptions = {}): Promise<Schemas["StatedBitcoinVaultAddress"]> {
+    return this.#http.call<"state_bitcoin_vault">("POST", "bitcoin/vault", once(options));
   }
 
   /** States the vault's value and its debts in a transaction, which has a receipt. */
-  async stateBitcoinReserves(): Promise<Schemas["StatedBitcoinReserves"]> {
-    return this.#http.call<"state_bitcoin_reserves">("POST", "bitcoin/reserves");
+  async stateBitcoinReserves(options: WriteOptions = {}): Promise<Schemas["StatedBitcoinReserves"]> {
+    return this.#http.call<"state_bitcoin_reserves">("POST", "bitcoin/reserves", once(options));
   }
 
   /** The latest 100 deposits below the number `before` to this actor's addresses and to the reserve. */
@@ -115,9 +115,13 @@ export class Client {
 
   // Payloads
 
-  /** Stores just under 6 MiB at most on the nodes of `holders`, and the digest in the ledger. */
-  async createPayload(content: Content, holders: string[]): Promise<Schemas["StoredPayload"]> {
-    return this.#http.call<"create_payload">("POST", "payloads", undefined, { content: toBase64(content), holders });
+  /**
+   * Stores just under 6 MiB at most on the nodes of `holders`, and the digest in the ledger. The salt follows from the
+   * request ID, so do not keep that.
+   */
+  async createPayload(content: Content, holders: string[], options: WriteOptions = {}): Promise<Schemas["StoredPayload"]> {
+    const body = { content: toBase64(content), holders, ...once(options) };
+    return this.#http.call<"create_payload">("POST", "payloads", undefined, body);
   }
 
   /** The 100 payloads after the ID `after` that the gateway's actor has written or holds. */
@@ -137,8 +141,8 @@ export class Client {
   }
 
   /** Deletes the content of a payload. Its record stays. */
-  async deletePayload(id: Key): Promise<Schemas["Payload"]> {
-    return this.#http.call<"delete_payload">("DELETE", `payloads/${u64(id)}`);
+  async deletePayload(id: Key, options: WriteOptions = {}): Promise<Schemas["Payload"]> {
+    return this.#http.call<"delete_payload">("DELETE", `payloads/${u64(id)}`, once(options));
   }
 
   /** Whether the nodes of the holders confirm that a deleted payload is gone. */
@@ -235,22 +239,33 @@ export class Client {
     return this.#http.call<"list_events">("GET", "events", query);
   }
 
+  /**
+   * The change feed after the last `next`, or after `now`; by default from the beginning. Waits up to 25 s for a change.
+   * `only` lists some of `log`, `payloads`, `governance`, `evm`, `evm/INSTANCE` and `evm/INSTANCE/ADDRESS`.
+   */
+  async readChanges(
+    query: { after?: string; only?: string[]; limit?: number; wait?: number } = {},
+  ): Promise<Schemas["FeedPage"]> {
+    const only = query.only?.length ? String(query.only) : undefined;
+    return this.#http.call<"read_changes">("GET", "changes", { ...query, only });
+  }
+
   /** The changes that a proposal would make now. Writes nothing. */
   async dryRun(proposal: Schemas["NewProposal"]): Promise<Schemas["Change"][]> {
     return (await this.#http.call<"dry_run">("POST", "dry-run", undefined, proposal)).changes;
   }
 
   /** Submits a proposal. Without a `signer`, the gateway signs. */
-  async propose(proposal: Schemas["NewProposal"], signer?: Signer): Promise<Schemas["Submitted"]> {
-    if (signer) return this.#sign(signer, { proposal });
-    return this.#http.call<"propose">("POST", "proposals", undefined, proposal);
+  async propose(proposal: Schemas["NewProposal"], signer?: Signer, options: WriteOptions = {}): Promise<Schemas["Submitted"]> {
+    if (signer) return this.#sign(signer, { proposal }, options);
+    return this.#http.call<"propose">("POST", "proposals", once(options), proposal);
   }
 
   /** Casts a ballot. Without a `signer`, the gateway signs. */
-  async vote({ proposal, choice, digest }: NewBallot, signer?: Signer): Promise<Schemas["Submitted"]> {
+  async vote({ proposal, choice, digest }: NewBallot, signer?: Signer, options: WriteOptions = {}): Promise<Schemas["Submitted"]> {
     const ballot = { proposal, choice, digest: toHex(digestBytes(digest)) };
-    if (signer) return this.#sign(signer, { ballot });
-    return this.#http.call<"vote">("POST", "ballots", undefined, ballot);
+    if (signer) return this.#sign(signer, { ballot }, options);
+    return this.#http.call<"vote">("POST", "ballots", once(options), ballot);
   }
 
   /** Withdraws a proposal of the signer's organisation. */
@@ -279,14 +294,14 @@ export class Client {
   }
 
   /** Submits a prepared statement with the signature of its `toBeSigned`. */
-  async submitStatement(statement: Uint8Array, signature: Uint8Array): Promise<Schemas["Submitted"]> {
+  async submitStatement(statement: Uint8Array, signature: Uint8Array, options: WriteOptions = {}): Promise<Schemas["Submitted"]> {
     const body = { statement: toBase64(statement), signature: toBase64(signature) };
-    return this.#http.call<"submit_statement">("POST", "statements/submit", undefined, body);
+    return this.#http.call<"submit_statement">("POST", "statements/submit", once(options), body);
   }
 
-  async #sign(signer: Signer, statement: NewStatement): Promise<Schemas["Submitted"]> {
+  async #sign(signer: Signer, statement: NewStatement, options: WriteOptions = {}): Promise<Schemas["Submitted"]> {
     const prepared = await this.prepareStatement(signer.certificates, statement);
-    return this.submitStatement(prepared.statement, await signer.sign(prepared.toBeSigned));
+    return this.submitStatement(prepared.statement, await signer.sign(prepared.toBeSigned), options);
   }
 }
 

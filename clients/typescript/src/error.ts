@@ -11,6 +11,10 @@ export class SynodError extends Error {
   readonly status: number | null;
   /** Why the actions of a proposal are invalid. */
   readonly reasons: Schemas["Reason"][];
+  /** True for a write whose outcome is unknown. */
+  readonly mayHaveRun: boolean;
+  /** The ID with which to repeat such a write. */
+  readonly requestId: string | null;
 
   constructor(
     code: string,
@@ -18,11 +22,14 @@ export class SynodError extends Error {
     hint: string | null = null,
     status: number | null = null,
     reasons: Schemas["Reason"][] = [],
+    requestId: string | null = null,
   ) {
     super(message);
     this.code = code;
     this.hint = hint;
     this.status = status;
     this.reasons = reasons;
+    this.mayHaveRun = requestId !== null;
+    this.requestId = requestId;
   }
 }

@@ -37,22 +37,42 @@ export class Http {
     }
   }
 
-  /** Sends the operation `O`. Parameters that are undefined are left out. */
+  /**
+   * Sends the operation `O`. Parameters that are undefined are left out.
+   *
+   * Any request may be repeated, so a write must have a `request_id`, in its query or its body.
+   */
   async call<O extends Operation>(method: string, path: string, query?: Query<O>, body?: Body<O>): Promise<Result<O>> {
     const given = Object.entries(query ?? {}).filter(([, value]) => value !== undefined && value !== null);
     const parameters = new URLSearchParams(given.map(([name, value]) => [name, `${exact(name, value)}`]));
     const token = await this.#token();
     const headers = new Headers(token ? { authorization: `Bearer ${token}` } : {});
     if (body) headers.set("content-type", "application/json");
-    const request: RequestInit = { method, headers, body: JSON.stringify(body, exact), redirect: "manual" };
-    const { status, text } = await this.#send(path, parameters, request);
-    if (status !== 200) {
-      const inUrl = this.#url.split("/").slice(3).filter((part) => part.length >= TOKEN_SIZE_MIN);
-      throw refusal(status, text, [token, parameters.get("login") ?? "", ...inUrl]);
+    const url = `${this.#url}/v1/${path}?${parameters}`.replace(/\?$/, "");
+    const inUrl = this.#url.split("/").slice(3).filter((part) => part.length >= TOKEN_SIZE_MIN);
+    const secrets = [token, parameters.get("login") ?? "", ...inUrl];
+    const waitSeconds = Math.min(Math.max(Number(parameters.get("wait")) || 0, 0), WAIT_SECONDS_MAX);
+    const timeoutMs = Math.ceil((this.#options.timeoutMs ?? TIMEOUT_MS) + 1000 * waitSeconds);
+    const signal = AbortSignal.timeout(timeoutMs);
+    const request: RequestInit = { method, headers, body: JSON.stringify(body, exact), redirect: "manual", signal };
+    const requestId = parameters.get("request_id") ?? (body as { request_id?: string } | undefined)?.request_id;
+    // Unlike `performance.now`, this clock goes on while the machine sleeps.
+    const retriesEnd = Date.now() + Math.min(timeoutMs, RETRY_MS_MAX);
+    const pauses = [...PAUSES_MS];
+    let isUncertain = false;
+    for (;;) {
+      const outcome = await this.#attempt(url, request, secrets);
+      if (!(outcome instanceof SynodError)) return outcome as Result<O>;
+      const status = outcome.status ?? 0;
+      // The refusal of a retry says nothing about an earlier attempt.
+      isUncertain ||= status < 300 || status >= 500 || outcome.code === "RequestIdReused";
+      const pause = outcome.code === "ConnectionFailed" || [502, 503, 504].includes(status) ? pauses.shift() : 0;
+      if (pause && Date.now() + pause < retriesEnd) {
+        await new Promise((resolve) => setTimeout(resolve, pause));
+        if (Date.now() < retriesEnd) continue;
+      }
+      throw requestId && isUncertain ? uncertain(outcome, requestId) : outcome;
     }
-    const result = parseObject(text);
-    if (!result) throw new SynodError("InvalidResponse", "the response is not that of the API", CHECK_URL, status);
-    return result as Result<O>;
   }
 
   async #token(): Promise<string> {
@@ -62,31 +82,27 @@ export class Http {
     throw new SynodError("ArgumentNotValid", "the token has characters that a header cannot carry");
   }
 
-  async #send(path: string, parameters: URLSearchParams, request: RequestInit) {
-    const { fetch = globalThis.fetch, timeoutMs = TIMEOUT_MS } = this.#options;
-    const url = `${this.#url}/v1/${path}?${parameters}`.replace(/\?$/, "");
-    const waitSeconds = Math.min(Math.max(Number(parameters.get("wait")) || 0, 0), WAIT_SECONDS_MAX);
-    const signal = AbortSignal.timeout(Math.ceil(timeoutMs + 1000 * waitSeconds));
-    const pauses = request.method === "GET" || parameters.has("request_id") ? [...PAUSES_MS] : [];
-    const hint = request.method === "GET" ? CHECK_URL : `a write may still be executed; ${CHECK_URL}`;
-    // Unlike `performance.now`, this clock goes on while the machine sleeps.
-    const start = Date.now();
-    for (;;) {
-      try {
-        const response = await fetch(url, { ...request, signal });
-        return { status: response.status, text: await response.text() };
-      } catch (error) {
-        if (signal.aborted) throw new SynodError("Timeout", "the gateway has not responded in time", hint);
-        const pause = pauses.shift();
-        if (pause) await new Promise((resolve) => setTimeout(resolve, pause));
-        if (pause && Date.now() - start < RETRY_MS_MAX) continue;
-        // Node.js gives a code such as ECONNREFUSED.
-        const code = (error as { cause?: { code?: string } }).cause?.code;
-        const message = `the connection to the gateway has failed${code ? `: ${code}` : ""}`;
-        throw new SynodError("ConnectionFailed", message, hint);
-      }
+  /** The response, or else a `SynodError`. */
+  async #attempt(url: string, request: RequestInit, secrets: string[]): Promise<object> {
+    const { fetch = globalThis.fetch } = this.#options;
+    try {
+      const response = await fetch(url, request);
+      const text = await response.text();
+      if (response.status !== 200) return refusal(response.status, text, secrets);
+      return parseObject(text) ?? new SynodError("InvalidResponse", "the response is not that of the API", CHECK_URL, 200);
+    } catch (error) {
+      if (request.signal?.aborted) return new SynodError("Timeout", "the gateway has not responded in time", CHECK_URL);
+      // Node.js gives a code such as ECONNREFUSED.
+      const code = (error as { cause?: { code?: string } }).cause?.code;
+      const message = `the connection to the gateway has failed${code ? `: ${code}` : ""}`;
+      return new SynodError("ConnectionFailed", message, CHECK_URL);
     }
   }
+}
+
+function uncertain({ code, message, hint, status, reasons }: SynodError, requestId: string): SynodError {
+  const warned = MAY_HAVE_RUN + (hint ?? CHECK_URL).replace(MAY_HAVE_RUN, "");
+  return new SynodError(code, message, warned, status, reasons, requestId);
 }
 
 /** Refuses a number that JavaScript may have rounded. */
@@ -117,6 +133,7 @@ function refusal(status: number, text: string, secrets: string[]): SynodError {
 }
 
 const CHECK_URL = "check the gateway's URL, and that the gateway runs";
+const MAY_HAVE_RUN = "the write may have run; ";
 /** Longer than the gateway tries the nodes, so that its own error arrives. */
 const TIMEOUT_MS = 60_000;
 /** A day. Timers overflow after 24 days. */
@@ -124,7 +141,7 @@ const TIMEOUT_MS_MAX = 86_400_000;
 /** The longest wait for events that the gateway accepts. */
 const WAIT_SECONDS_MAX = 25;
 /** The pause before each retry: enough for a gateway to restart. */
-const PAUSES_MS = [50, 250, 1000];
+const PAUSES_MS = [50, 250, 1000, 3000];
 /** The ledger remembers a request ID for 60 s, of which the gateway's own retries may take 30 s. */
 const RETRY_MS_MAX = 30_000;
 /** The gateway accepts no shorter token. Shorter parts of a path are a proxy's prefix. */

@@ -157,6 +157,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/changes": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** The next messages, payloads, Ethereum events and events of governance that the organisation may read. */
+        get: operations["read_changes"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/constitution": {
         parameters: {
             query?: never;
@@ -542,7 +559,7 @@ export interface components {
             error: string | null;
             /** @description In hexadecimal digits. */
             evidence: string | null;
-            /** Format: uint64 */
+            /** Format: int64 */
             id: number;
             url: string;
         };
@@ -564,7 +581,7 @@ export interface components {
         BitcoinDebt: {
             /** @description Only for the actor that has asked for the address, or has submitted the withdrawal. */
             account: string | null;
-            /** Format: uint64 */
+            /** Format: int64 */
             amount: number;
             /** @description Why it is open. */
             detail: string;
@@ -578,18 +595,18 @@ export interface components {
             /** @description `None` for a payment to the reserve. */
             account: string | null;
             /**
-             * Format: uint64
+             * Format: int64
              * @description The tokens that it gives, once that is final.
              */
             credit: number | null;
             /** @description The status as a sentence. */
             detail: string;
-            /** Format: uint64 */
+            /** Format: int64 */
             number: number;
             outpoint: string;
             /** @description `confirming`, `waiting`, `sweeping`, `minting`, `minted`, `reserve`, `too_small`, `too_large`, `taken`, `refused` or `settled`. */
             status: string;
-            /** Format: uint64 */
+            /** Format: int64 */
             value: number;
         };
         BitcoinDepositList: {
@@ -598,7 +615,7 @@ export interface components {
         BitcoinInFlight: {
             /** Format: uint32 */
             confirmations: number;
-            /** Format: uint64 */
+            /** Format: int64 */
             fee_rate: number;
             /** @description The last version that is signed, in hexadecimal digits. */
             signed: string | null;
@@ -626,12 +643,12 @@ export interface components {
         };
         /** @description An accepted action `settle_bitcoin`. */
         BitcoinSettlement: {
-            /** Format: uint64 */
+            /** Format: int64 */
             amount: number;
             debt: string;
             /** @description The status as a sentence. */
             detail: string;
-            /** Format: uint64 */
+            /** Format: int64 */
             number: number;
             /** @description `waiting`, `closed`, `credited`, `paying`, `paid` or `refused`. */
             status: string;
@@ -654,7 +671,7 @@ export interface components {
              * @default 0
              */
             best_relay_height: number;
-            /** Format: uint64 */
+            /** Format: int64 */
             fee_rate: number;
             instance: string;
             /** @description While a key is generated, the IDs of the organisations whose nodes it waits for. */
@@ -676,12 +693,12 @@ export interface components {
              * @description The height after which this actor's relay should begin to search.
              */
             scanned: number;
-            /** Format: uint64 */
+            /** Format: int64 */
             supply: number;
             tip: components["schemas"]["BitcoinTip"];
             token: string;
             transaction: components["schemas"]["BitcoinInFlight"] | null;
-            /** Format: uint64 */
+            /** Format: int64 */
             unpaid: number;
             vault: components["schemas"]["BitcoinVault"] | null;
         };
@@ -692,26 +709,26 @@ export interface components {
         };
         BitcoinVault: {
             address: string;
-            /** Format: uint64 */
+            /** Format: int64 */
             age_seconds: number;
             outpoint: string;
-            /** Format: uint64 */
+            /** Format: int64 */
             reserve: number;
-            /** Format: uint64 */
+            /** Format: int64 */
             value: number;
         };
         BitcoinWithdrawal: {
             account: string;
             /** @description `None` if the script has no address. */
             address: string | null;
-            /** Format: uint64 */
+            /** Format: int64 */
             amount: number;
             /** @description The status as a sentence. */
             detail: string;
-            /** Format: uint64 */
+            /** Format: int64 */
             number: number;
             /**
-             * Format: uint64
+             * Format: int64
              * @description What the recipient has got, once that is final.
              */
             paid: number | null;
@@ -757,7 +774,7 @@ export interface components {
             /** @description Why its actions have failed. */
             reasons: string[];
             status: string;
-            /** Format: uint64 */
+            /** Format: int64 */
             time: number;
             txid: string | null;
         };
@@ -808,7 +825,7 @@ export interface components {
         EventProof: {
             /** @description The contract that has emitted the event. */
             address: string;
-            /** Format: uint64 */
+            /** Format: int64 */
             block_number: number;
             data: string;
             instance: string;
@@ -816,7 +833,7 @@ export interface components {
             /** @description It differs between two equal events, so it identifies this one. */
             salt: string;
             /**
-             * Format: uint64
+             * Format: int64
              * @description The time of the block, in seconds since 1970.
              */
             timestamp: number;
@@ -829,6 +846,29 @@ export interface components {
             constitution: string;
             network: components["schemas"]["Digest"];
             nodes: components["schemas"]["Attestation"][];
+        };
+        /** @description A message, the record of a payload, or an event. */
+        FeedChange: {
+            data: {
+                [key: string]: unknown;
+            };
+            /** @description `log`, `payloads`, `evm`, `governance`, or the name of another adapter. */
+            kind: string;
+            /**
+             * Format: int64
+             * @description Grows with the ledger. Several changes can have the same.
+             */
+            position: number;
+        };
+        /** @description The changes in a range of the ledger. Store them together with `next`, to process each exactly once. */
+        FeedPage: {
+            changes: components["schemas"]["FeedChange"][];
+            /** @description Whether the node has only the events `proposed` and `closed` of governance for a part of this page. */
+            governance_abridged: boolean;
+            /** @description Whether the ledger goes on after this page. Such a page may be empty. */
+            more: boolean;
+            /** @description The cursor for the next page. */
+            next: string;
         };
         /** @description The actors of a group. */
         Group: {
@@ -850,7 +890,7 @@ export interface components {
             choice: components["schemas"]["Choice"];
             /** @description The digest of the proposal that the voter has read. The request fails if it has another one. */
             digest?: components["schemas"]["Digest"] | null;
-            /** Format: uint64 */
+            /** Format: int64 */
             proposal: number;
         };
         /** @description The account that gets the tokens. */
@@ -868,6 +908,8 @@ export interface components {
             content: components["schemas"]["Base64"];
             /** @description The actors whose nodes store it. */
             holders: (components["schemas"]["Digest"] | string)[];
+            /** @description Like the parameter. The salt follows from it, so send it here, where no proxy logs it. */
+            request_id?: components["schemas"]["RequestId"] | null;
         };
         /** @description A message of up to 64 KiB, and who may read it besides its author. */
         NewPrivateMessage: {
@@ -891,7 +933,7 @@ export interface components {
                 [key: string]: unknown;
             }[];
             /**
-             * Format: uint64
+             * Format: int64
              * @description By default, the constitution decides.
              */
             expires?: number | null;
@@ -911,14 +953,14 @@ export interface components {
             /** @description The digest of a standing rule to remove. */
             rule_removal?: components["schemas"]["Digest"] | null;
             /**
-             * Format: uint64
+             * Format: int64
              * @description The ID of a proposal to withdraw.
              */
             withdrawal?: number | null;
         };
         /** @description A node, with its status or the error of the request for it. */
         Node: {
-            /** Format: uint64 */
+            /** Format: int64 */
             id: number;
             problem: string | null;
             status: components["schemas"]["NodeStatus"] | null;
@@ -936,14 +978,14 @@ export interface components {
             epoch: number;
             /** @description The last transaction in its log. */
             last: string;
-            /** Format: uint64 */
+            /** Format: int64 */
             leader: number | null;
             memory_low: boolean;
             /** @description Whether the network waits for a vote after a stop of all nodes. */
             paused: boolean;
             /** @description Such as `leader`, `follower` or `joining`. */
             role: string;
-            /** Format: uint64 */
+            /** Format: int64 */
             view: number;
         };
         /** @description What the ledger has of a payload. Digest and size include the salt. */
@@ -952,9 +994,9 @@ export interface components {
             deleted_by: components["schemas"]["Digest"] | null;
             digest: components["schemas"]["Digest"];
             holders: components["schemas"]["Digest"][];
-            /** Format: uint64 */
+            /** Format: int64 */
             id: number;
-            /** Format: uint64 */
+            /** Format: int64 */
             size: number;
         };
         /** @description The digest of the payload is that of `salt`, followed by `content`. */
@@ -992,9 +1034,9 @@ export interface components {
             decision: components["schemas"]["Decision"] | null;
             /** @description What ballots sign. */
             digest: components["schemas"]["Digest"];
-            /** Format: uint64 */
+            /** Format: int64 */
             expires: number | null;
-            /** Format: uint64 */
+            /** Format: int64 */
             id: number;
             /** @description The vote of the gateway's actor. */
             mine: components["schemas"]["Choice"] | null;
@@ -1018,7 +1060,7 @@ export interface components {
         ProposalFilter: "open" | "awaiting" | "closed" | "all";
         /** @description A page may be short, or even empty, although `next` is not null. */
         ProposalList: {
-            /** Format: uint64 */
+            /** Format: int64 */
             next: number | null;
             proposals: components["schemas"]["ProposalSummary"][];
         };
@@ -1026,9 +1068,9 @@ export interface components {
         ProposalSummary: {
             /** @description What ballots sign. */
             digest: components["schemas"]["Digest"];
-            /** Format: uint64 */
+            /** Format: int64 */
             expires: number | null;
-            /** Format: uint64 */
+            /** Format: int64 */
             id: number;
             /** @description The vote of the gateway's actor. */
             mine: components["schemas"]["Choice"] | null;
@@ -1092,11 +1134,11 @@ export interface components {
             account: string;
             address: string;
             /**
-             * Format: uint64
+             * Format: int64
              * @description The cap of a day.
              */
             deposit_max: number;
-            /** Format: uint64 */
+            /** Format: int64 */
             deposit_min: number;
             descriptor: string;
             /**
@@ -1114,17 +1156,17 @@ export interface components {
             network: string;
             /** @description The transaction that spends the vault, and is not final yet. */
             spent_by: string | null;
-            /** Format: uint64 */
+            /** Format: int64 */
             supply: number;
             /**
-             * Format: uint64
+             * Format: int64
              * @description The ledger's time, in seconds since 1970.
              */
             time: number;
             txid: components["schemas"]["TransactionId"];
-            /** Format: uint64 */
+            /** Format: int64 */
             unpaid: number;
-            /** Format: uint64 */
+            /** Format: int64 */
             value: number;
             vault: string;
         };
@@ -1142,7 +1184,7 @@ export interface components {
         /** @description A statement that is committed. */
         Submitted: {
             /**
-             * Format: uint64
+             * Format: int64
              * @description The proposal that it concerns.
              */
             proposal: number | null;
@@ -1192,7 +1234,9 @@ export type $defs = Record<string, never>;
 export interface operations {
     vote: {
         parameters: {
-            query?: never;
+            query?: {
+                request_id?: components["schemas"]["RequestId"];
+            };
             header?: never;
             path?: never;
             cookie?: never;
@@ -1405,6 +1449,37 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["BitcoinWithdrawalList"];
+                };
+            };
+            "4XX": components["responses"]["Error"];
+            "5XX": components["responses"]["Error"];
+        };
+    };
+    read_changes: {
+        parameters: {
+            query?: {
+                /** @description The `next` of the page before, or `now`. By default, the feed begins with the network. */
+                after?: string;
+                /** @description The most changes, unless one transaction has more. By default 1000. */
+                limit?: number;
+                /** @description Some of `log`, `payloads`, `governance`, `evm`, `evm/INSTANCE` and `evm/INSTANCE/ADDRESS`, with commas. */
+                only?: string;
+                /** @description How many seconds to wait for a change. By default 0. */
+                wait?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["FeedPage"];
                 };
             };
             "4XX": components["responses"]["Error"];
@@ -1672,7 +1747,9 @@ export interface operations {
     };
     create_payload: {
         parameters: {
-            query?: never;
+            query?: {
+                request_id?: components["schemas"]["RequestId"];
+            };
             header?: never;
             path?: never;
             cookie?: never;
@@ -1722,7 +1799,9 @@ export interface operations {
     };
     delete_payload: {
         parameters: {
-            query?: never;
+            query?: {
+                request_id?: components["schemas"]["RequestId"];
+            };
             header?: never;
             path: {
                 id: number;
@@ -1878,7 +1957,9 @@ export interface operations {
     };
     propose: {
         parameters: {
-            query?: never;
+            query?: {
+                request_id?: components["schemas"]["RequestId"];
+            };
             header?: never;
             path?: never;
             cookie?: never;
@@ -2025,7 +2106,9 @@ export interface operations {
     };
     submit_statement: {
         parameters: {
-            query?: never;
+            query?: {
+                request_id?: components["schemas"]["RequestId"];
+            };
             header?: never;
             path?: never;
             cookie?: never;

@@ -156,10 +156,31 @@ test("a write survives a broken connection once", async (t) => {
   const client = new Client(await proxy(t, loseTheFirst));
   const txid = await client.putMessage(3, "once");
   assert.deepEqual(responses.splice(0).map(([, body]) => JSON.parse(body).txid), [txid, txid]);
-  await refuses("ConnectionFailed", client.propose({ actions: ACTIONS }));
-  assert.equal(responses.length, 1);
   const write = () => first.putMessage(3, "twice", { requestId: "ab".repeat(16) });
   assert.equal(await write(), await write());
+});
+
+test("each write runs once behind a balancer", async (t) => {
+  const responses = [];
+  const loseEveryOther = async (_, body, forward) =>
+    responses.push(await forward(body)) % 2 ? [502 + (responses.length % 3), "<html>"] : responses.at(-1);
+  const client = new Client(await proxy(t, loseEveryOther));
+  const once = (result) => {
+    assert.deepEqual(...responses.slice(-2));
+    return result;
+  };
+  once(await client.createPayload("passport", ["member-1"]));
+  const { id, digest } = await first.getProposal(once(await client.propose({ actions: ACTIONS })).proposal);
+  once(await client.vote({ proposal: id, choice: "reject", digest }));
+});
+
+test("an error says when a write may have run", async (t) => {
+  const statuses = [502, 403, 403];
+  const client = new Client(await proxy(t, () => [statuses.shift(), "<html>"]));
+  const unknown = await refuses("HttpError", client.putMessage(3, ""));
+  const refused = await refuses("HttpError", client.putMessage(3, ""));
+  assert.deepEqual([unknown.mayHaveRun, unknown.requestId.length, refused.mayHaveRun], [true, 32, false]);
+  assert.match(unknown.hint, /may have run/);
 });
 
 test("errors have reasons", async () => {
@@ -196,6 +217,14 @@ test("members vote with their key or the gateway's", async () => {
   assert.equal((await first.vote(ballot, member)).status, "Open");
   assert.equal((await second.vote(ballot)).status, "Accepted");
   assert.ok((await first.listEvents({ after: "0", wait: 25 })).events.some((it) => it.event === "proposed"));
+});
+
+test("the feed waits for a message, and keeps its key", async () => {
+  const { next } = await second.readChanges({ after: "now" });
+  const waiting = second.readChanges({ after: next, only: ["log", "payloads"], wait: 25 });
+  await first.putMessage(2n ** 64n - 2n, "shipped");
+  const [{ kind, data }] = (await waiting).changes;
+  assert.deepEqual([kind, data.key, data.message], ["log", "18446744073709551614", "shipped"]);
 });
 
 test("each kind of key signs", async () => {

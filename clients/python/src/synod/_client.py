@@ -11,7 +11,7 @@ from dataclasses import asdict, dataclass
 from typing import Any, Literal
 from urllib.parse import quote
 
-from . import _statement, models
+from . import _login, _statement, models
 from ._error import SynodError
 from ._http import Http
 from ._signer import Signer
@@ -27,8 +27,9 @@ class Client:
     - `timeout` is in seconds, for one request with its retries.
     - `tls` is for a private CA.
 
-    After a broken connection, the client repeats reads and writes of the log. Such a write carries a `request_id`, so
-    it is executed once. To repeat one yourself within 30 s, pass the same 32 hexadecimal digits each time.
+    The client repeats a request after a broken connection, and after the statuses 502 to 504. Each write carries a
+    `request_id`, so it is executed once. To repeat one yourself within 30 s, pass the same 32 random hexadecimal
+    digits.
     """
 
     def __init__(
@@ -66,7 +67,10 @@ class Client:
     def put_private_message(
         self, key: int, message: str | bytes, readers: Iterable[str], *, request_id: str | None = None
     ) -> str:
-        """Writes a message for `readers`: IDs of actors, `group:NAME` or `everyone`. Each author has its own keys."""
+        """Writes a message for `readers`: names or IDs of actors, `group:NAME` or `everyone`.
+
+        Each author has its own keys.
+        """
         body = {"message": to_base64(message), "encoding": "base64", "readers": list(readers)}
         return self._write(f"private-log/{u64(key)}", body, request_id)
 
@@ -84,17 +88,25 @@ class Client:
         """The vault, its keys, and what needs attention."""
         return self._http.call(models.BitcoinStatus, "GET", "bitcoin/status")
 
-    def create_bitcoin_address(self, account: str) -> models.StatedBitcoinDepositAddress:
+    def create_bitcoin_address(
+        self, account: str, *, request_id: str | None = None
+    ) -> models.StatedBitcoinDepositAddress:
         """The deposit address of an Ethereum account. Ask again before each deposit."""
-        return self._http.call(models.StatedBitcoinDepositAddress, "POST", "bitcoin/addresses", {"account": account})
+        return self._http.call(
+            models.StatedBitcoinDepositAddress,
+            "POST",
+            "bitcoin/addresses",
+            {"account": account},
+            request_id=_once(request_id),
+        )
 
-    def state_bitcoin_vault(self) -> models.StatedBitcoinVaultAddress:
+    def state_bitcoin_vault(self, *, request_id: str | None = None) -> models.StatedBitcoinVaultAddress:
         """States the vault's address and descriptor in a transaction, which has a receipt."""
-        return self._http.call(models.StatedBitcoinVaultAddress, "POST", "bitcoin/vault")
+        return self._http.call(models.StatedBitcoinVaultAddress, "POST", "bitcoin/vault", request_id=_once(request_id))
 
-    def state_bitcoin_reserves(self) -> models.StatedBitcoinReserves:
+    def state_bitcoin_reserves(self, *, request_id: str | None = None) -> models.StatedBitcoinReserves:
         """States the vault's value and its debts in a transaction, which has a receipt."""
-        return self._http.call(models.StatedBitcoinReserves, "POST", "bitcoin/reserves")
+        return self._http.call(models.StatedBitcoinReserves, "POST", "bitcoin/reserves", request_id=_once(request_id))
 
     def list_bitcoin_deposits(self, *, before: int | None = None) -> list[models.BitcoinDeposit]:
         """The latest 100 deposits below the number `before` to this actor's addresses and to the reserve."""
@@ -118,9 +130,14 @@ class Client:
 
     # Payloads
 
-    def create_payload(self, content: str | bytes, holders: Iterable[str]) -> models.StoredPayload:
-        """Stores just under 6 MiB at most on the nodes of `holders`, and the digest in the ledger."""
-        body = {"content": to_base64(content), "holders": list(holders)}
+    def create_payload(
+        self, content: str | bytes, holders: Iterable[str], *, request_id: str | None = None
+    ) -> models.StoredPayload:
+        """Stores just under 6 MiB at most on the nodes of `holders`, and the digest in the ledger.
+
+        The salt follows from `request_id`, so do not keep that.
+        """
+        body = {"content": to_base64(content), "holders": list(holders), "request_id": _once(request_id)}
         return self._http.call(models.StoredPayload, "POST", "payloads", body)
 
     def list_payloads(self, *, after: int | None = None) -> list[models.Payload]:
@@ -135,13 +152,37 @@ class Client:
         """The content of a payload, and its salt."""
         return self._http.call(models.PayloadContent, "GET", f"payloads/{u64(id)}/content")
 
-    def delete_payload(self, id: int) -> models.Payload:
+    def delete_payload(self, id: int, *, request_id: str | None = None) -> models.Payload:
         """Deletes the content of a payload. Its record stays."""
-        return self._http.call(models.Payload, "DELETE", f"payloads/{u64(id)}")
+        return self._http.call(models.Payload, "DELETE", f"payloads/{u64(id)}", request_id=_once(request_id))
 
     def get_payload_erasure(self, id: int) -> models.PayloadErasure:
         """Whether the nodes of the holders confirm that a deleted payload is gone."""
         return self._http.call(models.PayloadErasure, "GET", f"payloads/{u64(id)}/erasure")
+
+    # The change feed
+
+    def read_changes(
+        self, *, after: str | None = None, only: Iterable[str] = (), limit: int | None = None, wait: int | None = None
+    ) -> models.FeedPage:
+        """The changes after the last `next`, or after `now`; by default from the beginning. Waits up to 25 s for one.
+
+        `only` lists some of `log`, `payloads`, `governance`, `evm`, `evm/INSTANCE` and `evm/INSTANCE/ADDRESS`.
+        """
+        paths = only if isinstance(only, str) else ",".join(only)
+        return self._http.call(
+            models.FeedPage, "GET", "changes", after=after, only=paths or None, limit=limit, wait=wait
+        )
+
+    # Ethereum
+
+    def login(self, account: str, sign: Callable[[str], bytes], *, instance: str = "main", seconds: int = 3600) -> str:
+        """Logs an account in, and returns the token. Pass that as `login`, or give web3.py `URL/INSTANCE/t/TOKEN`.
+
+        `sign` signs a text as `personal_sign` does. With eth-account, that is
+        `lambda text: key.sign_message(encode_defunct(text=text)).signature`.
+        """
+        return _login.login(self._http, f"/{_segment(instance)}", account, sign, seconds)
 
     # Receipts and nodes
 
@@ -222,21 +263,28 @@ class Client:
         note: str = "",
         expires: int | None = None,
         signer: Signer | None = None,
+        request_id: str | None = None,
     ) -> models.Submitted:
         """Submits a proposal. Without a `signer`, the gateway signs. `expires` is in microseconds since 1970."""
         proposal = models.NewProposal(actions=[dict(action) for action in actions], note=note, expires=expires)
         if signer is None:
-            return self._http.call(models.Submitted, "POST", "proposals", proposal)
-        return self._sign(signer, {"proposal": proposal})
+            return self._http.call(models.Submitted, "POST", "proposals", proposal, request_id=_once(request_id))
+        return self._sign(signer, {"proposal": proposal}, request_id)
 
     def vote(
-        self, proposal: int, choice: models.Choice, *, digest: str, signer: Signer | None = None
+        self,
+        proposal: int,
+        choice: models.Choice,
+        *,
+        digest: str,
+        signer: Signer | None = None,
+        request_id: str | None = None,
     ) -> models.Submitted:
         """Votes on the proposal that you have read, which has `digest`. Without a `signer`, the gateway signs."""
         ballot = models.NewBallot(proposal=u64(proposal), choice=choice, digest=digest_bytes(digest).hex())
         if signer is None:
-            return self._http.call(models.Submitted, "POST", "ballots", ballot)
-        return self._sign(signer, {"ballot": ballot})
+            return self._http.call(models.Submitted, "POST", "ballots", ballot, request_id=_once(request_id))
+        return self._sign(signer, {"ballot": ballot}, request_id)
 
     def withdraw(self, proposal: int, *, signer: Signer) -> models.Submitted:
         """Withdraws a proposal of the signer's organisation."""
@@ -258,17 +306,19 @@ class Client:
         prepared = self._http.call(bytes, "POST", "statements/prepare", body, field="statement")
         return _statement.check(prepared, statement, self._network)
 
-    def submit_statement(self, statement: bytes, signature: bytes) -> models.Submitted:
+    def submit_statement(
+        self, statement: bytes, signature: bytes, *, request_id: str | None = None
+    ) -> models.Submitted:
         """Submits a prepared statement with the signature of its `to_be_signed`."""
         body = {"statement": to_base64(statement), "signature": to_base64(signature)}
-        return self._http.call(models.Submitted, "POST", "statements/submit", body)
+        return self._http.call(models.Submitted, "POST", "statements/submit", body, request_id=_once(request_id))
 
-    def _sign(self, signer: Signer, statement: models.NewStatement) -> models.Submitted:
+    def _sign(self, signer: Signer, statement: models.NewStatement, request_id: str | None = None) -> models.Submitted:
         prepared = self.prepare_statement(signer.certificates, statement)
-        return self.submit_statement(prepared.statement, signer.sign(prepared.to_be_signed))
+        return self.submit_statement(prepared.statement, signer.sign(prepared.to_be_signed), request_id=request_id)
 
     def _write(self, path: str, body: object, request_id: str | None) -> str:
-        return self._http.call(str, "PUT", path, body, field="txid", request_id=request_id or secrets.token_hex(16))
+        return self._http.call(str, "PUT", path, body, field="txid", request_id=_once(request_id))
 
 
 @dataclass(frozen=True)
@@ -287,6 +337,10 @@ class _Receipt:
     txid: str
     receipt: bytes
     event: models.EventProof | None = None
+
+
+def _once(request_id: str | None) -> str:
+    return request_id or secrets.token_hex(16)
 
 
 def _ethereum_path(instance: str, hash: str) -> str:

@@ -18,6 +18,7 @@ class SynodError(Exception):
     """A refusal by the gateway, by a node or by this package.
 
     `code` is stable, such as `KeyNotFound`. `status` is that of HTTP, or None if the error did not come in a response.
+    `may_have_run` is true for a write whose outcome is unknown. `request_id` is then the ID with which to repeat it.
     """
 
     def __init__(
@@ -34,6 +35,8 @@ class SynodError(Exception):
         self.hint = hint
         self.status = status
         self.reasons = list(reasons)
+        self.may_have_run: bool = False
+        self.request_id: str | None = None
 
     def __str__(self) -> str:
         lines = [f"{self.message} ({self.code})", *(f"- {reason.message}" for reason in self.reasons)]

@@ -9,7 +9,7 @@ import ssl
 import time
 import types
 import typing
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator
 from typing import Any, TypeVar
 from urllib.parse import urlencode
 
@@ -30,6 +30,7 @@ class Http:
             raise SynodError("ArgumentNotValid", "the gateway's URL is invalid", hint)
         if not timeout > 0:
             raise SynodError("ArgumentNotValid", "the timeout must be positive")
+        self.origin = "/".join(self._url.split("/")[:3])
         self._token = token
         self._timeout = timeout
         # Without urllib3's retries, which would also follow redirects.
@@ -41,51 +42,66 @@ class Http:
     def call(
         self, result: type[T], method: str, path: str, body: object = None, field: str | None = None, **query: Any
     ) -> T:
-        """Returns the response, or its `field`, as a `result`. Parameters that are None are left out."""
+        """Returns the response, or its `field`, as a `result`. Parameters that are None are left out.
+
+        Any request may be repeated, so a write must have a `request_id`, in its query or its body.
+        """
         query = {name: value for name, value in query.items() if value is not None}
         token = (self._token() if callable(self._token) else self._token or "").strip()
         if not re.fullmatch(r"[!-~]*", token):
             raise SynodError("ArgumentNotValid", "the token has characters that a header cannot carry")
-        response = self._send(method, path, query, body, token)
-        if response.status != 200:
-            in_url = [part for part in self._url.split("/")[3:] if len(part) >= _TOKEN_SIZE_MIN]
-            raise _refusal(response, [token, query.get("login", ""), *in_url])
-        try:
-            document = json.loads(response.data)
-            return typing.cast(T, _load(result, document[field] if field else document))
-        except (ValueError, KeyError, TypeError):
-            raise SynodError("InvalidResponse", "the response is not that of the API", _CHECK_URL, 200) from None
-
-    def _send(
-        self, method: str, path: str, query: Mapping[str, Any], body: object, token: str
-    ) -> urllib3.BaseHTTPResponse:
-        url = f"{self._url}/v1/{path}?{urlencode(query)}".removesuffix("?")
+        request_id = query.get("request_id") or (body.get("request_id") if isinstance(body, dict) else None)
+        in_url = [part for part in self._url.split("/")[3:] if len(part) >= _TOKEN_SIZE_MIN]
+        # Only JSON-RPC has paths outside the JSON API.
+        absolute = path if path.startswith("/") else f"/v1/{path}"
+        url = f"{self._url}{absolute}?{urlencode(query)}".removesuffix("?")
         headers = {"authorization": f"Bearer {token}"} if token else {}
-        is_repeatable = method == "GET" or "request_id" in query
-        timeout, start = self._timeout + max(query.get("wait", 0), 0), time.monotonic()
-        pauses, remaining = list(_PAUSES if is_repeatable else ()), timeout
-        while True:
+        data = None if body is None else json.dumps(body, ensure_ascii=False).encode()
+        if data:
+            headers["content-type"] = "application/json"
+        is_uncertain = False
+        for remaining in _attempts(self._timeout + max(query.get("wait", 0), 0)):
             try:
                 limit = urllib3.Timeout(total=remaining)
-                return self._pool.request(method, url, json=body, headers=headers, timeout=limit, redirect=False)
+                response = self._pool.request(method, url, body=data, headers=headers, timeout=limit, redirect=False)
+                if response.status == 200:
+                    document = json.loads(response.data)
+                    return typing.cast(T, _load(result, document[field] if field else document))
+                failure = _refusal(response, [token, query.get("login", ""), *in_url])
             except urllib3.exceptions.HTTPError as error:
-                failure = _failure(error, method)
-            if failure.code == "Timeout" or not pauses:
-                raise failure
-            time.sleep(pauses.pop(0))
-            elapsed = time.monotonic() - start
-            if elapsed >= min(timeout, _RETRY_SECONDS_MAX):
-                raise failure
-            remaining = timeout - elapsed
+                failure = _failure(error)
+            except (ValueError, KeyError, TypeError):
+                failure = SynodError("InvalidResponse", "the response is not that of the API", _CHECK_URL, 200)
+            # The refusal of a retry says nothing about an earlier attempt.
+            is_uncertain |= not 300 <= (failure.status or 0) < 500 or failure.code == "RequestIdReused"
+            if failure.code != "ConnectionFailed" and failure.status not in (502, 503, 504):
+                break
+        if request_id and is_uncertain:
+            failure.may_have_run = True
+            failure.request_id = request_id
+            failure.hint = _MAY_HAVE_RUN + (failure.hint or _CHECK_URL).removeprefix(_MAY_HAVE_RUN)
+        raise failure
 
 
-def _failure(error: urllib3.exceptions.HTTPError, method: str) -> SynodError:
-    hint = _CHECK_URL if method == "GET" else f"a write may still be executed; {_CHECK_URL}"
+def _attempts(timeout: float) -> Iterator[float]:
+    """Yields the seconds that are left for each attempt, and pauses between them."""
+    start = time.monotonic()
+    yield timeout
+    for pause in _PAUSES:
+        time.sleep(max(0, min(pause, start + timeout - time.monotonic())))
+        elapsed = time.monotonic() - start
+        if elapsed >= min(timeout, _RETRY_SECONDS_MAX):
+            return
+        yield timeout - elapsed
+
+
+def _failure(error: urllib3.exceptions.HTTPError) -> SynodError:
     # For urllib3, a refused connection is a kind of timeout.
     is_refused = isinstance(error, urllib3.exceptions.NewConnectionError)
     if isinstance(error, urllib3.exceptions.TimeoutError) and not is_refused:
-        return SynodError("Timeout", "the gateway has not responded in time", hint)
-    return SynodError("ConnectionFailed", f"the connection to the gateway has failed: {type(error).__name__}", hint)
+        return SynodError("Timeout", "the gateway has not responded in time", _CHECK_URL)
+    message = f"the connection to the gateway has failed: {type(error).__name__}"
+    return SynodError("ConnectionFailed", message, _CHECK_URL)
 
 
 def _refusal(response: urllib3.BaseHTTPResponse, secrets: list[str]) -> SynodError:
@@ -126,8 +142,9 @@ def _load(kind: Any, value: Any) -> Any:
 _fields = functools.cache(typing.get_type_hints)
 
 _CHECK_URL = "check the gateway's URL, and that the gateway runs"
+_MAY_HAVE_RUN = "the write may have run; "
 # Seconds before each retry: enough for a gateway to restart.
-_PAUSES = (0.05, 0.25, 1.0)
+_PAUSES = (0.05, 0.25, 1.0, 3.0)
 # The ledger remembers a request ID for 60 s, of which the gateway's own retries may take 30 s.
 _RETRY_SECONDS_MAX = 30
 # The gateway accepts no shorter token. Shorter parts of a path are a proxy's prefix.

@@ -259,6 +259,28 @@ class Event:
 
 
 @dataclass(frozen=True)
+class FeedChange:
+    """A message, the record of a payload, or an event."""
+
+    position: int
+    kind: str
+    """`log`, `payloads`, `evm`, `governance`, or the name of another adapter."""
+    data: dict[str, Any]
+
+
+@dataclass(frozen=True)
+class FeedPage:
+    """The changes in a range of the ledger. Store them together with `next`, to process each exactly once."""
+
+    changes: list[FeedChange]
+    next: str
+    more: bool
+    """Whether the ledger goes on after this page. Such a page may be empty."""
+    governance_abridged: bool
+    """Whether the node has only the events `proposed` and `closed` of governance for a part of this page."""
+
+
+@dataclass(frozen=True)
 class EventList:
     """Up to 100 events, in order."""
 

@@ -21,7 +21,7 @@ use crate::access::managers::{ManagerCall, ManagerRefused};
 use crate::access::siwe::MessageRefused;
 use crate::access::submitter::READ_ONLY;
 use crate::access_rules::records::Editor;
-use crate::call::{Action, Call};
+use crate::call::{Action, Call, Step};
 use crate::chain::{AcceptedTransaction, Chain, Runtime};
 use crate::error::{HttpError, StateError};
 use crate::formats::claims::{Origin, claims};
@@ -107,7 +107,11 @@ impl Adapter for EvmAdapter {
         self.meter.take();
         let mut deliver = |callback: Callback| {
             let chain = self.live_chain(tx, &callback.instance).ok()?;
-            let transaction = crate::live::system::transaction(&chain, callback.contract, callback.input(answer));
+            let transaction = crate::live::system::transaction(
+                &chain,
+                callback.contract,
+                callback.input(answer, store::revision(tx)),
+            );
             let taken = self.take_own(tx, context, &callback.instance, &chain, &transaction).ok()?;
             Some(accepted_reply(&callback.instance, Origin::Live, &taken))
         };
@@ -237,6 +241,7 @@ impl EvmAdapter {
             | Action::CloseBlock
             | Action::Step(_)
             | Action::HashState
+            | Action::Reopen(_)
             | Action::Complete => {
                 Ok(self.administer(tx, context, &instance, action).unwrap_or_else(|error| error.reply()))
             }
@@ -440,6 +445,12 @@ impl EvmAdapter {
             return create(tx, name, instance, &alloc, &ancestors, &self.meter);
         }
         let chain = self.chain(tx, name)?.ok_or_else(|| HttpError::instance_unknown(name))?;
+        check_revision_3(tx, &action)?;
+        if let Action::Reopen(forks) = action {
+            let instance = chain.reopen(tx, self.runtime(), context.actor.id, forks)?;
+            put_instance(tx, name, &instance);
+            return Ok(written(&json!({"instance": name, "complete": false})));
+        }
         check_importer(&chain.instance, context.actor.id)?;
         match action {
             Action::Step(_) | Action::HashState if store::revision(tx) < 2 => Err(HttpError::new(
@@ -484,6 +495,22 @@ impl EvmAdapter {
             _ => Err(HttpError::bad_request("a call of another kind was expected")),
         }
     }
+}
+
+/// Refuses the calls of an import that earlier revisions lack.
+fn check_revision_3(view: &impl Lookup, action: &Action) -> Result<(), HttpError> {
+    let message = match action {
+        Action::Reopen(_) => "this network cannot reopen an import",
+        Action::Step(Step::Open(_, extras)) if extras.has_deviations() => {
+            "this network imports no block with deviations"
+        }
+        _ => return Ok(()),
+    };
+    if store::revision(view) < 3 {
+        let hint = "members set \"revision\": 3 in the settings of the adapter evm (action set_adapter)";
+        return Err(HttpError::new(403, "RevisionTooOld", message, hint));
+    }
+    Ok(())
 }
 
 /// The maximum number of instances, including imports. Listing all of them takes some 10 ms. An actor may import at

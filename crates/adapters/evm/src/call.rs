@@ -58,7 +58,7 @@ pub(crate) enum Action {
     },
     /// Close the open block of a historic instance.
     CloseBlock,
-    /// End the import. The instance is read-only from then on.
+    /// End the import. The instance is read-only until it is reopened.
     Complete,
     /// Execute a signed transaction in the open block of a historic instance.
     Import(SignedTransaction),
@@ -90,6 +90,8 @@ pub(crate) enum Action {
     ContractLogin(ContractLogin),
     /// Claim the root of the [tree of events](crate::access::event_tree), and return a count that names that root.
     AttestEvents,
+    /// Let an import take further blocks, under these forks: see [`crate::import::reopening`].
+    Reopen(Forks),
 }
 
 /// One [step](crate::import::steps) of an import. The ledger stores the encoding.
@@ -154,6 +156,7 @@ impl Encode for Call {
             Action::Manage(call) => put_tagged(out, 19, call),
             Action::ContractLogin(login) => put_tagged(out, 20, login),
             Action::AttestEvents => 21u8.encode(out),
+            Action::Reopen(forks) => put_tagged(out, 22, forks),
         }
     }
 }
@@ -200,6 +203,7 @@ impl Decode for Call {
             19 => Action::Manage(ManagerCall::decode(input)?),
             20 => Action::ContractLogin(ContractLogin::decode(input)?),
             21 => Action::AttestEvents,
+            22 => Action::Reopen(Forks::decode(input)?),
             _ => return Err(refused),
         };
         Ok(Self { instance, action })
@@ -313,7 +317,12 @@ mod tests {
             BlockExtras { uncles: vec![Uncle::Header(Box::default())], withdrawals: Some(Vec::new()), authority: None };
         let transaction = SignedTransaction { sender: Address::repeat_byte(1), raw: Bytes::from_static(b"raw") };
         let at = Position { block: 7, index: 3 };
-        let authority = Authority { beneficiary: Address::repeat_byte(2), reward: U256::ONE, code_size_max: 9 };
+        let authority = Authority {
+            beneficiary: Address::repeat_byte(2),
+            reward: U256::ONE,
+            code_size_max: 9,
+            deviations: Default::default(),
+        };
         let actions = [
             Action::Transact(transaction.clone()),
             Action::TransactPrivately(transaction.clone()),
@@ -328,6 +337,7 @@ mod tests {
             Action::Step(Step::Close(at, B256::repeat_byte(6))),
             Action::HashState,
             Action::Mint(7),
+            Action::Reopen(Forks::mainnet()),
             Action::AttestEvents,
             Action::Manage(ManagerCall::SetRules(Address::repeat_byte(3), "{}".into())),
             Action::Manage(ManagerCall::SetManager(Address::repeat_byte(3), Address::repeat_byte(4).into())),

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use synod_bridge::{PROBE, Probe};
 use synod_kv::{Lookup, State};
 use synod_types::{Decode, Digest, Encode, Time};
+use synod_worker::feed::{Page, Subscriber};
 use synod_worker::{
     ActorFacts, BondTerms, ContentType, Due, Frontend, Method, Plan, Reply, Request, Speculation, SpeculationContext,
     Then,
@@ -65,6 +66,10 @@ impl Frontend for EvmFrontend {
         }
     }
 
+    fn changes(&self, state: &State, subscriber: &Subscriber, page: &mut Page) -> Result<(), Reply> {
+        rpc::feed::add_events(state, Runtime { codes: &self.codes, meter: &Meter::default() }, subscriber, page)
+    }
+
     fn may_speculate(&self, input: &[u8], gas_min: u64) -> bool {
         speculation::may_speculate(input, gas_min)
     }
@@ -75,6 +80,10 @@ impl Frontend for EvmFrontend {
 
     fn due(&self, state: &State, now: Time) -> Vec<Due> {
         trailing::due(state).into_iter().chain(crate::live::mints::due(state, now)).collect()
+    }
+
+    fn review_asker(&self, state: &State, asker: &str) -> Option<String> {
+        crate::live::sources::objection(state, asker)
     }
 
     fn review_bonds(&self, state: &State, terms: &BondTerms, fund: [u8; 20]) -> Option<String> {
@@ -149,6 +158,7 @@ fn plan(actor: &ActorFacts, request: &Request<'_>) -> Result<Plan, HttpError> {
             Ok(execute(name, requests::steps(request.body)?, Then::Finish(Bytes::from_static(&[STEPS]))))
         }
         (Method::Post, ["complete"]) => Ok(one(Action::Complete)),
+        (Method::Post, ["reopen"]) => Ok(one(requests::reopen(request.body)?)),
         (Method::Post, ["transactions"]) => {
             let token = Bytes::from_static(&[IMPORT]);
             Ok(execute(name, requests::transactions(request.body)?, Then::Finish(token)))

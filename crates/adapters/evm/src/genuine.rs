@@ -29,6 +29,7 @@ pub(crate) fn is_genuine(input: &[u8]) -> bool {
         | Action::OpenBlock { .. }
         | Action::CloseBlock
         | Action::Complete
+        | Action::Reopen(_)
         | Action::CloseEmpty
         | Action::Mint(_)
         | Action::Manage(_)

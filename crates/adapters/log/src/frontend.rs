@@ -3,12 +3,13 @@
 use bytes::Bytes;
 use synod_kv::{State, Tx};
 use synod_types::ActorId;
+use synod_worker::feed::{Page, Subscriber};
 use synod_worker::{
     ActorFacts, ContentType, Frontend, Method, Plan, Reply, Request, Speculation, SpeculationContext, Then,
 };
 
 use crate::call::LogCall;
-use crate::{MESSAGE_BYTES_MAX, MESSAGES, Refusal, private, write};
+use crate::{MESSAGE_BYTES_MAX, MESSAGES, NAME, Refusal, feed, private, write};
 
 /// The stateless part.
 pub struct LogFrontend;
@@ -27,6 +28,12 @@ impl Frontend for LogFrontend {
         let mut tx = Tx::recording(state);
         let reply = Some(write(&mut tx, context.actor, LogCall::decode(input))).filter(|reply| reply.writes)?;
         Speculation::new(tx, reply)
+    }
+
+    fn changes(&self, state: &State, subscriber: &Subscriber, page: &mut Page) -> Result<(), Reply> {
+        subscriber.refuse_parts(NAME)?;
+        feed::add_messages(state, subscriber.actor.id, page);
+        Ok(())
     }
 
     /// A query is a key, followed by the author if the message is private.

@@ -18,6 +18,7 @@
 //! store the same bytes.
 
 mod call;
+mod feed;
 mod frontend;
 mod private;
 mod refusal;

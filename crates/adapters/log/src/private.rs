@@ -13,7 +13,7 @@ use synod_worker::{Group, Readers, may_read};
 use crate::Refusal;
 
 /// The messages by author and key.
-static MESSAGES: Map<(ActorId, u64), Value> = Map::from_static("log.private");
+pub static MESSAGES: Map<(ActorId, u64), Value> = Map::from_static("log.private");
 
 /// The readers of each message, as the author has listed them.
 static READERS: Map<(ActorId, u64), Value> = Map::from_static("log.readers");

@@ -8,9 +8,10 @@ use serde_json::json;
 use synod_companion::payloads::Call;
 use synod_kv::State;
 use synod_types::{ActorId, Decode, Decoder, Digest, Encode};
+use synod_worker::feed::{Page, Subscriber};
 use synod_worker::{ActorFacts, Frontend, Method, Plan, Reply, Request, Then};
 
-use crate::{Content, HOLDERS_MAX, PAYLOAD_BYTES_MAX, READERS, Refusal, record, record_for};
+use crate::{Content, HOLDERS_MAX, NAME, PAYLOAD_BYTES_MAX, READERS, RECORDS, Refusal, record, record_for};
 
 pub struct PayloadFrontend;
 
@@ -34,6 +35,22 @@ impl Frontend for PayloadFrontend {
             }
             _ => Refusal::RequestNotValid.reply(),
         }
+    }
+
+    fn changes(&self, state: &State, subscriber: &Subscriber, page: &mut Page) -> Result<(), Reply> {
+        subscriber.refuse_parts(NAME)?;
+        let written = RECORDS.written_in(state, page.range());
+        let add_records = || {
+            for (seqno, id) in written {
+                if page.covers(seqno)
+                    && let Ok(record) = record_for(state, subscriber.actor.id, id)
+                {
+                    page.add(seqno, NAME, &record.json(id).to_string());
+                }
+            }
+        };
+        state.budget().padded(add_records, |()| false).expect("each adapter has a whole budget");
+        Ok(())
     }
 
     fn takes_long(&self, query: &[u8]) -> bool {

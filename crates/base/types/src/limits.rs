@@ -42,8 +42,11 @@ pub const fn is_near_state_quota(used: u64, quota: u64) -> bool {
     used > quota / 100 * STATE_QUOTA_WARNING_PERCENT
 }
 
-/// The largest response of a source, in bytes. The ledger stores it once for each node that fetches it.
+/// The largest value from a source, in bytes; in protocol 5, the largest body. The ledger stores it once for each node that fetches it.
 pub const SOURCE_RESPONSE_BYTES_MAX: usize = 64 << 10;
+
+/// The largest body in which a node selects a value, in bytes, before and after unpacking. It holds up to 32 for each source.
+pub const SOURCE_BODY_BYTES_MAX: usize = 1 << 20;
 
 /// The largest certificate of a source's server, in bytes: one with some hundred names fits.
 pub const SOURCE_CERTIFICATE_BYTES_MAX: usize = 16 << 10;

@@ -30,6 +30,7 @@ mod dial;
 mod encapsulated;
 mod erasure;
 mod error;
+mod feed;
 mod follow;
 pub mod governance;
 mod hedge;
@@ -53,6 +54,7 @@ pub use clock::now;
 pub use connection::Connection;
 pub use erasure::Erasures;
 pub use error::ClientError;
+pub use feed::{FeedPage, FeedQuery};
 pub use identity::Identity;
 pub use link::{Link, LinkError, Purpose, Transport};
 pub use network::{

@@ -48,9 +48,22 @@ impl Client {
         holders: &[ActorId],
         content: &[u8],
     ) -> Result<(PayloadRecord, Option<TxId>), ClientError> {
+        self.create_payload_with_id(holders, content, None).await
+    }
+
+    /// Like [`Self::create_payload`], with the caller's [request ID](Request::id).
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn create_payload_with_id(
+        &self,
+        holders: &[ActorId],
+        content: &[u8],
+        id: Option<synod_types::RequestId>,
+    ) -> Result<(PayloadRecord, Option<TxId>), ClientError> {
         let holders: Vec<_> = holders.iter().map(ActorId::to_hex).collect();
         let body = json!({"digest": sha256(&[content]).to_hex(), "size": content.len(), "holders": holders});
-        self.send_json(Request::post("/app/payloads", body.to_string())).await
+        self.send_json(Request { id, ..Request::post("/app/payloads", body.to_string()) }).await
     }
 
     /// Sends the content of a payload to a node of one of its `holders`. When this returns, one node of each has it on disk.

@@ -9,6 +9,7 @@ mod bench;
 mod bitcoin;
 mod contract;
 mod evm;
+mod feed;
 mod gateway;
 mod governance;
 mod governance_help;
@@ -40,6 +41,7 @@ pub use audit::*;
 pub use bench::*;
 pub use contract::*;
 pub use evm::*;
+pub use feed::FeedArgs;
 pub use gateway::*;
 pub use governance::*;
 pub use image::*;
@@ -105,6 +107,10 @@ pub enum Command {
     /// Store files on the nodes of chosen organisations only, with their digests in the ledger.
     #[command(subcommand)]
     Payload(PayloadCommand),
+    /// Print the messages, payloads, Ethereum events and governance that you may read, in order and from a cursor.
+    ///
+    /// With --json, each line is a page: {"changes": [{"position", "kind", "data"}], "next", "more", "governance_abridged"}.
+    Feed(FeedArgs),
     /// Deposit bitcoin, follow its custody, and recover it as the council.
     #[command(subcommand)]
     Bitcoin(BitcoinCommand),

@@ -144,6 +144,7 @@ fn run(command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Fa
         Command::Evm(command) => wait_for(command::evm::evm(command, json))?,
         Command::Bitcoin(command) => wait_for(command::bitcoin::bitcoin(command, json))?,
         Command::Payload(command) => wait_for(command::payload::payload(command, json))?,
+        Command::Feed(args) => wait_for(command::feed::feed(args, json))?,
         Command::Receipt(command) => wait_for(command::receipt::receipt(command, json))?,
         Command::Constitution(command) => wait_for(governance::constitution(command, kits, json))?,
         Command::Proposal(command) => wait_for(governance::proposal(command, json))?,

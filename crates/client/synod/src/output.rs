@@ -2,6 +2,7 @@
 
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
@@ -46,10 +47,20 @@ pub fn bytes(bytes: &[u8]) -> Result<(), Failure> {
     let shown = out.is_terminal().then(|| printable(&String::from_utf8_lossy(bytes)));
     match out.write_all(shown.as_ref().map_or(bytes, String::as_bytes)).and_then(|()| out.flush()) {
         // The reader, such as `head`, has closed the pipe.
-        Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => {
+            IS_CLOSED.store(true, Ordering::Relaxed);
+            Ok(())
+        }
         other => other.map_err(|error| Failure::new(error, "check where standard output goes")),
     }
 }
+
+/// Whether the reader of standard output has gone. A command that prints without end should then stop.
+pub fn is_closed() -> bool {
+    IS_CLOSED.load(Ordering::Relaxed)
+}
+
+static IS_CLOSED: AtomicBool = AtomicBool::new(false);
 
 /// Prints a node's response as a line: see [`bytes()`].
 ///

@@ -1,14 +1,15 @@
 //! The interface between a companion and its driver.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use bytes::Bytes;
 use synod_governance::Tables;
 use synod_governance::entries::{Deposit, SourceEntry};
 use synod_governance::gate::Holding;
-use synod_types::{ActorId, AdapterId, DecodeError, Digest, NodeId, Time};
+use synod_types::{ActorId, AdapterId, DecodeError, NodeId, Time};
 use synod_worker::BondTerms;
-use synod_worker::sources::{Observation, Question};
+use synod_worker::sources::{Failure, Observation, Question};
 
 /// A feature's part on one node, as a state machine.
 ///
@@ -60,7 +61,7 @@ pub enum Event {
     /// The call of [`Action::Submit`] is committed, refused or given up. Only the state tells which.
     Submitted(Ticket),
     /// The result of [`Action::Fetch`].
-    Fetched(Ticket, Observation),
+    Fetched(Ticket, Attempt),
     /// The result of [`Action::ListPayloads`]; `None` if the disk has failed.
     PayloadsListed(Option<BTreeSet<u64>>),
     /// The result of [`Action::CopyPayloads`].
@@ -132,7 +133,38 @@ pub struct Fetch {
     /// The question.
     pub question: Question,
     /// The value of the header `Idempotency-Key`. It is the same on all nodes.
-    pub idempotency_key: Digest,
+    pub idempotency_key: String,
+    /// Whether the driver must replace the body with the [selected value](crate::sources::Selection).
+    pub selects_value: bool,
+}
+
+/// The result of one request to a source.
+pub struct Attempt {
+    /// The response, or why there is none.
+    pub observation: Observation,
+    /// Why the response has no value, unless its status says so.
+    pub failure: Option<Failure>,
+    /// The least pause before another copy of the request, if that may succeed.
+    pub retry_after: Option<Duration>,
+}
+
+impl Attempt {
+    /// The HTTP status; 0 without a response.
+    pub fn status(&self) -> u16 {
+        self.observation.as_ref().map_or(0, |response| response.status)
+    }
+}
+
+impl From<Failure> for Attempt {
+    fn from(failure: Failure) -> Self {
+        Err(failure).into()
+    }
+}
+
+impl From<Observation> for Attempt {
+    fn from(observation: Observation) -> Self {
+        Self { observation, failure: None, retry_after: None }
+    }
 }
 
 /// How an answer of the worker breaks the protocol.

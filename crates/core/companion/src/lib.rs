@@ -32,7 +32,7 @@ pub mod reports;
 mod rounds;
 pub mod sources;
 
-pub use crate::companion::{Action, AnswerRefused, Companion, Event, Facts, Fetch, OwnCall, Query, Ticket};
+pub use crate::companion::{Action, AnswerRefused, Attempt, Companion, Event, Facts, Fetch, OwnCall, Query, Ticket};
 pub use crate::kit::{CompanionKit, Identity};
 pub use crate::objection::Objection;
 pub use crate::rounds::Rounds;

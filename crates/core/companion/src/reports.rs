@@ -12,7 +12,7 @@ use synod_governance::{Mode, Tables};
 use synod_kv::EntryRefused;
 use synod_misbehaviour::{Proof, Statement};
 use synod_types::{AdapterId, Decode, Digest, Encode, Encoder, NodeId};
-use synod_worker::sources::{Fetched, Panel, Report, is_report};
+use synod_worker::sources::{Content, Failure, Fetched, Panel, Report, is_report};
 use synod_worker::voters::Voters;
 
 use crate::custody::Mandate;
@@ -55,18 +55,27 @@ pub enum ReportRefused {
 
 /// The call with which a node reports what it has `fetched`; `None` if it is not a voter under `tables`, or these are unreadable.
 ///
-/// `voters` are those of consensus. A listed voter that is not among them has not caught up, and cannot report.
+/// `voters` are those of consensus. A listed voter that is not among them has not caught up, and cannot report. `failure` says
+/// why a response has no value.
 pub fn report_call(
     tables: Tables<'_>,
     voters: &BTreeSet<NodeId>,
     (network, adapter): (Digest, AdapterId),
-    fetched: Fetched,
+    mut fetched: Fetched,
+    failure: Option<Failure>,
     key: &NodeKey,
 ) -> Option<Bytes> {
     let Ok(mode) = tables.mode() else { return None };
     let Ok(panel) = panel(tables, mode, &fetched, |node| voters.contains(&node)) else { return None };
-    let signature = FetchStatement { adapter, fetched: &fetched }.signature(network, key).0;
-    Some(Report { fetched, signature, panel }.to_call())
+    let content =
+        if mode.reports_selected_values() { failure.map_or(Content::Value, Content::Missing) } else { Content::Body };
+    if let Some(failure) = failure
+        && (content == Content::Body || fetched.observation.is_err())
+    {
+        fetched.observation = Err(failure);
+    }
+    let signature = FetchStatement { adapter, fetched: &fetched, content }.signature(network, key).0;
+    Some(Report { fetched, signature, panel }.to_call_with(content))
 }
 
 /// The voters under `tables`, for an adapter; `None` if the tables are unreadable. Without co-signatures, the list is empty.
@@ -150,7 +159,7 @@ impl ReportCheck<'_> {
     }
 
     fn report(&self, adapter: AdapterId, call: &[u8]) -> Result<(), ReportRefused> {
-        let report = Report::of_call(call).ok_or(ReportRefused::Malformed)?;
+        let (report, content) = Report::of_call_with_content(call).ok_or(ReportRefused::Malformed)?;
         let node = report.fetched.node;
         if node != self.leader && !self.mode.voters_fetch() {
             return Err(ReportRefused::NotFromLeader { node });
@@ -163,9 +172,13 @@ impl ReportCheck<'_> {
         if report.panel != panel(self.tables, self.mode, &report.fetched, has_joined)? {
             return Err(ReportRefused::WrongPanel);
         }
+        // The content also selects the rules of agreement.
+        if (content != Content::Body) != self.mode.reports_selected_values() {
+            return Err(ReportRefused::Malformed);
+        }
         let entry = self.tables.node(node)?.ok_or(ReportRefused::NotFromVoter { node })?;
         let key = listed_key(node, &entry.public_key)?;
-        let statement = FetchStatement { adapter, fetched: &report.fetched };
+        let statement = FetchStatement { adapter, fetched: &report.fetched, content };
         if !statement.is_signed(self.network, &key, &Signature(report.signature)) {
             return Err(ReportRefused::NotSigned { node });
         }
@@ -177,12 +190,14 @@ impl ReportCheck<'_> {
 struct FetchStatement<'f> {
     adapter: AdapterId,
     fetched: &'f Fetched,
+    content: Content,
 }
 
 impl Encode for FetchStatement<'_> {
     fn encode(&self, out: &mut Encoder) {
         self.adapter.encode(out);
         self.fetched.encode(out);
+        self.content.encode(out);
     }
 }
 

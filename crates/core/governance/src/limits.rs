@@ -103,7 +103,7 @@ pub const RULE_STEPS_MAX: usize = 4_096;
 /// The most approved and denied measurements: builds of some years.
 pub const CODE_ENTRIES_MAX: usize = 1_000;
 
-/// The most sources. Each may take 150 KiB of the constitution.
+/// The most sources. Each may take 160 KiB of the constitution.
 pub const SOURCES_MAX: usize = 64;
 
 /// The most paths, askers or actors of a source.
@@ -115,8 +115,11 @@ pub const SOURCE_ROOTS_MAX: usize = 8;
 /// The highest rate of a source, per node. Each request costs a TLS handshake.
 pub const SOURCE_REQUESTS_PER_MINUTE_MAX: u32 = 6_000;
 
-/// The largest encrypted credential, in bytes: a long JSON Web Token fits.
-pub const CREDENTIAL_BYTES_MAX: usize = 4 << 10;
+/// The most secrets of a source: a certificate, OAuth, and some headers.
+pub const SOURCE_SECRETS_MAX: usize = 8;
+
+/// The most bytes in all secrets of a source: an RSA key with its certificates, and a long JSON Web Token.
+pub const CREDENTIAL_BYTES_MAX: usize = 16 << 10;
 
 /// The most approved firmware ids: four for each node. Every recovery record repeats them.
 pub const FIRMWARE_ENTRIES_MAX: usize = 256;

@@ -43,6 +43,16 @@ impl Mode {
         self.protocol >= SHARED_WORK
     }
 
+    /// Whether a node selects the value in a source's response, and reports only that. Otherwise, it reports the whole body.
+    pub const fn reports_selected_values(self) -> bool {
+        self.protocol >= LIFETIMES
+    }
+
+    /// Whether a write to a source may have a key that its asker has chosen.
+    pub const fn has_keyed_writes(self) -> bool {
+        self.protocol >= LIFETIMES
+    }
+
     /// Whether nodes pass convictions and the orders of members to the adapter `bitcoin`, which then follows its second revision.
     pub const fn has_mandates(self) -> bool {
         self.protocol >= LIFETIMES

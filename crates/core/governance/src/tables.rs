@@ -229,6 +229,17 @@ impl<'s> Tables<'s> {
         Ok(PROTOCOL.get(self.0, &())?.unwrap_or(crate::protocol::FIRST))
     }
 
+    /// Whether protocol 6 was in force for the transaction `seqno`. These tables must be committed ones.
+    pub fn had_protocol_6_at(&self, seqno: Seqno) -> Read<bool> {
+        const { assert!(crate::protocol::LATEST == 6, "the step to protocol 7 must record when protocol 6 began") };
+        Ok(self.protocol()? == 6 && self.0.state().version(PROTOCOL.name(), &[]) <= Some(seqno))
+    }
+
+    /// Whether a transaction from `seqno` on has closed a proposal.
+    pub fn has_decided_since(&self, seqno: Seqno) -> bool {
+        self.decided(seqno.0).next().is_some()
+    }
+
     /// The formats and checks that members require of the next block.
     pub fn mode(&self) -> Read<Mode> {
         Ok(Mode {

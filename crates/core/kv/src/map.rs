@@ -2,12 +2,12 @@
 
 use std::fmt;
 use std::marker::PhantomData;
-use std::ops::{Bound, RangeBounds};
+use std::ops::{Bound, RangeBounds, RangeInclusive};
 
-use synod_types::DecodeError;
 use synod_types::codec::DecodeReason;
+use synod_types::{DecodeError, Seqno};
 
-use crate::{Key, KeyBuffer, KeyCodec, Lookup, MapName, Order, Range, Tx, Value, ValueCodec};
+use crate::{Key, KeyBuffer, KeyCodec, Lookup, MapName, Order, Range, State, Tx, Value, ValueCodec};
 
 /// Typed access to a map with keys of type `K`, in their order, and values of type `V`.
 ///
@@ -104,6 +104,18 @@ impl<K: KeyCodec, V: ValueCodec> Map<K, V> {
     /// The entries within `bounds`, descending by key.
     pub fn range_back<'v>(&self, view: &'v (impl Lookup + ?Sized), bounds: impl RangeBounds<K>) -> Entries<'v, K, V> {
         self.scan(view, bounds, Order::Descending)
+    }
+
+    /// The keys whose latest write is among these transactions, oldest write first. Visits every entry of the map.
+    pub fn written_in(&self, state: &State, transactions: RangeInclusive<Seqno>) -> Vec<(Seqno, K)> {
+        if transactions.is_empty() {
+            return Vec::new();
+        }
+        let within = state.versions(&self.name).filter(|(_, version)| transactions.contains(version));
+        let mut written: Vec<_> =
+            within.filter_map(|(key, version)| Some((version, self.key(key.as_slice()).ok()?))).collect();
+        written.sort_by_key(|(version, _)| *version);
+        written
     }
 
     fn scan<'v>(

@@ -412,6 +412,11 @@ impl State {
         charges
     }
 
+    /// Each key of a map, with the transaction that has written its value.
+    pub(crate) fn versions(&self, map: &MapName) -> impl Iterator<Item = (&Key, Seqno)> {
+        self.maps.get(map).into_iter().flatten().map(|(key, stored)| (key, stored.version))
+    }
+
     /// SHA-256 of all maps, keys, versions and values, except those of append-only maps. Independent of the history of the state.
     /// Visits all entries, so it is meant for tests and audits.
     pub fn digest(&self) -> Digest {

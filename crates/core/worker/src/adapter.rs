@@ -6,6 +6,7 @@
 //! [`Frontend::read`] uses a committed snapshot on the node that received the request.
 
 mod abridged;
+pub mod feed;
 pub mod sources;
 mod speculation;
 
@@ -19,6 +20,7 @@ use synod_types::{
 };
 
 pub use self::abridged::{Abridged, AbridgedCall};
+use self::feed::{Page, Subscriber};
 use self::sources::{Answer, Question};
 pub use self::speculation::{Speculation, SpeculationContext};
 
@@ -185,6 +187,15 @@ pub trait Frontend: Send + Sync {
     /// Answers the query of a [`Plan::Read`] on a committed snapshot.
     fn read(&self, state: &State, actor: &ActorFacts, query: &[u8]) -> Reply;
 
+    /// Adds to a page of the [change feed](feed) all that the subscriber may read in its range.
+    ///
+    /// # Errors
+    /// The response, if the page would be incomplete.
+    fn changes(&self, _state: &State, subscriber: &Subscriber, _page: &mut Page) -> Result<(), Reply> {
+        // Under a filter, only the adapters that it names are asked.
+        if subscriber.only.is_empty() { Ok(()) } else { Err(feed::filter_refused("one of these adapters has no feed")) }
+    }
+
     /// Whether [`Frontend::speculate`] is worth a try for this call, if only results with at least `gas_min` are used. Must be quick.
     fn may_speculate(&self, _input: &[u8], _gas_min: u64) -> bool {
         false
@@ -204,6 +215,12 @@ pub trait Frontend: Send + Sync {
     /// may be ordered twice, so it must check the state again.
     fn due(&self, _state: &State, _now: Time) -> Vec<Due> {
         Vec::new()
+    }
+
+    /// Why no [asker](crate::sources::Question::asker) of this adapter can begin with these parts. Nodes then refuse a proposal that
+    /// lists them for a source.
+    fn review_asker(&self, _state: &State, _asker: &str) -> Option<String> {
+        None
     }
 
     /// Why members should not vote on these terms, with this address for forfeited bonds.

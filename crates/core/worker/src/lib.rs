@@ -34,7 +34,7 @@ mod worker;
 
 pub use adapter::{
     Abridged, AbridgedCall, ActorFacts, ActorKind, Adapter, AdapterKit, BlockEnv, CallContext, ContentType, Due,
-    Frontend, Method, Plan, Reply, Request, SetupError, Speculation, SpeculationContext, Then, sources,
+    Frontend, Method, Plan, Reply, Request, SetupError, Speculation, SpeculationContext, Then, feed, sources,
 };
 pub use block::{
     BLOCK_BYTES_FULL, BLOCK_GAS_FULL, CALL_BYTES_MAX, CALL_GAS, CALL_GAS_MAX, REQUEST_BYTES_MAX, REQUEST_GAS_FULL,

@@ -8,7 +8,7 @@ use synod_types::{AdapterId, Seqno, Time};
 use crate::catalog::Catalog;
 use crate::settings::{review, try_first_settings, try_settings};
 use crate::slot::Slot;
-use crate::sources::{Asked, open_questions};
+use crate::sources::{Asked, QuestionId, asked_at, open_questions};
 use crate::{AdapterSettings, Due, Frontend, SettingsRefused, SetupError};
 
 /// An immutable snapshot of the committed state.
@@ -94,6 +94,18 @@ impl Reader {
     /// The questions that nodes should fetch in `state`.
     pub fn questions(&self, state: &State) -> Vec<(AdapterId, Asked)> {
         open_questions(self.catalog().kits(state), state)
+    }
+
+    /// When an open question was asked, if its adapter [records](crate::sources::record_time) that.
+    pub fn asked_at(&self, state: &State, adapter: AdapterId, id: QuestionId) -> Option<Time> {
+        asked_at(state, self.catalog().kit(state, adapter)?.name, id)
+    }
+
+    /// Why no question can match this entry in a source's list of askers, if its adapter knows a reason.
+    pub fn review_asker(&self, state: &State, asker: &str) -> Option<String> {
+        let (adapter, within) = asker.split_once('/')?;
+        let (_, kit) = self.catalog().kits(state).find(|(_, kit)| kit.name == adapter)?;
+        kit.frontend.review_asker(state, within)
     }
 
     /// The settings of each adapter by name, as far as they are readable.

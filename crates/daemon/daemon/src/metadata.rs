@@ -126,7 +126,7 @@ fn read_response(input: &mut impl BufRead) -> Result<Vec<u8>, MetadataError> {
         decoder = decoder.push(received)?;
         input.consume(size);
     }
-    let HttpResponse { status, body } = decoder.finish()?;
+    let HttpResponse { status, body, .. } = decoder.finish()?;
     if !(200..300).contains(&status) {
         return Err(MetadataError::Status(status));
     }

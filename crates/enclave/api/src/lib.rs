@@ -20,6 +20,7 @@ mod committed;
 mod connection;
 mod encapsulated;
 mod expiry;
+mod feed;
 mod governance;
 mod http;
 mod identity;

@@ -15,6 +15,8 @@ pub struct Pools {
     pub(crate) hellos: Pool,
     /// The thread for the files of payloads.
     pub payloads: Pool,
+    /// The thread that completes pages of the change feed. Subscribers poll all day, and must not delay votes.
+    pub(crate) feed: Pool,
 }
 
 impl Pools {
@@ -28,6 +30,7 @@ impl Pools {
             reports: Pool::start("report", 1)?,
             hellos: Pool::start("hellos", 1)?,
             payloads: Pool::start("payloads", 1)?,
+            feed: Pool::start("feed", 1)?,
         })
     }
 }

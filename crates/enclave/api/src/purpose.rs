@@ -38,7 +38,7 @@ impl Purpose {
                 "connect with the server name governance.synod.internal",
             ),
             Self::Governance => (
-                target.starts_with("/app/") || target.starts_with("/node/payloads/"),
+                ["/app/", "/node/payloads/", "/node/changes"].iter().any(|path| target.starts_with(path)),
                 "this connection serves governance only",
                 "connect with a server name other than governance.synod.internal",
             ),

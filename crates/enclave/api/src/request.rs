@@ -4,6 +4,7 @@
 //!
 //! Adapters plan and read in the worker's process. If a frontend panics there, only its request fails.
 
+mod changes;
 mod endpoints;
 mod plans;
 mod reads;
@@ -24,6 +25,7 @@ use synod_worker::{ActorFacts, Method, Request};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::connection::Connection;
+use crate::feed::FeedQuery;
 use crate::governance::watch::Watch;
 use crate::http::error::Failure;
 use crate::http::head::ReadOptions;
@@ -162,6 +164,10 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
             later(async move { exchange.payload(id, route, body).await })
         }
         Route::Erasures => later(async move { exchange.erasures().await }),
+        Route::Changes(query) => {
+            service.admission.serving.application_refusal().map_or(Ok(()), Err)?;
+            later(exchange.changes(FeedQuery::parse(query)?))
+        }
         Route::Commit if linearizable || at_least.is_some() => later(async move {
             exchange.wait_for_snapshot().await?;
             Ok(last_commit(&exchange.connection.service))

@@ -160,7 +160,7 @@ impl Driver {
                 let thread = Arc::clone(&resources.fetches);
                 let fetching = self.running.spawn(async move {
                     let ended = thread.run_to_end(async move { Ok(resources.sources.fetch(&fetch).await) }).await;
-                    Some(Event::Fetched(ticket, ended.unwrap_or(Err(Failure::Interrupted))))
+                    Some(Event::Fetched(ticket, ended.unwrap_or_else(|_| Err(Failure::Interrupted).into())))
                 });
                 self.fetches.insert(ticket, fetching);
             }

@@ -241,6 +241,8 @@ impl Enclave {
                 connections: Arc::clone(&connections),
                 calendar: service.committed.calendar.clone(),
                 identities: Arc::clone(&publisher.identities),
+                worker: service.committed.worker.clone(),
+                tokens: Default::default(),
             },
             fetches: Arc::clone(&fetches),
             payloads: payloads.clone(),

@@ -1,7 +1,7 @@
 //! Decodes one response of HTTP/1.1 (RFC 9112) from a server that is not trusted: a source, or the metadata service of a cloud.
 //!
 //! The decoder does no I/O. It looks at each byte a constant number of times, and keeps only one head or line, and the body. It skips
-//! interim responses, ignores trailers, and refuses every content coding. It drops the body of a redirect or an error, which may be a whole
+//! interim responses, ignores trailers, and undoes no content coding. It drops the body of a redirect or an error, which may be a whole
 //! page.
 
 use httparse::{EMPTY_HEADER, Header, Status};
@@ -19,6 +19,8 @@ pub struct ResponseDecoder {
     head_bytes_left: usize,
     /// Zero until the final head is decoded.
     status: u16,
+    headers: Fields,
+    accepts_gzip: bool,
     body: Vec<u8>,
 }
 
@@ -38,6 +40,22 @@ pub struct HttpResponse {
     pub status: u16,
     /// The body. Empty unless the status is one of success.
     pub body: Vec<u8>,
+    headers: Fields,
+}
+
+/// The names and values of the final head.
+type Fields = Vec<(String, String)>;
+
+impl HttpResponse {
+    /// The value of the first header field with this name.
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.iter().find(|(own, _)| own.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
+    }
+
+    /// Whether the body is still [compressed](ResponseDecoder::accepting_gzip).
+    pub fn is_gzip(&self) -> bool {
+        self.header("content-encoding").is_some_and(|coding| is_gzip(coding.as_bytes()))
+    }
 }
 
 /// Why a response is refused. The messages quote nothing of it.
@@ -67,7 +85,7 @@ pub enum ResponseError {
     /// `Transfer-Encoding` is not a single `chunked`.
     #[error("the transfer coding is not supported")]
     TransferCodingUnsupported,
-    /// `Content-Encoding` is not `identity`.
+    /// `Content-Encoding` is neither `identity` nor an accepted `gzip`.
     #[error("the content coding is not supported")]
     ContentCodingUnsupported,
     /// A line between chunks exceeds its limit.
@@ -109,8 +127,17 @@ impl ResponseDecoder {
             pending: Vec::new(),
             head_bytes_left: RESPONSE_HEAD_BYTES_MAX,
             status: 0,
+            headers: Vec::new(),
+            accepts_gzip: false,
             body: Vec::new(),
         }
+    }
+
+    /// Also accepts the content coding `gzip`. The caller must unpack such a body.
+    #[must_use]
+    pub const fn accepting_gzip(mut self) -> Self {
+        self.accepts_gzip = true;
+        self
     }
 
     /// Decodes the next bytes of the stream. Ignores those after the response.
@@ -138,7 +165,9 @@ impl ResponseDecoder {
     /// If the response is incomplete.
     pub fn finish(self) -> Result<HttpResponse, ResponseError> {
         match self.state {
-            State::Complete | State::BodyUntilEnd => Ok(HttpResponse { status: self.status, body: self.body }),
+            State::Complete | State::BodyUntilEnd => {
+                Ok(HttpResponse { status: self.status, body: self.body, headers: self.headers })
+            }
             _ => Err(ResponseError::Incomplete),
         }
     }
@@ -175,7 +204,8 @@ impl ResponseDecoder {
         self.pending.extend_from_slice(part);
         // Section 2.2 lets a recipient accept LF without CR.
         if self.pending.ends_with(b"\n\r\n") || self.pending.ends_with(b"\n\n") {
-            let (status, framing) = parse_head(&self.pending, self.limits.headers_max)?;
+            let (status, framing, headers) = parse_head(&self.pending, self.limits.headers_max, self.accepts_gzip)?;
+            self.headers = headers;
             self.pending.clear();
             self.begin_body(status, framing)?;
         }
@@ -253,7 +283,7 @@ fn first_line(input: &[u8]) -> &[u8] {
     }
 }
 
-fn parse_head(head: &[u8], headers_max: usize) -> Result<(u16, Framing), ResponseError> {
+fn parse_head(head: &[u8], headers_max: usize, accepts_gzip: bool) -> Result<(u16, Framing, Fields), ResponseError> {
     let mut headers = vec![EMPTY_HEADER; headers_max];
     let mut response = httparse::Response::new(&mut headers);
     // The head ends with an empty line. So the library waits for more only if it has found nothing else.
@@ -264,11 +294,18 @@ fn parse_head(head: &[u8], headers_max: usize) -> Result<(u16, Framing), Respons
     let framing = framing(response.headers)?;
     let codings = values(response.headers, "content-encoding");
     let is_plain = codings.iter().all(|coding| coding.eq_ignore_ascii_case(b"identity"));
+    let is_accepted = is_plain || accepts_gzip && matches!(codings[..], [only] if is_gzip(only));
     // The coding of a dropped body does not matter.
-    if !is_plain && status < 300 {
+    if !is_accepted && status < 300 {
         return Err(ResponseError::ContentCodingUnsupported);
     }
-    Ok((status, framing))
+    let field = |header: &Header<'_>| (header.name.into(), String::from_utf8_lossy(header.value.trim_ascii()).into());
+    Ok((status, framing, response.headers.iter().map(field).collect()))
+}
+
+/// RFC 9110, section 8.4.1.3.
+fn is_gzip(coding: &[u8]) -> bool {
+    coding.eq_ignore_ascii_case(b"gzip") || coding.eq_ignore_ascii_case(b"x-gzip")
 }
 
 fn framing(headers: &[Header<'_>]) -> Result<Framing, ResponseError> {
@@ -348,7 +385,11 @@ mod tests {
             ("HTTP/1.1 302 Found\r\ncontent-length: 99\r\n\r\n".into(), 302, ""),
             ("HTTP/1.1 500 No\r\ncontent-encoding: br\r\n\r\na long page".into(), 500, ""),
         ] {
-            assert_eq!(decode(&text), Ok(HttpResponse { status, body: body.into() }), "{text}");
+            assert_eq!(
+                decode(&text).map(|response| (response.status, response.body)),
+                Ok((status, body.into())),
+                "{text}"
+            );
         }
     }
 

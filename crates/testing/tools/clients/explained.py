@@ -17,6 +17,7 @@ EXPLAINED = {
     "the generator repeats request IDs": r"422 RequestIdReused: ",
     "with the encoding base64, a message must be base64": r"400 RequestNotValid: expected base64",
     "JSON Schema counts 1.0 as an integer, and the gateway does not": r"400 RequestNotValid: .*floating point",
+    "cursors come from the network, and filters name its parts": r"400 QueryNotValid: |409 Cursor",
     "the content of a deleted payload is gone": r"410 PayloadDeleted: ",
     "a name must be that of an actor or a group": (
         r"400 RequestNotValid: (there is no actor |.* does not match ..a-z0-9-)"
@@ -52,6 +53,8 @@ def before_call(_context, case, _options):
     if case.path == "/v1/events":
         # Otherwise, each of these requests waits for up to 25 s.
         case.query = {"after": "0", **(case.query or {}), "wait": 1}
+    elif case.path == "/v1/changes":
+        case.query = {**(case.query or {}), "wait": 0}
     elif case.path == "/v1/statements/prepare" and case.body["certificates"]:
         case.body["certificates"] = CERTIFICATE
     elif case.path == "/v1/payloads" and case.method.upper() == "POST" and len(case.body["holders"]) == 1:

@@ -2,6 +2,7 @@
 # Tests the JSON API from other languages, in the environment of `synod sandbox --exec`.
 #
 #   run.sh TOOLS python|typescript    builds that package of clients/, installs it into an empty project, and tests it there
+#   run.sh TOOLS feed                 kills the example of the change feed, its gateway and the leader
 #   run.sh TOOLS schemathesis [OPTIONS]
 #
 # TOOLS is the folder of `synod_tools::clients`, or for schemathesis that of `synod_tools::sawtooth`. Nothing is downloaded.
@@ -22,7 +23,7 @@ start_gateway() {
     local line
     mkfifo "ready-$1"
     synod gateway --json --rpc-port 0 --identity "$SYNOD_DIR/members/member-$1" --token-file "token-$1" \
-        --allow-origin '*' --api nodes,receipts,log,payloads,governance,signing >"ready-$1" &
+        --allow-origin '*' --api nodes,receipts,log,payloads,governance,signing,feed >"ready-$1" &
     gateways+=($!)
     read -r line <"ready-$1"
     export "MEMBER_$1_URL=$(jq -r .url <<<"$line")"
@@ -65,12 +66,22 @@ run_examples() {
         --exec "$4 manual.$3 && $4 readme.$3 && cp \"\$SYNOD_DIR/service.crt\" '$FIXTURES/other.crt'"
 }
 
-test_python() {
+install_python() {
     local pip=("$tools/venv/bin/python" -m pip --disable-pip-version-check) offline=(--quiet --no-index --find-links "$tools/wheels")
     "${pip[@]}" wheel "${offline[@]}" --no-deps --wheel-dir dist "$SYNOD_REPOSITORY/clients/python"
     python3 -m venv --without-pip venv
     "${pip[@]}" --python venv/bin/python install "${offline[@]}" --no-compile dist/*.whl
     ls dist
+}
+
+test_feed() {
+    install_python
+    start_gateway 2
+    venv/bin/python -B "$here/feed.py"
+}
+
+test_python() {
+    install_python
     prepare
     run_examples python python py venv/bin/python
     timeout 300 venv/bin/python -B -m unittest discover --verbose --start-directory "$SYNOD_REPOSITORY/clients/python/tests"

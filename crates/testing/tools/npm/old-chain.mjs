@@ -1,14 +1,16 @@
 // Writes genesis.json and chain.rlp of a chain with proof of authority into the current directory, and prints its facts.
 //
-//     node old-chain.mjs clique|ibft2|qbft|quorum ACCOUNTS BLOCKS
+//     node old-chain.mjs clique|ibft2|qbft|quorum ACCOUNTS BLOCKS [FIRST]
 //
 // Every fourth block has a payment with a fee. With `quorum`, a private transaction follows it. Only the first and the last block
-// have a true state root, and commits have no true seals: an import checks neither.
+// have a true state root, and commits have no true seals: an import checks neither. With FIRST, the export begins at that
+// block, and all state roots are true, so that a longer export continues a shorter one.
 import { closeSync, openSync, writeFileSync, writeSync } from "node:fs";
 
 import { SigningKey, computeAddress, keccak256, toBeArray } from "ethers";
 
 const [engine, accounts, blocks] = [process.argv[2], Number(process.argv[3]), Number(process.argv[4])];
+const firstExported = Number(process.argv[5] ?? 0);
 const CHAIN_ID = 7070;
 const REWARD = engine === "clique" ? 0n : 5n;
 
@@ -101,7 +103,7 @@ for (let number = 0; number <= blocks; number++) {
   if (number) pay(beneficiary, REWARD);
   const gasUsed = transactions.length ? 21_000 : 0;
   const roots = [
-    number === 0 || number === blocks ? stateRoot() : zeros(32),
+    number === 0 || number === blocks || firstExported ? stateRoot() : zeros(32),
     listRoot(transactions),
     listRoot(transactions.map(() => [1, gasUsed, zeros(256), []])),
   ];
@@ -111,7 +113,7 @@ for (let number = 0; number <= blocks; number++) {
   const [header, blockHash] = seal(number, fields);
   head = blockHash;
   if (number) {
-    writeSync(file, rlp([header, transactions, []]));
+    if (number >= firstExported) writeSync(file, rlp([header, transactions, []]));
   } else {
     const first = { timestamp: time, gasLimit: `0x${GAS_LIMIT.toString(16)}`, difficulty: "0x1", extraData: text(header[12]) };
     const genesis = { config: { chainId: CHAIN_ID, berlinBlock: 0, ...config }, ...first, mixHash: text(mixHash), alloc };

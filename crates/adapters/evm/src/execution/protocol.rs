@@ -25,15 +25,19 @@ pub(crate) fn opening_calls(header: &Header, fork: SpecId) -> impl Iterator<Item
     root.map(|root| call(BEACON_ROOTS_ADDRESS, root)).into_iter().chain(parent)
 }
 
+/// Ethereum's contracts for requests of withdrawals and of consolidations.
+pub(crate) const REQUEST_CONTRACTS: [Address; 2] =
+    [WITHDRAWAL_REQUEST_PREDEPLOY_ADDRESS, CONSOLIDATION_REQUEST_PREDEPLOY_ADDRESS];
+
 /// The calls after the last transaction, each with the type of the requests that it returns (EIP-7002, EIP-7251).
-pub(crate) fn closing_calls(fork: SpecId) -> impl Iterator<Item = (u8, SystemCall)> {
-    [
-        (WITHDRAWAL_REQUEST_TYPE, WITHDRAWAL_REQUEST_PREDEPLOY_ADDRESS),
-        (CONSOLIDATION_REQUEST_TYPE, CONSOLIDATION_REQUEST_PREDEPLOY_ADDRESS),
-    ]
-    .into_iter()
-    .filter(move |_| fork.is_enabled_in(SpecId::PRAGUE))
-    .map(|(kind, contract)| (kind, SystemCall { contract, input: Bytes::new() }))
+pub(crate) fn closing_calls(
+    fork: SpecId,
+    [withdrawals, consolidations]: [Address; 2],
+) -> impl Iterator<Item = (u8, SystemCall)> {
+    [(WITHDRAWAL_REQUEST_TYPE, withdrawals), (CONSOLIDATION_REQUEST_TYPE, consolidations)]
+        .into_iter()
+        .filter(move |_| fork.is_enabled_in(SpecId::PRAGUE))
+        .map(|(kind, contract)| (kind, SystemCall { contract, input: Bytes::new() }))
 }
 
 /// The rewards for the block and its uncles, and the withdrawals, in wei.

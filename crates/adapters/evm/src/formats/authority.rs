@@ -1,4 +1,4 @@
-//! Imported blocks of proof of authority: Clique, IBFT and QBFT, as Besu and GoQuorum create them.
+//! Imported blocks of proof of authority: Clique, IBFT, QBFT and Raft, as Besu and GoQuorum create them.
 //!
 //! Nodes do not verify seals. Members vote on the hash of the last block, which fixes all earlier ones.
 
@@ -7,10 +7,15 @@ use alloy_primitives::{Address, B256, U256};
 use alloy_rlp::{Decodable, EMPTY_LIST_CODE, EMPTY_STRING_CODE, Encodable, PayloadView};
 use revm::context::{BlockEnv, CfgEnv};
 
+use super::deviations::Deviations;
+
+/// The least timestamp that counts nanoseconds, as GoQuorum's Raft does: in 1973. As seconds, it is billions of years away.
+pub const NANOSECONDS_FROM: u64 = 100_000_000_000_000_000;
+
 /// The largest `extraData` under proof of authority: the addresses and seals of some 180 validators.
 pub(crate) const AUTHORITY_EXTRA_DATA_SIZE_MAX: usize = 16 << 10;
 
-/// The rules of one block that its header does not show. Such a block has no uncles and no system calls.
+/// The rules of one block that its header does not show. By default, such a block makes no system calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Authority {
     /// Who gets the fees and the reward. With Clique, the header's `miner` is the subject of a vote.
@@ -19,6 +24,7 @@ pub(crate) struct Authority {
     pub(crate) reward: U256,
     /// The largest contract, in bytes.
     pub(crate) code_size_max: u32,
+    pub(crate) deviations: Deviations,
 }
 
 impl Authority {
@@ -26,21 +32,36 @@ impl Authority {
     pub(crate) fn apply(&self, block: &mut BlockEnv, cfg: &mut CfgEnv) {
         block.beneficiary = self.beneficiary;
         cfg.limit_contract_code_size = usize::try_from(self.code_size_max).ok();
+        self.deviations.apply(block, cfg);
     }
 
-    /// Appends the stored form: the fields in RLP.
+    /// Appends the stored form: a tag, and the fields in RLP.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        out.push(if self.deviations.is_empty() { PLAIN } else { WITH_DEVIATIONS });
         self.beneficiary.encode(out);
         self.reward.encode(out);
         self.code_size_max.encode(out);
+        if !self.deviations.is_empty() {
+            self.deviations.encode(out);
+        }
     }
 
-    /// Reads the stored form.
-    pub(crate) fn decode(input: &mut &[u8]) -> alloy_rlp::Result<Self> {
-        let (beneficiary, reward) = (Address::decode(input)?, U256::decode(input)?);
-        Ok(Self { beneficiary, reward, code_size_max: u32::decode(input)? })
+    /// Reads the stored form, if `input` begins with one of its tags.
+    pub(crate) fn decode(input: &mut &[u8]) -> alloy_rlp::Result<Option<Self>> {
+        let [tag @ (PLAIN | WITH_DEVIATIONS), ref rest @ ..] = **input else { return Ok(None) };
+        *input = rest;
+        Ok(Some(Self {
+            beneficiary: Address::decode(input)?,
+            reward: U256::decode(input)?,
+            code_size_max: u32::decode(input)?,
+            deviations: if tag == PLAIN { Deviations::default() } else { Deviations::decode(input)? },
+        }))
     }
 }
+
+/// The tags of the stored form. The other extras of a block begin with an RLP list or an empty string.
+const PLAIN: u8 = 1;
+const WITH_DEVIATIONS: u8 = 2;
 
 /// The `mixHash` of all blocks of IBFT and QBFT.
 const BFT_MIX_HASH: B256 = B256::new(*b"ctical byzantine fault tolerance");
@@ -107,6 +128,32 @@ mod tests {
     fn header(number: u64, extra_data: &str) -> Header {
         let extra_data = Bytes::from(hex::decode(extra_data.replace(' ', "")).unwrap());
         Header { number, extra_data, mix_hash: BFT_MIX_HASH, ..Header::default() }
+    }
+
+    #[test]
+    fn the_stored_forms_are_unchanged() {
+        let beneficiary = Address::repeat_byte(2);
+        let address = format!("94{}", "02".repeat(20));
+        let all = Deviations {
+            coinbase: Some(beneficiary),
+            transaction_gas_max: Some(5),
+            init_code_size_max: Some(6),
+            request_contracts: Some([beneficiary; 2]),
+            has_free_blobs: true,
+        };
+        let rows = [
+            (Deviations::default(), format!("01{address}0109")),
+            (Deviations { has_free_blobs: true, ..Deviations::default() }, format!("02{address}01098080808001")),
+            (all, format!("02{address}010901{address}0105010601ea{address}{address}01")),
+        ];
+        for (deviations, vector) in rows {
+            let authority = Authority { beneficiary, reward: U256::ONE, code_size_max: 9, deviations };
+            let mut record = Vec::new();
+            authority.encode(&mut record);
+            assert_eq!(hex::encode(&record), vector);
+            assert_eq!(Authority::decode(&mut &record[..]), Ok(Some(authority)));
+            assert!((1..record.len()).all(|end| Authority::decode(&mut &record[..end]).is_err()));
+        }
     }
 
     #[test]

@@ -37,10 +37,12 @@ pub(crate) const WITHDRAWALS_MAX: usize = 256;
 /// How many generations back an uncle may be (Yellow Paper, section 11.1).
 pub(crate) const GENERATIONS_MAX: u64 = 6;
 
-/// The first byte of the stored form with an [`Authority`]. Other forms begin with an RLP list or an empty string.
-const HAS_AUTHORITY: u8 = 1;
-
 impl BlockExtras {
+    /// Whether the block has [rules of its client](super::deviations).
+    pub(crate) fn has_deviations(&self) -> bool {
+        self.authority.is_some_and(|authority| !authority.deviations.is_empty())
+    }
+
     /// The header field for uncles: the hash of the list of their headers. `None` if a header is unknown.
     pub(crate) fn uncles_hash(&self) -> Option<B256> {
         if self.uncles.is_empty() {
@@ -82,7 +84,6 @@ impl BlockExtras {
     /// RLP string, then, if there are any, uncles.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         if let Some(authority) = &self.authority {
-            out.push(HAS_AUTHORITY);
             authority.encode(out);
         }
         match &self.withdrawals {
@@ -98,11 +99,7 @@ impl BlockExtras {
     /// Reads the stored form, which ends the record.
     pub(crate) fn decode(mut rest: &[u8]) -> Result<Self, StateError> {
         let damaged = |_| StateError::Damaged("block");
-        let mut authority = None;
-        if let Some(after) = rest.strip_prefix(&[HAS_AUTHORITY]) {
-            rest = after;
-            authority = Some(Authority::decode(&mut rest).map_err(damaged)?);
-        }
+        let authority = Authority::decode(&mut rest).map_err(damaged)?;
         let withdrawals = match rest.first() {
             None => return Ok(Self { authority, ..Self::default() }),
             Some(&alloy_rlp::EMPTY_STRING_CODE) => {

@@ -15,6 +15,15 @@ pub(crate) enum Activation {
     Time(u64),
 }
 
+impl Activation {
+    const fn is_reached(self, number: u64, timestamp: u64) -> bool {
+        match self {
+            Self::Block(from) => number >= from,
+            Self::Time(from) => timestamp >= from,
+        }
+    }
+}
+
 /// The forks of one chain, in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Forks(Vec<(Activation, SpecId)>);
@@ -54,6 +63,17 @@ impl Forks {
         self
     }
 
+    /// These forks up to the block with this number and time, and those of `later` after it. `None` if the two
+    /// disagree on that block, or have too many forks together.
+    pub(crate) fn rescheduled(&self, later: &Self, number: u64, timestamp: u64) -> Option<Self> {
+        if self.at(number, timestamp) != later.at(number, timestamp) {
+            return None;
+        }
+        let past = self.0.iter().filter(|(activation, _)| activation.is_reached(number, timestamp));
+        let future = later.0.iter().filter(|(activation, _)| !activation.is_reached(number, timestamp));
+        Self::listed(past.chain(future).copied().collect())
+    }
+
     /// Whether there is room for each fork of live instances.
     pub(crate) const fn can_be_raised(&self) -> bool {
         self.0.len() <= FORKS_MAX / 2
@@ -77,11 +97,7 @@ impl Forks {
 
     /// The rules in force in the block with this number and time.
     pub(crate) fn at(&self, number: u64, timestamp: u64) -> SpecId {
-        let in_force = |activation: &Activation| match *activation {
-            Activation::Block(from) => number >= from,
-            Activation::Time(from) => timestamp >= from,
-        };
-        let latest = self.0.iter().rev().find(|(activation, _)| in_force(activation));
+        let latest = self.0.iter().rev().find(|(activation, _)| activation.is_reached(number, timestamp));
         latest.map_or(SpecId::FRONTIER, |(_, fork)| *fork)
     }
 }

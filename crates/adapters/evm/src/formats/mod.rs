@@ -8,6 +8,7 @@ pub mod authority;
 pub(crate) mod block;
 pub(crate) mod block_extras;
 pub(crate) mod claims;
+pub(crate) mod deviations;
 pub(crate) mod event_proof;
 pub(crate) mod fork;
 pub mod geth;

@@ -26,7 +26,7 @@ const VERIFIED_ENTRIES_MAX: usize = 100_000;
 const FLAW: &[u8] = b"flaw";
 
 /// Key in the meta map, there if the complete import is verified.
-const VERIFIED: &[u8] = b"verified";
+pub(super) const VERIFIED: &[u8] = b"verified";
 
 /// Key in the meta map: the state root in the header of an import's latest block.
 pub(crate) const STATE_ROOT: &[u8] = b"state root";

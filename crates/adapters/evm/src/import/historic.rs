@@ -6,7 +6,7 @@
 //! before or after their completion, unless members [continue](crate::import::continuation) them.
 
 use alloy_consensus::{Header, Transaction as _};
-use alloy_primitives::{B256, U256};
+use alloy_primitives::{Address, B256, U256};
 use synod_kv::{Lookup, Tx};
 use synod_types::{ActorId, Seqno};
 use synod_worker::CALL_BYTES_MAX;
@@ -26,7 +26,7 @@ use crate::formats::refusal::TxRefused;
 use crate::formats::signed::{self, SignedTransaction};
 use crate::meter::{self, Meter};
 use crate::state::alloc::Alloc;
-use crate::state::settle::{add_balance, put_account, settle};
+use crate::state::settle::{add_balance, destroy, put_account, settle};
 use crate::state::store::{HEAD, OPEN, PROGRESS};
 
 /// Checks that `actor` may continue the import into this instance.
@@ -63,6 +63,10 @@ pub(crate) fn check_header(header: &Header, extras: &BlockExtras) -> Result<(), 
     }
     if extras.authority.is_some_and(|authority| u64::from(authority.code_size_max) > CODE_SIZE_MAX) {
         return Err(HttpError::bad_request(format!("codeSizeMax is at most {CODE_SIZE_MAX}")));
+    }
+    let init_code_size_max = extras.authority.and_then(|authority| authority.deviations.init_code_size_max);
+    if init_code_size_max.is_some_and(|size| u64::from(size) > 2 * CODE_SIZE_MAX) {
+        return Err(HttpError::bad_request(format!("initCodeSizeMax is at most {}", 2 * CODE_SIZE_MAX)));
     }
     let is_near = |uncle: &Uncle| match uncle {
         Uncle::Header(uncle) => {
@@ -136,8 +140,10 @@ impl Chain {
         self.verify_block(tx, runtime, &header, &extras)?;
         self.forget_root(tx);
         let block = OpenBlock::new(&self.instance, without_results(header), begins).under(extras.authority);
-        for call in protocol::opening_calls(&block.header, block.cfg.spec) {
-            self.system_call(tx, runtime, &block, call)?;
+        if request_contracts(&block.header, &extras).is_some() {
+            for call in protocol::opening_calls(&block.header, block.cfg.spec) {
+                self.system_call(tx, runtime, &block, call)?;
+            }
         }
         tx.put(&self.maps.meta, OPEN, Block::empty(block.header, begins, extras).encode());
         tx.put(&self.maps.meta, PROGRESS, Progress::default().encode());
@@ -152,12 +158,13 @@ impl Chain {
         seqno: Seqno,
         transaction: &SignedTransaction,
     ) -> Result<AcceptedTransaction, HttpError> {
-        let (mut block, _) = self.open(tx)?;
+        let (mut block, extras) = self.open(tx)?;
         block.seqno = seqno;
         let ran = self.run(tx, runtime, &block, transaction, None).map_err(refused)?;
         if let Some(gas) = ran.receipt.gas_cap.and_then(|cap| ran.receipt.gas_used.checked_sub(cap)) {
             self.charge(tx, &block, transaction, gas)?;
         }
+        self.forward_tip(tx, (&block, &extras), transaction, ran.receipt.gas_used, runtime.meter)?;
         self.add_imported(tx, &block, transaction, &placed(ran.receipt, &block))
     }
 
@@ -180,6 +187,34 @@ impl Chain {
             balance.ok_or_else(|| refused(TxRefused::Invalid(format!("{sender} cannot pay for {gas} gas"))))?;
         put_account(tx, &self.maps, *sender, &Account { balance, ..account });
         Ok(add_balance(tx, &self.maps, block.env.beneficiary, tip)?)
+    }
+
+    /// Moves the tip for `gas` from the coinbase, which the EVM pays, to the beneficiary, if the two differ.
+    pub(crate) fn forward_tip(
+        &self,
+        tx: &mut Tx<'_>,
+        (block, extras): (&OpenBlock, &BlockExtras),
+        transaction: &SignedTransaction,
+        gas: u64,
+        meter: &Meter,
+    ) -> Result<(), HttpError> {
+        let coinbase = block.env.beneficiary;
+        let Some(authority) = extras.authority.filter(|authority| authority.beneficiary != coinbase) else {
+            return Ok(());
+        };
+        let Some(record) = tx.get(&self.maps.accounts, coinbase.as_slice()) else { return Ok(()) };
+        let mut account = Account::decode(record.as_slice())?;
+        let envelope = signed::decode(&transaction.raw).map_err(|error| refused(error.into()))?;
+        let price = envelope.effective_gas_price(block.header.base_fee_per_gas);
+        let tip = U256::from(price.saturating_sub(block.env.basefee.into())) * U256::from(gas);
+        account.balance = account.balance.saturating_sub(tip);
+        if account == Account::default() {
+            // The state root would not cover slots without an account, so an importer could hide them from members.
+            destroy(tx, &self.maps, coinbase, meter);
+        } else {
+            put_account(tx, &self.maps, coinbase, &account);
+        }
+        Ok(add_balance(tx, &self.maps, authority.beneficiary, tip)?)
     }
 
     /// Writes a transaction and its receipt as the next ones of the open block.
@@ -206,8 +241,10 @@ impl Chain {
         for (account, wei) in protocol::payouts(&block.header, &extras, block.cfg.spec) {
             add_balance(tx, &self.maps, account, wei)?;
         }
-        for (_, call) in protocol::closing_calls(block.cfg.spec) {
-            self.system_call(tx, runtime, &block, call)?;
+        if let Some(contracts) = request_contracts(&block.header, &extras) {
+            for (_, call) in protocol::closing_calls(block.cfg.spec, contracts) {
+                self.system_call(tx, runtime, &block, call)?;
+            }
         }
         tx.put(&self.maps.meta, STATE_ROOT, block.header.state_root.as_slice());
         tx.remove(&self.maps.meta, OPEN);
@@ -233,10 +270,6 @@ impl Chain {
         block: &OpenBlock,
         call: SystemCall,
     ) -> Result<(), HttpError> {
-        // The state of the genesis block is its allocation.
-        if block.header.number == 0 || block.is_of_authority {
-            return Ok(());
-        }
         let store = self.store(&*tx, runtime);
         let (state, _) =
             evm::run_system_call(store.database(), block.cfg.clone(), block.env.clone(), call, runtime.meter)
@@ -252,6 +285,18 @@ impl Chain {
             let ancestor = Ancestor { number: *number, hash: *hash, timestamp: 0 };
             tx.put(&self.maps.ancestors, number.to_be_bytes(), ancestor.encode());
         }
+    }
+}
+
+/// The contracts for requests that a block calls. `None` if it makes no system calls at all.
+fn request_contracts(header: &Header, extras: &BlockExtras) -> Option<[Address; 2]> {
+    // The state of the genesis block is its allocation.
+    if header.number == 0 {
+        return None;
+    }
+    match extras.authority {
+        Some(authority) => authority.deviations.request_contracts,
+        None => Some(protocol::REQUEST_CONTRACTS),
     }
 }
 

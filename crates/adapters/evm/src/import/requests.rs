@@ -8,6 +8,7 @@ use alloy_eips::eip4895::Withdrawal;
 use alloy_primitives::{Address, B64, B256, Bloom, U256};
 use alloy_rlp::Header as RlpHeader;
 use bytes::Bytes;
+use revm::primitives::hardfork::SpecId;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use synod_types::limits::REQUEST_CALLS_MAX;
@@ -18,6 +19,7 @@ use crate::error::HttpError;
 use crate::formats::authority::Authority;
 use crate::formats::block::Position;
 use crate::formats::block_extras::{BlockExtras, Uncle};
+use crate::formats::deviations::Deviations;
 use crate::formats::fork::{self, Activation, Forks};
 use crate::formats::geth::Accounts;
 use crate::formats::hex::{self, Data, Number};
@@ -93,6 +95,17 @@ pub(crate) fn allocate(body: &[u8]) -> Result<Action, HttpError> {
     json::<Accounts>(body).map(|accounts| Action::Allocate(accounts.into()))
 }
 
+/// The call that lets an import take further blocks.
+pub(crate) fn reopen(body: &[u8]) -> Result<Action, HttpError> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Reopen {
+        forks: Vec<ForkAt>,
+    }
+    let Reopen { forks } = json(body)?;
+    listed_forks(&forks).map(Action::Reopen)
+}
+
 fn json<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, HttpError> {
     serde_json::from_slice::<AnyCase<T>>(body)
         .map(|read| read.0)
@@ -100,27 +113,30 @@ fn json<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, HttpError> {
 }
 
 fn forks(create: &Create) -> Result<Forks, HttpError> {
-    let named = |name: &str| {
-        fork::by_name(name).ok_or_else(|| HttpError::bad_request(format!("{name:?} is not an Ethereum fork")))
-    };
     match (&create.fork, &create.forks) {
         (Some(_), Some(_)) => Err(HttpError::bad_request("give either fork or forks")),
-        (Some(name), None) => named(name).map(Forks::always),
-        (None, Some(list)) => {
-            let entry = |at: &ForkAt| {
-                let activation = match (at.block, at.timestamp) {
-                    (Some(Number(number)), None) => Activation::Block(number),
-                    (None, Some(Number(time))) => Activation::Time(time),
-                    _ => return Err(HttpError::bad_request("a fork has either block or timestamp")),
-                };
-                Ok((activation, named(&at.fork)?))
-            };
-            let forks = Forks::listed(list.iter().map(entry).collect::<Result<_, _>>()?);
-            forks.ok_or_else(|| HttpError::bad_request("forks lists from 1 to 32 forks"))
-        }
+        (Some(name), None) => named_fork(name).map(Forks::always),
+        (None, Some(list)) => listed_forks(list),
         (None, None) if create.chain_id.0 == MAINNET => Ok(Forks::mainnet()),
         (None, None) => Err(HttpError::bad_request("give fork or forks: only mainnet's (chain id 1) are known")),
     }
+}
+
+fn named_fork(name: &str) -> Result<SpecId, HttpError> {
+    fork::by_name(name).ok_or_else(|| HttpError::bad_request(format!("{name:?} is not an Ethereum fork")))
+}
+
+fn listed_forks(list: &[ForkAt]) -> Result<Forks, HttpError> {
+    let entry = |at: &ForkAt| {
+        let activation = match (at.block, at.timestamp) {
+            (Some(Number(number)), None) => Activation::Block(number),
+            (None, Some(Number(time))) => Activation::Time(time),
+            _ => return Err(HttpError::bad_request("a fork has either block or timestamp")),
+        };
+        Ok((activation, named_fork(&at.fork)?))
+    };
+    let forks = Forks::listed(list.iter().map(entry).collect::<Result<_, _>>()?);
+    forks.ok_or_else(|| HttpError::bad_request("forks lists from 1 to 32 forks"))
 }
 
 /// The chain id of Ethereum mainnet.
@@ -210,6 +226,18 @@ struct AuthorityObject {
     /// Whether the chain is one of GoQuorum, where a signature for chain 1 marks a private transaction.
     #[serde(default)]
     is_quorum: bool,
+    #[serde(default)]
+    deviations: DeviationsObject,
+}
+
+#[derive(Clone, Copy, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+struct DeviationsObject {
+    coinbase: Option<Fixed<20>>,
+    transaction_gas_max: Option<Number<u64>>,
+    init_code_size_max: Option<u32>,
+    request_contracts: Option<[Fixed<20>; 2]>,
+    has_free_blobs: bool,
 }
 
 /// The calls that import a list of blocks, or of their parts.
@@ -257,8 +285,21 @@ pub(crate) fn transaction_step(at: Position, raw: &[u8], is_quorum: bool) -> Res
 }
 
 impl From<AuthorityObject> for Authority {
-    fn from(AuthorityObject { beneficiary, reward, code_size_max, .. }: AuthorityObject) -> Self {
-        Self { beneficiary: beneficiary.0.into(), reward: reward.0, code_size_max }
+    fn from(AuthorityObject { beneficiary, reward, code_size_max, deviations, .. }: AuthorityObject) -> Self {
+        Self { beneficiary: beneficiary.0.into(), reward: reward.0, code_size_max, deviations: deviations.into() }
+    }
+}
+
+impl From<DeviationsObject> for Deviations {
+    fn from(object: DeviationsObject) -> Self {
+        let address = |Fixed(bytes): Fixed<20>| Address::from(bytes);
+        Self {
+            coinbase: object.coinbase.map(address),
+            transaction_gas_max: object.transaction_gas_max.map(|Number(gas)| gas),
+            init_code_size_max: object.init_code_size_max,
+            request_contracts: object.request_contracts.map(|contracts| contracts.map(address)),
+            has_free_blobs: object.has_free_blobs,
+        }
     }
 }
 

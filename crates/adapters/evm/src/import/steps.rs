@@ -83,7 +83,7 @@ impl Chain {
         runtime: Runtime<'_>,
         transaction: &SignedTransaction,
     ) -> Result<AcceptedTransaction, HttpError> {
-        let (block, _) = self.open(tx)?;
+        let (block, extras) = self.open(tx)?;
         let envelope = signed::decode(&transaction.raw).map_err(|error| refused(error.into()))?;
         if !block.is_of_authority {
             return Err(refused(TxRefused::Invalid("only a block of authority has private transactions".into())));
@@ -95,7 +95,9 @@ impl Chain {
         let nonce =
             nonce.ok_or_else(|| refused(TxRefused::Invalid("a private transaction has a wrong nonce".into())))?;
         put_account(tx, &self.maps, transaction.sender, &Account { nonce, ..sender });
-        self.charge(tx, &block, transaction, signed::intrinsic_gas(&env, block.cfg.spec).0)?;
+        let gas = signed::intrinsic_gas(&env, block.cfg.spec).0;
+        self.charge(tx, &block, transaction, gas)?;
+        self.forward_tip(tx, (&block, &extras), transaction, gas, runtime.meter)?;
         let receipt =
             placed(Receipt { success: true, hash: keccak256(&transaction.raw), ..Receipt::default() }, &block);
         self.add_imported(tx, &block, transaction, &Receipt { seqno: None, ..receipt })

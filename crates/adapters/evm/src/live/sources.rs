@@ -4,12 +4,12 @@
 
 use std::sync::LazyLock;
 
-use alloy_primitives::{Address, B256, I256, Log, U256, keccak256};
+use alloy_primitives::{Address, B256, Log, U256, keccak256};
 use bytes::Bytes;
-use synod_kv::Tx;
+use synod_kv::{State, Tx};
 use synod_types::codec::field::{Array, Text};
 use synod_types::{Decode, Encode, encode_fields};
-use synod_worker::sources::{Answer, Question, ask};
+use synod_worker::sources::{Answer, Question, ask, record_time};
 use synod_worker::{CallContext, Method};
 
 use crate::formats::instance::NAME_SIZE_MAX;
@@ -42,6 +42,17 @@ pub(crate) fn install(tx: &mut Tx<'_>, name: &str) -> Result<(), String> {
     installed.ok_or_else(|| format!("the records of instance {name} cannot be read"))
 }
 
+/// Why no asker begins with `INSTANCE` or `INSTANCE/ADDRESS`. Sources ignore case, and a contract may be deployed later.
+pub(crate) fn objection(state: &State, asker: &str) -> Option<String> {
+    let asker = asker.to_ascii_lowercase();
+    let (name, address) = asker.split_once('/').map_or((&*asker, None), |(name, address)| (name, Some(address)));
+    if !matches!(store::instance(state, name), Ok(Some(_))) {
+        return Some(format!("there is no instance {name:?}"));
+    }
+    let is_address = |text: &str| text.parse().is_ok_and(|address: Address| format!("{address:#x}") == text);
+    (!address.is_none_or(is_address)).then(|| "an address has 0x and 40 hexadecimal digits".into())
+}
+
 /// Whether the transaction with this receipt may have asked.
 pub(crate) fn has_asked(receipt: &Receipt) -> bool {
     receipt.logs.iter().any(|log| log.address == SOURCES)
@@ -59,7 +70,11 @@ pub(crate) fn ask_all(
     }
     let mut questions = receipt.logs.iter().filter_map(|log| question(name, log));
     let asked = questions.try_for_each(|question| ask(tx, crate::NAME, context, question));
-    asked.map_err(|refused| TxRefused::Invalid(refused.to_string()))
+    asked.map_err(|refused| TxRefused::Invalid(refused.to_string()))?;
+    if store::revision(tx) >= 3 {
+        record_time(tx, crate::NAME, context);
+    }
+    Ok(())
 }
 
 fn question(instance: &str, log: &Log) -> Option<Question> {
@@ -90,8 +105,9 @@ impl Callback {
     }
 
     /// The call of `onAnswer` in Solidity's ABI.
-    pub(crate) fn input(&self, answer: &Answer) -> Vec<u8> {
-        let (value, number) = (answer.value.as_deref().unwrap_or_default(), answer.number());
+    pub(crate) fn input(&self, answer: &Answer, revision: u8) -> Vec<u8> {
+        let value = answer.value.as_deref().unwrap_or_default();
+        let number = answer.number_256().filter(|_| revision >= 3 || answer.number().is_some());
         let words = [
             U256::from(32),
             self.id.into(),
@@ -100,7 +116,7 @@ impl Callback {
             U256::from(answer.time.seconds()),
             U256::from(7 * 32),
             U256::from(number.is_some()),
-            I256::unchecked_from(number.unwrap_or(0)).into_raw(),
+            U256::from_be_bytes(number.unwrap_or_default()),
             U256::from(value.len()),
         ];
         let mut input = keccak256("onAnswer((bytes32,uint8,uint16,uint64,bytes,bool,int256))")[..4].to_vec();

@@ -47,7 +47,7 @@ pub(crate) struct Groups {
     pub(super) positions: AppendOnly,
     /// Party key and address to group ID, for each party to a [private contract](super::quorum).
     pub(super) contracts: MapName,
-    /// For the groups of such contracts: group ID to all party keys, and party key and group ID to nothing.
+    /// For the groups of such contracts: group ID to all party keys, and party key and group ID to nothing, or to 1 from revision 3 on.
     pub(super) parties: MapName,
     /// Position to return data.
     pub(super) outputs: AppendOnly,

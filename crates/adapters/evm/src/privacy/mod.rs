@@ -130,9 +130,12 @@ impl Chain {
             meter.spend_each(output.len(), meter::BYTE_GAS);
             groups.outputs.put(tx, key, output.as_ref());
         }
-        meter.spend_each(members.len(), meter::WRITE_GAS);
-        for member in members {
-            groups.positions.put(tx, name.key(*member), [&group.0[..], &key].concat());
+        let has_second_name = matches!(name, Name::Hash(_)) && store::revision(&*tx) >= 3;
+        for name in [name].into_iter().chain(has_second_name.then_some(Name::QuorumMarker(marker.hash))) {
+            meter.spend_each(members.len(), meter::WRITE_GAS);
+            for member in members {
+                groups.positions.put(tx, name.key(*member), [&group.0[..], &key].concat());
+            }
         }
         Ok((AcceptedTransaction { hash, claimed, success, is_private: true, ..marker }, created.collect()))
     }
@@ -157,6 +160,8 @@ pub(crate) enum Name {
     Marker(B256),
     /// GoQuorum: by its own hash.
     Hash(B256),
+    /// GoQuorum, for the change feed, from revision 3 on.
+    QuorumMarker(B256),
 }
 
 impl Name {
@@ -166,6 +171,7 @@ impl Name {
         match self {
             Self::Marker(marker) => synod_crypto::sha256(&[&member.0, &marker.0]).0,
             Self::Hash(hash) => synod_crypto::sha256(&[&member.0, &hash.0, b"hash"]).0,
+            Self::QuorumMarker(marker) => synod_crypto::sha256(&[&member.0, &marker.0, b"marker"]).0,
         }
     }
 }

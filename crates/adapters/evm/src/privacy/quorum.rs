@@ -30,7 +30,7 @@ use crate::formats::signed::{self, Envelope, SignedRefused, SignedTransaction, T
 use crate::meter::{self, Meter};
 use crate::state::code_cache::CodeCache;
 use crate::state::settle::put_account;
-use crate::state::store::between;
+use crate::state::store::{between, revision};
 
 /// The key for `payload` of the party `from`, as `/storeraw` returns it. The signature of a transaction covers its payload through this key.
 ///
@@ -160,7 +160,8 @@ impl Groups {
         if !tx.has(&self.parties, &group.0) {
             meter.spend_each(parties.len(), meter::WRITE_GAS);
             tx.put(&self.parties, group.0.as_slice(), parties.iter().flat_map(|party| party.0).collect::<Vec<_>>());
-            parties.iter().for_each(|party| tx.put(&self.parties, [party.0, group.0].concat().as_slice(), Vec::new()));
+            let mark: &[u8] = if revision(&*tx) >= 3 { &[1] } else { &[] };
+            parties.iter().for_each(|party| tx.put(&self.parties, [party.0, group.0].concat().as_slice(), mark));
         }
     }
 
@@ -174,6 +175,13 @@ impl Groups {
     pub(crate) fn is_party(&self, view: &impl Lookup, key: PartyKey) -> bool {
         let [from, to] = [0, u8::MAX].map(|byte| [key.0, [byte; 32]].concat());
         view.range(&self.parties, between(&from, &to)).next().is_some()
+    }
+
+    /// The groups of `key` that are older than revision 3. Their transactions cannot all be found by their marker.
+    pub(crate) fn unindexed<'v>(&'v self, view: &'v impl Lookup, key: PartyKey) -> impl Iterator<Item = GroupId> + 'v {
+        let [from, to] = [0, u8::MAX].map(|byte| [key.0, [byte; 32]].concat());
+        let older = view.range(&self.parties, between(&from, &to)).filter(|(_, mark)| mark.size() == 0);
+        older.filter_map(|(key, _)| key.last_chunk().copied().map(GroupId))
     }
 
     /// The group of the private contract at `address`, if one of `keys` is a party to it.

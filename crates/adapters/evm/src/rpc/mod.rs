@@ -9,7 +9,7 @@
 //! | layer | files |
 //! |---|---|
 //! | planning and dispatch | `plan`, `quorum`, `methods` |
-//! | methods | `access`, `advice`, `config`, `event_proofs`, `fees`, `logs`, `next`, `privacy`, `private_contracts`, `raw`, `simulate`, `record_date`, `simulate_blocks`, `trace`, and `pending` for gateways |
+//! | methods | `access`, `advice`, `config`, `event_proofs`, `feed`, `fees`, `logs`, `next`, `privacy`, `private_contracts`, `raw`, `simulate`, `record_date`, `simulate_blocks`, `trace`, and `pending` for gateways |
 //! | parts of responses | `render`, `trie`, `outer_call`, `transfers` |
 //! | unsigned calls | `multicall`, `simulation`, `call_object`, `authorizations`, `signed_query`, `overrides` |
 //! | one snapshot, as one viewer sees it | `visible`, `rules`, `scratch`, `reader`, `viewer` |
@@ -23,6 +23,7 @@ mod call_object;
 mod config;
 pub(crate) mod error;
 mod event_proofs;
+pub(crate) mod feed;
 mod fees;
 mod json;
 mod logs;

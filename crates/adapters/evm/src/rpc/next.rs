@@ -26,7 +26,12 @@ use crate::formats::live_header::next_header;
 /// The block in which calls run. It is empty, because readers see no transaction before its commit.
 pub(super) fn pending_block(reader: &Reader<'_>, json: &mut Json) -> Result<(), RpcError> {
     let latest = latest(reader)?;
-    let mut header = next_header(reader.instance, &Ancestor::from(&*latest), reader.now, latest.header.mix_hash);
+    let mut header = next_header(
+        reader.instance,
+        &reader.store.in_seconds(Ancestor::from(&*latest)),
+        reader.now,
+        latest.header.mix_hash,
+    );
     header.withdrawals_root = Some(EMPTY_ROOT_HASH);
     let extras = BlockExtras { withdrawals: Some(Vec::new()), ..BlockExtras::default() };
     Ok(render::block(json, reader.instance, &Block::empty(header, Seqno::default(), extras), &Transactions::Pending)?)

@@ -32,7 +32,7 @@ pub(super) const VIEW_GAS_MAX: u64 = 50_000_000;
 pub(super) const BATCH_GAS_MAX: u64 = 6 * VIEW_GAS_MAX;
 
 /// The most records that one batch reads, index entries, blocks, transactions and receipts: some 0.2 s.
-const BATCH_READS_MAX: u64 = 400_000;
+pub(super) const BATCH_READS_MAX: u64 = 400_000;
 
 /// The record size at which decoding and hashing take as long as finding the record.
 const READ_BYTES: u64 = 256;
@@ -179,7 +179,7 @@ impl<'a> Reader<'a> {
     /// How long ago another block has followed the block `number`; 0 for the latest.
     pub(crate) fn seconds_since_replaced(&self, number: u64) -> Result<u64, RpcError> {
         let next = self.block_at(number.saturating_add(1))?;
-        Ok(next.map_or(0, |next| self.now.seconds().saturating_sub(next.header.timestamp)))
+        Ok(next.map_or(0, |next| self.now.seconds().saturating_sub(self.store.seconds(next.header.timestamp))))
     }
 
     /// Counts a record of this size towards the batch's limit. Large records count several times.

@@ -132,13 +132,14 @@ pub(super) fn simulate(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json
     let store = reader.state(id)?;
     let mut parent = reader.block(id)?.ok_or_else(|| RpcError::server("header not found"))?;
     let requests = std::mem::take(&mut request.block_state_calls.0);
+    let base = Header { timestamp: reader.store.seconds(parent.header.timestamp), ..parent.header.clone() };
     let blocks = if reader.viewer()?.sees_all {
         // The latest block of a live instance may be hours old.
         let now = if reader.instance.is_live() && store.before.is_none() { reader.now.seconds() } else { 0 };
-        schedule(requests, &parent.header, now)?
+        schedule(requests, &base, now)?
     } else {
         check_recent(reader, id)?;
-        vec![only_next(requests, request.trace_transfers, &parent.header, reader.now.seconds())?]
+        vec![only_next(requests, request.trace_transfers, &base, reader.now.seconds())?]
     };
     let current = Simulation::in_block(reader, Scratch::new(store, reader.viewer()?), &parent.header);
     let trie = StateTrie::load(reader, store.before)?;
@@ -349,7 +350,7 @@ impl Simulator<'_> {
     /// Pays rewards and withdrawals, and completes the header.
     fn close(&mut self, mut header: Header, extras: BlockExtras, calls: &[Executed]) -> Result<Block, RpcError> {
         let (fork, mut requests) = (self.current.cfg.spec, Requests::default());
-        for (kind, call) in protocol::closing_calls(fork) {
+        for (kind, call) in protocol::closing_calls(fork, protocol::REQUEST_CONTRACTS) {
             requests.push_request_with_type(kind, self.system_call(call)?);
         }
         for (account, wei) in protocol::payouts(&header, &extras, fork).into_iter().filter(|(_, wei)| !wei.is_zero()) {

@@ -334,7 +334,12 @@ fn header(reader: &Reader<'_>, scratch: &mut Scratch<'_>, id: BlockId) -> Result
     if !reader.instance.is_live() || scratch.store.before.is_some() {
         return Ok(block.header.clone());
     }
-    let header = next_header(reader.instance, &Ancestor::from(&*block), reader.now, block.header.mix_hash);
+    let header = next_header(
+        reader.instance,
+        &reader.store.in_seconds(Ancestor::from(&*block)),
+        reader.now,
+        block.header.mix_hash,
+    );
     scratch.note_parent(&header, reader.instance.fork_at(header.number, header.timestamp))?;
     Ok(header)
 }

@@ -67,7 +67,8 @@ pub(crate) struct Settings {
 /// The latest revision of what calls do. Validators that lack one would accuse a leader that follows it, so members must decide it.
 ///
 /// Revision 2 adds imports in steps, and calls from private contracts to public ones. Revision 3 makes those calls from an address of the
-/// privacy group, instead of the zero address, and adds [access rules](crate::access_rules).
+/// privacy group, instead of the zero address, and adds [access rules](crate::access_rules). It also lets imports grow,
+/// follows more rules of Besu and GoQuorum, and continues in seconds after a block that counts nanoseconds.
 pub const REVISION: u8 = 3;
 
 #[derive(Debug, Deserialize)]

@@ -83,7 +83,7 @@ pub(crate) fn add_balance(tx: &mut Tx<'_>, maps: &Maps, address: Address, amount
 
 /// Removes an account with its storage, for which no gas is paid. Stops after more slots than one call may write,
 /// because the worker refuses such a call anyway.
-fn destroy(tx: &mut Tx<'_>, maps: &Maps, address: Address, meter: &Meter) {
+pub(crate) fn destroy(tx: &mut Tx<'_>, maps: &Maps, address: Address, meter: &Meter) {
     let key = maps.key(address.as_slice());
     if !tx.has(&maps.accounts, &key) {
         return;

@@ -14,6 +14,7 @@ use super::maps::{INSTANCES, Maps, SETTINGS};
 use crate::access_rules::records::{RecordSource, Records};
 use crate::error::StateError;
 use crate::formats::account::{self, Account};
+use crate::formats::authority::NANOSECONDS_FROM;
 use crate::formats::block::{Ancestor, Block, Position};
 use crate::formats::instance::Instance;
 use crate::formats::receipt::Receipt;
@@ -186,10 +187,23 @@ impl<'a, L: Lookup> Store<'a, L> {
         record.map(|record| Ancestor::decode(number, record.as_slice())).transpose()
     }
 
-    /// The latest block of a live instance, which always has one.
+    /// The latest block of a live instance, which always has one. Its time is [in seconds](Self::seconds).
     pub(crate) fn latest(&self) -> Result<Ancestor, StateError> {
         let head = self.head()?.ok_or(StateError::Damaged("head"))?;
-        self.ancestor(head)?.ok_or(StateError::Damaged("head"))
+        let latest = self.ancestor(head)?.ok_or(StateError::Damaged("head"))?;
+        Ok(self.in_seconds(latest))
+    }
+
+    /// `block` with its time [in seconds](Self::seconds).
+    pub(crate) fn in_seconds(&self, block: Ancestor) -> Ancestor {
+        Ancestor { timestamp: self.seconds(block.timestamp), ..block }
+    }
+
+    /// The timestamp of a block in seconds. GoQuorum's Raft counts nanoseconds.
+    ///
+    /// Revisions before 3 take those for seconds. No live block is older than its parent, so their time stands still.
+    pub(crate) fn seconds(&self, timestamp: u64) -> u64 {
+        if timestamp >= NANOSECONDS_FROM && revision(self.view) >= 3 { timestamp / 1_000_000_000 } else { timestamp }
     }
 
     /// Where the transaction with this hash is.

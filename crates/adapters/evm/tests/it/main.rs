@@ -8,6 +8,7 @@ mod bounds;
 mod common;
 mod confidential;
 mod continuation;
+mod deviations;
 mod gas_cap;
 mod historic;
 mod hostile_imports;

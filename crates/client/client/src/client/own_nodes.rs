@@ -160,4 +160,4 @@ const OTHERS_WITHIN: Duration = Duration::from_millis(500);
 const FIRST_WITHIN: Duration = Duration::from_secs(3);
 
 /// The requests whose responses a client has to believe.
-const UNVERIFIABLE_PATHS: [&str; 3] = ["/app/", "/node/tx/", "/node/seqno/"];
+const UNVERIFIABLE_PATHS: [&str; 4] = ["/app/", "/node/changes", "/node/tx/", "/node/seqno/"];

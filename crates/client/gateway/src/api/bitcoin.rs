@@ -8,7 +8,7 @@ use synod_bitcoin::api::{Debt, Deposit, DepositAddress, Reserves, Settlement, St
 use synod_client::Request;
 
 use super::route::{Json, NoParameters, Route, routes};
-use super::values::{RequestId, TransactionId, with_id};
+use super::values::{TransactionId, Write, with_id};
 use super::{ApiError, ApiPart, Context, latest, parse};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -22,12 +22,6 @@ pub(super) fn routes() -> Vec<Route> {
         GET "/v1/bitcoin/debts" => list_bitcoin_debts, "Lists the debts that may need a vote. A participant sees only its own.";
         GET "/v1/bitcoin/settlements" => list_bitcoin_settlements, "Lists the latest hundred decisions on debts, for members.";
     }
-}
-
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-struct Write {
-    request_id: Option<RequestId>,
 }
 
 #[derive(Deserialize, JsonSchema)]

@@ -57,6 +57,22 @@ impl ApiError {
         Self { status, body: Box::new(ErrorResponse { error }) }
     }
 
+    pub(super) fn code(&self) -> &str {
+        &self.body.error.code
+    }
+
+    /// Puts `hint` before the hint that the error has.
+    pub(super) fn with_first_hint(mut self, hint: &str) -> Self {
+        let own = &mut self.body.error.hint;
+        *own = Some(own.as_ref().map_or_else(|| hint.into(), |own| format!("{hint}; {own}")));
+        self
+    }
+
+    /// The error for a write. Unless a node has refused it, it may be in the ledger.
+    pub(super) fn of_write(self) -> Self {
+        if matches!(self.status, 502..=504) { self.with_first_hint("the write may have run") } else { self }
+    }
+
     pub fn invalid(message: impl Display) -> Self {
         Self::new(400, "RequestNotValid", message, "compare the request with /openapi.json")
     }

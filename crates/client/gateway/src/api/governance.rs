@@ -240,7 +240,7 @@ async fn list_events(cx: Context<'_>, following: Following, (): ()) -> Result<Ev
 }
 
 /// The longest wait for an event through the JSON API: less than proxies usually allow.
-const WAIT_SECONDS_MAX: u64 = 25;
+pub(super) const WAIT_SECONDS_MAX: u64 = 25;
 
 /// The most events in one response of the JSON API.
 const EVENTS_MAX: usize = 100;

@@ -6,6 +6,7 @@
 mod actors;
 mod bitcoin;
 mod error;
+mod feed;
 mod governance;
 mod log;
 mod nodes;
@@ -49,12 +50,22 @@ pub enum ApiPart {
     Signing,
     /// The custody of bitcoin.
     Bitcoin,
+    /// The change feed, with all that the organisation may read.
+    Feed,
 }
 
 impl ApiPart {
     /// All parts.
-    pub const ALL: &[Self] =
-        &[Self::Nodes, Self::Receipts, Self::Log, Self::Payloads, Self::Governance, Self::Signing, Self::Bitcoin];
+    pub const ALL: &[Self] = &[
+        Self::Nodes,
+        Self::Receipts,
+        Self::Log,
+        Self::Payloads,
+        Self::Governance,
+        Self::Signing,
+        Self::Bitcoin,
+        Self::Feed,
+    ];
 
     /// Its name in options and in the OpenAPI document.
     pub const fn name(self) -> &'static str {
@@ -66,6 +77,7 @@ impl ApiPart {
             Self::Governance => "governance",
             Self::Signing => "signing",
             Self::Bitcoin => "bitcoin",
+            Self::Feed => "feed",
         }
     }
 }
@@ -79,6 +91,7 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         governance::routes,
         statements::routes,
         bitcoin::routes,
+        feed::routes,
     ];
     parts.into_iter().flat_map(|routes| routes()).collect()
 });
@@ -114,7 +127,9 @@ pub(crate) async fn answer(request: request::Request<'_>, state: &GatewayState) 
         request.check(&route.rule_name())?;
         let context = Context { state, user: request.subject(), headers: &request.head.headers };
         let query = [parameters, request.head.uri.query().unwrap_or_default()].join("&");
-        (route.handler)(context, query, request.body.clone()).await
+        let is_write = route.method != GET && !["dry_run", "prepare_statement"].contains(&route.name);
+        let handled = (route.handler)(context, query, request.body.clone()).await;
+        handled.map_err(|error| if is_write { error.of_write() } else { error })
     };
     answered.await.map_or_else(Answer::from, |body| json(StatusCode::OK, body.into()))
 }

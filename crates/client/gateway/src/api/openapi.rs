@@ -21,7 +21,7 @@ pub fn openapi(url: &str) -> Value {
     let error = json!({"description": "The request has failed.", "content": content(responses.subschema_for::<ErrorResponse>())});
     let schemas: Map<_, _> =
         requests.take_definitions(true).into_iter().chain(responses.take_definitions(true)).collect();
-    json!({
+    let mut document = json!({
         "openapi": "3.1.0",
         "info": {
             "title": "Synod",
@@ -41,7 +41,21 @@ pub fn openapi(url: &str) -> Value {
                 "description": "The access token of a user, if the gateway has logins.",
             }},
         },
-    })
+    });
+    use_int64(&mut document);
+    document
+}
+
+/// OpenAPI defines only the formats `int32` and `int64`. Generators for Java and Go take any other for 32 bits with a sign.
+fn use_int64(value: &mut Value) {
+    if value["format"] == "uint64" {
+        value["format"] = "int64".into();
+    }
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(use_int64),
+        Value::Object(fields) => fields.values_mut().for_each(use_int64),
+        _ => {}
+    }
 }
 
 fn operation(route: &Route, requests: &mut SchemaGenerator, responses: &mut SchemaGenerator) -> Value {

@@ -2,12 +2,12 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use synod_client::{Method, PAYLOAD_SALT_SIZE, Request};
+use synod_client::{ClientError, Method, PAYLOAD_SALT_SIZE, Request};
 use synod_crypto::random_bytes;
 
 use super::actors::{ActorReference, Directory};
-use super::route::{Json, NoParameters, Route, routes};
-use super::values::{Base64, Digest, TransactionId};
+use super::route::{Json, Route, routes};
+use super::values::{Base64, Digest, RequestId, TransactionId, Write, with_id};
 use super::{ApiError, ApiPart, Context, latest, parse};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -30,6 +30,14 @@ struct ById {
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+struct DeleteById {
+    #[schemars(range(max = u64::MAX))]
+    id: u64,
+    request_id: Option<RequestId>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 struct After {
     /// The last ID of the page before.
     #[schemars(range(max = u64::MAX))]
@@ -44,6 +52,8 @@ struct NewPayload {
     /// The actors whose nodes store it.
     #[schemars(length(min = 1))]
     holders: Vec<ActorReference>,
+    /// Like the parameter. The salt follows from it, so send it here, where no proxy logs it.
+    request_id: Option<RequestId>,
 }
 
 /// What the ledger has of a payload. Digest and size include the salt.
@@ -86,16 +96,24 @@ struct PayloadErasure {
     unconfirmed_nodes: Vec<u64>,
 }
 
-async fn create_payload(
-    cx: Context<'_>,
-    _: NoParameters,
-    Json(new): Json<NewPayload>,
-) -> Result<StoredPayload, ApiError> {
+async fn create_payload(cx: Context<'_>, write: Write, Json(new): Json<NewPayload>) -> Result<StoredPayload, ApiError> {
     let holders = Directory::new(cx).ids(&new.holders).await?;
-    let content = [&random_bytes::<PAYLOAD_SALT_SIZE>()[..], &new.content.0].concat();
+    let request_id = new.request_id.or(write.request_id);
+    // A retry at any gateway must have the same digest. The ledger gets another ID, so that it does not keep the salt.
+    let salt: [u8; PAYLOAD_SALT_SIZE] = request_id.as_ref().map_or_else(random_bytes, |id| id.derive("salt"));
+    let ledger_id = request_id.and_then(|id| id.derive("payload").first_chunk().copied()).map(synod_types::RequestId);
+    let content = [&salt[..], &new.content.0].concat();
     let client = &cx.state.client;
-    let (record, txid) = client.create_payload(&holders, &content).await?;
+    let (record, txid) = client.create_payload_with_id(&holders, &content, ledger_id).await?;
     if let Err(error) = client.write_payload(record.id, &holders, content.into()).await {
+        if ledger_id.is_some()
+            && !matches!(error, ClientError::NoHolderListed | ClientError::Refused { status: 409, .. })
+        {
+            // Another copy of this request may have stored the content.
+            let hint =
+                format!("payload {} is recorded; repeat the request with its ID, or delete that payload", record.id);
+            return Err(ApiError::from(error).with_first_hint(&hint));
+        }
         // The next attempt has another salt, so this record would only use the quota.
         let _ = client.delete_payload(record.id).await;
         return Err(error.into());
@@ -112,8 +130,9 @@ async fn get_payload(cx: Context<'_>, by: ById, (): ()) -> Result<Payload, ApiEr
     parse(&cx.send(latest(format!("/app/payloads/{}", by.id))).await?.body)
 }
 
-async fn delete_payload(cx: Context<'_>, by: ById, (): ()) -> Result<Payload, ApiError> {
-    parse(&cx.send(Request::new(Method::Delete, format!("/app/payloads/{}", by.id), "")).await?.body)
+async fn delete_payload(cx: Context<'_>, by: DeleteById, (): ()) -> Result<Payload, ApiError> {
+    let request = Request::new(Method::Delete, format!("/app/payloads/{}", by.id), "");
+    parse(&cx.send(with_id(request, by.request_id)).await?.body)
 }
 
 async fn get_payload_content(cx: Context<'_>, by: ById, (): ()) -> Result<PayloadContent, ApiError> {

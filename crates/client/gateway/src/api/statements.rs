@@ -4,18 +4,19 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use synod_client::governance::{Signer, check_proposal, finish, statement};
+use synod_client::governance::{GovernanceError, Signer, check_proposal, finish, statement};
 use synod_crypto::statement::{SignedStatement, Unsigned};
 use synod_crypto::{Algorithm, random_bytes};
 use synod_governance::bounded::{Blob, List, Note, TextBlob};
 use synod_governance::limits::CHAIN_CERTIFICATES_MAX;
 use synod_governance::statement::{Body, proposal_digest};
-use synod_governance::view::ProposalView;
+use synod_governance::view::{ProposalView, RequestResult};
 use synod_governance::{Action, BallotBody, ProposalBody, Request, RuleBody, RuleRemovalBody, WithdrawalBody};
+use synod_types::Encode as _;
 
 use super::governance::Choice;
 use super::route::{Json, NoParameters, Route, routes};
-use super::values::{Base64, Digest, Object, TransactionId};
+use super::values::{Base64, Digest, Object, RequestId, TransactionId, Write, with_id};
 use super::{ApiError, ApiPart, Context, parse};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -121,15 +122,45 @@ async fn dry_run(cx: Context<'_>, _: NoParameters, Json(new): Json<NewProposal>)
     parse(&cx.governance().dry_run(&proposal(new, &own_signer(cx).await?)?.actions).await?.body)
 }
 
-async fn propose(cx: Context<'_>, _: NoParameters, Json(new): Json<NewProposal>) -> Result<Submitted, ApiError> {
+/// Each attempt has another signature, so the ledger's request IDs cannot join them. The proposal's nonce does.
+async fn propose(cx: Context<'_>, write: Write, Json(new): Json<NewProposal>) -> Result<Submitted, ApiError> {
     let signer = own_signer(cx).await?;
-    submit(cx, Request::Propose(signer.sign(&proposal(new, &signer)?, &cx.state.client.identity())?)).await
+    let mut body = proposal(new, &signer)?;
+    if let Some(id) = write.request_id {
+        body.nonce = Blob::new(id.derive("proposal")[..16].to_vec()).expect("sixteen bytes");
+    }
+    let request = Request::Propose(signer.sign(&body, &cx.state.client.identity())?);
+    match cx.governance().submit(&request).await {
+        Ok(response) => Submitted::new(response.txid, response.view),
+        Err(GovernanceError::Refused(refusal))
+            if refusal.code == "ProposalKnown"
+                && let Some(id) = refusal.message.split(' ').find_map(|word| word.parse().ok()) =>
+        {
+            let view = cx.governance().proposal(id).await?.view;
+            Submitted::earlier(view.summary.submitted.txid.as_deref(), &view)
+        }
+        Err(error) => Err(error.into()),
+    }
 }
 
-async fn vote(cx: Context<'_>, _: NoParameters, Json(new): Json<NewBallot>) -> Result<Submitted, ApiError> {
+/// Each attempt has another signature, so nodes refuse a repetition. The caller then gets the recorded ballot, if that still stands.
+async fn vote(cx: Context<'_>, write: Write, Json(new): Json<NewBallot>) -> Result<Submitted, ApiError> {
     let signer = own_signer(cx).await?;
-    let body = ballot(cx, new, &signer).await?;
-    submit(cx, Request::Vote(signer.sign(&body, &cx.state.client.identity())?)).await
+    let has_id = write.request_id.is_some();
+    let cast = async {
+        let body = ballot(cx, &new, &signer).await?;
+        submit(cx, Request::Vote(signer.sign(&body, &cx.state.client.identity())?), write.request_id).await
+    };
+    match cast.await {
+        Err(error) if has_id && ["AlreadyVoted", "ProposalClosed", "RequestIdReused"].contains(&error.code()) => {
+            let view = cx.governance().proposal(new.proposal).await?.view;
+            let choice = choice(&new, &view)?;
+            let own = view.ballots.iter().find(|ballot| ballot.member == signer.actor.to_hex());
+            let same = own.filter(|ballot| ballot.choice == choice && ballot.source == "signed").ok_or(error)?;
+            Submitted::earlier(same.txid.as_deref(), &view)
+        }
+        result => result,
+    }
 }
 
 async fn prepare_statement(
@@ -141,7 +172,7 @@ async fn prepare_statement(
     let signer = signer_with(&new.certificates, own)?;
     let unsigned = match (new.proposal, new.ballot, new.withdrawal, new.rule, new.rule_removal) {
         (Some(new), None, None, None, None) => signer.unsigned(&proposal(new, &signer)?)?,
-        (None, Some(new), None, None, None) => signer.unsigned(&ballot(cx, new, &signer).await?)?,
+        (None, Some(new), None, None, None) => signer.unsigned(&ballot(cx, &new, &signer).await?)?,
         (None, None, Some(id), None, None) => {
             let body =
                 check_proposal(&open_proposal(cx, id).await?, &signer.network).map_err(ApiError::invalid_response)?;
@@ -173,7 +204,7 @@ async fn prepare_statement(
 
 async fn submit_statement(
     cx: Context<'_>,
-    _: NoParameters,
+    write: Write,
     Json(signed): Json<SignedByCaller>,
 ) -> Result<Submitted, ApiError> {
     let unknown = || refused("the statement is not one that prepare has returned");
@@ -190,16 +221,25 @@ async fn submit_statement(
     let hint = "sign the bytes of to_be_signed with the key of the first certificate";
     let bytes =
         finish(&unsigned, &signed.signature.0).map_err(|error| ApiError::new(422, "SignatureNotValid", error, hint))?;
-    submit(cx, request(statement(bytes)?)).await
+    submit(cx, request(statement(bytes)?), write.request_id).await
 }
 
-async fn submit(cx: Context<'_>, request: Request) -> Result<Submitted, ApiError> {
-    let response = cx.governance().submit(&request).await?;
-    Ok(Submitted {
-        txid: TransactionId::of(response.txid)?,
-        proposal: response.view.proposal,
-        status: response.view.status,
-    })
+async fn submit(cx: Context<'_>, request: Request, id: Option<RequestId>) -> Result<Submitted, ApiError> {
+    let request = with_id(synod_client::Request::post("/gov/requests", request.to_bytes()), id);
+    let response = ApiError::check(cx.governance().client().send(request).await?)?;
+    Submitted::new(response.txid, parse(&response.body)?)
+}
+
+impl Submitted {
+    fn new(txid: Option<synod_types::TxId>, result: RequestResult) -> Result<Self, ApiError> {
+        Ok(Self { txid: TransactionId::of(txid)?, proposal: result.proposal, status: result.status })
+    }
+
+    /// The response to the repetition of a statement about this proposal.
+    fn earlier(txid: Option<&str>, view: &ProposalView) -> Result<Self, ApiError> {
+        let txid = TransactionId::of(txid.and_then(|txid| txid.parse().ok()))?;
+        Ok(Self { txid, proposal: Some(view.summary.id), status: Some(view.summary.status.clone()) })
+    }
 }
 
 async fn own_signer(cx: Context<'_>) -> Result<Signer, ApiError> {
@@ -263,9 +303,14 @@ fn action(fields: Object, signer: &Signer) -> Result<Action, String> {
     Ok(action)
 }
 
-async fn ballot(cx: Context<'_>, new: NewBallot, signer: &Signer) -> Result<BallotBody, ApiError> {
+async fn ballot(cx: Context<'_>, new: &NewBallot, signer: &Signer) -> Result<BallotBody, ApiError> {
     let view = open_proposal(cx, new.proposal).await?;
-    if new.digest.is_some_and(|digest| !digest.0.eq_ignore_ascii_case(&view.summary.digest)) {
+    signer.ballot(&view, choice(new, &view)?).map_err(ApiError::invalid_response)
+}
+
+/// The choice of a ballot, if it is meant for the proposal in `view`.
+fn choice(new: &NewBallot, view: &ProposalView) -> Result<synod_governance::Choice, ApiError> {
+    if new.digest.as_ref().is_some_and(|digest| !digest.0.eq_ignore_ascii_case(&view.summary.digest)) {
         return Err(ApiError::new(
             409,
             "OtherProposal",
@@ -273,11 +318,10 @@ async fn ballot(cx: Context<'_>, new: NewBallot, signer: &Signer) -> Result<Ball
             "read the proposal again before you vote",
         ));
     }
-    let choice = match new.choice {
+    Ok(match new.choice {
         Choice::Accept => synod_governance::Choice::Accept,
         Choice::Reject => synod_governance::Choice::Reject,
-    };
-    signer.ballot(&view, choice).map_err(ApiError::invalid_response)
+    })
 }
 
 async fn open_proposal(cx: Context<'_>, id: u64) -> Result<ProposalView, ApiError> {

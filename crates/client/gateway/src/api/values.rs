@@ -68,6 +68,20 @@ impl TransactionId {
     }
 }
 
+impl RequestId {
+    /// Bytes that follow from this ID, and do not reveal it.
+    pub fn derive(&self, purpose: &str) -> [u8; 32] {
+        synod_crypto::sha256(&[b"synod request id v1\0", self.0.to_lowercase().as_bytes(), purpose.as_bytes()]).0
+    }
+}
+
+/// The parameters of a write that has no others.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Write {
+    pub request_id: Option<RequestId>,
+}
+
 /// Gives a write the caller's ID, if there is one.
 pub(super) fn with_id(request: Request, id: Option<RequestId>) -> Request {
     Request { id: id.and_then(|id| synod_types::RequestId::from_hex(&id.0.to_lowercase())), ..request }

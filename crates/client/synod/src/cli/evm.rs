@@ -25,10 +25,10 @@ pub struct EvmImportArgs {
     /// The chain's genesis.json, in the form of geth, Besu or GoQuorum.
     #[arg(long, value_name = "FILE")]
     pub genesis: PathBuf,
-    /// Its blocks from number 0 or 1 on, as `geth export` or `besu blocks export` writes them.
+    /// Its blocks, or those that an earlier import lacks, as `geth export` or `besu blocks export` writes them.
     #[arg(long, value_name = "FILE")]
     pub chain: PathBuf,
-    /// The name of the new instance: up to 32 of a-z, 0-9 and hyphen. An interrupted import with this name resumes.
+    /// The name of the new instance: up to 32 of a-z, 0-9 and hyphen. An earlier import with this name resumes, or is topped up.
     #[arg(long, value_name = "NAME", default_value = "imported", value_parser = instance_name)]
     pub instance: String,
 }

@@ -62,7 +62,7 @@ pub struct GatewayArgs {
     /// Serve HTTPS with the certificates PATH.crt and the key PATH.key. Changes apply without a restart.
     #[arg(long, value_name = "PATH")]
     pub tls: Option<PathBuf>,
-    /// Enable parts of the JSON API that /openapi.json describes; without a list, all but signing and bitcoin. Everyone who may use the gateway
+    /// Enable parts of the JSON API that /openapi.json describes; without a list, all but signing, bitcoin and feed. Everyone who may use the gateway
     /// can use them as this identity. With signing, they can also propose and vote with its key.
     #[arg(long, value_name = "PARTS", value_delimiter = ',', num_args = 0..=1, value_parser = api_parts())]
     pub api: Option<Vec<ApiPart>>,

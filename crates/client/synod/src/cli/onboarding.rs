@@ -22,8 +22,11 @@ pub struct NetworkApplyArgs {
     #[arg(long)]
     pub name: String,
     /// The DNS name or IP address at which the others reach your node.
-    #[arg(long)]
-    pub host: String,
+    #[arg(long, required_unless_present = "no_node")]
+    pub host: Option<String>,
+    /// Apply without a node, and use those of the others.
+    #[arg(long, conflicts_with_all = ["host", "client_port", "peer_port", "listen", "release"])]
+    pub no_node: bool,
     /// The port for clients.
     #[arg(long, default_value_t = 7000, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     pub client_port: u16,

@@ -90,9 +90,11 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
         }
     }
     let api = match args.api {
-        Some(parts) if parts.is_empty() => {
-            ApiPart::ALL.iter().copied().filter(|part| !matches!(part, ApiPart::Signing | ApiPart::Bitcoin)).collect()
-        }
+        Some(parts) if parts.is_empty() => ApiPart::ALL
+            .iter()
+            .copied()
+            .filter(|part| !matches!(part, ApiPart::Signing | ApiPart::Bitcoin | ApiPart::Feed))
+            .collect(),
         parts => parts.unwrap_or_default(),
     };
     let gateway = gateway.with_api(&api).requiring(requirement).with_users(users).with_tls(certificate);

@@ -11,6 +11,7 @@ pub mod decrypt;
 pub mod doctor;
 pub mod event_receipt;
 pub mod evm;
+pub mod feed;
 mod founding_proof;
 pub mod gateway;
 pub mod governance;

@@ -2,10 +2,16 @@
 
 use std::path::Path;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use rustls::crypto::aws_lc_rs::sign::any_supported_type;
+use synod_client::governance::Governance;
 use synod_crypto::random_bytes;
-use synod_governance::bounded::{Blob, Name};
-use synod_governance::entries::{Credential, host_and_port};
-use synod_governance::limits::CREDENTIAL_BYTES_MAX;
+use synod_files::PrivateKey;
+use synod_governance::bounded::{Blob, List, Name};
+use synod_governance::document::Document;
+use synod_governance::entries::{CertificateDer, Credential, Purpose, Secret, host_and_port};
+use synod_governance::protocol::LIFETIMES;
 use synod_threshold::{CredentialUse, is_header_value};
 use zeroize::Zeroizing;
 
@@ -13,40 +19,104 @@ use crate::cli::{SourceCommand, SourceCredentialArgs};
 use crate::failure::{Failure, Hint};
 use crate::output;
 
-/// Encrypts a credential to the service's key in force.
+/// Encrypts a secret to the service's key in force.
 ///
 /// # Errors
 /// If an argument or the file is not valid, or no node responds.
 pub async fn source(SourceCommand::Credential(args): SourceCommand, json: bool) -> Result<(), Failure> {
-    let SourceCredentialArgs { network, origin, header, file } = args;
-    if host_and_port(&origin).is_none() {
+    let origin = &args.origin;
+    if host_and_port(origin).is_none() {
         let hint = "write https://host or https://host:port, in lower case and without a path";
         return Err(Failure::new(format!("{origin:?} is not an origin"), hint));
     }
-    let lower = header.to_ascii_lowercase();
-    let name = Name::new(&lower).ok().filter(|_| Credential::may_use(&lower)).ok_or_else(|| {
-        Failure::new(
-            format!("{header:?} cannot carry a credential"),
-            "name a header such as authorization or x-api-key",
-        )
-    })?;
-    let hint = "the file has only the value of the header, on one line";
-    let path = if file == Path::new("-") { Path::new("/dev/stdin") } else { &file };
-    let text = Zeroizing::new(synod_files::text(path, KEY_FILE_BYTES_MAX).hint(hint)?);
-    let value = text.trim().as_bytes();
-    if !is_header_value(value) {
-        let flaw = if value.is_empty() { "is empty" } else { "is not one line of printable ASCII" };
-        return Err(Failure::new(format!("{} {flaw}", file.display()), hint));
-    }
-    let service = network.client()?.service().await?.certificates;
+    let path = if args.file == Path::new("-") { Path::new("/dev/stdin") } else { &args.file };
+    let (purpose, value) = match &args.certificate {
+        Some(certificate) => client_identity(certificate, path)?,
+        None => (purpose(&args)?, one_line(path)?),
+    };
+    let client = args.network.client()?;
+    let service = client.service().await?.certificates;
     let key = &service.history.in_force().key;
-    let encrypted = CredentialUse { origin: &origin, header: &lower }.encrypt(key, value, &random_bytes());
-    let encrypted = Blob::new(encrypted).expect("the file's limit leaves room for padding and encryption");
-    // The file to which this is appended may lack its last line break.
-    let digits = encrypted.to_hex();
-    let line = format!("\ncredential = {{ header = \"{lower}\", encrypted = \"{digits}\" }} # for {origin}\n");
-    output::json_or_text(json, &Credential { header: name, encrypted }, || line)
+    let encrypted =
+        CredentialUse { origin, header: &purpose.binding() }.encrypt(key, value.as_bytes(), &random_bytes());
+    let encrypted = Blob::new(encrypted).hint("use a smaller key")?;
+    let view = Governance::new(&client).constitution().await?.view;
+    let document = Document::parse(&view.toml)
+        .map_err(|_| Failure::new("the constitution cannot be read", "use the release that the nodes run"))?;
+    let has_lists = document.constitution().protocol_number() >= LIFETIMES;
+
+    // Each line begins with a line break, because the file to which it is appended may lack its last one.
+    match purpose {
+        Purpose::Header(header) if json || !has_lists => {
+            let fields = format!("header = {:?}, encrypted = {:?}", header.as_str(), encrypted.to_hex());
+            let line = format!("\ncredential = {{ {fields} }} # for {origin}\n");
+            output::json_or_text(json, &Credential { header, encrypted }, || line)
+        }
+        _ if !has_lists => Err(Failure::new(
+            format!("this kind of credential needs protocol {LIFETIMES}"),
+            "members raise the protocol with the action set_protocol",
+        )),
+        purpose => {
+            let secret = Secret { origin: name("--origin", origin)?, purpose, encrypted };
+            let fields = toml::Value::try_from(&secret).expect("a secret has a TOML form");
+            output::json_or_text(json, &secret, || format!("\ncredential.{:?} = {fields}\n", secret.purpose.label()))
+        }
+    }
 }
 
-/// The largest file with a credential, in bytes.
-const KEY_FILE_BYTES_MAX: usize = CREDENTIAL_BYTES_MAX - (1 << 10);
+fn purpose(args: &SourceCredentialArgs) -> Result<Purpose, Failure> {
+    let optional = |option, text: &Option<String>| text.as_deref().map(|text| name(option, text)).transpose();
+    let (text, purpose, hint) = if let Some(parameter) = &args.query {
+        (parameter, Purpose::Query(name("--query", parameter)?), "name a parameter such as apikey, without ? or =")
+    } else if let (Some(url), Some(client_id)) = (&args.token_url, &args.client_id) {
+        let purpose = Purpose::Oauth {
+            token_url: name("--token-url", url)?,
+            client_id: name("--client-id", client_id)?,
+            scope: optional("--scope", &args.scope)?,
+            audience: optional("--audience", &args.audience)?,
+        };
+        (url, purpose, "write the token URL as https://host/path, with the host in lower case")
+    } else {
+        let header = name("--header", &args.header.to_ascii_lowercase())?;
+        (&args.header, Purpose::Header(header), "name a header such as authorization or x-api-key")
+    };
+    if !purpose.is_valid() {
+        return Err(Failure::new(format!("{text:?} cannot carry a credential"), hint));
+    }
+    Ok(purpose)
+}
+
+fn name(option: &str, text: &str) -> Result<Name, Failure> {
+    Name::new(text)
+        .map_err(|flaw| Failure::new(format!("{option} is not valid: {flaw}"), "use 1 to 256 printable characters"))
+}
+
+fn one_line(path: &Path) -> Result<Zeroizing<String>, Failure> {
+    let hint = "the file has only the secret, on one line";
+    let text = Zeroizing::new(synod_files::text(path, KEY_FILE_BYTES_MAX).hint(hint)?);
+    let value = text.trim();
+    if !is_header_value(value.as_bytes()) {
+        let flaw = if value.is_empty() { "is empty" } else { "is not one line of printable ASCII" };
+        return Err(Failure::new(format!("{} {flaw}", path.display()), hint));
+    }
+    Ok(value.to_owned().into())
+}
+
+/// The chain in the file `certificate`, and its private key in base64.
+fn client_identity(certificate: &Path, key: &Path) -> Result<(Purpose, Zeroizing<String>), Failure> {
+    let hint = "pass the client certificate, with up to three issuers, to --certificate, and then the file with its private key";
+    let chain = synod_files::chain(certificate).hint(hint)?;
+    let flawed = |flaw: &str| Failure::new(format!("the key in {} {flaw}", key.display()), hint);
+    let PrivateKey::Memory(der) = synod_files::private_key(key).hint(hint)? else {
+        return Err(flawed("is in an HSM, which nodes cannot reach"));
+    };
+    let signer = any_supported_type(&der).map_err(|_| flawed("is not of a type that TLS supports"))?;
+    if signer.public_key().as_deref() != chain.first().map(|leaf| leaf.spki_der()) {
+        return Err(flawed("does not belong to the certificate"));
+    }
+    let chain = List::new(chain.iter().map(CertificateDer::of).collect()).hint(hint)?;
+    Ok((Purpose::Certificate(chain), BASE64.encode(der.secret_der()).into()))
+}
+
+/// The largest file with a secret on one line, in bytes: a long JSON Web Token fits.
+const KEY_FILE_BYTES_MAX: usize = 3 << 10;

@@ -1,37 +1,41 @@
 //! Fetches the [questions](synod_worker::sources) in the committed state, and submits reports on them.
 //!
 //! ```text
-//! New ─▶ Waiting ─▶ HasTurn ─▶ Confirming ─▶ Fetching ─▶ Reporting
-//!        for the               that it is                until the state
-//!        source's rate         still open                no longer has it
+//! New ─▶ Paused ─▶ Waiting ─▶ HasTurn ─▶ Confirming ─▶ Fetching ─▶ Reporting
+//!          ▲       for the               that it is       │        until the state
+//!          │       source's rate         still open       │        no longer has it
+//!          └───────────── the server is busy ─────────────┘
 //! ```
 //!
 //! **A node fetches nothing from an old disk.** A host could start its node from an old copy of the ledger, and so have it
 //! repeat old requests under old approvals. Before each request, the node therefore catches up with the network, and checks
 //! that the question is still open and still allowed.
 
+mod copies;
+mod query;
+mod selection;
 mod turns;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_crypto::sha256;
 use synod_governance::entries::{HttpMethod, SourceEntry};
-use synod_governance::{Read, Tables};
-use synod_kv::State;
-use synod_types::codec::field::List;
-use synod_types::{AdapterId, Decode, DecodeError, Encode, Time, encode_fields};
-use synod_worker::sources::{Asked, Failure, Fetched, Observation, QUESTIONS_LISTED_MAX};
-use synod_worker::{Method, Reader};
+use synod_governance::{Mode, Read, Tables};
+use synod_types::{AdapterId, Decode, Time};
+use synod_worker::Method;
+use synod_worker::sources::{Asked, Failure, Fetched};
 
+pub use self::query::SourcesQuery;
+use self::query::{KIT_NAME, Listed, Questions, answer};
+pub use self::selection::Selection;
 use self::turns::Turns;
-use crate::companion::{Action, AnswerRefused, Companion, Event, Facts, Fetch, OwnCall, Query, Ticket};
+use crate::companion::{Action, AnswerRefused, Attempt, Companion, Event, Facts, Fetch, OwnCall, Ticket};
 use crate::kit::{CompanionKit, Identity};
 use crate::reports::report_call;
 use crate::rounds::Rounds;
 
-pub(crate) const KIT: CompanionKit = CompanionKit { name: "sources", start, answer };
+pub(crate) const KIT: CompanionKit = CompanionKit { name: KIT_NAME, start, answer };
 
 struct Fetcher {
     identity: Identity,
@@ -40,6 +44,8 @@ struct Fetcher {
     open: BTreeMap<Ticket, Open>,
     next_ticket: Ticket,
     turns: Turns,
+    /// Whether the open questions are fetched for reports of selected values.
+    selects_values: bool,
     actions: VecDeque<Action>,
 }
 
@@ -47,12 +53,21 @@ struct Fetcher {
 struct Open {
     adapter: AdapterId,
     asked: Asked,
+    asked_at: Option<Time>,
     stage: Stage,
+    /// How often this node has sent the request.
+    attempts: u32,
+    /// No pause between two attempts ends later. The first attempt sets it.
+    repeats_until: Time,
 }
 
 enum Stage {
     /// The node has not looked at it yet, or members have removed its actor.
     New,
+    /// It lets other [copies] of the request go first.
+    Paused {
+        until: Time,
+    },
     Waiting,
     HasTurn,
     /// The running round began to catch up after the question got its turn.
@@ -64,6 +79,7 @@ enum Stage {
 /// A report may be lost, and a repeated one ends the wait for an agreement. So it is repeated while the question is open.
 struct Reporting {
     fetched: Fetched,
+    failure: Option<Failure>,
     /// `None` while a report is on its way.
     next_at: Option<Time>,
     /// The wait after the next report.
@@ -77,6 +93,7 @@ fn start(identity: &Identity) -> Vec<Box<dyn Companion>> {
         open: BTreeMap::new(),
         next_ticket: Ticket::default(),
         turns: Turns::default(),
+        selects_values: false,
         actions: VecDeque::new(),
     })]
 }
@@ -85,8 +102,11 @@ impl Companion for Fetcher {
     fn handle(&mut self, now: Time, facts: &Facts<'_>, event: Event) -> Result<(), AnswerRefused> {
         // A node that cannot read its tables fetches nothing.
         let is_fetcher = self.is_fetcher(facts).unwrap_or(false);
-        if !is_fetcher {
+        let selects_values = facts.tables.mode().is_ok_and(Mode::reports_selected_values);
+        // A body cannot be reported as a value. The commit that has raised the protocol begins a round, which starts over.
+        if !is_fetcher || selects_values != self.selects_values {
             self.close_all();
+            self.selects_values = selects_values;
         }
         match event {
             Event::Changed => self.rounds.want(now),
@@ -102,11 +122,14 @@ impl Companion for Fetcher {
                     self.on_answer(now, facts, answer)?;
                 }
             }
-            Event::Fetched(ticket, observation) => self.begin_reporting(now, facts, ticket, observation),
+            Event::Fetched(ticket, attempt) => self.on_fetched(now, facts, ticket, attempt),
             Event::Submitted(ticket) => self.on_submitted(now, ticket),
             _ => {}
         }
         if is_fetcher {
+            for ticket in self.tickets(|stage| matches!(stage, Stage::Paused { until } if *until <= now)) {
+                self.enqueue(now, facts, ticket);
+            }
             self.begin_turns(now);
             self.send_reports(now, facts);
             self.begin_round(now);
@@ -121,11 +144,12 @@ impl Companion for Fetcher {
     }
 
     fn poll_timeout(&self) -> Option<Time> {
-        let reports = self.open.values().filter_map(|open| match &open.stage {
+        let pauses = self.open.values().filter_map(|open| match &open.stage {
             Stage::Reporting(reporting) => reporting.next_at,
+            Stage::Paused { until } => Some(*until),
             _ => None,
         });
-        reports.chain(self.turns.poll_timeout()).chain(self.rounds.poll_timeout()).min()
+        pauses.chain(self.turns.poll_timeout()).chain(self.rounds.poll_timeout()).min()
     }
 }
 
@@ -167,7 +191,7 @@ impl Fetcher {
     }
 
     fn list_questions(&mut self) {
-        self.actions.push_back(Action::Query(Query { kit: KIT.name, bytes: Bytes::new(), is_quick: false }));
+        self.actions.push_back(Action::Query(SourcesQuery::Questions.into()));
     }
 
     /// Lets the next round do what this one could not. Questions keep their turns.
@@ -194,10 +218,10 @@ impl Fetcher {
         Ok(())
     }
 
-    fn read_questions(tables: Tables<'_>, answer: &[u8]) -> Result<Vec<(AdapterId, Asked)>, AnswerRefused> {
+    fn read_questions(tables: Tables<'_>, answer: &[u8]) -> Result<Vec<Listed>, AnswerRefused> {
         let Questions(listed) = Questions::from_bytes(answer)?;
         let mut seen = BTreeSet::new();
-        for (adapter, asked) in &listed {
+        for Listed { adapter, asked, .. } in &listed {
             if tables.adapter_name(*adapter).is_none() {
                 return Err(AnswerRefused::AdapterUnknown);
             }
@@ -209,16 +233,19 @@ impl Fetcher {
     }
 
     /// Keeps the open questions that are `listed` unchanged, adds the new ones, and closes the others.
-    fn replace_open(&mut self, listed: Vec<(AdapterId, Asked)>) {
+    fn replace_open(&mut self, listed: Vec<Listed>) {
         let mut unlisted: BTreeMap<_, _> =
             self.open.iter().map(|(ticket, open)| ((open.adapter, open.asked.id), *ticket)).collect();
         let mut added = BTreeMap::new();
-        for (adapter, asked) in listed {
+        for Listed { adapter, asked, asked_at } in listed {
             let key = (adapter, asked.id);
             if unlisted.get(&key).is_some_and(|ticket| self.open[ticket].asked == asked) {
                 unlisted.remove(&key);
             } else {
-                added.insert(key, Open { adapter, asked, stage: Stage::New });
+                added.insert(
+                    key,
+                    Open { adapter, asked, asked_at, stage: Stage::New, attempts: 0, repeats_until: Time(0) },
+                );
             }
         }
         for ticket in unlisted.into_values() {
@@ -234,14 +261,19 @@ impl Fetcher {
         let actor = self.open[&ticket].asked.id.actor;
         // No call of a removed actor is ordered, so no report could close the question.
         if !matches!(facts.tables.actor(&actor), Ok(Some(_))) {
-            return;
+            return self.set_stage(ticket, Stage::New);
         }
+        let Open { asked, stage, .. } = &self.open[&ticket];
         match self.source_for(facts.tables, ticket) {
+            Ok(source) if matches!(stage, Stage::New) && facts.tables.mode().is_ok_and(Mode::voters_fetch) => {
+                let pause = copies::stagger(&source, &asked.question, facts.voters, self.identity.node);
+                self.set_stage(ticket, Stage::Paused { until: now.after(pause) });
+            }
             Ok(source) => {
                 self.turns.push(&source, actor, ticket);
                 self.set_stage(ticket, Stage::Waiting);
             }
-            Err(failure) => self.begin_reporting(now, facts, ticket, Err(failure)),
+            Err(failure) => self.begin_reporting(now, facts, ticket, Err(failure).into()),
         }
     }
 
@@ -249,17 +281,36 @@ impl Fetcher {
         // Members may have changed the source while the question waited.
         let source = match self.source_for(facts.tables, ticket) {
             Ok(source) => source,
-            Err(failure) => return self.begin_reporting(now, facts, ticket, Err(failure)),
+            Err(failure) => return self.begin_reporting(now, facts, ticket, Err(failure).into()),
         };
-        let Open { adapter, asked, .. } = &self.open[&ticket];
-        let place = (self.identity.network, *adapter).to_bytes();
-        // A recovery uses the seqnos of lost questions again. A question from before it keeps its key, because the source may have it.
-        let recovered_at = facts.tables.recovered_before(asked.id.seqno).expect("governance has written these tables");
-        let recovery = recovered_at.map(|time| time.to_bytes()).unwrap_or_default();
-        let idempotency_key = sha256(&[b"synod idempotency key v1\0", &place, &asked.to_bytes(), &recovery]);
-        let fetch = Fetch { source, question: asked.question.clone(), idempotency_key };
+        let open = self.open.get_mut(&ticket).expect("the caller has the ticket from this map");
+        if open.asked.question.is_write()
+            && open.asked_at.is_some_and(|time| facts.time.since(time) > copies::WRITE_AGE_MAX)
+        {
+            return self.begin_reporting(now, facts, ticket, Err(Failure::Interrupted).into());
+        }
+        if open.attempts == 0 {
+            open.repeats_until = now.after(Duration::from_millis(source.timeout_ms.into()));
+        }
+        open.attempts += 1;
+        open.stage = Stage::Fetching;
+        let idempotency_key = copies::idempotency_key(facts.tables, (self.identity.network, open.adapter), &open.asked)
+            .expect("governance has written these tables");
+        let question = open.asked.question.clone();
+        let fetch = Fetch { source, question, idempotency_key, selects_value: self.selects_values };
         self.actions.push_back(Action::Fetch(ticket, Box::new(fetch)));
-        self.set_stage(ticket, Stage::Fetching);
+    }
+
+    fn on_fetched(&mut self, now: Time, facts: &Facts<'_>, ticket: Ticket, attempt: Attempt) {
+        // The question may have closed during its fetch.
+        let Some(open) = self.open.get_mut(&ticket) else { return };
+        match copies::pause(&attempt, open.attempts, facts.entropy[0]) {
+            Some(pause) if pause <= open.repeats_until.since(now) => {
+                self.turns.remove(&open.asked.question.source, ticket);
+                open.stage = Stage::Paused { until: now.after(pause) };
+            }
+            _ => self.begin_reporting(now, facts, ticket, attempt),
+        }
     }
 
     /// The source of a question, if it allows the question.
@@ -276,19 +327,25 @@ impl Fetcher {
         if !question.body.is_empty() && !matches!(method, HttpMethod::Post | HttpMethod::Put) {
             return Err(Failure::NotAllowed);
         }
+        if question.key().is_some() && !tables.mode().is_ok_and(Mode::has_keyed_writes) {
+            return Err(Failure::NotAllowed);
+        }
         let adapter = tables.adapter_name(*adapter).expect("`read_questions` has checked the adapter");
-        if !source.allows(&id.actor, &format!("{}/{}", adapter.as_str(), question.asker), method, &question.path) {
+        if !source.allows(&id.actor, &format!("{}/{}", adapter.as_str(), question.asker), method, question.target()) {
             return Err(Failure::NotAllowed);
         }
         Ok(source)
     }
 
-    fn begin_reporting(&mut self, now: Time, facts: &Facts<'_>, ticket: Ticket, observation: Observation) {
-        // The question may have closed during its fetch.
-        let Some(open) = self.open.get_mut(&ticket) else { return };
+    fn begin_reporting(&mut self, now: Time, facts: &Facts<'_>, ticket: Ticket, attempt: Attempt) {
+        let open = self.open.get_mut(&ticket).expect("the caller has the ticket from this map");
+        let is_unknown = open.asked.question.is_write() && copies::is_inconclusive(facts.tables, &open.asked, &attempt);
+        let failure = if is_unknown { Some(Failure::Interrupted) } else { attempt.failure };
+        let observation = attempt.observation;
         self.turns.remove(&open.asked.question.source, ticket);
         let fetched = Fetched { node: self.identity.node, asked: open.asked.clone(), time: facts.time, observation };
-        open.stage = Stage::Reporting(Box::new(Reporting { fetched, next_at: Some(now), pause: REPORT_INTERVAL_MIN }));
+        open.stage =
+            Stage::Reporting(Box::new(Reporting { fetched, failure, next_at: Some(now), pause: REPORT_INTERVAL_MIN }));
     }
 
     fn send_reports(&mut self, now: Time, facts: &Facts<'_>) {
@@ -299,7 +356,14 @@ impl Fetcher {
             }
             let place = (self.identity.network, open.adapter);
             // The report names the voters under the current tables, so each attempt makes a new one.
-            match report_call(facts.tables, facts.voters, place, reporting.fetched.clone(), &self.identity.key) {
+            match report_call(
+                facts.tables,
+                facts.voters,
+                place,
+                reporting.fetched.clone(),
+                reporting.failure,
+                &self.identity.key,
+            ) {
                 Some(call) => {
                     let call = OwnCall { actor: open.asked.id.actor, adapter: open.adapter, call };
                     self.actions.push_back(Action::Submit(*ticket, call));
@@ -344,14 +408,6 @@ impl Reporting {
         self.next_at = Some(now.after(self.pause));
         self.pause = REPORT_INTERVAL_MAX.min(2 * self.pause);
     }
-}
-
-struct Questions(Vec<(AdapterId, Asked)>);
-
-encode_fields! { Questions as "questions" { 0: List(QUESTIONS_LISTED_MAX) } }
-
-fn answer(reader: &Reader, state: &State, _query: &[u8]) -> Result<Vec<u8>, DecodeError> {
-    Ok(Questions(reader.questions(state)).to_bytes())
 }
 
 /// How often a node looks for new questions while commits arrive.

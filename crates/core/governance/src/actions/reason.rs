@@ -398,6 +398,14 @@ coded! {
             /// The reason.
             why: String,
         } => "`synod bitcoin debts` lists the debts and their amounts, and `synod bitcoin status` the reserve",
+        /// No question could match an entry in a source's list of askers. Only a node's check before the vote returns this.
+        #[error("no question can match the asker {asker:?}: {why}")]
+        AskerRefused {
+            /// The entry.
+            asker: String,
+            /// The reason.
+            why: String,
+        } => "write ADAPTER, evm/INSTANCE or evm/INSTANCE/ADDRESS",
     }
 }
 

@@ -1,16 +1,17 @@
 //! Approves a source, and withdraws the approval.
 
 use synod_kv::Tx;
-use synod_types::limits::{SOURCE_RESPONSE_BYTES_MAX, SOURCE_TIMEOUT_MS_MAX};
+use synod_types::limits::{SOURCE_BODY_BYTES_MAX, SOURCE_RESPONSE_BYTES_MAX, SOURCE_TIMEOUT_MS_MAX};
 
 use super::{ActionContext, ActionHandler, ActionKind};
 use crate::actions::reason::Reason;
 use crate::context::Env;
-use crate::entries::{Credential, SourceEntry, host_and_port, is_plain};
+use crate::entries::{Purpose, SourceEntry, host_and_port, is_plain};
 use crate::format::bounded::Name;
 use crate::format::macros::record;
 use crate::limits::{SOURCE_REQUESTS_PER_MINUTE_MAX, SOURCES_MAX};
 use crate::proposals::standing::Subject;
+use crate::protocol::LIFETIMES;
 use crate::tables::{Read, SOURCES, Tables};
 
 /// Lets transactions ask a source. It replaces one with the same name.
@@ -27,8 +28,13 @@ record! {
 impl ActionHandler for ApproveSource {
     fn check(&self, context: &ActionContext<'_>, reasons: &mut Vec<Reason>) -> Read<()> {
         reasons.extend(self.flaws(context.tables)?.map(|why| Reason::SourceMalformed { why }));
+        let selects_values = context.tables.mode()?.reports_selected_values();
+        if !selects_values && self.credential.as_ref().is_some_and(|credential| !credential.is_one_header()) {
+            reasons.push(Reason::KindNeedsProtocol { kind: context.kind, needed: LIFETIMES });
+        }
+        let body_bytes_max = if selects_values { SOURCE_BODY_BYTES_MAX } else { SOURCE_RESPONSE_BYTES_MAX };
         for (what, value, max) in [
-            ("response_bytes_max", self.response_bytes_max, SOURCE_RESPONSE_BYTES_MAX as u32),
+            ("response_bytes_max", self.response_bytes_max, body_bytes_max as u32),
             ("timeout_ms", self.timeout_ms, SOURCE_TIMEOUT_MS_MAX),
             ("requests_per_minute", self.requests_per_minute, SOURCE_REQUESTS_PER_MINUTE_MAX),
         ] {
@@ -52,7 +58,12 @@ impl ActionHandler for ApproveSource {
     }
 
     fn summary(&self, _kind: ActionKind) -> String {
-        let credential = if self.credential.is_some() { ", with a credential" } else { "" };
+        let mut credential = String::from(if self.credential.is_some() { ", with a credential" } else { "" });
+        for secret in self.credential.iter().flat_map(|credential| credential.secrets(&self.origin)) {
+            if let Purpose::Oauth { token_url, .. } = secret.purpose {
+                credential += &format!(" and access tokens from {:?}", token_url.as_str());
+            }
+        }
         format!("approve source {:?} at {:?}{credential}", self.name.as_str(), self.origin.as_str())
     }
 
@@ -93,12 +104,9 @@ impl SourceEntry {
                 !self.roots.is_empty() && self.roots.iter().all(|root| root.read().is_ok()),
                 "it needs the certificate of an authority in roots",
             ),
-            (
-                self.credential.as_ref().is_none_or(|credential| Credential::may_use(credential.header.as_str())),
-                "its credential must be as `synod source credential` prints it",
-            ),
         ];
-        Ok(rules.into_iter().filter(|(holds, _)| !holds).map(|(_, why)| why))
+        let of_credential = self.credential.as_ref().and_then(|credential| credential.flaw(&self.origin));
+        Ok(rules.into_iter().filter(|(holds, _)| !holds).map(|(_, why)| why).chain(of_credential))
     }
 }
 

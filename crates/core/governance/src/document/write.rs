@@ -124,7 +124,7 @@ impl Writer<'_> {
             self.key("timeout_ms", &source.timeout_ms);
             self.key("requests_per_minute", &source.requests_per_minute);
             self.key("agreement", &source.agreement);
-            self.key_if("credential", source.credential.as_ref());
+            self.key_if("credential", source.credential.as_ref().map(crate::entries::Shown).as_ref());
             self.line(&format!("roots = [{}]", source.roots.iter().map(value).collect::<Vec<_>>().join(", ")));
         }
     }
@@ -288,10 +288,16 @@ pub(crate) fn value(item: &impl Serialize) -> String {
     }
 }
 
+fn inline_key(key: &str) -> String {
+    let is_bare = !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    if is_bare { key.to_owned() } else { toml::Value::from(key).to_string() }
+}
+
 fn inline(value: &toml::Value) -> String {
     match value {
         toml::Value::Table(table) => {
-            let entries: Vec<_> = table.iter().map(|(key, value)| format!("{key} = {}", inline(value))).collect();
+            let entries: Vec<_> =
+                table.iter().map(|(key, value)| format!("{} = {}", inline_key(key), inline(value))).collect();
             format!("{{ {} }}", entries.join(", "))
         }
         toml::Value::Array(items) => format!("[{}]", items.iter().map(inline).collect::<Vec<_>>().join(", ")),

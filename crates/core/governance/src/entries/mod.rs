@@ -4,7 +4,9 @@ mod accountability;
 mod actor;
 mod bonds;
 mod code;
+mod credential;
 mod node;
+mod origin;
 mod proposal;
 mod quorums;
 mod settings;
@@ -18,7 +20,11 @@ pub use code::{
     CodeEntry, CodeVerdict, FirmwareEntry, Measurement, NodeClaims, ReleaseClaim, ReleaseRule, TcbComponent,
     TcbVersion, TeeRule,
 };
+pub(crate) use credential::Shown;
+pub use credential::{Credential, Purpose, Secret};
 pub use node::{Address, AddressRefused, NodeEntry, NodeRole, suspended_key};
+pub(crate) use origin::is_plain;
+pub use origin::{host_and_port, split_url};
 pub use proposal::{BallotRecord, Count, Decision, Outline, PolicyCount, Proposal, Source, Status};
 pub(crate) use quorums::voters;
 pub use quorums::{NodeGroup, QuorumSettings};
@@ -26,7 +32,6 @@ pub use settings::{
     AdapterEntry, AdminPart, Epochs, NetworkEntry, Pause, Proposers, Restart, Rules, ServiceEntry, Settings,
     shares_needed,
 };
-pub(crate) use source::is_plain;
-pub use source::{Agreement, Credential, HttpMethod, SourceEntry, host_and_port};
+pub use source::{Agreement, HttpMethod, SourceEntry};
 pub use standing::{AutoVote, RuleRecord};
 pub use synod_attest::{Platform, TcbStatus, Tee};

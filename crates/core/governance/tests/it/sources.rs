@@ -74,3 +74,26 @@ fn a_flawed_source_is_refused_with_its_reason() {
         assert!(refused.contains(reason), "{change}: {refused}");
     }
 }
+
+#[test]
+fn several_secrets_need_protocol_6() {
+    let org = Org::new("Alpha");
+    let line = |label, purpose| {
+        format!(
+            "credential.{label} = {{ origin = 'https://a.example', purpose = {{ {purpose} }}, encrypted = '00' }}\n"
+        )
+    };
+    let lines = line("a", "oauth = { token_url = 'https://b.example/token', client_id = 'c' }")
+        + &line("b", "query = '$$app.key'");
+    assert!(refusal(&mut network(&org, SHARED_WORK), &org, approval(&org, &lines)).contains("protocol 6"));
+    let mut world = network(&org, protocol::LIFETIMES);
+    for purpose in
+        ["query = '$$app.key'", "query = 'a=b'", "header = 'authorization'", "header = 'host'", "certificate = []"]
+    {
+        let flawed = approval(&org, &(line("c", purpose) + &lines));
+        assert!(refusal(&mut world, &org, flawed).contains("credential"), "{purpose}");
+    }
+    assert_eq!(world.decide(&[&org], vec![approval(&org, &lines)]), Status::Accepted);
+    let shown = Constitution::from_state(&world.state).unwrap().unwrap();
+    assert_eq!(Document::parse(&to_toml(&shown)).unwrap().constitution(), &shown);
+}

@@ -55,7 +55,7 @@ fn fetched(node: u64) -> Fetched {
 
 fn call(tables: &State, node: u64, signer: u8) -> Option<Bytes> {
     let voters: BTreeSet<NodeId> = (1..=4).map(NodeId).collect();
-    report_call(Tables::new(tables), &voters, PLACE, fetched(node), &key(signer))
+    report_call(Tables::new(tables), &voters, PLACE, fetched(node), None, &key(signer))
 }
 
 fn is_any_node(_: NodeId) -> bool {
@@ -154,7 +154,7 @@ fn a_panel_may_lack_only_voters_that_do_not_cosign_yet() {
     let earlier = tables(true);
     let current = with_entry(tables(true), "gov.protocol", b"", &LIFETIMES.to_le_bytes());
     let joined: BTreeSet<NodeId> = (1..=3).map(NodeId).collect();
-    let report = report_call(Tables::new(&current), &joined, PLACE, fetched(1), &key(1)).unwrap();
+    let report = report_call(Tables::new(&current), &joined, PLACE, fetched(1), None, &key(1)).unwrap();
     assert_eq!(Report::of_call(&report).unwrap().panel.nodes.len(), 3);
 
     let cosigns = |node: NodeId| joined.contains(&node);

@@ -154,6 +154,13 @@ impl Frame {
         Ok(Self { place, text: text.into() })
     }
 
+    /// The event as one JSON object.
+    pub(crate) fn json(&self) -> String {
+        let text = str::from_utf8(&self.text).expect("a frame is text");
+        let field = |name| text.lines().find_map(|line| line.strip_prefix(name)).expect("each frame has this line");
+        format!(r#"{{"id":"{}","event":"{}","data":{}}}"#, field("id: "), field("event: "), field("data: "))
+    }
+
     fn size(&self) -> usize {
         self.text.len() + FRAME_BYTES
     }

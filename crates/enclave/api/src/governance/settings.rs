@@ -9,6 +9,7 @@ use bytes::Bytes;
 use synod_attest::VendorRoots;
 use synod_companion::bonds::{self, TermsUnavailable};
 use synod_companion::custody::CustodyQuery;
+use synod_companion::sources::SourcesQuery;
 use synod_companion::{Objection, Query};
 use synod_governance::bounded::Name;
 use synod_governance::document::{Change, dry_run};
@@ -62,8 +63,12 @@ pub fn next_env(service: &Service, snapshot: &GovernanceSnapshot) -> Env {
 /// The response to a proposal whose settings an adapter rejects. Proposals that already exist are submitted, and get
 /// the response of the existing one. May take some tens of milliseconds.
 pub fn refusal(service: &Service, request: &[u8]) -> Option<Reply> {
-    let is_for_adapters =
-        |action: &Action| matches!(action, Action::SetAdapter(_) | Action::SetBond(_) | Action::SettleBitcoin(_));
+    let is_for_adapters = |action: &Action| {
+        matches!(
+            action,
+            Action::SetAdapter(_) | Action::SetBond(_) | Action::SettleBitcoin(_) | Action::ApproveSource(_)
+        )
+    };
     let body = proposed(request).filter(|body| body.actions.iter().any(is_for_adapters))?;
     match refusal_of_proposal(service, &body) {
         Ok(reply) => reply,
@@ -87,12 +92,13 @@ fn refusal_of_proposal(service: &Service, body: &ProposalBody) -> Read<Option<Re
                 | Reason::AdapterRefuses { .. }
                 | Reason::BondTermsRefused { .. }
                 | Reason::SettlementRefused { .. }
+                | Reason::AskerRefused { .. }
         )
     };
     Ok(reasons.iter().any(is_adapters).then(|| governance_refusal(&Refused::Actions { reasons })))
 }
 
-/// The adapters' reasons against the settings, the rules for bonds and the settlements in these actions.
+/// The adapters' reasons against the settings, the rules for bonds, the settlements and the askers in these actions.
 fn refused(service: &Service, tables: Tables<'_>, actions: &[Action]) -> Read<Vec<ActionReason>> {
     let worker = &service.committed.worker;
     let protocol = tables.protocol()?;
@@ -106,6 +112,9 @@ fn refused(service: &Service, tables: Tables<'_>, actions: &[Action]) -> Read<Ve
                 orders.push(order.clone());
                 ask(worker, CustodyQuery::Settlement(orders.clone()).into())
                     .map(|why| Reason::SettlementRefused { why })
+            }
+            Action::ApproveSource(source) => {
+                source.askers.iter().find_map(|asker| reason_against_asker(worker, asker.as_str(), actions))
             }
             _ => None,
         };
@@ -132,6 +141,15 @@ fn reason_against_settings(service: &Service, action: &SetAdapter, protocol: u32
         why = ask(worker, CustodyQuery::Token(Bytes::copy_from_slice(settings)).into());
     }
     why.map(|why| Reason::AdapterRefuses { name: name.clone(), why })
+}
+
+fn reason_against_asker(worker: &WorkerHandle, asker: &str, actions: &[Action]) -> Option<Reason> {
+    let (adapter, _) = asker.split_once('/')?;
+    // The same proposal may create what the asker names.
+    if actions.iter().any(|action| matches!(action, Action::SetAdapter(set) if set.name.as_str() == adapter)) {
+        return None;
+    }
+    ask(worker, SourcesQuery::Asker(asker.into()).into()).map(|why| Reason::AskerRefused { asker: asker.into(), why })
 }
 
 fn reason_against_bond_rule(worker: &WorkerHandle, rule: &BondRule, tables: Tables<'_>) -> Read<Option<Reason>> {

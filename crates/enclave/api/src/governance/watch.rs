@@ -12,6 +12,7 @@ use synod_governance::view::{AsOf, EventPlace, missed};
 use synod_governance::{Read, Tables};
 use synod_transport::Permit;
 use synod_types::{ActorId, Seqno, TxId, View};
+use synod_worker::feed::Page;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -121,6 +122,36 @@ impl Watch {
         self.service.pools.governance.run(self.actor, (), job).await?.ok()
     }
 }
+
+/// Adds the events in its range to a page of the change feed. Returns whether the log lacks a part of that range.
+///
+/// # Errors
+/// If the tables are malformed.
+pub fn add_events(service: &Service, page: &mut Page) -> Read<bool> {
+    let before = |seqno: Seqno| EventPlace::end_of(Seqno(seqno.0.saturating_sub(1)));
+    let mut at = before(*page.range().start());
+    let mut is_abridged = false;
+    while at < EventPlace::end_of(*page.range().end()) {
+        let frames = match service.committed.governance.log.after(at) {
+            After::Nothing => break,
+            After::Frames(frames) => frames,
+            After::Older(until) => {
+                is_abridged = true;
+                let frames = find(service, at, until)?;
+                at = before(until);
+                frames
+            }
+        };
+        for frame in frames {
+            page.add(frame.place.seqno, GOVERNANCE, &frame.json());
+            at = frame.place;
+        }
+    }
+    Ok(is_abridged)
+}
+
+/// The kind of these events in the change feed.
+pub const GOVERNANCE: &str = "governance";
 
 fn find(service: &Service, at: EventPlace, until: Seqno) -> Read<Vec<Frame>> {
     let snapshot = service.committed.tables.latest();

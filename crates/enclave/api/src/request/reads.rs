@@ -37,7 +37,7 @@ impl Exchange {
         committed: Option<TxId>,
         ask: impl Fn(Effort, Kept) -> F,
     ) -> Result<Response, Failed> {
-        let Connection { service, purpose, plans, reads, actor_turns, was_brief, .. } = &*self.connection;
+        let Connection { service, was_brief, .. } = &*self.connection;
         let respond = |answer: F::Output| -> Result<_, Failed> {
             let Answered { value, seqno } = answer.map_err(|failed| unanswered(failed, committed))?;
             Ok(value.map(|reply| Response { reply, txid: committed.or_else(|| Some(service.committed.txid(seqno))) }))
@@ -53,14 +53,7 @@ impl Exchange {
                 None => was_brief.store(false, Ordering::Relaxed),
             }
         }
-        // The response to writes is a part of them. It must not wait for the turns of slow reads.
-        let (own, shared) =
-            if effort == Effort::Write { (plans, &actor_turns.reports) } else { (reads, &actor_turns.reads) };
-        // The turns are held here too until the response is there. The session counts it before other requests run.
-        let turns = Arc::new((self.turn(own).await, permit(shared).await));
-        if service.admission.backlogs(*purpose).is_used_up(self.actor.id) {
-            return Err(unread(committed));
-        }
+        let turns = self.slow_turns(effort, committed).await?;
         let asked = Instant::now();
         let response =
             respond(ask(effort, Some(Arc::clone(&turns) as _)).await)?.expect("the handle has checked the answer");
@@ -69,6 +62,24 @@ impl Exchange {
             Ordering::Relaxed,
         );
         Ok(response)
+    }
+
+    /// Waits for the turns of the connection and its actor for a read that may take any time.
+    pub(super) async fn slow_turns(
+        &self,
+        effort: Effort,
+        committed: Option<TxId>,
+    ) -> Result<Arc<[OwnedSemaphorePermit; 2]>, Failed> {
+        let Connection { service, purpose, plans, reads, actor_turns, .. } = &*self.connection;
+        // The response to writes is a part of them. It must not wait for the turns of slow reads.
+        let (own, shared) =
+            if effort == Effort::Write { (plans, &actor_turns.reports) } else { (reads, &actor_turns.reads) };
+        // The caller holds the turns too until the response is there. The session counts it before other requests run.
+        let turns = Arc::new([self.turn(own).await, permit(shared).await]);
+        if service.admission.backlogs(*purpose).is_used_up(self.actor.id) {
+            return Err(unread(committed));
+        }
+        Ok(turns)
     }
 
     /// The turns of the connection and its actor for [`Effort::Brief`], if the next read is likely to be so.

@@ -54,6 +54,8 @@ pub enum Route<'a> {
     Payload(u64, PayloadRoute),
     /// `GET /node/erasures`
     Erasures,
+    /// `GET /node/changes?<query>`
+    Changes(&'a str),
     /// `/liveness` and `/readiness`
     Probe(Probe),
 }
@@ -81,6 +83,7 @@ impl Route<'_> {
                 | Self::Usage
                 | Self::Payload(..)
                 | Self::Erasures
+                | Self::Changes(_)
         )
     }
 }
@@ -117,6 +120,7 @@ pub fn route<'a>(
         "usage" => Route::Usage,
         "proofs" => Route::Proofs,
         "erasures" => Route::Erasures,
+        "changes" => Route::Changes(query),
         rest => match rest.split_once('/') {
             Some(("tx", txid)) => Route::Transaction(parse_txid(txid)?),
             Some(("seqno", seqno)) => Route::TransactionAt(Seqno(seqno.parse().map_err(|_| no_such_path())?)),
@@ -169,7 +173,7 @@ fn shared_at(query: &str) -> Option<Time> {
 
 fn no_such_path() -> Failure {
     let hint = "paths are /app/<adapter>/…, /gov/… and \
-                /node/{status,commit,metrics,service,usage,proofs,erasures,tx/<txid>,seqno/<seqno>,receipt/<txid>,attestation/<nonce>,payloads/<id>}";
+                /node/{status,commit,metrics,service,usage,proofs,erasures,changes,tx/<txid>,seqno/<seqno>,receipt/<txid>,attestation/<nonce>,payloads/<id>}";
     Failure::new(404, "NoSuchPath", "no such path", hint)
 }
 

@@ -1,40 +1,97 @@
 //! One request and its response in HTTP/1.1 (RFC 9112).
 
+use std::time::{Duration, UNIX_EPOCH};
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use synod_node::method_name;
 use synod_transport::{HttpResponse, ResponseDecoder, ResponseError, ResponseLimits};
-use synod_types::Digest;
+use synod_types::Time;
 use synod_worker::Method;
-use synod_worker::sources::{Failure, Question};
+use synod_worker::sources::Failure;
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
 use zeroize::Zeroizing;
 
-/// The request for `question`, whose path was checked. A question chooses no header.
-pub fn request(
-    origin: &str,
-    question: &Question,
-    key: Digest,
-    credential: Option<(&str, &[u8])>,
-) -> Zeroizing<Vec<u8>> {
-    let Question { method, path, body, .. } = question;
-    let host = origin.trim_start_matches("https://");
-    let mut head = format!(
-        "{} {path} HTTP/1.1\r\nhost: {host}\r\nuser-agent: synod\r\naccept: application/json, */*;q=0.1\r\n\
-         accept-encoding: identity\r\nconnection: close\r\nidempotency-key: \"{key}\"\r\n",
-        method_name(*method),
-        key = key.to_hex()
-    );
-    if matches!(method, Method::Post | Method::Put) {
-        head += &format!("content-type: application/json\r\ncontent-length: {}\r\n", body.len());
-    }
-    let credential = credential.map(|(name, value)| [name.as_bytes(), b": ", value, b"\r\n"]).unwrap_or_default();
-    Zeroizing::new([&[head.as_bytes()][..], &credential, &[b"\r\n", body]].concat().concat())
+pub type SecretBytes = Zeroizing<Vec<u8>>;
+
+/// A request whose parts were checked. A question chooses no header.
+pub struct Request<'r> {
+    method: Method,
+    pub origin: &'r str,
+    /// Path and query.
+    target: &'r str,
+    /// Further parameters of the query, with encoded values.
+    pub parameters: Vec<(String, SecretBytes)>,
+    pub headers: Vec<(String, SecretBytes)>,
+    pub content_type: &'static str,
+    pub body: SecretBytes,
 }
 
-/// Reads status and body. A body without a length needs the end of TLS, so that the host cannot cut it short.
-pub async fn response(stream: impl AsyncRead + Unpin, bytes_max: usize) -> Result<(u16, Vec<u8>), Failure> {
+impl<'r> Request<'r> {
+    pub fn new(method: Method, origin: &'r str, target: &'r str) -> Self {
+        let content_type = "application/json";
+        Self {
+            method,
+            origin,
+            target,
+            parameters: Vec::new(),
+            headers: Vec::new(),
+            content_type,
+            body: Vec::new().into(),
+        }
+    }
+
+    /// Copies each secret only once, into a buffer that is wiped.
+    pub fn to_bytes(&self) -> SecretBytes {
+        let mut head = format!(
+            " HTTP/1.1\r\nhost: {}\r\nuser-agent: synod\r\naccept: application/json, */*;q=0.1\r\n\
+             accept-encoding: identity\r\nconnection: close\r\n",
+            self.origin.trim_start_matches("https://")
+        );
+        if matches!(self.method, Method::Post | Method::Put) {
+            head += &format!("content-type: {}\r\ncontent-length: {}\r\n", self.content_type, self.body.len());
+        }
+        let mut parts = vec![method_name(self.method).as_bytes(), b" ", self.target.as_bytes()];
+        let mut separator: &[u8] = if self.target.contains('?') { b"&" } else { b"?" };
+        for (name, value) in &self.parameters {
+            parts.extend([separator, name.as_bytes(), b"=", value]);
+            separator = b"&";
+        }
+        parts.push(head.as_bytes());
+        for (name, value) in &self.headers {
+            parts.extend([name.as_bytes(), b": ", value, b"\r\n"]);
+        }
+        parts.extend([&b"\r\n"[..], &self.body]);
+        parts.concat().into()
+    }
+}
+
+/// `value` for a query or a form.
+pub fn form_encoded(value: &[u8]) -> SecretBytes {
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    Vec::from_iter(percent_encode(value, RESERVED).map(str::as_bytes)).concat().into()
+}
+
+/// The least pause before a repetition, if the server has asked for one with an error (RFC 9110, section 10.2.3).
+pub fn retry_after(response: &HttpResponse, now: Time) -> Option<Duration> {
+    if response.status < 400 {
+        return None;
+    }
+    let Some(value) = response.header("retry-after") else {
+        // Adyen and Stripe have their own headers for this.
+        let marks = ["transient-error", "stripe-should-retry"].map(|name| response.header(name));
+        return marks.contains(&Some("true")).then_some(Duration::ZERO);
+    };
+    Some(match httpdate::parse_http_date(value) {
+        Ok(date) => date.duration_since(UNIX_EPOCH + now.since(Time(0))).unwrap_or_default(),
+        Err(_) => Duration::from_secs(value.parse().unwrap_or(0)),
+    })
+}
+
+/// Reads a response. A body without a length needs the end of TLS, so that the host cannot cut it short.
+pub async fn response(stream: impl AsyncRead + Unpin, bytes_max: usize) -> Result<HttpResponse, Failure> {
     let mut input = BufReader::new(stream);
     let limits = ResponseLimits { headers_max: RESPONSE_HEADERS_MAX, body_bytes_max: bytes_max };
-    let mut decoder = ResponseDecoder::new(limits);
+    let mut decoder = ResponseDecoder::new(limits).accepting_gzip();
     while !decoder.is_complete() {
         // If the connection ends without TLS's `close_notify`, the read fails.
         let received = input.fill_buf().await.map_err(|_| Failure::Interrupted)?;
@@ -45,8 +102,7 @@ pub async fn response(stream: impl AsyncRead + Unpin, bytes_max: usize) -> Resul
         decoder = decoder.push(received).map_err(recorded_failure)?;
         input.consume(size);
     }
-    let HttpResponse { status, body } = decoder.finish().map_err(recorded_failure)?;
-    Ok((status, body))
+    decoder.finish().map_err(recorded_failure)
 }
 
 /// The ledger's format has only these two causes.
@@ -65,6 +121,27 @@ mod tests {
     use super::*;
 
     const CHUNKED: &str = "HTTP/1.1 200 OK\r\nTransfer-Encoding: Chunked\r\n\r\n";
+
+    async fn response(stream: &[u8], bytes_max: usize) -> Result<(u16, Vec<u8>), Failure> {
+        super::response(stream, bytes_max).await.map(|response| (response.status, response.body))
+    }
+
+    #[tokio::test]
+    async fn each_form_of_a_pause_is_read() {
+        for (status, header, seconds) in [
+            (429, "Retry-After: 7", Some(7)),
+            (503, "retry-after: Thu, 01 Jan 1970 00:01:00 GMT", Some(50)),
+            (503, "retry-after: Thu, 01 Jan 1970 00:00:01 GMT", Some(0)),
+            (503, "retry-after: soon", Some(0)),
+            (422, "Transient-Error: true", Some(0)),
+            (422, "transient-error: false", None),
+            (202, "retry-after: 7", None),
+        ] {
+            let text = format!("HTTP/1.1 {status} Busy\r\n{header}\r\n\r\n");
+            let response = super::response(text.as_bytes(), 4).await.unwrap();
+            assert_eq!(retry_after(&response, Time(10_000_000)), seconds.map(Duration::from_secs), "{header}");
+        }
+    }
 
     #[tokio::test]
     async fn each_framing_is_read_within_the_limit() {

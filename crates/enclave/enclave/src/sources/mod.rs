@@ -1,12 +1,28 @@
 //! Sends requests to sources. [A companion](synod_companion::sources) decides which, and when.
 
-mod fetch;
+mod echo;
 mod http;
+mod login;
+mod oauth;
+mod tls;
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use bytes::Bytes;
+use synod_companion::sources::{Selection, SourcesQuery};
+use synod_companion::{Attempt, Fetch};
+use synod_jail::WorkerHandle;
 use synod_ledger::ServiceIdentity;
-use synod_transport::{Calendar, Connections, Lock};
+use synod_transport::{Calendar, Connections, HttpResponse, Lock};
+use synod_worker::sources::{Failure, Response};
+use tokio::time::timeout;
+
+use self::echo::echoes;
+use self::http::Request;
+use self::login::Login;
+use self::oauth::{Bearer, Tokens};
+use self::tls::Client;
 
 /// What a node needs to ask sources.
 pub struct Sources {
@@ -15,4 +31,81 @@ pub struct Sources {
     pub calendar: Calendar,
     /// All identities of the service so far. A credential is encrypted to one of them.
     pub identities: Arc<Lock<Vec<Arc<ServiceIdentity>>>>,
+    /// Parses the bodies.
+    pub worker: WorkerHandle,
+    pub tokens: Tokens,
+}
+
+impl Sources {
+    /// Sends a request, and reads its response.
+    pub async fn fetch(&self, fetch: &Fetch) -> Attempt {
+        self.try_fetch(fetch).await.unwrap_or_else(|failed| failed)
+    }
+
+    async fn try_fetch(&self, fetch: &Fetch) -> Result<Attempt, Attempt> {
+        let source = &fetch.source;
+        let identities = self.identities.lock().clone();
+        let login = Login::decrypt(source, &identities)?;
+        if login.is_shadowed_by(fetch.question.target()) {
+            return Err(Failure::NotAllowed.into());
+        }
+        let client = Client { connections: &self.connections, source, login, now: self.calendar.now() };
+        let exchange = timeout(Duration::from_millis(source.timeout_ms.into()), self.exchange(&client, fetch));
+        let (bearer, certificate, response) = exchange.await.map_err(|_| Failure::TimedOut)??;
+
+        let status = response.status;
+        // Even a new token can be stale: some issuers revoke it when another voter gets one.
+        let has_stale_token = status == 401 && bearer.is_some();
+        let retry_after =
+            http::retry_after(&response, self.calendar.now()).or(has_stale_token.then_some(Duration::ZERO));
+        let has_echo = |text: &[u8]| {
+            client.login.is_echoed_in(text) || bearer.as_ref().is_some_and(|bearer| echoes(text, &bearer.header))
+        };
+        if has_echo(&response.body) {
+            return Err(Failure::CredentialEchoed.into());
+        }
+        let (body, failure) = match self.content(fetch, response).await {
+            // The body may have hidden it by compression, or by the escapes of XML.
+            Ok(value) if has_echo(&value) => return Err(Failure::CredentialEchoed.into()),
+            Ok(value) => (value, None),
+            Err(failure) => (Bytes::new(), Some(failure)),
+        };
+        Ok(Attempt { observation: Ok(Response { certificate, status, body }), failure, retry_after })
+    }
+
+    async fn exchange(
+        &self,
+        client: &Client<'_>,
+        fetch: &Fetch,
+    ) -> Result<(Option<Bearer>, Bytes, HttpResponse), Attempt> {
+        let Fetch { source, question, idempotency_key, .. } = fetch;
+        let bearer = self.tokens.bearer(client).await?;
+        let mut request = Request::new(question.method, source.origin.as_str(), question.target());
+        request.body = question.body.to_vec().into();
+        request.headers.push(("idempotency-key".into(), idempotency_key.clone().into_bytes().into()));
+        request.headers.extend(bearer.iter().map(|bearer| ("authorization".into(), bearer.header.clone())));
+        let (certificate, response) = client.send(request, source.response_bytes_max as usize).await?;
+        if let Some(bearer) = &bearer
+            && response.status == 401
+        {
+            bearer.discard().await;
+        }
+        Ok((bearer, certificate, response))
+    }
+
+    /// What the report contains of a response.
+    async fn content(&self, fetch: &Fetch, response: HttpResponse) -> Result<Bytes, Failure> {
+        let is_gzip = response.is_gzip();
+        let body = Bytes::from(response.body);
+        if response.status >= 300 {
+            return Ok(body);
+        }
+        if !fetch.selects_value {
+            return if is_gzip { Err(Failure::Interrupted) } else { Ok(body) };
+        }
+        let pointer = fetch.question.pointer.clone();
+        let selection = Selection { body, is_gzip, bytes_max: fetch.source.response_bytes_max, pointer };
+        let selected = self.worker.inquire(SourcesQuery::Select(selection).into(), |answer| Selection::read(&answer));
+        selected.await.map_err(|_| Failure::Interrupted)?
+    }
 }

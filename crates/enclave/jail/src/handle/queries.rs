@@ -12,6 +12,7 @@ use bytes::Bytes;
 use synod_companion::AnswerRefused;
 use synod_transport::Kept;
 use synod_types::{ActorId, AdapterId, Decode, Seqno};
+use synod_worker::feed::{Page, Subscriber};
 use synod_worker::{ActorFacts, Reply, SPECULATION_BYTES_MAX, SpeculationContext, Speculations};
 
 use super::WorkerHandle;
@@ -92,6 +93,11 @@ impl WorkerHandle {
         self.ask(&Query::Finish { adapter, actor, token, replies, effort }, kept, move |replied| {
             check_reply(replied, effort)
         })
+    }
+
+    /// Lets the adapters fill a page of the change feed. A reply with status 200 contains the encoded page.
+    pub async fn changes(&self, subscriber: Subscriber, page: Page, kept: Kept) -> Answer<Reply> {
+        self.ask(&Query::Changes { subscriber, page }, kept, |Replied(reply)| reply).await
     }
 
     /// Sends a query to the kit of a companion. If `read` refuses the answer, the worker is replaced.

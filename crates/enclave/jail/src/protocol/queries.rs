@@ -13,6 +13,7 @@ use synod_types::limits::BLOCK_TRANSACTIONS_MAX;
 use synod_types::{
     ActorId, AdapterId, Decode, DecodeError, Decoder, Encode, Encoder, Time, encode_fields, encode_variants,
 };
+use synod_worker::feed::{Page, Subscriber};
 use synod_worker::{ActorFacts, ContentType, Method, Reply, Request, SettingsRefused, SpeculationContext};
 
 use super::storage::REASON;
@@ -31,6 +32,8 @@ pub enum Query {
     Read { adapter: AdapterId, actor: ActorFacts, query: Bytes, effort: Effort },
     /// [`Replied`].
     Finish { adapter: AdapterId, actor: ActorFacts, token: Bytes, replies: Vec<Reply>, effort: Effort },
+    /// [`Replied`], with the filled page if the status is 200.
+    Changes { subscriber: Subscriber, page: Page },
     /// [`Objection`].
     TrySettings { name: String, settings: Bytes, protocol: u32 },
     /// [`Usage`].
@@ -208,6 +211,7 @@ encode_variants! {
         5 => Usage { reader, quota },
         6 => Health,
         7 => Speculate { adapter, context, calls: ListOf(ANY, BYTES) },
+        8 => Changes { subscriber, page },
     }
     Planned as "plan" {
         0 => Answer(reply: ForClient),

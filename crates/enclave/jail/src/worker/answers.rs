@@ -10,9 +10,10 @@ use synod_kv::{ReadBudget, State};
 use synod_lsm::Latest;
 use synod_types::limits::is_near_state_quota;
 use synod_types::{Encode, Encoder};
+use synod_worker::feed::{Page, Subscriber};
 use synod_worker::{
-    ActorFacts, ActorKind, AdapterSettings, Frontend, Plan, Reader, Reply, Request, Speculations, Then, state_used,
-    state_used_by,
+    ActorFacts, ActorKind, AdapterSettings, ContentType, Frontend, Plan, Reader, Reply, Request, Speculations, Then,
+    state_used, state_used_by,
 };
 
 use crate::protocol::queries::{
@@ -52,6 +53,7 @@ impl Sources {
                     |state: &State| self.reader.frontend_in(state, adapter).finish(state, &actor, &token, replies);
                 Replied(read(state, effort, finish)).encode(out);
             }
+            Query::Changes { subscriber, page } => Replied(Some(self.changes(state, &subscriber, page))).encode(out),
             Query::TrySettings { name, settings, protocol } => self.objection(&name, &settings, protocol).encode(out),
             Query::Usage { reader, quota } => usage(state, &reader, quota).encode(out),
             Query::Health => self.health(state).encode(out),
@@ -62,6 +64,17 @@ impl Sources {
                 ForCompanion(answer.into()).encode(out);
             }
         }
+    }
+
+    fn changes(&self, state: &State, subscriber: &Subscriber, mut page: Page) -> Reply {
+        for (adapter, name) in self.reader.adapters(state) {
+            let is_wanted = subscriber.wants_all(name) || subscriber.parts(name).next().is_some();
+            let frontend = self.reader.frontend_in(state, adapter);
+            if is_wanted && let Err(refusal) = frontend.changes(&with_whole_budget(state), subscriber, &mut page) {
+                return refusal;
+            }
+        }
+        Reply::new(200, ContentType::Binary, page.to_bytes().into())
     }
 
     fn objection(&self, name: &str, settings: &[u8], protocol: u32) -> Objection {
@@ -111,11 +124,14 @@ fn plan(frontend: &dyn Frontend, state: &State, wants: Wants, actor: &ActorFacts
 /// Runs `read` with the budget of this effort. `None` if it should be quick and is not.
 fn read(state: &State, effort: Effort, read: impl FnOnce(&State) -> Reply) -> Option<Reply> {
     if effort != Effort::Quick {
-        let budget = ReadBudget::new(READ_STEPS_MAX).with_timer(PoolTimer(Instant::now()));
-        return Some(read(&state.with_budget(Arc::new(budget))));
+        return Some(read(&with_whole_budget(state)));
     }
     let state = state.with_budget(Arc::new(ReadBudget::new(QUICK_STEPS_MAX)));
     Some(read(&state)).filter(|reply| !state.budget().is_spent() && reply.body.len() <= QUICK_REPLY_BYTES_MAX)
+}
+
+fn with_whole_budget(state: &State) -> State {
+    state.with_budget(Arc::new(ReadBudget::new(READ_STEPS_MAX).with_timer(PoolTimer(Instant::now()))))
 }
 
 /// Participants see only their own use, because they must not learn who else is an actor.

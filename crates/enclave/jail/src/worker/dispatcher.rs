@@ -109,6 +109,10 @@ impl Dispatcher {
     /// `None` for this thread.
     fn assign(&self, query: &Query) -> Option<Assignment<'_>> {
         let to = |pool, lane, actor| Assignment { pool, lane, actor, length: Length::Unknown, allowance: None };
+        let to_readers = |actor| match self.read_time.foreground(Instant::now(), actor) {
+            None => to(&self.background, Lane::Background, actor),
+            allowance => Assignment { allowance, ..to(&self.reads, Lane::Reads, actor) },
+        };
         Some(match query {
             Query::Plan { effort: Effort::Quick, .. }
             | Query::Companion { is_quick: true, .. }
@@ -121,11 +125,9 @@ impl Dispatcher {
             Query::Read { actor, effort, .. } | Query::Finish { actor, effort, .. } => match effort {
                 Effort::Quick => return None,
                 Effort::Write => to(&self.reads, Lane::Reads, actor.id),
-                Effort::Read | Effort::Brief => match self.read_time.foreground(Instant::now(), actor.id) {
-                    None => to(&self.background, Lane::Background, actor.id),
-                    allowance => Assignment { allowance, ..to(&self.reads, Lane::Reads, actor.id) },
-                },
+                Effort::Read | Effort::Brief => to_readers(actor.id),
             },
+            Query::Changes { subscriber, .. } => to_readers(subscriber.actor.id),
             Query::TrySettings { .. } => to(&self.settings, Lane::Plans, ActorId::default()),
             // The pool is fair among actors, and gives none its last thread. Each kit counts as one.
             Query::Companion { kit, .. } => to(&self.companions, Lane::Reads, ActorId(sha256(&[kit.as_bytes()]).0)),

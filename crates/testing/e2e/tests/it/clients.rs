@@ -18,12 +18,18 @@ fn typescript_package_writes_votes_and_verifies() {
 }
 
 #[test]
+fn the_feed_survives_kills_and_reports_a_recovery() {
+    check(&synod_tools::clients(), "feed");
+}
+
+#[test]
 fn schemathesis_has_only_explained_findings() {
     check(&synod_tools::sawtooth(), "schemathesis --seed 1 --max-examples 5");
 }
 
 fn check(tools: &Path, arguments: &str) {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tools/clients/run.sh");
-    let line = format!("bash {} {} {arguments} 2>&1", quoted(&script), quoted(tools));
+    let cast = quoted(&synod_tools::npm().join("node_modules/.bin"));
+    let line = format!("PATH=$PATH:{cast} bash {} {} {arguments} 2>&1", quoted(&script), quoted(tools));
     eprintln!("{}", Sandbox::start().shell(&line).succeeded().stdout);
 }

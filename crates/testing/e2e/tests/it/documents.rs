@@ -35,6 +35,7 @@ fn developers_guides_commands_work() {
     run_each_example_alone(&[
         "docs/src/develop/http.md",
         "docs/src/develop/json-api.md",
+        "docs/src/develop/feed.md",
         "docs/src/develop/payloads.md",
     ]);
 }

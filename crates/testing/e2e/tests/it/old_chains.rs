@@ -51,6 +51,30 @@ fn each_engine_keeps_its_hashes_fees_and_rewards() {
 }
 
 #[test]
+fn a_finished_import_is_topped_up() {
+    let sandbox = Sandbox::start();
+    let script = quoted(&synod_tools::npm().join("old-chain.mjs"));
+    let export =
+        |first: u64, last: u64| run(&sandbox, &format!("node {script} qbft 20 {last} {first}")).succeeded().json();
+    export(1, 4);
+    run(&sandbox, &import("old")).succeeded();
+    export(6, 8);
+    assert!(run(&sandbox, &import("old")).stderr.contains("the import needs block 5 next"));
+    assert!(run(&sandbox, &import("new")).stderr.contains("the import needs block 0 next"));
+
+    // The whole chain again, only the missing blocks, and an overlap.
+    for (first, last) in [(1, 8), (9, 12), (10, 16)] {
+        let facts = export(first, last);
+        let proposal = run(&sandbox, &import("old")).succeeded().stdout;
+        assert_eq!(cast(&sandbox, "old", "rpc eth_getBlockByNumber latest false").json()["hash"], facts["head"]);
+        fs::write(sandbox.dir.join("continue.toml"), proposal).unwrap();
+    }
+    decide(&sandbox.dir, &sandbox.dir.join("continue.toml"));
+    export(17, 20);
+    assert!(run(&sandbox, &import("old")).stderr.contains("a live instance has this name"));
+}
+
+#[test]
 fn a_killed_import_resumes_and_continues() {
     let sandbox = Sandbox::start();
     let facts = generate(&sandbox, "qbft", 16_000, 4_000);

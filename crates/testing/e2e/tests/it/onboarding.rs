@@ -233,3 +233,41 @@ fn the_recommended_constitutions_found_working_networks() {
         }
     }
 }
+
+#[test]
+fn organisations_without_a_node_found_and_join() {
+    let all = Consortium::of(&["north"]);
+    for (name, role) in [("south", ""), ("customs", "--participant"), ("other", "")] {
+        all.at(name, &format!("synod network apply --name {name} --no-node {role}")).succeeded();
+    }
+    all.refuses("south", "synod network found --name harbours", "has no node");
+    all.at("north", "synod network found --name harbours ../south/*.application.toml").succeeded();
+    let _north = all.accept("north", INVITATION);
+    all.at("south", &format!("synod network accept --yes {INVITATION}")).succeeded();
+    all.retry("south", "synod log put --key 1 --message moored");
+
+    let invited = all.at("south", "synod network invite ../customs/customs.application.toml").succeeded().stdout;
+    let accept = format!("synod network accept --yes --join ../south/{}", invited.trim());
+    all.refuses("other", &accept, "is not for the key");
+    all.at("customs", &format!("{accept} && {accept}")).succeeded();
+    assert!(all.at("customs", "synod doctor").stdout.contains("voted to admit you"));
+    all.at("south", "synod doctor").succeeded();
+    for member in ["north", "south"] {
+        all.at(member, "synod ballot submit 1 accept").succeeded();
+    }
+    assert_eq!(all.at("customs", "synod log get --key 1").succeeded().stdout, "moored\n");
+}
+
+#[test]
+fn what_mail_has_changed_is_named_with_its_line() {
+    let all = Consortium::of(&["north", "south"]);
+    let text = fs::read_to_string(all.dir("south").join("south.application.toml")).unwrap();
+    for (mailed, reasons) in [
+        (format!("```toml\n{text}```\n"), ["line 1", "code fence"]),
+        (text.replace("participant =", "participant\u{a0}="), ["line 3", "U+00A0"]),
+        (text.split("[node]").next().unwrap().into(), ["cut off", "attachment"]),
+    ] {
+        fs::write(all.dir("north").join("mailed.toml"), mailed).unwrap();
+        reasons.iter().for_each(|reason| all.refuses("north", "synod network found --name a mailed.toml", reason));
+    }
+}

@@ -20,8 +20,16 @@ contract Asker is SynodSources {
         for (uint256 tag = firstTag; tag < firstTag + count; tag++) ask(tag, source, ISources.Method.Get, path, "");
     }
 
+    /// The size of the body is the number of the order, which is also its key and its tag.
+    function pay(uint256 firstOrder, uint256 count) public {
+        for (uint256 order = firstOrder; order < firstOrder + count; order++) {
+            tags[_postWithKey("bank", "/v1/payments", new bytes(order), "", order)] = order;
+        }
+    }
+
     function _onAnswer(ISources.Answer calldata answer) internal override {
         require(tags[answer.id] != 0, "as it was told");
         emit Got(tags[answer.id], answer.outcome, answer.status, answer.number, answer.value);
+        if (answer.outcome == ISources.Outcome.Unknown) pay(tags[answer.id], 1);
     }
 }

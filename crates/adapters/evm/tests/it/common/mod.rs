@@ -12,6 +12,7 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use synod_kv::State;
 use synod_types::{ActorId, AdapterId, Seqno, Time, View};
+use synod_worker::feed::{Page, Subscriber};
 use synod_worker::{
     ActorFacts, ActorKind, Apply, BlockEnv, Call, Configure, DecidedSettings, Execute, Executed, Method, Plan, Reply,
     Request, SpeculationContext, Speculations, Then, ToWorker, Worker, WorkerSnapshot,
@@ -207,6 +208,26 @@ impl Network {
     pub fn finish(&self, token: &[u8], replies: Vec<Reply>) -> Reply {
         let (reader, snapshot) = (self.worker.reader(), self.worker.reader().latest());
         reader.frontend(EVM).unwrap().finish(&snapshot.state, &self.actor, token, replies)
+    }
+
+    /// The data of all changes in the feed, from pages of this size.
+    pub fn feed(&self, only: &[&str], count_max: u32) -> Vec<Value> {
+        let (reader, snapshot) = (self.worker.reader(), self.worker.reader().latest());
+        let subscriber =
+            Subscriber { actor: self.actor, now: self.time, only: only.iter().map(|&path| path.into()).collect() };
+        let (mut first, mut all) = (Seqno(1), Vec::new());
+        while first <= snapshot.seqno {
+            let mut page = Page::new(first..=snapshot.seqno, count_max);
+            reader
+                .frontend(EVM)
+                .unwrap()
+                .changes(&snapshot.state, &subscriber, &mut page)
+                .map_err(|refusal| refusal.body)
+                .unwrap();
+            all.extend(page.changes().map(|change| serde_json::from_str::<Value>(change).unwrap()["data"].take()));
+            first = page.range().end().next();
+        }
+        all
     }
 
     /// Processes a request completely.

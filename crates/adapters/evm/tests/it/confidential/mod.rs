@@ -1,6 +1,7 @@
 //! The confidential policy: several organisations, and a contract with rules.
 
 mod calls;
+mod feed;
 mod headers;
 mod logins;
 mod policy;

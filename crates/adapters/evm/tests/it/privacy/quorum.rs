@@ -68,6 +68,25 @@ fn parties_read_with_the_ordinary_methods() {
 }
 
 #[test]
+fn the_feed_has_private_events_for_their_parties() {
+    for (policy, revision) in [("transparent", 2), ("confidential", 2), ("confidential", 3)] {
+        let mut settings = settings(policy);
+        settings["revision"] = revision.into();
+        let mut network = Network::new(&settings);
+        let (contract, to) = (network.deploy_private_cell(1, &[2]), To::Parties(vec![1]));
+        let (group, cell) = network.deploy_cell(3, &to);
+        let of_quorum = network.send_quorum(2, &[1], contract.into(), &word(8))["logs"][0].take();
+        let of_besu = network.send_private(3, &to, cell.into(), word(9))["logs"][0].take();
+        let both = network.as_party(1).feed(&[], 1);
+        assert_eq!([&both[0]["log"], &both[1]["log"], &both[1]["privacy_group"]], [&of_quorum, &of_besu, &group]);
+        assert_eq!(network.feed(&[&format!("evm/main/{contract}")], 10), both[..1]);
+        for (party, expected) in [(2, &both[..1]), (3, &both[1..]), (4, &[])] {
+            assert_eq!(network.as_party(party).feed(&[], 10), expected);
+        }
+    }
+}
+
+#[test]
 fn public_and_private_transactions_share_a_nonce() {
     let mut network = Network::of_parties();
     network.as_party(1).result("eth_sendRawTransaction", json!([Wallet::new(1).send(0, account(2), 0, [])]));

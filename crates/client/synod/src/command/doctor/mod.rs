@@ -11,7 +11,7 @@ use synod_client::NETWORK_FILE;
 use synod_daemon::node_dir::{NO_NETWORK, NODE_CONFIG, NodeDir};
 
 use crate::cli::DoctorArgs;
-use crate::command::onboarding::NODE;
+use crate::command::onboarding::{NODE, OWN_APPLICATION};
 use crate::failure::{Failure, Hint};
 use crate::output;
 
@@ -61,6 +61,11 @@ impl Finding {
 pub async fn doctor(args: DoctorArgs, json: bool) -> Result<ExitCode, Failure> {
     let inner = args.dir.join(NODE);
     let dir = NodeDir::new(if inner.join(NODE_CONFIG).exists() { inner } else { args.dir.clone() });
+    // An organisation without a node has its application in its own directory.
+    if args.dir.join(OWN_APPLICATION).exists() && !dir.join(NODE_CONFIG).exists() {
+        let file = args.network.unwrap_or_else(|| args.dir.join(NETWORK_FILE));
+        return report(&network::running_nodes(None, Some(&file), args.identity.as_deref(), false).await, false, json);
+    }
     let config = dir.config().hint("set --dir to the directory of a node, or correct its node.toml")?;
     let is_running = super::node::is_running(&dir);
     let beside = std::path::absolute(&*dir).hint("set --dir")?.with_file_name(NETWORK_FILE);
@@ -80,8 +85,13 @@ pub async fn doctor(args: DoctorArgs, json: bool) -> Result<ExitCode, Failure> {
     findings.push(machine::disk(&config));
     findings.extend(network::ports(&config, is_running).await);
     findings.extend(network::peers(&dir, &config).await);
-    findings.extend(network::running_nodes(&dir, network_file.as_deref(), args.identity.as_deref(), is_running).await);
+    findings.extend(
+        network::running_nodes(Some(&dir), network_file.as_deref(), args.identity.as_deref(), is_running).await,
+    );
+    report(&findings, is_running, json)
+}
 
+fn report(findings: &[Finding], is_running: bool, json: bool) -> Result<ExitCode, Failure> {
     let is_ok = findings.iter().all(|finding| finding.result != Outcome::Failed);
     output::json_or_text(json, &json!({"ok": is_ok, "running": is_running, "findings": findings}), || {
         findings.iter().map(Finding::text).collect()

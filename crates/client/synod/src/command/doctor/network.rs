@@ -74,7 +74,7 @@ pub(super) async fn peers(dir: &NodeDir, config: &NodeConfig) -> Vec<Finding> {
 
 /// The identity, the clock, and the node's own status. `identity` replaces that of the network file.
 pub(super) async fn running_nodes(
-    dir: &NodeDir,
+    dir: Option<&NodeDir>,
     network_file: Option<&Path>,
     identity: Option<&Path>,
     is_running: bool,
@@ -102,8 +102,12 @@ pub(super) async fn running_nodes(
         &chain,
         "issue a new one with synod identity new --issuer; for the CA, see synod identity renew",
     )];
-    let own = own_slot(dir);
+    let own = dir.and_then(own_slot);
     findings.push(clock(&client, own).await);
+    if dir.is_none() {
+        findings.push(access(&client).await);
+        return findings;
+    }
     let Some(own) = own.filter(|_| is_running) else {
         findings.push(Finding::new(
             "node",
@@ -123,6 +127,24 @@ pub(super) async fn running_nodes(
         ),
     });
     findings
+}
+
+/// Whether a node serves this identity.
+async fn access(client: &Client) -> Finding {
+    let nodes = client.nodes();
+    let mut reason = "the network file lists no node".to_owned();
+    for (node, status) in nodes.iter().zip(join_all(nodes.iter().map(|node| client.status(node.id))).await) {
+        match status {
+            Ok(_) => return Finding::ok("access", format!("node {} serves this identity", node.id)),
+            Err(error) => reason = error.to_string(),
+        }
+    }
+    Finding::new(
+        "access",
+        Outcome::Failed,
+        reason,
+        "check that the nodes run, and that members have voted to admit you",
+    )
 }
 
 fn role(own: NodeId, status: &NodeStatus) -> Finding {

@@ -1,145 +1,92 @@
-//! What a genesis file of Besu or GoQuorum says about fees, rewards and the size of contracts under proof of authority.
+//! The rules of an old block that its header does not show.
 
 use alloy_consensus::Header;
+use alloy_consensus::constants::ETH_TO_WEI;
 use alloy_primitives::{Address, B256, U256};
 use secp256k1::ecdsa::{RecoverableSignature, RecoveryId};
 use secp256k1::{Message, SECP256K1};
-use serde::Deserialize;
-use serde::de::IgnoredAny;
-use serde_json::value::RawValue;
-use serde_json::{Value, json};
+use serde::Serialize;
 use synod_evm::CODE_SIZE_MAX;
 use synod_evm::authority::{block_hash, istanbul_seal};
-use synod_evm::geth::{AnyCase, Integer};
 
+use super::dialect::Dialect;
+use super::forks::{Fork, Forks};
+use super::object::Object;
+use super::transitions::{CODE_SIZE_DEFAULT, Transitions};
 use crate::failure::Failure;
 
-/// The rules of a chain. Under proof of work or of stake, it has no changes.
-#[derive(Debug, Default)]
+/// The rules of a chain.
 pub struct Rules {
-    engine: Option<Engine>,
-    /// Whether the client was GoQuorum.
+    pub dialect: Dialect,
+    /// `None` for a chain with Ethereum's own rules.
+    pub engine: Option<Engine>,
+    pub forks: Forks,
+    transitions: Transitions,
+    /// Whether a signature for chain 1 marks a private transaction.
     pub is_quorum: bool,
-    /// In the order in which they apply.
-    changes: Vec<Change>,
+    request_contracts: Option<[Address; 2]>,
+    has_free_blobs: bool,
 }
 
+/// How a private chain has agreed on its blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Engine {
+pub enum Engine {
     Clique,
+    /// IBFT, IBFT 2.0 or QBFT.
     Bft,
+    /// GoQuorum's engine if the file names none. It pays the rewards of proof of work.
+    Raft,
+    /// Besu's proof of work, with the limits of the genesis file.
+    Ethash,
 }
 
-/// The members of `config` that [`Rules`] need.
-#[derive(Deserialize)]
+/// The member `authority` of a block, as the adapter takes it.
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Config {
-    clique: Option<IgnoredAny>,
-    ibft: Option<IgnoredAny>,
-    istanbul: Option<IgnoredAny>,
-    ibft2: Option<AnyCase<Change>>,
-    qbft: Option<AnyCase<Change>>,
-    /// A list in GoQuorum, and a list for each engine in Besu.
-    transitions: Option<Box<RawValue>>,
-    /// Besu's, in bytes.
-    contract_size_limit: Option<Integer<u64>>,
-    is_quorum: Option<bool>,
-    /// GoQuorum's, in KiB.
-    max_code_size: Option<Integer<u64>>,
-    max_code_size_change_block: Option<Integer<u64>>,
-    max_code_size_config: Option<Vec<AnyCase<Change>>>,
+pub struct Authority {
+    pub beneficiary: Address,
+    pub reward: U256,
+    pub code_size_max: u64,
+    pub is_quorum: bool,
+    #[serde(skip_serializing_if = "Deviations::is_empty")]
+    pub deviations: Deviations,
 }
 
-#[derive(Deserialize)]
-struct ByEngine {
-    ibft2: Option<Vec<AnyCase<Change>>>,
-    qbft: Option<Vec<AnyCase<Change>>>,
-}
-
-/// The section of an engine, or a transition.
-#[derive(Debug, Default, Deserialize)]
+/// The rules that nodes follow from revision 3 on.
+#[derive(Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Change {
-    #[serde(alias = "startBlock")]
-    block: Option<Integer<u64>>,
-    block_reward: Option<Integer<U256>>,
-    /// Besu takes an empty text for the proposer.
-    mining_beneficiary: Option<String>,
-    /// GoQuorum's: `fixed`, or `validator` for the proposer.
-    beneficiary_mode: Option<String>,
-    /// GoQuorum's, in KiB.
-    #[serde(alias = "size")]
-    contract_size_limit: Option<Integer<u64>>,
-    #[serde(skip)]
-    code_bytes: Option<u64>,
-}
-
-/// After Shanghai, `block` in a transition of Besu is a time. No chain has this many blocks.
-const TIME_MIN: u64 = 1_000_000_000;
-
-/// The limit of EIP-170.
-pub const CODE_SIZE_DEFAULT: u64 = 24_576;
-
-impl TryFrom<Config> for Rules {
-    type Error = String;
-
-    fn try_from(config: Config) -> Result<Self, String> {
-        let is_bft =
-            config.ibft.is_some() || config.istanbul.is_some() || config.ibft2.is_some() || config.qbft.is_some();
-        let engine = if is_bft { Some(Engine::Bft) } else { config.clique.map(|_| Engine::Clique) };
-        let mut changes = vec![
-            Change { code_bytes: config.contract_size_limit.map(|Integer(bytes)| bytes), ..Change::default() },
-            Change {
-                block: config.max_code_size_change_block,
-                contract_size_limit: config.max_code_size,
-                ..Change::default()
-            },
-        ];
-        let transitions = config.transitions.as_deref().map_or(Ok(Vec::new()), transitions);
-        let transitions = transitions.map_err(|error| format!("transitions: {error}"))?;
-        let listed = config.max_code_size_config.into_iter().flatten().chain(config.ibft2).chain(config.qbft);
-        changes.extend(listed.chain(transitions).map(|AnyCase(change)| change));
-        changes.sort_by_key(Change::start);
-        changes.iter().try_for_each(|change| change.beneficiary().map(drop))?;
-        Ok(Self { engine, is_quorum: config.is_quorum.unwrap_or_default(), changes })
-    }
-}
-
-fn transitions(text: &RawValue) -> serde_json::Result<Vec<AnyCase<Change>>> {
-    if text.get().starts_with('[') {
-        return serde_json::from_str(text.get());
-    }
-    let AnyCase(ByEngine { ibft2, qbft }) = serde_json::from_str(text.get())?;
-    Ok(ibft2.into_iter().chain(qbft).flatten().collect())
-}
-
-impl Change {
-    fn start(&self) -> u64 {
-        self.block.map_or(0, |Integer(block)| block)
-    }
-
-    /// `Some(None)` if the proposer becomes the beneficiary.
-    fn beneficiary(&self) -> Result<Option<Option<Address>>, String> {
-        match (self.beneficiary_mode.as_deref(), self.mining_beneficiary.as_deref().map(str::trim)) {
-            (Some("validator" | "validators"), _) | (_, Some("")) => Ok(Some(None)),
-            (_, Some(text)) => text
-                .parse()
-                .map(|address| Some(Some(address)))
-                .map_err(|_| format!("miningbeneficiary {text:?} is not an address")),
-            (_, None) => Ok(None),
-        }
-    }
+pub struct Deviations {
+    pub coinbase: Option<Address>,
+    pub transaction_gas_max: Option<u64>,
+    pub init_code_size_max: Option<u64>,
+    pub request_contracts: Option<[Address; 2]>,
+    pub has_free_blobs: bool,
 }
 
 impl Rules {
-    /// Whether the chain has begun with proof of authority.
-    pub const fn has_authority(&self) -> bool {
-        self.engine.is_some()
+    /// Reads `config` as `dialect` does.
+    pub fn read(config: &Object<'_>, dialect: Dialect) -> Result<Self, String> {
+        let forks = Forks::read(config, dialect)?;
+        let is_besu = dialect == Dialect::Besu;
+        let is_set = |key| config.text(key) == Some("true");
+        Ok(Self {
+            dialect,
+            engine: engine(config, dialect)?,
+            transitions: Transitions::read(config, dialect, &forks)?,
+            forks,
+            is_quorum: config.get("isQuorum")?.unwrap_or(dialect == Dialect::GoQuorum),
+            request_contracts: if is_besu { request_contracts(config)? } else { None },
+            has_free_blobs: is_besu && (is_set("zeroBaseFee") || is_set("fixedBaseFee")),
+        })
     }
 
-    /// Whether this block is one of authority. A chain of Clique may have moved to proof of stake.
+    /// Whether this block follows the engine. A chain of Clique or Ethash may have moved to proof of stake.
     pub fn is_of_authority(&self, header: &Header) -> bool {
-        self.engine.is_some_and(|engine| engine == Engine::Bft || header.number == 0 || !header.difficulty.is_zero())
+        match self.engine {
+            None => false,
+            Some(Engine::Bft | Engine::Raft) => true,
+            Some(Engine::Clique | Engine::Ethash) => header.number == 0 || !header.difficulty.is_zero(),
+        }
     }
 
     /// The hash of a block.
@@ -149,34 +96,74 @@ impl Rules {
 
     /// The largest contract in this block, in bytes, as far as nodes allow it.
     pub fn code_size_max(&self, header: &Header) -> u64 {
-        let kib = |change: &Change| change.contract_size_limit.map(|Integer(kib)| kib.saturating_mul(1 << 10));
-        let sizes = self.in_force(header).filter_map(|change| change.code_bytes.or(kib(change)));
-        sizes.filter(|size| *size > 0).last().unwrap_or(CODE_SIZE_DEFAULT).min(CODE_SIZE_MAX)
+        self.transitions.at(header).code_size_max.min(CODE_SIZE_MAX)
     }
 
-    /// The member `authority` of a block, as the adapter takes it.
-    pub fn authority(&self, header: &Header) -> Result<Value, Failure> {
+    /// The rules of a block, unless they are Ethereum's own.
+    pub fn authority(&self, header: &Header) -> Result<Option<Authority>, Failure> {
         if !self.is_of_authority(header) {
-            return Ok(Value::Null);
+            return Ok(None);
         }
-        let fixed = self.in_force(header).filter_map(|change| change.beneficiary().ok()?).last().flatten();
-        let beneficiary = fixed.or_else(|| self.proposer(header)).ok_or_else(|| {
+        let beneficiary = self.fixed_beneficiary(header).or_else(|| self.proposer(header)).ok_or_else(|| {
             let message = format!("block {} has no valid seal of its proposer", header.number);
             Failure::new(message, "check that both files belong to one chain")
         })?;
-        let reward =
-            self.in_force(header).filter_map(|change| change.block_reward).last().map_or(U256::ZERO, |it| it.0);
-        // A chain that has moved to QBFT paid no reward before.
-        let reward = if istanbul_seal(header).is_some() { U256::ZERO } else { reward };
-        let code_size_max = self.code_size_max(header);
-        Ok(
-            json!({"beneficiary": beneficiary, "reward": reward, "codeSizeMax": code_size_max, "isQuorum": self.is_quorum}),
-        )
+        Ok(Some(Authority {
+            beneficiary,
+            reward: self.reward(header),
+            code_size_max: self.code_size_max(header),
+            is_quorum: self.is_quorum,
+            deviations: self.deviations(header),
+        }))
     }
 
-    fn in_force(&self, &Header { number, timestamp, .. }: &Header) -> impl Iterator<Item = &Change> {
-        let has_begun = move |start| start <= if start < TIME_MIN { number } else { timestamp };
-        self.changes.iter().filter(move |change| has_begun(change.start()))
+    /// The rules of a block that need revision 3.
+    pub fn deviations(&self, header: &Header) -> Deviations {
+        let mut deviations = Deviations::default();
+        if header.number == 0 || !self.is_of_authority(header) {
+            return deviations;
+        }
+        let fork = self.forks.at(header);
+        let terms = self.transitions.at(header);
+        if self.dialect == Dialect::GoQuorum && self.fixed_beneficiary(header).is_some() {
+            deviations.coinbase = self.proposer(header);
+        }
+        // Besu keeps the limit of EIP-3860 when contracts may be larger.
+        if fork >= Fork::Shanghai && terms.code_size_max != CODE_SIZE_DEFAULT {
+            deviations.init_code_size_max = Some(2 * CODE_SIZE_DEFAULT);
+        }
+        if fork >= Fork::Cancun {
+            deviations.request_contracts = self.request_contracts;
+            deviations.has_free_blobs = self.has_free_blobs;
+        }
+        // Before Osaka, this limit only keeps transactions out of blocks.
+        if fork >= Fork::Osaka {
+            deviations.transaction_gas_max = terms.transaction_gas_max.map(|gas| if gas == 0 { u64::MAX } else { gas });
+        }
+        deviations
+    }
+
+    /// Raft always rewards the header's `miner`.
+    fn fixed_beneficiary(&self, header: &Header) -> Option<Address> {
+        self.transitions.at(header).beneficiary.filter(|_| self.engine != Some(Engine::Raft))
+    }
+
+    fn reward(&self, header: &Header) -> U256 {
+        match self.engine {
+            Some(Engine::Raft | Engine::Ethash) => {
+                // EIP-649 and EIP-1234.
+                let ether = match self.forks.at(header) {
+                    fork if fork >= Fork::Merge => 0,
+                    fork if fork >= Fork::Petersburg => 2,
+                    Fork::Byzantium => 3,
+                    _ => 5,
+                };
+                U256::from(ether * ETH_TO_WEI)
+            }
+            // A chain that has moved from the first IBFT to QBFT paid no reward before.
+            Some(Engine::Bft) if istanbul_seal(header).is_none() => self.transitions.at(header).reward,
+            _ => U256::ZERO,
+        }
     }
 
     /// Clique (EIP-225) and the first IBFT use `miner` for votes, so only the seal shows the proposer.
@@ -187,9 +174,56 @@ impl Rules {
                 let (rest, seal) = header.extra_data.split_last_chunk::<65>()?;
                 signer(Header { extra_data: rest.to_vec().into(), ..header.clone() }.hash_slow(), seal)
             }
-            _ => istanbul_seal(header).map_or(Some(header.beneficiary), |(hash, seal)| signer(hash, seal)),
+            Some(Engine::Bft) => {
+                istanbul_seal(header).map_or(Some(header.beneficiary), |(hash, seal)| signer(hash, seal))
+            }
+            _ => Some(header.beneficiary),
         }
     }
+}
+
+impl Deviations {
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// The keys of the genesis file that have caused them.
+    pub fn keys(&self) -> impl Iterator<Item = &'static str> {
+        let causes = [
+            (self.coinbase.is_some(), "miningBeneficiary"),
+            (self.transaction_gas_max.is_some(), "pertxgaslimit"),
+            (self.init_code_size_max.is_some(), "contractSizeLimit"),
+            (self.request_contracts.is_some(), "withdrawalRequestContractAddress"),
+            (self.has_free_blobs, "zeroBaseFee or fixedBaseFee"),
+        ];
+        causes.into_iter().filter(|(applies, _)| *applies).map(|(_, key)| key)
+    }
+}
+
+/// If a file names several engines, each client has its own order of preference.
+fn engine(config: &Object<'_>, dialect: Dialect) -> Result<Option<Engine>, String> {
+    let has_any = |keys: [&str; 3]| keys.iter().any(|key| config.has(key));
+    Ok(match dialect {
+        Dialect::Besu if config.has("ethash") || config.has("fixedDifficulty") => Some(Engine::Ethash),
+        Dialect::Besu if has_any(["ibft", "ibft2", "qbft"]) => Some(Engine::Bft),
+        _ if config.has("clique") => Some(Engine::Clique),
+        Dialect::Geth | Dialect::Besu => None,
+        Dialect::GoQuorum => {
+            let starts_bft = |entry: &Object<'_>| entry.has("algorithm") && entry.number("block") == Ok(Some(0));
+            let is_bft = has_any(["istanbul", "ibft", "qbft"]) || config.list("transitions")?.iter().any(starts_bft);
+            Some(if is_bft { Engine::Bft } else { Engine::Raft })
+        }
+    })
+}
+
+/// Under proof of authority, Besu makes system calls only if the file names all three contracts for requests.
+fn request_contracts(config: &Object<'_>) -> Result<Option<[Address; 2]>, String> {
+    if !config.has("depositContractAddress") {
+        return Ok(None);
+    }
+    let withdrawals = Dialect::Besu.address(config, "withdrawalRequestContractAddress")?;
+    let consolidations = Dialect::Besu.address(config, "consolidationRequestContractAddress")?;
+    Ok(withdrawals.zip(consolidations).map(Into::into))
 }
 
 fn signer(hash: B256, seal: &[u8]) -> Option<Address> {
@@ -197,44 +231,4 @@ fn signer(hash: B256, seal: &[u8]) -> Option<Address> {
     let signature = RecoverableSignature::from_compact(compact, RecoveryId::try_from(i32::from(*parity)).ok()?).ok()?;
     let key = SECP256K1.recover_ecdsa(Message::from_digest(hash.0), &signature).ok()?;
     Some(Address::from_raw_public_key(&key.serialize_uncompressed()[1..]))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const FIXED: Address = Address::with_last_byte(0xaa);
-    const PROPOSER: Address = Address::with_last_byte(0xbb);
-
-    /// Beneficiary, reward and largest contract in the block `number`, whose time is a billion more.
-    fn rules_at(config: &str, number: u64) -> (Address, u64, u64) {
-        let config = config.replace("FIXED", &format!("\"{FIXED}\""));
-        let rules = Rules::try_from(serde_json::from_str::<AnyCase<Config>>(&config).unwrap().0).unwrap();
-        let header = Header { number, timestamp: TIME_MIN + number, beneficiary: PROPOSER, ..Header::default() };
-        let found = rules.authority(&header).unwrap();
-        let reward: U256 = serde_json::from_value(found["reward"].clone()).unwrap();
-        (
-            serde_json::from_value(found["beneficiary"].clone()).unwrap(),
-            reward.to(),
-            found["codeSizeMax"].as_u64().unwrap(),
-        )
-    }
-
-    #[test]
-    fn transitions_of_besu_begin_at_a_block_or_a_time() {
-        let config = r#"{"contractsizelimit": 2147483647, "qbft": {"blockreward": "0x10", "miningbeneficiary": FIXED},
-            "transitions": {"qbft": [{"block": 1000000009, "blockreward": "3"}, {"block": 5, "miningbeneficiary": ""}]}}"#;
-        let expected = [(FIXED, 16, CODE_SIZE_MAX), (PROPOSER, 16, CODE_SIZE_MAX), (PROPOSER, 3, CODE_SIZE_MAX)];
-        assert_eq!([4, 5, 9].map(|number| rules_at(config, number)), expected);
-    }
-
-    #[test]
-    fn goquorum_counts_in_kib() {
-        let config = r#"{"isQuorum": true, "qbft": {"policy": 0}, "maxCodeSizeConfig": [{"block": 2, "size": 64}],
-            "transitions": [{"block": 3, "contractsizelimit": 128, "miningBeneficiary": FIXED, "blockReward": 7},
-                {"block": 4, "beneficiaryMode": "validators"}]}"#;
-        let expected =
-            [(PROPOSER, 0, 24_576), (PROPOSER, 0, 64 << 10), (FIXED, 7, 128 << 10), (PROPOSER, 7, 128 << 10)];
-        assert_eq!([1, 2, 3, 4].map(|number| rules_at(config, number)), expected);
-    }
 }

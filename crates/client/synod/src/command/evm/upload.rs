@@ -1,14 +1,14 @@
 //! The requests of an import.
 
 use alloy_eips::eip2718::Encodable2718 as _;
-use alloy_genesis::Genesis;
 use alloy_primitives::{B256, Bytes};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use synod_client::{Client, Request, Response};
 use synod_types::limits::REQUEST_CALLS_MAX;
 
-use super::authority::Rules;
+use super::accounts::Accounts;
+use super::authority::Authority;
 use super::export::Block;
 use crate::failure::{Failure, Hint};
 use crate::output;
@@ -67,11 +67,16 @@ impl Upload {
         parsed(self.client.send(Request::put(&self.path, parameters.to_string())).await?).map(drop::<Value>)
     }
 
+    /// Lets the import take further blocks, under these forks.
+    pub async fn reopen(&self, forks: &[Value]) -> Result<(), Failure> {
+        self.post("reopen", json!({"forks": forks}).to_string()).await.map(drop)
+    }
+
     /// Sends the first state, unless an earlier run has got past that.
-    pub async fn allocate(&self, genesis: &Genesis) -> Result<(), Failure> {
-        let progress = output::progress("importing accounts", genesis.alloc.len() as u64);
+    pub async fn allocate(&self, state: &Accounts) -> Result<(), Failure> {
+        let progress = output::progress("importing accounts", state.by_address.len() as u64);
         let (mut accounts, mut size) = (Map::new(), 0);
-        for (address, account) in &genesis.alloc {
+        for (address, account) in &state.by_address {
             let slots: Vec<_> =
                 account.storage.iter().flatten().map(|(slot, word)| (slot.to_string(), json!(word))).collect();
             for slots in slots.chunks(SLOTS_AT_ONCE).chain(slots.is_empty().then_some(&[][..])) {
@@ -110,8 +115,8 @@ impl Upload {
     }
 
     /// Adds a block to the next request, and sends full ones.
-    pub async fn add(&mut self, block: &Block, rules: &Rules) -> Result<(), Failure> {
-        let (header, authority) = (header(block), rules.authority(&block.header)?);
+    pub async fn add(&mut self, block: &Block, authority: Option<&Authority>, hash: B256) -> Result<(), Failure> {
+        let header = header(block);
         let signed = signed(block);
         let (mut rest, mut first) = (&signed[..], 0);
         loop {
@@ -126,7 +131,7 @@ impl Upload {
             if self.steps + transactions.len() + 2 > REQUEST_CALLS_MAX || self.bytes >= BODY_BYTES_FULL {
                 self.flush().await?;
             }
-            let hash = rest.is_empty().then(|| rules.hash(&block.header));
+            let hash = rest.is_empty().then_some(hash);
             let part = json!({"header": header, "authority": authority, "first": first, "transactions": transactions, "hash": hash});
             let part = part.to_string();
             (self.steps, self.bytes) = (self.steps + transactions.len() + 2, self.bytes + part.len());

@@ -9,7 +9,7 @@ use synod_client::{IdentityFiles, NETWORK_FILE, NETWORK_ID_FILE, NetworkFile, No
 use synod_crypto::sha256;
 use synod_daemon::agreed::Agreed;
 use synod_daemon::file::{Access, write};
-use synod_daemon::node_dir::{NO_NETWORK, SERVICE_CERTIFICATE};
+use synod_daemon::node_dir::SERVICE_CERTIFICATE;
 use synod_describe::evidence::{OPEN_TO_OPERATORS, is_open_to_operators};
 use synod_governance::document::Document;
 use synod_governance::{Constitution, Role};
@@ -28,23 +28,30 @@ use crate::output;
 /// If the invitation is invalid or for others, or the operator declines. Nothing is written then.
 pub fn accept(args: &NetworkAcceptArgs, json: bool) -> Result<(), Failure> {
     let (home, invitation) = (Home::open(&args.home)?, Invitation::read(&args.invitation)?);
-    let own_network = home.node.config().hint("correct node.toml")?.network;
-    if ![NO_NETWORK, invitation.network].contains(&own_network) {
-        let what =
-            format!("this node belongs to the network {own_network}, and the invitation is for {}", invitation.network);
+    let own_network = home.network()?;
+    if let Some(own_network) = own_network.filter(|own| *own != invitation.network) {
+        let what = format!(
+            "this organisation belongs to the network {own_network}, and the invitation is for {}",
+            invitation.network
+        );
         return Err(Failure::new(what, "for another network, apply again in a new directory"));
     }
     let clients = home.dir.join(NETWORK_FILE);
-    let mut file = match clients.exists() && own_network == invitation.network {
+    let mut file = match clients.exists() && own_network.is_some() {
         true => synod_files::json(&clients, synod_files::SMALL_FILE_BYTES_MAX)?,
         false => join(&home, &invitation, args)?,
     };
-    home.node.add_peers(
-        invitation.nodes.iter().filter_map(|node| Some((NodeId(node.slot), node.peer_address.as_ref()?.to_string()))),
-    )?;
+    if let Some(own) = &home.node {
+        own.add_peers(
+            invitation
+                .nodes
+                .iter()
+                .filter_map(|node| Some((NodeId(node.slot), node.peer_address.as_ref()?.to_string()))),
+        )?;
+    }
     for node in &invitation.nodes {
         if file.nodes.iter().all(|known| known.id != node.slot) {
-            let dir = (node.key == home.application.key()).then(|| super::NODE.into());
+            let dir = (Some(node.key) == home.application.key()).then(|| super::NODE.into());
             file.nodes.push(NodeLine { id: node.slot, url: format!("https://{}", node.address), dir });
         }
     }
@@ -52,31 +59,40 @@ pub fn accept(args: &NetworkAcceptArgs, json: bool) -> Result<(), Failure> {
     file.nodes.sort_by_key(|node| node.dir.is_none());
     write(&clients, format!("{:#}\n", json!(file)).as_bytes(), Access::Public)?;
 
-    eprintln!("{} and node.toml list {} nodes", clients.display(), file.nodes.len());
+    let list = if home.node.is_some() { "and node.toml list" } else { "lists" };
+    eprintln!("{} {list} {} nodes", clients.display(), file.nodes.len());
     eprintln!(
         "hint: for commands and gateways: export SYNOD_NODES={}",
         std::path::absolute(&clients).unwrap_or(clients.clone()).display()
     );
     if json {
-        output::json(&json!({"network": invitation.network, "network_file": clients, "node": &*home.node}))?;
+        output::json(&json!({"network": invitation.network, "network_file": clients, "node": home.node.as_deref()}))?;
     }
-    if crate::command::node::is_running(&home.node) {
+    let Some(node) = &home.node else {
+        eprintln!(
+            "hint: once the network runs and has admitted you, check the rules: synod constitution diff accepted-constitution.toml"
+        );
+        return Ok(());
+    };
+    if crate::command::node::is_running(node) {
         eprintln!("the node runs already");
         return Ok(());
     }
     if args.no_run {
-        eprintln!("hint: start the node: synod node run --dir {}", home.node.display());
+        eprintln!("hint: start the node: synod node run --dir {}", node.display());
         return Ok(());
     }
     let program = std::env::current_exe().hint("start the node with synod node run")?;
-    let error = std::process::Command::new(program).args(["node", "run", "--dir"]).arg(&*home.node).exec();
+    let error = std::process::Command::new(program).args(["node", "run", "--dir"]).arg(&**node).exec();
     Err(Failure::new(error, "start the node with synod node run"))
 }
 
 /// Lets the operator confirm the network, and returns a network file without nodes.
 fn join(home: &Home, invitation: &Invitation, args: &NetworkAcceptArgs) -> Result<NetworkFile, Failure> {
-    let document = Document::parse(&invitation.constitution)
-        .map_err(|problems| Refused::Problems(problems).into_failure(Path::new("constitution")))?;
+    let document = Document::parse(&invitation.constitution).map_err(|problems| {
+        let place = format!("the constitution in {}", args.invitation.display());
+        Failure::new(Refused::Problems(problems).into_failure(Path::new(&place)).message(), ASK_AGAIN)
+    })?;
     let constitution = document.constitution();
     Service::from_pem(&invitation.service_certificate).hint(ASK_AGAIN)?;
     // Only a founder's node verifies the constitution, so the sender must not decide which kind this one is.
@@ -99,17 +115,21 @@ fn join(home: &Home, invitation: &Invitation, args: &NetworkAcceptArgs) -> Resul
     if !args.yes {
         confirm()?;
     }
-    if invitation.proposal.is_none() {
+    if let Some(node) = &home.node
+        && invitation.proposal.is_none()
+    {
         Agreed {
             constitution: invitation.constitution.clone(),
             service_certificate: invitation.service_certificate.clone(),
         }
-        .write(&home.node)?;
+        .write(node)?;
     }
     write(&home.dir.join(SERVICE_CERTIFICATE), invitation.service_certificate.as_bytes(), Access::Public)?;
     write(&home.dir.join("accepted-constitution.toml"), invitation.constitution.as_bytes(), Access::Public)?;
     write(&home.dir.join(NETWORK_ID_FILE), format!("{}\n", invitation.network).as_bytes(), Access::Public)?;
-    home.node.set_network(invitation.network)?;
+    if let Some(node) = &home.node {
+        node.set_network(invitation.network)?;
+    }
     let identity = IdentityFiles { certificate: format!("{DESK}.crt").into(), key: format!("{DESK}.key").into() };
     Ok(NetworkFile { service_certificate: SERVICE_CERTIFICATE.into(), identity, nodes: Vec::new(), encapsulate: false })
 }
@@ -117,8 +137,14 @@ fn join(home: &Home, invitation: &Invitation, args: &NetworkAcceptArgs) -> Resul
 /// Checks that the invitation is for this organisation, as it has applied.
 fn check(home: &Home, invitation: &Invitation, constitution: &Constitution) -> Result<(), Failure> {
     let own = &home.application;
-    let Some(invited) = invitation.nodes.iter().find(|node| node.key == own.key()) else {
-        let hint = "send your current application again: each synod network apply creates new keys";
+    let hint = "send your current application again: each synod network apply creates new keys";
+    let Some(own_node) = &own.node else {
+        if invitation.invited != Some(own.actor()) && constitution.actor_with_key(&own.actor()).is_none() {
+            return Err(Failure::new(format!("the invitation is not for the key of {:?}", own.name()), hint));
+        }
+        return Ok(());
+    };
+    let Some(invited) = invitation.nodes.iter().find(|node| Some(node.key) == own.key()) else {
         return Err(Failure::new(format!("the invitation does not list the node of {:?}", own.name()), hint));
     };
     if invitation.proposal.is_some() {
@@ -126,11 +152,11 @@ fn check(home: &Home, invitation: &Invitation, constitution: &Constitution) -> R
     }
     let listed = constitution.nodes.get(&NodeId(invited.slot));
     let is_same = listed.is_some_and(|node| {
-        (sha256(&[&node.public_key]), node.owner, node.role) == (own.key(), own.actor(), own.node.role)
-            && node.address == own.node.address
+        (sha256(&[&node.public_key]), node.owner, node.role) == (invited.key, own.actor(), own_node.role)
+            && node.address == own_node.address
     });
     // The operator's key signs the renewals of the node's key.
-    if !is_same || constitution.operator_keys.get(&NodeId(invited.slot)) != own.node.operator_key().as_ref() {
+    if !is_same || constitution.operator_keys.get(&NodeId(invited.slot)) != own_node.operator_key().as_ref() {
         return Err(Failure::new("the constitution does not list your node as you have applied with it", ASK_AGAIN));
     }
     Ok(())
@@ -157,7 +183,7 @@ fn describe(home: &Home, invitation: &Invitation, constitution: &Constitution) -
         *role == Role::Member && actor.certificate.actor_id() == Some(home.application.actor())
     };
     match invitation.proposal {
-        Some(id) => text += &format!("your node waits until the members accept proposal {id}\n"),
+        Some(id) => text += &format!("you take part once the members accept proposal {id}\n"),
         None if !home.application.participant && !constitution.actors.iter().any(is_member) => {
             text += "warning: you have applied as a member, but this constitution gives you no vote\n";
         }

@@ -13,10 +13,11 @@ use synod_daemon::admission::{Applicant, NewKey};
 use synod_daemon::file::{Access, write_new};
 use synod_daemon::node_dir::{LEDGER, NO_NETWORK, NodeDir};
 use synod_daemon::platform;
-use synod_governance::AddActor;
 use synod_governance::bounded::Name;
 use synod_governance::entries::{Address, CertificateDer};
+use synod_governance::{AddActor, AddNode};
 use synod_host::NodeConfig;
+use synod_types::ActorId;
 
 use super::files::Application;
 use super::{DESK, NODE, OWN_APPLICATION, file_for};
@@ -38,7 +39,8 @@ pub fn apply(args: &NetworkApplyArgs, json: bool) -> Result<(), Failure> {
     let draft = tempfile::Builder::new().prefix(".apply-").tempdir_in(dir).map_err(unwritable(dir))?;
     let application = create(args, draft.path())?;
     let text = application.text();
-    write_new(&draft.path().join(NODE).join(OWN_APPLICATION), text.as_bytes(), Access::Public)?;
+    let own_dir = if args.no_node { draft.path().into() } else { draft.path().join(NODE) };
+    write_new(&own_dir.join(OWN_APPLICATION), text.as_bytes(), Access::Public)?;
     write_new(&file_for(draft.path(), &args.name, "application"), text.as_bytes(), Access::Public)?;
     let names: Vec<_> =
         fs::read_dir(draft.path()).map_err(unwritable(dir))?.flatten().map(|entry| entry.file_name()).collect();
@@ -52,7 +54,11 @@ pub fn apply(args: &NetworkApplyArgs, json: bool) -> Result<(), Failure> {
     }
 
     let (file, id) = (file_for(dir, &args.name, "application"), application.actor().to_hex());
-    eprintln!("created the organisation {:?} with the ID {id}, and its node", args.name);
+    eprintln!(
+        "created the organisation {:?} with the ID {id}{}",
+        args.name,
+        if args.no_node { "" } else { ", and its node" }
+    );
     if args.ca.is_none() {
         eprintln!(
             "hint: keep {} safe, and off this machine: it stands for your organisation",
@@ -67,13 +73,6 @@ pub fn apply(args: &NetworkApplyArgs, json: bool) -> Result<(), Failure> {
 
 fn create(args: &NetworkApplyArgs, dir: &Path) -> Result<Application, Failure> {
     let name = Name::new(args.name.clone()).hint("choose another --name")?;
-    let peer_port = args.peer_port.or(args.client_port.checked_add(1)).filter(|port| *port != args.client_port);
-    let peer_port = peer_port.ok_or("the node needs two ports").hint("set another --peer-port")?;
-    let public = |port| public_address(&args.host, port);
-    let listen = args.listen.unwrap_or_else(|| listen_address(&args.host));
-    let [client_address, peer_address] =
-        [args.client_port, peer_port].map(|port| SocketAddr::new(listen, port).to_string());
-
     let authority = Authority::open(&args.ca.clone().map_or_else(|| new_authority(dir, &args.name), Ok)?)?;
     let desk = ActorKey::generate();
     let leaf = NewLeaf {
@@ -85,12 +84,33 @@ fn create(args: &NetworkApplyArgs, dir: &Path) -> Result<Application, Failure> {
     let chain = authority.issue(&leaf)?;
     write_identity(&dir.join(DESK), &desk, &chain)?;
 
+    let organisation = AddActor { name, certificate: CertificateDer::of(&chain[1]), pins: Default::default() };
+    let node = args.host.as_ref().map(|host| create_node(args, host, dir, &authority, chain[1].actor_id()));
+    let (node, peer_address) = node.transpose()?.unzip();
+    Ok(Application { participant: args.participant, peer_address, organisation, node })
+}
+
+/// Creates the node's directory. Returns the node's entry, and where other nodes reach it.
+fn create_node(
+    args: &NetworkApplyArgs,
+    host: &str,
+    dir: &Path,
+    authority: &Authority,
+    owner: ActorId,
+) -> Result<(AddNode, Address), Failure> {
+    let peer_port = args.peer_port.or(args.client_port.checked_add(1)).filter(|port| *port != args.client_port);
+    let peer_port = peer_port.ok_or("the node needs two ports").hint("set another --peer-port")?;
+    let public = |port| public_address(host, port);
+    let listen = args.listen.unwrap_or_else(|| listen_address(host));
+    let [client_address, peer_address] =
+        [args.client_port, peer_port].map(|port| SocketAddr::new(listen, port).to_string());
+
     let node = NodeDir::new(dir.join(NODE));
-    vouch::issue(&node, &authority)?;
+    vouch::issue(&node, authority)?;
     let platform = platform::of_node(&node)?;
     let applicant = Applicant {
         name: args.name.clone(),
-        owner: chain[1].actor_id().to_hex(),
+        owner: owner.to_hex(),
         address: public(args.client_port)?.to_string(),
         client_address,
         peer_address,
@@ -101,9 +121,7 @@ fn create(args: &NetworkApplyArgs, dir: &Path) -> Result<Application, Failure> {
     let key = NewKey::generate(&applicant.host_names()?, &platform)?;
     key.write(&node)?;
     node.write_config(&NodeConfig::new(NO_NETWORK, &applicant.client_address, &applicant.peer_address, LEDGER))?;
-    let organisation = AddActor { name, certificate: CertificateDer::of(&chain[1]), pins: Default::default() };
-    let node = key.entry(&applicant, None)?;
-    Ok(Application { participant: args.participant, peer_address: public(peer_port)?, organisation, node })
+    Ok((key.entry(&applicant, None)?, public(peer_port)?))
 }
 
 /// Creates a CA, and returns its path.

@@ -7,19 +7,20 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use synod_governance::entries::Address;
 use synod_governance::{AddActor, AddNode};
+use synod_types::text::{explain, line_of};
 use synod_types::{ActorId, Digest};
 
 use crate::failure::Failure;
 
-/// An organisation and its node.
+/// An organisation and its node, if it has one.
 #[derive(Serialize, Deserialize)]
 pub struct Application {
     #[serde(default)]
     pub participant: bool,
     /// Where other nodes reach this one.
-    pub peer_address: Address,
+    pub peer_address: Option<Address>,
     pub organisation: AddActor,
-    pub node: AddNode,
+    pub node: Option<AddNode>,
 }
 
 /// A network, and where its nodes are.
@@ -28,6 +29,8 @@ pub struct Invitation {
     pub network: Digest,
     /// The proposal that admits the invited organisation; `None` for founders.
     pub proposal: Option<u64>,
+    /// The organisation that this proposal admits.
+    pub invited: Option<ActorId>,
     /// In PEM.
     pub service_certificate: String,
     /// For founders the first one, otherwise the one before the proposal.
@@ -48,9 +51,15 @@ pub struct InvitedNode {
 
 impl Application {
     pub fn read(path: &Path) -> Result<Self, Failure> {
-        let hint = "use the unchanged file that synod network apply wrote";
+        let hint = "use the unchanged file that synod network apply wrote; by mail, send it as an attachment";
         let application: Self = read(path, "application", hint)?;
-        if application.organisation.certificate.actor_id() != Some(application.node.owner) {
+        let Some(actor) = application.organisation.certificate.actor_id() else {
+            return Err(Failure::new(format!("the certificate in {} is damaged", path.display()), hint));
+        };
+        if application.node.is_some() != application.peer_address.is_some() {
+            return Err(Failure::new(format!("{} lacks its peer_address, or its [node]", path.display()), hint));
+        }
+        if application.node.as_ref().is_some_and(|node| node.owner != actor) {
             return Err(Failure::new(format!("the node in {} belongs to another organisation", path.display()), hint));
         }
         Ok(application)
@@ -60,8 +69,8 @@ impl Application {
         text("An application for a Synod network. It is public: send it to the founder, or to a member.", self)
     }
 
-    pub const fn actor(&self) -> ActorId {
-        self.node.owner
+    pub fn actor(&self) -> ActorId {
+        self.organisation.certificate.actor_id().expect("`read` has checked the certificate")
     }
 
     pub fn name(&self) -> &str {
@@ -69,23 +78,24 @@ impl Application {
     }
 
     /// The digest of the node's key.
-    pub fn key(&self) -> Digest {
-        synod_crypto::sha256(&[&self.node.public_key])
+    pub fn key(&self) -> Option<Digest> {
+        self.node.as_ref().map(|node| synod_crypto::sha256(&[&node.public_key]))
     }
 
-    pub fn in_slot(&self, slot: u64) -> InvitedNode {
-        InvitedNode {
-            slot,
-            key: self.key(),
-            address: self.node.address.clone(),
-            peer_address: Some(self.peer_address.clone()),
-        }
+    /// Where clients and other nodes reach the node.
+    pub fn addresses(&self) -> BTreeSet<&str> {
+        self.node.iter().map(|node| &node.address).chain(&self.peer_address).map(Address::as_str).collect()
+    }
+
+    pub fn in_slot(&self, slot: u64) -> Option<InvitedNode> {
+        let address = self.node.as_ref()?.address.clone();
+        Some(InvitedNode { slot, key: self.key()?, address, peer_address: self.peer_address.clone() })
     }
 }
 
 impl Invitation {
     pub fn read(path: &Path) -> Result<Self, Failure> {
-        let hint = "use the unchanged file that synod network found or synod network invite wrote";
+        let hint = "use the unchanged file that synod network found or synod network invite wrote; by mail, send it as an attachment";
         let mut invitation: Self = read(path, "invitation", hint)?;
         invitation.constitution = invitation.constitution.replace("\r\n", "\n");
         let mut slots = BTreeSet::from([0]);
@@ -104,10 +114,21 @@ impl Invitation {
 
 fn read<T: DeserializeOwned>(path: &Path, kind: &str, hint: &str) -> Result<T, Failure> {
     let text = synod_files::text(path, synod_files::LARGE_FILE_BYTES_MAX)?;
-    toml::from_str(&text)
-        .map_err(|error| Failure::new(format!("{} is not an {kind}: {}", path.display(), error.message()), hint))
+    // Most fields are optional, so the rest of a file would pass for a whole one.
+    if text.contains(END_ANNOUNCED) && !text.contains(END) {
+        return Err(Failure::new(format!("{} is cut off after line {}", path.display(), text.lines().count()), hint));
+    }
+    toml::from_str(&text).map_err(|error| {
+        let line = line_of(&text, error.span().map_or(0, |span| span.start));
+        let cause = explain(error.message().trim_end(), &text, line);
+        Failure::new(format!("{} is not an {kind}: line {line}: {cause}", path.display()), hint)
+    })
 }
 
 fn text(comment: &str, value: &impl Serialize) -> String {
-    format!("# {comment}\n{}", toml::to_string(value).expect("these files have a TOML form"))
+    format!("# {comment}\n{END_ANNOUNCED}\n{}{END}\n", toml::to_string(value).expect("these files have a TOML form"))
 }
+
+/// Files of earlier releases have neither line.
+const END_ANNOUNCED: &str = "# The last line says that the file is complete.";
+const END: &str = "# Complete.";

@@ -25,7 +25,9 @@ use crate::output;
 /// # Errors
 /// If an application or the constitution is invalid, or the node already belongs to a network.
 pub fn found(args: &NetworkFoundArgs, kits: &[AdapterKit], json: bool) -> Result<(), Failure> {
-    let Home { dir, node, application } = Home::open(&args.home)?;
+    let home = Home::open(&args.home)?;
+    let node = home.node()?.clone();
+    let Home { dir, application, .. } = home;
     let config = NodeConfig::parse(&synod_files::text(&node.join(NODE_CONFIG), synod_files::SMALL_FILE_BYTES_MAX)?)
         .hint(OWN_NODE)?;
     if config.network != NO_NETWORK {
@@ -50,7 +52,7 @@ pub fn found(args: &NetworkFoundArgs, kits: &[AdapterKit], json: bool) -> Result
             .find(is_named)
             .map_or_else(|| founding::certificate(file), |it| Ok(it.organisation.certificate.clone()))
     };
-    let nodes = founders.iter().map(|founder| founder.node.clone()).collect();
+    let nodes = founders.iter().filter_map(|founder| founder.node.clone()).collect();
     let genesis = Founding::from_founders(&with_founders(rules, &founders), path, &certificate, nodes, kits);
     let genesis = genesis.map_err(|refused| refused.into_failure(path))?;
     let file = file_for(&dir, genesis.constitution.network.name.as_str(), "invitation");
@@ -59,17 +61,19 @@ pub fn found(args: &NetworkFoundArgs, kits: &[AdapterKit], json: bool) -> Result
     }
 
     let (_, Founded { network, service_certificate }) = found_in_directory(&node, &genesis, config, kits)?;
-    let nodes = (1..).zip(&founders).map(|(slot, founder)| founder.in_slot(slot)).collect();
+    let with_nodes = founders.iter().filter(|founder| founder.node.is_some());
+    let nodes = (1..).zip(with_nodes).filter_map(|(slot, founder)| founder.in_slot(slot)).collect();
     let invitation = Invitation {
         network,
         proposal: None,
+        invited: None,
         service_certificate,
         constitution: to_toml(&genesis.constitution),
         nodes,
     };
     write_new(&file, invitation.text().as_bytes(), Access::Public)?;
     eprintln!("created the network {network}");
-    if founders.len() < 3 {
+    if invitation.nodes.len() < 3 {
         eprintln!("warning: with fewer than three nodes, the network stops whenever one does");
     }
     eprintln!("hint: send this file to the other founders. All, you too, then run: synod network accept FILE");
@@ -81,13 +85,12 @@ fn founders(own: Application, files: &[std::path::PathBuf]) -> Result<Vec<Applic
     let mut founders = vec![own];
     for file in files {
         let new = Application::read(file)?;
-        if founders.iter().any(|known| known.key() == new.key()) {
+        if founders.iter().any(|known| known.actor() == new.actor() && known.key() == new.key()) {
             continue;
         }
-        let addresses = |it: &Application| BTreeSet::from([it.node.address.to_string(), it.peer_address.to_string()]);
         let clash = founders.iter().find_map(|known| match known.name() == new.name() {
             true => Some(("name", "one of them applies again with another --name")),
-            false => (!addresses(known).is_disjoint(&addresses(&new)))
+            false => (!known.addresses().is_disjoint(&new.addresses()))
                 .then_some(("address", "one of them applies again with another --host or --client-port")),
         });
         if let Some((what, hint)) = clash {

@@ -30,14 +30,25 @@ pub async fn invite(args: NetworkInviteArgs, json: bool) -> Result<(), Failure> 
             "found one with synod network found, and accept it",
         ));
     }
-    let (session, peers) = (Session::open(&network)?, home.node.config().hint("correct node.toml")?.peers);
+    // A new node needs the addresses of its peers, which only nodes know.
+    let peers =
+        if new.node.is_some() { home.node()?.config().hint("correct node.toml")?.peers } else { Default::default() };
+    let session = Session::open(&network)?;
     let signer = session.signer(None).await?;
     let constitution = &signer.constitution;
     let add_actor = if new.participant { Action::AddParticipant } else { Action::AddMember };
     let actor = constitution.actor_with_key(&new.actor()).is_none().then(|| add_actor(new.organisation.clone()));
-    let node = Action::AddNode(new.node.clone()).for_protocol(constitution.protocol_number());
-    eprint!("{}", evidence::lines(actor.as_slice(), &node, constitution, now()));
-    let actions: Vec<_> = actor.into_iter().chain([node]).collect();
+    let node = new.node.clone().map(|node| Action::AddNode(node).for_protocol(constitution.protocol_number()));
+    if let Some(node) = &node {
+        eprint!("{}", evidence::lines(actor.as_slice(), node, constitution, now()));
+    }
+    let actions: Vec<_> = actor.into_iter().chain(node).collect();
+    if actions.is_empty() {
+        return Err(Failure::new(
+            format!("{:?} is in the network already", new.name()),
+            "send it its earlier invitation",
+        ));
+    }
 
     // Slots are never used again, so only the nodes know the next one.
     let changes = match session.governance.dry_run(&actions).await {
@@ -45,9 +56,12 @@ pub async fn invite(args: NetworkInviteArgs, json: bool) -> Result<(), Failure> 
         Err(error) => return Err(session.explain(error).await),
     };
     let slot = changes.iter().find_map(|change| change.what.strip_prefix("node ")?.split(' ').next()?.parse().ok());
-    let slot = slot
-        .ok_or("the nodes name no slot for the new one")
-        .hint("check that client and nodes have the same version")?;
+    if slot.is_none() && new.node.is_some() {
+        return Err(Failure::new(
+            "the nodes name no slot for the new one",
+            "check that client and nodes have the same version",
+        ));
+    }
     let listed = constitution.nodes.iter().map(|(slot, node)| InvitedNode {
         slot: slot.0,
         key: sha256(&[&node.public_key]),
@@ -57,17 +71,19 @@ pub async fn invite(args: NetworkInviteArgs, json: bool) -> Result<(), Failure> 
     let mut invitation = Invitation {
         network: signer.network,
         proposal: None,
+        invited: Some(new.actor()),
         service_certificate: service_text(&network.network)?,
         constitution: to_toml(constitution),
-        nodes: listed.chain([new.in_slot(slot)]).collect(),
+        nodes: listed.chain(slot.and_then(|slot| new.in_slot(slot))).collect(),
     };
 
+    let port = new.peer_address.as_ref().map(|address| format!(", with its peer port at {address}"));
     let body = ProposalBody {
         proposer: signer.actor,
         nonce: Blob::new(random_bytes::<16>().to_vec()).expect("sixteen bytes"),
         actions: List::new(actions).expect("two actions fit"),
         expires: None,
-        note: Note::lossy(&format!("admit {}, with its peer port at {}", new.name(), new.peer_address)),
+        note: Note::lossy(&format!("admit {}{}", new.name(), port.unwrap_or_default())),
     };
     let result = session.submit(&Request::Propose(session.sign(&body, &signer)?)).await?.view;
     invitation.proposal = result.proposal;
@@ -78,9 +94,8 @@ pub async fn invite(args: NetworkInviteArgs, json: bool) -> Result<(), Failure> 
     synod_daemon::file::write(&file, invitation.text().as_bytes(), Access::Public)?;
     eprintln!("proposal {id} admits {:?} with the ID {}", new.name(), new.actor());
     eprintln!("hint: members, you too, vote: synod ballot submit {id} accept --nodes {NETWORK_FILE}");
-    eprintln!(
-        "hint: send this file to the new organisation, and to the others for its addresses. All run: synod network accept FILE"
-    );
+    let recipients = if slot.is_some() { ", and to the others for its addresses. All run" } else { ", which runs" };
+    eprintln!("hint: send this file to the new organisation{recipients}: synod network accept FILE");
     output::json_or_text(json, &json!({"invitation": file, "proposal": id, "slot": slot}), || {
         format!("{}\n", file.display())
     })

@@ -13,7 +13,9 @@ mod invite;
 
 use std::path::{Path, PathBuf};
 
-use synod_daemon::node_dir::NodeDir;
+use synod_client::NETWORK_ID_FILE;
+use synod_daemon::node_dir::{NO_NETWORK, NodeDir};
+use synod_types::Digest;
 
 pub use self::accept::accept;
 pub use self::apply::apply;
@@ -21,7 +23,7 @@ use self::files::Application;
 pub use self::found::found;
 pub use self::invite::invite;
 use crate::cli::HomeArgs;
-use crate::failure::Failure;
+use crate::failure::{Failure, Hint};
 
 /// The directory of an organisation.
 ///
@@ -29,19 +31,19 @@ use crate::failure::Failure;
 /// ca.crt ca.key              the organisation's CA, unless it has its own
 /// desk.crt desk.key          its identity for commands and gateways
 /// platform.crt platform.key  the software platform
-/// node/                      its node
+/// node/                      its node, if it has one
 /// network.json service.crt   for clients
 /// ```
 struct Home {
     dir: PathBuf,
-    node: NodeDir,
+    node: Option<NodeDir>,
     application: Application,
 }
 
 impl Home {
     fn open(HomeArgs { dir }: &HomeArgs) -> Result<Self, Failure> {
-        let node = NodeDir::new(dir.join(NODE));
-        let path = node.join(OWN_APPLICATION);
+        let node = Some(NodeDir::new(dir.join(NODE))).filter(|node| node.join(OWN_APPLICATION).exists());
+        let path = node.as_deref().unwrap_or(dir).join(OWN_APPLICATION);
         if !path.exists() {
             let what = format!(
                 "{} is not the directory of an organisation",
@@ -50,6 +52,24 @@ impl Home {
             return Err(Failure::new(what, "run synod network apply there first, or set --dir"));
         }
         Ok(Self { dir: dir.clone(), application: Application::read(&path)?, node })
+    }
+
+    /// The own node, for a command that needs it.
+    fn node(&self) -> Result<&NodeDir, Failure> {
+        let missing = || Failure::new("this organisation has no node", "let an organisation with a node do this");
+        self.node.as_ref().ok_or_else(missing)
+    }
+
+    /// The network that this organisation has founded or accepted.
+    fn network(&self) -> Result<Option<Digest>, Failure> {
+        let file = self.dir.join(NETWORK_ID_FILE);
+        Ok(match &self.node {
+            Some(node) => Some(node.config().hint("correct node.toml")?.network).filter(|id| *id != NO_NETWORK),
+            None if file.exists() => {
+                Digest::from_hex(synod_files::text(&file, synod_files::SMALL_FILE_BYTES_MAX)?.trim())
+            }
+            None => None,
+        })
     }
 }
 
@@ -66,5 +86,5 @@ pub const NODE: &str = "node";
 /// The identity for commands and gateways.
 const DESK: &str = "desk";
 
-/// The copy of the application in the node's directory. The other one is sent away.
-const OWN_APPLICATION: &str = "application.toml";
+/// The copy of the application in the node's directory, or else in the organisation's. The other one is sent away.
+pub const OWN_APPLICATION: &str = "application.toml";

@@ -3,7 +3,7 @@
 //! ```text
 //! a call      ask(question)                      the question is in the state
 //! nodes       fetch it once that is committed    no call waits for the source
-//! each node   submits a report                   a call whose input has the response, its time and the server's certificate
+//! each node   submits a report                   a call whose input has the value, its time and the server's certificate
 //! the worker  Adapter::answer(answer)            with the report that decides it, which also removes the question
 //! ```
 //! So each question gets one answer, and a replay needs no network. Only the leader fetches, unless blocks need co-signatures: then all
@@ -14,6 +14,7 @@
 
 mod agreement;
 mod json;
+mod number;
 mod queue;
 mod report;
 
@@ -22,9 +23,11 @@ use synod_types::codec::field::{Blob, Text};
 use synod_types::{Time, encode_fields, encode_variants, redacted_debug};
 
 pub use self::agreement::{AGREEMENT_WAIT, Panel};
-pub use self::queue::{Asked, QUESTIONS_LISTED_MAX, QuestionId, QuestionRefused, ask};
-pub(crate) use self::queue::{open_questions, receive};
-pub use self::report::{Fetched, Observation, Report, Response, is_report};
+pub use self::json::select_json;
+use self::number::Number;
+pub use self::queue::{Asked, QUESTIONS_LISTED_MAX, QuestionId, QuestionRefused, ask, record_time};
+pub(crate) use self::queue::{asked_at, open_questions, receive};
+pub use self::report::{Content, Fetched, Observation, Report, Response, is_report};
 use crate::Method;
 
 /// A request to a source.
@@ -34,16 +37,36 @@ pub struct Question {
     pub source: String,
     /// The method. A source may get a request more than once, each time with the same header `Idempotency-Key`.
     pub method: Method,
-    /// Path and query, percent-encoded.
+    /// Path and query, percent-encoded. That of a write may end in `#` and a [key](Self::key).
     pub path: String,
     /// JSON, or nothing.
     pub body: Bytes,
     /// The JSON pointer (RFC 6901) to the wanted value. The empty one selects the whole body, which need not be JSON.
+    /// From protocol 6 on, it may [count from the end of a list](select_json), or be an XPath.
     pub pointer: String,
     /// Who asks within the adapter, such as a contract. Sources list their askers as `adapter/asker`.
     pub asker: String,
     /// What the adapter needs to use the answer. It does not leave the network.
     pub token: Bytes,
+}
+
+impl Question {
+    /// Whether the request may change something at the source.
+    pub fn is_write(&self) -> bool {
+        self.method != Method::Get
+    }
+
+    /// The asker's name for this write, from protocol 6 on. Like any fragment of a URL, it is not sent.
+    ///
+    /// Equal requests of one asker with the same key have the same `Idempotency-Key`. So it can ask again after [`Failure::Unknown`].
+    pub fn key(&self) -> Option<&str> {
+        self.path.split_once('#').filter(|_| self.is_write()).map(|(_, key)| key)
+    }
+
+    /// Path and query, without the [key](Self::key).
+    pub fn target(&self) -> &str {
+        self.key().map_or(&self.path, |key| &self.path[..self.path.len() - key.len() - 1])
+    }
 }
 
 /// The result of a question.
@@ -60,7 +83,16 @@ pub struct Answer {
 impl Answer {
     /// The value times 10^18, rounded towards zero, if it is a decimal number and that fits.
     pub fn number(&self) -> Option<i128> {
-        json::decimal(self.value.as_ref().ok()?)
+        self.wide_number()?.to_i128()
+    }
+
+    /// Like [`Self::number`], as a signed big-endian integer of 256 bits.
+    pub fn number_256(&self) -> Option<[u8; 32]> {
+        self.wide_number().map(Number::to_be_bytes)
+    }
+
+    fn wide_number(&self) -> Option<Number> {
+        Number::parse(self.value.as_ref().ok()?)
     }
 }
 
@@ -89,7 +121,8 @@ pub enum Failure {
     /// The server has got the request.
     #[error("the response is larger than the source allows")]
     TooLarge = 7,
-    /// The server may have got the request. This is also the result if the host changes any byte.
+    /// The server may have got the request. This is also the result if the host changes any byte, and that of a write without a
+    /// [key](Question::key) whose outcome is unknown.
     #[error("the connection broke, or the response is not HTTP/1.1")]
     Interrupted = 8,
     /// The status is from 300 to 399.
@@ -99,7 +132,7 @@ pub enum Failure {
     #[error("the server has reported an error")]
     ServerRefused = 10,
     /// The status is from 200 to 299.
-    #[error("the response is not JSON, or has no value at the pointer")]
+    #[error("the response is not JSON or XML, or has no value at the pointer")]
     ValueMissing = 11,
     /// Only where blocks need co-signatures.
     #[error("too few nodes have got the same result")]
@@ -110,6 +143,9 @@ pub enum Failure {
     /// The node has dropped the response.
     #[error("the response contains the credential")]
     CredentialEchoed = 14,
+    /// Only for a write with a [key](Question::key), so earlier contracts never see this number. Ask again with the same key.
+    #[error("the server may or may not have executed the request")]
+    Unknown = 15,
 }
 
 /// The longest name of a source, asker, token or pointer in a question, in bytes.
@@ -138,7 +174,7 @@ encode_fields! {
 encode_variants! {
     Failure {
         SourceUnknown, NotAllowed, Unreachable, CertificateRefused, CertificateExpired, TimedOut, TooLarge, Interrupted,
-        Redirected, ServerRefused, ValueMissing, Disagreed, CredentialUnusable, CredentialEchoed
+        Redirected, ServerRefused, ValueMissing, Disagreed, CredentialUnusable, CredentialEchoed, Unknown
     }
 }
 

@@ -9,7 +9,8 @@ use synod_types::{
     redacted_debug,
 };
 
-use super::{Answer, BODY, Failure, Question, Report};
+use super::agreement::Rules;
+use super::{Answer, BODY, Content, Failure, Question, Report};
 use crate::{Adapter, AdapterKit, CallContext, Reply};
 
 /// An open question.
@@ -69,6 +70,20 @@ pub fn ask(
     Ok(())
 }
 
+/// Records when this call has [asked](ask) its questions. Nodes then send no write so late that its server may have forgotten an
+/// earlier copy. This adds a write, so an adapter that already has blocks may begin to call it only with new settings.
+pub fn record_time(tx: &mut Tx<'_>, adapter: &str, context: &CallContext<'_>) {
+    // The questions of an answer keep the seqno and the time of the first one.
+    if let Some(queue) = Queue::of(adapter).filter(|queue| queue.counts.has(tx, &context.seqno)) {
+        queue.times.put(tx, &context.seqno, &context.block.time);
+    }
+}
+
+/// See [`record_time`].
+pub(crate) fn asked_at(state: &State, adapter: &str, id: QuestionId) -> Option<Time> {
+    Queue::of(adapter)?.times.get(state, &id.seqno).ok()?
+}
+
 /// The questions to fetch now: the oldest ones of each actor. If they are too many, each actor keeps its first.
 pub(crate) fn open_questions<'k>(
     kits: impl Iterator<Item = (AdapterId, &'k AdapterKit)>,
@@ -96,7 +111,9 @@ pub(crate) fn receive<'s>(
     input: &[u8],
 ) -> Reply {
     let gas = REPORT_BYTE_GAS * input.len() as u64;
-    let Some((queue, Report { fetched, panel, .. })) = Queue::of(name).zip(Report::of_call(input)) else {
+    let Some((queue, (Report { fetched, panel, .. }, content))) =
+        Queue::of(name).zip(Report::of_call_with_content(input))
+    else {
         return Reply::text(400, "the report does not decode");
     };
     let (key, now) = (fetched.asked.id.key(), context.block.time);
@@ -106,9 +123,14 @@ pub(crate) fn receive<'s>(
     }
     let (mut reports, last_at) = queue.reports(tx, key);
     let is_new = !reports.contains_key(&fetched.node);
-    reports.entry(fetched.node).or_insert_with(|| fetched.answer());
+    reports.entry(fetched.node).or_insert_with(|| fetched.answer_with(content));
     let waited = now.since(if is_new { now } else { last_at });
-    let reply = match panel.decide(&reports, now, waited) {
+    let decided = match content {
+        Content::Body => panel.decide(&reports, Rules::Protocol5, now, waited),
+        _ if fetched.asked.question.is_write() => panel.decide_write(&fetched.asked.question, &reports, now, waited),
+        _ => panel.decide(&reports, Rules::Protocol6, now, waited),
+    };
+    let reply = match decided {
         None if is_new => {
             queue.reports.put(tx, &(key, fetched.node), &Counted { at: now, answer: reports[&fetched.node].clone() });
             Reply::text(202, "").with_writes().private()
@@ -134,6 +156,8 @@ struct Queue {
     reports: Map<(Key, NodeId), Counted>,
     /// How many questions each seqno has had, while one of them is open.
     counts: Map<Seqno, u32>,
+    /// The time of each such seqno, if the adapter records it.
+    times: Map<Seqno, Time>,
     /// The seqno of the question that the adapter is answering. Empty between calls.
     answering: Map<(), Seqno>,
 }
@@ -154,6 +178,7 @@ impl Queue {
             questions: Map::new(name("questions")?),
             reports: Map::new(name("reports")?),
             counts: Map::new(name("counts")?),
+            times: Map::new(name("times")?),
             answering: Map::new(name("answering")?),
         })
     }
@@ -164,6 +189,9 @@ impl Queue {
         let [first, last] = [0, u32::MAX].map(|place| QuestionId { place, ..id }.key());
         if self.questions.range(tx, first..=last).next().is_none() {
             self.counts.remove(tx, &id.seqno);
+            if self.times.has(tx, &id.seqno) {
+                self.times.remove(tx, &id.seqno);
+            }
         }
     }
 

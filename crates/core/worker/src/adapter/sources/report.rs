@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use synod_types::codec::field::Blob;
 use synod_types::limits::SOURCE_CERTIFICATE_BYTES_MAX;
-use synod_types::{Decode, Encode, NodeId, Time, encode_fields, redacted_debug};
+use synod_types::{Decode, Decoder, Encode, Encoder, NodeId, Time, encode_fields, redacted_debug};
 
 use super::{Answer, Asked, BODY, Failure, Panel, json};
 
@@ -45,6 +45,28 @@ pub struct Response {
     pub body: Bytes,
 }
 
+/// What the [body](Response::body) in a report is. The node's signature covers this too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Content {
+    /// The whole body, as in protocol 5.
+    Body,
+    /// The value that the node has selected, from protocol 6 on.
+    Value,
+    /// Nothing, for this reason, from protocol 6 on.
+    Missing(Failure),
+}
+
+/// It follows the report, and takes no bytes in protocol 5.
+impl Encode for Content {
+    fn encode(&self, out: &mut Encoder) {
+        match self {
+            Self::Body => {}
+            Self::Value => None::<Failure>.encode(out),
+            Self::Missing(failure) => Some(*failure).encode(out),
+        }
+    }
+}
+
 /// How the input of a report begins. No other call may begin so.
 const PREFIX: &[u8] = b"\xffsynod report of a source v1\0";
 
@@ -54,21 +76,48 @@ pub fn is_report(input: &[u8]) -> bool {
 }
 
 impl Report {
-    /// The input of its call.
+    /// The input of its call in protocol 5.
     pub fn to_call(&self) -> Bytes {
-        [PREFIX, &self.to_bytes()].concat().into()
+        self.to_call_with(Content::Body)
     }
 
-    /// Reads the result of [`Self::to_call`].
+    /// The input of its call.
+    pub fn to_call_with(&self, content: Content) -> Bytes {
+        [PREFIX, &self.to_bytes(), &content.to_bytes()].concat().into()
+    }
+
+    /// Reads the report in a call.
     pub fn of_call(input: &[u8]) -> Option<Self> {
-        Self::from_bytes(input.strip_prefix(PREFIX)?).ok()
+        Self::of_call_with_content(input).map(|(report, _)| report)
+    }
+
+    /// Reads the result of [`Self::to_call_with`].
+    pub fn of_call_with_content(input: &[u8]) -> Option<(Self, Content)> {
+        let mut input = Decoder::new(input.strip_prefix(PREFIX)?);
+        let report = Self::decode(&mut input).ok()?;
+        let content = match input.rest() {
+            [] => Content::Body,
+            rest => Option::from_bytes(rest).ok()?.map_or(Content::Value, Content::Missing),
+        };
+        // Only the agreement has this result.
+        if content == Content::Missing(Failure::Unknown) || report.fetched.observation == Err(Failure::Unknown) {
+            return None;
+        }
+        Some((report, content))
     }
 }
 
 impl Fetched {
-    /// The answer if only this node counts.
+    /// The answer if only this node counts, and has reported the whole body.
     pub fn answer(&self) -> Answer {
+        self.answer_with(Content::Body)
+    }
+
+    /// The answer if only this node counts.
+    pub fn answer_with(&self, content: Content) -> Answer {
         let value = self.observation.as_ref().map_err(|failure| *failure).and_then(|response| match response.status {
+            _ if let Content::Missing(failure) = content => Err(failure),
+            200..300 if content == Content::Value => Ok(response.body.clone()),
             200..300 => json::select(&response.body, &self.asked.question.pointer).ok_or(Failure::ValueMissing),
             300..400 => Err(Failure::Redirected),
             _ => Err(Failure::ServerRefused),

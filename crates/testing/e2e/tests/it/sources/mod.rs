@@ -1,6 +1,8 @@
 //! Contracts ask HTTPS servers that the tests start.
 
+mod payments;
 pub mod server;
+mod services;
 pub mod world;
 
 use std::io::{Read, Write};
@@ -112,7 +114,11 @@ fn only_what_members_have_approved_is_sent() {
     let (server, elsewhere, world) = (Server::of(Flaw::None, "1"), Server::of(Flaw::None, "2"), alone());
     let foreign = world.approval("foreign", &server, "").replace(&world.contract, &format!("0x{:040}", 1));
     let of_members = world.approval("members", &server, "actors = ['member-1']");
-    let stolen = world.approval("stolen", &server, &world.credential(&elsewhere.origin, "secret"));
+    let stolen = world.approval(
+        "stolen",
+        &server,
+        &world.credential(&elsewhere.origin, "secret").replace(&elsewhere.origin, &server.origin),
+    );
     world.decide(&[world.approval("s", &server, ""), foreign, of_members, stolen]);
     for (key, flaw) in [("# a comment\\nsecret", "is not one line"), ("", "is empty")] {
         let refused = world.sandbox.shell(&format!("printf '{key}' | synod source credential --origin https://a -"));

@@ -6,8 +6,9 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, IsCa, KeyPair};
-use rustls::pki_types::PrivateKeyDer;
-use rustls::{ServerConfig, ServerConnection, StreamOwned};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::WebPkiClientVerifier;
+use rustls::{RootCertStore, ServerConfig, ServerConnection, StreamOwned};
 
 pub type Tls = StreamOwned<ServerConnection, TcpStream>;
 
@@ -32,7 +33,17 @@ impl Server {
     /// `respond` gets the request's target. TLS ends properly unless it fails.
     pub fn start(flaw: Flaw, respond: impl Fn(&str, &mut Tls) -> io::Result<()> + Send + Sync + 'static) -> Self {
         let name = if flaw == Flaw::OtherName { "other.example.org" } else { "127.0.0.1" };
-        Self::serve(tls(flaw, name, KeyPair::generate().unwrap()), respond)
+        Self::serve(tls(flaw, name, KeyPair::generate().unwrap(), None), move |request, tls| {
+            respond(target(request), tls)
+        })
+    }
+
+    /// `respond` gets the whole request. With `client`, the server demands that certificate.
+    pub fn reading(
+        client: Option<&CertificateDer<'_>>,
+        respond: impl Fn(&str, &mut Tls) -> io::Result<()> + Send + Sync + 'static,
+    ) -> Self {
+        Self::serve(tls(Flaw::None, "127.0.0.1", KeyPair::generate().unwrap(), client), respond)
     }
 
     /// A server with a certificate for `host`, to which only a [proxy] leads. With the same `authority_key`, the root of an
@@ -42,7 +53,7 @@ impl Server {
         authority_key: KeyPair,
         respond: impl Fn(&str, &mut Tls) -> io::Result<()> + Send + Sync + 'static,
     ) -> Self {
-        Self::serve(tls(Flaw::None, host, authority_key), respond)
+        Self::serve(tls(Flaw::None, host, authority_key, None), move |request, tls| respond(target(request), tls))
     }
 
     fn serve(
@@ -55,7 +66,7 @@ impl Server {
             let mut tls = StreamOwned::new(ServerConnection::new(Arc::clone(&config)).unwrap(), socket);
             let request = read_request(&mut tls)?;
             seen.lock().unwrap().push(request.clone());
-            respond(request.split(' ').nth(1).unwrap(), &mut tls)?;
+            respond(&request, &mut tls)?;
             tls.conn.send_close_notify();
             tls.flush()
         });
@@ -80,7 +91,21 @@ pub fn ok(tls: &mut Tls, body: &str) -> io::Result<()> {
     tls.write_all(format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len()).as_bytes())
 }
 
-fn tls(flaw: Flaw, name: &str, authority_key: KeyPair) -> (Arc<ServerConfig>, String) {
+/// The value of a header; empty if `request` lacks it.
+pub fn header<'r>(request: &'r str, name: &str) -> &'r str {
+    request.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": ")).unwrap_or_default()
+}
+
+fn target(request: &str) -> &str {
+    request.split(' ').nth(1).unwrap()
+}
+
+fn tls(
+    flaw: Flaw,
+    name: &str,
+    authority_key: KeyPair,
+    client: Option<&CertificateDer<'_>>,
+) -> (Arc<ServerConfig>, String) {
     let mut authority = CertificateParams::default();
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     // The networks in `releases` have approved a root with this name.
@@ -94,7 +119,14 @@ fn tls(flaw: Flaw, name: &str, authority_key: KeyPair) -> (Arc<ServerConfig>, St
     let chain = vec![own.signed_by(&key, &authority).unwrap().der().clone()];
     let version = if flaw == Flaw::OnlyTls12 { &rustls::version::TLS12 } else { &rustls::version::TLS13 };
     let builder = ServerConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into());
-    let builder = builder.with_protocol_versions(&[version]).unwrap().with_no_client_auth();
+    let verifier = client.map_or_else(WebPkiClientVerifier::no_client_auth, |client| {
+        let mut roots = RootCertStore::empty();
+        roots.add(client.clone()).unwrap();
+        WebPkiClientVerifier::builder_with_provider(roots.into(), Arc::clone(builder.crypto_provider()))
+            .build()
+            .unwrap()
+    });
+    let builder = builder.with_protocol_versions(&[version]).unwrap().with_client_cert_verifier(verifier);
     let config = builder.with_single_cert(chain, PrivateKeyDer::try_from(key.serialize_der()).unwrap()).unwrap();
     (config.into(), authority.pem())
 }

@@ -1,6 +1,8 @@
 //! Requests of nodes to the server of the source.
 
+use synod_companion::sources::Selection;
 use synod_companion::{Event, Fetch, Ticket};
+use synod_crypto::sha256;
 use synod_types::NodeId;
 use synod_worker::sources::Failure;
 
@@ -15,8 +17,8 @@ impl World {
         let tag = Questions::tag_of(&fetch.question.path);
         self.trace.note(self.now, node, "fetches", &[("question", tag)]);
         self.probes.fetches += 1;
-        self.questions.fetched(node, self.started_at(node), tag, fetch.idempotency_key)?;
-        let observation = if self.liars.contains_key(&node) && !self.have_lies_ended {
+        self.questions.fetched(node, self.started_at(node), tag, sha256(&[fetch.idempotency_key.as_bytes()]))?;
+        let mut observation = if self.liars.contains_key(&node) && !self.have_lies_ended {
             Ok(price_response(FORGED_PRICE))
         } else if self.draws_companion_fault() {
             self.questions.note_failure(tag);
@@ -25,7 +27,15 @@ impl World {
             let prices = Questions::prices(tag, fetch.source.agreement);
             Ok(price_response(self.companion_chance.between(*prices.start(), *prices.end())))
         };
-        self.deliver(FETCH_TAKES, node, place, Event::Fetched(ticket, observation));
+        if let Ok(response) = &mut observation
+            && fetch.selects_value
+        {
+            let pointer = fetch.question.pointer.clone();
+            let bytes_max = fetch.source.response_bytes_max;
+            let selection = Selection { body: response.body.clone(), is_gzip: false, bytes_max, pointer };
+            response.body = selection.value().expect("the response has a price");
+        }
+        self.deliver(FETCH_TAKES, node, place, Event::Fetched(ticket, observation.into()));
         Ok(())
     }
 

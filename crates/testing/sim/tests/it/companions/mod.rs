@@ -4,6 +4,7 @@ mod bonds;
 mod custody;
 mod due;
 mod payloads;
+mod selection;
 mod sources;
 
 use std::collections::BTreeSet;

@@ -2,14 +2,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde_json::json;
-use synod_companion::{Action, AnswerRefused, Event, Ticket};
+use synod_companion::{Action, AnswerRefused, Attempt, Event, Ticket};
 use synod_governance::entries::SourceEntry;
 use synod_kv::{Map, State};
 use synod_sim::consortium::ACTORS;
 use synod_sim::swarm::RuleSet;
 use synod_types::Encode;
 use synod_worker::Method;
-use synod_worker::sources::{Failure, Question, Report, ask};
+use synod_worker::sources::{Failure, Question, Report, Response, ask, record_time};
 
 use super::{Driver, SECOND, built_in, only};
 
@@ -28,7 +28,7 @@ fn node(rules: RuleSet, requests_per_minute: u32) -> Driver {
     let mut driver = Driver::new(built_in("sources"), synod_log::kit(), rules);
     let source = json!({
         "name": "prices", "origin": "https://prices.example", "paths": ["/"], "askers": ["log"], "roots": [],
-        "requests_per_minute": requests_per_minute,
+        "methods": ["GET", "POST", "DELETE"], "requests_per_minute": requests_per_minute,
     });
     let source = serde_json::from_str(&source.to_string()).unwrap();
     driver.govern(|tx| SOURCES.put(tx, &"prices".to_owned(), &source));
@@ -37,16 +37,23 @@ fn node(rules: RuleSet, requests_per_minute: u32) -> Driver {
 
 /// Commits a question of the actor with this number. Its path is that number.
 fn put_question(driver: &mut Driver, actor: usize, source: &str) {
+    put_request(driver, actor, source, Method::Get, &format!("/{actor}"));
+}
+
+fn put_request(driver: &mut Driver, actor: usize, source: &str, method: Method, path: &str) {
     let question = Question {
         source: source.into(),
-        method: Method::Get,
-        path: format!("/{actor}"),
+        method,
+        path: path.into(),
         body: Bytes::new(),
         pointer: String::new(),
         asker: "test".into(),
         token: Bytes::new(),
     };
-    driver.execute(driver.consortium.actors[actor], |tx, context| ask(tx, "log", context, question).unwrap());
+    driver.execute(driver.consortium.actors[actor], |tx, context| {
+        ask(tx, "log", context, question).unwrap();
+        record_time(tx, "log", context);
+    });
 }
 
 /// Lets the question that has its turn reach the source.
@@ -64,7 +71,8 @@ fn fetch_next(driver: &mut Driver) -> Ticket {
 
 fn reported_failure(actions: Vec<Action>) -> Option<Failure> {
     let Action::Submit(_, report) = only(actions) else { panic!("another action") };
-    Report::of_call(&report.call).unwrap().fetched.observation.err()
+    let (report, content) = Report::of_call_with_content(&report.call).unwrap();
+    report.fetched.answer_with(content).value.err()
 }
 
 #[test]
@@ -138,7 +146,7 @@ fn a_worker_may_not_list_a_question_twice() {
     driver.handle(Event::Changed).unwrap();
     assert!(matches!(driver.companion.poll_action(), Some(Action::Query(_))));
     let question = driver.reader.questions(&driver.state)[0].to_bytes();
-    let answer = [&2u32.to_bytes()[..], &question, &question].concat();
+    let answer = [&2u32.to_bytes()[..], &question, &[0], &question, &[0]].concat();
     assert_eq!(driver.handle(Event::Answered(Some(answer.into()))), Err(AnswerRefused::QuestionRepeated));
     assert!(matches!(only(driver.wait(SECOND)), Action::CatchUp), "the next worker is asked");
 }
@@ -147,7 +155,7 @@ fn a_worker_may_not_list_a_question_twice() {
 fn a_report_is_repeated_while_its_question_is_open() {
     let mut driver = leader(600);
     let ticket = fetch_next(&mut driver);
-    let mut actions = driver.send(Event::Fetched(ticket, Err(Failure::TimedOut)));
+    let mut actions = driver.send(Event::Fetched(ticket, Err(Failure::TimedOut).into()));
     for seconds in [1, 2, 4, 8, 8] {
         assert_eq!(reported_failure(actions), Some(Failure::TimedOut));
         assert!(driver.send(Event::Submitted(ticket)).is_empty());
@@ -176,7 +184,7 @@ fn a_former_leader_ends_its_fetches() {
     let ticket = fetch_next(&mut driver);
     driver.is_leader = false;
     assert!(matches!(only(driver.commit()), Action::CancelFetch(cancelled) if cancelled == ticket));
-    assert!(driver.send(Event::Fetched(ticket, Err(Failure::TimedOut))).is_empty() && driver.sleeps());
+    assert!(driver.send(Event::Fetched(ticket, Err(Failure::TimedOut).into())).is_empty() && driver.sleeps());
 }
 
 #[test]
@@ -217,6 +225,98 @@ fn a_source_gets_a_bounded_number_of_connections() {
         actions = driver.wait(60 * SECOND);
     }
     assert_eq!(tickets.len(), 32);
-    let actions = driver.send(Event::Fetched(tickets[0], Err(Failure::TimedOut)));
+    let actions = driver.send(Event::Fetched(tickets[0], Err(Failure::TimedOut).into()));
     assert!(matches!(actions[..], [Action::Submit(..), Action::CatchUp]));
+}
+
+fn response(status: u16) -> Attempt {
+    Ok(Response { certificate: Bytes::new(), status, body: Bytes::new() }).into()
+}
+
+/// Ends every attempt for a question alike. Returns their idempotency keys, and the reported failure.
+fn attempts(
+    driver: &mut Driver,
+    mut actions: Vec<Action>,
+    end: impl Fn() -> Attempt,
+) -> (Vec<String>, Option<Failure>) {
+    let mut keys = Vec::new();
+    while matches!(actions[..], [Action::CatchUp]) {
+        let Action::Fetch(ticket, fetch) = only(driver.send(CURRENT)) else { panic!("another action") };
+        keys.push(fetch.idempotency_key);
+        actions = driver.send(Event::Fetched(ticket, end()));
+        if actions.is_empty() {
+            actions = driver.wait(60 * SECOND);
+        }
+    }
+    (keys, reported_failure(actions))
+}
+
+fn send(driver: &mut Driver, method: Method, path: &str, end: impl Fn() -> Attempt) -> (Vec<String>, Option<Failure>) {
+    put_request(driver, 0, "prices", method, path);
+    driver.wait(SECOND);
+    let actions = driver.commit();
+    attempts(driver, actions, end)
+}
+
+#[test]
+fn a_busy_server_gets_the_same_key_again() {
+    for status in [409, 429, 503] {
+        let (keys, failure) = send(&mut leader(600), Method::Get, "/", || response(status));
+        assert!((5..=8).contains(&keys.len()) && keys.iter().all(|key| *key == keys[0] && key.len() == 36), "{keys:?}");
+        assert_eq!(failure, Some(Failure::ServerRefused));
+    }
+    for (pause, count) in [(6 * SECOND, 2), (Duration::MAX, 1)] {
+        let (keys, _) =
+            send(&mut leader(600), Method::Get, "/", || Attempt { retry_after: Some(pause), ..response(429) });
+        assert_eq!(keys.len(), count);
+    }
+}
+
+#[test]
+fn a_write_is_refused_only_if_every_copy_would_be() {
+    let failure = |method, status| send(&mut leader(600), method, "/", || response(status)).1.unwrap();
+    assert_eq!([400, 402, 405, 413].map(|status| failure(Method::Post, status)), [Failure::ServerRefused; 4]);
+    assert_eq!([401, 409, 422, 429, 500].map(|status| failure(Method::Post, status)), [Failure::Interrupted; 5]);
+    assert_eq!(failure(Method::Delete, 404), Failure::Interrupted);
+    let (_, unsent) = send(&mut leader(600), Method::Post, "/", || Err(Failure::Unreachable).into());
+    assert_eq!(unsent, Some(Failure::Interrupted), "an earlier leader may have reached the server");
+}
+
+#[test]
+fn a_write_is_not_sent_once_its_key_may_be_forgotten() {
+    for (method, hours, expected) in [
+        (Method::Post, 11, (1, None)),
+        (Method::Post, 13, (0, Some(Failure::Interrupted))),
+        (Method::Get, 13, (1, None)),
+    ] {
+        let mut driver = leader(600);
+        put_request(&mut driver, 0, "prices", method, "/");
+        driver.now = driver.now.after(hours * 3_600 * SECOND);
+        assert!(matches!(only(driver.commit()), Action::CatchUp));
+        let outcome = match only(driver.send(CURRENT)) {
+            Action::Fetch(..) => (1, None),
+            report => (0, reported_failure(vec![report])),
+        };
+        assert_eq!(outcome, expected);
+    }
+}
+
+#[test]
+fn only_the_askers_key_joins_two_questions() {
+    let mut driver = leader(600);
+    let keys = ["/#1", "/#1", "/#2", "/", "/"].map(|path| send(&mut driver, Method::Post, path, || response(201)).0);
+    assert_eq!(Vec::from_iter(keys.windows(2).map(|pair| pair[0] == pair[1])), [true, false, false, false]);
+}
+
+#[test]
+fn an_open_question_keeps_its_key_in_a_new_protocol() {
+    const PROTOCOL: Map<(), u32> = Map::from_static("gov.protocol");
+    let mut driver = leader(600);
+    driver.govern(|tx| PROTOCOL.put(tx, &(), &5));
+    let (before, _) = send(&mut driver, Method::Post, "/", || response(201));
+    driver.govern(|tx| PROTOCOL.put(tx, &(), &6));
+    driver.wait(SECOND);
+    let actions = driver.commit();
+    assert_eq!(attempts(&mut driver, actions, || response(201)).0, before);
+    assert_eq!(before[0].len(), 66);
 }

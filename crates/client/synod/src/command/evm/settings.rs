@@ -1,0 +1,107 @@
+//! The settings of the adapter `evm`: what they allow an import, and the proposal that continues one.
+
+use serde_json::{Value, json};
+use synod_client::Client;
+use synod_client::governance::Governance;
+use synod_evm::geth::Integer;
+
+use super::authority::Engine;
+use super::old_chain::OldChain;
+use super::transitions::CODE_SIZE_DEFAULT;
+use crate::command::constitution_text::parse_constitution;
+use crate::failure::{Failure, Hint};
+
+/// The hints for a network whose revision is too old.
+pub const REVISE_TO_2: &str = r#"members set "revision": 2 in the settings of the adapter evm, which needs protocol 5"#;
+pub const REVISE_TO_3: &str = r#"members set "revision": 3 in the settings of the adapter evm, which needs protocol 6"#;
+
+/// The settings that members have decided last.
+pub struct Settings(pub Value);
+
+impl Settings {
+    /// Asks the nodes for them.
+    pub async fn fetch(client: &Client) -> Result<Self, Failure> {
+        let toml = Governance::new(client).agreed_constitution().await?.view.toml;
+        let constitution = parse_constitution(&toml, "check the versions of the nodes")?;
+        let evm = constitution.adapters.iter().find(|adapter| adapter.name.as_str() == synod_evm::NAME);
+        Ok(Self(evm.and_then(|evm| serde_json::from_slice(&evm.settings).ok()).unwrap_or_default()))
+    }
+
+    /// These settings without the instance `name`.
+    ///
+    /// If members accept a proposal after a top-up has outdated it, the adapter refuses it, but the constitution keeps its entry.
+    #[must_use]
+    pub fn without(mut self, name: &str) -> Self {
+        if let Some(instances) = self.0.get_mut("instances").and_then(Value::as_array_mut) {
+            instances.retain(|instance| instance["name"] != name);
+        }
+        self
+    }
+
+    /// The adapter's revision.
+    pub fn revision(&self) -> u64 {
+        self.0["revision"].as_u64().unwrap_or(1)
+    }
+
+    /// Refuses a chain that the revision cannot import.
+    pub fn check(&self, OldChain { genesis, survey, .. }: &OldChain<'_>) -> Result<(), Failure> {
+        if let Some(feature) = survey.needs_revision_3.filter(|_| self.revision() < 3) {
+            return Err(Failure::new(format!("this network imports no {feature} yet"), REVISE_TO_3));
+        }
+        if self.revision() < 2 && matches!(genesis.rules.engine, Some(Engine::Clique | Engine::Bft)) {
+            return Err(Failure::new("this network imports no blocks of Clique, IBFT or QBFT yet", REVISE_TO_2));
+        }
+        if self.revision() < 2 && survey.has_private_transactions {
+            return Err(Failure::new("this network imports no private transactions yet", REVISE_TO_2));
+        }
+        Ok(())
+    }
+
+    /// What may go wrong if this network imports and continues the chain.
+    pub fn warnings(&self, OldChain { genesis, survey, .. }: &OldChain<'_>) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if let Some(other) = self.instance_with(genesis.chain_id) {
+            warnings.push(format!(
+                "the instance {other} already has the chain ID {}, so members cannot continue this import; \
+                that needs a network where the ID is free",
+                genesis.chain_id
+            ));
+        }
+        if self.revision() < 3 {
+            let partly = |key| format!("some results of {key} differ from the old client's until {REVISE_TO_3}");
+            warnings.extend(survey.keys_of_revision_3.iter().map(partly));
+        }
+        if survey.has_nanoseconds() {
+            warnings.push(if self.revision() < 3 {
+                format!("the old blocks count nanoseconds, so block.timestamp will stand still until {REVISE_TO_3}")
+            } else {
+                "the old blocks count nanoseconds, and new ones seconds; check contracts that have stored a time".into()
+            });
+        }
+        warnings
+    }
+
+    /// The proposal that makes the import with the name `instance` live.
+    pub fn proposal(&self, OldChain { genesis, survey, .. }: &OldChain<'_>, instance: &str) -> Result<String, Failure> {
+        let head = genesis.rules.hash(&survey.last);
+        let mut live = json!({"name": instance, "chain_id": genesis.chain_id, "continues": head});
+        let code_size_max = genesis.rules.code_size_max(&survey.last);
+        if code_size_max > CODE_SIZE_DEFAULT {
+            live["code_size_max"] = code_size_max.into();
+        }
+        let mut settings = self.0.clone();
+        let instances = settings.get_mut("instances").and_then(Value::as_array_mut);
+        instances.ok_or("the network has no adapter evm").hint("choose another network")?.push(live);
+        let settings = toml::Value::from(format!("{settings:#}"));
+        Ok(format!("[[action]]\naction = \"set_adapter\"\nname = \"evm\"\nsettings = {settings}\n"))
+    }
+
+    /// The name of the live instance with this chain ID.
+    fn instance_with(&self, chain_id: u64) -> Option<&str> {
+        let has_id = |instance: &&Value| {
+            serde_json::from_str::<Integer<u64>>(&instance["chain_id"].to_string())
+                .is_ok_and(|Integer(id)| id == chain_id)
+        };
+        self.0["instances"].as_array()?.iter().find(has_id)?["name"].as_str()
+    }
+}

@@ -1,0 +1,85 @@
+//! The network's own copies of a request meet at the server: those of all voters, of a new leader, and of a repeated question.
+//!
+//! So all copies have one idempotency key, voters send theirs one after another, and a node repeats a copy that the server has put
+//! off. No node knows what the other copies of a write have done. It reports a refusal only if the server would refuse them all.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use synod_crypto::sha256;
+use synod_governance::entries::SourceEntry;
+use synod_governance::{Read, Tables};
+use synod_types::{AdapterId, Digest, Encode, NodeId};
+use synod_worker::sources::{Asked, Failure, Question};
+
+use crate::companion::Attempt;
+
+/// The value of the header `Idempotency-Key`.
+pub fn idempotency_key(tables: Tables<'_>, place: (Digest, AdapterId), asked: &Asked) -> Read<String> {
+    let place = place.to_bytes();
+    if asked.question.key().is_some() {
+        let request = Question { pointer: String::new(), token: Default::default(), ..asked.question.clone() };
+        return Ok(uuid(sha256(&[b"synod chosen idempotency key v1\0", &place, &request.to_bytes()])));
+    }
+    // A recovery uses the seqnos of lost questions again. A question from before it keeps its key, because the source may have it.
+    let recovery = tables.recovered_before(asked.id.seqno)?.map(|time| time.to_bytes()).unwrap_or_default();
+    let key = sha256(&[b"synod idempotency key v1\0", &place, &asked.to_bytes(), &recovery]);
+    // So does a question from before protocol 6.
+    Ok(if tables.had_protocol_6_at(asked.id.seqno)? { uuid(key) } else { format!("\"{}\"", key.to_hex()) })
+}
+
+/// The form of version 4 (RFC 9562), which is what payment services ask for.
+fn uuid(mut digest: Digest) -> String {
+    digest.0[6] = digest.0[6] & 0x0f | 0x40;
+    digest.0[8] = digest.0[8] & 0x3f | 0x80;
+    let digits = digest.to_hex();
+    [0..8, 8..12, 12..16, 16..20, 20..32].map(|part| &digits[part]).join("-")
+}
+
+/// How long `node` waits for the voters before it. Together, they fill the time between two requests of one node.
+pub fn stagger(source: &SourceEntry, question: &Question, voters: &BTreeSet<NodeId>, node: NodeId) -> Duration {
+    let least = if question.is_write() { WRITE_STAGGER_MIN } else { Duration::ZERO };
+    let spread = (Duration::from_secs(60) / source.requests_per_minute).clamp(least, STAGGER_MAX);
+    spread * voters.range(..node).count() as u32 / voters.len().max(1) as u32
+}
+
+/// The pause before the next copy, if the server has put off the last of this node's `attempts`.
+pub fn pause(attempt: &Attempt, attempts: u32, entropy: u8) -> Option<Duration> {
+    if attempt.retry_after.is_none() && !matches!(attempt.status(), 409 | 429 | 503) {
+        return None;
+    }
+    let backoff = FIRST_PAUSE * (1 << attempts.saturating_sub(1).min(3));
+    // Voters that have met once should not meet again.
+    let jitter = backoff * entropy.into() / 256;
+    Some(attempt.retry_after.unwrap_or_default().max(backoff).saturating_add(jitter))
+}
+
+/// Whether another copy of this write may have been executed, although this node's last `attempt` says otherwise.
+pub fn is_inconclusive(tables: Tables<'_>, asked: &Asked, attempt: &Attempt) -> bool {
+    match attempt.observation {
+        // An earlier approval may have allowed it.
+        Err(Failure::SourceUnknown | Failure::NotAllowed | Failure::CredentialUnusable) => {
+            tables.has_decided_since(asked.id.seqno)
+        }
+        Err(Failure::Unreachable | Failure::CertificateRefused | Failure::CertificateExpired) => true,
+        Err(_) => false,
+        Ok(_) => match attempt.status() {
+            // These depend only on the request, or the server stores them under its key.
+            ..=400 | 402 | 405 | 406 | 411 | 413..=415 => attempt.retry_after.is_some(),
+            // Other errors can come from a proxy, or from a server that is busy with the key. Adyen sends 422 for that.
+            _ => true,
+        },
+    }
+}
+
+/// The age beyond which nodes do not send a write, such as after a recovery. Stripe may forget the key of a copy after 24 hours.
+pub const WRITE_AGE_MAX: Duration = Duration::from_secs(12 * 3_600);
+
+/// The shortest time over which voters spread their copies of a write: about what a payment takes.
+const WRITE_STAGGER_MIN: Duration = Duration::from_secs(1);
+
+/// The longest time over which voters spread their copies. The answer waits for most of them.
+const STAGGER_MAX: Duration = Duration::from_secs(8);
+
+/// It doubles three times.
+const FIRST_PAUSE: Duration = Duration::from_millis(250);

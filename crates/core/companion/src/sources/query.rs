@@ -1,0 +1,62 @@
+//! What a node asks its worker about sources.
+
+use synod_kv::State;
+use synod_types::codec::field::{List, Text};
+use synod_types::{AdapterId, Decode, DecodeError, Encode, Time, encode_fields, encode_variants};
+use synod_worker::Reader;
+use synod_worker::sources::{Asked, QUESTION_FIELD_BYTES_MAX, QUESTIONS_LISTED_MAX};
+
+use super::selection::{Selected, Selection};
+use crate::companion::Query;
+use crate::objection::Objection;
+
+pub(super) const KIT_NAME: &str = "sources";
+
+/// A query for the kit of sources.
+pub enum SourcesQuery {
+    /// The open questions.
+    Questions,
+    /// The value in a body. [`Selection::read`] reads the answer.
+    Select(Selection),
+    /// The [`Objection`] against an entry in a source's list of askers.
+    Asker(String),
+}
+
+pub(super) struct Questions(pub(super) Vec<Listed>);
+
+/// An open question.
+pub(super) struct Listed {
+    pub adapter: AdapterId,
+    pub asked: Asked,
+    pub asked_at: Option<Time>,
+}
+
+impl From<SourcesQuery> for Query {
+    fn from(query: SourcesQuery) -> Self {
+        Self { kit: KIT_NAME, bytes: query.to_bytes().into(), is_quick: false }
+    }
+}
+
+pub(super) fn answer(reader: &Reader, state: &State, query: &[u8]) -> Result<Vec<u8>, DecodeError> {
+    Ok(match SourcesQuery::from_bytes(query)? {
+        SourcesQuery::Questions => {
+            let listed = |(adapter, asked): (_, Asked)| Listed {
+                adapter,
+                asked_at: reader.asked_at(state, adapter, asked.id),
+                asked,
+            };
+            Questions(reader.questions(state).into_iter().map(listed).collect()).to_bytes()
+        }
+        SourcesQuery::Select(selection) => selection.value().map(Selected).to_bytes(),
+        SourcesQuery::Asker(asker) => Objection(reader.review_asker(state, &asker)).to_bytes(),
+    })
+}
+
+encode_variants! {
+    SourcesQuery as "query about sources" { 0 => Questions, 1 => Select(selection), 2 => Asker(asker: Text(QUESTION_FIELD_BYTES_MAX)) }
+}
+
+encode_fields! {
+    Questions as "questions" { 0: List(QUESTIONS_LISTED_MAX) }
+    Listed { adapter, asked, asked_at }
+}

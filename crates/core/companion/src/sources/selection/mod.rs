@@ -1,0 +1,82 @@
+//! Selects the value of a question in the body of a response.
+//!
+//! This runs in the worker, because a source chooses the bytes that these parsers read. The ledger records only the result, so
+//! later releases may read more forms.
+
+mod xml;
+mod xpath;
+
+use std::io::Read as _;
+
+use bytes::Bytes;
+use flate2::read::MultiGzDecoder;
+use synod_types::codec::field::{Blob, Text};
+use synod_types::limits::{SOURCE_BODY_BYTES_MAX, SOURCE_RESPONSE_BYTES_MAX};
+use synod_types::{Decode, encode_fields};
+use synod_worker::sources::{Failure, QUESTION_FIELD_BYTES_MAX, select_json};
+
+use crate::companion::AnswerRefused;
+
+/// A body, and what a question wants of it.
+pub struct Selection {
+    /// As the server has sent it.
+    pub body: Bytes,
+    /// Whether its content coding is `gzip`.
+    pub is_gzip: bool,
+    /// The source's limit for the unpacked body.
+    pub bytes_max: u32,
+    /// A JSON pointer, or an XPath if the body is XML. The empty one selects the whole body.
+    pub pointer: String,
+}
+
+/// The worker's answer to a [`Selection`].
+pub(super) struct Selected(pub(super) Bytes);
+
+impl Selection {
+    /// The selected value.
+    ///
+    /// # Errors
+    /// If there is none, or a limit is exceeded.
+    pub fn value(&self) -> Result<Bytes, Failure> {
+        let body = if self.is_gzip && !self.body.is_empty() { self.unpacked()? } else { self.body.clone() };
+        let text = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body).trim_ascii_start();
+        let value = if text.starts_with(b"<") && !self.pointer.is_empty() {
+            xpath::select(&String::from_utf8_lossy(text), &self.pointer).map(Bytes::from)
+        } else {
+            select_json(&body, &self.pointer)
+        };
+        match value {
+            None => Err(Failure::ValueMissing),
+            Some(value) if value.len() > SOURCE_RESPONSE_BYTES_MAX => Err(Failure::TooLarge),
+            Some(value) => Ok(value),
+        }
+    }
+
+    /// Reads the worker's answer, which is the result of [`Self::value`].
+    ///
+    /// # Errors
+    /// If it is malformed.
+    pub fn read(answer: &[u8]) -> Result<Result<Bytes, Failure>, AnswerRefused> {
+        Ok(match Result::<Selected, Failure>::from_bytes(answer)? {
+            Ok(Selected(value)) => Ok(value),
+            Err(Failure::TooLarge) => Err(Failure::TooLarge),
+            Err(_) => Err(Failure::ValueMissing),
+        })
+    }
+
+    /// Stops one byte after the limit, however far the body would expand.
+    fn unpacked(&self) -> Result<Bytes, Failure> {
+        let mut unpacked = Vec::new();
+        let mut decoder = MultiGzDecoder::new(&self.body[..]).take(u64::from(self.bytes_max) + 1);
+        decoder.read_to_end(&mut unpacked).map_err(|_| Failure::ValueMissing)?;
+        if unpacked.len() > self.bytes_max as usize {
+            return Err(Failure::TooLarge);
+        }
+        Ok(unpacked.into())
+    }
+}
+
+encode_fields! {
+    Selection { body: Blob(SOURCE_BODY_BYTES_MAX), is_gzip, bytes_max, pointer: Text(QUESTION_FIELD_BYTES_MAX) }
+    Selected as "selected value" { 0: Blob(SOURCE_RESPONSE_BYTES_MAX) }
+}

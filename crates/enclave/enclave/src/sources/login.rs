@@ -1,0 +1,68 @@
+//! The decrypted secrets of a source, and where they go in a request.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use percent_encoding::percent_decode_str;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use synod_governance::entries::{Purpose, Secret, SourceEntry};
+use synod_ledger::ServiceIdentity;
+use synod_threshold::CredentialUse;
+use synod_worker::sources::Failure;
+use zeroize::Zeroizing;
+
+use super::echo::echoes;
+use super::http::{Request, SecretBytes, form_encoded};
+
+/// Each secret of a source with its value.
+pub struct Login(pub Vec<(Secret, SecretBytes)>);
+
+impl Login {
+    /// A secret is encrypted to one of the `identities` of the service.
+    pub fn decrypt(source: &SourceEntry, identities: &[impl AsRef<ServiceIdentity>]) -> Result<Self, Failure> {
+        let mut decrypted = Vec::new();
+        for secret in source.credential.iter().flat_map(|credential| credential.secrets(&source.origin)) {
+            let place = CredentialUse { origin: source.origin.as_str(), header: &secret.purpose.binding() };
+            let mut keys = identities.iter().rev().map(|identity| identity.as_ref().key());
+            let value = keys.find_map(|key| place.decrypt(key, &secret.encrypted));
+            decrypted.push((secret, value.ok_or(Failure::CredentialUnusable)?));
+        }
+        Ok(Self(decrypted))
+    }
+
+    /// Adds the secret headers and parameters, if they are for the origin of `request`.
+    pub fn add_to(&self, request: &mut Request<'_>) {
+        for (secret, value) in self.0.iter().filter(|(secret, _)| secret.origin.as_str() == request.origin) {
+            match &secret.purpose {
+                Purpose::Header(name) => request.headers.push((name.as_str().into(), value.clone())),
+                Purpose::Query(name) => request.parameters.push((name.as_str().into(), form_encoded(value))),
+                Purpose::Oauth { .. } | Purpose::Certificate(_) => {}
+            }
+        }
+    }
+
+    /// Whether the asker has set a secret parameter itself. The server could then answer from the asker's own account.
+    pub fn is_shadowed_by(&self, target: &str) -> bool {
+        target.split(['?', '&', ';']).skip(1).any(|pair| {
+            let name = percent_decode_str(pair.split_once('=').map_or(pair, |(name, _)| name)).decode_utf8_lossy();
+            let mut purposes = self.0.iter().map(|(secret, _)| &secret.purpose);
+            purposes.any(|purpose| matches!(purpose, Purpose::Query(own) if own.as_str().eq_ignore_ascii_case(&name)))
+        })
+    }
+
+    /// The certificates and the key of the TLS client, if it has any.
+    pub fn client_identity(&self) -> Result<Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>, Failure> {
+        for (secret, value) in &self.0 {
+            let Purpose::Certificate(chain) = &secret.purpose else { continue };
+            let der = Zeroizing::new(BASE64.decode(value).map_err(|_| Failure::CredentialUnusable)?);
+            let key = PrivateKeyDer::try_from(&der[..]).map_err(|_| Failure::CredentialUnusable)?;
+            return Ok(Some((chain.iter().map(|der| der.as_slice().to_vec().into()).collect(), key.clone_key())));
+        }
+        Ok(None)
+    }
+
+    /// Whether `text` contains a secret that nodes send.
+    pub fn is_echoed_in(&self, text: &[u8]) -> bool {
+        let mut sent = self.0.iter().filter(|(secret, _)| !matches!(secret.purpose, Purpose::Certificate(_)));
+        sent.any(|(_, value)| echoes(text, value))
+    }
+}

@@ -1,0 +1,144 @@
+//! The logins and the bodies of real services.
+
+use std::fs;
+use std::io::{self, Read as _, Write as _};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use flate2::Compression;
+use flate2::read::GzEncoder;
+use synod_e2e::Sandbox;
+
+use super::server::{Flaw, Server, Tls, header, ok};
+use super::world::World;
+use super::{alone, replay};
+use crate::secrets::{Haystack, files_below};
+
+fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut packed = Vec::new();
+    GzEncoder::new(bytes, Compression::best()).read_to_end(&mut packed).unwrap();
+    packed
+}
+
+fn send_packed(tls: &mut Tls, packed: &[u8]) -> io::Result<()> {
+    write!(tls, "HTTP/1.1 200 OK\r\ncontent-encoding: gzip\r\ncontent-length: {}\r\n\r\n", packed.len())?;
+    tls.write_all(packed)
+}
+
+#[test]
+fn all_kinds_of_secrets_reach_only_their_server() {
+    const SECRETS: [&str; 5] = [
+        "planted-header-one-5d1e",
+        "planted-header-two-90ab",
+        "planted-parameter-77c2",
+        "planted-client-secret-e40f",
+        "planted-access-token-1b6a",
+    ];
+    let [one, two, parameter, client_secret, token] = SECRETS;
+    let issued = Arc::new(AtomicUsize::new(0));
+    let [issuing, valid] = [0; 2].map(|_| Arc::clone(&issued));
+    let issuer = Server::reading(None, move |request, tls| {
+        if !request.ends_with(&format!("client_credentials&scope=a%20b&client_id=port&client_secret={client_secret}")) {
+            return tls.write_all(b"HTTP/1.1 401 Unauthorized\r\n\r\n");
+        }
+        let number = issuing.fetch_add(1, Ordering::Relaxed) + 1;
+        ok(tls, &format!(r#"{{"access_token": "{token}{number}", "expires_in": "3600"}}"#))
+    });
+    let client = rcgen::generate_simple_self_signed(["port".into()]).unwrap();
+    let mut server = Server::reading(Some(client.cert.der()), move |request, tls| {
+        let bearer = format!("Bearer {token}{}", valid.load(Ordering::Relaxed));
+        if ["x-one", "x-two", "authorization"].map(|name| header(request, name)) != [one, two, &bearer] {
+            return tls.write_all(b"HTTP/1.1 401 Unauthorized\r\n\r\n");
+        }
+        match request.split(' ').nth(1).unwrap().strip_suffix(&format!("key={parameter}%26")).unwrap() {
+            "/v1/echo?" => send_packed(tls, &gzip(bearer.repeat(9).as_bytes())),
+            target => ok(tls, target),
+        }
+    });
+    server.root += &format!("''', '''{}", issuer.root);
+
+    let world = World::new(Sandbox::with_arguments(&["--record-boundary", "--nodes", "1"]));
+    let files = tempfile::tempdir().unwrap();
+    let certificate = files.path().join("client.crt");
+    fs::write(&certificate, client.cert.pem()).unwrap();
+    let key = client.signing_key.serialize_pem();
+    let uses = [
+        ("--header x-one".into(), one),
+        ("--header X-Two".into(), two),
+        ("--query key".into(), &format!("{parameter}&")),
+        (format!("--token-url {}/token --client-id port --scope 'a b'", issuer.origin), client_secret),
+        (format!("--certificate {}", certificate.display()), &key),
+    ];
+    let lines =
+        uses.map(|(options, secret)| world.credential(&format!("{} {options}", server.origin), secret)).concat();
+    let diverted = world.approval("diverted", &server, &lines.replace("/token", "/elsewhere"));
+    world.decide(&[world.approval("s", &server, &lines), diverted]);
+    assert_eq!(world.get("s", "/v1/box?number=7", ""), "Answered 200 /v1/box?number=7&");
+    assert_eq!(world.get("s", "/v1/echo", ""), "CredentialEchoed 0");
+    assert_eq!(world.get("diverted", "/v1/", ""), "CredentialUnusable 0");
+    assert_eq!(issued.fetch_add(1, Ordering::Relaxed), 1, "the node has kept its token, which is now revoked");
+    assert_eq!(world.get("s", "/v1/", ""), "Answered 200 /v1/?");
+    assert!(issuer.requests().iter().all(|request| !request.contains(one) && !request.contains(parameter)));
+
+    let audit = "synod constitution show && cd $SYNOD_DIR && synod ledger audit node-1 --key auditor/admin.key --json";
+    let shown = world.sandbox.shell(audit).succeeded().stdout;
+    assert!(shown.contains("token_url"), "{shown}");
+    let stopped = world.sandbox.stop();
+    let stored = files_below(&stopped.nodes[0].dir).into_iter().map(|file| Haystack::read(&file));
+    for held in stored.chain([Haystack::new(shown.into())]) {
+        for secret in SECRETS.into_iter().chain(key.lines().nth(2)) {
+            assert_eq!(held.form_of(secret.as_bytes()), None, "{secret}");
+        }
+    }
+}
+
+/// The most memory that a node and its worker have had, in KiB.
+fn peak_memory(node: u32) -> u64 {
+    let statuses = fs::read_dir("/proc").unwrap().flat_map(|entry| fs::read_to_string(entry?.path().join("status")));
+    let peak = |status: String| status.split("VmHWM:").nth(1)?.split_whitespace().next()?.parse::<u64>().ok();
+    // This matches the fields `Pid` and `PPid`.
+    let peaks = Vec::from_iter(statuses.filter(|status| status.contains(&format!("Pid:\t{node}\n"))).filter_map(peak));
+    assert!(peaks.len() >= 2);
+    peaks.iter().sum()
+}
+
+#[test]
+fn large_bodies_give_a_value_in_bounded_memory() {
+    let bomb = gzip(&vec![b' '; 10 << 20]).repeat(100);
+    assert!(bomb.len() < 1 << 20, "it expands a thousandfold");
+    let server = Server::start(Flaw::None, move |target, tls| match target {
+        "/v1/bomb" => send_packed(tls, &bomb),
+        _ => ok(tls, &format!("<all>{}<a>7e20</a></all>", "<a/>".repeat(260_000))),
+    });
+    let world = alone();
+    world.decide(&[world.approval("s", &server, "response_bytes_max = 1048576")]);
+    let before = peak_memory(world.sandbox.nodes[0].pid());
+    assert_eq!(world.get("s", "/v1/bomb", ""), "TooLarge 200");
+    let got = world.answer(world.ask("s", "/v1/long", "//a[last()]"));
+    assert_eq!((&*got.text, got.number), ("Answered 200 7e20", 7_i128.wrapping_mul(10_i128.pow(38))));
+    let grown = peak_memory(world.sandbox.nodes[0].pid()) - before;
+    assert!(grown < 128 << 10, "{grown} KiB");
+    replay(&world.sandbox);
+}
+
+#[test]
+fn a_dry_run_refuses_what_would_cost_a_second_vote() {
+    let server = Server::of(Flaw::None, "");
+    let world = alone();
+    let valid = world.approval("s", &server, "");
+    let files = tempfile::tempdir().unwrap();
+    let file = files.path().join("source.toml");
+    for (action, reason) in [
+        (valid.replace("main/0x", "main/"), "0x and 40"),
+        (valid.replace(&world.contract, &world.contract[..41]), "0x and 40"),
+        (valid.replace("evm/main/", "evm/"), "no instance"),
+        (valid.replace("evm/main/", "evm/other/"), "no instance"),
+        (valid.clone() + &world.credential("https://other.example", "secret"), "another origin"),
+    ] {
+        fs::write(&file, format!("[[action]]\n{action}")).unwrap();
+        let command =
+            format!("synod proposal submit {} --dry-run --identity $SYNOD_DIR/members/member-1", file.display());
+        let tried = world.sandbox.shell(&command);
+        assert!(tried.status == 1 && tried.stderr.contains(reason), "{reason}: {}", tried.stderr);
+    }
+}
