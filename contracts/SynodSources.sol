@@ -73,6 +73,7 @@ abstract contract SynodSources {
 
     /// @dev Posts `body`. If the outcome is `Unknown`, call this in a later transaction with the same arguments: the server then
     /// gets the same `Idempotency-Key`. With another path or body, it is another write. This needs protocol 6.
+    /// Store the time of the first call, and stop 12 hours before the server forgets the key: a question can wait that long.
     /// @param key Names this write among those of the contract, such as the number of an order.
     function _postWithKey(string memory source, string memory path, bytes memory body, string memory pointer, uint256 key)
         internal

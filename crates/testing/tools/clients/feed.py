@@ -180,6 +180,7 @@ def main():
     write_messages(0, written)
     kept = writer.read_changes(limit=1).next
     assert code_of(after=kept[:-8] + "0" * 8) == "CursorOfOtherNetwork"
+    assert code_of(after=f"1-60000000.999999-{kept[-8:]}") == "CursorLost"
     for only in ["logs", "log/7", "evm/absent", "evm/main/0x12", "governance/votes", "log,", "corda"]:
         assert code_of(after="now", only=[only]) == "QueryNotValid", only
     write_others(-1, written)

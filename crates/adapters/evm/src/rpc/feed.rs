@@ -3,8 +3,10 @@
 //! The position of an event is the first seqno of its block plus its `transactionIndex`. Every reader can observe both numbers,
 //! whereas only the parties to a transaction get its own seqno. Each transaction takes a seqno, so positions grow along the chain.
 
+use std::sync::Arc;
+
 use alloy_primitives::{Address, B256};
-use synod_kv::{Lookup as _, State};
+use synod_kv::{Lookup as _, ReadBudget, State};
 use synod_types::Seqno;
 use synod_worker::Reply;
 use synod_worker::feed::{Page, Subscriber, filter_refused};
@@ -41,15 +43,16 @@ pub(crate) fn add_events(
             return Err(filter_refused(&format!("there is no live instance {name:?}")));
         }
     }
-    // The other half is for the transaction with which each instance exceeds its share.
-    let steps_each = state.budget().left() / 2 / instances.len().max(1) as u64;
+    // Each instance stops after its share. It still has a whole budget, so that a large transaction of one fails no other.
+    let steps = state.budget().left();
+    let steps_kept = steps - steps / 2 / instances.len().max(1) as u64;
     for (name, instance) in instances {
         let Some(contracts) = wanted_contracts(subscriber, &name)? else { continue };
         let chain = Chain::new(&name, instance);
         let viewer = Viewer::new(&chain.instance, subscriber.actor.id);
-        let store = chain.store(state, runtime);
+        let own_view = state.with_budget(Arc::new(ReadBudget::new(steps)));
+        let store = chain.store(&own_view, runtime);
         let reader = Reader::new((&name, &chain.instance), store, subscriber.now, subscriber.actor, Ok(viewer));
-        let steps_kept = state.budget().left().saturating_sub(steps_each);
         let (groups, keys) = (Groups::of(&name), party::keys_of(state, subscriber.actor.id));
         let unindexed_groups = if contracts.is_empty() {
             keys.iter().flat_map(|key| groups.unindexed(state, *key)).collect()
@@ -57,7 +60,7 @@ pub(crate) fn add_events(
             contracts.iter().filter_map(|address| groups.contract(state, &keys, *address)).collect()
         };
         let events = Events { visible: Visible { reader: &reader, viewer }, contracts, unindexed_groups, steps_kept };
-        events.add_all(page).map_err(|error| refusal(&error))?;
+        events.add_all(state.budget(), page).map_err(|error| refusal(&error))?;
     }
     Ok(())
 }
@@ -99,14 +102,15 @@ struct Events<'a> {
     contracts: Vec<Address>,
     /// The groups that may have a transaction without a [`Name::QuorumMarker`].
     unindexed_groups: Vec<GroupId>,
-    /// The part of the budget for history that belongs to later instances.
+    /// What is left of the budget for history when this instance has used its share.
     steps_kept: u64,
 }
 
 impl Events<'_> {
-    fn add_all(&self, page: &mut Page) -> Result<(), RpcError> {
+    /// Only the budget of the request has a timer for padding.
+    fn add_all(&self, padding: &ReadBudget, page: &mut Page) -> Result<(), RpcError> {
         let first_block = self.first_block(*page.range().start())?;
-        self.visible.reader.padded(|| self.add_blocks(first_block, page), |()| false)
+        padding.padded(|| self.add_blocks(first_block, page), |_| false).map_err(StateError::History)?
     }
 
     /// The first block that does not end before `position`. Imported blocks are no changes of this network.

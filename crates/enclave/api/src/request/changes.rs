@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use synod_companion::payloads::RECOVERED_VIEW_MIN;
 use synod_jail::{Answered, Effort};
 use synod_node::{Query, QueryAnswer, TxStatus};
 use synod_types::{Decode, Seqno, TxId};
@@ -45,8 +46,10 @@ impl Exchange {
             return Err(Failure::new(409, "CursorOfOtherNetwork", "the cursor belongs to another network", hint).into());
         }
         let status = service.node.query(Query::Transaction(cursor.as_of), self.kept.clone()).await?;
-        // A recovery raises the view, so it makes each lost transaction invalid.
-        if matches!(status, QueryAnswer::Transaction(TxStatus::Invalid)) {
+        // A recovery skips views, which makes each lost transaction invalid. An abandoned recovery may have skipped even more.
+        let is_far_ahead =
+            cursor.as_of.view.0.saturating_sub(service.committed.latest().view.0) >= RECOVERED_VIEW_MIN.0;
+        if is_far_ahead || matches!(status, QueryAnswer::Transaction(TxStatus::Invalid)) {
             let message = format!(
                 "the cursor is lost: the network was recovered from a backup without transaction {}",
                 cursor.as_of
