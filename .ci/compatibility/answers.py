@@ -82,6 +82,7 @@ GET /node/usage
 GET /node/proofs
 GET /node/service
 GET /node/erasures
+GET /node/changes?only=log
 GET /node/payloads/{payload}
 PUT /node/payloads/{payload}
 GET /encapsulated/key
@@ -188,6 +189,7 @@ GET /v1/proposals?status=all
 GET /v1/proposals/{proposal}
 GET /v1/rules
 GET /v1/events?after=0
+GET /v1/changes?only=log
 GET /v1/bitcoin/status
 POST /v1/bitcoin/addresses {{"account":"0x0000000000000000000000000000000000000001"}}
 POST /v1/bitcoin/vault
@@ -337,7 +339,7 @@ class _Sandbox:
     def ask_the_gateway(self) -> None:
         ports = "--rpc-port 0 --tessera-port 0 --corda-port 0 --sawtooth-port 0 --sawtooth-component 127.0.0.1:0"
         arguments = [os.environ["PROGRAM"], "gateway", "--json", "--console", *ports.split()]
-        arguments += ["--api", "nodes,receipts,log,payloads,governance,signing,bitcoin"]
+        arguments += ["--api", "nodes,receipts,log,payloads,governance,signing,bitcoin,feed"]
         with subprocess.Popen(arguments, stdout=subprocess.PIPE) as gateway:
             try:
                 urls = json.loads(gateway.stdout.readline() if gateway.stdout else "")
