@@ -42,7 +42,8 @@ pub fn begin(tx: &mut Tx<'_>, network: Network, height: u32, header: Header) -> 
 }
 
 pub fn check_checkpoint(network: Network, height: u32, header: &Header) -> Result<(), String> {
-    let (hash, limit) = (header.block_hash(), Params::new(network).max_attainable_target);
+    let hash = header.block_hash();
+    let limit = Params::new(network).max_attainable_target;
     if !height.is_multiple_of(PERIOD) || height > CHECKPOINT_HEIGHT_MAX {
         return Err(format!("the checkpoint's height must be a multiple of {PERIOD}, and a height of Bitcoin"));
     }

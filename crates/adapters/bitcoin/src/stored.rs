@@ -28,7 +28,7 @@ pub trait Records<K, V> {
     fn last(&self, view: &impl Lookup) -> Option<(K, V)>;
     /// The first `count` records from `key` on.
     fn from(&self, view: &impl Lookup, key: K, count: usize) -> Vec<(K, V)>;
-    /// Removes a record. Writes nothing if there is none.
+    /// Removes a record. Writes nothing if the record does not exist.
     fn take(&self, tx: &mut Tx<'_>, key: &K) -> Option<V>;
     /// Removes all records, up to [`CLEARED_MAX`]. Writes nothing if there are none.
     fn clear(&self, tx: &mut Tx<'_>);

@@ -140,7 +140,7 @@ pub struct Fetch {
 
 /// The result of one request to a source.
 pub struct Attempt {
-    /// The response, or why there is none.
+    /// The response, or why the request has failed.
     pub observation: Observation,
     /// Why the response has no value, unless its status says so.
     pub failure: Option<Failure>,

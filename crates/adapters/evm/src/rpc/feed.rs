@@ -53,7 +53,8 @@ pub(crate) fn add_events(
         let own_view = state.with_budget(Arc::new(ReadBudget::new(steps)));
         let store = chain.store(&own_view, runtime);
         let reader = Reader::new((&name, &chain.instance), store, subscriber.now, subscriber.actor, Ok(viewer));
-        let (groups, keys) = (Groups::of(&name), party::keys_of(state, subscriber.actor.id));
+        let groups = Groups::of(&name);
+        let keys = party::keys_of(state, subscriber.actor.id);
         let unindexed_groups = if contracts.is_empty() {
             keys.iter().flat_map(|key| groups.unindexed(state, *key)).collect()
         } else {
@@ -193,7 +194,8 @@ impl Events<'_> {
     /// The private transaction behind a marker, if the subscriber is a party to it.
     fn private_receipt(&self, marker: B256, at: Position) -> Result<Option<(GroupId, Receipt)>, RpcError> {
         let reader = self.visible.reader;
-        let (view, groups) = (reader.store.view, Groups::of(reader.name));
+        let view = reader.store.view;
+        let groups = Groups::of(reader.name);
         let mut indexed = Vec::new();
         for name in [Name::Marker(marker), Name::QuorumMarker(marker)] {
             indexed.extend(groups.find(view, reader.actor.id, name)?.map(|(id, _)| id));

@@ -41,8 +41,13 @@ pub async fn source(SourceCommand::Credential(args): SourceCommand, json: bool) 
         CredentialUse { origin, header: &purpose.binding() }.encrypt(key, value.as_bytes(), &random_bytes());
     let encrypted = Blob::new(encrypted).hint("use a smaller key")?;
     let view = Governance::new(&client).constitution().await?.view;
-    let document = Document::parse(&view.toml)
-        .map_err(|_| Failure::new("the constitution cannot be read", "use the release that the nodes run"))?;
+    let document = Document::parse(&view.toml).map_err(|problems| {
+        let causes: Vec<_> = problems.iter().map(ToString::to_string).collect();
+        Failure::new(
+            format!("the constitution cannot be read: {}", causes.join("; ")),
+            "use the release that the nodes run",
+        )
+    })?;
     let has_lists = document.constitution().protocol_number() >= LIFETIMES;
 
     // Each line begins with a line break, because the file to which it is appended may lack its last one.
@@ -110,7 +115,8 @@ fn client_identity(certificate: &Path, key: &Path) -> Result<(Purpose, Zeroizing
     let PrivateKey::Memory(der) = synod_files::private_key(key).hint(hint)? else {
         return Err(flawed("is in an HSM, which nodes cannot reach"));
     };
-    let signer = any_supported_type(&der).map_err(|_| flawed("is not of a type that TLS supports"))?;
+    let signer =
+        any_supported_type(&der).map_err(|cause| flawed(&format!("is not of a type that TLS supports: {cause}")))?;
     if signer.public_key().as_deref() != chain.first().map(|leaf| leaf.spki_der()) {
         return Err(flawed("does not belong to the certificate"));
     }

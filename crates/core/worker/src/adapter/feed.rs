@@ -173,7 +173,8 @@ mod tests {
     fn pages_of_any_size_give_each_change_once() {
         let positions = [9, 2, 2, 2, 7, 1, 9, 4];
         let follow = |count_max, size| {
-            let (mut first, mut all) = (Seqno(1), Vec::new());
+            let mut first = Seqno(1);
+            let mut all = Vec::new();
             while first <= Seqno(10) {
                 let mut page = Page::new(first..=Seqno(10), count_max);
                 for (number, position) in positions.into_iter().enumerate() {

@@ -100,9 +100,11 @@ fn finish(
     as_of: TxId,
     latest: Seqno,
 ) -> Result<Reply, Failure> {
-    let mut page = Page::from_bytes(page).map_err(|_| Failure::internal("the worker has sent a malformed page"))?;
+    let mut page = Page::from_bytes(page)
+        .map_err(|cause| Failure::internal(&format!("the worker has sent a malformed page: {cause}")))?;
     let is_abridged = wants_governance
-        && watch::add_events(service, &mut page).map_err(|_| Failure::internal("an event cannot be shown"))?;
+        && watch::add_events(service, &mut page)
+            .map_err(|cause| Failure::internal(&format!("an event cannot be shown: {cause}")))?;
     let position = *page.range().end();
     let next = Cursor { position, as_of, network: Cursor::network_tag(&service.committed.governance.network) };
     Ok(feed::reply(&page, next, position < latest, is_abridged))

@@ -215,7 +215,8 @@ impl Network {
         let (reader, snapshot) = (self.worker.reader(), self.worker.reader().latest());
         let subscriber =
             Subscriber { actor: self.actor, now: self.time, only: only.iter().map(|&path| path.into()).collect() };
-        let (mut first, mut all) = (Seqno(1), Vec::new());
+        let mut first = Seqno(1);
+        let mut all = Vec::new();
         while first <= snapshot.seqno {
             let mut page = Page::new(first..=snapshot.seqno, count_max);
             reader

@@ -104,7 +104,7 @@ impl Accounts {
 fn code(fields: &Object<'_>, dialect: Dialect) -> Result<Bytes, String> {
     match fields.text("code").map(without_prefix) {
         Some(digits) if dialect == Dialect::Besu && digits.len() % 2 == 1 => {
-            format!("0{digits}").parse().map_err(|_| format!("{} is not hexadecimal", fields.path("code")))
+            format!("0{digits}").parse().map_err(|cause| format!("{} is not hexadecimal: {cause}", fields.path("code")))
         }
         _ => Ok(fields.get::<Data>("code")?.unwrap_or_default().0),
     }

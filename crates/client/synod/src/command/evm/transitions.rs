@@ -110,7 +110,7 @@ impl Transitions {
         if section.entries().any(|(given, _)| given.eq_ignore_ascii_case(key)) {
             let text = section.text(key).map(str::trim).filter(|text| !text.is_empty());
             let account = text.map(str::parse::<Address>).transpose();
-            let account = account.map_err(|_| format!("{} is not an address", section.path(key)))?;
+            let account = account.map_err(|cause| format!("{} is not an address: {cause}", section.path(key)))?;
             self.0.push((start, Change::Beneficiary(account)));
         }
         Ok(())

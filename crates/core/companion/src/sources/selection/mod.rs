@@ -36,7 +36,7 @@ impl Selection {
     /// The selected value.
     ///
     /// # Errors
-    /// If there is none, or a limit is exceeded.
+    /// If the response lacks the value, or a limit is exceeded.
     pub fn value(&self) -> Result<Bytes, Failure> {
         let body = if self.is_gzip && !self.body.is_empty() { self.unpacked()? } else { self.body.clone() };
         let text = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body).trim_ascii_start();
