@@ -9,7 +9,7 @@ use synod_types::limits::{KEY_BYTES_MAX, MAP_NAME_BYTES_MAX, VALUE_BYTES_MAX};
 use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, Seqno};
 
 use crate::name::{is_append_only, is_name};
-use crate::{Entry, MapName, Payer, State, Stored};
+use crate::{Entry, Payer};
 
 impl<'s> Entry<'s> {
     /// Whether its map is [append-only](crate::AppendOnly).
@@ -57,50 +57,5 @@ impl<'s> Entry<'s> {
             payer: Payer(u32::decode(input)?),
             value: input.bytes(VALUE_BYTES_MAX)?,
         })
-    }
-}
-
-/// Builds a state from the [entries](State::entries) of another one.
-///
-/// ```
-/// use synod_kv::{Entry, MapName, State, StateBuilder, WriteSet};
-/// use synod_types::{Encoder, Seqno};
-///
-/// let mut writes = WriteSet::default();
-/// writes.put(&MapName::from_static("log.messages"), b"k", b"hello");
-/// let mut state = State::default();
-/// state.apply(&writes, Seqno(7));
-///
-/// let mut sequence = Encoder::default();
-/// let mut last_map = String::new();
-/// state.entries().for_each(|entry| entry.encode(&mut last_map, &mut sequence));
-///
-/// let mut equal = StateBuilder::default();
-/// for entry in Entry::decode_all(&sequence.finish()) {
-///     equal.insert(entry?);
-/// }
-/// assert_eq!(equal.finish().digest(), state.digest());
-/// # Ok::<(), synod_types::DecodeError>(())
-/// ```
-#[derive(Debug, Default)]
-pub struct StateBuilder {
-    state: State,
-    last_map: Option<MapName>,
-}
-
-impl StateBuilder {
-    /// Adds an entry.
-    ///
-    /// # Panics
-    /// If no state can have it. [`Entry::decode_all`] returns no such entry.
-    pub fn insert(&mut self, Entry { map, key, version, payer, value }: Entry<'_>) {
-        self.last_map.take_if(|last| last.as_str() != map);
-        let map = self.last_map.get_or_insert_with(|| MapName::new(map).expect("entries have valid names"));
-        self.state.insert(map, key.into(), Stored { version, payer, value: value.into() });
-    }
-
-    /// The state.
-    pub fn finish(self) -> State {
-        self.state
     }
 }

@@ -13,6 +13,7 @@
 //! caller and cause a panic. External data arrives as an [`EncodedWriteSet`], which refuses non-canonical input.
 
 mod budget;
+mod builder;
 mod encoded;
 mod entry;
 mod hasher;
@@ -31,8 +32,8 @@ mod value;
 mod write_set;
 
 pub use budget::{ReadBudget, Timer};
+pub use builder::StateBuilder;
 pub use encoded::EncodedWriteSet;
-pub use entry::StateBuilder;
 pub use hasher::StateHasher;
 pub use history::{AppendOnly, DiskMaps, HistoryError, Memtable, entry_key, map_name};
 pub use key::{FixedKey, Key, KeyBuffer, KeyCodec};
