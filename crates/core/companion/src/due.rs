@@ -8,7 +8,7 @@ use std::time::Duration;
 use synod_kv::State;
 use synod_types::codec::field::List;
 use synod_types::limits::BLOCK_TRANSACTIONS_MAX;
-use synod_types::{AdapterId, Decode, DecodeError, Encode, Time, encode_fields};
+use synod_types::{AdapterId, Decode, DecodeError, Encode, NodeId, Time, encode_fields};
 use synod_worker::{Due, Reader};
 
 use crate::companion::{Action, AnswerRefused, Companion, Event, Facts, OwnCall, Query};
@@ -18,12 +18,13 @@ use crate::rounds::Rounds;
 pub const KIT: CompanionKit = CompanionKit { name: "due", start, answer };
 
 struct Scheduler {
+    node: NodeId,
     rounds: Rounds,
     actions: VecDeque<Action>,
 }
 
-fn start(_identity: &Identity) -> Vec<Box<dyn Companion>> {
-    vec![Box::new(Scheduler { rounds: Rounds::new(INTERVAL), actions: VecDeque::new() })]
+fn start(identity: &Identity) -> Vec<Box<dyn Companion>> {
+    vec![Box::new(Scheduler { node: identity.node, rounds: Rounds::new(INTERVAL), actions: VecDeque::new() })]
 }
 
 impl Companion for Scheduler {
@@ -58,10 +59,17 @@ impl Companion for Scheduler {
 impl Scheduler {
     fn schedule(&mut self, facts: &Facts<'_>, DueCalls(due): DueCalls) -> Result<(), AnswerRefused> {
         let mut calls = Vec::new();
-        for (adapter, Due { actor, call }) in due {
+        for DueCall { adapter, due: Due { mut actor, call }, may_change_actor } in due {
             // A due call names any actor. If it could go to governance, the worker could act as a member.
             if facts.tables.adapter_name(adapter).is_none() {
                 return Err(AnswerRefused::AdapterUnknown);
+            }
+            // A removed actor can make no call, but others may wait for this one, as for the empty blocks of Ethereum.
+            if may_change_actor
+                && let Ok(None) = facts.tables.actor(&actor)
+                && let Ok(Some(leader)) = facts.tables.node(self.node)
+            {
+                actor = leader.owner;
             }
             calls.push(OwnCall { actor, adapter, call });
         }
@@ -72,13 +80,24 @@ impl Scheduler {
     }
 }
 
-struct DueCalls(Vec<(AdapterId, Due)>);
+struct DueCalls(Vec<DueCall>);
+
+struct DueCall {
+    adapter: AdapterId,
+    due: Due,
+    /// See [`synod_worker::Frontend::may_be_due`].
+    may_change_actor: bool,
+}
 
 encode_fields! { DueCalls as "due calls" { 0: List(DUE_CALLS_MAX) } }
+encode_fields! { DueCall { adapter, due, may_change_actor } }
 
 fn answer(reader: &Reader, _state: &State, query: &[u8]) -> Result<Vec<u8>, DecodeError> {
-    let mut calls = reader.due(Time::from_bytes(query)?);
-    calls.truncate(DUE_CALLS_MAX);
+    let mut calls = Vec::new();
+    for (adapter, due) in reader.due(Time::from_bytes(query)?).into_iter().take(DUE_CALLS_MAX) {
+        let may_change_actor = reader.frontend(adapter).is_some_and(|frontend| frontend.may_be_due(&due.call));
+        calls.push(DueCall { adapter, due, may_change_actor });
+    }
     Ok(DueCalls(calls).to_bytes())
 }
 

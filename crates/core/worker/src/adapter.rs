@@ -179,7 +179,8 @@ pub trait Frontend: Send + Sync {
     }
 
     /// Whether [`Frontend::due`] can have made this call. Where actors sign their requests, no other call runs without a signature.
-    /// Any node can invent these calls, at any time and for any actor.
+    /// Any node can invent these calls, at any time and for any actor. If members have removed the actor of such a call, the
+    /// leader makes it for its own owner.
     fn may_be_due(&self, _input: &[u8]) -> bool {
         false
     }

@@ -57,8 +57,8 @@ pub(crate) fn input(account: Address, amount: u64, number: u64) -> Vec<u8> {
     selector[..4].iter().copied().chain(words.into_iter().flat_map(|word| word.0)).collect()
 }
 
-/// The calls for the next mints. Each names the mint's own actor. If that is removed or at its quota, an organisation steps in for the
-/// first one.
+/// The calls for the next mints. Each names the mint's own actor. After [`MINT_TIMEOUT`], an organisation steps in for the first
+/// mint, because its actor may be at its quota. The leader also offers its owner for each removed actor.
 pub(crate) fn due(state: &State, now: Time) -> Vec<Due> {
     let Some(next) = NextMint::of(state) else { return Vec::new() };
     let own =

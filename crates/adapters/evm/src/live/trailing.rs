@@ -16,7 +16,7 @@ use crate::formats::instance::{Instance, Kind};
 /// The empty blocks that an instance still has to close. Idle instances have no entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Trailing {
-    /// The actor of the last transaction, which pays for the state that the blocks take.
+    /// The actor of the last transaction, which pays for the state that the blocks take unless it is removed.
     actor: ActorId,
     left: u8,
 }

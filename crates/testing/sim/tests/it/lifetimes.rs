@@ -91,3 +91,10 @@ fn a_lifetime_with_a_vault_pays_out_every_satoshi() {
     assert!(probes.mints_repeated > 0 && probes.withdrawals_held > 0 && probes.decisions_refused > 0, "{probes:?}");
     assert_eq!(probes.payouts_by_nodes + probes.payouts_by_council, 1);
 }
+
+/// The payout waits until no call is due. The removed member has sent the last transaction, and was to pay for an empty block.
+#[test]
+fn empty_blocks_follow_the_transaction_of_a_removed_member() {
+    let probes = run(&Lifetime { has_vault: true, ..with_operations(3, "add-member,remove-member:2") });
+    assert_eq!(probes.payouts_by_nodes + probes.payouts_by_council, 1);
+}

@@ -1,9 +1,10 @@
 use std::sync::Arc;
 
 use synod_companion::{Action, AnswerRefused, Event};
+use synod_governance::Tables;
 use synod_kv::State;
 use synod_sim::swarm::RuleSet;
-use synod_types::{ActorId, AdapterId, Encode, Time};
+use synod_types::{ActorId, AdapterId, Encode, NodeId, Time};
 use synod_worker::{ActorFacts, AdapterKit, Due, Frontend, Plan, Reply, Request};
 
 use super::{Driver, SECOND, built_in, only};
@@ -56,9 +57,31 @@ fn no_due_call_goes_to_governance() {
         driver.is_leader = true;
         driver.handle(Event::Changed).unwrap();
         assert!(matches!(driver.companion.poll_action(), Some(Action::Query(_))));
-        let answer = [1u32.to_bytes(), (adapter, due()).to_bytes()].concat();
+        let answer = [1u32.to_bytes(), (adapter, due()).to_bytes(), false.to_bytes()].concat();
         assert_eq!(driver.handle(Event::Answered(Some(answer.into()))), Err(AnswerRefused::AdapterUnknown));
         assert!(driver.companion.poll_action().is_none());
         assert!(matches!(only(driver.wait(SECOND)), Action::Schedule(_)), "the next worker is asked");
+    }
+}
+
+#[test]
+fn the_leader_steps_in_only_for_a_removed_actor() {
+    let tables = driver().tables;
+    let [leader, listed] = [1, 2].map(|node| Tables::new(&tables).node(NodeId(node)).unwrap().unwrap().owner);
+    let removed = due().actor;
+    assert_ne!(leader, listed);
+    for (actor, may_change_actor, expected) in
+        [(removed, true, leader), (removed, false, removed), (listed, true, listed)]
+    {
+        let mut driver = driver();
+        driver.is_leader = true;
+        driver.handle(Event::Changed).unwrap();
+        assert!(matches!(driver.companion.poll_action(), Some(Action::Query(_))));
+        let call = (AdapterId(0), Due { actor, ..due() });
+        let answer = [1u32.to_bytes(), call.to_bytes(), may_change_actor.to_bytes()].concat();
+        let Action::Schedule(calls) = only(driver.send(Event::Answered(Some(answer.into())))) else {
+            panic!("another action")
+        };
+        assert_eq!(calls[0].actor, expected);
     }
 }
