@@ -48,6 +48,7 @@ mod sealed;
 mod sources;
 mod sync;
 mod vote;
+mod vote_slots;
 
 pub use acceptor::Acceptor;
 pub use address::dial;

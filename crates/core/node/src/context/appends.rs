@@ -1,9 +1,10 @@
 //! Changes the end of the log and the vote record, and has the host write them.
 
 use bytes::Bytes;
+use synod_governance::protocol::LIFETIMES;
 use synod_ledger::Cosigned;
 use synod_misbehaviour::{EntryRef, Proof};
-use synod_types::boundary::{Append, EntryKind, LogRecord, Ticket};
+use synod_types::boundary::{Append, EntryKind, LogRecord, Ticket, VOTE_IN_PLACE};
 use synod_types::{LogIndex, NodeId, Time};
 
 use crate::context::{Context, Engine};
@@ -143,6 +144,12 @@ impl Context {
     }
 
     fn sealed_vote_record(&self) -> Bytes {
-        self.log.seals.seal_vote(&self.log.vote_record)
+        let sealed = self.log.seals.seal_vote(&self.log.vote_record);
+        // A co-signer writes its record for every block. Other nodes write it too rarely to gain from the format.
+        let has_cosigned = self.log.vote_record.cosigned().is_some();
+        if has_cosigned && self.governance.committed_protocol() >= LIFETIMES {
+            return [&sealed[..], VOTE_IN_PLACE].concat().into();
+        }
+        sealed
     }
 }

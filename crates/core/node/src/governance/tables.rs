@@ -164,6 +164,11 @@ impl GovernanceTables {
         self.tip().mode
     }
 
+    /// The protocol number in the committed tables. A new leader may still undo a higher one at the tip.
+    pub fn committed_protocol(&self) -> u32 {
+        self.committed.mode.protocol()
+    }
+
     /// The percentage of blocks that a follower executes again, in the committed tables.
     pub const fn sample_percent(&self) -> u32 {
         self.committed.sample_percent

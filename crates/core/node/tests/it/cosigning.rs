@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use synod_consensus::Promise;
-use synod_governance::protocol::SHARED_WORK;
-use synod_governance::{Action, AddNode, Tables};
+use synod_governance::protocol::{LIFETIMES, SHARED_WORK};
+use synod_governance::{Action, AddNode, SetProtocol, Tables};
 use synod_ledger::RootProof;
-use synod_node::{Query, QueryAnswer, Role};
-use synod_types::boundary::EntryKind;
+use synod_node::{Event, Query, QueryAnswer, Role};
+use synod_types::boundary::{EntryKind, VOTE_IN_PLACE};
 use synod_types::{Decode, Digest, Encode, Encoder, LogIndex, NodeId, View};
 
 use crate::harness::{Cluster, put};
@@ -55,6 +55,25 @@ fn claim_to_vote_alone(cluster: &mut Cluster, liar: NodeId, node: NodeId) {
     cluster.deliver_message(node, liar, remembered_with(Promise::default(), LogIndex(1_000_000), &[liar]));
     cluster.run_for(Duration::from_secs(2));
     assert_ne!(cluster.status(node).role, Role::Resuming);
+}
+
+#[test]
+fn locks_change_their_format_only_after_members_decide() {
+    let is_in_place = |cluster: &Cluster, node| cluster.image(node).vote.unwrap().ends_with(VOTE_IN_PLACE);
+    let mut cluster = founded();
+    check(&mut cluster, &[1, 2, 3, 4], 1);
+    assert!(cluster.nodes().all(|node| !is_in_place(&cluster, node)));
+
+    let leader = cluster.run_until_leader();
+    for peer in others(&cluster, &[leader]) {
+        cluster.event(leader, Event::PeerProtocol { peer, protocol: LIFETIMES });
+    }
+    decided(&mut cluster, leader, 10, vec![Action::SetProtocol(SetProtocol { number: LIFETIMES })]);
+    check(&mut cluster, &[1, 2, 3, 4], 2);
+    assert!(cluster.nodes().all(|node| is_in_place(&cluster, node)));
+
+    cluster.restart(leader);
+    check(&mut cluster, &[1, 2, 3, 4], 3);
 }
 
 #[test]

@@ -5,13 +5,18 @@
 //! 0        2 MiB    not used by the ledger: the settings of the node
 //! 2 MiB    4 KiB    the mark of a quarantine, text that ends in zeros
 //! + 4 KiB  8 KiB    two copies of the state, written in turn
+//! + 12 KiB 1008 KiB two slots for the vote record: see [`vote_slots`](crate::vote_slots)
 //! 3 MiB    ...      slots of 33 MiB: see [`slots`](super::slots)
 //! ```
 //! A new device is zero from 2 MiB on. The end of a chunk file is not stored. What follows it is zero, or an incomplete
 //! write: a device writes the sectors of a group in any order. So the state says up to which position everything was
 //! synced. Damage before it is an error, and damage behind it is a torn tail.
 //!
-//! Each copy of the state is a chunk file with one record, whose index is the number of the write.
+//! Each copy of the state is a chunk file with one record, whose index is the number of the write. If one copy is
+//! unreadable, the other counts. A new vote record goes to both copies, so this fallback never restores an older vote.
+//!
+//! A record that ends with [`VOTE_IN_PLACE`], or is too large for the state, goes to the vote slots instead. The state then has the
+//! mark [`VOTE_IN_SLOTS`] in its place.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Seek, SeekFrom};
@@ -20,8 +25,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use synod_types::boundary::{EntryKind, LogRecord};
-use synod_types::chunk::{FileHeader, Scan, append_record};
+use synod_types::boundary::{EntryKind, LogRecord, VOTE_IN_PLACE};
+use synod_types::chunk::{FILE_HEADER_SIZE, FileHeader, RECORD_OVERHEAD, Scan, append_record};
 use synod_types::{Digest, LogIndex, Seqno, View};
 
 use super::chunk_file::Place;
@@ -29,6 +34,7 @@ use super::error::{LedgerError, doing};
 use super::slots::Slots;
 use super::{CHUNK_BYTES_MAX, Space};
 use crate::sync::{self, Fsync};
+use crate::vote_slots::VoteSlots;
 
 /// An open device.
 #[derive(Debug)]
@@ -41,14 +47,17 @@ pub struct Device {
     writes: u64,
     /// All records before this position are synced.
     synced: u64,
-    vote: Option<Bytes>,
+    /// The vote record, or a mark.
+    vote_in_state: Option<Bytes>,
+    /// Present if the state has the mark [`VOTE_IN_SLOTS`], and the slots are intact.
+    vote_in_slots: Option<(VoteSlots, Bytes)>,
 }
 
 impl Device {
     /// Opens and locks the device at `path`.
     ///
     /// # Errors
-    /// If another process has locked it, or it is unreadable.
+    /// If another process has locked it, or it cannot be read or written.
     pub fn open(path: &Path, network: Digest, fsync: Fsync) -> Result<Self, LedgerError> {
         let mut file = OpenOptions::new().read(true).write(true).open(path).map_err(doing("open", path))?;
         match file.try_lock() {
@@ -62,8 +71,21 @@ impl Device {
         let shared = OpenOptions::new().read(true).write(true).open(path).map_err(doing("open", path))?;
         let slots = Slots::read(path.into(), shared, size, fsync).map_err(doing("read", path))?;
         let slots = Arc::new(slots);
-        let mut device = Self { path: path.into(), file, network, slots, fsync, writes: 0, synced: 0, vote: None };
-        device.read_state()?;
+        let mut device = Self {
+            path: path.into(),
+            file,
+            network,
+            slots,
+            fsync,
+            writes: 0,
+            synced: 0,
+            vote_in_state: None,
+            vote_in_slots: None,
+        };
+        // What is read here may be only in the page cache, and the next write overwrites the older copy.
+        device.sync()?;
+        device.recover_state()?;
+        device.read_vote_slots()?;
         Ok(device)
     }
 
@@ -126,40 +148,88 @@ impl Device {
         sync::data(&self.file, &self.path, self.fsync)
     }
 
-    /// The vote record.
+    /// The vote record. If its slots are damaged, this is the mark [`VOTE_IN_SLOTS`], with which the enclave refuses to start.
     pub fn vote(&self) -> Option<Bytes> {
-        self.vote.clone()
+        match &self.vote_in_slots {
+            Some((_, vote)) => Some(vote.clone()),
+            None => self.vote_in_state.clone(),
+        }
     }
 
     /// Replaces or removes the vote record. The change is on disk when this returns.
     pub fn replace_vote(&mut self, vote: Option<Bytes>) -> Result<(), LedgerError> {
-        self.vote = vote;
-        self.write_state()?;
-        self.sync()
+        match vote {
+            Some(vote) if vote.ends_with(VOTE_IN_PLACE) || vote.len() > STATE_VOTE_SIZE => self.write_vote_slots(vote),
+            vote => {
+                self.vote_in_slots = None;
+                self.write_both_states(vote)
+            }
+        }
+    }
+
+    fn write_vote_slots(&mut self, vote: Bytes) -> Result<(), LedgerError> {
+        let too_large = || LedgerError::VoteTooLarge { path: self.path.clone(), size: vote.len() };
+        if let Some((slots, stored)) = &mut self.vote_in_slots {
+            let (offset, bytes) = slots.replace(&vote).ok_or_else(too_large)?;
+            *stored = vote;
+            self.write(&bytes, VOTE_SLOTS + offset)?;
+            return self.sync();
+        }
+        let (slots, area) = VoteSlots::format(VOTE_SLOT_SIZE, &vote).ok_or_else(too_large)?;
+        self.vote_in_slots = Some((slots, vote));
+        self.write(&area, VOTE_SLOTS)?;
+        // Before the mark, so that a crash leaves the previous vote.
+        self.sync()?;
+        self.write_both_states(Some(Bytes::from_static(VOTE_IN_SLOTS)))
+    }
+
+    fn read_vote_slots(&mut self) -> Result<(), LedgerError> {
+        if self.vote_in_state.as_deref() != Some(VOTE_IN_SLOTS) {
+            return Ok(());
+        }
+        let mut area = vec![0; 2 * VOTE_SLOT_SIZE];
+        self.file.read_exact_at(&mut area, VOTE_SLOTS).map_err(doing("read", &self.path))?;
+        match VoteSlots::read(&area) {
+            Ok(found) => self.vote_in_slots = Some(found),
+            Err(damage) => tracing::warn!(reason = %damage, "the slots of the vote record are damaged"),
+        }
+        Ok(())
+    }
+
+    /// Each copy has its own sync, so that a crash tears at most one.
+    fn write_both_states(&mut self, vote: Option<Bytes>) -> Result<(), LedgerError> {
+        self.vote_in_state = vote;
+        for _ in 0..2 {
+            self.write_state()?;
+            self.sync()?;
+        }
+        Ok(())
     }
 
     /// Writes the state over its older copy. The caller syncs the device before the next write of the state.
     pub fn write_state(&mut self) -> Result<(), LedgerError> {
         self.writes += 1;
         let mut payload = self.synced.to_le_bytes().to_vec();
-        payload.extend(self.vote.iter().flatten());
+        payload.extend(self.vote_in_state.iter().flatten());
         let record = LogRecord {
             index: LogIndex(self.writes),
             view: View(0),
             kind: EntryKind::Block,
             first_seqno: Seqno(0),
             // Tells a vote from none.
-            count: u32::from(self.vote.is_some()),
+            count: u32::from(self.vote_in_state.is_some()),
             payload: payload.into(),
         };
         let mut copy = FileHeader { network: self.network, first_index: record.index }.to_bytes().to_vec();
         append_record(&record, &mut copy);
-        assert!(copy.len() <= STATE_SIZE, "a vote is a few hundred bytes");
+        assert!(copy.len() <= STATE_SIZE, "a larger vote goes to the vote slots");
         copy.resize(STATE_SIZE, 0);
         self.write(&copy, STATES + self.writes % 2 * STATE_SIZE as u64)
     }
 
-    fn read_state(&mut self) -> Result<(), LedgerError> {
+    /// Reads the newer copy of the state. Repairs the older copy if a crash has left a different vote there.
+    fn recover_state(&mut self) -> Result<(), LedgerError> {
+        let mut votes = Vec::new();
         for copy in 0..2 {
             let mut bytes = vec![0; STATE_SIZE];
             let at = STATES + copy * STATE_SIZE as u64;
@@ -172,13 +242,18 @@ impl Device {
                 return Err(LedgerError::NetworkDiffers { path: self.path.clone(), expected: self.network, found });
             }
             let LogRecord { index, count, payload, .. } = placed.record;
-            if let Some(synced) = payload.first_chunk()
-                && index.0 > self.writes
-            {
+            let Some(synced) = payload.first_chunk() else { continue };
+            let vote = (count > 0).then(|| payload.slice(8..));
+            if index.0 > self.writes {
                 self.writes = index.0;
                 self.synced = u64::from_le_bytes(*synced);
-                self.vote = (count > 0).then(|| payload.slice(8..));
+                self.vote_in_state.clone_from(&vote);
             }
+            votes.push(vote);
+        }
+        if votes.iter().any(|vote| *vote != self.vote_in_state) {
+            self.write_state()?;
+            self.sync()?;
         }
         Ok(())
     }
@@ -236,7 +311,15 @@ const MARK: u64 = LEDGER_START;
 const MARK_SIZE: usize = SECTOR_SIZE;
 const STATES: u64 = MARK + MARK_SIZE as u64;
 const STATE_SIZE: usize = SECTOR_SIZE;
+/// The room for the vote record in a copy of the state.
+const STATE_VOTE_SIZE: usize = STATE_SIZE - FILE_HEADER_SIZE - RECORD_OVERHEAD - size_of::<u64>();
+/// Every sealed record is longer, so earlier releases refuse this mark as an invalid vote record.
+const VOTE_IN_SLOTS: &[u8] = b"vote in slots\n";
+const VOTE_SLOTS: u64 = STATES + 2 * STATE_SIZE as u64;
+/// A record grows by 20 bytes with each election that no committed block follows. A slot suffices for 24,000 such elections.
+const VOTE_SLOT_SIZE: usize = 504 << 10;
 pub const SLOTS: u64 = 3 << 20;
+const _: () = assert!(VOTE_SLOTS + 2 * VOTE_SLOT_SIZE as u64 <= SLOTS);
 /// Today's disks write a sector as a whole or not at all.
 pub const SECTOR_SIZE: usize = 4 << 10;
 pub const ZEROS: [u8; SECTOR_SIZE] = [0; SECTOR_SIZE];

@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use synod_types::boundary::{Append, EntryKind, LedgerRange, LogRecord};
+use synod_types::boundary::{Append, EntryKind, LedgerRange, LogRecord, VOTE_IN_PLACE};
 use synod_types::{Digest, LogIndex, Seqno, Untrusted, View};
 use tempfile::TempDir;
 
@@ -16,6 +16,9 @@ use crate::{HostError, copy_ledger, move_ledger, quarantine};
 
 const NETWORK: Digest = Digest([7; 32]);
 const SLOTS: u64 = 3 << 20;
+/// The copies of the state, in the order in which a new device writes them.
+const STATES: [u64; 2] = [LEDGER_START + 8_192, LEDGER_START + 4_096];
+const VOTE_SLOTS: [u64; 2] = [LEDGER_START + (12 << 10), LEDGER_START + (516 << 10)];
 
 struct Disk {
     folder: TempDir,
@@ -32,6 +35,20 @@ impl Disk {
 
     fn open(&self) -> Result<Ledger, LedgerError> {
         Ledger::open(&self.path, NETWORK, Fsync::Never)
+    }
+
+    fn vote(&self) -> Bytes {
+        self.open().unwrap().vote().unwrap().unwrap()
+    }
+
+    fn write_vote(&self, vote: &[u8]) -> Result<(), LedgerError> {
+        self.open()?.write(&[Append { vote: Some(Bytes::copy_from_slice(vote)), ..Append::default() }])
+    }
+
+    fn read_at(&self, at: u64, size: usize) -> Vec<u8> {
+        let mut bytes = vec![0; size];
+        File::open(&self.path).unwrap().read_exact_at(&mut bytes, at).unwrap();
+        bytes
     }
 
     fn write_at(&self, at: u64, bytes: &[u8]) {
@@ -183,17 +200,89 @@ fn missing_records_are_detected() {
     assert!(matches!(disk.open(), Err(LedgerError::RecordsMissing { .. })));
 }
 
+fn lock(size: usize) -> Vec<u8> {
+    [&vec![7; size][..], VOTE_IN_PLACE].concat()
+}
+
+/// A disk after a crash, on which only the first copy of the state has replaced the vote "one".
+fn crashed_between_the_copies(vote: &[u8]) -> Disk {
+    let disk = Disk::new(1);
+    disk.write_vote(b"one").unwrap();
+    let second_copy = disk.read_at(STATES[1], 4_096);
+    disk.write_vote(vote).unwrap();
+    disk.write_at(STATES[1], &second_copy);
+    disk
+}
+
 #[test]
 fn a_torn_copy_of_the_state_leaves_the_other() {
+    for vote in [b"two".to_vec(), lock(300)] {
+        let disk = crashed_between_the_copies(&vote);
+        disk.write_at(STATES[0] + 70, &[0; 200]);
+        assert_eq!(disk.vote(), "one");
+    }
+}
+
+#[test]
+fn a_damaged_copy_of_the_state_restores_no_older_vote() {
+    for vote in [b"two".to_vec(), lock(300)] {
+        for copy in STATES {
+            let written = Disk::new(1);
+            written.write_vote(b"one").unwrap();
+            written.write_vote(&vote).unwrap();
+            let restarted = crashed_between_the_copies(&vote);
+            assert_eq!(restarted.vote(), vote);
+            for disk in [written, restarted] {
+                disk.write_at(copy + 70, &[0; 200]);
+                assert_eq!(disk.vote(), vote);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_damaged_vote_slot_leaves_the_records_but_no_valid_vote() {
+    for slot in VOTE_SLOTS {
+        let disk = Disk::new(1);
+        disk.open().unwrap().write(&[append(1..=3, 1)]).unwrap();
+        disk.write_vote(&lock(300)).unwrap();
+        disk.write_vote(&lock(301)).unwrap();
+        assert_eq!(disk.read_at(slot, 8), b"SYNODVT1");
+        disk.write_at(slot + 100, &[0]);
+        assert_eq!(disk.vote(), "vote in slots\n");
+        assert_eq!(all(&disk.open().unwrap()), expected(1..=3, 1));
+    }
+}
+
+#[test]
+fn later_locks_write_only_the_older_slot() {
     let disk = Disk::new(1);
     let mut ledger = disk.open().unwrap();
-    for vote in ["one", "two"] {
-        ledger.write(&[Append { vote: Some(Bytes::from_static(vote.as_bytes())), ..Append::default() }]).unwrap();
-    }
+    let mut write = |size| ledger.write(&[Append { vote: Some(lock(size).into()), ..Append::default() }]).unwrap();
+    write(1_000);
+    let states = STATES.map(|copy| disk.read_at(copy, 4_096));
+    write(1_001);
+    let old_sector = disk.read_at(VOTE_SLOTS[1] + 512, 512);
+    write(1_002);
     drop(ledger);
-    // The second write went to the first copy.
-    disk.write_at(LEDGER_START + 4_096 + 70, &[0; 200]);
-    assert_eq!(disk.open().unwrap().vote().unwrap().as_deref(), Some(&b"one"[..]));
+    assert!(STATES.map(|copy| disk.read_at(copy, 4_096)) == states);
+    assert_eq!(disk.vote(), lock(1_002));
+
+    // A crash during the last write could have left this sector.
+    disk.write_at(VOTE_SLOTS[1] + 512, &old_sector);
+    assert_eq!(disk.vote(), lock(1_001));
+}
+
+#[test]
+fn a_vote_may_outgrow_the_state() {
+    let disk = Disk::new(1);
+    for vote in [vec![1; 3_972], vec![2; 3_973], vec![3; 490_000], vec![4; 300], lock(5_000), lock(490_000), lock(300)]
+    {
+        disk.write_vote(&vote).unwrap();
+        assert!(disk.vote() == vote, "{} bytes", vote.len());
+    }
+    assert!(matches!(disk.write_vote(&lock(500_000)), Err(LedgerError::VoteTooLarge { .. })));
+    assert_eq!(disk.vote(), lock(300));
 }
 
 #[test]
@@ -233,14 +322,10 @@ fn a_ledger_moves_to_a_device_and_back() {
 fn the_device_format_is_unchanged() {
     let disk = Disk::new(1);
     let mut ledger = disk.open().unwrap();
-    ledger.write(&[Append { vote: Some(Bytes::from_static(b"vote")), ..append(1..=1, 1) }]).unwrap();
-    ledger.write(&[append(2..=2, 1)]).unwrap();
+    ledger.write(&[append(1..=1, 1)]).unwrap();
+    ledger.write(&[Append { vote: Some(Bytes::from_static(b"vote")), ..Append::default() }]).unwrap();
     drop(ledger);
-    let read = |at: u64, size: usize| {
-        let mut bytes = vec![0; size];
-        File::open(&disk.path).unwrap().read_exact_at(&mut bytes, at).unwrap();
-        bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>()
-    };
+    let read = |at, size| disk.read_at(at, size).iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     // The third write of the state: everything before 3 MiB + 64 + 10,052 was synced, and the vote.
     let state = read(LEDGER_START + 8_192, 64 + 48 + 12 + 4);
     let header = "53594e4f444c4f470100000000000000030000000000000007070707070707070707070707070707070707070707070707070707070707070000\

@@ -71,6 +71,14 @@ pub enum LedgerError {
         /// The directory or device.
         path: PathBuf,
     },
+    /// The vote record exceeds its space on a device.
+    #[error("{path} has no room for a vote record of {size} bytes")]
+    VoteTooLarge {
+        /// The device.
+        path: PathBuf,
+        /// The size of the record.
+        size: usize,
+    },
     /// A device has fewer records than were synced to it.
     #[error("{path} has records up to byte {end}, but had more: up to byte {expected}")]
     RecordsMissing {

@@ -43,6 +43,7 @@ use crate::sealed::Kind;
 use crate::sealed::device::SealedSlots;
 use crate::sealed::directory::SealedDirectory;
 use crate::sync::Fsync;
+use crate::vote::VoteWriter;
 use crate::{sync, vote};
 use chunk_file::{ChunkFile, Place};
 pub use copy::{begin_ledger, copy_ledger, extend_ledger, is_vacant, move_ledger, write_ledger};
@@ -80,6 +81,7 @@ enum Storage {
     Directory {
         /// The lock file, locked while this value exists.
         _lock: File,
+        vote_writer: VoteWriter,
     },
     /// In the slots of a device.
     Device(Device),
@@ -138,7 +140,7 @@ impl Ledger {
 
     fn replace_vote(&mut self, vote: &Bytes) -> Result<(), LedgerError> {
         match &mut self.storage {
-            Storage::Directory { .. } => vote::replace(&self.directory, vote, self.fsync),
+            Storage::Directory { vote_writer, .. } => vote_writer.replace(&self.directory, vote, self.fsync),
             Storage::Device(device) => device.replace_vote(Some(vote.clone())),
         }
     }

@@ -14,6 +14,7 @@ use super::error::{LedgerError, doing};
 use super::{CHUNK_BYTES_MAX, Ledger, Storage, TEMPORARY_EXTENSION, gap};
 use crate::sealed::{Kind, is_incomplete, newest_snapshot};
 use crate::sync::Fsync;
+use crate::vote::VoteWriter;
 use crate::{sync, vote};
 
 impl Ledger {
@@ -36,7 +37,8 @@ impl Ledger {
     fn open_directory(directory: &Path, network: Digest, fsync: Fsync) -> Result<Self, LedgerError> {
         fs::create_dir_all(directory).map_err(doing("make", directory))?;
         let lock = lock(directory)?;
-        let mut ledger = Self::empty(directory, network, fsync, Storage::Directory { _lock: lock });
+        let storage = Storage::Directory { _lock: lock, vote_writer: VoteWriter::default() };
+        let mut ledger = Self::empty(directory, network, fsync, storage);
         remove_incomplete(directory)?;
         let gap_end = gap::recover(directory, fsync)?;
         let paths = chunk_paths(directory)?;

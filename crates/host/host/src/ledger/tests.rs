@@ -422,7 +422,7 @@ fn opening_a_ledger_syncs_all_of_it() {
             ledger.write(&[records(6..=40, 1)]).unwrap();
             fs::write(ledger.directory.join("snapshot_00000000000000000030.sealed"), b"").unwrap();
         }),
-        ("a vote", 5, |ledger| vote::replace(&ledger.directory, b"second", Fsync::Never).unwrap()),
+        ("a vote", 5, |ledger| VoteWriter::default().replace(&ledger.directory, b"second", Fsync::Never).unwrap()),
         ("a cut", 3, |ledger| {
             ledger.fsync = Fsync::Never;
             ledger.truncate(LogIndex(4)).unwrap();

@@ -45,8 +45,6 @@ impl Ledger {
         if let Some(vote) = &append.vote {
             self.sync()?;
             self.replace_vote(vote)?;
-            // This overwrites the mark in the older state of a device, which counts if the newer state is damaged.
-            self.sync()?;
         }
         Ok(())
     }
