@@ -47,6 +47,8 @@ pub struct Device {
     writes: u64,
     /// All records before this position are synced.
     synced: u64,
+    /// Whether both copies of the state were damaged at the start. Any record may then have been synced.
+    is_state_lost: bool,
     /// The vote record, or a mark.
     vote_in_state: Option<Bytes>,
     /// Present if the state has the mark [`VOTE_IN_SLOTS`], and the slots are intact.
@@ -79,6 +81,7 @@ impl Device {
             fsync,
             writes: 0,
             synced: 0,
+            is_state_lost: false,
             vote_in_state: None,
             vote_in_slots: None,
         };
@@ -105,9 +108,9 @@ impl Device {
         Ok((place, self.file.try_clone().map_err(doing("open", &self.path))?))
     }
 
-    /// Whether everything up to `offset` of the chunk file was synced.
+    /// Whether the byte at `offset` of the chunk file counts as synced.
     pub fn is_synced(&self, place: &Place, offset: u64) -> bool {
-        place.start + offset < self.synced
+        self.is_state_lost || place.start + offset < self.synced
     }
 
     /// The position up to which everything was synced.
@@ -137,8 +140,7 @@ impl Device {
     fn lower_synced(&mut self, end: u64) -> Result<(), LedgerError> {
         if self.synced > end {
             self.synced = end;
-            self.write_state()?;
-            self.sync()?;
+            self.write_both_states(self.vote_in_state.clone())?;
         }
         Ok(())
     }
@@ -230,10 +232,12 @@ impl Device {
     /// Reads the newer copy of the state. Repairs the older copy if a crash has left a different vote there.
     fn recover_state(&mut self) -> Result<(), LedgerError> {
         let mut votes = Vec::new();
+        let mut are_both_written = true;
         for copy in 0..2 {
             let mut bytes = vec![0; STATE_SIZE];
             let at = STATES + copy * STATE_SIZE as u64;
             self.file.read_exact_at(&mut bytes, at).map_err(doing("read", &self.path))?;
+            are_both_written &= bytes != ZEROS;
             // A crash may leave one copy incomplete. Then the other one is complete.
             let Ok(mut scan) = Scan::new(bytes.into()) else { continue };
             let network = scan.header().map(|header| header.network);
@@ -243,6 +247,10 @@ impl Device {
             }
             let LogRecord { index, count, payload, .. } = placed.record;
             let Some(synced) = payload.first_chunk() else { continue };
+            // No node writes so often, and later numbers must not overflow.
+            if index.0 > u64::MAX / 2 {
+                continue;
+            }
             let vote = (count > 0).then(|| payload.slice(8..));
             if index.0 > self.writes {
                 self.writes = index.0;
@@ -251,6 +259,7 @@ impl Device {
             }
             votes.push(vote);
         }
+        self.is_state_lost = are_both_written && votes.is_empty();
         if votes.iter().any(|vote| *vote != self.vote_in_state) {
             self.write_state()?;
             self.sync()?;

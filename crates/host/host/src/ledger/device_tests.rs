@@ -274,6 +274,19 @@ fn later_locks_write_only_the_older_slot() {
 }
 
 #[test]
+fn without_a_state_no_damaged_record_is_removed() {
+    let disk = Disk::new(1);
+    disk.open().unwrap().write(&[append(1..=3, 1)]).unwrap();
+    disk.write_vote(b"vote").unwrap();
+    for copy in STATES {
+        disk.write_at(copy + 70, &[0; 200]);
+    }
+    assert_eq!(all(&disk.open().unwrap()), expected(1..=3, 1));
+    disk.write_at(SLOTS + 15_000, &[0]);
+    assert!(matches!(disk.open(), Err(LedgerError::FileDamaged { .. })));
+}
+
+#[test]
 fn a_vote_may_outgrow_the_state() {
     let disk = Disk::new(1);
     for vote in [vec![1; 3_972], vec![2; 3_973], vec![3; 490_000], vec![4; 300], lock(5_000), lock(490_000), lock(300)]
