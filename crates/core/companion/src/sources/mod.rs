@@ -278,6 +278,12 @@ impl Fetcher {
     }
 
     fn fetch(&mut self, now: Time, facts: &Facts<'_>, ticket: Ticket) {
+        // The ledger could not record a payment for an actor that members have removed while its question waited.
+        let Asked { id, question } = &self.open[&ticket].asked;
+        if !matches!(facts.tables.actor(&id.actor), Ok(Some(_))) {
+            self.turns.remove(&question.source, ticket);
+            return self.set_stage(ticket, Stage::New);
+        }
         // Members may have changed the source while the question waited.
         let source = match self.source_for(facts.tables, ticket) {
             Ok(source) => source,

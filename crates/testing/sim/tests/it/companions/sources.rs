@@ -3,11 +3,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde_json::json;
 use synod_companion::{Action, AnswerRefused, Attempt, Event, Ticket};
-use synod_governance::entries::SourceEntry;
+use synod_governance::entries::{ActorEntry, SourceEntry};
 use synod_kv::{Map, State};
 use synod_sim::consortium::ACTORS;
 use synod_sim::swarm::RuleSet;
-use synod_types::Encode;
+use synod_types::{ActorId, Encode};
 use synod_worker::Method;
 use synod_worker::sources::{Failure, Question, Report, Response, ask, record_time};
 
@@ -114,6 +114,20 @@ fn nothing_is_fetched_under_an_old_approval() {
     assert!(matches!(only(driver.commit()), Action::CatchUp));
     driver.govern(|tx| SOURCES.remove(tx, &"prices".to_owned()));
     assert_eq!(reported_failure(driver.send(CURRENT)), Some(Failure::SourceUnknown));
+}
+
+#[test]
+fn nothing_is_fetched_for_a_removed_actor() {
+    let mut driver = leader(600);
+    put_question(&mut driver, 0, "prices");
+    assert!(matches!(only(driver.commit()), Action::CatchUp));
+    let actor = driver.consortium.actors[0].id;
+    driver.govern(|tx| Map::<ActorId, ActorEntry>::from_static("gov.actors").remove(tx, &actor));
+    assert!(driver.send(CURRENT).is_empty());
+
+    put_question(&mut driver, 1, "prices");
+    let actions = driver.commit();
+    assert_eq!(fetch(&mut driver, actions).1, "/1");
 }
 
 #[test]
