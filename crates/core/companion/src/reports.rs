@@ -11,9 +11,10 @@ use synod_governance::entries::Agreement;
 use synod_governance::{Mode, Tables};
 use synod_kv::EntryRefused;
 use synod_misbehaviour::{Proof, Statement};
-use synod_types::{AdapterId, Decode, Digest, Encode, Encoder, NodeId};
+use synod_types::{ActorId, AdapterId, Decode, Digest, Encode, Encoder, NodeId};
 use synod_worker::sources::{Content, Failure, Fetched, Panel, Report, is_report};
 use synod_worker::voters::Voters;
+use synod_worker::{ActorFacts, ActorKind};
 
 use crate::custody::Mandate;
 
@@ -76,6 +77,26 @@ pub fn report_call(
     }
     let signature = FetchStatement { adapter, fetched: &fetched, content }.signature(network, key).0;
     Some(Report { fetched, signature, panel }.to_call_with(content))
+}
+
+/// The facts with which a request runs although members have removed its `actor`; `None` unless its only call is a report on a
+/// question of that actor. [`ReportCheck`] checks the report as usual.
+///
+/// The asking contract may hold the money of others, and must hear of a payment that was on its way. The callback cannot run
+/// for another actor, because that one could then read it.
+pub fn removed_asker<'c>(
+    mode: Mode,
+    actor: ActorId,
+    adapter: AdapterId,
+    calls: impl IntoIterator<Item = &'c Bytes>,
+) -> Option<ActorFacts> {
+    if !mode.answers_removed_actors() || adapter == AdapterId::GOVERNANCE {
+        return None;
+    }
+    let mut calls = calls.into_iter();
+    let (report, _) = Report::of_call_with_content(calls.next()?)?;
+    let is_own_report = calls.next().is_none() && report.fetched.asked.id.actor == actor;
+    is_own_report.then_some(ActorFacts { id: actor, kind: ActorKind::Participant })
 }
 
 /// The voters under `tables`, for an adapter; `None` if the tables are unreadable. Without co-signatures, the list is empty.

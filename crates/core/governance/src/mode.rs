@@ -53,6 +53,11 @@ impl Mode {
         self.protocol >= LIFETIMES
     }
 
+    /// Whether nodes report on the open questions of an actor that members have removed.
+    pub const fn answers_removed_actors(self) -> bool {
+        self.protocol >= LIFETIMES
+    }
+
     /// Whether nodes pass convictions and the orders of members to the adapter `bitcoin`, which then follows its second revision.
     pub const fn has_mandates(self) -> bool {
         self.protocol >= LIFETIMES

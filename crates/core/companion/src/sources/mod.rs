@@ -62,7 +62,7 @@ struct Open {
 }
 
 enum Stage {
-    /// The node has not looked at it yet, or members have removed its actor.
+    /// The node has not looked at it yet.
     New,
     /// It lets other [copies] of the request go first.
     Paused {
@@ -259,10 +259,6 @@ impl Fetcher {
 
     fn enqueue(&mut self, now: Time, facts: &Facts<'_>, ticket: Ticket) {
         let actor = self.open[&ticket].asked.id.actor;
-        // No call of a removed actor is ordered, so no report could close the question.
-        if !matches!(facts.tables.actor(&actor), Ok(Some(_))) {
-            return self.set_stage(ticket, Stage::New);
-        }
         let Open { asked, stage, .. } = &self.open[&ticket];
         match self.source_for(facts.tables, ticket) {
             Ok(source) if matches!(stage, Stage::New) && facts.tables.mode().is_ok_and(Mode::voters_fetch) => {
@@ -278,13 +274,7 @@ impl Fetcher {
     }
 
     fn fetch(&mut self, now: Time, facts: &Facts<'_>, ticket: Ticket) {
-        // The ledger could not record a payment for an actor that members have removed while its question waited.
-        let Asked { id, question } = &self.open[&ticket].asked;
-        if !matches!(facts.tables.actor(&id.actor), Ok(Some(_))) {
-            self.turns.remove(&question.source, ticket);
-            return self.set_stage(ticket, Stage::New);
-        }
-        // Members may have changed the source while the question waited.
+        // Members may have changed the source, or removed the actor, while the question waited.
         let source = match self.source_for(facts.tables, ticket) {
             Ok(source) => source,
             Err(failure) => return self.begin_reporting(now, facts, ticket, Err(failure).into()),
@@ -323,6 +313,9 @@ impl Fetcher {
     fn source_for(&self, tables: Tables<'_>, ticket: Ticket) -> Result<SourceEntry, Failure> {
         let Open { adapter, asked: Asked { id, question }, .. } = &self.open[&ticket];
         let Ok(Some(source)) = tables.source(&question.source) else { return Err(Failure::SourceUnknown) };
+        if !matches!(tables.actor(&id.actor), Ok(Some(_))) {
+            return Err(Failure::NotAllowed);
+        }
         let method = match question.method {
             Method::Get => HttpMethod::Get,
             Method::Post => HttpMethod::Post,
@@ -358,6 +351,13 @@ impl Fetcher {
         for (ticket, open) in &mut self.open {
             let Stage::Reporting(reporting) = &mut open.stage else { continue };
             if reporting.next_at.is_none_or(|due| due > now) {
+                continue;
+            }
+            // The leader would refuse the report until members raise the protocol number.
+            if let Ok(None) = facts.tables.actor(&open.asked.id.actor)
+                && !facts.tables.mode().is_ok_and(Mode::answers_removed_actors)
+            {
+                reporting.repeat_later(now);
                 continue;
             }
             let place = (self.identity.network, open.adapter);

@@ -38,7 +38,7 @@ pub fn doubts(cx: &Context, requests: &mut Requests, number: u64, refusal: Refus
     let Some(request) = requests.inbox.forwarded_request(number) else { return false };
     let (governance, table) = (cx.governance(), &mut requests.table);
     match refusal {
-        Refusal::NotAuthorized => governance.actor(&request.actor).is_some(),
+        Refusal::NotAuthorized => governance.actor_of(request).is_some(),
         Refusal::NoSuchAdapter => governance.has_adapter(request.adapter),
         Refusal::NetworkPaused => !governance.is_paused(),
         Refusal::RequestIdReused => {
@@ -98,7 +98,7 @@ impl Cosigning {
         {
             let ((_, number), claimed) = next.remove_entry();
             let Some(request) = requests.inbox.forwarded_request(number) else { continue };
-            let Some(actor) = cx.governance().actor(&request.actor) else { continue };
+            let Some(actor) = cx.governance().actor_of(request) else { continue };
             let (key, txid) = (requests.table.key(request.actor, request.request_id), cx.log().history.committed());
             if let Some(seqno) = requests.table.done(key, request) {
                 self.complaints.note_served(&actor.id);

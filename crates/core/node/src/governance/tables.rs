@@ -8,13 +8,14 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_companion::reports::removed_asker;
 use synod_governance::entries::{Pause, Restart};
 use synod_governance::{LastChange, Mode, Role, Rules, Settings, Tables, UnchangedTables};
 use synod_kv::{EntryRefused, State, WriteSet};
 use synod_types::{ActorId, AdapterId, LogIndex, NodeId, Seqno, Time};
 use synod_worker::{ActorFacts, ActorKind};
 
-use crate::types::SessionValidity;
+use crate::types::{ClientRequest, SessionValidity};
 
 /// The tables at the committed entry and after each uncommitted governance block.
 pub struct GovernanceTables {
@@ -90,6 +91,12 @@ impl GovernanceTables {
     /// The actor's role at the tip; `None` if it is neither a member nor a participant.
     pub fn actor(&self, id: &ActorId) -> Option<ActorFacts> {
         self.tip().actors.get(id).copied()
+    }
+
+    /// The actor for which `request` may run at the tip: a listed one, or a [removed one that has asked](removed_asker).
+    pub fn actor_of(&self, request: &ClientRequest) -> Option<ActorFacts> {
+        self.actor(&request.actor)
+            .or_else(|| removed_asker(self.mode(), request.actor, request.adapter, &request.calls))
     }
 
     /// Whether the authentication of `actor` is still valid at the tip, for a transaction at `time`. [`Self::actor`]

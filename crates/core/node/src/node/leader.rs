@@ -391,7 +391,7 @@ impl Node {
 
     /// Decides whether a request is executed. Returns `None` if it was answered or has joined its first attempt.
     fn order(&mut self, waiting: Waiting, executing: &mut Executing) -> Option<Batched> {
-        let Some(actor) = self.cx.governance().actor(&waiting.request.actor) else {
+        let Some(actor) = self.cx.governance().actor_of(&waiting.request) else {
             self.refuse(waiting, Refusal::NotAuthorized);
             return None;
         };

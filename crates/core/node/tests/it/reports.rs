@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use synod_companion::custody::Mandate;
-use synod_companion::reports::{ReportCheck, ReportRefused, mandate, report_call, voters};
+use synod_companion::reports::{ReportCheck, ReportRefused, mandate, removed_asker, report_call, voters};
 use synod_crypto::x509::{Validity, actor_certificate};
 use synod_crypto::{NodeKey, Signature};
 use synod_governance::bounded::Name;
@@ -198,5 +198,25 @@ fn only_decided_settlements_reach_an_adapter() {
         Mandate { convictions: 1, ..decided },
     ] {
         assert_eq!(check(&current, &forged.to_call()), Err(ReportRefused::WrongMandate));
+    }
+}
+
+#[test]
+fn a_removed_actor_gets_only_the_reports_on_its_own_questions() {
+    let earlier = tables(false);
+    let current = with_entry(tables(false), "gov.protocol", b"", &LIFETIMES.to_le_bytes());
+    let report = call(&current, 1, 1).unwrap();
+    let asker = fetched(1).asked.id.actor;
+    let other_call = Bytes::from("another call");
+    for (tables, actor, adapter, calls, expected) in [
+        (&current, asker, PLACE.1, vec![&report], Some(asker)),
+        (&earlier, asker, PLACE.1, vec![&report], None),
+        (&current, synod_types::ActorId([99; 32]), PLACE.1, vec![&report], None),
+        (&current, asker, AdapterId::GOVERNANCE, vec![&report], None),
+        (&current, asker, PLACE.1, vec![&report, &other_call], None),
+        (&current, asker, PLACE.1, vec![&other_call], None),
+    ] {
+        let mode = Tables::new(tables).mode().unwrap();
+        assert_eq!(removed_asker(mode, actor, adapter, calls).map(|facts| facts.id), expected);
     }
 }

@@ -301,7 +301,9 @@ impl<'a> Replay<'a> {
             return violated("only requested operations are executed", "the request was different");
         }
         let tables = Tables::new(self.governance.tables());
-        if tables.actor(&record.actor.id).expect(READABLE).is_none() {
+        let mode = tables.mode().expect(READABLE);
+        let is_report = synod_companion::reports::removed_asker(mode, actor, record.adapter, calls).is_some();
+        if tables.actor(&record.actor.id).expect(READABLE).is_none() && !is_report {
             return violated("only actors of the network act", "an unknown actor's");
         }
         if tables.pause().expect(READABLE).is_some() {

@@ -1,12 +1,13 @@
 //! Checks and opens the entries that a node receives from a leader or reads from its disk.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use synod_companion::reports::removed_asker;
 use synod_governance::{Mode, Tables};
 use synod_ledger::{
-    BlockKind, BlockRefused, Certificate, Content, EpochPublic, GovernancePublic, OpenRefused, SealedBlock, check,
-    check_alone, open,
+    BlockKind, BlockRefused, Certificate, Content, EpochPublic, GovernancePublic, OpenRefused, RequestRecord,
+    SealedBlock, check, check_alone, open,
 };
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{ConfigurationChange, ConfigurationStep, Decode, DecodeError, Digest, Encode, Epoch};
@@ -251,11 +252,17 @@ fn certification_after(block: &SealedBlock, parent: &Position) -> Result<Certifi
 /// actor has its recorded role, and each request writes. Settings have no actor.
 fn may_be_recorded(content: &Content, parent: &Position) -> bool {
     let tables = Tables::new(&parent.tables);
-    let actors: BTreeSet<_> = content.requests.iter().map(|request| (request.actor.id, request.actor.kind)).collect();
-    let is_known = |(id, role)| matches!(tables.actor(&id), Ok(Some(actor)) if kind(actor.role) as u8 == role);
+    let mut listed_kinds = BTreeMap::new();
+    let has_role = |RequestRecord { actor, adapter, calls, .. }: &RequestRecord| {
+        let read_kind = || tables.actor(&actor.id).map(|entry| entry.map(|entry| kind(entry.role)));
+        let Ok(listed) = listed_kinds.entry(actor.id).or_insert_with(read_kind) else { return false };
+        let inputs = calls.iter().map(|call| &call.input);
+        let allowed = listed.or_else(|| Some(removed_asker(tables.mode().ok()?, actor.id, *adapter, inputs)?.kind));
+        allowed.is_some_and(|allowed| allowed as u8 == actor.kind)
+    };
     let is_serving = tables.pause() == Ok(None) && !parent.settings.is_due();
     let all_write = content.requests.iter().all(|request| request.calls.iter().any(|call| call.write_set.is_some()));
-    applied(content).is_some() || is_serving && all_write && actors.into_iter().all(is_known)
+    applied(content).is_some() || is_serving && all_write && content.requests.iter().all(has_role)
 }
 
 /// Whether `tables` allow the speculated requests of `content`. Their signatures matter only if a result is wrong.

@@ -1,6 +1,7 @@
 //! Contracts ask HTTPS servers that the tests start.
 
 mod payments;
+mod removal;
 pub mod server;
 mod services;
 pub mod world;

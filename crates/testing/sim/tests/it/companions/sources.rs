@@ -123,7 +123,7 @@ fn nothing_is_fetched_for_a_removed_actor() {
     assert!(matches!(only(driver.commit()), Action::CatchUp));
     let actor = driver.consortium.actors[0].id;
     driver.govern(|tx| Map::<ActorId, ActorEntry>::from_static("gov.actors").remove(tx, &actor));
-    assert!(driver.send(CURRENT).is_empty());
+    assert_eq!(reported_failure(driver.send(CURRENT)), Some(Failure::NotAllowed));
 
     put_question(&mut driver, 1, "prices");
     let actions = driver.commit();
@@ -205,7 +205,7 @@ fn a_former_leader_ends_its_fetches() {
 fn refused_questions_reach_no_source() {
     let mut driver = leader(600);
     put_question(&mut driver, ACTORS, "prices");
-    assert!(driver.commit().is_empty() && driver.sleeps(), "this actor is not in the tables");
+    assert_eq!(reported_failure(driver.commit()), Some(Failure::NotAllowed), "this actor is not in the tables");
     put_question(&mut driver, 0, "weather");
     assert_eq!(reported_failure(driver.commit()), Some(Failure::SourceUnknown));
 }
