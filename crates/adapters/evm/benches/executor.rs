@@ -1,69 +1,143 @@
-//! Executes confidential ERC-20 transfers as a leader does, so that callgrind can count the instructions of its executor.
+//! Runs confidential ERC-20 transfers through a worker, so that `benches/counts.py` can count its instructions.
 //!
-//!     cargo bench -p synod-evm --bench executor --no-run
-//!     valgrind --tool=callgrind --toggle-collect='*execute_blocks*' PROGRAM unprotected
-//!     valgrind --tool=callgrind --toggle-collect='*execute_blocks*' PROGRAM protected
+//!     executor [follower] [protected] [ordinary]
+//!
+//! The worker is a leader unless it is a `follower`. A `protected` token has access rules. An `ordinary` worker lacks the flat path.
 
 #![allow(clippy::unwrap_used, reason = "a failing benchmark is a failing run")]
 
 #[path = "../tests/it/common/mod.rs"]
 mod common;
 
-use common::token::{self, transfer};
-use common::wallet::{CHAIN_ID, Wallet};
-use common::{EVM, Network};
+use std::hint::black_box;
+use std::sync::Arc;
+
+use alloy_consensus::TxEip1559;
+use alloy_primitives::{Address, TxKind, hex, keccak256};
+use bytes::Bytes;
+use common::paths::{ordinary_kit, restored, unsigned_call};
+use common::token::transfer;
+use common::wallet::{CHAIN_ID, eip1559};
+use common::{EVM, Network, applied};
 use serde_json::json;
+use synod_kv::HistoryJob;
 use synod_types::View;
-use synod_worker::{BlockEnv, Call, Execute, Method, Plan, Speculations, ToWorker};
+use synod_worker::threads::Threads;
+use synod_worker::{BlockEnv, Call, Execute, Executed, Speculations, ToWorker, Worker};
 
-const BLOCKS: u64 = 10;
+/// That of a node.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Each account sends one transfer in each block.
-const ACCOUNTS: u8 = 200;
+const BLOCKS: u64 = 16;
+const BLOCK_SIZE: u64 = 200;
+const ACCOUNTS: u64 = 1_000;
+
+/// OpenZeppelin's ERC-20, as in `synod bench erc20`.
+const TOKEN: &str = include_str!("../../../client/bench/src/BenchToken.hex");
 
 fn main() {
-    let is_protected = std::env::args().any(|argument| argument == "protected");
-    let instance = json!({"name": "main", "chain_id": CHAIN_ID});
-    let mut network = Network::new(&json!({"policy": "confidential", "revision": 3, "instances": [instance]}));
-    let issuer = Wallet::new(ACCOUNTS + 1);
-    let contract = token::deploy(&mut network, &issuer);
-    if is_protected {
-        network.result("access_setRules", json!([contract, {"preset": "erc20", "readers": [issuer.address]}]));
+    let is_set = |word| std::env::args().any(|argument| argument == word);
+    let (mut network, token) = funded_network(is_set("protected"));
+    let mut measured =
+        restored(if is_set("ordinary") { ordinary_kit() } else { synod_evm::kit() }, &network.worker.snapshot());
+    measured.set_threads(Arc::new(AtOnce));
+    for block in 0..BLOCKS {
+        let numbers = block * BLOCK_SIZE..(block + 1) * BLOCK_SIZE;
+        let calls = numbers.map(|number| {
+            transfer_call(
+                token,
+                (account(number % ACCOUNTS), number / ACCOUNTS),
+                account((number * 389 + 7) % ACCOUNTS),
+                1,
+            )
+        });
+        let mut message = execution(&network, calls);
+        let executed = commit(&mut network.worker, message.clone()).unwrap();
+        if is_set("follower") {
+            message = ToWorker::Apply(applied(&executed, |_| network.actor.id));
+        }
+        on_the_executor(&mut measured, message);
     }
-    let wallets: Vec<_> = (1..=ACCOUNTS).map(Wallet::new).collect();
-    let funding = (1..).zip(&wallets).map(|(nonce, to)| issuer.send(nonce, contract, 0, transfer(to.address, 1_000)));
-    network.execute_calls(plan(&network, funding));
-    network.worker.handle(ToWorker::Commit { upto: network.worker.tip() });
 
-    let block = |nonce| {
-        let pairs = wallets.iter().zip(wallets.iter().cycle().skip(7));
-        plan(&network, pairs.map(|(from, to)| from.send(nonce, contract, 0, transfer(to.address, 1))))
-    };
-    let blocks = (0..BLOCKS).map(block).collect();
-    execute_blocks(&mut network, blocks);
-
-    let last = json!([network.result("eth_blockNumber", json!([]))]);
-    let receipts = network.result("eth_getBlockReceipts", last);
+    network.worker = measured;
+    let receipts = network.result("eth_getBlockReceipts", json!(["latest"]));
     let succeeded = receipts.as_array().unwrap().iter().filter(|receipt| receipt["status"] == "0x1").count();
-    assert_eq!(succeeded, wallets.len());
-    println!("executed {} transfers", BLOCKS * u64::from(ACCOUNTS));
+    assert_eq!(succeeded as u64, BLOCK_SIZE);
+    println!("{} transfers", BLOCKS * BLOCK_SIZE);
 }
 
-fn plan(network: &Network, transactions: impl Iterator<Item = String>) -> Vec<Call> {
-    let request = |raw| json!({"id": 1, "method": "eth_sendRawTransaction", "params": [raw]});
-    let body = json!(transactions.map(request).collect::<Vec<_>>()).to_string();
-    let Plan::Execute { calls, .. } = network.plan(Method::Post, "main", body.as_bytes()) else {
-        panic!("transactions are executed")
-    };
-    calls.into_iter().map(|input| Call { adapter: EVM, actor: network.actor, input }).collect()
+/// A network in which each account holds tokens, and the address of the token.
+fn funded_network(is_protected: bool) -> (Network, Address) {
+    let instance = json!({"name": "main", "chain_id": CHAIN_ID});
+    let mut network = Network::new(&json!({"policy": "confidential", "revision": 3, "instances": [instance]}));
+    let issuer = account(ACCOUNTS);
+    let token = issuer.create(0);
+    let creation = eip1559(0, TxKind::Create, 0, hex::decode(TOKEN.trim()).unwrap().into());
+    network.execute(vec![unsigned_call("main", issuer, creation)]);
+    if is_protected {
+        network.result("access_setRules", json!([token, {"preset": "erc20", "readers": [issuer]}]));
+    }
+    for first in (0..ACCOUNTS).step_by(BLOCK_SIZE as usize) {
+        let calls = (first..first + BLOCK_SIZE)
+            .map(|number| transfer_call(token, (issuer, number + 1), account(number), 1_000));
+        let message = execution(&network, calls);
+        commit(&mut network.worker, message);
+    }
+    (network, token)
+}
+
+fn account(number: u64) -> Address {
+    Address::from_word(keccak256(number.to_be_bytes()))
+}
+
+fn transfer_call(token: Address, (sender, nonce): (Address, u64), to: Address, amount: u64) -> Bytes {
+    let input = transfer(to, amount);
+    let transaction =
+        TxEip1559 { chain_id: CHAIN_ID, nonce, to: token.into(), gas_limit: 80_000, input, ..Default::default() };
+    unsigned_call("main", sender, transaction)
+}
+
+/// The next block, with a request for each input.
+fn execution(network: &Network, inputs: impl Iterator<Item = Bytes>) -> ToWorker {
+    let env =
+        BlockEnv { view: View(1), first_seqno: network.worker.tip().next(), time: network.time, seed: network.seed };
+    let calls: Vec<_> = inputs.map(|input| Call { adapter: EVM, actor: network.actor, input }).collect();
+    let execute = Execute { env, requests: vec![1; calls.len()], calls, state_quota: 1 << 34 };
+    ToWorker::ExecutePacked(execute, Speculations::default())
+}
+
+fn commit(worker: &mut Worker, message: ToWorker) -> Option<Executed> {
+    let executed = worker.handle(message);
+    worker.handle(ToWorker::Commit { upto: worker.tip() });
+    executed
+}
+
+/// Runs each job when it is queued, like a machine that always has a free core.
+struct AtOnce;
+
+impl Threads for AtOnce {
+    fn pool_size(&self) -> usize {
+        1
+    }
+
+    fn work_ahead(&self, job: Box<dyn FnOnce() + Send>) {
+        on_another_thread(job);
+    }
+
+    fn build_history(&self, job: HistoryJob) {
+        on_another_thread(Box::new(|| job.run()));
+    }
+}
+
+// Callgrind finds these two functions by their names.
+
+#[inline(never)]
+fn on_the_executor(worker: &mut Worker, message: ToWorker) -> Option<Executed> {
+    black_box(commit(worker, message))
 }
 
 #[inline(never)]
-fn execute_blocks(network: &mut Network, blocks: Vec<Vec<Call>>) {
-    for calls in blocks {
-        let first_seqno = network.worker.tip().next();
-        let env = BlockEnv { view: View(1), first_seqno, time: network.time, seed: network.seed };
-        network.worker.handle(ToWorker::ExecutePacked(Execute::one(env, calls), Speculations::default())).unwrap();
-        network.worker.handle(ToWorker::Commit { upto: network.worker.tip() });
-    }
+fn on_another_thread(job: Box<dyn FnOnce() + Send>) {
+    black_box(job)();
 }

@@ -1,5 +1,7 @@
 //! The ordered part: executes calls one after another.
 
+mod flat;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -7,6 +9,7 @@ use bytes::Bytes;
 use serde_json::json;
 use synod_kv::{Lookup, Tx, WriteSet};
 use synod_types::{ActorId, Decode};
+use synod_worker::flat::FlatAdapter;
 use synod_worker::sources::{Answer, Question};
 use synod_worker::{
     Abridged, AbridgedCall, Adapter, BlockEnv, BondOrders, CallContext, ContentType, Reply, SetupError,
@@ -35,7 +38,7 @@ use crate::import::steps::Stepped;
 use crate::live::mints::NextMint;
 use crate::live::sources::Callback;
 use crate::live::trailing::Trailing;
-use crate::live::{LiveBlock, Submission};
+use crate::live::{LiveBlock, Submission, UnindexedBlock};
 use crate::meter::{self, Meter};
 use crate::privacy::group::Groups;
 use crate::rpc::error::RpcError;
@@ -93,9 +96,7 @@ impl Adapter for EvmAdapter {
     }
 
     fn execute(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8]) -> Reply {
-        self.meter.take();
-        self.meter.spend(meter::CALL_GAS);
-        self.meter.spend_each(input.len(), meter::BYTE_GAS);
+        self.begin_metering(input.len());
         let reply = match Call::from_bytes(input) {
             Ok(call) => self.call(tx, context, call).unwrap_or_else(|error| render::call_error(&error)),
             Err(_) => HttpError::bad_request("the call does not decode").reply(),
@@ -157,6 +158,25 @@ impl Adapter for EvmAdapter {
     }
 
     fn close(&mut self, tx: &mut Tx<'_>, block: &BlockEnv) {
+        for closed in self.close_live_blocks(tx, block) {
+            closed.write_index(tx);
+        }
+    }
+
+    fn flat(&mut self) -> Option<&mut dyn FlatAdapter> {
+        Some(self)
+    }
+}
+
+impl EvmAdapter {
+    fn begin_metering(&self, input_size: usize) {
+        self.meter.take();
+        self.meter.spend(meter::CALL_GAS);
+        self.meter.spend_each(input_size, meter::BYTE_GAS);
+    }
+
+    /// Closes the Ethereum blocks within the ledger's `block`. Returns those that have transactions.
+    fn close_live_blocks(&mut self, tx: &mut Tx<'_>, block: &BlockEnv) -> Vec<UnindexedBlock> {
         let mut open = Vec::new();
         for (name, mut live) in std::mem::take(&mut self.live) {
             let chain = self.chain(tx, &name).ok().flatten().expect("an instance with an open block exists");
@@ -174,16 +194,15 @@ impl Adapter for EvmAdapter {
                 .and_then(|empty| empty.close(&chain, tx, self.runtime()))
                 .expect("the head was read when this block was asked for");
         }
+        let mut closed = Vec::new();
         for (name, chain, live) in open {
             let actor = live.actor;
-            let closed = live.close(&chain, tx, self.runtime());
-            let noted = closed.and_then(|()| Trailing::begin(tx, &name, &chain.instance, actor));
-            noted.expect("this block's own records decode");
+            closed.push(live.close(&chain, tx, self.runtime()).expect("this block's own records decode"));
+            Trailing::begin(tx, &name, &chain.instance, actor).expect("this block's own records decode");
         }
+        closed
     }
-}
 
-impl EvmAdapter {
     fn call(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, call: Call) -> Result<Reply, RpcError> {
         let Call { instance, action } = call;
         match action {
@@ -326,15 +345,18 @@ impl EvmAdapter {
         chain: &Chain,
         take: impl FnOnce(&mut LiveBlock, &mut Tx<'_>, Runtime<'_>) -> Result<AcceptedTransaction, E>,
     ) -> Result<Result<AcceptedTransaction, E>, StateError> {
-        let open = self.live.remove(name).and_then(|mut live| live.resync(chain, tx).then_some(live));
-        let mut live = match open {
-            Some(live) => live,
-            None => LiveBlock::open(chain, tx, self.runtime(), env, name)?,
-        };
-        let taken = take(&mut live, tx, self.runtime());
+        let runtime = Runtime { codes: &self.codes, meter: &self.meter };
+        if let Some(live) = self.live.get_mut(name) {
+            if live.resync(chain, tx) {
+                return Ok(take(live, tx, runtime));
+            }
+            self.live.remove(name);
+        }
+        let mut live = LiveBlock::open(chain, tx, runtime, env, name)?;
+        let taken = take(&mut live, tx, runtime);
         // If the block's first transaction was refused, the block was never opened, and the writes of opening are
         // dropped.
-        if taken.is_ok() || live.resync(chain, tx) {
+        if taken.is_ok() {
             self.live.insert(name.to_owned(), live);
         }
         Ok(taken)

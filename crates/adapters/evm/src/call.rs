@@ -17,7 +17,7 @@ use crate::formats::block_extras::BlockExtras;
 use crate::formats::fork::Forks;
 use crate::formats::group_names::GroupId;
 use crate::formats::instance::NAME_SIZE_MAX;
-use crate::formats::signed::SignedTransaction;
+use crate::formats::signed::{SignedTransaction, TRANSACTION_BYTES_MAX};
 use crate::privacy::group::Group;
 use crate::privacy::quorum::QuorumTransaction;
 use crate::state::alloc::Alloc;
@@ -112,6 +112,27 @@ pub(crate) const ANCESTORS_MAX: usize = 256;
 
 /// The version of a call's form.
 const FORMAT: u8 = 2;
+
+/// A call with [`Action::Transact`] that borrows from its encoding.
+pub(crate) struct TransactCall<'i> {
+    pub(crate) instance: &'i str,
+    pub(crate) sender: Address,
+    pub(crate) raw: &'i [u8],
+}
+
+impl<'i> TransactCall<'i> {
+    /// `None` for other calls, and for malformed ones.
+    pub(crate) fn of(input: &'i [u8]) -> Option<Self> {
+        let mut input = Decoder::new(input);
+        input.constant(FORMAT).ok()?;
+        let instance = input.text(NAME_SIZE_MAX).ok()?;
+        input.constant(0u8).ok()?;
+        let sender = Address::new(input.array().ok()?);
+        let raw = input.bytes(TRANSACTION_BYTES_MAX).ok()?;
+        input.finish().ok()?;
+        Some(Self { instance, sender, raw })
+    }
+}
 
 impl Encode for Call {
     fn encode(&self, out: &mut Encoder) {

@@ -93,8 +93,8 @@ impl StateBuilder {
         }
     }
 
-    /// Moves the append-only entries into a table once there are enough, as a running node does after each block. Until then, they
-    /// are in a tree, where they take several times their size.
+    /// Moves the append-only entries into a table once there are enough, as a running node does after each block. Building
+    /// a table takes several times its size.
     fn pack_history(&mut self, added: Entry<'_>) {
         self.unpacked_history_bytes += added.map.len() + added.key.len() + added.value.len();
         if self.unpacked_history_bytes >= HISTORY_TABLE_BYTES {

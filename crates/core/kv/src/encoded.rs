@@ -15,10 +15,10 @@ use std::fmt;
 use bytes::Bytes;
 use synod_types::codec::DecodeReason;
 use synod_types::limits::{BLOCK_BYTES_MAX, KEY_BYTES_MAX, MAP_NAME_BYTES_MAX, VALUE_BYTES_MAX};
-use synod_types::{Decode, DecodeError, Decoder, Encode};
+use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder};
 
 use crate::history::EARLIER_BYTES;
-use crate::name::{is_name, keeps_earlier};
+use crate::name::{MapName, is_name, keeps_earlier};
 
 /// A write set in its encoding, which was checked. Cheap to clone, and a tenth of the size of a [`crate::WriteSet`].
 ///
@@ -67,6 +67,41 @@ impl EncodedWriteSet {
         &self.0
     }
 
+    /// The encoding, without the cost of a clone.
+    #[doc(hidden)]
+    pub fn into_bytes(self) -> Bytes {
+        self.0
+    }
+
+    /// Encodes keys and values of one map, without building a [`crate::WriteSet`].
+    /// `None` unless the keys ascend, and keys and values are within the limits of a map without earlier values.
+    #[doc(hidden)]
+    pub fn of_map(map: &MapName, entries: &[(&[u8], &[u8])]) -> Option<Self> {
+        let is_ascending = entries.is_sorted_by(|(one, _), (other, _)| one < other);
+        let fits = entries.iter().all(|(key, value)| key.len() <= KEY_BYTES_MAX && value.len() <= VALUE_BYTES_MAX);
+        if entries.is_empty() || !is_ascending || !fits || map.keeps_earlier() {
+            return None;
+        }
+        let mut out = Encoder::with_capacity(1 + 4 + Self::size_of_map(map, entries));
+        FORMAT.encode(&mut out);
+        out.count(1);
+        out.bytes(map.as_str().as_bytes());
+        out.count(entries.len());
+        for (key, value) in entries {
+            out.bytes(key);
+            true.encode(&mut out);
+            out.bytes(value);
+        }
+        Some(Self(out.finish().into()))
+    }
+
+    /// The bytes that a further map with these keys and values adds to an encoding.
+    #[doc(hidden)]
+    pub fn size_of_map(map: &MapName, entries: &[(&[u8], &[u8])]) -> usize {
+        let entry_sizes = entries.iter().map(|(key, value)| 4 + key.len() + 1 + 4 + value.len());
+        4 + map.as_str().len() + 4 + entry_sizes.sum::<usize>()
+    }
+
     /// The first result of `test` for the name of a written map.
     pub fn find_map_name<'a, T>(&'a self, test: impl Fn(&'a str) -> Option<T>) -> Option<T> {
         let mut found = None;
@@ -76,7 +111,8 @@ impl EncodedWriteSet {
 
     /// Passes each written map to `read`, with an iterator over its entries: keys with their new value, or `None`
     /// for removed keys.
-    pub(crate) fn for_each_map<'a>(&'a self, mut read: impl FnMut(&'a str, &mut Entries<'_, '_, 'a>)) {
+    #[doc(hidden)]
+    pub fn for_each_map<'a>(&'a self, mut read: impl FnMut(&'a str, &mut Entries<'_, '_, 'a>)) {
         let mut input = Decoder::new(&self.0);
         let mut reader = Reader::begin(&mut input).expect(CHECKED);
         while let Some((name, count)) = reader.map().expect(CHECKED) {

@@ -9,14 +9,14 @@
 //! Reads may wait for the disk, and fail if it does. They have a budget.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
 
 use synod_types::Seqno;
 
-use crate::encoded::Entries;
-use crate::table::{Merged, Table};
+use crate::appended::{Appended, OnConflict, Rows};
+use crate::memtable::{Derivation, HistoryJob, Memtable};
+use crate::table::Table;
 use crate::{Key, KeyBuffer, Lookup, MapName, ReadBudget, Tx, Value};
 
 /// A map whose entries are never removed. The last segment of its name starts with an underscore: `evm.main._receipts`.
@@ -85,32 +85,10 @@ pub struct History {
     /// Full memtables that are not in `disk`, oldest first.
     pub(crate) full: Arc<Vec<Memtable>>,
     recent: Memtable,
-    /// The entries of the current block, by map.
-    open: BTreeMap<String, OpenEntries>,
+    /// The entries of the current block.
+    pub(crate) open: Appended,
     pub(crate) budget: Arc<ReadBudget>,
 }
-
-/// Keys without the name of their map need no allocation, and differ early.
-type OpenEntries = BTreeMap<KeyBuffer, Value>;
-
-/// Entries of append-only maps in memory. Cheap to clone.
-///
-/// Each block adds a table. Four tables of one level are merged into one of the next level, so there are few. This takes a fraction of
-/// the time and memory of a persistent map.
-#[derive(Clone, Default)]
-pub struct Memtable {
-    /// Oldest first.
-    tables: Arc<Vec<(u8, Arc<Table>)>>,
-    /// The last transaction whose entries are included.
-    upto: Seqno,
-}
-
-/// The number of tables that are merged.
-const TABLES_PER_LEVEL: usize = 4;
-
-/// The size from which a table is not merged again, in bytes. A further merge would pause the worker for some 10 ms, and spare each read
-/// only a few searches.
-const TABLE_BYTES_MAX: usize = 2 << 20;
 
 impl AppendOnly {
     /// The map with this name.
@@ -151,6 +129,13 @@ impl AppendOnly {
         written.cloned().or_else(|| view.state().history.recent(self.0.as_str(), key))
     }
 
+    /// The value at `key`, if the current block has written it.
+    #[doc(hidden)]
+    pub fn in_block<'v>(&self, view: &'v impl Lookup, key: &[u8]) -> Option<&'v [u8]> {
+        let written = view.writes().and_then(|writes| writes.get(&self.0, key)).flatten();
+        written.map(Value::as_slice).or_else(|| view.state().history.open.rows(self.0.as_str())?.get(key))
+    }
+
     /// The first entry with a key from `from` to `to`, inclusive.
     ///
     /// # Errors
@@ -176,12 +161,12 @@ impl History {
     /// The tables in memory, newest first.
     fn tables(&self) -> impl DoubleEndedIterator<Item = &Table> {
         let memtables = self.full.iter().chain([&self.recent]);
-        memtables.flat_map(|memtable| memtable.tables.iter()).map(|(_, table)| &**table).rev()
+        memtables.flat_map(Memtable::tables).rev()
     }
 
     fn recent(&self, map: &str, key: &[u8]) -> Option<Value> {
-        if let Some(value) = self.open.get(map).and_then(|entries| entries.get(key)) {
-            return Some(value.clone());
+        if let Some(value) = self.open.rows(map).and_then(|rows| rows.get(key)) {
+            return Some(Value::new(value));
         }
         let key = &entry_key(map, key);
         let in_table = |table: &Table| {
@@ -221,39 +206,21 @@ impl History {
                 (to, first) = (table.key(place), Some(Value::new(table.value(place))));
             }
         }
-        let bounds = (Bound::Included(&from[prefix..]), Bound::Included(&to[prefix..]));
-        if let Some((key, value)) = self.open.get(map.as_str()).and_then(|open| open.range::<[u8], _>(bounds).next()) {
-            return Ok(Some((Key::new(key), value.clone())));
+        if let Some((key, value)) =
+            self.open.rows(map.as_str()).and_then(|rows| rows.first(&from[prefix..], &to[prefix..]))
+        {
+            return Ok(Some((Key::new(key), Value::new(value))));
         }
         Ok(first.map(|value| (Key::new(&to[prefix..]), value)))
-    }
-
-    /// Adds the written entries. Removals have no effect.
-    pub(crate) fn append(&mut self, map: &str, entries: &mut Entries<'_, '_, '_>) {
-        self.open_entries(map)
-            .extend(entries.filter_map(|(key, value)| Some((KeyBuffer::from_slice(key), value?.into()))));
     }
 
     pub(crate) fn only_open(&self) -> Self {
         Self { open: self.open.clone(), ..Self::default() }
     }
 
-    fn open_entries(&mut self, map: &str) -> &mut OpenEntries {
-        if !self.open.contains_key(map) {
-            self.open.insert(map.into(), OpenEntries::new());
-        }
-        self.open.get_mut(map).expect("inserted above")
-    }
-
-    /// Keeps the value of `key` that the transaction `version` has replaced; `None` if there was none.
-    pub(crate) fn replaced(&mut self, name: &MapName, key: &[u8], before: Option<&Value>, version: Seqno) {
-        let mut value = KeyBuffer::new();
-        if let Some(before) = before {
-            value.push(1);
-            value.extend_from_slice(before.as_slice());
-        }
-        // A transaction may write a key twice. Only the first value was there before it.
-        self.open_entries(name.as_str()).entry(earlier_key(key, version)).or_insert_with(|| Value::new(&value));
+    /// Where the current block keeps the earlier values of `map`.
+    pub(crate) fn earlier_values(&mut self, map: &str) -> EarlierValues<'_> {
+        EarlierValues(self.open.rows_mut(&earlier_name_bytes(map)))
     }
 
     /// The value of `key` before the transaction `before`, if it was replaced since; `Some(None)` if there was none.
@@ -296,22 +263,29 @@ impl History {
         Ok(())
     }
 
-    pub(crate) fn insert(&mut self, map: &str, key: &[u8], value: Value) {
-        self.open_entries(map).insert(KeyBuffer::from_slice(key), value);
+    pub(crate) fn append<'e>(&mut self, map: &str, entries: impl IntoIterator<Item = (&'e [u8], &'e [u8])>) {
+        let rows = self.open.rows_mut(map.as_bytes());
+        for (key, value) in entries {
+            rows.push([key], OnConflict::Replace, |out| out.extend_from_slice(value));
+        }
     }
 
     /// Ends a block, so that its entries are cheap to clone.
     pub(crate) fn end_block(&mut self) {
-        if self.open_in_order().next().is_some() {
-            let entries = self.open_in_order().map(|(map, key, value)| ([map.as_bytes(), &[0], key], value));
-            self.recent.add(Table::of_parts(entries));
-        }
-        self.open.clear();
+        self.end_block_with(Vec::new(), HistoryJob::run);
     }
 
-    /// Names end with a zero byte in an [`entry_key`], so this is also the order of those.
-    fn open_in_order(&self) -> impl Iterator<Item = (&str, &[u8], &[u8])> + Clone {
-        self.open.iter().flat_map(|(map, open)| open.iter().map(|(key, value)| (&**map, &key[..], value.as_slice())))
+    /// See [`crate::Layers::push_with`].
+    pub(crate) fn end_block_with(&mut self, derivations: Vec<Derivation>, run: impl FnOnce(HistoryJob)) {
+        let appended = std::mem::take(&mut self.open);
+        if !appended.is_empty() || !derivations.is_empty() {
+            run(self.recent.add(appended, derivations));
+        }
+    }
+
+    /// Whether the jobs of all ended blocks have run.
+    pub(crate) fn is_built(&self) -> bool {
+        self.full.iter().chain([&self.recent]).all(Memtable::is_built)
     }
 
     /// Drops the memtables that are in `disk`. Begins a new one after the last transaction `upto` if the recent one takes
@@ -319,10 +293,10 @@ impl History {
     pub(crate) fn move_to(&mut self, disk: &Arc<dyn DiskMaps>, upto: Seqno, memtable_bytes: usize) {
         if self.disk.as_ref().is_none_or(|own| !Arc::ptr_eq(own, disk)) {
             self.disk = Some(Arc::clone(disk));
-            self.full = Arc::new(self.full.iter().filter(|full| full.upto > disk.upto()).cloned().collect());
+            self.full = Arc::new(self.full.iter().filter(|full| full.upto() > disk.upto()).cloned().collect());
         }
         if self.recent.size() >= memtable_bytes {
-            let full = Memtable { upto, ..std::mem::take(&mut self.recent) };
+            let full = self.recent.take(upto);
             self.full = Arc::new(self.full.iter().cloned().chain([full]).collect());
         }
     }
@@ -334,37 +308,23 @@ impl History {
             let name = map_name(key);
             (std::str::from_utf8(name).expect("names are ASCII"), &key[name.len() + 1..], value)
         });
-        tables.chain(self.open_in_order())
+        tables.chain(self.open.sorted())
     }
 }
 
-impl Memtable {
-    fn add(&mut self, table: Table) {
-        let tables = Arc::make_mut(&mut self.tables);
-        tables.push((0, Arc::new(table)));
-        while let Some(begin) = tables.len().checked_sub(TABLES_PER_LEVEL)
-            && tables[begin].0 == tables[tables.len() - 1].0
-            && tables[begin].1.size() < TABLE_BYTES_MAX
-        {
-            let merged = tables.split_off(begin);
-            let entries = Merged::new(merged.iter().map(|(_, table)| table.entries())).map(|Ok(entry)| entry);
-            let size_max = merged.iter().map(|(_, table)| table.size()).sum();
-            tables.push((merged[0].0 + 1, Arc::new(Table::of(entries, size_max))));
-        }
-    }
+/// The values that the current block has replaced in one map.
+pub struct EarlierValues<'h>(&'h mut Rows);
 
-    fn size(&self) -> usize {
-        self.tables.iter().map(|(_, table)| table.size()).sum()
-    }
-
-    /// The last transaction whose entries are included.
-    pub const fn upto(&self) -> Seqno {
-        self.upto
-    }
-
-    /// The entries, ascending by [`entry_key`].
-    pub fn entries(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
-        Merged::new(self.tables.iter().map(|(_, table)| table.entries())).map(|Ok(entry)| entry)
+impl EarlierValues<'_> {
+    /// Keeps the value of `key` that the transaction `version` has replaced; `None` if there was none.
+    pub fn keep(&mut self, key: &[u8], before: Option<&Value>, version: Seqno) {
+        // A transaction may write a key twice. Only the first value was there before it.
+        self.0.push([key, &version.0.to_be_bytes()], OnConflict::Ignore, |out| {
+            if let Some(before) = before {
+                out.push(1);
+                out.extend_from_slice(before.as_slice());
+            }
+        });
     }
 }
 
@@ -383,8 +343,16 @@ pub const EARLIER_BYTES: usize = size_of::<Seqno>();
 
 /// The append-only map with the earlier values of a map.
 pub fn earlier_name(map: &str) -> MapName {
-    let (owner, last) = map.rsplit_once('.').unwrap_or(("", map));
-    MapName::new(&[owner, "._", last].concat()).expect("a valid name, and a short one")
+    MapName::new(&String::from_utf8_lossy(&earlier_name_bytes(map))).expect("a valid name, and a short one")
+}
+
+fn earlier_name_bytes(map: &str) -> KeyBuffer {
+    let mut name = KeyBuffer::from_slice(map.as_bytes());
+    match name.iter().rposition(|byte| *byte == b'.') {
+        Some(dot) => name.insert(dot + 1, b'_'),
+        None => name.insert_from_slice(0, b"._"),
+    }
+    name
 }
 
 /// The key of the value that the transaction `version` has replaced.
@@ -397,13 +365,6 @@ fn earlier_key(key: &[u8], version: Seqno) -> KeyBuffer {
 impl Default for History {
     fn default() -> Self {
         let budget = Arc::new(ReadBudget::new(u64::MAX));
-        Self { disk: None, full: Arc::default(), recent: Memtable::default(), open: BTreeMap::new(), budget }
-    }
-}
-
-/// Content is private.
-impl fmt::Debug for Memtable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Memtable").field("upto", &self.upto).field("size", &self.size()).finish_non_exhaustive()
+        Self { disk: None, full: Arc::default(), recent: Memtable::default(), open: Appended::default(), budget }
     }
 }

@@ -18,6 +18,7 @@ pub enum InlineBytes<const N: usize> {
 }
 
 impl<const N: usize> InlineBytes<N> {
+    #[inline]
     pub fn new(content: &[u8]) -> Self {
         const { assert!(N < 256, "the size is one byte") };
         match u8::try_from(content.len()) {
@@ -43,6 +44,7 @@ impl<const N: usize> InlineBytes<N> {
 macro_rules! byte_string {
     ($name:ident) => {
         impl From<&[u8]> for $name {
+            #[inline]
             fn from(bytes: &[u8]) -> Self {
                 Self::new(bytes)
             }

@@ -21,6 +21,7 @@ impl Key {
     ///
     /// # Panics
     /// If there are more than [`KEY_BYTES_MAX`]. Adapters must check keys from users first.
+    #[inline]
     pub fn new(bytes: &[u8]) -> Self {
         assert!(bytes.len() <= KEY_BYTES_MAX, "a key has at most {KEY_BYTES_MAX} bytes, not {}", bytes.len());
         Self(InlineBytes::new(bytes))
@@ -36,6 +37,7 @@ impl Key {
 byte_string! { Key }
 
 impl Borrow<[u8]> for Key {
+    #[inline]
     fn borrow(&self) -> &[u8] {
         self.as_slice()
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use synod_types::{Seqno, redacted_debug};
 
-use crate::{DiskMaps, State};
+use crate::{Derivation, DiskMaps, HistoryJob, State};
 
 /// The committed state, a layer for each uncommitted block, and the tip.
 ///
@@ -92,8 +92,14 @@ impl Layers {
     /// # Panics
     /// If the block contains no seqno.
     pub fn push(&mut self, upto: Seqno) {
+        self.push_with(upto, Vec::new(), HistoryJob::run);
+    }
+
+    /// Like [`Self::push`], for a block whose history is complete only after `derivations`. `run` may pass the job to another thread.
+    #[doc(hidden)]
+    pub fn push_with(&mut self, upto: Seqno, derivations: Vec<Derivation>, run: impl FnOnce(HistoryJob)) {
         assert!(upto > self.tip_seqno(), "a block must end after the previous one: {upto} after {}", self.tip_seqno());
-        self.tip.history.end_block();
+        self.tip.history.end_block_with(derivations, run);
         if let Some((disk, memtable_bytes)) = &self.disk {
             self.tip.history.move_to(disk, upto, *memtable_bytes);
         }

@@ -12,6 +12,7 @@
 //! Operations never fail because of missing keys or concurrent writers. Oversized keys and values are errors of the
 //! caller and cause a panic. External data arrives as an [`EncodedWriteSet`], which refuses non-canonical input.
 
+mod appended;
 mod budget;
 mod builder;
 mod encoded;
@@ -22,6 +23,7 @@ mod inline;
 mod key;
 mod layers;
 mod map;
+mod memtable;
 mod name;
 mod payer;
 mod range;
@@ -31,17 +33,24 @@ mod tx;
 mod value;
 mod write_set;
 
+#[doc(hidden)]
+pub use appended::{Append, Appended};
 pub use budget::{ReadBudget, Timer};
 pub use builder::StateBuilder;
 pub use encoded::EncodedWriteSet;
 pub use hasher::StateHasher;
-pub use history::{AppendOnly, DiskMaps, HistoryError, Memtable, entry_key, map_name};
+pub use history::{AppendOnly, DiskMaps, HistoryError, entry_key, map_name};
 pub use key::{FixedKey, Key, KeyBuffer, KeyCodec};
 pub use layers::Layers;
 pub use map::{Entries, EntryRefused, Map};
+pub use memtable::Memtable;
+#[doc(hidden)]
+pub use memtable::{Derivation, HistoryJob};
 pub use name::{MapName, MapNameRefused};
 pub use payer::{Charges, Payer};
 pub use range::{Bounds, Order, Range};
+#[doc(hidden)]
+pub use state::Write;
 pub use state::{ENTRY_BYTES, Entry, Lookup, State, Stored};
 pub use table::{Merged, Table, TableBuilder};
 pub use tx::Tx;

@@ -79,7 +79,7 @@ pub fn keeps_earlier(name: &str) -> bool {
 
 /// Whether the map with this name is append-only: the last segment of the name starts with an underscore.
 pub fn is_append_only(name: &str) -> bool {
-    name.rsplit('.').next().is_some_and(|last| last.starts_with('_'))
+    name.as_bytes().rsplit(|byte| *byte == b'.').next().is_some_and(|last| last.starts_with(b"_"))
 }
 
 /// Whether these bytes are a valid name.
@@ -95,12 +95,14 @@ pub const fn is_name(text: &[u8]) -> bool {
 }
 
 impl Borrow<str> for MapName {
+    #[inline]
     fn borrow(&self) -> &str {
         self.as_str()
     }
 }
 
 impl PartialEq for MapName {
+    #[inline]
     fn eq(&self, other: &Self) -> bool {
         self.as_str() == other.as_str()
     }
@@ -115,6 +117,7 @@ impl PartialOrd for MapName {
 }
 
 impl Ord for MapName {
+    #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         self.as_str().cmp(other.as_str())
     }

@@ -9,6 +9,7 @@ use imbl::OrdMap;
 use synod_types::limits::KEY_BYTES_MAX;
 use synod_types::{Digest, Seqno};
 
+use crate::appended::Appended;
 use crate::hasher::StateHasher;
 use crate::history::{self, History};
 use crate::name::{is_append_only, keeps_earlier};
@@ -67,6 +68,19 @@ pub struct Entry<'s> {
     pub payer: Payer,
     /// The value.
     pub value: &'s [u8],
+}
+
+/// A write to one key.
+#[derive(Clone, Copy)]
+pub struct Write<'w> {
+    /// The key.
+    pub key: &'w [u8],
+    /// The new value, or `None` for a removal.
+    pub value: Option<&'w [u8]>,
+    /// The seqno of the transaction.
+    pub version: Seqno,
+    /// The payer that has sent the transaction.
+    pub writer: Payer,
 }
 
 /// Read access to maps: of a [`State`], or of a [`crate::Tx`] including its own writes.
@@ -280,6 +294,12 @@ impl State {
         Self { maps: Maps::default(), history: self.history.only_open() }
     }
 
+    /// Whether reads of history need not wait for a [`HistoryJob`](crate::HistoryJob).
+    #[doc(hidden)]
+    pub fn is_history_built(&self) -> bool {
+        self.history.is_built()
+    }
+
     /// The budget for reads of append-only maps.
     pub fn budget(&self) -> &ReadBudget {
         &self.history.budget
@@ -328,7 +348,7 @@ impl State {
     /// ```
     pub fn insert(&mut self, map: &MapName, key: Key, stored: Stored) {
         if map.is_append_only() {
-            return self.history.insert(map.as_str(), key.as_slice(), stored.value);
+            return self.history.append(map.as_str(), [(key.as_slice(), stored.value.as_slice())]);
         }
         match self.maps.get_mut(map) {
             Some(entries) => drop(entries.insert(key, stored)),
@@ -345,35 +365,48 @@ impl State {
     pub fn apply_for(&mut self, writer: Payer, writes: &EncodedWriteSet, version: Seqno) -> Charges {
         let mut charges = Charges::new();
         writes.for_each_map(|name, entries| {
-            if is_append_only(name) {
-                return self.history.append(name, entries);
-            }
-            if !self.maps.contains_key(name) {
-                self.maps.insert(MapName::new(name).expect("names in write sets are valid"), OrdMap::new());
-            }
-            let map = self.maps.get_mut(name).expect("inserted above");
-            let earlier = keeps_earlier(name).then(|| history::earlier_name(name));
-            for (key, value) in entries {
-                let before = match value {
-                    Some(value) => map.insert(key.into(), Stored { version, payer: writer, value: value.into() }),
-                    None => map.remove(key),
-                };
-                if let Some(name) = &earlier {
-                    self.history.replaced(name, key, before.as_ref().map(|stored| &stored.value), version);
-                }
-                let before = before.map(|stored| (stored.payer, entry_size(key, Some(stored.value.as_slice()))));
-                let payer = settle(&mut charges, before, writer, entry_size(key, value));
-                if payer != writer
-                    && let Some(stored) = map.get_mut(key)
-                {
-                    stored.payer = payer;
-                }
-            }
-            if map.is_empty() {
-                self.maps.remove(name);
-            }
+            self.apply_to_map(name, entries.map(|(key, value)| Write { key, value, version, writer }), &mut charges);
         });
         charges
+    }
+
+    /// Applies writes to the map `name` in order, and adds to `charges`. They must keep the limits of an [`EncodedWriteSet`].
+    #[doc(hidden)]
+    pub fn apply_to_map<'w>(&mut self, name: &str, writes: impl Iterator<Item = Write<'w>>, charges: &mut Charges) {
+        if is_append_only(name) {
+            // Removals have no effect.
+            return self.history.append(name, writes.filter_map(|write| Some((write.key, write.value?))));
+        }
+        let map = match self.maps.get_mut(name) {
+            Some(map) => map,
+            None => self.maps.entry(MapName::new(name).expect("names in write sets are valid")).or_default(),
+        };
+        let mut earlier = keeps_earlier(name).then(|| self.history.earlier_values(name));
+        for Write { key, value, version, writer } in writes {
+            let before = match value {
+                Some(value) => map.insert(key.into(), Stored { version, payer: writer, value: value.into() }),
+                None => map.remove(key),
+            };
+            if let Some(earlier) = &mut earlier {
+                earlier.keep(key, before.as_ref().map(|stored| &stored.value), version);
+            }
+            let before = before.map(|stored| (stored.payer, entry_size(key, Some(stored.value.as_slice()))));
+            let payer = settle(charges, before, writer, entry_size(key, value));
+            if payer != writer
+                && let Some(stored) = map.get_mut(key)
+            {
+                stored.payer = payer;
+            }
+        }
+        if map.is_empty() {
+            self.maps.remove(name);
+        }
+    }
+
+    /// What the current block has added to append-only maps.
+    #[doc(hidden)]
+    pub const fn appended_mut(&mut self) -> &mut Appended {
+        &mut self.history.open
     }
 
     /// The charges and refunds of each payer for these writes of `writer`. An entry counts as its key, its value and
@@ -432,7 +465,7 @@ impl State {
 
     #[inline]
     fn stored(&self, map: &MapName, key: &[u8]) -> Option<&Stored> {
-        self.maps.get(map)?.get(key)
+        self.maps.get(map.as_str())?.get(key)
     }
 
     /// The entries of a map between checked bounds.

@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use synod_types::redacted_debug;
 
 use crate::range::{self, Bounds, Range};
-use crate::{Key, Lookup, MapName, Order, ReadSet, State, Value, WriteSet};
+use crate::{Append, Key, Lookup, MapName, Order, ReadSet, State, Value, WriteSet};
 
 /// A writable view of a [`State`]. The state itself does not change.
 ///
@@ -116,6 +116,15 @@ impl Lookup for Tx<'_> {
 
     fn writes(&self) -> Option<&WriteSet> {
         Some(&self.writes)
+    }
+}
+
+#[doc(hidden)]
+impl Append for Tx<'_> {
+    fn append(&mut self, map: &MapName, key: &[u8], write_value: impl FnOnce(&mut Vec<u8>)) {
+        let mut value = Vec::new();
+        write_value(&mut value);
+        self.put(map, key, value);
     }
 }
 

@@ -18,6 +18,7 @@ impl Value {
     ///
     /// # Panics
     /// If there are more than [`VALUE_BYTES_MAX`]. Adapters must limit the size of their values.
+    #[inline]
     pub fn new(bytes: &[u8]) -> Self {
         assert!(bytes.len() <= VALUE_BYTES_MAX, "a value has at most {VALUE_BYTES_MAX} bytes, not {}", bytes.len());
         Self(InlineBytes::new(bytes))

@@ -32,12 +32,12 @@ type Entries = BTreeMap<Key, Option<Value>>;
 impl WriteSet {
     /// Writes `value` at `key`.
     pub fn put(&mut self, map: &MapName, key: impl Into<Key>, value: impl Into<Value>) {
-        self.entries_mut(map).insert(key.into(), Some(value.into()));
+        self.set(map, key.into(), Some(value.into()));
     }
 
     /// Removes `key`.
     pub fn remove(&mut self, map: &MapName, key: impl Into<Key>) {
-        self.entries_mut(map).insert(key.into(), None);
+        self.set(map, key.into(), None);
     }
 
     /// The write to `key`: `None` if there is none, `Some(None)` for a removal.
@@ -59,6 +59,12 @@ impl WriteSet {
     /// All writes, ascending by map and key.
     pub fn iter(&self) -> impl Iterator<Item = (&MapName, &Key, Option<&Value>)> {
         self.maps.iter().flat_map(|(map, entries)| entries.iter().map(move |(key, value)| (map, key, value.as_ref())))
+    }
+
+    /// Like [`Self::iter`], grouped by map.
+    #[doc(hidden)]
+    pub fn by_map(&self) -> btree_map::Iter<'_, MapName, BTreeMap<Key, Option<Value>>> {
+        self.maps.iter()
     }
 
     /// Adds the writes of a later transaction, which take precedence.
@@ -101,12 +107,12 @@ impl WriteSet {
         Some(self.maps.get(map)?.range::<[u8], _>(bounds))
     }
 
-    fn entries_mut(&mut self, map: &MapName) -> &mut Entries {
+    fn set(&mut self, map: &MapName, key: Key, value: Option<Value>) {
         // Looking first avoids cloning the name in the common case.
-        if !self.maps.contains_key(map) {
-            self.maps.insert(map.clone(), Entries::new());
-        }
-        self.maps.get_mut(map).expect("inserted above")
+        match self.maps.get_mut(map.as_str()) {
+            Some(entries) => entries.insert(key, value),
+            None => self.maps.entry(map.clone()).or_default().insert(key, value),
+        };
     }
 }
 

@@ -4,12 +4,14 @@
 //! worker.abridged.<adapter>    0: the input of the call    1: the note for the call    2: the note for the end of the block
 //! ```
 //! The input takes no space, because a block stores it only once. The leader expands each note, and uses it only if that restores the result.
+//! The [flat path](crate::flat) skips that check.
 
 use std::sync::LazyLock;
 
-use synod_kv::{State, Tx, WriteSet};
+use synod_kv::{EncodedWriteSet, State, Tx, WriteSet};
 use synod_types::limits::VALUE_BYTES_MAX;
 
+use crate::flat::Draft;
 use crate::slot::Slot;
 use crate::{Abridged, AbridgedCall, Adapter, Reply};
 
@@ -34,6 +36,23 @@ pub fn abridge_call(
     kept.put(notes, INPUT, call.input);
     kept.put(notes, CALL_NOTE, note);
     (kept.encoded_size() < writes.encoded_size()).then_some((kept, short))
+}
+
+/// Like [`abridge_call`], for a call that has filled `draft`. All its writes would take `whole_size` bytes.
+pub fn abridge_draft(slot: &Slot, input: &[u8], draft: &Draft, whole_size: usize) -> Option<EncodedWriteSet> {
+    let notes = slot.notes.as_ref().filter(|_| !draft.note.is_empty())?;
+    let mut stored = EncodedWriteSet::of_map(notes, &[(&INPUT, input), (&CALL_NOTE, &draft.note)])?;
+    if !draft.kept.is_empty() {
+        merge(&mut stored, draft.kept.clone());
+    }
+    (stored.bytes().len() < whole_size).then_some(stored)
+}
+
+/// Adds `later` writes to those of a transaction.
+pub fn merge(writes: &mut EncodedWriteSet, later: WriteSet) {
+    let mut merged = WriteSet::from(&*writes);
+    merged.merge(later);
+    *writes = (&merged).into();
 }
 
 /// A shorter form of the `writes` of [`Adapter::close`] on `tip`.

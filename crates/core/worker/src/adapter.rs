@@ -7,6 +7,8 @@
 
 mod abridged;
 pub mod feed;
+#[doc(hidden)]
+pub mod flat;
 pub mod sources;
 mod speculation;
 
@@ -150,6 +152,12 @@ pub trait Adapter: Send {
     /// Like [`Adapter::expand`], for [`Adapter::abridge_closing`]. It may read what its block has added to append-only maps, and must take
     /// time in proportion to that.
     fn expand_closing(&self, _tx: &mut Tx<'_>, _note: &[u8]) -> Option<()> {
+        None
+    }
+
+    /// The adapter's flat path, if it has one.
+    #[doc(hidden)]
+    fn flat(&mut self) -> Option<&mut dyn flat::FlatAdapter> {
         None
     }
 

@@ -6,15 +6,18 @@
 
 use std::collections::BTreeMap;
 
-use synod_kv::{EncodedWriteSet, State, Tx, WriteSet};
+use bytes::Bytes;
+use synod_kv::{Append, Derivation, EncodedWriteSet, State, Tx, WriteSet};
 use synod_types::limits::{BLOCK_BYTES_MAX, REQUEST_BODY_BYTES_MAX};
 use synod_types::{ActorId, Decode, Digest, Seqno};
 
-use crate::abridged::{abridge_call, abridge_closing};
+use crate::abridged::{CLOSING_NOTE, abridge_call, abridge_closing, abridge_draft, merge};
 use crate::catalog::NOT_READY;
 use crate::failure::{AdapterFailed, guard};
-use crate::slot::{Slot, assert_own, is_own};
+use crate::flat::{Draft, Prepared, Preparer};
+use crate::slot::{Slot, assert_own, is_own, is_own_map};
 use crate::sources::{self, is_report};
+use crate::threads::{Lookahead, Threads, weight_of_call};
 use crate::usage::Usage;
 use crate::{AbridgedCall, Adapter, BlockEnv, Call, CallContext, Executed, Outcome, Reply, Speculation, Speculations};
 
@@ -71,6 +74,21 @@ pub struct Block<'w> {
     packed: Option<&'w Speculations>,
     /// The places of the transactions that were completed.
     completed: Vec<u32>,
+    prepared: PreparedCalls<'w>,
+    /// That of the current call. It stays empty on the ordinary path.
+    draft: Draft,
+}
+
+/// The calls that take the flat path, by their place in the block.
+type PreparedCalls<'w> = Lookahead<'w, (Preparer, Bytes), Option<Prepared>>;
+
+/// A block after its execution.
+pub struct Closed {
+    pub executed: Executed,
+    /// Its last seqno, if a call has written.
+    pub last: Option<Seqno>,
+    /// What completes its history.
+    pub derivations: Vec<Derivation>,
 }
 
 /// The resources that calls have used.
@@ -101,16 +119,30 @@ struct Done {
 }
 
 impl<'w> Block<'w> {
+    /// A block for `calls`. The caller passes them again, in order, request by request.
     pub fn new(
         env: BlockEnv,
+        calls: &[Call],
         packed: Option<&'w Speculations>,
         usage: Usage<'w>,
         tip: &'w mut State,
         slots: &'w mut [Slot],
+        threads: Option<&'w dyn Threads>,
     ) -> Self {
-        let opened = slots.iter().map(|_| None).collect();
-        let (done, completed) = (Vec::new(), Vec::new());
-        Self { env, tip, slots, opened, done, next: env.first_seqno, used: Used::default(), usage, packed, completed }
+        Self {
+            env,
+            tip,
+            opened: slots.iter().map(|_| None).collect(),
+            prepared: prepare(calls, packed, slots, threads),
+            slots,
+            done: Vec::with_capacity(calls.len()),
+            next: env.first_seqno,
+            used: Used::default(),
+            usage,
+            packed,
+            completed: Vec::new(),
+            draft: Draft::default(),
+        }
     }
 
     /// Removes the places of the transactions whose speculations were used.
@@ -177,10 +209,12 @@ impl<'w> Block<'w> {
         let is_report = self.packed.is_some() && is_report(&call.input);
         let packed = self.packed.filter(|_| !is_report);
         let begin = || Tx::resume(self.tip, opened.pending.clone());
-        let speculation = packed.and_then(|all| all.0.get(self.done.len())).filter(|encoded| !encoded.is_empty());
+        let speculation = packed.and_then(|all| all.get(self.done.len()));
+        let prepared = self.prepared.get(self.done.len()).and_then(Option::as_ref);
+        self.draft.clear();
         let mut is_completed = false;
         let context = CallContext { block: &self.env, seqno: self.next, actor: &call.actor, request_gas };
-        let (reply, writes) = guard(|| {
+        let (mut reply, writes) = guard(|| {
             let (adapter, mut tx) = (&mut *slot.adapter, begin());
             let completed = speculation.and_then(|encoded| {
                 let reply = complete((slot.name, adapter), &mut tx, &context, &call.input, encoded);
@@ -190,16 +224,24 @@ impl<'w> Block<'w> {
                 reply
             });
             is_completed = completed.is_some();
-            let reply = completed.unwrap_or_else(|| match is_report {
-                true => sources::receive((slot.name, adapter), (&mut tx, begin), &context, &call.input),
-                false => adapter.execute(&mut tx, &context, &call.input),
-            });
+            let reply = if let Some(reply) = completed {
+                reply
+            } else if is_report {
+                sources::receive((slot.name, adapter), (&mut tx, begin), &context, &call.input)
+            } else if let Some((prepared, flat)) = prepared.zip(adapter.flat()) {
+                flat.execute_flat(&mut tx, &context, prepared, &mut self.draft)
+            } else {
+                adapter.execute(&mut tx, &context, &call.input)
+            };
             let writes = (reply.writes && tx.has_written()).then(|| tx.into_write_set());
             writes.iter().for_each(|writes| assert_own(slot.name, writes));
-            (reply, writes.map(|writes| (EncodedWriteSet::from(&writes), writes)))
+            debug_assert!(
+                self.draft.appended().all(|(map, ..)| map.is_append_only() && is_own_map(slot.name, map.as_str()))
+            );
+            (reply, writes)
         })?;
 
-        let written = writes.as_ref().map_or(0, |(encoded, _)| encoded.bytes().len());
+        let written = writes.as_ref().map_or(0, |writes| writes.encoded_size() + self.draft.appended_size());
         let size = written + reply.body.len();
         self.used.gas =
             self.used.gas.saturating_add(reply.gas).saturating_add(CALL_GAS + (call.input.len() + size) as u64);
@@ -207,48 +249,79 @@ impl<'w> Block<'w> {
             self.refuse(Reply::json(413, CALL_TOO_LARGE).with_gas(reply.gas));
             return Ok(());
         }
-        if let Some((writes, _)) = &writes
-            && let Err(refusal) = self.usage.check(self.tip, &call.actor.id, writes)
+        if let Some(writes) = &writes
+            && let Err(refusal) = self.usage.check(self.tip, &call.actor.id, writes, written)
         {
             self.refuse(refusal.with_gas(reply.gas));
             return Ok(());
         }
         self.used.bytes += call.input.len() + size + CALL_BYTES_FRAME;
-        let Some((encoded, writes)) = writes else {
+        let Some(writes) = writes else {
             self.refuse(reply);
             return Ok(());
         };
         let (seqno, claims) = (self.next, reply.claims);
-        let known = AbridgedCall { seqno, actor: call.actor.id, input: &call.input };
-        let abridged = guard(|| packed.and_then(|_| abridge_call(slot, known, &writes, &reply)))?;
         opened.pending = WriteSet::default();
         self.completed.extend(u32::try_from(self.done.len()).ok().filter(|_| is_completed));
         opened.last_writing = Some((self.done.len(), call.actor.id));
         *opened.written.entry(call.actor.id).or_default() += written;
-        self.usage.apply(self.tip, &call.actor.id, &encoded, seqno);
+        let stored = match abridge_draft(slot, &call.input, &self.draft, written) {
+            Some(stored) => {
+                self.apply_flat(call, &writes, &mut reply);
+                stored
+            }
+            None => self.apply_whole(call, writes, &mut reply, packed.is_some())?,
+        };
         self.next = seqno.next();
-        let (stored, reply) = abridged.map_or((encoded, reply), |(writes, reply)| ((&writes).into(), reply));
         self.done.push(Done { writes: Some((seqno, stored)), claims, reply });
         Ok(())
     }
 
-    /// Closes the adapters that wrote. Also returns the block's last seqno, if there is one.
+    /// Applies the writes and the draft of the next transaction, and abridges its reply.
+    fn apply_flat(&mut self, call: &Call, writes: &WriteSet, reply: &mut Reply) {
+        self.usage.apply_unencoded(self.tip, &call.actor.id, writes, self.next);
+        for (map, key, value) in self.draft.appended() {
+            self.tip.appended_mut().append(map, key, |out| out.extend_from_slice(value));
+        }
+        reply.claims = None;
+        reply.body = Bytes::new();
+    }
+
+    /// Applies the writes of the next transaction on the ordinary path. Returns what the ledger stores of them.
+    fn apply_whole(
+        &mut self,
+        call: &Call,
+        mut writes: WriteSet,
+        reply: &mut Reply,
+        may_abridge: bool,
+    ) -> Result<EncodedWriteSet, AdapterFailed> {
+        let slot = &self.slots[usize::from(call.adapter.0)];
+        let known = AbridgedCall { seqno: self.next, actor: call.actor.id, input: &call.input };
+        let abridged = guard(|| {
+            // The note of a draft can be longer than the writes.
+            self.draft.appended().for_each(|(map, key, value)| writes.put(map, key, value));
+            if may_abridge { abridge_call(slot, known, &writes, reply) } else { None }
+        })?;
+        let whole = EncodedWriteSet::from(&writes);
+        self.usage.apply(self.tip, &call.actor.id, &whole, self.next);
+        let Some((short_writes, short_reply)) = abridged else { return Ok(whole) };
+        *reply = short_reply;
+        Ok((&short_writes).into())
+    }
+
+    /// Closes the adapters that wrote.
     ///
     /// # Errors
     /// If an adapter failed. The block is unusable then.
-    pub fn close(mut self) -> Result<(Executed, Option<Seqno>), AdapterFailed> {
+    pub fn close(mut self) -> Result<Closed, AdapterFailed> {
+        let mut derivations = Vec::new();
         for (slot, opened) in self.slots.iter_mut().zip(&self.opened) {
             let Some(Opened { last_writing: Some((place, actor)), written, .. }) = opened else { continue };
             let (seqno, writes) = self.done[*place].writes.as_mut().expect("last_writing names a call that wrote");
-            let (abridged, closing) = guard(|| {
-                let mut tx = Tx::new(self.tip);
-                slot.adapter.close(&mut tx, &self.env);
-                let closing = tx.into_write_set();
-                assert_own(slot.name, &closing);
-                (self.packed.and_then(|_| abridge_closing(slot, self.tip, &closing)), closing)
-            })?;
-            self.usage.close(self.tip, (actor, *seqno), &closing, written);
-            merge(writes, abridged.unwrap_or(closing));
+            let closing = guard(|| close(slot, self.tip, &self.env, self.packed.is_some()))?;
+            self.usage.close(self.tip, (actor, *seqno), &closing.writes, written);
+            merge(writes, closing.abridged.unwrap_or(closing.writes));
+            derivations.extend(closing.derivation);
         }
         if let Some((seqno, writes)) = self.done.iter_mut().rev().find_map(|done| done.writes.as_mut()) {
             let counters = self.usage.writes(self.tip);
@@ -257,7 +330,8 @@ impl<'w> Block<'w> {
         }
         let count = self.next.0 - self.env.first_seqno.0;
         let last = (count > 0).then(|| Seqno(self.next.0 - 1));
-        Ok((Executed { env: self.env, outcomes: self.done.into_iter().map(Done::outcome).collect() }, last))
+        let executed = Executed { env: self.env, outcomes: self.done.into_iter().map(Done::outcome).collect() };
+        Ok(Closed { executed, last, derivations })
     }
 
     /// Ends a call without writes. Only transactions have receipts, and therefore claims.
@@ -268,7 +342,7 @@ impl<'w> Block<'w> {
 
 impl Done {
     fn outcome(self) -> Outcome {
-        let write_set = self.writes.map(|(_, writes)| writes.bytes().clone());
+        let write_set = self.writes.map(|(_, writes)| writes.into_bytes());
         Outcome { write_set, claims: self.claims, reply: self.reply }
     }
 }
@@ -296,11 +370,46 @@ fn complete(
     adapter.complete(tx, context, input, reply)
 }
 
-/// Adds the writes of a closing block to those of its last transaction.
-fn merge(writes: &mut EncodedWriteSet, later: WriteSet) {
-    let mut merged = WriteSet::from(&*writes);
-    merged.merge(later);
-    *writes = (&merged).into();
+/// Prepares the calls that an adapter with a flat path will execute.
+fn prepare<'w>(
+    calls: &[Call],
+    packed: Option<&Speculations>,
+    slots: &mut [Slot],
+    threads: Option<&'w dyn Threads>,
+) -> PreparedCalls<'w> {
+    let inputs = calls.iter().enumerate().map(|(place, call)| {
+        let flat = slots.get_mut(usize::from(call.adapter.0))?.adapter.flat()?;
+        packed?.get(place).is_none().then(|| ((flat.preparer(), call.input.clone()), weight_of_call(call.input.len())))
+    });
+    // After a panic, the call takes the ordinary path.
+    Lookahead::new(inputs, |(prepare, input)| guard(|| prepare(input)).ok()?, threads)
+}
+
+/// What an adapter leaves at the end of a block.
+struct Closing {
+    writes: WriteSet,
+    /// What the ledger stores instead.
+    abridged: Option<WriteSet>,
+    derivation: Option<Derivation>,
+}
+
+fn close(slot: &mut Slot, tip: &State, env: &BlockEnv, is_packed: bool) -> Closing {
+    let mut tx = Tx::new(tip);
+    let mut abridged = None;
+    let mut derivation = None;
+    if is_packed && let Some((flat, notes)) = slot.adapter.flat().zip(slot.notes.as_ref()) {
+        if let Some(closing) = flat.close_flat(&mut tx, env) {
+            abridged.insert(tx.writes().clone()).put(notes, CLOSING_NOTE, closing.note);
+            derivation = Some(closing.derivation);
+        }
+    } else {
+        slot.adapter.close(&mut tx, env);
+        if is_packed {
+            abridged = abridge_closing(slot, tip, tx.writes());
+        }
+    }
+    assert_own(slot.name, tx.writes());
+    Closing { writes: tx.into_write_set(), abridged, derivation }
 }
 
 fn open(slot: &mut Slot, tip: &State, env: &BlockEnv) -> Result<Opened, AdapterFailed> {

@@ -1,8 +1,13 @@
 //! Checks that another node has not made calls up.
 
+use std::sync::Arc;
+
+use bytes::Bytes;
+
 use crate::failure::guard;
 use crate::slot::Slot;
 use crate::sources::is_report;
+use crate::threads::{Lookahead, Threads, weight_of_call};
 use crate::{Call, Frontend, OwnedRequest, Plan, Provenance, Reply, Request, Source};
 
 /// Why a worker does not execute a request.
@@ -12,15 +17,85 @@ pub(crate) enum Doubt {
     NotRepeatable,
 }
 
-impl Provenance {
-    /// What speaks against the `calls` of the request at `place`. They all belong to one adapter.
-    pub(crate) fn doubt(&self, place: usize, calls: &[Call], slots: &[Slot]) -> Option<Doubt> {
+/// The checks of the requests for one block. They verify signatures, so they run in a pool.
+pub(crate) struct Doubts<'t> {
+    must_repeat: bool,
+    /// By the place of a call. The claim about a whole request is at its first call.
+    is_genuine: Lookahead<'t, Claim, bool>,
+    /// The place of the next request's first call.
+    next_call: usize,
+}
+
+/// Something that must hold for a request to be genuine.
+enum Claim {
+    /// Another node can have planned this call. So several threads can check one batch.
+    Verifies(Arc<dyn Frontend>, Bytes),
+    /// These calls can have this source.
+    Explains(Arc<dyn Frontend>, Source, Vec<Call>),
+    AdapterUnknown,
+}
+
+impl<'t> Doubts<'t> {
+    /// `requests` has the number of `calls` in each request. The calls of a request belong to one adapter.
+    pub(crate) fn new(
+        provenance: &Provenance,
+        mut calls: &[Call],
+        requests: &[usize],
+        slots: &[Slot],
+        threads: Option<&'t dyn Threads>,
+    ) -> Self {
+        let mut claims = Vec::new();
+        for (source, count) in provenance.sources.iter().zip(requests) {
+            let Some(request) = calls.split_off(..*count) else { break };
+            let end = claims.len() + count;
+            add_claims(&mut claims, source, request, slots);
+            claims.resize_with(end, || None);
+        }
+        let is_genuine = Lookahead::new(claims.into_iter(), Claim::holds, threads);
+        Self { must_repeat: provenance.must_repeat, is_genuine, next_call: 0 }
+    }
+
+    /// What speaks against the `calls` of the next request.
+    pub(crate) fn about_next(&mut self, calls: &[Call], slots: &[Slot]) -> Option<Doubt> {
+        let mut places = self.next_call..self.next_call + calls.len();
+        self.next_call = places.end;
         if self.must_repeat && are_repeatable(slots, calls) != Some(true) {
             return Some(Doubt::NotRepeatable);
         }
-        let source = self.sources.get(place)?;
-        let slot = slots.get(usize::from(calls.first()?.adapter.0));
-        (!slot.is_some_and(|slot| source.explains(&*slot.frontend, calls))).then_some(Doubt::NotGenuine)
+        places.any(|place| self.is_genuine.get(place) == Some(&false)).then_some(Doubt::NotGenuine)
+    }
+}
+
+/// Adds the claims about one request, with their weights: at most one for each call.
+fn add_claims(claims: &mut Vec<Option<(Claim, usize)>>, source: &Source, calls: &[Call], slots: &[Slot]) {
+    let Some(first) = calls.first() else { return };
+    let Some(Slot { frontend, .. }) = slots.get(usize::from(first.adapter.0)) else {
+        return claims.push(Some((Claim::AdapterUnknown, 0)));
+    };
+    let weight = |call: &Call| weight_of_call(call.input.len());
+    match source {
+        Source::Own => {}
+        Source::Peer if !is_report(&first.input) => {
+            let claim = |call: &Call| Some((Claim::Verifies(Arc::clone(frontend), call.input.clone()), weight(call)));
+            claims.extend(calls.iter().map(claim));
+        }
+        _ => {
+            let claim = Claim::Explains(Arc::clone(frontend), source.clone(), calls.to_vec());
+            // A request can be much larger than the calls that are said to come from it.
+            let body_size = if let Source::Planned(request) = source { request.body.len() } else { 0 };
+            claims.push(Some((claim, weight_of_call(body_size).max(calls.iter().map(weight).sum()))));
+        }
+    }
+}
+
+impl Claim {
+    /// A frontend that panics denies it.
+    fn holds(&self) -> bool {
+        match self {
+            Self::Verifies(frontend, input) => guard(|| frontend.verify(input)).unwrap_or(false),
+            Self::Explains(frontend, source, calls) => source.explains(&**frontend, calls),
+            Self::AdapterUnknown => false,
+        }
     }
 }
 

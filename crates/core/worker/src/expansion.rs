@@ -71,7 +71,12 @@ impl<'w> Expansion<'w> {
 impl Apply {
     /// Whether a transaction has notes.
     pub fn is_abridged(&self) -> bool {
-        self.write_sets.iter().any(|(_, writes)| writes.find_map_name(adapter_of_notes).is_some())
+        self.first_abridging_adapter().is_some()
+    }
+
+    /// The name of the adapter to which the first note belongs.
+    pub(crate) fn first_abridging_adapter(&self) -> Option<&str> {
+        self.write_sets.iter().find_map(|(_, writes)| writes.find_map_name(adapter_of_notes))
     }
 
     /// The complete writes of each transaction, for readers of a ledger who have no state. Restores their `replies` too. The results of unknown

@@ -14,6 +14,7 @@ mod catalog;
 mod doubt;
 mod expansion;
 mod failure;
+mod flat_expansion;
 mod message;
 mod migrated;
 mod names;
@@ -26,12 +27,16 @@ mod settings;
 mod slot;
 mod snapshot;
 mod speculation;
+#[doc(hidden)]
+pub mod threads;
 mod usage;
 #[doc(hidden)]
 pub mod voters;
 mod wire;
 mod worker;
 
+#[doc(hidden)]
+pub use adapter::flat;
 pub use adapter::{
     Abridged, AbridgedCall, ActorFacts, ActorKind, Adapter, AdapterKit, BlockEnv, CallContext, ContentType, Due,
     Frontend, Method, Plan, Reply, Request, SetupError, Speculation, SpeculationContext, Then, feed, sources,

@@ -67,6 +67,13 @@ impl ToWorker {
 #[derive(Clone, Default)]
 pub struct Speculations(pub Vec<Bytes>);
 
+impl Speculations {
+    /// The speculation for the call at `place`.
+    pub(crate) fn get(&self, place: usize) -> Option<&Bytes> {
+        self.0.get(place).filter(|encoded| !encoded.is_empty())
+    }
+}
+
 /// Requests to execute on the tip, in order, as one block.
 /// Once the block is full ([`crate::BLOCK_GAS_FULL`], [`crate::BLOCK_BYTES_FULL`]), the worker starts no further
 /// requests; they wait for a later block. A started request is executed completely, unless it exceeds its own budget

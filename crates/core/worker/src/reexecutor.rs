@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use synod_kv::{DiskMaps, HistoryError, Key, MapName, ReadBudget, Value};
 use synod_types::{Seqno, TxId};
 
+use crate::threads::Threads;
 use crate::{
     AdapterKit, Apply, BlockEnv, Call, Configure, Execute, Outcome, Provenance, Speculations, ToWorker, Worker,
     WorkerSnapshot, migrated,
@@ -42,6 +43,12 @@ impl Reexecutor {
     /// Like [`Self::new`], for a network whose members may add adapters: see [`Worker::with_program`].
     pub fn with_program(adapters: &[AdapterKit], program: &[AdapterKit]) -> Self {
         Self { worker: Worker::with_program(adapters, program), read_failed: Arc::default() }
+    }
+
+    /// See [`Worker::set_threads`].
+    #[doc(hidden)]
+    pub fn set_threads(&mut self, threads: Arc<dyn Threads>) {
+        self.worker.set_threads(threads);
     }
 
     /// Replaces the state.

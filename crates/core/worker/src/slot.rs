@@ -38,5 +38,10 @@ pub fn assert_own(adapter: &str, writes: &WriteSet) {
 
 /// Whether all `writes` go to the maps of `adapter`.
 pub fn is_own(adapter: &str, writes: &WriteSet) -> bool {
-    writes.maps().all(|map| map.as_str().strip_prefix(adapter).is_some_and(|rest| rest.starts_with('.')))
+    writes.maps().all(|map| is_own_map(adapter, map.as_str()))
+}
+
+/// Whether `map` belongs to `adapter`.
+pub fn is_own_map(adapter: &str, map: &str) -> bool {
+    map.strip_prefix(adapter).is_some_and(|rest| rest.starts_with('.'))
 }

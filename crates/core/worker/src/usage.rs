@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use synod_kv::{Charges, ENTRY_BYTES, EncodedWriteSet, Lookup, Map, Payer, State, Tx, WriteSet};
+use synod_kv::{Charges, ENTRY_BYTES, EncodedWriteSet, Lookup, Map, Payer, State, Tx, Value, Write, WriteSet};
 use synod_types::{ActorId, Seqno};
 
 use crate::Reply;
@@ -93,26 +93,43 @@ impl<'w> Usage<'w> {
         Self { quota, payers, actors: BTreeMap::new() }
     }
 
-    /// Checks whether an actor may make these writes. Writes that do not increase the actor's usage are always allowed.
+    /// Checks whether an actor may make these writes, whose encoding has at most `size` bytes. Writes that do not increase
+    /// the actor's usage are always allowed.
     ///
     /// # Errors
     /// The reply, if the actor would exceed its quota.
-    pub fn check(&mut self, tip: &State, actor: &ActorId, writes: &EncodedWriteSet) -> Result<(), Reply> {
+    pub fn check(&mut self, tip: &State, actor: &ActorId, writes: &WriteSet, size: usize) -> Result<(), Reply> {
         let used = self.of(tip, actor).now;
         let quota = i64::try_from(self.quota).unwrap_or(i64::MAX);
-        let growth_max = i64::try_from(writes.bytes().len().saturating_mul(GROWTH_PER_BYTE)).unwrap_or(i64::MAX);
+        let growth_max = i64::try_from(size.saturating_mul(GROWTH_PER_BYTE)).unwrap_or(i64::MAX);
         if used.saturating_add(growth_max) <= quota {
             return Ok(());
         }
         // Old values are read only close to the quota.
         let payer = self.payers.number(actor);
-        let growth = tip.charges(payer, writes).remove(&payer).unwrap_or(0);
+        let growth = tip.charges(payer, &writes.into()).remove(&payer).unwrap_or(0);
         if growth <= 0 || used.saturating_add(growth) <= quota { Ok(()) } else { Err(refusal(used, growth, quota)) }
     }
 
     /// Applies the writes of an actor's call.
     pub fn apply(&mut self, tip: &mut State, actor: &ActorId, writes: &EncodedWriteSet, seqno: Seqno) {
         let charges = tip.apply_for(self.payers.number(actor), writes, seqno);
+        self.charge_all(tip, charges);
+    }
+
+    /// Like [`Self::apply`], for writes that the ledger does not store.
+    pub fn apply_unencoded(&mut self, tip: &mut State, actor: &ActorId, writes: &WriteSet, version: Seqno) {
+        let writer = self.payers.number(actor);
+        let mut charges = Charges::new();
+        for (map, entries) in writes.by_map() {
+            let entries = entries.iter().map(|(key, value)| Write {
+                key: key.as_slice(),
+                value: value.as_ref().map(Value::as_slice),
+                version,
+                writer,
+            });
+            tip.apply_to_map(map.as_str(), entries, &mut charges);
+        }
         self.charge_all(tip, charges);
     }
 

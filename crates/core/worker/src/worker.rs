@@ -3,20 +3,21 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use synod_kv::{DiskMaps, Layers, State, Tx, WriteSet};
+use synod_kv::{Derivation, DiskMaps, Layers, State, Tx, WriteSet};
 use synod_types::{AdapterId, Seqno};
 
-use crate::block::{Block, failed};
+use crate::block::{Block, Closed, failed};
 use crate::catalog::Catalog;
-use crate::doubt::are_repeatable;
+use crate::doubt::{Doubts, are_repeatable};
 use crate::expansion::Expansion;
 use crate::failure::AdapterFailed;
 use crate::settings::Delivery;
 use crate::slot::Slot;
+use crate::threads::{CALLS_PER_JOB, Threads};
 use crate::usage::{Payers, Usage};
 use crate::{
     AdapterKit, AdapterSettings, Apply, BlockEnv, Call, Committed, Configure, Execute, Executed, Outcome, Provenance,
-    Reader, SetupError, Speculations, ToWorker, WorkerSnapshot, settings,
+    Reader, SetupError, Speculations, ToWorker, WorkerSnapshot, flat_expansion, settings,
 };
 
 /// Holds the adapters and their maps.
@@ -33,6 +34,7 @@ pub struct Worker {
     /// Earlier committed states, oldest first.
     kept: VecDeque<(Seqno, State)>,
     completed: Vec<u32>,
+    threads: Option<Arc<dyn Threads>>,
 }
 
 /// How many earlier states a worker keeps. The newest one may be only a moment old.
@@ -59,6 +61,7 @@ impl Worker {
             payers: Payers::default(),
             kept: VecDeque::new(),
             completed: Vec::new(),
+            threads: None,
         }
     }
 
@@ -131,6 +134,12 @@ impl Worker {
         self.layers.set_disk_maps(disk_maps, memtable_bytes);
     }
 
+    /// From the next block on, `threads` do the work that needs no state.
+    #[doc(hidden)]
+    pub fn set_threads(&mut self, threads: Arc<dyn Threads>) {
+        self.threads = Some(threads);
+    }
+
     /// The committed state, the layers and the tip.
     pub const fn layers(&self) -> &Layers {
         &self.layers
@@ -173,22 +182,35 @@ impl Worker {
         count: usize,
     ) -> Result<Executed, Failed> {
         let usage = Usage::new(*state_quota, &mut self.payers);
-        let mut block = Block::new(*env, packed, usage, self.layers.tip_mut(), &mut self.slots);
+        let threads = self.threads.as_deref();
+        let mut doubts = Doubts::new(provenance, calls, &requests[..count], &self.slots, threads);
+        let mut block = Block::new(*env, calls, packed, usage, self.layers.tip_mut(), &mut self.slots, threads);
         let (mut calls, mut begun) = (&calls[..], 0);
         while begun < count && !block.is_full() {
             let (request, rest) = calls.split_at(requests[begun]);
-            match provenance.doubt(begun, request, block.slots()) {
+            match doubts.about_next(request, block.slots()) {
                 Some(doubt) => block.refuse_request(request, &doubt.reply()),
                 None => block.request(request).map_err(|AdapterFailed| Failed::Request(begun))?,
             }
             (calls, begun) = (rest, begun + 1);
         }
         self.completed = block.take_completed();
-        let (executed, last) = block.close().map_err(|AdapterFailed| Failed::Closing { requests: begun })?;
+        let Closed { executed, last, derivations } =
+            block.close().map_err(|AdapterFailed| Failed::Closing { requests: begun })?;
+        drop(doubts);
         if let Some(last) = last {
-            self.layers.push(last);
+            self.push_layer(last, derivations);
         }
         Ok(executed)
+    }
+
+    /// Ends the block whose last transaction is `last`.
+    fn push_layer(&mut self, last: Seqno, derivations: Vec<Derivation>) {
+        let is_large = last.0 - self.tip().0 >= CALLS_PER_JOB as u64;
+        self.layers.push_with(last, derivations, |job| match &self.threads {
+            Some(threads) if is_large => threads.build_history(job),
+            _ => job.run(),
+        });
     }
 
     /// Like [`ToWorker::Configure`], for settings that have crashed other workers: refuses them without asking their adapter.
@@ -212,18 +234,28 @@ impl Worker {
         Executed { env: *env, outcomes: vec![settings::outcome(&writes, reply)] }
     }
 
-    fn apply(&mut self, Apply { first_seqno, write_sets }: &Apply) {
-        self.assert_next(*first_seqno);
-        assert!(!write_sets.is_empty(), "a block to apply holds a transaction");
-        let (mut last, mut expansion) = (*first_seqno, Expansion::new(&self.slots));
+    fn apply(&mut self, block: &Apply) {
+        self.assert_next(block.first_seqno);
+        assert!(!block.write_sets.is_empty(), "a block to apply holds a transaction");
+        let abridging = block.first_abridging_adapter();
+        let slot = self.slots.iter_mut().find(|slot| Some(slot.name) == abridging);
+        let derivation =
+            slot.and_then(|slot| flat_expansion::apply(slot, block, self.layers.tip_mut(), &mut self.payers));
+        if derivation.is_none() {
+            self.apply_one_by_one(block, abridging.is_some());
+        }
+        self.push_layer(self.tip().plus(block.write_sets.len() as u64), Vec::from_iter(derivation));
+        self.follow_adapters();
+    }
+
+    fn apply_one_by_one(&mut self, Apply { first_seqno, write_sets }: &Apply, has_notes: bool) {
+        let mut expansion = Expansion::new(&self.slots);
         for (seqno, (actor, writes)) in (first_seqno.0..).map(Seqno).zip(write_sets.iter()) {
-            let expanded = expansion.next(self.layers.tip(), (seqno, *actor), writes, None);
+            let expanded =
+                if has_notes { expansion.next(self.layers.tip(), (seqno, *actor), writes, None) } else { None };
             // The counters are part of the writes, but a later leader needs the payers, too.
             self.layers.tip_mut().apply_for(self.payers.number(actor), expanded.as_ref().unwrap_or(writes), seqno);
-            last = seqno;
         }
-        self.layers.push(last);
-        self.follow_adapters();
     }
 
     /// Gives each adapter at the tip its slot. Calls cannot change the adapters, but settings and other nodes' blocks can.
@@ -241,11 +273,16 @@ impl Worker {
     }
 
     fn commit(&mut self, upto: Seqno) {
-        if upto == self.layers.committed_seqno() {
-            return;
-        }
-        let state = self.layers.commit(upto).clone();
-        self.reader.publish(Committed { seqno: upto, state });
+        self.commit_unpublished(upto)();
+    }
+
+    /// Like [`ToWorker::Commit`], but readers get the new state only once the result is called. Call the results in order.
+    #[doc(hidden)]
+    pub fn commit_unpublished(&mut self, upto: Seqno) -> impl FnOnce() + Send + use<> {
+        let is_new = upto != self.layers.committed_seqno();
+        let committed = is_new.then(|| Committed { seqno: upto, state: self.layers.commit(upto).clone() });
+        let reader = self.reader();
+        move || committed.into_iter().for_each(|committed| reader.publish(committed))
     }
 
     /// The committed state, to restore another worker from.
@@ -285,9 +322,10 @@ impl Worker {
         requests: &[usize],
         provenance: &Provenance,
     ) -> Option<usize> {
-        requests.iter().enumerate().position(|(place, count)| {
+        let mut doubts = Doubts::new(provenance, calls, requests, &self.slots, self.threads.as_deref());
+        requests.iter().position(|count| {
             let Some(request) = calls.split_off(..*count) else { return true };
-            provenance.doubt(place, request, &self.slots).is_some()
+            doubts.about_next(request, &self.slots).is_some()
         })
     }
 
@@ -302,13 +340,14 @@ impl Worker {
     ) -> Option<Vec<Outcome>> {
         self.assert_next(env.first_seqno);
         let usage = Usage::new(u64::MAX, &mut self.payers);
-        let mut block = Block::new(env, packed, usage, self.layers.tip_mut(), &mut self.slots);
+        let threads = self.threads.as_deref();
+        let mut block = Block::new(env, calls, packed, usage, self.layers.tip_mut(), &mut self.slots, threads);
         let execute = |call| if is_bounded && block.is_excessive() { Err(AdapterFailed) } else { block.request(call) };
         let executed = calls.chunks(1).try_for_each(execute).and_then(|()| block.close());
         if executed.is_err() {
             self.slots.iter_mut().for_each(Slot::renew);
         }
-        executed.ok().map(|(executed, _)| executed.outcomes)
+        executed.ok().map(|closed| closed.executed.outcomes)
     }
 
     fn restore(&mut self, snapshot: WorkerSnapshot) {

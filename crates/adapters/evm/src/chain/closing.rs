@@ -14,24 +14,40 @@ use crate::access::event_tree::BlockEvents;
 use crate::error::StateError;
 use crate::formats::block::{Ancestor, Block, BlockItem, Position};
 use crate::formats::block_extras::BlockExtras;
+use crate::formats::receipt::Receipt;
 use crate::meter;
 use crate::state::log_index::BlockIndex;
 use crate::state::store::HEAD;
 
 impl Chain {
-    /// Closes a block after its last transaction: computes what the transactions
-    /// leave in the header, writes the block and makes it the head. With access rules, it also commits to its restricted `events`.
+    /// Closes an imported block after its last transaction, and indexes it.
     pub(crate) fn close(
         &self,
         tx: &mut Tx<'_>,
         runtime: Runtime<'_>,
+        block: OpenBlock,
+        extras: BlockExtras,
+    ) -> Result<Block, StateError> {
+        let number = block.header.number;
+        let receipts: Vec<_> =
+            self.store(&*tx, runtime).receipts(number, block.progress.transactions).collect::<Result<_, _>>()?;
+        BlockIndex::of(&receipts).write(tx, &self.maps, number);
+        self.close_unindexed(tx, runtime, block, &receipts, extras, None)
+    }
+
+    /// Closes a block with these `receipts`: computes what the transactions leave in the header, writes the block and makes it
+    /// the head. With access rules, it also commits to its restricted `events`.
+    pub(crate) fn close_unindexed(
+        &self,
+        tx: &mut Tx<'_>,
+        runtime: Runtime<'_>,
         OpenBlock { mut header, begins, progress, .. }: OpenBlock,
+        receipts: &[Receipt],
         extras: BlockExtras,
         mut events: Option<BlockEvents>,
     ) -> Result<Block, StateError> {
         let number = header.number;
-        let mut index = BlockIndex::default();
-        let contents = self.contents(tx, runtime, (number, progress.transactions), &mut index, events.as_mut())?;
+        let contents = self.contents(tx, runtime, number, receipts, events.as_mut())?;
         header.gas_used = progress.gas_used;
         header.logs_bloom = contents.bloom;
         header.transactions_root = contents.transactions_root;
@@ -43,7 +59,6 @@ impl Chain {
         header.withdrawals_root = extras.withdrawals.as_deref().map(ordered_trie_root);
 
         let block = Block::new((header, begins), extras, progress.transactions, contents.size);
-        index.write(tx, &self.maps, number);
         if let Some(events) = events {
             events.write(tx, &self.maps)?;
         }
@@ -69,18 +84,16 @@ impl Chain {
         &self,
         tx: &Tx<'_>,
         runtime: Runtime<'_>,
-        (number, count): (u64, u32),
-        index: &mut BlockIndex,
+        number: u64,
+        all_receipts: &[Receipt],
         mut events: Option<&mut BlockEvents>,
     ) -> Result<Contents, StateError> {
         let store = self.store(tx, runtime);
         let mut bloom = Bloom::ZERO;
         let (mut transactions, mut receipts) = (Vec::new(), Vec::new());
-        for (place, receipt) in (0..).zip(store.receipts(number, count)) {
-            let receipt = receipt?;
-            index.add(place, &receipt);
+        for (place, receipt) in (0..).zip(all_receipts) {
             if let Some(events) = &mut events {
-                events.add(&store, place, &receipt)?;
+                events.add(&store, place, receipt)?;
             }
             // All actors read this header and its hash, so it covers only public transactions.
             if receipt.parties.is_some() {

@@ -4,7 +4,7 @@ mod closing;
 
 use alloy_consensus::{Header, Transaction as _, transaction::TxType};
 use alloy_eips::eip2935::HISTORY_STORAGE_ADDRESS;
-use alloy_primitives::{B256, U256, keccak256};
+use alloy_primitives::{B256, U256};
 use revm::context::{BlockEnv, CfgEnv};
 use synod_kv::{Lookup, Tx};
 use synod_types::{ActorId, Seqno};
@@ -15,7 +15,7 @@ use crate::access_rules::gate::Gate;
 use crate::access_rules::records::Editor;
 use crate::error::StateError;
 use crate::execution::evm::{self, PERMUTATIONS_MAX, Purpose};
-use crate::execution::marks::Marks;
+use crate::execution::marks::{Marks, Randomness};
 use crate::execution::precompiles::Precompiles;
 use crate::formats::authority::Authority;
 use crate::formats::block::{Position, block_env};
@@ -23,7 +23,7 @@ use crate::formats::instance::{Instance, Limits};
 use crate::formats::parties::Parties;
 use crate::formats::receipt::Receipt;
 use crate::formats::refusal::{Facts, TxRefused};
-use crate::formats::signed::{self, Fees, SignedTransaction};
+use crate::formats::signed::{self, DecodedTransaction, Fees, SignedTransaction};
 use crate::formats::varint::{self, Fields};
 use crate::meter::Meter;
 use crate::state::code_cache::CodeCache;
@@ -133,6 +133,27 @@ impl OpenBlock {
         Self { is_of_authority: authority.is_some(), ..self }
     }
 
+    /// The position of the next transaction.
+    pub(crate) const fn next_position(&self) -> Position {
+        Position { block: self.header.number, index: self.progress.transactions }
+    }
+
+    /// Checks that the block has room for the logs of the next transaction. Its stored receipt has `receipt_size` bytes.
+    pub(crate) fn accept(&self, receipt: &Receipt, receipt_size: usize) -> Result<AcceptedTransaction, TxRefused> {
+        let Receipt { hash, success, gas_used, parties, .. } = *receipt;
+        let index_bytes = self.progress.index_bytes + log_index::size_max(receipt);
+        if receipt_size > RECEIPT_BYTES_MAX || index_bytes > INDEX_BYTES_MAX {
+            return Err(TxRefused::LogsTooLarge);
+        }
+        let progress = Progress {
+            transactions: self.progress.transactions + 1,
+            gas_used: self.progress.gas_used + gas_used,
+            logs: receipt.next_log(),
+            index_bytes,
+        };
+        Ok(AcceptedTransaction { hash, claimed: hash, success, is_private: parties.is_some(), progress })
+    }
+
     /// The gas that an imported transaction gets in place of what it has `asked` for. Where gas is free, tools ask for billions.
     fn gas_cap(&self, asked: u64) -> Option<u64> {
         let cap = self.cfg.tx_gas_limit_cap.map_or(IMPORTED_GAS_MAX, |cap| cap.min(IMPORTED_GAS_MAX));
@@ -163,14 +184,26 @@ impl Chain {
         transaction: &SignedTransaction,
         submitter: Option<ActorId>,
     ) -> Result<Ran, TxRefused> {
-        let SignedTransaction { sender, raw } = transaction;
-        let envelope = signed::decode(raw)?;
-        let hash = keccak256(raw);
-        let facts = Facts::of(&envelope);
-        self.check_policy(&envelope, block)?;
+        self.run_decoded(tx, runtime, block, &DecodedTransaction::new(transaction.clone())?, submitter, None)
+    }
+
+    /// Like [`Self::run`]. `randomness` takes the place of that of the block.
+    pub(crate) fn run_decoded(
+        &self,
+        tx: &mut Tx<'_>,
+        runtime: Runtime<'_>,
+        block: &OpenBlock,
+        transaction: &DecodedTransaction,
+        submitter: Option<ActorId>,
+        randomness: Option<Randomness<'_>>,
+    ) -> Result<Ran, TxRefused> {
+        let DecodedTransaction { signed: SignedTransaction { sender, .. }, envelope, .. } = transaction;
+        let hash = transaction.hash;
+        let facts = Facts::of(envelope);
+        self.check_policy(envelope, block)?;
 
         let fees = if self.instance.is_live() { Fees::Free } else { Fees::Signed };
-        let mut env = signed::tx_env(&envelope, *sender, fees, runtime.meter);
+        let mut env = signed::tx_env(envelope, *sender, fees, runtime.meter);
         let asked = env.gas_limit;
         let gas_cap = gas_cap(&*tx, &self.instance, asked).or(block.gas_cap(asked));
         env.gas_limit = gas_cap.unwrap_or(env.gas_limit);
@@ -183,7 +216,7 @@ impl Chain {
             None => None,
         };
         check_submitter(gate.as_ref(), &env)?;
-        let marks = Marks::new(runtime.meter, PERMUTATIONS_MAX, gate);
+        let marks = Marks { randomness, ..Marks::new(runtime.meter, PERMUTATIONS_MAX, gate) };
         let (outcome, marks) = run(store.database(), cfg, block.env.clone(), precompiles, env, marks);
         let Marks { has_seen_number, has_seen_time, has_seen_randomness, guarded, gate, .. } = marks;
         let access = gate.map(AccessChanges::of);
@@ -195,8 +228,9 @@ impl Chain {
         if let Some(access) = access.filter(|_| outcome.result.is_success()) {
             access.write(&mut Editor { tx, map: &self.maps.access, meter: runtime.meter }, &outcome)?;
         }
-        let parties = private_to.map(|submitter| Parties::of(submitter, *sender, &envelope));
-        let randomness = block.env.prevrandao.filter(|_| has_seen_randomness);
+        let parties = private_to.map(|submitter| Parties::of(submitter, *sender, envelope));
+        let randomness =
+            if has_seen_randomness { randomness.map(Randomness::value).or(block.env.prevrandao) } else { None };
         // On its own chain, it has used up all that it has asked for.
         let is_used_up = block.is_of_authority && gas_cap.is_some() && outcome.result.is_halt();
         Ok(Ran {
@@ -271,22 +305,13 @@ impl Chain {
         transaction: &SignedTransaction,
         receipt: &Receipt,
     ) -> Result<AcceptedTransaction, TxRefused> {
-        let Receipt { hash, success, gas_used, parties, .. } = *receipt;
-        let (record, index_bytes) = (receipt.encode(), block.progress.index_bytes + log_index::size_max(receipt));
-        if record.len() > RECEIPT_BYTES_MAX || index_bytes > INDEX_BYTES_MAX {
-            return Err(TxRefused::LogsTooLarge);
-        }
-        let key = Position { block: block.header.number, index: block.progress.transactions }.key();
+        let record = receipt.encode();
+        let accepted = block.accept(receipt, record.len())?;
+        let key = block.next_position().key();
         self.maps.transactions.put(tx, key, store::transaction_encode(transaction));
         self.maps.receipts.put(tx, key, record);
-        self.maps.positions.put(tx, hash.as_slice(), key);
-        let progress = Progress {
-            transactions: block.progress.transactions + 1,
-            gas_used: block.progress.gas_used + gas_used,
-            logs: receipt.next_log(),
-            index_bytes,
-        };
-        Ok(AcceptedTransaction { hash, claimed: hash, success, is_private: parties.is_some(), progress })
+        self.maps.positions.put(tx, receipt.hash.as_slice(), key);
+        Ok(accepted)
     }
 }
 

@@ -3,16 +3,15 @@
 //! Gas limits the run time. Before Tangerine Whistle, reads cost almost no gas, so transactions of that time get at
 //! most the gas of blocks of that time; see also [`crate::execution::precompiles`].
 
-use std::cell::RefCell;
+use std::cell::Cell;
 
 use alloy_consensus::Header;
 use alloy_primitives::{Bytes, U256};
 use revm::bytecode::opcode::{
     BLOCKHASH, CALLER, CREATE, CREATE2, DIFFICULTY, EXTCODESIZE, KECCAK256, LOG0, NUMBER, ORIGIN, TIMESTAMP,
 };
-use revm::context::JournalTr as _;
 use revm::context::result::{ExecutionResult, ResultAndState};
-use revm::context::{BlockEnv, CfgEnv, Context, Evm, FrameStack, LocalContext, TxEnv};
+use revm::context::{BlockEnv, CfgEnv, Context, Evm, FrameStack, TxEnv};
 use revm::handler::instructions::EthInstructions;
 use revm::handler::{EthFrame, ExecuteEvm, SystemCallEvm};
 use revm::interpreter::instructions::{block_info, contract, host, system, tx_info};
@@ -22,6 +21,7 @@ use revm::primitives::hardfork::SpecId;
 use revm::state::EvmState;
 use revm::{Database, InspectEvm, Inspector, Journal};
 
+use super::buffers::Buffers;
 use super::marks::{MarkedContext, Marks, Step};
 use super::precompiles::Precompiles;
 use super::protocol::SystemCall;
@@ -147,7 +147,11 @@ pub(crate) fn run_system_call(
 ) -> Result<(EvmState, Bytes), RunError> {
     let precompiles = Precompiles::new(cfg.spec);
     let marks = Marks::new(meter, PERMUTATIONS_MAX, None);
-    let (outcome, _) = with_evm(database, cfg, block, (precompiles, ()), marks, |evm| evm.system_call(contract, input));
+    let (outcome, _) = with_evm(database, cfg, block, (precompiles, ()), marks, |evm| {
+        // Unlike a transaction, a system call does not set up its journal. It must not depend on what an earlier run has set up.
+        evm.ctx.journaled_state.inner = Buffers::default().journal;
+        evm.system_call(contract, input)
+    });
     let outcome = outcome?;
     // A failed system call leaves the state unchanged. Whether such a block is valid is not checked here.
     Ok(match outcome.result {
@@ -159,7 +163,7 @@ pub(crate) fn run_system_call(
 thread_local! {
     /// Call frames hold stacks of 32 KiB each, which this thread's next run uses again. Nothing of a
     /// run is left in them: revm clears a frame when it enters it.
-    static FRAMES: RefCell<FrameStack<EthFrame>> = RefCell::new(FrameStack::new_prealloc(8));
+    static FRAMES: Cell<Option<FrameStack<EthFrame>>> = const { Cell::new(None) };
 }
 
 type Instructions<'m, D> = EthInstructions<EthInterpreter, MarkedContext<'m, D>>;
@@ -193,6 +197,9 @@ fn origin<D: Database>(context: Step<'_, '_, D>) -> Result<(), InstructionResult
 
 fn prevrandao<D: Database>(context: Step<'_, '_, D>) -> Result<(), InstructionResult> {
     context.host.chain.has_seen_randomness = true;
+    if let Some(randomness) = context.host.chain.randomness.take() {
+        context.host.block.prevrandao = Some(randomness.value());
+    }
     block_info::difficulty(context)
 }
 
@@ -283,17 +290,23 @@ fn with_evm<'m, D: Database<Error = StateError>, I>(
     run: impl FnOnce(&mut MeteredEvm<'m, D, I>) -> Result<ResultAndState, RunError>,
 ) -> (Result<ResultAndState, RunError>, Marks<'m>) {
     let spec = cfg.spec;
+    let Buffers { journal, local } = Buffers::take(spec);
     let context = Context {
         block,
         tx: TxEnv::default(),
         cfg,
-        journaled_state: Journal::new(database),
+        journaled_state: Journal::new_with_inner(database, journal),
         chain: marks,
-        local: LocalContext::default(),
+        local,
         error: Ok(()),
     };
-    let mut evm =
-        Evm { ctx: context, inspector, instruction: instructions(spec), precompiles, frame_stack: FRAMES.take() };
+    let mut evm = Evm {
+        ctx: context,
+        inspector,
+        instruction: instructions(spec),
+        precompiles,
+        frame_stack: FRAMES.take().unwrap_or_default(),
+    };
     if evm.ctx.chain.public.is_some() {
         let gas = evm.instruction.gas_table()[usize::from(EXTCODESIZE)];
         evm.instruction.insert_instruction(EXTCODESIZE, Instruction::new(public_calls::extcodesize), gas);
@@ -301,10 +314,12 @@ fn with_evm<'m, D: Database<Error = StateError>, I>(
     install_gate(&mut evm);
     let outcome = run(&mut evm);
     evm.frame_stack.clear();
-    FRAMES.set(evm.frame_stack);
+    FRAMES.set(Some(evm.frame_stack));
     let marks = evm.ctx.chain;
     if let Ok(outcome) = &outcome {
-        marks.meter.spend(outcome.result.gas().total_gas_spent());
+        let gas = outcome.result.gas().total_gas_spent();
+        marks.meter.spend(gas);
+        Buffers { journal: evm.ctx.journaled_state.inner, local: evm.ctx.local }.keep(spec, gas);
     }
     (outcome, marks)
 }

@@ -6,6 +6,7 @@
 use std::sync::LazyLock;
 
 use alloy_primitives::{Address, Selector, address};
+use memchr::memmem::Finder;
 use revm::Database;
 use revm::interpreter::InstructionResult;
 use revm::interpreter::instructions::host;
@@ -25,7 +26,8 @@ pub(crate) const RULE_CALLER: Address = address!("0x0000000000000000000000000000
 
 /// Whether `code` contains the selector of `canReadEvent`. A false match only hides events.
 pub(crate) fn contains_rule(code: &Bytecode) -> bool {
-    memchr::memmem::find(code.original_byte_slice(), CAN_READ_EVENT.as_slice()).is_some()
+    static FINDER: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(CAN_READ_EVENT.as_slice()));
+    FINDER.find(code.original_byte_slice()).is_some()
 }
 
 /// The instruction LOG with `TOPICS` topics, which also notes its emitter.

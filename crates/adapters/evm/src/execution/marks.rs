@@ -8,6 +8,7 @@ use revm::context::{BlockEnv, CfgEnv, Context, TxEnv};
 use revm::interpreter::InstructionContext;
 use revm::interpreter::interpreter::EthInterpreter;
 use revm::{DatabaseRef, Journal};
+use synod_types::{Seqno, redacted_debug};
 
 use crate::access_rules::caller::Caller;
 use crate::access_rules::gate::Gate;
@@ -37,6 +38,8 @@ pub(crate) struct Marks<'m> {
     pub(crate) has_seen_sender: bool,
     /// Whether a contract has executed PREVRANDAO.
     pub(crate) has_seen_randomness: bool,
+    /// If set, the first PREVRANDAO replaces the block's value with this one. Few transactions ask, so the others save the hash.
+    pub(crate) randomness: Option<Randomness<'m>>,
     /// Whether one has executed NUMBER or BLOCKHASH.
     pub(crate) has_seen_number: bool,
     /// Whether one has executed TIMESTAMP.
@@ -60,6 +63,7 @@ impl<'m> Marks<'m> {
             checks_left: CHECKS_MAX,
             has_seen_sender: false,
             has_seen_randomness: false,
+            randomness: None,
             has_seen_number: false,
             has_seen_time: false,
             guarded: BTreeSet::new(),
@@ -82,6 +86,25 @@ impl<'m> Marks<'m> {
         self.has_seen_time |= caller.has_used_time;
     }
 }
+
+/// The source of what PREVRANDAO returns to one transaction on a live instance.
+#[derive(Clone, Copy)]
+pub(crate) struct Randomness<'a> {
+    /// It is secret, and the header's `mixHash` is another digest of it. So no reader can compute the value.
+    pub(crate) seed: &'a [u8; 32],
+    pub(crate) seqno: Seqno,
+    /// A refused transaction uses no seqno, and must not preview the value of the next one.
+    pub(crate) transaction: &'a [u8],
+}
+
+impl Randomness<'_> {
+    pub(crate) fn value(self) -> B256 {
+        let seqno = self.seqno.0.to_be_bytes();
+        B256::new(synod_crypto::sha256(&[b"synod evm randomness", self.seed, &seqno, self.transaction]).0)
+    }
+}
+
+redacted_debug! { Randomness<'_> { seqno } }
 
 /// The accounts and the storage of the instance, as a [privacy group](crate::execution::public_calls) calls them.
 #[derive(Clone, Copy)]

@@ -6,6 +6,7 @@
 //! `evm`, `precompiles` and `public_calls` use each other, because the EVM is recursive there: a call from a privacy group to a
 //! public contract starts a second run, on the public state.
 
+mod buffers;
 pub(crate) mod constant_gas;
 pub(crate) mod evm;
 pub(crate) mod frames;

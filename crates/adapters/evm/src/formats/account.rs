@@ -1,6 +1,7 @@
 //! The compact encoding of accounts and storage words.
 
 use alloy_primitives::{Address, B256, U256};
+use smallvec::SmallVec;
 
 use super::varint::Fields;
 use crate::error::StateError;
@@ -21,15 +22,16 @@ const HAS_CODE: u8 = 0x80;
 
 impl Account {
     /// The stored form.
-    pub(crate) fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> SmallVec<[u8; 64]> {
         let nonce = self.nonce.to_be_bytes();
         let nonce = &nonce[self.nonce.leading_zeros() as usize / 8..];
-        let balance = word_encode(self.balance);
-        let mut out = Vec::with_capacity(2 + nonce.len() + balance.len() + 32);
+        let balance = self.balance.to_be_bytes::<32>();
+        let balance = &balance[self.balance.leading_zeros() / 8..];
+        let mut out = SmallVec::new();
         out.push(nonce.len() as u8 | if self.code_hash.is_some() { HAS_CODE } else { 0 });
         out.push(balance.len() as u8);
         out.extend_from_slice(nonce);
-        out.extend_from_slice(&balance);
+        out.extend_from_slice(balance);
         if let Some(hash) = self.code_hash {
             out.extend_from_slice(hash.as_slice());
         }

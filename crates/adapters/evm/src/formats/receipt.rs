@@ -43,7 +43,7 @@ pub(crate) struct Receipt {
 }
 
 /// The most topics of a log: LOG4.
-const TOPICS_MAX: usize = 4;
+pub(crate) const TOPICS_MAX: usize = 4;
 
 /// The bits of the first byte.
 const SUCCESS: u8 = 1;
@@ -66,6 +66,12 @@ impl Receipt {
     /// The stored form.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(128 + self.logs.len() * 128);
+        self.encode_into(&mut out);
+        out
+    }
+
+    /// Appends the stored form.
+    pub(crate) fn encode_into(&self, out: &mut Vec<u8>) {
         out.push(
             u8::from(self.success) * SUCCESS
                 + u8::from(self.parties.is_some()) * HAS_PARTIES
@@ -75,17 +81,17 @@ impl Receipt {
         );
         out.extend_from_slice(self.hash.as_slice());
         if let Some(parties) = &self.parties {
-            parties.encode(&mut out);
+            parties.encode(out);
         }
         if let Some(seqno) = self.seqno {
-            varint::put(&mut out, seqno.0);
+            varint::put(out, seqno.0);
         }
         out.extend(self.randomness.iter().flatten());
         if let Some(gas) = self.gas_cap {
-            varint::put(&mut out, gas);
+            varint::put(out, gas);
         }
         for number in [self.gas_used, self.cumulative_gas_used, self.first_log, self.logs.len() as u64] {
-            varint::put(&mut out, number);
+            varint::put(out, number);
         }
         for log in &self.logs {
             out.extend_from_slice(log.address.as_slice());
@@ -95,10 +101,9 @@ impl Receipt {
                 out.push(significant.len() as u8);
                 out.extend_from_slice(significant);
             }
-            varint::put(&mut out, log.data.data.len() as u64);
+            varint::put(out, log.data.data.len() as u64);
             out.extend_from_slice(&log.data.data);
         }
-        out
     }
 
     /// Reads the stored form.

@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use alloy_consensus::{EthereumTxEnvelope, Transaction as _, TxEip4844};
 use alloy_eips::eip2718::{Decodable2718, Encodable2718};
 use alloy_eips::eip7702::{RecoveredAuthority, RecoveredAuthorization, SignedAuthorization};
-use alloy_primitives::{Address, B256, Signature, U256, uint};
+use alloy_primitives::{Address, B256, Signature, U256, keccak256, uint};
 use bytes::Bytes;
 use revm::context::TxEnv;
 use revm::context_interface::cfg::gas::calculate_initial_tx_gas_for_tx;
@@ -36,6 +36,19 @@ pub(crate) struct SignedTransaction {
 }
 
 encode_fields! { SignedTransaction { sender: Array::<20>, raw: Blob(REQUEST_BODY_BYTES_MAX) } }
+
+/// A signed transaction with what follows from its bytes.
+pub(crate) struct DecodedTransaction {
+    pub(crate) signed: SignedTransaction,
+    pub(crate) envelope: Envelope,
+    pub(crate) hash: B256,
+}
+
+impl DecodedTransaction {
+    pub(crate) fn new(signed: SignedTransaction) -> Result<Self, SignedRefused> {
+        Ok(Self { envelope: decode(&signed.raw)?, hash: keccak256(&signed.raw), signed })
+    }
+}
 
 /// The reason why bytes are not a validly signed transaction.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -249,7 +249,7 @@ impl Chain {
         tx.put(&self.maps.meta, STATE_ROOT, block.header.state_root.as_slice());
         tx.remove(&self.maps.meta, OPEN);
         tx.remove(&self.maps.meta, PROGRESS);
-        Ok(self.close(tx, runtime, block, extras, None)?)
+        Ok(self.close(tx, runtime, block, extras)?)
     }
 
     /// The open block, as far as it has come.

@@ -12,21 +12,26 @@ use alloy_consensus::Header;
 use alloy_eips::eip2935::HISTORY_STORAGE_ADDRESS;
 use alloy_primitives::B256;
 use revm::primitives::hardfork::SpecId;
-use synod_kv::{Lookup, Tx};
+use synod_kv::{Append, Lookup, Tx};
 use synod_types::{ActorId, Digest};
 use synod_worker::{BlockEnv, CallContext};
 
 use crate::access::event_tree::BlockEvents;
 use crate::chain::{AcceptedTransaction, Chain, OpenBlock, Progress, Runtime, placed};
 use crate::error::StateError;
+use crate::execution::marks::Randomness;
 use crate::formats::block::Position;
 use crate::formats::block_extras::BlockExtras;
 use crate::formats::live_header::{next_header, parent_slot};
+use crate::formats::receipt::Receipt;
 use crate::formats::refusal::TxRefused;
-use crate::formats::signed::SignedTransaction;
+use crate::formats::signed::{DecodedTransaction, SignedTransaction};
 use crate::privacy::group::Groups;
 use crate::privacy::quorum::QuorumTransaction;
+use crate::state::log_index::BlockIndex;
+use crate::state::maps::Maps;
 use crate::state::settle::put_slot;
+use crate::state::store;
 
 /// The block of a live instance within the ledger block that is being executed.
 #[derive(Debug)]
@@ -38,6 +43,21 @@ pub(crate) struct LiveBlock {
     pub(crate) actor: ActorId,
     /// The secret of the block's tree of events.
     events_key: Digest,
+    /// The receipt of each transaction, if it is at hand. Closing decodes the others.
+    receipts: Vec<Option<Receipt>>,
+}
+
+/// A closed block whose index is not written yet.
+pub(crate) struct UnindexedBlock {
+    pub(crate) maps: Maps,
+    pub(crate) number: u64,
+    pub(crate) receipts: Vec<Receipt>,
+}
+
+impl UnindexedBlock {
+    pub(crate) fn write_index(&self, history: &mut impl Append) {
+        BlockIndex::of(&self.receipts).write(history, &self.maps, self.number);
+    }
 }
 
 /// A transaction for a live instance.
@@ -69,6 +89,7 @@ impl LiveBlock {
             before: Default::default(),
             actor: ActorId::default(),
             events_key: synod_crypto::sha256(&[b"synod evm events key", name.as_bytes(), &env.seed]),
+            receipts: Vec::new(),
         })
     }
 
@@ -85,11 +106,8 @@ impl LiveBlock {
         let (Submission::Public(transaction)
         | Submission::Private(transaction)
         | Submission::Quorum(QuorumTransaction { signed: transaction, .. })) = submission;
-        // The seed is secret, and the header's `mixHash` is another digest of it. So no reader can compute this value.
-        // A refused transaction uses no seqno, and must not preview the value of the next one.
         let (seed, seqno) = (&context.block.seed, context.seqno.0.to_be_bytes());
-        let randomness = synod_crypto::sha256(&[b"synod evm randomness", seed, &seqno, &transaction.raw]);
-        self.block.env.prevrandao = Some(B256::new(randomness.0));
+        self.block.env.prevrandao = Some(randomness(context, transaction).value());
         self.block.seqno = context.seqno;
         let actor = context.actor.id;
         let salt = || B256::new(synod_crypto::sha256(&[b"synod evm marker", seed, &seqno]).0);
@@ -102,12 +120,43 @@ impl LiveBlock {
             }
             Submission::Public(_) => {
                 let receipt = chain.run(tx, runtime, &self.block, transaction, Some(actor))?.receipt;
-                sources::ask_all(tx, context, name, &receipt)?;
-                burns::record(tx, actor, name, (receipt.hash, &receipt.logs));
+                act_on_logs(tx, context, name, &receipt)?;
                 chain.record(tx, &self.block, transaction, &placed(receipt, &self.block))?
             }
         };
-        Ok(self.advance(taken, actor))
+        Ok(self.advance(taken, actor, None))
+    }
+
+    /// Like [`Self::take`] for a public transaction, whose records go to `history`.
+    pub(crate) fn take_decoded(
+        &mut self,
+        (name, chain): (&str, &Chain),
+        tx: &mut Tx<'_>,
+        runtime: Runtime<'_>,
+        context: &CallContext<'_>,
+        transaction: &DecodedTransaction,
+        history: &mut impl Append,
+    ) -> Result<AcceptedTransaction, TxRefused> {
+        self.block.seqno = context.seqno;
+        let actor = context.actor.id;
+        let signed = &transaction.signed;
+        let ran =
+            chain.run_decoded(tx, runtime, &self.block, transaction, Some(actor), Some(randomness(context, signed)))?;
+        let receipt = placed(ran.receipt, &self.block);
+        act_on_logs(tx, context, name, &receipt)?;
+        let position = self.block.next_position();
+        let size = store::append_transaction(history, &chain.maps, position, (signed.sender, &signed.raw), &receipt);
+        let taken = self.block.accept(&receipt, size)?;
+        Ok(self.advance(taken, actor, Some(receipt)))
+    }
+
+    /// The position and the receipt of the latest transaction, if [`Self::take_decoded`] has added it.
+    pub(crate) fn latest(&self) -> Option<(Position, &Receipt)> {
+        self.latest_position().zip(self.receipts.last()?.as_ref())
+    }
+
+    fn latest_position(&self) -> Option<Position> {
+        Some(Position { block: self.block.header.number, index: self.block.progress.transactions.checked_sub(1)? })
     }
 
     /// Like [`Self::take`], for a transaction that has run already, and that `record` adds to the block.
@@ -118,10 +167,11 @@ impl LiveBlock {
     ) -> Option<AcceptedTransaction> {
         self.block.seqno = context.seqno;
         let taken = record(&self.block)?;
-        Some(self.advance(taken, context.actor.id))
+        Some(self.advance(taken, context.actor.id, None))
     }
 
-    const fn advance(&mut self, taken: AcceptedTransaction, actor: ActorId) -> AcceptedTransaction {
+    fn advance(&mut self, taken: AcceptedTransaction, actor: ActorId, receipt: Option<Receipt>) -> AcceptedTransaction {
+        self.receipts.push(receipt);
         self.before = (self.block.progress, self.actor);
         (self.block.progress, self.actor) = (taken.progress, actor);
         taken
@@ -130,17 +180,28 @@ impl LiveBlock {
     /// Reverts the latest transaction if the worker dropped it because of its size. Returns whether the block still
     /// contains a transaction; otherwise, it is not open.
     pub(crate) fn resync(&mut self, chain: &Chain, tx: &Tx<'_>) -> bool {
-        if let Some(latest) = self.block.progress.transactions.checked_sub(1) {
-            let key = Position { block: self.block.header.number, index: latest }.key();
-            if chain.maps.transactions.recent(tx, &key).is_none() {
-                (self.block.progress, self.actor) = self.before;
-            }
+        if self.latest_position().is_some_and(|latest| chain.maps.transactions.in_block(tx, &latest.key()).is_none()) {
+            (self.block.progress, self.actor) = self.before;
+            self.receipts.truncate(self.block.progress.transactions as usize);
         }
         self.block.progress.transactions > 0
     }
 
     /// Closes the block.
-    pub(crate) fn close(mut self, chain: &Chain, tx: &mut Tx<'_>, runtime: Runtime<'_>) -> Result<(), StateError> {
+    pub(crate) fn close(
+        mut self,
+        chain: &Chain,
+        tx: &mut Tx<'_>,
+        runtime: Runtime<'_>,
+    ) -> Result<UnindexedBlock, StateError> {
+        let number = self.block.header.number;
+        let decode = |index| {
+            let record = chain.maps.receipts.in_block(&*tx, &Position { block: number, index }.key());
+            Receipt::decode(record.ok_or(StateError::Damaged("receipt"))?)
+        };
+        let receipts =
+            self.receipts.into_iter().zip(0..).map(|(receipt, index)| receipt.map_or_else(|| decode(index), Ok));
+        let receipts: Vec<_> = receipts.collect::<Result<_, _>>()?;
         // All actors read the header.
         if chain.instance.is_confidential() {
             self.block.progress.gas_used = 0;
@@ -152,8 +213,20 @@ impl LiveBlock {
         let extras = BlockExtras { withdrawals: shanghai.then(Vec::new), ..BlockExtras::default() };
         let options = chain.store(&*tx, runtime).records().options()?;
         let events = options.filter(|options| options.is_enforced).map(|_| BlockEvents::new(self.events_key, header));
-        chain.close(tx, runtime, self.block, extras, events).map(|_| ())
+        chain.close_unindexed(tx, runtime, self.block, &receipts, extras, events)?;
+        Ok(UnindexedBlock { maps: chain.maps.clone(), number, receipts })
     }
+}
+
+fn randomness<'a>(context: &CallContext<'a>, transaction: &'a SignedTransaction) -> Randomness<'a> {
+    Randomness { seed: &context.block.seed, seqno: context.seqno, transaction: &transaction.raw }
+}
+
+/// Stores the questions and the burns in the logs of a public transaction on the instance `name`.
+fn act_on_logs(tx: &mut Tx<'_>, context: &CallContext<'_>, name: &str, receipt: &Receipt) -> Result<(), TxRefused> {
+    sources::ask_all(tx, context, name, receipt)?;
+    burns::record(tx, context.actor.id, name, (receipt.hash, &receipt.logs));
+    Ok(())
 }
 
 /// Stores the parent's hash in the history contract (EIP-2935), like the system call.

@@ -12,7 +12,8 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use alloy_primitives::{Address, B256};
-use synod_kv::{Lookup, Tx};
+use smallvec::SmallVec;
+use synod_kv::{Append, KeyBuffer, Lookup};
 
 use super::maps::Maps;
 use crate::error::StateError;
@@ -29,23 +30,33 @@ pub(crate) enum Item {
 }
 
 impl Item {
-    fn key(&self, block: u64) -> Vec<u8> {
+    fn key(&self, block: u64) -> KeyBuffer {
         let (position, item) = match self {
             Self::Address(address) => (0, address.as_slice()),
             Self::Topic(place, topic) => (1 + place, topic.as_slice()),
         };
-        [&[position][..], item, &block.to_be_bytes()].concat()
+        let mut key = KeyBuffer::from_slice(&[position]);
+        key.extend_from_slice(item);
+        key.extend_from_slice(&block.to_be_bytes());
+        key
     }
 }
 
 /// Collects the entries of one block, and the hashes of its transactions.
 #[derive(Debug, Default)]
 pub(crate) struct BlockIndex {
-    places: BTreeMap<Item, Vec<u32>>,
+    places: BTreeMap<Item, SmallVec<[u32; 4]>>,
     hashes: Vec<u8>,
 }
 
 impl BlockIndex {
+    /// The index of a block with these receipts.
+    pub(crate) fn of(receipts: &[Receipt]) -> Self {
+        let mut index = Self::default();
+        (0..).zip(receipts).for_each(|(place, receipt)| index.add(place, receipt));
+        index
+    }
+
     /// Adds the logs of the transaction at place `index`; places come in ascending order.
     pub(crate) fn add(&mut self, index: u32, receipt: &Receipt) {
         self.hashes.extend_from_slice(receipt.hash.as_slice());
@@ -61,18 +72,18 @@ impl BlockIndex {
     }
 
     /// Writes the entries of block `number`.
-    pub(crate) fn write(self, tx: &mut Tx<'_>, maps: &Maps, number: u64) {
+    pub(crate) fn write(self, history: &mut impl Append, maps: &Maps, number: u64) {
         if !self.hashes.is_empty() {
-            maps.contents.put(tx, number.to_be_bytes(), self.hashes);
+            history.append(maps.contents.name(), &number.to_be_bytes(), |out| out.extend_from_slice(&self.hashes));
         }
         for (item, places) in self.places {
-            let mut value = Vec::with_capacity(places.len());
-            let mut before = 0;
-            for place in places {
-                varint::put(&mut value, u64::from(place - before));
-                before = place;
-            }
-            maps.logs.put(tx, item.key(number).as_slice(), value);
+            history.append(maps.logs.name(), &item.key(number), |out| {
+                let mut before = 0;
+                for place in places {
+                    varint::put(out, u64::from(place - before));
+                    before = place;
+                }
+            });
         }
     }
 }
@@ -208,7 +219,7 @@ fn places_decode(value: &[u8]) -> Result<Vec<u32>, StateError> {
 mod tests {
     use alloy_primitives::{Bytes, Log, LogData, hex};
     use revm::primitives::hardfork::SpecId;
-    use synod_kv::State;
+    use synod_kv::{State, Tx};
 
     use super::*;
     use crate::formats::fork::Forks;

@@ -14,10 +14,10 @@ use crate::meter::{self, Meter};
 /// Writes the changes in `state`.
 pub(crate) fn settle(tx: &mut Tx<'_>, maps: &Maps, state: &EvmState, meter: &Meter) {
     for (address, touched) in state.iter().filter(|(_, touched)| touched.is_touched()) {
-        if is_removed(touched) {
-            destroy(tx, maps, *address, meter);
-        } else {
+        if !is_removed(touched) {
             settle_account(tx, maps, *address, touched);
+        } else if !touched.is_loaded_as_not_existing() {
+            destroy(tx, maps, *address, meter);
         }
     }
 }
@@ -54,7 +54,7 @@ fn settle_code(tx: &mut Tx<'_>, maps: &Maps, info: &AccountInfo) {
 
 /// Writes an account as it is.
 pub(crate) fn put_account(tx: &mut Tx<'_>, maps: &Maps, address: Address, account: &Account) {
-    tx.put(&maps.accounts, &*maps.key(address.as_slice()), account.encode());
+    tx.put(&maps.accounts, &*maps.key(address.as_slice()), account.encode().as_slice());
 }
 
 /// Writes a word into a storage slot; zero is absence.

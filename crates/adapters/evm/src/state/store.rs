@@ -6,7 +6,7 @@ use alloy_primitives::{Address, B256, KECCAK256_EMPTY, U256};
 use revm::DatabaseRef;
 use revm::database::WrapDatabaseRef;
 use revm::state::{AccountInfo, Bytecode};
-use synod_kv::{Lookup, MapName, Tx, Value};
+use synod_kv::{Append, Lookup, MapName, Tx, Value};
 use synod_types::{Decode, Digest, Encode, Seqno};
 
 use super::code_cache::CodeCache;
@@ -251,6 +251,29 @@ impl<'a, L: Lookup> Store<'a, L> {
 /// The keys from `from` up to and including `to`.
 pub(crate) const fn between<'k>(from: &'k [u8], to: &'k [u8]) -> (Bound<&'k [u8]>, Bound<&'k [u8]>) {
     (Bound::Included(from), Bound::Included(to))
+}
+
+/// Appends the records of the transaction at `position`: its bytes, its receipt, and where it is. Returns the size of the receipt.
+pub(crate) fn append_transaction(
+    history: &mut impl Append,
+    maps: &Maps,
+    position: Position,
+    (sender, raw): (Address, &[u8]),
+    receipt: &Receipt,
+) -> usize {
+    let key = position.key();
+    history.append(maps.transactions.name(), &key, |out| {
+        out.extend_from_slice(sender.as_slice());
+        out.extend_from_slice(raw);
+    });
+    history.append(maps.positions.name(), receipt.hash.as_slice(), |out| out.extend_from_slice(&key));
+    let mut size = 0;
+    history.append(maps.receipts.name(), &key, |out| {
+        let start = out.len();
+        receipt.encode_into(out);
+        size = out.len() - start;
+    });
+    size
 }
 
 /// The stored form of a transaction: the sender and the signed bytes.

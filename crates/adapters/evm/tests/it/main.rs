@@ -9,6 +9,7 @@ mod common;
 mod confidential;
 mod continuation;
 mod deviations;
+mod flat;
 mod gas_cap;
 mod historic;
 mod hostile_imports;

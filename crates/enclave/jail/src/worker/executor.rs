@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::sync::mpsc::Sender;
 
 use synod_kv::{Entry, StateBuilder};
-use synod_types::Encode;
+use synod_types::{Encode, Seqno};
 use synod_worker::{Executed, ToWorker, Worker, WorkerSnapshot};
 
 use super::dispatcher::AnswerPipe;
 use super::files::ManagerFiles;
 use super::history::{Flusher, HistoryStore};
+use super::threads::BlockThreads;
 use crate::pipes::{Channel, append_frame, recycle, violation};
 use crate::protocol::blocks::{Command, Completed, Load, Outcomes, Restored};
 
@@ -71,6 +72,7 @@ impl Loaded {
 /// The worker, and the threads that get its states.
 pub struct Executor {
     pub worker: Worker,
+    pub threads: Arc<BlockThreads>,
     pub flusher: Option<Flusher>,
     pub commits: Arc<AnswerPipe>,
     pub to_snapshots: Sender<WorkerSnapshot>,
@@ -92,20 +94,31 @@ impl Executor {
     }
 
     fn handle(&mut self, command: Command) -> Option<Executed> {
-        if let Some(flusher) = &mut self.flusher {
+        if let Some(flusher) = &self.flusher {
             flusher.update(&mut self.worker);
         }
         // If another thread has ended, so does the process.
         match command {
             Command::Snapshot => drop(self.to_snapshots.send(self.worker.snapshot())),
             Command::Reexecute(base) => drop(self.to_reexecution.send(self.worker.snapshot_at(base))),
-            Command::Commit(upto) => {
-                change_state(&mut self.worker, command);
-                self.commits.announce(upto);
-            }
+            Command::Commit(upto) => self.commit(upto),
             command => return change_state(&mut self.worker, command),
         }
         None
+    }
+
+    fn commit(&mut self, upto: Seqno) {
+        let publish = self.worker.commit_unpublished(upto);
+        let committed = self.worker.layers().committed();
+        let begin_flush = self.flusher.as_mut().and_then(|flusher| flusher.announcement(committed));
+        let commits = Arc::clone(&self.commits);
+        self.threads.publish_when_built(committed, move || {
+            publish();
+            commits.announce(upto);
+            if let Some(begin_flush) = begin_flush {
+                begin_flush();
+            }
+        });
     }
 }
 

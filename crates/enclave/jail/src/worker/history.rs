@@ -80,15 +80,16 @@ pub struct Flusher {
 }
 
 impl Flusher {
-    /// Lets the worker use the latest files, and announces full memtables.
-    pub fn update(&mut self, worker: &mut Worker) {
+    /// Lets the worker use the latest files.
+    pub fn update(&self, worker: &mut Worker) {
         worker.set_disk_maps(self.latest.get(), self.memtable_bytes);
-        if let Some(full) = worker.layers().committed().full_memtables().last()
-            && full.upto() > self.announced
-        {
-            self.announced = full.upto();
-            // That thread ends only after this one.
-            let _ = self.thread.send(ToHistory::Full);
-        }
+    }
+
+    /// If `committed` has another full memtable, returns what tells the thread. Call it once that state is published.
+    pub fn announcement(&mut self, committed: &State) -> Option<impl FnOnce() + Send + use<>> {
+        self.announced = committed.full_memtables().last().filter(|full| full.upto() > self.announced)?.upto();
+        let thread = self.thread.clone();
+        // If that thread has ended, so does the process.
+        Some(move || drop(thread.send(ToHistory::Full)))
     }
 }

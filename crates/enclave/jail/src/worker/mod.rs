@@ -7,6 +7,7 @@ mod files;
 mod handovers;
 mod history;
 mod read_time;
+mod threads;
 
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::process::ExitCode;
@@ -21,6 +22,7 @@ use synod_worker::{AdapterKit, Reexecutor, Worker};
 use self::dispatcher::{AnswerPipe, Dispatcher};
 use self::executor::{Executor, Loaded};
 use self::files::ManagerFiles;
+use self::threads::{BlockThreads, Job};
 use crate::child::end_with_parent;
 use crate::pipes::{Descriptors, Lane, Pipes, Receiver};
 use crate::protocol::WORKER_ARGUMENT;
@@ -60,7 +62,15 @@ pub fn serve(kits: &[AdapterKit], companions: &[CompanionKit], descriptors: Desc
 
     let founding = adapters_named(kits, hello.adapters.iter().map(String::as_str)).map_err(io::Error::other)?;
     let new_worker = || Worker::with_program(&founding, kits);
-    let Loaded { worker, history } = executor::load(&mut blocks, new_worker, &Arc::new(ManagerFiles::new(files)))?;
+    let Loaded { mut worker, history } = executor::load(&mut blocks, new_worker, &Arc::new(ManagerFiles::new(files)))?;
+    let (to_indexer, jobs) = channel::<Job>();
+    spawn("indexer", exit, move || {
+        jobs.into_iter().for_each(|job| job());
+        Ok(())
+    })?;
+    let threads = Arc::new(BlockThreads::start(cores, to_indexer)?);
+    worker.set_threads(Arc::clone(&threads) as _);
+
     let latest = history.as_ref().map(|history| history.store.latest());
     let (to_history, history_inbox) = channel();
     let flusher = history.as_ref().map(|history| history.flusher(to_history.clone()));
@@ -78,9 +88,10 @@ pub fn serve(kits: &[AdapterKit], companions: &[CompanionKit], descriptors: Desc
     let (to_snapshots, states) = channel();
     spawn("snapshots", exit, move || handovers::send_snapshots(snapshots, states, &to_history))?;
     let (to_reexecution, bases) = channel();
-    let reexecutor = Reexecutor::with_program(&founding, kits);
+    let mut reexecutor = Reexecutor::with_program(&founding, kits);
+    reexecutor.set_threads(Arc::clone(&threads) as _);
     spawn("reexecution", exit, move || handovers::reexecute(reexecution, bases, reexecutor))?;
-    Executor { worker, flusher, commits, to_snapshots, to_reexecution }.run(blocks)
+    Executor { worker, threads, flusher, commits, to_snapshots, to_reexecution }.run(blocks)
 }
 
 fn spawn(name: &str, exit: fn(), run: impl FnOnce() -> io::Result<()> + Send + 'static) -> io::Result<()> {

@@ -5,6 +5,7 @@
 
 pub mod deed;
 pub mod mainnet;
+pub mod paths;
 pub mod token;
 pub mod wallet;
 
@@ -36,7 +37,8 @@ pub struct Network {
     pub completed: Vec<u32>,
 }
 
-/// Executes the block again as a validator does. A difference would let a participant have an honest leader convicted.
+/// Executes a packed block again as a validator does, without speculations and so on the flat path. A difference would let a
+/// participant have an honest leader convicted.
 fn assert_repeatable(before: WorkerSnapshot, calls: Vec<Call>, executed: &Executed) {
     use synod_types::Encode;
     let (calls, recorded): (Vec<_>, Vec<_>) =
@@ -44,7 +46,7 @@ fn assert_repeatable(before: WorkerSnapshot, calls: Vec<Call>, executed: &Execut
     let mut validator = synod_worker::Reexecutor::new(&[synod_evm::kit()]);
     validator.reset(before);
     // Some tests make the disk fail.
-    let Ok(again) = validator.execute(executed.env, &calls) else { return };
+    let Ok(again) = validator.execute_as(executed.env, &calls, Some(&Speculations::default()), false) else { return };
     let parts = |outcome: &synod_worker::Outcome| (outcome.write_set.clone(), outcome.claims, outcome.reply.to_bytes());
     assert!(again.iter().map(parts).eq(recorded.into_iter().map(parts)), "another execution gives other results");
 }
@@ -63,7 +65,8 @@ pub fn completed_with(
         let context = SpeculationContext::new(call.actor.id, now, 0);
         context.speculate(&*kit.frontend, stale, std::slice::from_ref(&call.input)).pop().unwrap_or_default()
     };
-    let (again, completed) = execute_packed(before, execute, execute.calls.iter().map(speculate).collect());
+    let (again, completed) = execute_packed(before.clone(), execute, execute.calls.iter().map(speculate).collect());
+    assert_repeatable(before, execute.calls.clone(), &again);
     let apply = applied(&again, |place| execute.calls[place].actor.id);
     for (_, stored) in apply.write_sets.iter() {
         let has = |part| stored.find_map_name(|name| name.contains(part).then_some(())).is_some();
@@ -175,11 +178,10 @@ impl Network {
     pub fn execute_calls(&mut self, calls: Vec<Call>) -> Vec<Reply> {
         let env = BlockEnv { view: View(1), first_seqno: self.worker.tip().next(), time: self.time, seed: self.seed };
         let before = self.worker.snapshot_at(self.worker.tip());
-        let execute = Execute { state_quota: self.state_quota, ..Execute::one(env, calls.clone()) };
+        let execute = Execute { state_quota: self.state_quota, ..Execute::one(env, calls) };
         let executed = self.worker.handle(ToWorker::Execute(execute.clone())).unwrap();
         if let Some(before) = before {
             self.completed = completed_with(before.clone(), (&before.state, self.time), &execute, &executed);
-            assert_repeatable(before, calls, &executed);
         }
         let replies = executed.outcomes.iter().map(|outcome| outcome.reply.clone()).collect();
         self.executed = Some(executed);

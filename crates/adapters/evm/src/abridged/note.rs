@@ -1,0 +1,315 @@
+//! Writes and reads the note of a call. The [parent module](super) describes its format.
+
+use alloy_primitives::{Address, B256, Bytes, Log, LogData, b256};
+use smallvec::SmallVec;
+use synod_kv::{Key, Value, WriteSet};
+
+use crate::formats::block::Position;
+use crate::formats::receipt::{GUARDED, Receipt, TOPICS_MAX};
+use crate::formats::varint::{self, Fields};
+use crate::state::maps::Maps;
+
+/// The flags of a call. A later format sets a higher one.
+const SUCCESS: u8 = 1;
+const CONFIDENTIAL: u8 = 2;
+const HAS_RANDOMNESS: u8 = 4;
+const HAS_GAS_CAP: u8 = 8;
+const IMPORTED: u8 = 16;
+
+/// The first byte of an address that is neither the sender nor the recipient.
+const OTHER_ADDRESS: u8 = 2;
+/// The byte of the first known word.
+const KNOWN_WORD: u8 = 33;
+/// The first byte of data that is not a word.
+const OTHER_DATA: u8 = 0xff;
+
+/// The first topics of `Transfer` and `Approval`, in ERC-20 and ERC-721.
+const TRANSFER: B256 = b256!("ddf252ad1be2c89b69c2b068fc378daa952ba7f163c4a11628f55a4df523b3ef");
+const APPROVAL: B256 = b256!("8c5be1e5ebec7d5bd14f71427d1e84f3dd0314c0f7b2291e5b200ac8c7c3b925");
+
+const ADDRESS: usize = size_of::<Address>();
+/// The size of a key in the storage: an address and a slot.
+const SLOT_KEY: usize = ADDRESS + size_of::<B256>();
+
+/// The addresses of a transaction to which its note can refer.
+#[derive(Clone, Copy)]
+pub(crate) struct Ends {
+    pub(crate) sender: Address,
+    /// `None` for a creation.
+    pub(crate) recipient: Option<Address>,
+}
+
+/// Appends the note of the transaction with these `writes` to `maps`. Returns the writes that the note does not stand for.
+pub(crate) fn write(
+    note: &mut Vec<u8>,
+    ends: Ends,
+    (position, receipt): (Position, &Receipt),
+    maps: &Maps,
+    writes: &WriteSet,
+) -> WriteSet {
+    let mut kept = WriteSet::default();
+    let mut accounts = Default::default();
+    let mut slots = Default::default();
+    for (map, entries) in writes.by_map() {
+        let noted_key_size = if *map == maps.accounts {
+            accounts = entries.iter();
+            Some(ADDRESS)
+        } else if *map == maps.storage {
+            slots = entries.iter();
+            Some(SLOT_KEY)
+        } else if [&maps.transactions, &maps.receipts, &maps.positions].iter().any(|derived| derived.name() == map) {
+            continue;
+        } else {
+            None
+        };
+        for (key, value) in entries.iter().filter(|(key, _)| Some(key.as_slice().len()) != noted_key_size) {
+            match value {
+                Some(value) => kept.put(map, key.clone(), value.clone()),
+                None => kept.remove(map, key.clone()),
+            }
+        }
+    }
+    let known = Known::new(ends, receipt.parties.is_some());
+    put_head(note, position, receipt, maps.is_imported);
+    varint::put(note, receipt.logs.len() as u64);
+    for log in &receipt.logs {
+        known.put_log(note, log, receipt.guarded.contains(&log.address));
+    }
+    known.put_accounts(note, with_key_size(accounts, ADDRESS));
+    known.put_storage(note, with_key_size(slots, SLOT_KEY));
+    kept
+}
+
+type Entry<'w> = (&'w [u8], Option<&'w Value>);
+
+fn with_key_size<'w>(
+    entries: impl Iterator<Item = (&'w Key, &'w Option<Value>)> + Clone,
+    size: usize,
+) -> impl Iterator<Item = Entry<'w>> + Clone {
+    entries.map(|(key, value)| (key.as_slice(), value.as_ref())).filter(move |(key, _)| key.len() == size)
+}
+
+/// Appends the fields before the logs.
+fn put_head(note: &mut Vec<u8>, position: Position, receipt: &Receipt, is_imported: bool) {
+    note.push(
+        u8::from(receipt.success) * SUCCESS
+            + u8::from(receipt.parties.is_some()) * CONFIDENTIAL
+            + u8::from(receipt.randomness.is_some()) * HAS_RANDOMNESS
+            + u8::from(receipt.gas_cap.is_some()) * HAS_GAS_CAP
+            + u8::from(is_imported) * IMPORTED,
+    );
+    let Receipt { gas_used, cumulative_gas_used, first_log, .. } = *receipt;
+    for number in [position.block, position.index.into(), gas_used, cumulative_gas_used, first_log] {
+        varint::put(note, number);
+    }
+    note.extend(receipt.randomness.iter().flatten());
+    receipt.gas_cap.iter().for_each(|gas| varint::put(note, *gas));
+}
+
+/// Reads a note: first the logs, then the writes. Each step returns `None` if the note is malformed.
+pub(super) struct NoteReader<'n> {
+    rest: Fields<'n>,
+    known: Known,
+    pub(super) is_imported: bool,
+    pub(super) is_confidential: bool,
+    pub(super) position: Position,
+    /// Without hash, parties and seqno, which follow from the call.
+    pub(super) receipt: Receipt,
+}
+
+/// The map of a write in a note.
+#[derive(Clone, Copy)]
+pub(super) enum Target {
+    Accounts,
+    Storage,
+}
+
+impl<'n> NoteReader<'n> {
+    /// Reads the fields before the logs.
+    pub(super) fn new(note: &'n [u8], ends: Ends) -> Option<Self> {
+        let mut rest = Fields::new(note, "note");
+        let flags = rest.byte().ok().filter(|flags| *flags < 2 * IMPORTED)?;
+        let has = |flag| flags & flag != 0;
+        let position = Position { block: rest.number().ok()?, index: rest.number().ok()?.try_into().ok()? };
+        let receipt = Receipt {
+            success: has(SUCCESS),
+            gas_used: rest.number().ok()?,
+            cumulative_gas_used: rest.number().ok()?,
+            first_log: rest.number().ok()?,
+            randomness: has(HAS_RANDOMNESS).then(|| rest.array().map(B256::new)).transpose().ok()?,
+            gas_cap: has(HAS_GAS_CAP).then(|| rest.number()).transpose().ok()?,
+            ..Receipt::default()
+        };
+        let known = Known::new(ends, has(CONFIDENTIAL));
+        Some(Self { rest, known, is_imported: has(IMPORTED), is_confidential: has(CONFIDENTIAL), position, receipt })
+    }
+
+    /// Adds the logs to the receipt.
+    pub(super) fn read_logs(&mut self) -> Option<()> {
+        for _ in 0..self.rest.number().ok()? {
+            let log = self.known.log(&mut self.rest)?;
+            let data = match log.data {
+                Data::Word(word) => word.into(),
+                Data::Other(bytes) => Bytes::copy_from_slice(bytes),
+            };
+            let data = LogData::new_unchecked(log.topics[..log.topic_count].to_vec(), data);
+            self.receipt.guarded.extend(log.is_guarded.then_some(log.address));
+            self.receipt.logs.push(Log { address: log.address, data });
+        }
+        Some(())
+    }
+
+    /// Only checks the logs, without an allocation.
+    pub(super) fn skip_logs(&mut self) -> Option<()> {
+        (0..self.rest.number().ok()?).try_for_each(|_| self.known.log(&mut self.rest).map(drop))
+    }
+
+    /// Passes each key with its new value to `write`. These end the note.
+    pub(super) fn read_writes(&mut self, mut write: impl FnMut(Target, &[u8], Option<&'n [u8]>)) -> Option<()> {
+        let Self { rest, known, .. } = self;
+        for _ in 0..rest.number().ok()? {
+            write(Target::Accounts, known.address(rest)?.as_slice(), value(rest)?);
+        }
+        for _ in 0..rest.number().ok()? {
+            let mut key = [0; SLOT_KEY];
+            key[..ADDRESS].copy_from_slice(known.address(rest)?.as_slice());
+            for _ in 0..rest.number().ok()? {
+                key[ADDRESS..].copy_from_slice(rest.bytes(SLOT_KEY - ADDRESS).ok()?);
+                write(Target::Storage, &key, value(rest)?);
+            }
+        }
+        rest.rest().is_empty().then_some(())
+    }
+}
+
+/// A log that borrows from its note.
+struct NotedLog<'n> {
+    address: Address,
+    is_guarded: bool,
+    topics: [B256; TOPICS_MAX],
+    topic_count: usize,
+    data: Data<'n>,
+}
+
+enum Data<'n> {
+    Word(B256),
+    Other(&'n [u8]),
+}
+
+/// What a note names with one byte. Nothing, on a confidential instance.
+struct Known {
+    addresses: Option<[Address; 2]>,
+    words: Option<[B256; 3]>,
+}
+
+impl Known {
+    fn new(Ends { sender, recipient }: Ends, is_confidential: bool) -> Self {
+        let is_plain = !is_confidential;
+        Self {
+            addresses: is_plain.then(|| [sender, recipient.unwrap_or(sender)]),
+            words: is_plain.then(|| [sender.into_word(), TRANSFER, APPROVAL]),
+        }
+    }
+
+    fn put_address(&self, note: &mut Vec<u8>, address: &[u8]) {
+        match self.addresses.iter().flatten().position(|known| known.as_slice() == address) {
+            Some(place) => note.push(place as u8),
+            None => {
+                note.push(OTHER_ADDRESS);
+                note.extend_from_slice(address);
+            }
+        }
+    }
+
+    fn address(&self, note: &mut Fields<'_>) -> Option<Address> {
+        match note.byte().ok()? {
+            OTHER_ADDRESS => note.array().ok().map(Address::new),
+            place => self.addresses.as_ref()?.get(usize::from(place)).copied(),
+        }
+    }
+
+    fn put_word(&self, note: &mut Vec<u8>, word: &B256) {
+        if let Some(place) = self.words.iter().flatten().position(|known| known == word) {
+            return note.push(KNOWN_WORD + place as u8);
+        }
+        let significant = &word[word.iter().take_while(|byte| **byte == 0).count()..];
+        note.push(significant.len() as u8);
+        note.extend_from_slice(significant);
+    }
+
+    /// The word that begins with the byte `first`.
+    fn word(&self, first: u8, note: &mut Fields<'_>) -> Option<B256> {
+        match first.checked_sub(KNOWN_WORD) {
+            Some(place) => self.words.as_ref()?.get(usize::from(place)).copied(),
+            None => note.bytes(first.into()).ok().map(B256::left_padding_from),
+        }
+    }
+
+    fn put_log(&self, note: &mut Vec<u8>, log: &Log, is_guarded: bool) {
+        self.put_address(note, log.address.as_slice());
+        note.push(log.topics().len() as u8 + u8::from(is_guarded) * GUARDED);
+        log.topics().iter().for_each(|topic| self.put_word(note, topic));
+        let data = &log.data.data[..];
+        match B256::try_from(data) {
+            Ok(word) if self.words.is_some() => self.put_word(note, &word),
+            _ => {
+                note.push(OTHER_DATA);
+                varint::put(note, data.len() as u64);
+                note.extend_from_slice(data);
+            }
+        }
+    }
+
+    fn log<'n>(&self, note: &mut Fields<'n>) -> Option<NotedLog<'n>> {
+        let address = self.address(note)?;
+        let flagged_count = note.byte().ok()?;
+        let topic_count = usize::from(flagged_count & !GUARDED);
+        let mut topics = [B256::ZERO; TOPICS_MAX];
+        for topic in topics.get_mut(..topic_count)? {
+            *topic = self.word(note.byte().ok()?, note)?;
+        }
+        let data = match note.byte().ok()? {
+            OTHER_DATA => Data::Other(sized(note)?),
+            first => Data::Word(self.word(first, note)?),
+        };
+        Some(NotedLog { address, is_guarded: flagged_count & GUARDED != 0, topics, topic_count, data })
+    }
+
+    fn put_accounts<'w>(&self, note: &mut Vec<u8>, accounts: impl Iterator<Item = Entry<'w>> + Clone) {
+        varint::put(note, accounts.clone().count() as u64);
+        for (address, value) in accounts {
+            self.put_address(note, address);
+            put_value(note, value);
+        }
+    }
+
+    fn put_storage<'w>(&self, note: &mut Vec<u8>, slots: impl Iterator<Item = Entry<'w>>) {
+        let slots: SmallVec<[_; 8]> = slots.collect();
+        let contracts =
+            slots.chunk_by(|(one, _), (other, _)| self.addresses.is_some() && one[..ADDRESS] == other[..ADDRESS]);
+        varint::put(note, contracts.clone().count() as u64);
+        for slots in contracts {
+            self.put_address(note, &slots[0].0[..ADDRESS]);
+            varint::put(note, slots.len() as u64);
+            for (key, value) in slots {
+                note.extend_from_slice(&key[ADDRESS..]);
+                put_value(note, *value);
+            }
+        }
+    }
+}
+
+fn put_value(note: &mut Vec<u8>, value: Option<&Value>) {
+    varint::put(note, value.map_or(0, |value| value.size() as u64 + 1));
+    note.extend_from_slice(value.map_or(&[], Value::as_slice));
+}
+
+/// A value, or `Some(None)` for a removal.
+fn value<'n>(note: &mut Fields<'n>) -> Option<Option<&'n [u8]>> {
+    note.size().ok()?.checked_sub(1).map(|size| note.bytes(size)).transpose().ok()
+}
+
+pub(super) fn sized<'n>(note: &mut Fields<'n>) -> Option<&'n [u8]> {
+    let size = note.size().ok()?;
+    note.bytes(size).ok()
+}
