@@ -11,6 +11,7 @@ use synod_kv::{Lookup, Tx, WriteSet};
 use synod_types::{ActorId, Decode};
 use synod_worker::flat::FlatAdapter;
 use synod_worker::sources::{Answer, Question};
+use synod_worker::threads::Threads;
 use synod_worker::{
     Abridged, AbridgedCall, Adapter, BlockEnv, BondOrders, CallContext, ContentType, Reply, SetupError,
 };
@@ -158,7 +159,7 @@ impl Adapter for EvmAdapter {
     }
 
     fn close(&mut self, tx: &mut Tx<'_>, block: &BlockEnv) {
-        for closed in self.close_live_blocks(tx, block) {
+        for closed in self.close_live_blocks(tx, block, None) {
             closed.write_index(tx);
         }
     }
@@ -176,7 +177,12 @@ impl EvmAdapter {
     }
 
     /// Closes the Ethereum blocks within the ledger's `block`. Returns those that have transactions.
-    fn close_live_blocks(&mut self, tx: &mut Tx<'_>, block: &BlockEnv) -> Vec<UnindexedBlock> {
+    fn close_live_blocks(
+        &mut self,
+        tx: &mut Tx<'_>,
+        block: &BlockEnv,
+        threads: Option<&dyn Threads>,
+    ) -> Vec<UnindexedBlock> {
         let mut open = Vec::new();
         for (name, mut live) in std::mem::take(&mut self.live) {
             let chain = self.chain(tx, &name).ok().flatten().expect("an instance with an open block exists");
@@ -191,13 +197,13 @@ impl EvmAdapter {
             }
             let chain = self.chain(tx, &name).ok().flatten().expect("an instance with an open block exists");
             LiveBlock::open(&chain, tx, self.runtime(), block, &name)
-                .and_then(|empty| empty.close(&chain, tx, self.runtime()))
+                .and_then(|empty| empty.close(&chain, tx, self.runtime(), threads))
                 .expect("the head was read when this block was asked for");
         }
         let mut closed = Vec::new();
         for (name, chain, live) in open {
             let actor = live.actor;
-            closed.push(live.close(&chain, tx, self.runtime()).expect("this block's own records decode"));
+            closed.push(live.close(&chain, tx, self.runtime(), threads).expect("this block's own records decode"));
             Trailing::begin(tx, &name, &chain.instance, actor).expect("this block's own records decode");
         }
         closed

@@ -150,7 +150,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + std::fmt::Debug> Transport for S
 
 /// Stands in for [`Request::encode_with`], to add a signature.
 pub(crate) trait RequestEncoder: Send + std::fmt::Debug {
+    /// May keep the request until [`Self::flush`].
     fn encode(&mut self, request: &Request, headers: &str, out: &mut BytesMut);
+
+    fn flush(&mut self, out: &mut BytesMut);
 }
 
 /// What a node's evidence is bound to.
@@ -321,6 +324,9 @@ impl Link {
     }
 
     fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), LinkError>> {
+        if let Some(encoder) = &mut self.encoder {
+            encoder.flush(&mut self.output);
+        }
         while !self.output.is_empty() {
             let size = ready!(Pin::new(&mut self.stream).poll_write(cx, &self.output)).map_err(broken)?;
             if size == 0 {

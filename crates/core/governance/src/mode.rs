@@ -38,6 +38,17 @@ impl Mode {
         self.protocol >= SHARED_WORK
     }
 
+    /// Whether an actor may sign several requests at once.
+    pub const fn allows_signed_batches(self) -> bool {
+        self.protocol >= LIFETIMES
+    }
+
+    /// Whether a follower may store a block before it has checked its signatures. Earlier releases cannot start after an invalid one.
+    /// Co-signatures and signed requests add checks that a start would not repeat.
+    pub const fn writes_ahead(self) -> bool {
+        self.protocol >= LIFETIMES && !self.is_cosigned && !self.requires_signatures
+    }
+
     /// Whether calls can be reports of nodes. In earlier protocols, a call that looks like a report is an input like any other.
     pub const fn has_reports(self) -> bool {
         self.protocol >= SHARED_WORK

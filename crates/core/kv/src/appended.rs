@@ -21,6 +21,10 @@ pub struct Appended {
     /// The place in `maps` for each name. With this detour, a write needs one search and no copy of the name.
     places: BTreeMap<Box<[u8]>, usize>,
     maps: Vec<Rows>,
+    /// The names, by place.
+    names: Vec<Box<[u8]>>,
+    /// The likely place of the next write. Most calls write to the same maps in the same order.
+    next: usize,
 }
 
 /// The entries of one map, in the order of their writes. Several rows can have the same key.
@@ -72,11 +76,14 @@ impl Appended {
     }
 
     pub(crate) fn rows_mut(&mut self, map: &[u8]) -> &mut Rows {
-        let place = self.places.get(map).copied().unwrap_or(self.maps.len());
+        let is_next = self.names.get(self.next).is_some_and(|name| **name == *map);
+        let place = if is_next { self.next } else { self.places.get(map).copied().unwrap_or(self.maps.len()) };
         if place == self.maps.len() {
             self.places.insert(map.into(), place);
             self.maps.push(Rows::default());
+            self.names.push(map.into());
         }
+        self.next = (place + 1) % self.maps.len();
         &mut self.maps[place]
     }
 

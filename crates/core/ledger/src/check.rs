@@ -76,10 +76,45 @@ fn check_whole(block: &SealedBlock, keys: &impl MaySign) -> Result<Option<Govern
     check_parts(block)?;
     let public = read_public(block)?;
     check_signer(block, keys, public.as_ref())?;
-    if !keys.service_keys().any(|key| block.service_signed(key)) {
-        return Err(BlockRefused::ServiceSignatureInvalid);
-    }
+    check_service(block, keys)?;
     Ok(public)
+}
+
+/// The first half of [`check`] for an application block. The block proves nothing before [`check_signatures`].
+///
+/// # Errors
+/// The first mismatch, or if the block is of another kind.
+pub fn check_without_signatures(block: &SealedBlock, tip: &Tip) -> Result<Tip, BlockRefused> {
+    if block.header.kind != BlockKind::Application {
+        return Err(BlockRefused::ShapeNotAllowed { kind: block.header.kind });
+    }
+    check_shape(block)?;
+    check_parts(block)?;
+    if tip.signers.node_keys(block).next().is_none() {
+        return Err(BlockRefused::SignerUnknown { signer: block.header.signer });
+    }
+    check_position(block, tip)
+}
+
+/// The second half, with the same `tip`.
+///
+/// # Errors
+/// Unless a listed node and the service have signed the block.
+pub fn check_signatures(block: &SealedBlock, tip: &Tip) -> Result<(), BlockRefused> {
+    check_signer(block, &*tip.signers, None)?;
+    check_service(block, &*tip.signers)
+}
+
+impl BlockRefused {
+    /// Whether one of the two signatures is wrong.
+    pub const fn is_wrong_signature(&self) -> bool {
+        matches!(self, Self::NodeSignatureInvalid { .. } | Self::ServiceSignatureInvalid)
+    }
+}
+
+fn check_service(block: &SealedBlock, keys: &impl MaySign) -> Result<(), BlockRefused> {
+    let is_signed = keys.service_keys().any(|key| block.service_signed(key));
+    if is_signed { Ok(()) } else { Err(BlockRefused::ServiceSignatureInvalid) }
 }
 
 fn check_signer(

@@ -3,7 +3,7 @@
 //! ```text
 //! application part   format u8, seed 32 B, requests, setup (bytes or none); in format 2 also a checkpoint;
 //!                    in format 3 packed requests, and at the end a checkpoint or none, and speculated requests;
-//!                    in format 4 also signed requests
+//!                    in format 4 also signed requests, and in format 5 those of signed batches
 //! speculated request place u32, node u64, its key 65 B, signature 64 B, a speculation or no bytes for each call
 //! request            adapter u8, actor 32 B, actor's kind u8, request id 16 B, calls
 //! call               input, write set (or none), claims (32 B or none), reply
@@ -21,9 +21,6 @@ use synod_types::{
     encode_fields, limits,
 };
 
-use crate::claims::governance_claims;
-use crate::header::BlockKind;
-use crate::leaf::Leaf;
 use crate::signed_request::{self, SignedRequest};
 
 /// The application part: enough to apply the block, to answer retries, and to execute it again.
@@ -128,15 +125,24 @@ const PACKED_FORMAT: u8 = 3;
 /// The format of packed blocks with signed requests.
 const SIGNED_FORMAT: u8 = 4;
 
+/// The format of packed blocks with requests of signed batches, from protocol 6 on.
+const BATCHES_FORMAT: u8 = 5;
+
 impl Content {
     /// The calls that wrote, in order: the transactions of an application block.
     pub fn writing_calls(&self) -> impl Iterator<Item = &CallRecord> {
         self.requests.iter().flat_map(|request| &request.calls).filter(|call| call.write_set.is_some())
     }
 
+    /// Whether an actor has signed one of the requests as part of a batch.
+    pub fn has_signed_batches(&self) -> bool {
+        self.signed.iter().any(|(_, request)| request.is_in_batch())
+    }
+
     /// The earliest format that can express it.
-    const fn format(&self) -> u8 {
+    fn format(&self) -> u8 {
         match (!self.is_packed && self.speculated.is_empty(), &self.checkpoint) {
+            _ if self.has_signed_batches() => BATCHES_FORMAT,
             _ if !self.signed.is_empty() => SIGNED_FORMAT,
             (true, None) => CONTENT_FORMAT,
             (true, Some(_)) => CHECKPOINT_FORMAT,
@@ -156,7 +162,7 @@ impl Decode for Content {
     fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let at = input.reading("application part").clone();
         let format = u8::decode(input)?;
-        if !(CONTENT_FORMAT..=SIGNED_FORMAT).contains(&format) {
+        if !(CONTENT_FORMAT..=BATCHES_FORMAT).contains(&format) {
             return Err(at.error(DecodeReason::ValueNotAllowed));
         }
         let seed = input.array()?;
@@ -168,10 +174,14 @@ impl Decode for Content {
             CHECKPOINT_FORMAT => (Some(Checkpoint::decode(input.reading("checkpoint"))?), Vec::new()),
             _ => (Option::decode(input.reading("checkpoint"))?, input.reading("speculated").list(requests.len())?),
         };
-        let signed =
-            if format == SIGNED_FORMAT { signed_request::decode_all(input, requests.len())? } else { Vec::new() };
+        let signed = if format >= SIGNED_FORMAT {
+            signed_request::decode_all(input, requests.len(), format == BATCHES_FORMAT)?
+        } else {
+            Vec::new()
+        };
         let content = Self { seed, requests, setup, checkpoint, speculated, is_packed, signed };
-        if content.has_speculated_requests() { Ok(content) } else { Err(at.error(DecodeReason::ValueNotAllowed)) }
+        let is_consistent = content.has_speculated_requests() && content.format() == format;
+        if is_consistent { Ok(content) } else { Err(at.error(DecodeReason::ValueNotAllowed)) }
     }
 }
 
@@ -193,7 +203,7 @@ impl Encode for Content {
             checkpoint.encode(out);
         }
         if !self.signed.is_empty() {
-            signed_request::encode_all(&self.signed, out);
+            signed_request::encode_all(&self.signed, self.has_signed_batches(), out);
         }
     }
 }
@@ -216,28 +226,6 @@ encode_fields! {
     AdminRecord as "administrative part" { write_set: BYTES, detail: BYTES }
 }
 
-/// The leaves of a block's transactions. Governance transactions claim the block's public part, `public`.
-pub fn leaves(kind: BlockKind, content: Option<&Content>, admin: Option<&AdminRecord>, public: &[u8]) -> Vec<Leaf> {
-    let admin = admin.map(|record| &record.write_set[..]);
-    match kind {
-        BlockKind::ViewStart | BlockKind::EpochStart | BlockKind::Certificate => Vec::new(),
-        BlockKind::Application => content
-            .into_iter()
-            .flat_map(Content::writing_calls)
-            .map(|call| Leaf::new(call.write_set.as_deref(), None, call.claims))
-            .collect(),
-        BlockKind::Genesis => {
-            let setup = content.and_then(|content| content.setup.as_deref());
-            let writes = setup.is_some() || admin.is_some();
-            writes.then(|| Leaf::new(setup, admin, None)).into_iter().collect()
-        }
-        BlockKind::Governance | BlockKind::Recovery => {
-            let claims = governance_claims(public);
-            admin.map(|writes| Leaf::new(None, Some(writes), Some(claims))).into_iter().collect()
-        }
-    }
-}
-
 /// The codec of a key that is parsed only if a result is wrong.
 struct Point;
 
@@ -257,6 +245,8 @@ const BYTES: SharedBlob = SharedBlob(limits::BLOCK_BYTES_MAX);
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::header::BlockKind;
+    use crate::leaves::transactions;
 
     fn content() -> Content {
         let call = CallRecord {
@@ -381,10 +371,35 @@ mod tests {
     }
 
     #[test]
+    fn the_requests_of_a_batch_store_their_common_bytes_once() {
+        let signed = |place: u32, last: u8| {
+            let message = crate::SignedMessage {
+                method: "PUT".into(),
+                target: "/".into(),
+                body: Bytes::new(),
+                signed_at: synod_types::Time(1),
+                signature: [&[0x51; 96][..], &[last]].concat().into(),
+                planned_at: synod_types::Time(2),
+            };
+            (place, SignedRequest { chain: vec!["leaf".into()], message })
+        };
+        let requests = vec![content().requests.remove(0); 2];
+        let content =
+            Content { requests, is_packed: true, signed: vec![signed(0, 0xa0), signed(1, 0xa1)], ..content() };
+        let mut bytes = content.to_bytes();
+        let second =
+            "01000000 00000000 03000000505554 010000002f 00000000 0100000000000000 01000000a1 0200000000000000 6000";
+        assert!(bytes[0] == 5 && hex(&bytes).ends_with(&second.replace(' ', "")), "{}", hex(&bytes));
+        assert_eq!(Content::from_bytes(&bytes), Ok(content));
+        *bytes.last_mut().unwrap() = 1;
+        assert!(Content::from_bytes(&bytes).is_err(), "it shares more bytes than the first one has");
+    }
+
+    #[test]
     fn unknown_formats_and_trailing_bytes_are_refused() {
         let whole = content().to_bytes();
         let mut other = whole.clone();
-        other[0] = 5;
+        other[0] = 6;
         assert_eq!(
             Content::from_shared(&Bytes::from(other)).map_err(|refused| refused.to_string()),
             Err("value not allowed at byte 0 while reading application part".into())
@@ -394,7 +409,7 @@ mod tests {
 
     #[test]
     fn only_calls_that_wrote_have_leaves() {
-        let count = |kind, content, admin| leaves(kind, content, admin, b"public").len();
+        let count = |kind, content, admin| transactions(kind, content, admin, b"public").len();
         let (content, admin) = (content(), AdminRecord::default());
         assert_eq!(count(BlockKind::Application, Some(&content), None), 1);
         assert_eq!(count(BlockKind::Genesis, Some(&content), Some(&admin)), 1);

@@ -32,11 +32,14 @@ mod governance;
 mod header;
 mod history;
 mod leaf;
+mod leaves;
 mod merkle;
 mod open;
+mod pool;
 mod receipt;
 mod redact;
 mod seal;
+mod signed_batch;
 mod signed_request;
 mod signers;
 mod tip;
@@ -46,7 +49,7 @@ pub use block::SealedBlock;
 pub use certificate::{Certificate, Cosigned, Cosigners, Handover};
 pub use certified_receipt::{CertificateRefused, CertifiedReceipt, RootProof, TREES_MAX};
 pub use chain::{CHAIN_START, block_entry_digest, chain_next, configuration_entry_digest, engine_entry_digest};
-pub use check::{BlockRefused, check, check_alone, check_parts};
+pub use check::{BlockRefused, check, check_alone, check_parts, check_signatures, check_without_signatures};
 pub use claims::{NO_CLAIMS, adapter_claims, governance_claims};
 pub use content::{ActorRecord, AdminRecord, CallRecord, Checkpoint, Content, RequestRecord, Speculated};
 pub use deferred::DeferredChecks;
@@ -57,12 +60,17 @@ pub use governance::GovernancePublic;
 pub use header::{BLOCK_FORMAT, BlockHeader, BlockKind};
 pub use history::{HistoryRefused, SERVICE_KEYS_TOLD_MAX, ServiceHistory, ServiceTerm};
 pub use leaf::{Leaf, evidence};
-pub use open::{OpenRefused, Opened, open, open_admin, open_application};
+pub use open::{OpenRefused, Opened, open, open_admin, open_application, open_in};
+pub use pool::{JobPool, PendingJobs};
 pub use receipt::{Receipt, ReceiptRefused, VerifiedReceipt};
 pub use seal::{
-    BlockTooLarge, Draft, GenesisParts, Moment, PublicChange, Sealed, Sealer, ServiceIdentity, seal_genesis,
+    BlockTooLarge, Draft, GenesisParts, Moment, PublicChange, Sealed, Sealer, ServiceIdentity, application_size,
+    seal_genesis,
 };
-pub use signed_request::{REQUEST_SIGNATURE_BYTES_MAX, SignedMessage, SignedRequest};
+pub use signed_batch::{
+    BATCH_REQUESTS_MAX, BATCH_SIGNATURE_BYTES_MAX, REQUEST_SIGNATURE_BYTES_MAX, RequestBatch, RequestSignature,
+};
+pub use signed_request::{SignedMessage, SignedRequest};
 pub use signers::{KeyHistory, MaySign, Signers};
 pub use tip::Tip;
 pub use verify::{Failure, FailureReason, Report, TornTail, VerifiedEntry, Verifier};

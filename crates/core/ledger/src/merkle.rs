@@ -53,7 +53,8 @@ pub fn next_root(root: Digest, leaves: &[Digest]) -> Digest {
     tree(leaves).map_or(root, |tree| parent(root, tree))
 }
 
-fn above(level: &[Digest]) -> Vec<Digest> {
+/// The parents of the nodes in `level`.
+pub fn above(level: &[Digest]) -> Vec<Digest> {
     level.chunks(2).map(|pair| if let [left, right] = pair { parent(*left, *right) } else { pair[0] }).collect()
 }
 

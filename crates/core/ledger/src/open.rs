@@ -5,11 +5,13 @@ use synod_crypto::{AdminKey, ApplicationKey, OpenError, SealingKey, SessionKeys}
 use synod_types::{Decode, DecodeError, Epoch, Seqno, TxId};
 
 use crate::block::SealedBlock;
-use crate::content::{AdminRecord, Content, leaves};
+use crate::content::{AdminRecord, Content};
 use crate::genesis::GenesisPublic;
 use crate::governance::GovernancePublic;
 use crate::header::BlockKind;
 use crate::leaf::Leaf;
+use crate::leaves::{Transaction, hash_subtrees, transactions};
+use crate::pool::JobPool;
 
 /// The decrypted parts of a block.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,13 +30,21 @@ pub struct Opened {
 /// If the keys do not match, or the content does not match the leaves. In the latter case, the leader violated the
 /// protocol.
 pub fn open(block: &SealedBlock, keys: &SessionKeys) -> Result<Opened, OpenRefused> {
+    open_in(&JobPool::default(), block, keys)
+}
+
+/// Like [`open`], but hashes the leaves in `pool`.
+///
+/// # Errors
+/// As [`open`].
+pub fn open_in(pool: &JobPool, block: &SealedBlock, keys: &SessionKeys) -> Result<Opened, OpenRefused> {
     let header = &block.header;
     if header.epoch != keys.epoch {
         return Err(OpenRefused::OtherEpoch { block: header.epoch, keys: keys.epoch });
     }
     let (content, admin) = (open_application(block, &keys.application)?, open_admin(block, Some(&keys.admin))?);
-    let leaves = leaves(header.kind, content.as_ref(), admin.as_ref(), &block.public);
-    check_leaves(block, &leaves, keys)?;
+    let transactions = transactions(header.kind, content.as_ref(), admin.as_ref(), &block.public);
+    let leaves = check_leaves(block, transactions, keys, pool)?;
     Ok(Opened { content, admin, leaves })
 }
 
@@ -79,18 +89,22 @@ pub fn open_admin(block: &SealedBlock, key: Option<&AdminKey>) -> Result<Option<
     Ok(Some(AdminRecord::from_shared(&Bytes::from(bytes))?))
 }
 
-fn check_leaves(block: &SealedBlock, leaves: &[Leaf], keys: &SessionKeys) -> Result<(), OpenRefused> {
-    if leaves.len() != block.leaves.len() {
-        return Err(OpenRefused::LeavesDiffer { seqno: block.header.first_seqno });
+fn check_leaves(
+    block: &SealedBlock,
+    transactions: Vec<Transaction>,
+    keys: &SessionKeys,
+    pool: &JobPool,
+) -> Result<Vec<Leaf>, OpenRefused> {
+    let first = TxId::new(block.header.view, block.header.first_seqno);
+    if transactions.len() != block.leaves.len() {
+        return Err(OpenRefused::LeavesDiffer { seqno: first.seqno });
     }
-    let evidence_key = keys.application.evidence_key();
-    for ((leaf, shown), offset) in leaves.iter().zip(&block.leaves).zip(0..) {
-        let seqno = block.header.first_seqno.plus(offset);
-        if leaf.digest(TxId::new(block.header.view, seqno), &evidence_key) != *shown {
-            return Err(OpenRefused::LeavesDiffer { seqno });
-        }
+    let subtrees = hash_subtrees(transactions, first, &keys.application.evidence_key(), pool, |subtree| subtree);
+    let digests = subtrees.iter().flat_map(|subtree| &subtree.digests);
+    if let Some(place) = digests.zip(&block.leaves).position(|(computed, shown)| computed != shown) {
+        return Err(OpenRefused::LeavesDiffer { seqno: first.seqno.plus(place as u64) });
     }
-    Ok(())
+    Ok(subtrees.into_iter().flat_map(|subtree| subtree.leaves).collect())
 }
 
 /// The reason why a block cannot be opened.

@@ -13,12 +13,14 @@ use synod_types::{Digest, Encode, Encoder, LogIndex, NodeId, Seqno, Time, TxId, 
 use crate::block::SealedBlock;
 use crate::certificate::Certificate;
 use crate::chain::CHAIN_START;
-use crate::content::{AdminRecord, CallRecord, Content, RequestRecord, Speculated, leaves};
+use crate::content::{AdminRecord, CallRecord, Content, RequestRecord, Speculated};
 use crate::epoch::EpochPublic;
 use crate::genesis::{GenesisPublic, NodeKeys};
 use crate::governance::GovernancePublic;
 use crate::header::{BlockHeader, BlockKind};
-use crate::merkle::next_root;
+use crate::leaves::{Subtree, hash_subtrees, transactions};
+use crate::merkle::{next_root, tree};
+use crate::pool::JobPool;
 use crate::receipt::protected_header;
 use crate::tip::Tip;
 
@@ -104,7 +106,7 @@ impl Sealer {
     pub fn view_start(&self, tip: &Tip, moment: Moment, salt: [u8; SALT_SIZE]) -> Sealed {
         assert!(moment.view > tip.open_view, "view {} must be higher than {}", moment.view, tip.open_view);
         let header = BlockHeader { salt, ..self.header(tip, moment, BlockKind::ViewStart) };
-        self.sign(self.draft(tip, header, Bytes::new(), None))
+        self.without_transactions(tip, header, Bytes::new())
     }
 
     /// The block that begins the epoch of this sealer, after the last block of the previous epoch.
@@ -115,14 +117,14 @@ impl Sealer {
         assert_eq!(self.keys.epoch, tip.epoch.next(), "epochs follow each other");
         assert_eq!(moment.view, tip.open_view, "a leader seals only in its open view");
         let header = self.header(tip, moment, BlockKind::EpochStart);
-        self.sign(self.draft(tip, header, public.to_bytes().into(), None))
+        self.without_transactions(tip, header, public.to_bytes().into())
     }
 
     /// The block that records `certificate`. It keeps the time of `tip`, because the next block may be in execution already.
     pub fn certificate(&self, tip: &Tip, certificate: &Certificate) -> Sealed {
         let moment = Moment { view: tip.open_view, time: tip.time, committed: certificate.statement.seqno };
         let header = self.header(tip, moment, BlockKind::Certificate);
-        self.sign(self.draft(tip, header, certificate.to_bytes().into(), None))
+        self.without_transactions(tip, header, certificate.to_bytes().into())
     }
 
     /// Seals a block with the transactions in `content`: each call with a write set is one.
@@ -133,7 +135,7 @@ impl Sealer {
     /// # Panics
     /// If there are no or too many transactions, or the view is not open.
     pub fn application(&self, tip: &Tip, moment: Moment, content: &Content) -> Result<Sealed, BlockTooLarge> {
-        Ok(self.sign(self.application_draft(tip, moment, content)?))
+        Ok(self.sign(self.application_draft(tip, moment, content, &JobPool::default())?))
     }
 
     /// Seals a block with one governance transaction. `change` sets the signers of later blocks. Genesis determines
@@ -191,7 +193,7 @@ impl Sealer {
             admin: Some(admin),
             admin_is_public: tip.admin_is_public,
         };
-        let block = build(header, &parts, &self.keys, &self.evidence_key);
+        let block = build(header, &parts, &self.keys, &self.evidence_key, &JobPool::default());
         Ok(self.sign(Draft { tip: tip.after(&block, Some(&public)), block }))
     }
 
@@ -219,23 +221,32 @@ impl Sealer {
         }
     }
 
-    fn draft(&self, tip: &Tip, header: BlockHeader, public: Bytes, content: Option<&Content>) -> Draft {
-        let parts = Parts { public, content, admin: None, admin_is_public: false };
-        let block = build(header, &parts, &self.keys, &self.evidence_key);
-        Draft { tip: tip.after(&block, None), block }
+    fn without_transactions(&self, tip: &Tip, header: BlockHeader, public: Bytes) -> Sealed {
+        let parts = Parts { public, content: None, admin: None, admin_is_public: false };
+        let block = build(header, &parts, &self.keys, &self.evidence_key, &JobPool::default());
+        self.sign(Draft { tip: tip.after(&block, None), block })
     }
 
-    /// Like [`Self::application`], without the signatures. For measurements.
+    /// Like [`Self::application`], without the signatures. Hashes the leaves in `pool`.
     ///
     /// # Errors
     /// If the block would be too large.
     ///
     /// # Panics
     /// As [`Self::application`].
-    pub fn application_draft(&self, tip: &Tip, moment: Moment, content: &Content) -> Result<Draft, BlockTooLarge> {
+    pub fn application_draft(
+        &self,
+        tip: &Tip,
+        moment: Moment,
+        content: &Content,
+        pool: &JobPool,
+    ) -> Result<Draft, BlockTooLarge> {
         assert_eq!(moment.view, tip.open_view, "a leader seals only in its open view");
-        check_size(Some(content), None, 0)?;
-        Ok(self.draft(tip, self.header(tip, moment, BlockKind::Application), Bytes::new(), Some(content)))
+        application_size(content)?;
+        let header = self.header(tip, moment, BlockKind::Application);
+        let parts = Parts { public: Bytes::new(), content: Some(content), admin: None, admin_is_public: false };
+        let block = build(header, &parts, &self.keys, &self.evidence_key, pool);
+        Ok(Draft { tip: tip.after(&block, None), block })
     }
 
     /// Signs a block: the header with the node's key, the root with the service's key.
@@ -326,7 +337,7 @@ pub fn seal_genesis(
     let parts =
         Parts { public: Bytes::from(public.to_bytes()), content: Some(content), admin: Some(admin), admin_is_public };
     let evidence_key = keys.application.evidence_key();
-    let mut block = build(header, &parts, keys, &evidence_key);
+    let mut block = build(header, &parts, keys, &evidence_key, &JobPool::default());
     block.node_signature = service_key.sign_labelled(labels::SIGN_HEADER, &block.header.digest().0);
     block.service_signature = service.sign(block.header.root);
     Ok(Sealed { tip: Tip::after_genesis(&block, &public), block })
@@ -378,13 +389,19 @@ struct Parts<'a> {
 const UNSIGNED: Signature = Signature([0; SIGNATURE_SIZE]);
 
 /// Completes `header` and seals the parts. The signatures are zero.
-fn build(mut header: BlockHeader, parts: &Parts<'_>, keys: &SessionKeys, evidence_key: &HmacKey) -> SealedBlock {
+fn build(
+    mut header: BlockHeader,
+    parts: &Parts<'_>,
+    keys: &SessionKeys,
+    evidence_key: &HmacKey,
+    pool: &JobPool,
+) -> SealedBlock {
     let (view, first) = (header.view, header.first_seqno);
-    let leaves: Vec<Digest> = leaves(header.kind, parts.content, parts.admin, &parts.public)
-        .iter()
-        .zip(0..)
-        .map(|(leaf, offset)| leaf.digest(TxId::new(view, first.plus(offset)), evidence_key))
-        .collect();
+    let transactions = transactions(header.kind, parts.content, parts.admin, &parts.public);
+    let with_root = |Subtree { digests, .. }| (tree(&digests).expect("a subtree has leaves"), digests);
+    let subtrees = hash_subtrees(transactions, TxId::new(view, first), evidence_key, pool, with_root);
+    let (roots, digests): (Vec<Digest>, Vec<_>) = subtrees.into_iter().unzip();
+    let leaves = digests.concat();
     let is_empty = matches!(header.kind, BlockKind::ViewStart | BlockKind::EpochStart | BlockKind::Certificate);
     assert!(
         leaves.is_empty() == is_empty && leaves.len() <= limits::BLOCK_TRANSACTIONS_MAX,
@@ -393,7 +410,7 @@ fn build(mut header: BlockHeader, parts: &Parts<'_>, keys: &SessionKeys, evidenc
         header.kind
     );
     header.count = leaves.len() as u32;
-    header.root = next_root(header.parent_root, &leaves);
+    header.root = next_root(header.parent_root, &roots);
     header.public = sha256(&[&parts.public]);
 
     let associated = header.associated();
@@ -427,12 +444,20 @@ fn seal_part(key: &SealingKey, first: Seqno, associated: Digest, part: &impl Enc
     Bytes::from(key.seal(first.0, 0, &associated.0, plaintext.finish()))
 }
 
+/// An upper bound of the size of the application block with `content`.
+///
+/// # Errors
+/// If [`Sealer::application`] would refuse it.
+pub fn application_size(content: &Content) -> Result<usize, BlockTooLarge> {
+    check_size(Some(content), None, 0)
+}
+
 /// Refuses oversized content before anything is sealed. `recovery` is the size of the recovery record.
-fn check_size(content: Option<&Content>, admin: Option<&AdminRecord>, recovery: usize) -> Result<(), BlockTooLarge> {
+fn check_size(content: Option<&Content>, admin: Option<&AdminRecord>, recovery: usize) -> Result<usize, BlockTooLarge> {
     let admin = admin.map_or(0, |admin| admin.write_set.len() + admin.detail.len());
     let leaves = content.map_or(1, |content| content.writing_calls().count()) * size_of::<Digest>();
     let size = content.map_or(0, content_size) + admin + recovery + leaves + BLOCK_OVERHEAD_MAX;
-    if size <= limits::BLOCK_BYTES_MAX { Ok(()) } else { Err(BlockTooLarge { size }) }
+    if size <= limits::BLOCK_BYTES_MAX { Ok(size) } else { Err(BlockTooLarge { size }) }
 }
 
 /// An upper bound of a part's encoded size without its checkpoint, for which [`BLOCK_OVERHEAD_MAX`] has room.

@@ -41,6 +41,8 @@ pub struct Verifier {
     committed: Option<State>,
     /// Whether the next file may begin with records that were verified before.
     overlaps: bool,
+    /// See [`Self::for_recovery`].
+    drops_unsigned_tail: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -199,6 +201,12 @@ impl Verifier {
         Self { expected: Some(service), ..Self::default() }
     }
 
+    /// A verifier that takes a last application block with a wrong signature for a torn tail. A follower checks signatures while it
+    /// writes, so a lying leader and a crash can leave such a block on all disks.
+    pub fn for_recovery() -> Self {
+        Self { drops_unsigned_tail: true, ..Self::default() }
+    }
+
     /// A verifier that continues after a part that was verified before, as [`Self::committed`] returned it.
     ///
     /// # Errors
@@ -276,7 +284,7 @@ impl Verifier {
         self.before.clone_from(&self.state);
         let next_index = self.next_index();
         let mut is_overlap_checked = scan.header().is_none_or(|header| header.first_index >= next_index);
-        for placed in scan.by_ref() {
+        while let Some(placed) = scan.next() {
             let placed = placed.map_err(damaged)?;
             if self.overlaps && placed.record.index < next_index {
                 // The chain in the next block covers the other records.
@@ -285,8 +293,14 @@ impl Verifier {
                 is_overlap_checked |= is_last && tip.is_some_and(|tip| ends_with(tip, &placed.record));
                 continue;
             }
-            let (signers, block) =
-                self.record(&placed, deferred.as_deref_mut()).map_err(|reason| fail(placed.offset, reason))?;
+            let (signers, block) = match self.record(&placed, deferred.as_deref_mut()) {
+                Ok(verified) => verified,
+                Err(reason) if self.may_drop(&placed.record, &reason) && scan.next().is_none() => {
+                    self.torn = Some(TornTail { file: name.to_owned(), offset: placed.offset as u64 });
+                    return Ok(());
+                }
+                Err(reason) => return Err(fail(placed.offset, reason)),
+            };
             on_entry(&VerifiedEntry {
                 file: name,
                 offset: placed.offset as u64,
@@ -309,6 +323,12 @@ impl Verifier {
             self.torn = Some(TornTail { file: name.to_owned(), offset: offset as u64 });
         }
         Ok(())
+    }
+
+    fn may_drop(&self, record: &LogRecord, reason: &FailureReason) -> bool {
+        self.drops_unsigned_tail
+            && matches!(reason, FailureReason::Refused(refused) if refused.is_wrong_signature())
+            && block_of(record).is_ok_and(|block| block.header.kind == BlockKind::Application)
     }
 
     fn check_file_header(&self, name: &str, scan: &Scan) -> Result<(), FailureReason> {

@@ -132,6 +132,11 @@ impl Sender {
         self.window.round_trip()
     }
 
+    /// The size of the messages that are in no frame yet.
+    pub fn queued_bytes(&self) -> usize {
+        self.queues.iter().map(|queue| queue.rest.len() + queue.bytes).sum()
+    }
+
     /// The total size of all frames so far.
     pub const fn sent_bytes(&self) -> u64 {
         self.sent_bytes

@@ -69,7 +69,12 @@ impl Window {
 
     /// Whether the sender should wait for an acknowledgement.
     pub const fn is_full(&self) -> bool {
-        self.sent - self.delivered >= self.size as u64
+        self.is_full_after(0)
+    }
+
+    /// Whether it should wait after sending `bytes` more.
+    pub const fn is_full_after(&self, bytes: usize) -> bool {
+        self.sent - self.delivered + bytes as u64 >= self.size as u64
     }
 
     /// The delay of an acknowledgement without a queue; `None` before the first one.

@@ -3,6 +3,7 @@
 pub mod comparison;
 pub mod opening;
 pub mod reexecution;
+pub mod sealing;
 
 use std::collections::BTreeSet;
 
@@ -18,6 +19,7 @@ use synod_worker::{Executed, ToWorker};
 
 use crate::event::opening::{Found, Opening};
 use crate::event::reexecution::{Reexecuted, Reexecution};
+use crate::event::sealing::{Sealing, Unsigned};
 use crate::log::NewService;
 use crate::snapshot::Snapshot;
 use crate::types::{Availability, ClientRequest, Query, QueryAnswer, Refusal, Response, StopReason};
@@ -64,6 +66,8 @@ pub enum Event {
     },
     /// The worker executed a block, and has [completed](synod_worker::Worker::take_completed) the calls at these places.
     Executed(Executed, Vec<u32>),
+    /// The result of an [`Action::Seal`].
+    Sealed(Box<Unsigned>),
     /// An [`Action::Append`] and all earlier ones are on disk.
     Persisted(Ticket),
     /// The answer to an [`Action::ReadLedger`].
@@ -134,6 +138,8 @@ pub enum Action {
     },
     /// Call [`Opening::run`] on another thread, then send the event that it returns.
     Open(Opening),
+    /// Call [`Sealing::run`] on another thread, then send the event that it returns.
+    Seal(Box<Sealing>),
     /// Send a message to the worker.
     Worker(ToWorker),
     /// Take [`synod_worker::Worker::snapshot`] after the messages to the worker so far. Seal both on another thread with

@@ -7,11 +7,12 @@
 //! # The path of a write
 //! ```text
 //!  Requests  --admit-->  inbox  --order, authorize-->  Execute to the worker
-//!            Executed  --seal, sign-->  block proposed: Append (own disk) and Send (peers) at once
+//!            Executed  --Seal, and Execute for the next block
+//!            Sealed  --sign-->  block proposed: Append (own disk) and Send (peers) at once
 //!            Committed by a quorum  --Commit to the worker-->  Respond
 //! ```
 //! A follower forwards the writes of its clients to the leader and passes on the responses. A leader that loses its
-//! view drops only the block at its worker. Blocks that it proposed stay as layers until the log commits or truncates
+//! view drops only the blocks that it has not signed. Blocks that it proposed stay as layers until the log commits or truncates
 //! them. The requests of a truncated block wait for the next block.
 //!
 //! # Layers
@@ -60,6 +61,7 @@ pub use clocks::Slew;
 pub use event::comparison::BlockExecutor;
 pub use event::opening::{Found, Opening};
 pub use event::reexecution::{Reexecuted, Reexecution};
+pub use event::sealing::{Sealing, Unsigned};
 pub use event::{Action, EntryFault, Event, GovernanceCommitted, LocalFault, OldKeys, Report, RestoredHistory};
 pub use governance::audit::{Audit, AuditRefused, Audited, Replayed};
 pub use governance::genesis::{Genesis, GenesisRefused, adapters_named};

@@ -19,6 +19,7 @@ mod restore;
 mod speculation;
 pub mod start;
 mod tree;
+mod write_ahead;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,6 +28,7 @@ use std::time::Duration;
 use synod_consensus::{Consensus, Effect};
 use synod_governance::Request;
 use synod_governance::gate::Inventory;
+use synod_ledger::JobPool;
 use synod_types::boundary::{FreeSpace, LogRecord, ReadFailed, Ticket};
 use synod_types::{LogIndex, NodeId, Time, Untrusted, View};
 
@@ -46,6 +48,7 @@ use crate::membership::unlisted_peers::UnlistedPeers;
 use crate::membership::{self, Membership, protocol};
 use crate::node::broadcast::Outgoing;
 use crate::node::leader::Leader;
+use crate::node::write_ahead::WriteAhead;
 use crate::probe::Probe;
 use crate::reads::Reads;
 use crate::reads::queries::OldKeysNeeded;
@@ -83,6 +86,7 @@ pub struct Node {
     snapshots: Schedule,
     keys: KeyManager,
     probe: Box<dyn Probe>,
+    write_ahead: WriteAhead,
     /// When to look for expired requests.
     expiry_at: Option<Time>,
     /// When a leader has last checked its relays and proxies.
@@ -142,6 +146,7 @@ impl Node {
     /// If the host, the worker or the engine breaks its contract: the node stops instead of giving wrong answers.
     /// Clients and peers cannot cause a panic.
     pub fn handle(&mut self, now: Time, event: Event) {
+        self.do_deferred_work(now);
         if self.stopped {
             return;
         }
@@ -163,7 +168,8 @@ impl Node {
                 self.admit(now, Origin::Client(request.token), request, None);
             }),
             Event::Query { token, query } => self.on_query(now, token, query),
-            Event::Executed(executed, completed) => self.on_executed(executed, &completed),
+            Event::Executed(executed, completed) => self.on_executed(executed, completed),
+            Event::Sealed(block) => self.on_sealed(*block),
             Event::Persisted(ticket) => self.on_persisted(now, ticket),
             Event::LedgerRead { ticket, records } => self.on_ledger_read(now, ticket, records),
             Event::Opened { ticket, found } => self.reads.on_opened(&mut self.cx, &mut self.requests, ticket, found),
@@ -183,7 +189,23 @@ impl Node {
             Event::Timeout => {}
             Event::Shutdown => self.shut_down(now, StopReason::Shutdown),
         }
-        self.settle(now);
+        if !self.has_deferred_work() {
+            self.settle(now);
+        }
+    }
+
+    /// Whether the node has left a part of the last event until the caller has taken the actions: it checks the signatures of a
+    /// block while the disk syncs.
+    pub const fn has_deferred_work(&self) -> bool {
+        self.write_ahead.is_pending()
+    }
+
+    /// Completes the last event. A caller need not know of this: a timeout is due at once, and each event begins with it.
+    pub fn do_deferred_work(&mut self, now: Time) {
+        if self.has_deferred_work() {
+            self.finish_write_ahead(now);
+            self.settle(now);
+        }
     }
 
     /// The next action, if any.
@@ -193,6 +215,9 @@ impl Node {
 
     /// When to send [`Event::Timeout`] if no other event comes first.
     pub fn poll_timeout(&self) -> Option<Time> {
+        if self.has_deferred_work() {
+            return Some(Time(0));
+        }
         Timer::ALL
             .into_iter()
             .filter_map(|timer| self.deadline(timer))
@@ -214,7 +239,7 @@ impl Node {
             Timer::ExpireRequests => self.expiry_at,
             Timer::Stop => self.stopping.map(|(at, _)| at),
             Timer::AnnounceSynced => self.cx.log().synced.announce_at(),
-            Timer::Cosign => self.cosigning.deadline(),
+            Timer::Cosign => self.cosigning.deadline().filter(|_| !self.leader.is_sealing()),
             Timer::Depose => self.cosigning.depose_at(),
             Timer::Review => self
                 .accountability
@@ -322,6 +347,16 @@ impl Node {
         self.probe = Box::new(probe);
     }
 
+    /// Lets the node hash the leaves of blocks and verify the signatures of requests on other threads. It waits for their results.
+    pub fn set_pools(&mut self, hashing: JobPool, signatures: JobPool) {
+        self.cx.set_pools(hashing, signatures);
+    }
+
+    /// The number of actors' signatures that the node has verified since the last call. A batch has one.
+    pub fn take_verifications(&self) -> u64 {
+        self.cx.verifier().take_verifications()
+    }
+
     /// Starts the node after it has read its disk.
     fn begin(&mut self, now: Time) {
         self.keys.keep_keys(now, &self.cx);
@@ -403,6 +438,10 @@ impl Node {
         // The event may have started the engine, or changed the log or this node's role. All later steps depend on that.
         self.resume_if_confirmed(now);
         self.drain_effects(now);
+        if !self.stopped {
+            // The engine has not taken it.
+            self.cx.remove_record_ahead();
+        }
         self.follow_election_timeout();
         self.review_routes(now);
         if !self.stopped {

@@ -68,6 +68,7 @@ impl fmt::Debug for Action {
             }
             Self::Worker(message) => f.debug_tuple("Worker").field(message).finish(),
             Self::Conflict(_) => f.write_str("Conflict"),
+            Self::Seal(_) => f.write_str("Seal"),
             Self::Respond(responses) => f.debug_tuple("Respond").field(responses).finish(),
             Self::Reauthenticate(requests) => f.debug_tuple("Reauthenticate").field(requests).finish(),
             Self::Answer { token, result } => {

@@ -77,6 +77,7 @@ pub struct Block<'w> {
     prepared: PreparedCalls<'w>,
     /// That of the current call. It stays empty on the ordinary path.
     draft: Draft,
+    threads: Option<&'w dyn Threads>,
 }
 
 /// The calls that take the flat path, by their place in the block.
@@ -142,6 +143,7 @@ impl<'w> Block<'w> {
             packed,
             completed: Vec::new(),
             draft: Draft::default(),
+            threads,
         }
     }
 
@@ -318,7 +320,7 @@ impl<'w> Block<'w> {
         for (slot, opened) in self.slots.iter_mut().zip(&self.opened) {
             let Some(Opened { last_writing: Some((place, actor)), written, .. }) = opened else { continue };
             let (seqno, writes) = self.done[*place].writes.as_mut().expect("last_writing names a call that wrote");
-            let closing = guard(|| close(slot, self.tip, &self.env, self.packed.is_some()))?;
+            let closing = guard(|| close(slot, self.tip, &self.env, self.packed.is_some(), self.threads))?;
             self.usage.close(self.tip, (actor, *seqno), &closing.writes, written);
             merge(writes, closing.abridged.unwrap_or(closing.writes));
             derivations.extend(closing.derivation);
@@ -393,12 +395,12 @@ struct Closing {
     derivation: Option<Derivation>,
 }
 
-fn close(slot: &mut Slot, tip: &State, env: &BlockEnv, is_packed: bool) -> Closing {
+fn close(slot: &mut Slot, tip: &State, env: &BlockEnv, is_packed: bool, threads: Option<&dyn Threads>) -> Closing {
     let mut tx = Tx::new(tip);
     let mut abridged = None;
     let mut derivation = None;
     if is_packed && let Some((flat, notes)) = slot.adapter.flat().zip(slot.notes.as_ref()) {
-        if let Some(closing) = flat.close_flat(&mut tx, env) {
+        if let Some(closing) = flat.close_flat(&mut tx, env, threads) {
             abridged.insert(tx.writes().clone()).put(notes, CLOSING_NOTE, closing.note);
             derivation = Some(closing.derivation);
         }

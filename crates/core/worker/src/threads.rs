@@ -26,6 +26,24 @@ pub(crate) const fn weight_of_call(size: usize) -> usize {
     1 + size / 1_024
 }
 
+/// The results for `inputs`, each of which is worth a job. The pool begins with the first, and this thread with the last.
+pub fn map_jobs<I, T>(inputs: Vec<I>, compute: fn(&I) -> T, threads: &dyn Threads) -> Vec<T>
+where
+    I: Send + Sync + 'static,
+    T: Clone + Send + Sync + 'static,
+{
+    let places = 0..inputs.len();
+    let items = inputs.into_iter().map(|input| Some((input, OnceLock::new()))).collect();
+    let shared = Arc::new(Shared { items, compute, is_abandoned: AtomicBool::new(false) });
+    for place in places.clone() {
+        let shared = Arc::clone(&shared);
+        threads.work_ahead(Box::new(move || shared.run_job(place..place + 1)));
+    }
+    let mut results: Vec<T> = places.rev().filter_map(|place| shared.result(place).cloned()).collect();
+    results.reverse();
+    results
+}
+
 /// A function's results for a list of inputs, which a pool computes shortly before they are needed.
 ///
 /// A block can be full after any request. The other requests come again, and no actor pays for what the pool has done for them. So

@@ -104,6 +104,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     let known = config.peers.iter().map(|(slot, address)| (*slot, address.clone())).collect();
     let vote = host.vote().hint("check the disk of the ledger's directory")?;
     let to_host = host.port();
+    let sockets = host.port();
     let setup = Setup {
         platform: Arc::clone(&platform),
         slot_certificate: synod_files::pem_text(&dir.join(SLOT_CERTIFICATE))?.to_string(),
@@ -124,6 +125,8 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         sessions: host.session_limits(),
         times: None,
         removed_grace: None,
+        cores: thread::available_parallelism().map_or(1, usize::from),
+        lend_thread: Arc::new(move |connection, runtime| sockets.lend_thread(connection, runtime)),
     };
     let restarts = Arc::new(AtomicBool::new(false));
     let is_required = Arc::clone(&restarts);

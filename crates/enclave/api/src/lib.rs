@@ -11,7 +11,7 @@
 //! | shared state | `service`, and its parts `committed`, `admission`, `node_link`, `telemetry`, `pools`, `payloads` |
 //! | messages | `router`, `probe`, `purpose`, `http` |
 //!
-//! Sessions run on the thread `sessions`, adapters run in the worker, and other long work in the [`Pools`].
+//! Sessions run on the [`SessionThreads`], adapters run in the worker, and other long work in the [`Pools`].
 //! `synod-enclave` lists all threads and pools. This crate
 //! knows nothing of peers.
 
@@ -49,7 +49,7 @@ pub use committed::CommittedState;
 pub use committed::event_log::{Contents, LOG_BYTES_MAX};
 pub use committed::governance::GovernanceApi;
 pub use committed::governance_tables::GovernanceSnapshot;
-pub use listener::{ClientListener, ListenerSetup};
+pub use listener::{ClientListener, ListenerSetup, SessionThreads};
 pub use node_link::NodeLink;
 pub use payloads::{PayloadErasure, PayloadStore, PayloadWrite};
 pub use pools::Pools;

@@ -109,7 +109,11 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
     }
 
     let request_id = options.request_id.unwrap_or(own_id);
-    let (at_least, linearizable) = (options.at_least.map(|txid| txid.seqno), options.linearizable);
+    // Other routes must answer without a worker too.
+    let reads_worker = matches!(route, Route::App { .. } | Route::Payload(..) | Route::Erasures);
+    let promised = service.committed.open_promise().filter(|_| reads_worker);
+    let at_least = options.at_least.map(|txid| txid.seqno).max(promised);
+    let linearizable = options.linearizable;
     let exchange = Exchange {
         connection: Arc::clone(connection),
         number,
@@ -134,7 +138,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
                     Failure::new(400, "HeaderNotValid", "synod-signature needs a synod-request-id", hint).into()
                 );
             }
-            let signed = options.signature.map(|header| signed(connection, target, &request, &header));
+            let signed = options.signature.map(|header| signed(connection, target, &request, header));
             later(Exchange { signed, ..exchange }.call_adapter(adapter, &request))
         }
         Route::UnknownAdapter(name) => {
@@ -184,18 +188,13 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
 }
 
 /// What other nodes need to verify who has sent `request`, and to plan it again.
-fn signed(
-    connection: &Connection,
-    target: &str,
-    request: &Request<'_>,
-    header: &SignatureHeader,
-) -> Arc<SignedRequest> {
+fn signed(connection: &Connection, target: &str, request: &Request<'_>, header: SignatureHeader) -> Arc<SignedRequest> {
     let message = SignedMessage {
         method: method_name(request.method).into(),
         target: target.into(),
         body: Bytes::copy_from_slice(request.body),
         signed_at: header.signed_at,
-        signature: header.signature(),
+        signature: header.signature,
         planned_at: request.now,
     };
     let chain = connection.client.presented().iter().map(|der| Bytes::copy_from_slice(der)).collect();
@@ -203,7 +202,8 @@ fn signed(
 }
 
 fn last_commit(service: &Service) -> Response {
-    let txid = service.committed.latest();
+    let committed = &service.committed;
+    let txid = committed.open_promise().map_or_else(|| committed.latest(), |seqno| committed.txid(seqno));
     Response { reply: queries::committed(&txid), txid: Some(txid) }
 }
 

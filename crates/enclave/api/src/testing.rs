@@ -1,7 +1,6 @@
 //! A test environment for sessions: a real worker with one adapter, and a node that commits on demand.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Condvar, Mutex};
 
 use bytes::Bytes;
@@ -142,7 +141,7 @@ pub struct World {
     /// Where `GET box/held` waits.
     pub gate: Arc<Gate>,
     worker: Mutex<Worker>,
-    inbox: Mutex<Receiver<ToManager>>,
+    inbox: Mutex<tokio::sync::mpsc::UnboundedReceiver<ToManager>>,
 }
 
 impl World {
@@ -157,7 +156,7 @@ impl World {
         let kit = AdapterKit { name: "box", adapter: || Box::new(BoxAdapter(Arc::default())), frontend };
         let worker = Worker::new(std::slice::from_ref(&kit));
         let handle = synod_jail::WorkerHandle::direct(worker.reader(), &[kit]).unwrap();
-        let (sender, inbox) = channel();
+        let (sender, inbox) = tokio::sync::mpsc::unbounded_channel();
         let actor = ActorFacts { id: ACTOR, kind: ActorKind::Participant };
         let (pools, governance) = (Pools::start().unwrap(), GovernanceApi::new(NETWORK, log_bytes_max));
         let port = ManagerPort::new(sender);
@@ -211,7 +210,7 @@ impl World {
             ToManager::Event(NodeEvent::Requests(requests)) => requests,
             other => panic!("{other:?}"),
         };
-        self.inbox.lock().unwrap().try_iter().map(requests).collect()
+        std::iter::from_fn(|| self.inbox.lock().unwrap().try_recv().ok()).map(requests).collect()
     }
 
     /// Answers all queries for a read index, and returns the submitted requests.
@@ -236,7 +235,7 @@ impl World {
             ToManager::Event(NodeEvent::Query { token, query }) => (token, query),
             other => panic!("{other:?}"),
         };
-        self.inbox.lock().unwrap().try_iter().map(query).collect()
+        std::iter::from_fn(|| self.inbox.lock().unwrap().try_recv().ok()).map(query).collect()
     }
 
     /// Answers a query.

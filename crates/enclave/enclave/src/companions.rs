@@ -148,6 +148,8 @@ impl Driver {
             Action::CatchUp => self.begin(async move { Event::CaughtUp { is_current: service.catch_up().await } }),
             Action::Submit(ticket, OwnCall { actor, adapter, call }) => self.begin(async move {
                 service.node.submit_own(actor, adapter, call).await;
+                // Without a worker, the companion's next query fails.
+                let _ = service.committed.promise_kept().await;
                 Event::Submitted(ticket)
             }),
             Action::Schedule(calls) => service.node.schedule(calls),

@@ -1,18 +1,18 @@
 //! Starts the enclave: replays the ledger, connects the threads, and routes the host's messages.
 
-use std::sync::mpsc::channel;
+use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Weak};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_api::{
     ClientListener, CommittedState, GovernanceApi, GovernanceSnapshot, LOG_BYTES_MAX, ListenerSetup, Pools, Service,
+    SessionThreads,
 };
 use synod_companion::{CompanionKit, Identity};
 use synod_crypto::{Certificate, LedgerKeys, NodeKey};
 use synod_governance::gate::Holding;
-use synod_jail::{Launcher, Loader, WorkerHandle};
+use synod_jail::{Launcher, Loader, WorkerHandle, block_on};
 use synod_ledger::{GenesisPublic, SealedBlock, ServiceIdentity, Tip, check_genesis};
 use synod_node::{Action, Config, Event, GenesisRefused, Node, Start, StartError, Times, adapters_named};
 use synod_peers::{
@@ -21,18 +21,20 @@ use synod_peers::{
 };
 use synod_tee::{Platform, UnsealError};
 use synod_transport::{
-    Attester, Calendar, Clock, Connections, Credentials, HostSink, Lock, ManagerPort, TaskThread, TlsSetupError,
+    Attester, Calendar, Clock, Connections, Credentials, HostSink, LendThread, Lock, ManagerPort, TaskThread,
+    TlsSetupError,
 };
 use synod_types::boundary::{LogRecord, Restart, SealedFiles, SessionLimits, ToEnclave, ToHost};
 use synod_types::{Decode, Digest, LogIndex, NodeId, TxId, Untrusted, redacted_debug};
 use synod_worker::AdapterKit;
-use tokio::runtime::Builder;
 use tokio::sync::mpsc::unbounded_channel;
 use zeroize::Zeroizing;
 
 use crate::companions::{Resources, run_kit};
-use crate::manager::{Job, Manager};
+use crate::manager::{CommitBatch, Job, Manager};
+use crate::panics::{self, spawn_task};
 use crate::payloads::Payloads;
+use crate::pools;
 use crate::publisher::Publisher;
 use crate::sessions::{Sessions, ToSessions};
 use crate::snapshots::{self, SnapshotSettings};
@@ -72,6 +74,10 @@ pub struct Setup {
     pub times: Option<Times>,
     /// How long a removed node keeps its channels; `None` for the default.
     pub removed_grace: Option<Duration>,
+    /// The number of cores, which sets the sizes of pools.
+    pub cores: usize,
+    /// Offers the host a thread for a socket.
+    pub lend_thread: LendThread,
 }
 
 /// The name under which a node's slot key is sealed.
@@ -181,13 +187,15 @@ impl Enclave {
     /// If keys, certificates or the ledger are not valid, or a thread cannot be started.
     pub fn start(setup: Setup, to_host: impl Fn(ToHost) + Send + Sync + 'static) -> Result<Self, EnclaveError> {
         let host: HostSink = Arc::new(to_host);
-        let (to_manager, manager_inbox) = channel();
+        let (to_manager, manager_inbox) = unbounded_channel();
         let manager = ManagerPort::new(to_manager);
         let clock = Clock::start();
         let (stored_snapshots, payload_files) = (setup.ledger.snapshots.clone(), setup.payloads.clone());
         let kept = setup.snapshots.as_ref().map_or(0, |settings| settings.kept);
         let session_limits = setup.sessions;
         let companion_kits = setup.companions.clone();
+        let cores = setup.cores;
+        let connections = Connections::new(Arc::clone(&host), Arc::clone(&setup.lend_thread));
         let mut copied = None;
         let resumed = match (resume(setup.clone(), &manager, &clock, &mut copied), copied) {
             (Err(error), Some(index)) if !matches!(error, EnclaveError::Worker(_)) => {
@@ -197,16 +205,16 @@ impl Enclave {
             }
             (resumed, _) => resumed,
         };
-        let Resumed { own, node, worker, supervisor, credentials, publisher } = resumed?;
+        let Resumed { own, mut node, worker, supervisor, credentials, publisher } = resumed?;
         let service = Arc::clone(&publisher.service);
 
-        let runtime = Builder::new_current_thread().enable_all().event_interval(TASKS_BETWEEN_POLLS).build();
-        let runtime = runtime.map_err(EnclaveError::Thread)?;
+        pools::start(&mut node, cores).map_err(EnclaveError::Thread)?;
+        let client_threads = Arc::new(SessionThreads::start(cores).map_err(EnclaveError::Thread)?);
+        let manager_thread = Arc::new(Manager::start_thread().map_err(EnclaveError::Thread)?);
         let start = |name| TaskThread::start(name).map_err(EnclaveError::Thread);
         let handshakes = Arc::new(start("handshakes")?);
         let channels = start("channels")?;
         let transfers = Arc::new(start("transfers")?);
-        let connections = Connections::new(Arc::clone(&host));
         let listener_setup = ListenerSetup {
             service: Arc::clone(&service),
             credentials: credentials.clone(),
@@ -214,8 +222,9 @@ impl Enclave {
             connections: Arc::clone(&connections),
             handshakes: Arc::clone(&handshakes),
             limits: session_limits,
+            threads: Arc::clone(&client_threads),
         };
-        let clients = ClientListener::start(listener_setup, runtime.handle())?;
+        let clients = ClientListener::start(listener_setup)?;
         let peer_setup = PeerSetup {
             own,
             credentials,
@@ -225,6 +234,7 @@ impl Enclave {
             connections: Arc::clone(&connections),
             handshakes: Arc::clone(&handshakes),
             manager: manager.clone(),
+            manager_thread: Arc::clone(&manager_thread),
             clock: clock.clone(),
             calendar: service.committed.calendar.clone(),
         };
@@ -254,7 +264,8 @@ impl Enclave {
             clients,
             network,
             payloads: payloads.as_ref().map_or_else(Weak::new, Arc::downgrade),
-            client_runtime: runtime.handle().clone(),
+            client_threads,
+            manager_thread,
             channels,
             handshakes,
             transfers,
@@ -267,12 +278,13 @@ impl Enclave {
         #[cfg(feature = "adversary")]
         crate::adversary::watch(own.node, port.manager.clone());
         let handle = service.committed.worker.clone();
-        let client_runtime = runtime.handle().clone();
+        let client_runtime = sessions.client_threads.first().runtime().clone();
+        let manager_runtime = sessions.manager_thread.runtime().clone();
         let worker = handle.attach(worker, &client_runtime, |_, _| Ok(())).map_err(EnclaveError::Worker)?;
         client_runtime.spawn(supervisor::report_stalls(handle.clone(), port.manager.clone()));
         let to_host = Arc::clone(&host);
         spawn("supervisor", &host, move || {
-            if let Err(error) = supervisor.run(worker, &client_runtime) {
+            if let Err(error) = supervisor.run(worker, &client_runtime, &manager_runtime) {
                 to_host(ToHost::Stopped {
                     reason: format!("no new worker has started: {error}"),
                     restart: Restart::Allowed,
@@ -283,11 +295,6 @@ impl Enclave {
         spawn("snapshots", &host, move || snapshots::run(&inbox, &stored, kept, &manager))?;
         let ((to_reexecution, inbox), shared) = (channel(), Arc::clone(&service));
         spawn("reexecution", &host, move || supervisor::reexecute(inbox, &shared))?;
-        let ((errands, inbox), manager) = (channel::<Job>(), port.manager.clone());
-        spawn("errands", &host, move || inbox.into_iter().for_each(|job| manager.event(job())))?;
-        // Dropping the runtime drops the sessions and closes their connections. Jobs in the thread pools finish without a
-        // receiver.
-        let sessions = spawn("sessions", &host, move || runtime.block_on(sessions.run(sessions_inbox)))?;
         let manager = Manager {
             node,
             clock,
@@ -297,16 +304,24 @@ impl Enclave {
             publisher,
             to_snapshots,
             to_reexecution,
-            errands,
+            errands: spawn_for_jobs("errands", &host, port.manager.clone())?,
+            to_sealing: spawn_for_jobs("sealing", &host, port.manager.clone())?,
             snapshots: stored_snapshots,
             sessions: to_sessions.clone(),
+            commit_batch: CommitBatch::default(),
         };
-        spawn("manager", &Arc::clone(&host), move || {
-            let stop = manager.run(&manager_inbox);
+        let shared = Arc::clone(&sessions);
+        let delivering =
+            spawn_task(sessions.client_threads.first(), &host, async move { shared.run(sessions_inbox).await });
+        let managing = spawn_task(&sessions.manager_thread, &host, manager.run(manager_inbox));
+        spawn("shutdown", &Arc::clone(&host), move || {
+            // The host knows of a panic already.
+            let Ok(stop) = block_on(managing) else { return };
             supervisor::stop(&handle);
             // Let the sessions send their last responses. If they are gone, there is nothing to send.
             let _ = to_sessions.send(ToSessions::Stop);
-            let _ = sessions.join();
+            let _ = block_on(delivering);
+            sessions.finish();
             host(match stop {
                 Some(stop) => ToHost::Stopped { reason: stop.to_string(), restart: stop.restart() },
                 None => ToHost::Stopped { reason: "all other threads have ended".into(), restart: Restart::Allowed },
@@ -475,9 +490,6 @@ fn replay(start: &mut Start, worker: &mut Loader, publisher: &mut Publisher) -> 
     worker.check().map_err(EnclaveError::Worker)
 }
 
-/// After this many tasks, the thread of the sessions looks for the worker's answers. Each task may serve a burst of requests.
-const TASKS_BETWEEN_POLLS: u32 = 16;
-
 /// How often the log reports progress while the node reads its ledger.
 const PROGRESS_EVERY: Duration = Duration::from_secs(10);
 
@@ -489,37 +501,13 @@ fn not_valid<E: std::error::Error + Send + Sync + 'static>(what: &'static str) -
     move |source| EnclaveError::KeyNotValid { what, source: Box::new(source) }
 }
 
-/// Reports to the host that the enclave has stopped if its thread panics: a node with a failed assertion must not
-/// continue.
-struct PanicReporter(HostSink);
-
-impl Drop for PanicReporter {
-    fn drop(&mut self) {
-        if thread::panicking() {
-            let reason = "an assertion failed; see the log for its location".into();
-            (self.0)(ToHost::Stopped { reason, restart: Restart::Allowed });
-        }
-    }
+fn spawn(name: &str, host: &HostSink, work: impl FnOnce() + Send + 'static) -> Result<(), EnclaveError> {
+    panics::spawn(name, host, work).map_err(EnclaveError::Thread)
 }
 
-/// Installs a panic hook that logs only the location. A panic message may contain private data, and the host reads
-/// standard error. For the process that runs an enclave.
-pub fn redact_panics() {
-    std::panic::set_hook(Box::new(|info| match info.location() {
-        Some(place) => tracing::error!(%place, "assertion failed"),
-        None => tracing::error!("assertion failed"),
-    }));
-}
-
-fn spawn(
-    name: &str,
-    host: &HostSink,
-    work: impl FnOnce() + Send + 'static,
-) -> Result<thread::JoinHandle<()>, EnclaveError> {
-    let host = Arc::clone(host);
-    let work = || {
-        let _reporter = PanicReporter(host);
-        work();
-    };
-    thread::Builder::new().name(name.into()).spawn(work).map_err(EnclaveError::Thread)
+/// Starts a thread that runs jobs in order, and sends their results to the node.
+fn spawn_for_jobs(name: &str, host: &HostSink, manager: ManagerPort) -> Result<Sender<Job>, EnclaveError> {
+    let (sender, jobs) = channel::<Job>();
+    spawn(name, host, move || jobs.into_iter().for_each(|job| manager.event(job())))?;
+    Ok(sender)
 }

@@ -7,7 +7,8 @@
 //!       <--Append, ReadLedger ---------------------------------------/                       another process
 //! ```
 //! Messages between threads carry batches: all requests of a burst, all responses of a block. Responses to writes wait until the
-//! worker has published the writes. [`synod_jail`] describes the worker's process, with its threads and pools.
+//! worker has published the writes; after a lone write, the next reads wait instead.
+//! [`synod_jail`] describes the worker's process, with its threads and pools.
 //!
 //! [`Enclave::start`] replays the ledger and starts the threads. [`Enclave::port`] receives the host's messages. The
 //! host learns the sizes and times of what crosses the boundary; `docs/src/concepts/disclosure.md` lists them.
@@ -19,11 +20,12 @@
 //!
 //! | name | work |
 //! |---|---|
-//! | `manager` | owns the node: passes events to it and executes its actions |
-//! | `supervisor` | checks the worker's results, and replaces a worker that has ended |
+//! | `manager` | owns the node: passes events to it and executes its actions. Also reads the worker's results and the peers' sockets |
+//! | `sealing` | encrypts a block while the worker executes the next one |
+//! | `supervisor` | replaces a worker that has ended |
 //! | `commands` | sends the blocks that did not fit into the worker's pipe |
-//! | `sessions` | client connections after the handshake, and their queries to the worker |
-//! | `channels` | peer connections, whose heartbeats must not wait for clients |
+//! | `sessions` | client connections after the handshake, with their sockets; up to four threads, of which the first carries all queries to the worker |
+//! | `channels` | opens peer connections, and sends large messages and signs of life |
 //! | `handshakes` | TLS handshakes of both listeners, and checks of certificates and evidence |
 //! | `transfers` | sends and receives payloads |
 //! | `companions` | drives the [companions](synod_companion) of features |
@@ -31,6 +33,7 @@
 //! | `errands` | slow jobs of the node: opens blocks from disk, and gets evidence for leases |
 //! | `reexecution` | has the worker execute the blocks of other nodes again, and compares |
 //! | `snapshots` | seals and writes snapshots |
+//! | `shutdown` | ends the other threads after the node has stopped |
 //! | `files` | read and write the worker's files with history; only if the node takes snapshots |
 //!
 //! Temporary threads get the shared report and fresh ones for peers, and read or verify a copy of the ledger.
@@ -39,6 +42,8 @@
 //!
 //! | name | work |
 //! |---|---|
+//! | `hashing` | the leaves of blocks |
+//! | `signatures` | verifies signed requests |
 //! | `governance` | plans and reads of governance sessions |
 //! | `report` | fresh reports that clients request |
 //! | `hellos` | authenticates encapsulated messages, and signs evidence with the shared report |
@@ -50,14 +55,17 @@ mod companions;
 mod enclave;
 mod link_meter;
 mod manager;
+mod panics;
 mod payloads;
+mod pools;
 mod publisher;
 mod sessions;
 mod snapshots;
 mod sources;
 mod supervisor;
 
-pub use enclave::{Enclave, EnclaveError, EnclavePort, SLOT_KEY, Setup, redact_panics};
+pub use enclave::{Enclave, EnclaveError, EnclavePort, SLOT_KEY, Setup};
+pub use panics::redact_panics;
 pub use snapshots::SnapshotSettings;
 pub use synod_api::{StartingConnection, StartingNode};
 pub use synod_jail::{Launcher, confine_child, is_worker_process, own_program, run_worker_process, spawn_confined};

@@ -1,20 +1,28 @@
 //! The manager thread: it owns the node, passes events to it and executes its actions.
 
-use std::collections::VecDeque;
+mod commit_batch;
+mod inbox;
+mod timings;
+
+use std::io;
+use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
+use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 
-use synod_api::{Histogram, Service};
+use synod_api::Service;
 use synod_jail::{PendingReexecution, Work};
-use synod_node::{Action, Availability, Event, Node, Probe, Refusal, Report, Role, Snapshot, Stage, StopReason};
+use synod_node::{Action, Availability, Event, Node, Refusal, Report, Response, Role, Snapshot, StopReason};
 use synod_peers::{Peers, StoredSnapshots};
-use synod_transport::{Clock, HostSink, ToManager};
-use synod_types::boundary::{Append, Ticket, ToHost};
-use synod_types::{AdapterId, LogIndex, Seqno, Time, TxId};
+use synod_transport::{Clock, HostSink, TaskThread, ToManager};
+use synod_types::boundary::ToHost;
+use synod_types::{Time, TxId};
 use synod_worker::ToWorker;
-use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 
+pub use self::commit_batch::CommitBatch;
+use self::inbox::{Inbox, serve_sockets};
+use self::timings::{BlockProbe, Timings, observe_ended};
 use crate::link_meter::LinkMeter;
 use crate::publisher::Publisher;
 use crate::sessions::ToSessions;
@@ -47,28 +55,40 @@ pub struct Manager {
     pub to_snapshots: Sender<FullSnapshot>,
     /// The thread that checks the blocks of other nodes.
     pub to_reexecution: Sender<PendingReexecution>,
-    /// Sends slow work to the thread for errands, which ends only after this one.
+    /// Sends slow work to the thread for errands, which ends only after the node has stopped.
     pub errands: Sender<Job>,
+    /// The thread that seals blocks.
+    pub to_sealing: Sender<Job>,
     /// The snapshots on disk.
     pub snapshots: StoredSnapshots,
     /// Sends messages to the sessions thread.
     pub sessions: UnboundedSender<ToSessions>,
+    /// The commits that the worker does not know yet.
+    pub commit_batch: CommitBatch,
 }
 
 impl Manager {
+    /// Starts the thread for [`Self::run`].
+    pub fn start_thread() -> io::Result<TaskThread> {
+        TaskThread::start_with_io("manager", TASKS_BETWEEN_TURNS)
+    }
+
     /// Runs until the node stops, and returns the reason; `None` if all senders are gone.
-    pub fn run(mut self, inbox: &Receiver<ToManager>) -> Option<StopReason> {
+    pub async fn run(mut self, inbox: UnboundedReceiver<ToManager>) -> Option<StopReason> {
+        let mut inbox = Inbox::new(inbox);
         self.node.set_probe(BlockProbe { service: Arc::clone(&self.service), last: Instant::now() });
         let mut timings = Timings::default();
         // The node's first actions name the nodes in consensus.
-        if let Some(reason) = self.act(&mut timings) {
+        if let ControlFlow::Break(reason) = self.act(&mut timings) {
             return Some(reason);
         }
         let mut reseeded = Instant::now();
         let mut steer_at = self.clock.now();
         let mut link_meter = LinkMeter::new();
         loop {
-            let first = self.wait(inbox, steer_at)?;
+            let deadlines = [self.node.poll_timeout(), self.commit_batch.deadline()];
+            let until = deadlines.into_iter().flatten().fold(steer_at, Time::min);
+            let messages = inbox.receive(until.since(self.clock.now())).await?;
             if self.clock.now() >= steer_at {
                 self.steer_clock();
                 steer_at = self.clock.now().after(STEERING_INTERVAL);
@@ -78,35 +98,43 @@ impl Manager {
                 reseeded = Instant::now();
             }
             link_meter.measure(&mut self.node, &self.peers, &self.service.telemetry.links);
-            let mut requests = Vec::new();
-            let mut others = Vec::new();
-            let rest = std::iter::from_fn(|| inbox.try_recv().ok()).take(MESSAGES_AT_ONCE);
-            for message in std::iter::once(first).chain(rest) {
-                match message {
-                    // Merge them into one event: after each event, the node checks whether to close a block.
-                    ToManager::Event(Event::Requests(more)) if requests.is_empty() => requests = more,
-                    ToManager::Event(Event::Requests(more)) => requests.extend(more),
-                    other => others.push(other),
-                }
-            }
-            if !requests.is_empty() {
-                timings.arrived(&requests);
-                self.node.handle(self.clock.now(), Event::Requests(requests));
-            }
-            let mut acted = Instant::now();
-            for message in others {
-                if acted.elapsed() >= ACTIONS_DELAY_MAX {
-                    if let Some(reason) = self.act(&mut timings) {
-                        return Some(reason);
-                    }
-                    acted = Instant::now();
-                }
-                self.handle(message, &mut timings);
-            }
-            if let Some(reason) = self.act(&mut timings) {
+            if let ControlFlow::Break(reason) = self.handle_all(messages, &mut timings).await {
                 return Some(reason);
             }
         }
+    }
+
+    async fn handle_all(&mut self, messages: Vec<ToManager>, timings: &mut Timings) -> ControlFlow<StopReason> {
+        let mut requests = Vec::new();
+        let mut others = Vec::new();
+        for message in messages {
+            match message {
+                // Merge them into one event: after each event, the node checks whether to close a block.
+                ToManager::Event(Event::Requests(more)) if requests.is_empty() => requests = more,
+                ToManager::Event(Event::Requests(more)) => requests.extend(more),
+                other => others.push(other),
+            }
+        }
+        if !requests.is_empty() {
+            timings.arrived(&requests);
+            self.node.handle(self.clock.now(), Event::Requests(requests));
+        }
+        let mut acted = Instant::now();
+        for message in others {
+            self.handle(message, timings);
+            if self.node.has_deferred_work() {
+                self.act(timings)?;
+                // Without a free core, the disk's thread would begin only after that work.
+                std::thread::yield_now();
+                self.node.do_deferred_work(self.clock.now());
+            }
+            if acted.elapsed() >= ACTIONS_DELAY_MAX {
+                self.act(timings)?;
+                serve_sockets().await;
+                acted = Instant::now();
+            }
+        }
+        self.act(timings)
     }
 
     /// Lets the clock approach the time on which the hosts agree.
@@ -117,16 +145,6 @@ impl Manager {
         let offset = |time: Time| time.since(agreed).max(agreed.since(time)).as_secs();
         self.service.telemetry.metrics.clock_offset.set(offset(now));
         self.service.telemetry.metrics.host_clock_offset.set(offset(host));
-    }
-
-    /// The next message, or a timeout event at `latest` or before. `None` if all senders are gone.
-    fn wait(&self, inbox: &Receiver<ToManager>, latest: Time) -> Option<ToManager> {
-        let until = self.node.poll_timeout().map_or(latest, |at| at.min(latest));
-        match inbox.recv_timeout(until.since(self.clock.now())) {
-            Ok(message) => Some(message),
-            Err(RecvTimeoutError::Timeout) => Some(ToManager::Event(Event::Timeout)),
-            Err(RecvTimeoutError::Disconnected) => None,
-        }
     }
 
     fn handle(&mut self, message: ToManager, timings: &mut Timings) {
@@ -156,8 +174,8 @@ impl Manager {
         self.node.handle(self.clock.now(), event);
     }
 
-    /// Executes all pending actions of the node. Returns the reason if it stopped.
-    fn act(&mut self, timings: &mut Timings) -> Option<StopReason> {
+    /// Executes all pending actions of the node. Breaks if it has stopped.
+    fn act(&mut self, timings: &mut Timings) -> ControlFlow<StopReason> {
         let mut to_worker = Vec::new();
         let mut responses = Vec::new();
         let mut stopped = None;
@@ -167,11 +185,14 @@ impl Manager {
                     self.peers.send(to, lane, bytes, &self.service.telemetry.metrics.peer_messages_dropped);
                 }
                 Action::Append(append) => {
+                    // Send the block first: a follower needs longer than this node's disk.
+                    self.peers.flush();
                     timings.appended(&append, self.node.status().role == Role::Leader);
                     (self.host)(ToHost::Append(append));
                 }
                 Action::ReadLedger { ticket, range } => (self.host)(ToHost::ReadLedger { ticket, range }),
                 Action::Open(opening) => drop(self.errands.send(Box::new(|| opening.run()))),
+                Action::Seal(sealing) => drop(self.to_sealing.send(Box::new(|| sealing.run()))),
                 Action::Attest(binding) => {
                     let service = Arc::clone(&self.service);
                     let _ = self.errands.send(Box::new(move || service.attester.attest(binding)));
@@ -229,20 +250,49 @@ impl Manager {
                 Action::Stop { reason } => stopped = Some(reason),
             }
         }
-        let worker = &self.service.committed.worker;
+        self.peers.flush();
         // Sent last: sessions see a snapshot as soon as it is published, and need the views of its transactions.
-        if !to_worker.is_empty() {
-            worker.send(to_worker, self.node.commit_point());
-        }
-        if responses.iter().any(|response| response.result.is_ok()) {
-            // Clients may read their own writes.
-            let sessions = self.sessions.clone();
-            worker.when_published(move || drop(sessions.send(ToSessions::Responses(responses))));
-        } else if !responses.is_empty() {
-            self.to_sessions(ToSessions::Responses(responses));
-        }
+        self.send_work_and_responses(to_worker, responses);
         self.report(timings);
-        stopped
+        stopped.map_or(ControlFlow::Continue(()), ControlFlow::Break)
+    }
+
+    fn send_work_and_responses(&mut self, work: Vec<Work>, responses: Vec<Response>) {
+        let committed = &self.service.committed;
+        let last = self.node.commit_point();
+        let is_commit = |work: &Work| matches!(work, Work::Message(ToWorker::Apply(_) | ToWorker::Commit { .. }));
+        let is_urgent = !work.iter().all(is_commit) || !responses.is_empty();
+        let is_lone_write = self.commits_lone_write(&work);
+        if !work.is_empty() {
+            committed.worker.queue(work, last);
+        }
+        if !responses.is_empty() {
+            self.respond(responses, is_lone_write);
+        }
+        let is_awaited = is_urgent || committed.is_awaited(last.seqno);
+        if self.commit_batch.close_if_due(self.clock.now(), committed.worker.queued_bytes(), is_awaited) {
+            committed.worker.flush();
+        }
+    }
+
+    /// Whether `work` only commits one transaction that the worker has executed, and the worker has nothing else to do.
+    fn commits_lone_write(&self, work: &[Work]) -> bool {
+        let worker = &self.service.committed.worker;
+        matches!(work, [Work::Message(ToWorker::Commit { upto })] if *upto == worker.published().next())
+            && worker.is_free()
+    }
+
+    /// Clients may read their own writes. So responses wait until the worker has published all commits. It publishes a lone write
+    /// at once, so later reads can wait for that instead.
+    fn respond(&self, responses: Vec<Response>, is_lone_write: bool) {
+        let committed = &self.service.committed;
+        if is_lone_write {
+            committed.promise(self.node.commit_point().seqno);
+        } else if responses.iter().any(|response| response.result.is_ok()) {
+            let sessions = self.sessions.clone();
+            return committed.worker.when_published(move || drop(sessions.send(ToSessions::Responses(responses))));
+        }
+        self.to_sessions(ToSessions::Responses(responses));
     }
 
     fn tell_operator(&self, report: Report) {
@@ -277,6 +327,7 @@ impl Manager {
         self.service.node.set_connected(self.node.connected());
         self.service.node.set_speculation_gas_min(self.node.speculation_gas_min());
         metrics.set_status(&status);
+        metrics.request_signatures.add(self.node.take_verifications());
         // A follower forwards requests and executes none.
         timings.keep_waiting(if is_leader { self.node.waiting_calls() as u64 } else { 0 });
         let replicated = self.node.replicated();
@@ -301,170 +352,19 @@ impl Manager {
     fn snapshot(&self, node: Box<Snapshot>) -> Work {
         let events = self.service.committed.governance.log.contents();
         let thread = self.to_snapshots.clone();
-        // That thread ends only after this one.
+        // That thread ends only after the node has stopped.
         Work::Snapshot(Box::new(move |worker| drop(thread.send(FullSnapshot { node, events, worker }))))
     }
 
     fn to_sessions(&self, message: ToSessions) {
-        // The sessions thread ends after this thread.
+        // The sessions end after the node has stopped.
         let _ = self.sessions.send(message);
     }
 }
 
-/// Start times for the histograms.
-#[derive(Debug, Default)]
-struct Timings {
-    /// Requests that wait for execution: their arrival times and numbers of calls.
-    waiting: VecDeque<(Instant, u64)>,
-    /// The total number of these calls.
-    waiting_calls: u64,
-    /// When each unfinished block was sent to the worker.
-    executing: VecDeque<Instant>,
-    /// When each unsynced append was sent to the disk.
-    syncing: VecDeque<(Ticket, Instant)>,
-    /// Uncommitted blocks of this leader: the last transaction, and when the block was sent.
-    replicating: VecDeque<(Seqno, Instant)>,
-    /// Blocks of this leader that a node still lacks, and when they were sent.
-    replicating_to_all: VecDeque<(LogIndex, Instant)>,
-}
-
-impl Timings {
-    fn arrived(&mut self, requests: &[synod_node::ClientRequest]) {
-        // The node executes governance requests itself.
-        let executed = requests.iter().filter(|request| request.adapter != AdapterId::GOVERNANCE);
-        let calls = executed.map(|request| request.calls.len() as u64).sum();
-        if calls > 0 {
-            self.waiting.push_back((Instant::now(), calls));
-            self.waiting_calls += calls;
-        }
-    }
-
-    /// Requests are executed in order of arrival, so the oldest calls start first. Forwarded requests are not
-    /// counted: if there are many, the measured wait is too short.
-    fn executing(&mut self, calls: usize, mut observe: impl FnMut(Duration, u64)) {
-        let now = Instant::now();
-        let mut left = calls as u64;
-        while left > 0
-            && let Some((since, waiting)) = self.waiting.front_mut()
-        {
-            let begun = left.min(*waiting);
-            observe(now.duration_since(*since), begun);
-            left -= begun;
-            self.waiting_calls -= begun;
-            *waiting -= begun;
-            if *waiting == 0 {
-                self.waiting.pop_front();
-            }
-        }
-        self.executing.push_back(now);
-    }
-
-    /// Drops the youngest entries above `calls`: those requests were refused on arrival.
-    fn keep_waiting(&mut self, calls: u64) {
-        while self.waiting_calls > calls
-            && let Some((_, last)) = self.waiting.back_mut()
-        {
-            let gone = (self.waiting_calls - calls).min(*last);
-            self.waiting_calls -= gone;
-            *last -= gone;
-            if *last == 0 {
-                self.waiting.pop_back();
-            }
-        }
-    }
-
-    fn executed(&mut self, observe: impl FnOnce(Duration)) {
-        if let Some(since) = self.executing.pop_front() {
-            observe(since.elapsed());
-        }
-    }
-
-    fn appended(&mut self, append: &Append, is_leader: bool) {
-        let now = Instant::now();
-        self.syncing.push_back((append.ticket, now));
-        if append.truncate_from.is_some() {
-            self.replicating.clear();
-        }
-        let blocks = append.records.iter().filter(|record| is_leader && record.count > 0);
-        let free = BLOCKS_TIMED_MAX - self.replicating_to_all.len();
-        self.replicating_to_all.extend(blocks.clone().take(free).map(|block| (block.index, now)));
-        self.replicating.extend(blocks.map(|block| (Seqno(block.first_seqno.0 + u64::from(block.count) - 1), now)));
-    }
-}
-
-/// Removes the entries up to `upto`, and records the time since each has begun.
-fn observe_ended<K: Ord>(begun: &mut VecDeque<(K, Instant)>, upto: K, histogram: &Histogram) {
-    while let Some((_, since)) = begun.pop_front_if(|(key, _)| *key <= upto) {
-        histogram.observe(since.elapsed());
-    }
-}
-
-/// The blocks whose replication to all nodes is timed at once. While a node is down, later ones are not timed.
-const BLOCKS_TIMED_MAX: usize = 1_024;
-
-/// Measures how long sealing and signing take.
-struct BlockProbe {
-    service: Arc<Service>,
-    last: Instant,
-}
-
-impl Probe for BlockProbe {
-    fn passed(&mut self, stage: Stage) {
-        let now = Instant::now();
-        let took = now.duration_since(self.last);
-        match stage {
-            Stage::Executed => {}
-            Stage::Sealed => self.service.telemetry.metrics.seal.observe(took),
-            Stage::Signed => self.service.telemetry.metrics.sign.observe(took),
-        }
-        self.last = now;
-    }
-}
-
-/// Messages handled before the node's actions are executed.
-const MESSAGES_AT_ONCE: usize = 256;
+/// The steps of other tasks between two turns of a busy manager. Two steps receive 64 KiB from a peer.
+const TASKS_BETWEEN_TURNS: u32 = 64;
 
 /// After this time, the actions are executed before further messages. Checking several large blocks takes as long as an election
 /// timeout, and the responses to heartbeats must not wait for all of them.
 const ACTIONS_DELAY_MAX: Duration = Duration::from_millis(10);
-
-#[cfg(test)]
-mod tests {
-    use bytes::Bytes;
-    use synod_node::{ClientRequest, SessionValidity};
-    use synod_types::{ActorId, RequestId};
-
-    use super::*;
-
-    fn requests(adapter: AdapterId, count: usize) -> Vec<ClientRequest> {
-        let (actor, request_id) = (ActorId::default(), RequestId::default());
-        let request = ClientRequest {
-            token: 1,
-            connection: 0,
-            actor,
-            validity: SessionValidity::default(),
-            request_id,
-            adapter,
-            calls: vec![Bytes::new()],
-            speculations: Vec::new(),
-            signed: None,
-        };
-        vec![request; count]
-    }
-
-    #[test]
-    fn refused_and_governance_requests_do_not_count_as_waiting() {
-        let mut timings = Timings::default();
-        timings.arrived(&requests(AdapterId::GOVERNANCE, 3));
-        timings.arrived(&requests(AdapterId(0), 2));
-        timings.arrived(&requests(AdapterId(0), 5));
-        timings.keep_waiting(3);
-        assert_eq!(timings.waiting.iter().map(|(_, calls)| *calls).collect::<Vec<_>>(), [2, 1]);
-        let mut observed = 0;
-        timings.executing(3, |_, calls| observed += calls);
-        assert_eq!((observed, timings.waiting.len(), timings.waiting_calls), (3, 0, 0));
-        timings.arrived(&requests(AdapterId(0), 1));
-        timings.keep_waiting(0);
-        assert_eq!((timings.waiting.len(), timings.waiting_calls), (0, 0));
-    }
-}

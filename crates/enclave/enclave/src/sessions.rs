@@ -1,15 +1,14 @@
-//! The sessions thread: it accepts connections from the host, and delivers responses to client sessions.
+//! Accepts connections from the host, and delivers responses to client sessions.
 
 use std::io;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use synod_api::{ClientListener, Service};
+use synod_api::{ClientListener, Service, SessionThreads};
 use synod_node::{ClientRequest, QueryAnswer, Refusal, Response};
 use synod_peers::PeerNetwork;
 use synod_transport::{Connections, Incoming, Stream, TaskThread};
 use synod_types::boundary::{ConnectionId, Listener, ToEnclave};
-use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -45,8 +44,10 @@ pub struct Sessions {
     pub network: Arc<PeerNetwork>,
     /// Serves peers that transfer payloads, if this node stores any.
     pub payloads: Weak<Payloads>,
-    /// The runtime of client sessions.
-    pub client_runtime: Handle,
+    /// The threads of client sessions.
+    pub client_threads: Arc<SessionThreads>,
+    /// The thread of the node, which also receives from peers.
+    pub manager_thread: Arc<TaskThread>,
     /// The thread of peer channels.
     pub channels: TaskThread,
     /// The thread of TLS handshakes.
@@ -70,7 +71,7 @@ impl Sessions {
                 count = messages.recv_many(&mut batch, MESSAGES_AT_ONCE) => {
                     for message in batch.drain(..) {
                         if let ToSessions::Stop = message {
-                            return self.finish().await;
+                            return;
                         }
                         self.take(message);
                     }
@@ -96,20 +97,20 @@ impl Sessions {
         }
     }
 
-    /// Lets sessions write their last responses and channels their last messages, then ends the channels.
-    async fn finish(&self) {
-        let rounds = async || {
-            for _ in 0..FINISH_ROUNDS {
-                tokio::task::yield_now().await;
-            }
-        };
-        rounds().await;
-        let written = async move {
-            rounds().await;
-            Ok(())
-        };
-        let _ = self.channels.run(written).await;
-        self.channels.stop();
+    /// Lets sessions write their last responses and channels their last messages, then ends all threads. That drops the sessions, and
+    /// closes their connections. Jobs in the thread pools finish without a receiver.
+    pub fn finish(&self) {
+        let writing = || self.client_threads.all().iter().chain([&self.channels]);
+        for thread in writing() {
+            let _ = synod_jail::block_on(thread.run(async {
+                for _ in 0..FINISH_ROUNDS {
+                    tokio::task::yield_now().await;
+                }
+                Ok(())
+            }));
+        }
+        writing().for_each(TaskThread::stop);
+        self.manager_thread.stop();
         self.companions.stop();
         self.transfers.stop();
         self.fetches.stop();
@@ -130,7 +131,7 @@ impl Sessions {
             }
         };
         match listener {
-            Listener::Client => drop(self.client_runtime.spawn(task)),
+            Listener::Client => self.client_threads.first().spawn(task),
             Listener::Peer => self.channels.spawn(task),
         }
     }

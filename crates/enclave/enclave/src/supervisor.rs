@@ -32,12 +32,12 @@ pub struct Supervisor {
 }
 
 impl Supervisor {
-    /// Keeps a worker running until the node stops. `sessions` is the runtime that carries its queries.
+    /// Keeps a worker running until the node stops. `sessions` is the runtime that carries its queries, and `manager` its results.
     ///
     /// # Errors
     /// If no new worker starts. The node must stop then, so that another one can lead.
-    pub fn run(&self, mut worker: Attached, sessions: &Handle) -> io::Result<()> {
-        while let Some(cause) = worker.supervise() {
+    pub fn run(&self, mut worker: Attached, sessions: &Handle, manager: &Handle) -> io::Result<()> {
+        while let Some(cause) = worker.supervise(manager) {
             self.service.telemetry.metrics.worker_restarts.count();
             tracing::error!(target: LOG_TARGET, cause, "the worker has ended; starting another");
             let begun = Instant::now();
@@ -145,6 +145,7 @@ pub async fn report_stalls(handle: WorkerHandle, manager: ManagerPort) {
 pub fn stop(handle: &WorkerHandle) {
     let begun = Instant::now();
     let mut idle_looks = 0;
+    handle.flush();
     // Twice in a row: after the last commit, a response may still need a query to combine its replies.
     while idle_looks < 2 && begun.elapsed() < LAST_COMMIT_WAIT_MAX {
         thread::sleep(LOOK_INTERVAL);

@@ -7,7 +7,7 @@
 //! ```text
 //! manager's process                            worker's process
 //! manager      ── blocks ───────────────────▶  executor      owns `Worker`, and hands work to the pool prepare and to the indexer
-//! supervisor   ◀─ outcomes ──────────────────
+//!              ◀─ outcomes ──────────────────
 //! sessions     ── queries ──────────────────▶  queries       and the pools plan, read, background, settings, companions
 //!              ◀─ answers, commits ──────────
 //! snapshots    ◀─ entries of the state ──────  snapshots

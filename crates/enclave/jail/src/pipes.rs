@@ -15,6 +15,8 @@ use rustix::net::{
     recvmsg, sendmsg,
 };
 use synod_types::{Decode, Encode, Encoder};
+use tokio::io::AsyncReadExt;
+use tokio::net::unix::pipe;
 
 /// One side's ends of all pipes.
 pub struct Pipes {
@@ -165,9 +167,30 @@ impl Receiver {
         T::from_shared(&Bytes::from(frame)).map_err(violation)
     }
 
+    /// The pipe, for another reader.
+    pub fn into_pipe(self) -> io::Result<OwnedFd> {
+        if self.0.buffer().is_empty() { Ok(self.0.into_inner().into()) } else { Err(violation("it has sent too much")) }
+    }
+
     /// Whether the next frame has arrived completely.
     pub fn has_frame(&self) -> bool {
         self.0.buffer().split_first_chunk().is_some_and(|(size, rest)| rest.len() >= u32::from_le_bytes(*size) as usize)
+    }
+}
+
+/// Reads frames in a task.
+pub struct AsyncReceiver(tokio::io::BufReader<pipe::Receiver>);
+
+impl AsyncReceiver {
+    /// Must be called on the runtime that reads.
+    pub fn new(pipe: OwnedFd) -> io::Result<Self> {
+        Ok(Self(tokio::io::BufReader::with_capacity(READ_BYTES, pipe::Receiver::from_owned_fd(pipe)?)))
+    }
+
+    pub async fn receive(&mut self) -> io::Result<Bytes> {
+        let mut frame = frame_buffer(self.0.read_u32_le().await?)?;
+        self.0.read_exact(&mut frame).await?;
+        Ok(frame.into())
     }
 }
 

@@ -4,7 +4,7 @@
 //! for as long as it runs. A new connection replaces the previous one. A joining node has the highest slot: it dials
 //! everyone, and no other node needs its address.
 //!
-//! [`synod_link`] frames the messages, and decides which go first.
+//! [`synod_link`] frames the messages, and decides which go first. The manager's thread receives them, which saves two wake-ups.
 //!
 //! The node receives an event when a channel opens or closes. After it learns of a new connection, it receives no
 //! more messages from the previous one: an older message could invalidate what the node concludes from the peer's
@@ -16,26 +16,31 @@
 //! memory quota. Who is a node is decided in [`crate::nodes`]; this module keeps the state of at most [`PEERS_MAX`]
 //! peers.
 
+mod writer;
+
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use synod_governance::protocol::WIDE_AREA;
 use synod_link::{Format, Lane, Received, Receiver, Sender};
 use synod_node::Event as NodeEvent;
-use synod_transport::{Counter, Lock, ManagerPort, ToManager, read_scratch};
+use synod_transport::{Counter, Lock, ManagerPort, ToManager, read_scratch, run_on};
 use synod_types::{Digest, NodeId, Time, Untrusted, limits};
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};
+use tokio::io::{AsyncRead, AsyncWrite, ReadHalf};
+use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout};
 
+use self::writer::{Writer, send};
 use crate::nodes::Peer;
 
 /// All peer channels.
-#[derive(Default)]
 pub struct Peers {
+    /// The runtime that receives.
+    receiving: Handle,
     links: Lock<BTreeMap<NodeId, Arc<Link>>>,
 }
 
@@ -64,6 +69,10 @@ struct Waiting {
     connection: u64,
     /// `None` without a connection.
     sender: Option<Sender>,
+    /// The connection's task owns it.
+    writer: Weak<Lock<Writer>>,
+    /// Whether a message has come since the last [`Peers::flush`].
+    needs_flush: bool,
 }
 
 /// What a node has measured on its current connection to a peer.
@@ -89,12 +98,23 @@ impl Connection {
 }
 
 impl Peers {
-    /// Queues a message, or drops it if there is no connection. Never blocks.
+    pub(crate) fn new(receiving: Handle) -> Self {
+        Self { receiving, links: Lock::default() }
+    }
+
+    /// Queues a message for [`Self::flush`], or drops it if there is no connection. Never blocks.
     pub fn send(&self, to: NodeId, lane: Lane, message: Bytes, dropped: &Counter) {
         let Some(link) = self.links.lock().get(&to).cloned() else { return };
-        let Some(count) = link.waiting.lock().sender.as_mut().map(|sender| sender.push(lane, message)) else { return };
-        dropped.add(count as u64);
-        link.wake.notify_one();
+        let waiting = &mut *link.waiting.lock();
+        if let Some(sender) = &mut waiting.sender {
+            waiting.needs_flush = true;
+            dropped.add(sender.push(lane, message) as u64);
+        }
+    }
+
+    /// Begins to send the queued messages. Never waits for a peer.
+    pub fn flush(&self) {
+        self.links.lock().values().for_each(|link| link.flush());
     }
 
     /// The figures of the channel to `peer`, if it is open.
@@ -127,18 +147,22 @@ impl Peers {
         manager: &ManagerPort,
     ) -> io::Result<()>
     where
-        S: AsyncRead + AsyncWrite + Unpin,
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let open = self.begin(peer, claim, protocol, manager).map_err(io::Error::other)?;
         let (link, connection) = (&open.link, Connection { number: open.connection, began: Instant::now() });
         let mut latest = link.latest.subscribe();
         let (reader, writer) = tokio::io::split(io);
+        let writer = Arc::new(Lock::new(Writer::new(writer, connection)));
+        link.while_open(connection.number, |waiting| waiting.writer = Arc::downgrade(&writer))?;
+        let receiver = Receiver::new(format(protocol));
+        let receiving = receive(peer.node, reader, receiver, Arc::clone(link), connection, manager.clone());
         tokio::select! {
             biased;
             // This also ends connections whose peer reads nothing or sends only heartbeats.
             _ = latest.wait_for(|latest| *latest != connection.number) => Err(replaced()),
-            result = receive(peer.node, reader, Receiver::new(format(protocol)), link, connection, manager) => result,
-            result = send(writer, link, connection) => result,
+            result = run_on(&self.receiving, receiving) => result,
+            result = send(&writer, link, connection) => result,
         }
     }
 
@@ -203,7 +227,7 @@ impl Link {
     /// Replaces the current connection and clears the queue. `report` must not block.
     fn begin(&self, sender: Sender, report: impl FnOnce()) -> u64 {
         let mut waiting = self.waiting.lock();
-        *waiting = Waiting { connection: waiting.connection + 1, sender: Some(sender) };
+        *waiting = Waiting { connection: waiting.connection + 1, sender: Some(sender), ..Waiting::default() };
         let connection = waiting.connection;
         self.latest.send_replace(connection);
         report();
@@ -215,49 +239,44 @@ impl Link {
     fn end(&self, connection: u64, report: impl FnOnce()) {
         let mut waiting = self.waiting.lock();
         if waiting.connection == connection {
-            *waiting = Waiting { connection, sender: None };
+            *waiting = Waiting { connection, ..Waiting::default() };
             report();
         }
     }
 
-    /// Calls `deliver`, which must not block, unless another connection has replaced this one.
-    fn deliver(&self, connection: u64, deliver: impl FnOnce()) -> io::Result<()> {
-        let waiting = self.waiting.lock();
-        if waiting.connection != connection {
-            return Err(replaced());
+    fn flush(&self) {
+        let mut waiting = self.waiting.lock();
+        if !std::mem::take(&mut waiting.needs_flush) {
+            return;
         }
-        deliver();
-        Ok(())
+        let is_short = waiting.sender.as_ref().is_some_and(|sender| sender.queued_bytes() <= DIRECT_BYTES_MAX);
+        let writer = if is_short { waiting.writer.upgrade() } else { None };
+        drop(waiting);
+        let is_sent = writer.as_deref().and_then(Lock::try_lock).is_some_and(|mut writer| writer.write_now(self));
+        if !is_sent {
+            self.wake.notify_one();
+        }
     }
 
-    /// Calls `use_sender`, which must not block, unless another connection has replaced this one.
-    fn with_sender<T>(&self, connection: u64, use_sender: impl FnOnce(&mut Sender) -> T) -> io::Result<T> {
+    /// Calls `run`, which must not block, unless this connection has ended or was replaced.
+    fn while_open<T>(&self, connection: u64, run: impl FnOnce(&mut Waiting) -> T) -> io::Result<T> {
         let mut waiting = self.waiting.lock();
-        let is_current = waiting.connection == connection;
-        waiting.sender.as_mut().filter(|_| is_current).map(use_sender).ok_or_else(replaced)
+        if waiting.connection == connection && waiting.sender.is_some() {
+            Ok(run(&mut waiting))
+        } else {
+            Err(replaced())
+        }
+    }
+
+    /// Like [`Self::while_open`].
+    fn with_sender<T>(&self, connection: u64, use_sender: impl FnOnce(&mut Sender) -> T) -> io::Result<T> {
+        self.while_open(connection, |waiting| use_sender(waiting.sender.as_mut().expect("the connection is open")))
     }
 }
 
 /// The format of a connection between nodes that both know `protocol`.
 const fn format(protocol: u32) -> Format {
     if protocol >= WIDE_AREA { Format::Lanes } else { Format::Plain }
-}
-
-async fn send<S: AsyncRead + AsyncWrite>(mut io: WriteHalf<S>, link: &Link, connection: Connection) -> io::Result<()> {
-    let mut frames = BytesMut::new();
-    loop {
-        let transmit =
-            |sender: &mut Sender| (sender.poll_transmit(connection.now(), &mut frames), sender.poll_timeout());
-        // The new connection may be waiting for the notification that has woken this one.
-        let (has_frames, until) =
-            link.with_sender(connection.number, transmit).inspect_err(|_| link.wake.notify_one())?;
-        if has_frames {
-            io.write_all_buf(&mut frames).await?;
-            io.flush().await?;
-        } else {
-            let _ = timeout_at(connection.began + until.since(Time(0)), link.wake.notified()).await;
-        }
-    }
 }
 
 fn replaced() -> io::Error {
@@ -268,9 +287,9 @@ async fn receive<S>(
     peer: NodeId,
     mut io: ReadHalf<S>,
     mut receiver: Receiver,
-    link: &Link,
+    link: Arc<Link>,
     connection: Connection,
-    manager: &ManagerPort,
+    manager: ManagerPort,
 ) -> io::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin,
@@ -292,10 +311,10 @@ where
                     // The semaphore is never closed.
                     let permit = Arc::clone(&link.room).acquire_many_owned(size).await.ok();
                     let message = ToManager::Peer { from: peer, bytes: Untrusted::new(message), permit };
-                    link.deliver(connection.number, || manager.send(message))?;
+                    link.while_open(connection.number, |_| manager.send(message))?;
                 }
                 Received::Progress => {
-                    link.deliver(connection.number, || manager.event(NodeEvent::PeerSending(peer)))?
+                    link.while_open(connection.number, |_| manager.event(NodeEvent::PeerSending(peer)))?
                 }
                 Received::Ping => {
                     link.with_sender(connection.number, |sender| sender.on_ping(now))?.map_err(invalid)?;
@@ -309,6 +328,9 @@ where
         }
     }
 }
+
+/// The most bytes that the manager encrypts and sends to a peer itself. That takes about as long as waking another thread.
+const DIRECT_BYTES_MAX: usize = 8 << 10;
 
 /// The maximum number of peers: a whole network, and as many joining or removed nodes.
 const PEERS_MAX: usize = 2 * limits::NODES_MAX;

@@ -1,8 +1,7 @@
-use std::sync::mpsc::{self, channel};
-
 use synod_types::ActorId;
-use tokio::io::{AsyncReadExt, DuplexStream, duplex};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use super::*;
 use crate::testing::settle;
@@ -15,14 +14,14 @@ const PEER: Peer = Peer { node: TWO, key: ActorId([2; 32]) };
 struct World {
     peers: Arc<Peers>,
     manager: ManagerPort,
-    inbox: mpsc::Receiver<ToManager>,
+    inbox: Lock<UnboundedReceiver<ToManager>>,
     dropped: Counter,
 }
 
 fn world() -> World {
-    let (sender, inbox) = channel();
-    let peers = Arc::<Peers>::default();
-    World { peers, manager: ManagerPort::new(sender), inbox, dropped: Counter::default() }
+    let (sender, inbox) = unbounded_channel();
+    let peers = Arc::new(Peers::new(Handle::current()));
+    World { peers, manager: ManagerPort::new(sender), inbox: Lock::new(inbox), dropped: Counter::default() }
 }
 
 impl World {
@@ -34,6 +33,11 @@ impl World {
 
     fn send(&self, message: Vec<u8>) {
         self.peers.send(TWO, Lane::Bulk, message.into(), &self.dropped);
+        self.peers.flush();
+    }
+
+    fn messages(&self) -> impl Iterator<Item = ToManager> {
+        std::iter::from_fn(|| self.inbox.lock().try_recv().ok())
     }
 
     /// The received messages, with their permits.
@@ -46,7 +50,7 @@ impl World {
             ) => None,
             other => panic!("{other:?}"),
         };
-        self.inbox.try_iter().filter_map(message).collect()
+        self.messages().filter_map(message).collect()
     }
 }
 
@@ -113,7 +117,7 @@ fn reported(world: &World) -> Vec<String> {
     };
     let is_protocol =
         |message: &ToManager| matches!(message, ToManager::Event(NodeEvent::PeerProtocol { peer: TWO, protocol: 1 }));
-    world.inbox.try_iter().filter(|message| !is_protocol(message)).map(word).collect()
+    world.messages().filter(|message| !is_protocol(message)).map(word).collect()
 }
 
 #[tokio::test]
@@ -253,16 +257,15 @@ async fn reconnecting_does_not_reset_the_quota() {
 
 #[tokio::test]
 async fn the_number_of_peers_is_limited() {
-    let (sender, inbox) = channel();
-    let (peers, manager) = (Peers::default(), ManagerPort::new(sender));
-    let begin = |node| peers.begin(Peer { node: NodeId(node), ..PEER }, Claim::Full, 1, &manager);
+    let world = world();
+    let begin = |node| world.peers.begin(Peer { node: NodeId(node), ..PEER }, Claim::Full, 1, &world.manager);
     let mut open: Vec<_> = (1..=PEERS_MAX as u64).map(|node| begin(node).unwrap()).collect();
     let another = PEERS_MAX as u64 + 1;
     assert!(begin(another).is_err());
     assert!(begin(TWO.0).is_ok(), "a known peer may reconnect");
     open.remove(0);
     assert!(begin(another).is_ok());
-    assert!(inbox.try_iter().all(|message| !matches!(message, ToManager::Peer { .. })));
+    assert!(world.messages().all(|message| !matches!(message, ToManager::Peer { .. })));
 }
 
 #[tokio::test]

@@ -9,7 +9,8 @@
 //! | the identity of nodes | `tls`, `rotation`, `slot`, `nodes` |
 //! | bytes | `frame`, `idle`, `stored` |
 //!
-//! Connections run on the thread `channels`. `synod-enclave` lists all threads and pools. This crate knows nothing of client sessions.
+//! Connections run on the thread `channels`, but the manager's thread receives their messages.
+//! `synod-enclave` lists all threads and pools. This crate knows nothing of client sessions.
 
 mod attestation;
 mod channels;

@@ -9,16 +9,21 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use synod_types::NodeId;
 use synod_types::boundary::{ConnectionId, Listener, Origin, ToEnclave, ToHost};
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::lock::Lock;
 use crate::stream::{Feed, HostSink, Stream, stream};
-use crate::tasks::HANDSHAKE_TIME_MAX;
+use crate::tasks::{HANDSHAKE_TIME_MAX, TaskThread};
+
+/// Offers the host a runtime on which to read the socket of a connection. It must not block.
+pub type LendThread = Arc<dyn Fn(ConnectionId, &Handle) + Send + Sync>;
 
 /// All open connections, and those being established.
 pub struct Connections {
     host: HostSink,
+    lend_thread: LendThread,
     entries: Lock<HashMap<ConnectionId, Entry>>,
     /// How many connections the enclave has dialled.
     dialled: AtomicU64,
@@ -43,8 +48,8 @@ pub struct Incoming {
 
 impl Connections {
     /// Creates an empty registry, whose streams write to `host`.
-    pub fn new(host: HostSink) -> Arc<Self> {
-        Arc::new(Self { host, entries: Lock::default(), dialled: AtomicU64::new(0) })
+    pub fn new(host: HostSink, lend_thread: LendThread) -> Arc<Self> {
+        Arc::new(Self { host, lend_thread, entries: Lock::default(), dialled: AtomicU64::new(0) })
     }
 
     /// Handles a message from the host about a connection, and returns the connection if it is new. Never blocks.
@@ -119,6 +124,12 @@ impl Connections {
     /// Tells the host that the other side has authenticated.
     pub fn report_authenticated(&self, connection: ConnectionId) {
         (self.host)(ToHost::Authenticated { connection });
+    }
+
+    /// Lets the host deliver the bytes of a connection on the `thread` that reads them, which saves a wake-up for each message. Only
+    /// for authenticated connections: others must not occupy that thread.
+    pub fn receive_on(&self, connection: ConnectionId, thread: &TaskThread) {
+        (self.lend_thread)(connection, thread.runtime());
     }
 
     /// Ends the stream of a connection, as if the host had closed it.

@@ -1,11 +1,10 @@
 //! The channel to the manager thread, for sessions, host and worker.
 
-use std::sync::mpsc::Sender;
-
 use bytes::Bytes;
 use synod_node::Event;
 use synod_types::{NodeId, Untrusted};
 use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::mpsc::UnboundedSender;
 
 /// Messages to the manager thread.
 #[derive(Debug)]
@@ -25,11 +24,11 @@ pub enum ToManager {
 
 /// The sending end. Cheap to clone; never blocks.
 #[derive(Clone, Debug)]
-pub struct ManagerPort(Sender<ToManager>);
+pub struct ManagerPort(UnboundedSender<ToManager>);
 
 impl ManagerPort {
     /// Creates a port from the sender of the manager's channel.
-    pub const fn new(sender: Sender<ToManager>) -> Self {
+    pub const fn new(sender: UnboundedSender<ToManager>) -> Self {
         Self(sender)
     }
 

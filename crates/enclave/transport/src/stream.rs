@@ -101,6 +101,11 @@ impl Shared {
 }
 
 impl Stream {
+    /// The number of the connection.
+    pub const fn id(&self) -> ConnectionId {
+        self.id
+    }
+
     /// Completes when the connection is closed. A session that waits for its own responses would not notice.
     pub fn closed(&self) -> impl Future<Output = ()> + use<> {
         let shared = Arc::clone(&self.shared);

@@ -1,4 +1,4 @@
-//! Threads for async tasks: client sessions, peer channels, transfers of payloads and TLS handshakes have one each.
+//! Threads for async tasks: the manager, client sessions, peer channels, transfers of payloads and TLS handshakes have their own.
 //!
 //! Peer channels carry heartbeats, which client load must not delay. A TLS handshake and the verification of a
 //! client's certificates take some hundred microseconds of CPU time, and unauthenticated clients can start them. A
@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -30,7 +30,21 @@ impl TaskThread {
     /// # Errors
     /// If the system cannot start it.
     pub fn start(name: &str) -> io::Result<Self> {
-        let runtime = Builder::new_current_thread().enable_time().build()?;
+        Self::start_with(name, Builder::new_current_thread().enable_time().build()?)
+    }
+
+    /// Starts a thread that also waits for sockets and pipes. It looks at them at least once for each `tasks_between_polls`.
+    ///
+    /// # Errors
+    /// If the system cannot start it.
+    pub fn start_with_io(name: &str, tasks_between_polls: u32) -> io::Result<Self> {
+        let mut builder = Builder::new_current_thread();
+        // A busy socket and its reader wake each other. Tasks that other threads have woken still get every second turn.
+        builder.enable_all().event_interval(tasks_between_polls).global_queue_interval(2);
+        Self::start_with(name, builder.build()?)
+    }
+
+    fn start_with(name: &str, runtime: Runtime) -> io::Result<Self> {
         let (handle, end) = (runtime.handle().clone(), Arc::<Notify>::default());
         let ended = Arc::clone(&end);
         let thread = thread::Builder::new().name(name.into()).spawn(move || runtime.block_on(ended.notified()))?;
@@ -44,6 +58,11 @@ impl TaskThread {
             // A task that panics does not end the thread.
             let _ = thread.join();
         }
+    }
+
+    /// The thread's runtime.
+    pub const fn runtime(&self) -> &Handle {
+        &self.runtime
     }
 
     /// Spawns a task on the thread.
@@ -71,13 +90,24 @@ impl TaskThread {
         &self,
         work: impl Future<Output = io::Result<T>> + Send + 'static,
     ) -> io::Result<T> {
-        // A `JoinSet` aborts its tasks when it is dropped.
-        let mut tasks = JoinSet::new();
-        tasks.spawn_on(work, &self.runtime);
-        match tasks.join_next().await {
-            Some(Ok(result)) => result,
-            _ => Err(io::Error::other("the task panicked, or the node is stopping")),
-        }
+        run_on(&self.runtime, work).await
+    }
+}
+
+/// Runs `work` on `runtime` and returns its result. Dropping the future cancels the work.
+///
+/// # Errors
+/// If the work fails.
+pub async fn run_on<T: Send + 'static>(
+    runtime: &Handle,
+    work: impl Future<Output = io::Result<T>> + Send + 'static,
+) -> io::Result<T> {
+    // A `JoinSet` aborts its tasks when it is dropped.
+    let mut tasks = JoinSet::new();
+    tasks.spawn_on(work, runtime);
+    match tasks.join_next().await {
+        Some(Ok(result)) => result,
+        _ => Err(io::Error::other("the task panicked, or the node is stopping")),
     }
 }
 

@@ -1,5 +1,8 @@
 //! Transfers bytes between one socket and the enclave, within the flow-control windows and without a buffer per idle
 //! connection.
+//!
+//! The enclave can lend a thread to a connection, so that its bytes wake no other. The connection returns to the host's thread to
+//! close, because the enclave's threads may end first.
 
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -13,16 +16,21 @@ use bytes::Bytes;
 use synod_types::Untrusted;
 use synod_types::boundary::{CONNECTION_WINDOW_BYTES, ConnectionId, ToEnclave};
 use tokio::io::{AsyncRead, ReadBuf};
+use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedReceiver;
 
+use crate::lock::Lock;
 use crate::network::Sink;
 use crate::outbox::Outbox;
+use crate::socket::Movable;
 
 /// Commands to a connection.
 #[derive(Debug)]
 pub enum Command {
     /// The enclave has consumed this many received bytes.
     Consumed(usize),
+    /// Continue on this runtime.
+    RunOn(Handle),
     /// Send the remaining bytes, then close.
     Close,
     /// Close immediately: the other side was idle or slow for too long.
@@ -93,7 +101,7 @@ pub struct Pump<S> {
     pub activity: Arc<Activity>,
 }
 
-impl<S: AsyncRead + Unpin> Pump<S> {
+impl<S: AsyncRead + Movable + Unpin + Send + 'static> Pump<S> {
     /// Runs until the connection has closed. Notifies the enclave, unless the enclave closed it.
     pub async fn run(self) -> Self {
         let mut state = State {
@@ -102,14 +110,30 @@ impl<S: AsyncRead + Unpin> Pump<S> {
             credit: CONNECTION_WINDOW_BYTES,
             ending: Ending::No,
             has_read_all: false,
+            is_away: false,
+            destination: None,
             batch: Vec::new(),
         };
-        let _ = poll_fn(|cx| state.poll(cx)).await;
+        while let Ok(Next::Move) = poll_fn(|cx| state.poll(cx)).await {
+            let next;
+            (state, next) = Box::pin(state.run_on_destination()).await;
+            let is_back = state.move_here().is_ok();
+            if !is_back || !matches!(next, Ok(Next::Move)) {
+                break;
+            }
+        }
         if state.ending == Ending::No {
             (state.pump.sink)(ToEnclave::Closed { connection: state.pump.id });
         }
         state.pump
     }
+}
+
+/// Why a runtime no longer polls a connection.
+enum Next {
+    /// It leaves the host's runtime, or returns there.
+    Move,
+    Close,
 }
 
 struct State<S> {
@@ -121,6 +145,10 @@ struct State<S> {
     ending: Ending,
     /// Whether the other side has closed its sending direction.
     has_read_all: bool,
+    /// Whether it runs on a thread of the enclave.
+    is_away: bool,
+    /// The runtime to which it should move.
+    destination: Option<Handle>,
     batch: Vec<Command>,
 }
 
@@ -135,18 +163,42 @@ enum Ending {
     Lingering,
 }
 
-impl<S: AsyncRead + Unpin> State<S> {
-    /// Ready when the connection is closed, for any reason.
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+impl<S: AsyncRead + Movable + Unpin + Send + 'static> State<S> {
+    /// Runs on the destination, until the connection begins to close or that runtime ends.
+    async fn run_on_destination(mut self) -> (Self, io::Result<Next>) {
+        let runtime = self.destination.take().expect("only a destination makes a connection leave");
+        let state = Arc::new(Lock::new(Some(Self { is_away: true, ..self })));
+        let lent = Arc::clone(&state);
+        let task = runtime.spawn(async move {
+            lent.lock().as_ref().expect(LENT).move_here()?;
+            poll_fn(|cx| lent.lock().as_mut().expect(LENT).poll(cx)).await
+        });
+        // A runtime that ends cancels the task.
+        let next = task.await.unwrap_or(Ok(Next::Move));
+        let returned = state.lock().take().expect(LENT);
+        (Self { is_away: false, ..returned }, next)
+    }
+
+    fn move_here(&self) -> io::Result<()> {
+        self.pump.outbox.change_task();
+        self.pump.stream.move_here()
+    }
+
+    /// Ready when the connection must move, or is closed for any reason.
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Next>> {
         loop {
             if self.poll_commands(cx).is_ready() {
-                return Poll::Ready(Ok(()));
+                return Poll::Ready(Ok(Next::Close));
+            }
+            let must_move = if self.ending == Ending::No { self.destination.is_some() } else { self.is_away };
+            if must_move {
+                return Poll::Ready(Ok(Next::Move));
             }
             self.write(cx)?;
 
             self.pump.activity.set_stage(self.stage());
             let read = match self.ending {
-                Ending::Lingering if self.has_read_all => return Poll::Ready(Ok(())),
+                Ending::Lingering if self.has_read_all => return Poll::Ready(Ok(Next::Close)),
                 // The enclave or the sweep will close it.
                 _ if self.has_read_all => return Poll::Pending,
                 Ending::Lingering => self.poll_discard(cx),
@@ -179,6 +231,7 @@ impl<S: AsyncRead + Unpin> State<S> {
             for command in self.batch.drain(..) {
                 match command {
                     Command::Consumed(size) => self.credit = (self.credit + size).min(CONNECTION_WINDOW_BYTES),
+                    Command::RunOn(runtime) => self.destination = Some(runtime),
                     Command::Close if self.ending == Ending::No => self.ending = Ending::Draining,
                     Command::Close => {}
                     Command::Kill => return Poll::Ready(()),
@@ -219,6 +272,8 @@ impl<S: AsyncRead + Unpin> State<S> {
         Poll::Ready(Ok(if size == 0 { Read::End } else { Read::More }))
     }
 }
+
+const LENT: &str = "the state stays until the task has ended";
 
 enum Read {
     More,

@@ -8,9 +8,11 @@ use std::thread;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_types::boundary::{Append, Listener, LogRecord, Restart, SealedFiles, SessionLimits, ToEnclave, ToHost};
+use synod_types::boundary::{
+    Append, ConnectionId, Listener, LogRecord, Restart, SealedFiles, SessionLimits, ToEnclave, ToHost,
+};
 use synod_types::{Digest, LogIndex, NodeId, Untrusted};
-use tokio::runtime::Builder;
+use tokio::runtime::{Builder, Handle};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -19,6 +21,7 @@ use crate::acceptor::Acceptor;
 use crate::archive::Archiver;
 use crate::capacity::Capacity;
 use crate::config::WHOLE_COPY_MIB_DEFAULT;
+use crate::connection::Command;
 use crate::connection_limits::ConnectionLimits;
 use crate::disk::{self, Job};
 use crate::disk_space::SpaceMonitor;
@@ -72,10 +75,16 @@ impl HostPort {
         // A send fails only after the host has ended, when the result no longer matters.
         let _ = match message {
             ToHost::Write { connection, bytes } => return self.outboxes.send(connection, bytes),
+            ToHost::Consumed { connection, size } => return self.outboxes.command(connection, Command::Consumed(size)),
             ToHost::Append(append) => self.disk.send(Job::Append(append)).ok(),
             ToHost::ReadLedger { ticket, range } => self.disk.send(Job::Read(ticket, range)).ok(),
             other => self.network.send(other).ok(),
         };
+    }
+
+    /// Lets `runtime`, which needs I/O, read the socket of an open connection. The enclave then gets its messages on that thread.
+    pub fn lend_thread(&self, connection: ConnectionId, runtime: &Handle) {
+        self.outboxes.command(connection, Command::RunOn(runtime.clone()));
     }
 }
 

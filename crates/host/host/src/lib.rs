@@ -45,6 +45,7 @@ mod quarantine;
 mod rate_limit;
 mod record;
 mod sealed;
+mod socket;
 mod sources;
 mod sync;
 mod vote;

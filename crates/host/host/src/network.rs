@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use synod_types::NodeId;
 use synod_types::boundary::{ConnectionId, Listener, Origin, ToEnclave, ToHost};
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
@@ -20,6 +21,7 @@ use crate::connection_limits::{ConnectionLimits, Permit, Phase};
 use crate::lock::Lock;
 use crate::outbox::{Outbox, Outboxes};
 use crate::peer_addresses::{ChangedFile, PeerAddresses};
+use crate::socket::Socket;
 use crate::{NodeConfig, address, kernel_queue, sources};
 
 /// Sends messages to the enclave.
@@ -109,13 +111,16 @@ impl Network {
                         .ok()
                 });
             }
-            ToHost::Consumed { connection, size } => self.command(connection, Command::Consumed(size)),
             ToHost::Authenticated { connection } => self.limits.lock().enter(connection, Phase::Authenticated),
             ToHost::Close { connection } => {
                 self.limits.lock().enter(connection, Phase::Closing);
-                self.command(connection, Command::Close);
+                self.close(connection);
             }
-            ToHost::Write { .. } | ToHost::Append(_) | ToHost::ReadLedger { .. } | ToHost::Stopped { .. } => {
+            ToHost::Write { .. }
+            | ToHost::Consumed { .. }
+            | ToHost::Append(_)
+            | ToHost::ReadLedger { .. }
+            | ToHost::Stopped { .. } => {
                 unreachable!("the port and its caller handle these")
             }
         }
@@ -235,29 +240,33 @@ impl Network {
         if kind == Listener::Client {
             kernel_queue::limit(&stream);
         }
-        let (stream, writer) = stream.into_split();
+        let stream = Socket::new(stream);
         let (network, sink) = (Arc::clone(self), Arc::clone(&self.sink));
-        let outbox = Arc::new(Outbox::new(id, writer, Arc::clone(&sink), Arc::clone(&activity)));
-        self.outboxes.insert(&outbox);
+        let outbox = Arc::new(Outbox::new(id, stream.clone(), Arc::clone(&sink), Arc::clone(&activity)));
+        if let Some(entry) = self.entries.lock().get(&id) {
+            self.outboxes.insert(&outbox, entry.commands.downgrade());
+        }
         async move {
             let Pump { stream, outbox, mut commands, activity, .. } =
                 Pump { id, stream, outbox, commands, sink, activity }.run().await;
             let written = outbox.written();
-            // This closes the sending direction.
             drop(outbox);
-            if kind == Listener::Client {
-                let evicted = async { while commands.recv().await.is_some() {} };
-                kernel_queue::release(stream.as_ref(), activity.stage(), written, evicted).await;
+            if let Some(mut stream) = stream.take() {
+                // The other side may have reset the connection.
+                let _ = stream.shutdown().await;
+                if kind == Listener::Client {
+                    let evicted = async { while commands.recv().await.is_some() {} };
+                    kernel_queue::release(&stream, activity.stage(), written, evicted).await;
+                }
             }
             network.leave(id);
         }
     }
 
-    fn command(&self, connection: ConnectionId, command: Command) {
+    fn close(&self, connection: ConnectionId) {
         if let Some(entry) = self.entries.lock().get(&connection) {
             // A source that never ends would keep the host reading.
-            let is_abandoned = matches!(command, Command::Close) && entry.kind == Kind::Source;
-            let command = if is_abandoned { Command::Kill } else { command };
+            let command = if entry.kind == Kind::Source { Command::Kill } else { Command::Close };
             if matches!(command, Command::Close) && entry.activity.stage() == Stage::Quiet {
                 // A stopping host waits for the task to execute this.
                 entry.activity.set_stage(Stage::Waiting);

@@ -16,26 +16,42 @@ use std::task::{Context, Poll, Waker, ready};
 use bytes::{Buf, Bytes};
 use synod_types::boundary::{ConnectionId, ToEnclave};
 use tokio::io::AsyncWrite;
+use tokio::sync::mpsc::WeakUnboundedSender;
 
-use crate::connection::Activity;
+use crate::connection::{Activity, Command};
 use crate::lock::Lock;
 use crate::network::Sink;
 
 /// The outboxes of all open connections. The task of each connection owns its outbox.
 #[derive(Clone, Debug, Default)]
-pub struct Outboxes(Arc<Lock<HashMap<ConnectionId, Weak<Outbox>>>>);
+pub struct Outboxes(Arc<Lock<HashMap<ConnectionId, Entry>>>);
+
+#[derive(Debug)]
+struct Entry {
+    outbox: Weak<Outbox>,
+    commands: WeakUnboundedSender<Command>,
+}
 
 impl Outboxes {
     /// Sends `bytes`, or drops them if the connection has closed.
     pub fn send(&self, connection: ConnectionId, bytes: Bytes) {
-        let outbox = self.0.lock().get(&connection).and_then(Weak::upgrade);
+        let outbox = self.0.lock().get(&connection).and_then(|entry| entry.outbox.upgrade());
         if let Some(outbox) = outbox {
             outbox.send(bytes);
         }
     }
 
-    pub fn insert(&self, outbox: &Arc<Outbox>) {
-        self.0.lock().insert(outbox.id, Arc::downgrade(outbox));
+    /// Passes a command to the task of a connection, without a detour through the host's thread.
+    pub fn command(&self, connection: ConnectionId, command: Command) {
+        let commands = self.0.lock().get(&connection).and_then(|entry| entry.commands.upgrade());
+        if let Some(commands) = commands {
+            // The connection may have closed.
+            let _ = commands.send(command);
+        }
+    }
+
+    pub fn insert(&self, outbox: &Arc<Outbox>, commands: WeakUnboundedSender<Command>) {
+        self.0.lock().insert(outbox.id, Entry { outbox: Arc::downgrade(outbox), commands });
     }
 
     pub fn remove(&self, connection: ConnectionId) {
@@ -53,7 +69,7 @@ pub struct Outbox {
     id: ConnectionId,
     sink: Sink,
     activity: Arc<Activity>,
-    /// Whether the task has anything to do. If not, it need not wait for the lock, which a preempted sender may hold.
+    /// Whether the task has anything to do. If not, it skips the lock.
     needs_task: AtomicBool,
     state: Lock<State>,
 }
@@ -116,6 +132,11 @@ impl Outbox {
             self.needs_task.store(false, Ordering::Release);
         }
         Poll::Ready(Ok(()))
+    }
+
+    /// Lets the next [`Self::poll_flush`] leave the waker of another task.
+    pub fn change_task(&self) {
+        self.needs_task.store(true, Ordering::Release);
     }
 
     /// Closes the sending direction of the socket.

@@ -22,6 +22,12 @@ use crate::world::{Local, ScheduledEvent, World};
 /// How many times in a row a node may request a timeout in the past.
 const SPINS_MAX: u32 = 20;
 
+/// How much likelier a crash is with two blocks in progress than between other actions, because such moments are rare.
+const TWO_BLOCKS_CRASH_FACTOR: u32 = 50;
+
+/// Sealing takes this many steps of the worker, so that the next result can arrive before or after the seal.
+const SEALING_FACTOR: u64 = 2;
+
 /// The first byte of a message that passes other nodes.
 const RELAYED_MESSAGE: u64 = 18;
 
@@ -31,6 +37,9 @@ const OPENING_MICROSECONDS: u64 = 100;
 impl World {
     /// Lets a node handle an event, and performs its actions.
     pub(crate) fn event(&mut self, node: NodeId, event: Event) -> Checked {
+        if let (Event::Sealed(_), Some(process)) = (&event, self.process(node)) {
+            process.sealing -= 1;
+        }
         let now = self.now;
         self.machine(node).handle(now, event)?;
         self.perform_actions(node)
@@ -46,7 +55,27 @@ impl World {
             }
             self.perform_action(node, action)?;
         }
+        if let Some(process) = self.process(node).filter(|process| process.node.has_deferred_work()) {
+            // Its timeout is due at once, and rightly so.
+            process.spins = 0;
+            self.probes.written_ahead += 1;
+        }
         self.watch(node)
+    }
+
+    /// Sometimes crashes a leader that has the next block executed while one is being sealed.
+    fn crashes_with_two_blocks(&mut self, node: NodeId) -> bool {
+        if self.process(node).is_none_or(|process| process.sealing == 0) {
+            return false;
+        }
+        self.probes.executed_before_seal += 1;
+        let ppm = self.swarm.crash_between_actions_ppm * TWO_BLOCKS_CRASH_FACTOR;
+        let crashes = self.chance.chance(ppm) && !self.is_rolling_back();
+        if crashes {
+            self.probes.crashes_with_two_blocks += 1;
+            self.crash(node, "crashes with two blocks in progress");
+        }
+        crashes
     }
 
     fn perform_action(&mut self, node: NodeId, action: Action) -> Checked {
@@ -71,6 +100,14 @@ impl World {
                 self.submit(node, Job::Read(ticket, range));
             }
             Action::Open(opening) => self.plan(OPENING_MICROSECONDS, node, Local::Done(opening.run())),
+            Action::Seal(sealing) => {
+                if let Some(process) = self.process(node) {
+                    process.sealing += 1;
+                }
+                let after = SEALING_FACTOR * self.swarm.worker.draw(&mut self.chance);
+                self.plan(after, node, Local::Done(sealing.run()));
+            }
+            Action::Worker(message) if message.execution().is_some() && self.crashes_with_two_blocks(node) => {}
             Action::Worker(message) => self.hand_to_worker(node, message)?,
             Action::Reexecute(blocks) => self.through_worker(node, Item::Reexecute(blocks))?,
             // Without rules for what nodes run, only the signature counts.

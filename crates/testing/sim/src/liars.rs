@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use synod_governance::{Action, RemoveNode, Tables};
-use synod_ledger::{RootProof, SealedBlock, SignedMessage, SignedRequest};
+use synod_ledger::{RequestBatch, RootProof, SealedBlock, SignedMessage, SignedRequest};
 use synod_node::{ClientRequest, Event, Lie, cosigners_among, method_name};
 use synod_types::{Decode, NodeId, TxId};
 use synod_worker::Method;
@@ -104,8 +104,13 @@ impl World {
             planned_at: time,
         };
         let mut signed = SignedRequest { chain: vec![signer.certificate.der().to_vec().into()], message };
-        let signature = signer.key.sign(&signed.to_be_signed(self.consortium.network, request.request_id));
-        signed.message.signature = signature.0.to_vec().into();
+        let mut texts = vec![signed.to_be_signed(self.consortium.network, request.request_id)];
+        // Nodes that lag behind a raise of the protocol would refuse a batch.
+        if Tables::new(&self.consortium.tables).mode().expect(READABLE).allows_signed_batches() {
+            texts.resize(1 + time.0 as usize % 3, b"a request that was lost".into());
+        }
+        let batch = RequestBatch::new(&texts);
+        signed.message.signature = batch.signature_for(0, &signer.key.sign(batch.to_be_signed()).0).into();
         request.signed = Some(signed.into());
     }
 

@@ -127,8 +127,10 @@ pub struct Process {
     pub log: BTreeMap<LogIndex, View>,
     /// The last transaction that it has reported as committed.
     pub told: Seqno,
-    /// The block that the worker is executing.
-    pub executes: Option<BlockEnv>,
+    /// What the worker was told of the last block with each first seqno.
+    pub executed: BTreeMap<Seqno, BlockEnv>,
+    /// The blocks that are being sealed.
+    pub sealing: usize,
     /// The last epoch whose beginning is committed, as it has reported.
     pub epoch: Epoch,
     /// What it offers to nodes that join.
@@ -394,7 +396,8 @@ impl Machine {
             committed: LogIndex(0),
             log: disk.readable().map(|record| (record.index, record.view)).collect(),
             told: Seqno(0),
-            executes: None,
+            executed: BTreeMap::new(),
+            sealing: 0,
             epoch: Epoch(1),
             offer: Offer::default(),
             heard: BTreeMap::new(),

@@ -37,6 +37,14 @@ probes! {
     corrupted,
     /// Crashes between two actions of a node.
     crashes_between_actions,
+    /// Blocks that went to the worker before the previous one was sealed.
+    executed_before_seal,
+    /// Crashes of a leader at that moment.
+    crashes_with_two_blocks,
+    /// Blocks that a follower wrote before it checked their signatures.
+    written_ahead,
+    /// Those with an invalid signature.
+    falsified_written_ahead,
     /// Crashes before a step of the disk.
     crashes_at_disk_steps,
     /// Steps of disks.

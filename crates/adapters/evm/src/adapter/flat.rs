@@ -6,6 +6,7 @@ use bytes::Bytes;
 use synod_kv::{Appended, Tx};
 use synod_types::Digest;
 use synod_worker::flat::{Draft, FlatAdapter, FlatBlock, FlatClosing, NotedCall, Prepared, Preparer};
+use synod_worker::threads::Threads;
 use synod_worker::{BlockEnv, CallContext, ContentType, Reply};
 
 use super::{EvmAdapter, LIVE_REQUEST_GAS_FULL};
@@ -60,8 +61,8 @@ impl FlatAdapter for EvmAdapter {
         reply.with_gas(self.meter.take())
     }
 
-    fn close_flat(&mut self, tx: &mut Tx<'_>, block: &BlockEnv) -> Option<FlatClosing> {
-        let closed = self.close_live_blocks(tx, block);
+    fn close_flat(&mut self, tx: &mut Tx<'_>, block: &BlockEnv, threads: Option<&dyn Threads>) -> Option<FlatClosing> {
+        let closed = self.close_live_blocks(tx, block, threads);
         if closed.is_empty() {
             return None;
         }

@@ -2,13 +2,14 @@
 
 use std::ops::Bound;
 
-use alloy_consensus::proofs::{ordered_trie_root, ordered_trie_root_encoded};
-use alloy_primitives::{B256, Bloom};
+use alloy_consensus::proofs::ordered_trie_root;
 use alloy_rlp::Encodable;
 use revm::primitives::BLOCK_HASH_HISTORY;
 use revm::primitives::hardfork::SpecId;
 use synod_kv::{Lookup, Tx};
+use synod_worker::threads::Threads;
 
+use super::roots::Roots;
 use super::{Chain, OpenBlock, Runtime};
 use crate::access::event_tree::BlockEvents;
 use crate::error::StateError;
@@ -32,29 +33,28 @@ impl Chain {
         let receipts: Vec<_> =
             self.store(&*tx, runtime).receipts(number, block.progress.transactions).collect::<Result<_, _>>()?;
         BlockIndex::of(&receipts).write(tx, &self.maps, number);
-        self.close_unindexed(tx, runtime, block, &receipts, extras, None)
+        let contents = self.contents(tx, runtime, number, &receipts, None, None)?;
+        self.close_unindexed(tx, block, &contents, extras, None)
     }
 
-    /// Closes a block with these `receipts`: computes what the transactions leave in the header, writes the block and makes it
+    /// Closes a block with these `contents`: completes the header, writes the block and makes it
     /// the head. With access rules, it also commits to its restricted `events`.
     pub(crate) fn close_unindexed(
         &self,
         tx: &mut Tx<'_>,
-        runtime: Runtime<'_>,
         OpenBlock { mut header, begins, progress, .. }: OpenBlock,
-        receipts: &[Receipt],
+        contents: &Contents,
         extras: BlockExtras,
-        mut events: Option<BlockEvents>,
+        events: Option<BlockEvents>,
     ) -> Result<Block, StateError> {
         let number = header.number;
-        let contents = self.contents(tx, runtime, number, receipts, events.as_mut())?;
         header.gas_used = progress.gas_used;
-        header.logs_bloom = contents.bloom;
-        header.transactions_root = contents.transactions_root;
+        header.logs_bloom = contents.roots.bloom;
+        header.transactions_root = contents.roots.transactions;
         // Before Byzantium a receipt held the state root after its transaction, which we do not
         // compute: the given root stays.
         if self.instance.fork_at(number, header.timestamp).is_enabled_in(SpecId::BYZANTIUM) {
-            header.receipts_root = contents.receipts_root;
+            header.receipts_root = contents.roots.receipts;
         }
         header.withdrawals_root = extras.withdrawals.as_deref().map(ordered_trie_root);
 
@@ -80,17 +80,18 @@ impl Chain {
         tx.put(&self.maps.ancestors, number, Ancestor::from(block).encode());
     }
 
-    fn contents(
+    /// What the transactions of a block leave in its header. Also collects its restricted `events`.
+    pub(crate) fn contents(
         &self,
         tx: &Tx<'_>,
         runtime: Runtime<'_>,
         number: u64,
         all_receipts: &[Receipt],
         mut events: Option<&mut BlockEvents>,
+        threads: Option<&dyn Threads>,
     ) -> Result<Contents, StateError> {
         let store = self.store(tx, runtime);
-        let mut bloom = Bloom::ZERO;
-        let (mut transactions, mut receipts) = (Vec::new(), Vec::new());
+        let mut items = Vec::new();
         for (place, receipt) in (0..).zip(all_receipts) {
             if let Some(events) = &mut events {
                 events.add(&store, place, receipt)?;
@@ -101,28 +102,18 @@ impl Chain {
             }
             let transaction = store.transaction(Position { block: number, index: place })?;
             let transaction = transaction.ok_or(StateError::Damaged("transaction"))?;
-            let own_bloom = receipt.bloom();
-            bloom |= own_bloom;
-            receipts.push(receipt.encode_2718(&transaction.raw, None, &own_bloom));
-            transactions.push(transaction.raw);
+            items.push((transaction.raw, receipt));
         }
-        let size = transactions.iter().map(|raw| BlockItem(raw).length()).sum::<usize>();
-        runtime.meter.spend_each(transactions.len(), meter::CALL_GAS);
-        let bytes = size + receipts.iter().map(Vec::len).sum::<usize>();
-        runtime.meter.spend_each(bytes, meter::BYTE_GAS);
-        Ok(Contents {
-            bloom,
-            transactions_root: ordered_trie_root_encoded(&transactions),
-            receipts_root: ordered_trie_root_encoded(&receipts),
-            size,
-        })
+        let size = items.iter().map(|(raw, _)| BlockItem(raw).length()).sum::<usize>();
+        let roots = Roots::of(&items, threads);
+        runtime.meter.spend_each(items.len(), meter::CALL_GAS);
+        runtime.meter.spend_each(size + roots.receipt_bytes, meter::BYTE_GAS);
+        Ok(Contents { roots, size })
     }
 }
 
-struct Contents {
-    bloom: Bloom,
-    transactions_root: B256,
-    receipts_root: B256,
+pub(crate) struct Contents {
+    roots: Roots,
     /// What the transactions take in the block's encoding, in bytes.
     size: usize,
 }

@@ -1,6 +1,7 @@
 //! Executes one transaction in an open block, and stores the result.
 
 mod closing;
+mod roots;
 
 use alloy_consensus::{Header, Transaction as _, transaction::TxType};
 use alloy_eips::eip2935::HISTORY_STORAGE_ADDRESS;

@@ -14,6 +14,7 @@ use alloy_primitives::B256;
 use revm::primitives::hardfork::SpecId;
 use synod_kv::{Append, Lookup, Tx};
 use synod_types::{ActorId, Digest};
+use synod_worker::threads::Threads;
 use synod_worker::{BlockEnv, CallContext};
 
 use crate::access::event_tree::BlockEvents;
@@ -193,6 +194,7 @@ impl LiveBlock {
         chain: &Chain,
         tx: &mut Tx<'_>,
         runtime: Runtime<'_>,
+        threads: Option<&dyn Threads>,
     ) -> Result<UnindexedBlock, StateError> {
         let number = self.block.header.number;
         let decode = |index| {
@@ -212,8 +214,10 @@ impl LiveBlock {
         let shanghai = chain.instance.fork_at(header.number, header.timestamp) >= SpecId::SHANGHAI;
         let extras = BlockExtras { withdrawals: shanghai.then(Vec::new), ..BlockExtras::default() };
         let options = chain.store(&*tx, runtime).records().options()?;
-        let events = options.filter(|options| options.is_enforced).map(|_| BlockEvents::new(self.events_key, header));
-        chain.close_unindexed(tx, runtime, self.block, &receipts, extras, events)?;
+        let mut events =
+            options.filter(|options| options.is_enforced).map(|_| BlockEvents::new(self.events_key, header));
+        let contents = chain.contents(tx, runtime, number, &receipts, events.as_mut(), threads)?;
+        chain.close_unindexed(tx, self.block, &contents, extras, events)?;
         Ok(UnindexedBlock { maps: chain.maps.clone(), number, receipts })
     }
 }

@@ -17,6 +17,11 @@ impl Client {
     /// If it is not called within a tokio runtime.
     pub async fn statuses(&self) -> Vec<(NodeId, Result<NodeStatus, LinkError>)> {
         let answers = self.send_to_all(&Request::get("/node/status")).await;
+        for (node, answer) in &answers {
+            if let Ok(response) = answer {
+                self.inner.sign_for.note_protocol(*node, protocol(response).in_force);
+            }
+        }
         let statuses: Vec<_> =
             answers.into_iter().map(|(node, answer)| (node, answer.and_then(|response| status(&response)))).collect();
         self.inner.sign_for.learn(&statuses, self.identity().pinned_network);

@@ -1,15 +1,17 @@
 //! Signs writes, in networks whose members require it.
 //!
 //! A client learns that from the first refusal, and the ID of the network from the nodes' status. Each attempt gets a new signature,
-//! because a signature is valid only for seconds.
+//! because a signature is valid only for seconds. Writes that leave on a link together share one signature.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use bytes::{Bytes, BytesMut};
 use data_encoding::HEXLOWER;
-use synod_ledger::{SignedMessage, SignedRequest};
-use synod_types::{Digest, NodeId, Threshold};
+use synod_crypto::sha256;
+use synod_governance::protocol::LIFETIMES;
+use synod_ledger::{BATCH_REQUESTS_MAX, RequestBatch, SignedMessage};
+use synod_types::{Digest, NodeId, Threshold, Time};
 
 use super::lock;
 use crate::link::RequestEncoder;
@@ -17,11 +19,28 @@ use crate::{Identity, LinkError, Method, NodeStatus, Request, RequestIds, Respon
 
 /// The network for which writes must be signed, if any. All links of a client share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SignFor(Arc<Mutex<Option<Digest>>>);
+pub(crate) struct SignFor(Arc<Mutex<Learned>>);
+
+#[derive(Debug, Default)]
+struct Learned {
+    network: Option<Digest>,
+    /// The protocol in force, according to each node. One that lags behind refuses batches.
+    protocols: BTreeMap<NodeId, u32>,
+}
 
 impl SignFor {
     pub(crate) fn get(&self) -> Option<Digest> {
-        *lock(&self.0)
+        lock(&self.0).network
+    }
+
+    pub(crate) fn note_protocol(&self, node: NodeId, in_force: u32) {
+        lock(&self.0).protocols.insert(node, in_force);
+    }
+
+    /// How many requests to `node` may share a signature.
+    fn batch_size(&self, node: NodeId) -> usize {
+        let allows_batches = lock(&self.0).protocols.get(&node).is_some_and(|protocol| *protocol >= LIFETIMES);
+        if allows_batches { BATCH_REQUESTS_MAX } else { 1 }
     }
 
     /// Adopts what most of the nodes say, if those are more than a third. A liar alone could collect signatures for another network.
@@ -32,12 +51,12 @@ impl SignFor {
             *votes.entry(status.sign_for.as_deref().and_then(Digest::from_hex)).or_default() += 1;
         }
         if pinned.is_some() && votes.contains_key(&pinned) {
-            *lock(&self.0) = pinned;
+            lock(&self.0).network = pinned;
             return;
         }
         let most = votes.into_iter().max_by_key(|(_, count)| *count);
         if let Some((network, _)) = most.filter(|(_, count)| Threshold::SigningNetwork.is_met(*count, statuses.len())) {
-            *lock(&self.0) = network;
+            lock(&self.0).network = network;
         }
     }
 }
@@ -48,27 +67,37 @@ pub(crate) fn lacks_signature(response: &Response) -> bool {
 }
 
 /// Signs the writes on one link, with the identity that has opened it.
-#[derive(Debug)]
 pub(crate) struct Signer {
     identity: Identity,
+    /// The digest of its certificates.
+    chain: Digest,
     network: SignFor,
+    node: NodeId,
     ids: RequestIds,
+    /// The requests from the first unsigned write on.
+    waiting: Vec<Waiting>,
+    /// What must be signed for the writes among them.
+    texts: Vec<Vec<u8>>,
+}
+
+synod_types::redacted_debug! { Signer { node } }
+
+struct Waiting {
+    request: Request,
+    headers: String,
+    /// For a write: its place in the batch, and its time.
+    signed: Option<(usize, Time)>,
 }
 
 impl Signer {
-    pub(crate) fn new(identity: Identity, network: SignFor) -> Self {
-        Self { identity, network, ids: RequestIds::default() }
+    pub(crate) fn new(identity: Identity, network: SignFor, node: NodeId) -> Self {
+        let chain = sha256(&Vec::from_iter(identity.certificates().iter().map(|der| &der[..])));
+        Self { identity, chain, network, node, ids: RequestIds::default(), waiting: Vec::new(), texts: Vec::new() }
     }
-}
 
-impl RequestEncoder for Signer {
-    /// If the key cannot sign, the node's refusal says which keys can.
-    fn encode(&mut self, request: &Request, headers: &str, out: &mut BytesMut) {
-        let may_write = request.method != Method::Get && request.path.starts_with("/app/");
-        let Some(network) = may_write.then(|| self.network.get()).flatten() else {
-            return request.encode_with(headers, out);
-        };
-        let (id, signed_at) = (request.id.unwrap_or_else(|| self.ids.next_id()), crate::now());
+    fn add_write(&mut self, network: Digest, request: &Request, headers: &str) {
+        let id = request.id.unwrap_or_else(|| self.ids.next_id());
+        let signed_at = crate::now();
         let message = SignedMessage {
             method: request.method.name().into(),
             target: request.path.clone(),
@@ -77,9 +106,38 @@ impl RequestEncoder for Signer {
             signature: Bytes::new(),
             planned_at: signed_at,
         };
-        let chain = self.identity.certificates().iter().map(|der| Bytes::copy_from_slice(der)).collect();
-        let signature = self.identity.sign_fixed(&SignedRequest { chain, message }.to_be_signed(network, id));
-        let header = signature.map(|it| format!("synod-signature: {}:{}\r\n", signed_at.0, HEXLOWER.encode(&it)));
-        request.clone().id(id).encode_with(&(header.unwrap_or_default() + headers), out);
+        let signed = Some((self.texts.len(), signed_at));
+        self.texts.push(message.to_be_signed(network, self.chain, id));
+        self.waiting.push(Waiting { request: request.clone().id(id), headers: headers.into(), signed });
+    }
+}
+
+impl RequestEncoder for Signer {
+    fn encode(&mut self, request: &Request, headers: &str, out: &mut BytesMut) {
+        let may_write = request.method != Method::Get && request.path.starts_with("/app/");
+        match may_write.then(|| self.network.get()).flatten() {
+            Some(network) => self.add_write(network, request, headers),
+            None if self.waiting.is_empty() => return request.encode_with(headers, out),
+            None => self.waiting.push(Waiting { request: request.clone(), headers: headers.into(), signed: None }),
+        }
+        if self.texts.len() >= self.network.batch_size(self.node) {
+            self.flush(out);
+        }
+    }
+
+    /// If the key cannot sign, the node's refusal says which keys can.
+    fn flush(&mut self, out: &mut BytesMut) {
+        if self.texts.is_empty() {
+            return;
+        }
+        let batch = RequestBatch::new(&std::mem::take(&mut self.texts));
+        let signature = self.identity.sign_fixed(batch.to_be_signed());
+        for Waiting { request, mut headers, signed } in self.waiting.drain(..) {
+            if let (Some((place, time)), Ok(signature)) = (signed, &signature) {
+                let digits = HEXLOWER.encode(&batch.signature_for(place, signature));
+                headers = format!("synod-signature: {}:{digits}\r\n{headers}", time.0);
+            }
+            request.encode_with(&headers, out);
+        }
     }
 }

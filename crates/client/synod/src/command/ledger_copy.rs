@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use synod_ledger::Verifier;
+use synod_ledger::{TornTail, Verifier};
 use synod_node::{KeyRecords, RecoveryRecord};
 use synod_types::{Digest, Epoch, LogIndex, Seqno, Time, TxId, View};
 
@@ -40,7 +40,7 @@ impl LedgerCopy {
     pub fn read(dir: &Path) -> Result<Self, Failure> {
         let (mut records, mut roots) = (KeyRecords::default(), Vec::new());
         let (mut end, mut epoch, mut time) = Default::default();
-        let mut verifier = Verifier::new();
+        let mut verifier = Verifier::for_recovery();
         let verified = walk_with(&mut verifier, dir, |entry| {
             let Some(block) = entry.block else { return Ok(()) };
             records.note(block).hint(SAME_VERSION)?;
@@ -50,6 +50,10 @@ impl LedgerCopy {
         })?;
         let damaged = |failure| Failure::new(format!("{}: {failure}", dir.display()), wrong(&failure).hint());
         let report = verified.and_then(|()| verifier.finish()).map_err(damaged)?;
+        if let Some(TornTail { file, offset }) = &report.torn_tail {
+            let file = dir.join(file);
+            eprintln!("warning: {}: ignoring an incomplete or unsigned last record at byte {offset}", file.display());
+        }
         let (dir, network, last) = (dir.to_owned(), report.network, report.last_signed);
         let committed = report.last_known_committed.map(|txid| txid.seqno).unwrap_or_default();
         Ok(Self { dir, network, epoch, last, committed, time, end, roots, records })

@@ -359,3 +359,20 @@ proptest! {
         let _ = verify(&vec![("random".to_owned(), random)]);
     }
 }
+
+#[test]
+fn only_a_recovery_ignores_a_wrong_signature_and_only_in_the_last_block() {
+    let network = Network::new();
+    // The blocks at 3, 4 and 8 are an application's. That at 9 is for governance.
+    for (place, length, last_index) in [(8, 9, Some(LogIndex(8))), (8, 10, None), (3, 5, None), (9, 10, None)] {
+        let mut records = records(&network);
+        records.truncate(length);
+        let mut block = SealedBlock::from_bytes(&records[place].payload).unwrap();
+        block.node_signature.0[0] ^= 1;
+        records[place] = block.to_record();
+        let files = files(network.genesis.tip.network, &records, 3);
+        assert!(verify(&files).is_err());
+        let report = Verifier::for_recovery().verify(files.into_iter().map(|(name, bytes)| (name, bytes.into())));
+        assert_eq!(report.ok().map(|report| report.last_index), last_index, "record {place}");
+    }
+}

@@ -18,7 +18,7 @@ use crate::governance::audit::{AuditRefused, Replayed, genesis_tables, replayed}
 use crate::governance::genesis::{GenesisRefused, adapters_named};
 use crate::log::chain::Readable;
 use crate::log::sealing::may_be_speculated;
-use crate::requests::signatures::signed_ids;
+use crate::requests::signatures::{RequestVerifier, signed_ids};
 use crate::requests::table::WINDOW;
 
 /// The state of a ledger after some of its blocks.
@@ -28,6 +28,7 @@ pub struct Replay {
     adapters: Vec<String>,
     program: Vec<AdapterKit>,
     reexecutor: Reexecutor,
+    verifier: RequestVerifier,
     /// When signed requests were executed.
     signed: HashMap<(ActorId, RequestId), Time>,
 }
@@ -84,6 +85,7 @@ impl Replay {
                 adapters: kits.iter().map(|kit| kit.name.to_owned()).collect(),
                 program,
                 reexecutor,
+                verifier: RequestVerifier::default(),
                 signed: HashMap::new(),
             },
             replayed,
@@ -119,7 +121,8 @@ impl Replay {
             }
             // Blocks do not show when a listed voter began to co-sign.
             let required = Requirements { tables: self.tables.clone(), mode, cosigners: None };
-            let difference = first_fault(&mut self.reexecutor, &self.adapters, header, &content, Some(&required));
+            let difference =
+                first_fault(&mut self.reexecutor, &self.verifier, &self.adapters, header, &content, Some(&required));
             return Ok(difference.map_or(Replayed::NotRepeatable, Replayed::of));
         }
         Ok(open_admin(block, keys.admin)?.map_or(Replayed::Same, |admin| replayed(&self.tables, block, &admin)))

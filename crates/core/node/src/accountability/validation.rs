@@ -344,7 +344,8 @@ fn reexecute(cx: &mut Context, purpose: Purpose, base: Seqno, mut steps: Vec<Ste
         }
     }
     let ring = cx.log().seals.ring.clone();
-    cx.emit(Action::Reexecute(Reexecution { purpose, base, steps, ring, adapters, request: None }));
+    let verifier = cx.verifier().clone();
+    cx.emit(Action::Reexecute(Reexecution { purpose, base, steps, ring, verifier, adapters, request: None }));
 }
 
 fn is_application(position: &Position) -> bool {

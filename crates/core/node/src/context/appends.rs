@@ -55,6 +55,10 @@ impl Context {
         // In these cases, the vote record must be on disk before the rest of the append.
         let needs_vote_record =
             vote.is_some() || truncate_from.is_some() || records.iter().any(|record| record.kind != EntryKind::Block);
+        if !needs_vote_record && self.adopt_record_ahead(number, &records) {
+            return;
+        }
+        self.remove_record_ahead();
         let vote = needs_vote_record.then(|| self.sealed_vote_record());
         let ticket = self.log.synced.appended(number, self.log.chain.end());
         self.emit(Action::Append(Append { ticket, truncate_from, records, vote }));

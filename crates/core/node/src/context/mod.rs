@@ -13,6 +13,7 @@
 //! | `gate.rs` | what nodes hold beside their logs |
 //! | `peers.rs`, `routes.rs` | what is known of the peers, and the ways to them |
 //! | `start.rs` | what a starting node reads from its disk |
+//! | `write_ahead.rs` | the record that the disk has beyond the log |
 
 #[cfg(feature = "adversary")]
 pub mod adversary;
@@ -26,6 +27,7 @@ pub mod peers;
 mod request_lies;
 pub mod routes;
 mod start;
+mod write_ahead;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -35,6 +37,7 @@ use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use synod_governance::Tables;
 use synod_governance::gate::Inventory;
+use synod_ledger::JobPool;
 use synod_link::Lane;
 use synod_misbehaviour::{Signed, Statement};
 use synod_types::{Encode, NodeId, Time, limits};
@@ -43,16 +46,20 @@ pub use self::engine::Engine;
 pub use self::start::SnapshotLog;
 use crate::context::peers::Channels;
 use crate::context::routes::Routes;
+use crate::context::write_ahead::RecordAhead;
 use crate::event::Action;
 use crate::governance::tables::GovernanceTables;
 use crate::log::Log;
 use crate::peer::PeerMessage;
+use crate::requests::signatures::RequestVerifier;
 
 /// The state that the parts of a node share.
 pub struct Context {
     id: NodeId,
     engine: Engine,
     log: Log,
+    record_ahead: Option<RecordAhead>,
+    verifier: RequestVerifier,
     governance: GovernanceTables,
     channels: Channels,
     /// The ways to peers through other nodes.
@@ -88,6 +95,17 @@ impl Context {
     /// What the secure channels have shown of the peers.
     pub const fn channels(&self) -> &Channels {
         &self.channels
+    }
+
+    /// Verifies the signatures of actors.
+    pub const fn verifier(&self) -> &RequestVerifier {
+        &self.verifier
+    }
+
+    /// See [`crate::Node::set_pools`].
+    pub fn set_pools(&mut self, hashing: JobPool, signatures: JobPool) {
+        self.log.seals.hashing = hashing;
+        self.verifier = RequestVerifier::new(signatures);
     }
 
     /// The committed governance tables.

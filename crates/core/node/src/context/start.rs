@@ -19,6 +19,7 @@ use crate::log::history::History;
 use crate::log::synced::{LogEnd, Synced};
 use crate::log::vote_record::VoteRecord;
 use crate::log::{Log, NewService};
+use crate::requests::signatures::RequestVerifier;
 
 /// What a snapshot replaces in a [`Log`].
 pub struct SnapshotLog {
@@ -38,6 +39,8 @@ impl Context {
             id,
             engine: Engine::Idle,
             log,
+            record_ahead: None,
+            verifier: RequestVerifier::default(),
             governance,
             channels: Channels::default(),
             routes: Routes::default(),

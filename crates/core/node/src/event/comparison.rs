@@ -1,10 +1,14 @@
 //! Checks an application block: that its calls are what actors have asked for, and give the recorded results.
 
+use std::sync::Arc;
+
 use synod_companion::reports::ReportCheck;
 use synod_crypto::VerifyingKey;
 use synod_governance::{Mode, Tables};
 use synod_kv::State;
-use synod_ledger::{BlockHeader, BlockKind, CallRecord, Content, Cosigners, RequestRecord, Speculated, adapter_claims};
+use synod_ledger::{
+    BlockHeader, BlockKind, CallRecord, Content, Cosigners, RequestRecord, SignedRequest, Speculated, adapter_claims,
+};
 use synod_misbehaviour::{Computation, Signed};
 use synod_types::{Decode, Encode, NodeId, TxId};
 use synod_worker::{
@@ -13,7 +17,7 @@ use synod_worker::{
 };
 
 use crate::governance::settings;
-use crate::requests::signatures::{Place, Signers, source_of};
+use crate::requests::signatures::{Place, RequestVerifier, SignatureClaim, Verdicts, source_of};
 
 /// A [`Reexecutor`], in this process or in another. The methods are the same.
 pub trait BlockExecutor {
@@ -109,11 +113,13 @@ pub(crate) struct Requirements {
 /// If a difference would not prove that the leader has lied.
 pub(crate) fn first_fault(
     reexecutor: &mut dyn BlockExecutor,
+    verifier: &RequestVerifier,
     adapters: &[String],
     header: &BlockHeader,
     content: &Content,
     required: Option<&Requirements>,
 ) -> Result<Option<Difference>, Inconclusive> {
+    let checks = required.map(|required| (required, begin_signature_checks(verifier, header, content, required)));
     let is_cosigned = required.is_some_and(|required| required.mode.is_cosigned());
     let difference = first_difference(reexecutor, adapters, header, content, is_cosigned);
     if settings::applied(content).is_some() {
@@ -127,7 +133,7 @@ pub(crate) fn first_fault(
         // The calls of a migrated block have an older form.
         Err(_) => return difference,
     }
-    let doubted = match sources(adapters, header, content, required) {
+    let doubted = match sources(adapters, header, content, checks) {
         Err(place) => Some(place),
         Ok(sources) => {
             let calls = content
@@ -143,6 +149,21 @@ pub(crate) fn first_fault(
     Ok(Some(Difference { txid: txid_after(header, earlier), part: "call", computed: None }))
 }
 
+/// The pool verifies the signed requests while the block is executed.
+fn begin_signature_checks(
+    verifier: &RequestVerifier,
+    header: &BlockHeader,
+    content: &Content,
+    required: &Requirements,
+) -> Verdicts {
+    let claim = |(place, signed): &(u32, SignedRequest)| {
+        let RequestRecord { actor, request_id, .. } = &content.requests[*place as usize];
+        SignatureClaim { actor: actor.id, id: *request_id, request: Arc::new(signed.clone()) }
+    };
+    let place = Place { network: header.network, tables: &required.tables, time: header.time };
+    verifier.begin(place, content.signed.iter().map(claim))
+}
+
 /// The source of each request.
 ///
 /// # Errors
@@ -151,10 +172,10 @@ fn sources(
     adapters: &[String],
     header: &BlockHeader,
     content: &Content,
-    required: Option<&Requirements>,
+    checks: Option<(&Requirements, Verdicts)>,
 ) -> Result<Vec<Source>, usize> {
     let unsigned = || vec![Source::Peer; content.requests.len()];
-    let Some(Requirements { tables, mode, cosigners }) = required else { return Ok(unsigned()) };
+    let Some((Requirements { tables, mode, cosigners }, verdicts)) = checks else { return Ok(unsigned()) };
     let cosigns = |node: NodeId| cosigners.as_ref().is_some_and(|cosigners| cosigners.key(node).is_some());
     let reports = ReportCheck {
         network: header.network,
@@ -170,12 +191,13 @@ fn sources(
     if !mode.requires_signatures() {
         return Ok(unsigned());
     }
-    let (mut sources, mut signers) = (vec![Source::Scheduled; content.requests.len()], Signers::default());
-    let block = Place { network: header.network, tables, time: header.time };
-    for (place, signed) in &content.signed {
+    let mut sources = vec![Source::Scheduled; content.requests.len()];
+    for ((place, signed), verdict) in content.signed.iter().zip(verdicts.wait()) {
         let place = *place as usize;
-        let RequestRecord { adapter, actor, request_id, .. } = &content.requests[place];
-        signers.verify(block, actor.id, *request_id, signed).map_err(|_| place)?;
+        if verdict.is_err() {
+            return Err(place);
+        }
+        let adapter = content.requests[place].adapter;
         sources[place] = adapters.get(usize::from(adapter.0)).and_then(|name| source_of(signed, name)).ok_or(place)?;
     }
     Ok(sources)

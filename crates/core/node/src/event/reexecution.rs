@@ -17,6 +17,7 @@ use crate::governance;
 use crate::keys::epochs::KeyRing;
 use crate::log::chain::Readable;
 use crate::log::sealing::decode;
+use crate::requests::signatures::RequestVerifier;
 
 /// Blocks to apply to an earlier state, some of them after a check.
 pub struct Reexecution {
@@ -24,6 +25,7 @@ pub struct Reexecution {
     pub(crate) base: Seqno,
     pub(crate) steps: Vec<Step>,
     pub(crate) ring: KeyRing,
+    pub(crate) verifier: RequestVerifier,
     /// The names of the adapters, by ID.
     pub(crate) adapters: Vec<String>,
     /// The request of a [`Purpose::Answer`].
@@ -77,6 +79,7 @@ impl Reexecution {
             base,
             steps: Vec::new(),
             ring: KeyRing::new(&[]),
+            verifier: RequestVerifier::default(),
             adapters: Vec::new(),
             request,
         }
@@ -122,7 +125,8 @@ impl Reexecution {
             let block = decode(record).expect("the node has checked the block");
             let Some(readable) = content.clone().or_else(|| self.open(&block)) else { return };
             if *is_checked {
-                match first_fault(reexecutor, &self.adapters, &block.header, &readable.content, required.as_ref()) {
+                let Self { verifier, adapters, .. } = self;
+                match first_fault(reexecutor, verifier, adapters, &block.header, &readable.content, required.as_ref()) {
                     Ok(None) => {
                         result.confirmed += u64::from(record.count);
                         result.valid.push((record.index, EntryRef::of_block(&block.header).chain));

@@ -24,7 +24,7 @@ pub fn epoch_begins_at(cx: &Context, is_idle_leader: bool) -> Option<Time> {
 #[must_use]
 pub fn begin_epoch_if_due(now: Time, cx: &mut Context, is_idle_leader: bool) -> bool {
     // The time is the cheaper check, and this runs after each event.
-    if epoch_ends_at(cx).is_none_or(|at| at > now) || epoch_begins_at(cx, is_idle_leader).is_none() {
+    if !is_epoch_over(now, cx) || epoch_begins_at(cx, is_idle_leader).is_none() {
         return false;
     }
     let epoch = cx.log().chain.last().tip.epoch.next();
@@ -34,6 +34,11 @@ pub fn begin_epoch_if_due(now: Time, cx: &mut Context, is_idle_leader: bool) -> 
     let block = cx.log().seals.seal_epoch_start(last, cx.log().moment(last.tip.open_view, now), keys);
     cx.propose(block);
     true
+}
+
+/// Whether the next epoch should begin as soon as the worker is idle.
+pub fn is_epoch_over(now: Time, cx: &Context) -> bool {
+    epoch_ends_at(cx).is_some_and(|at| at <= now)
 }
 
 fn epoch_ends_at(cx: &Context) -> Option<Time> {

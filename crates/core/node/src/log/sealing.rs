@@ -11,8 +11,8 @@ use synod_crypto::{
 use synod_governance::Tables;
 use synod_kv::{EntryRefused, State};
 use synod_ledger::{
-    AdminRecord, BlockTooLarge, Certificate, Content, EpochPublic, GenesisPublic, KeyHistory, Moment, PublicChange,
-    Sealed, Sealer, ServiceIdentity, Tip, check_genesis,
+    AdminRecord, BlockTooLarge, Certificate, Checkpoint, Content, Draft, EpochPublic, GenesisPublic, JobPool,
+    KeyHistory, Moment, PublicChange, Sealed, Sealer, ServiceIdentity, Tip, check_genesis,
 };
 use synod_misbehaviour::{Evidence, Proof};
 use synod_types::boundary::{LogRecord, VOTE_IN_PLACE};
@@ -26,7 +26,7 @@ use crate::log::chain::Position;
 use crate::log::vote_record::VoteRecord;
 use crate::probe::{Probe, Stage};
 
-pub use self::checking::CheckRefused;
+pub use self::checking::{CheckRefused, Unverified};
 pub(crate) use self::checking::{decode, may_be_speculated};
 
 /// The private keys of this node and the public keys of all nodes.
@@ -39,6 +39,8 @@ pub struct Seals {
     pub ring: KeyRing,
     /// Every public key of the network, up to the last committed block.
     pub key_history: Arc<KeyHistory>,
+    /// Hashes the leaves of large blocks.
+    pub hashing: JobPool,
     own_key: VerifyingKey,
     network: Digest,
 }
@@ -60,7 +62,15 @@ impl Seals {
         let first = session.iter().find(|keys| public.fits(keys)).ok_or(CheckRefused::FirstKeysUnknown)?.clone();
         let history = HistoryKey::of_first_epoch(&NetworkKeys { service: service_key.clone(), session: first.clone() });
         let sealer = Sealer::new(id, node_key, service_key.clone(), first);
-        let seals = Self { id, service_key, ring: KeyRing::new(&session), key_history, own_key, network: tip.network };
+        let seals = Self {
+            id,
+            service_key,
+            ring: KeyRing::new(&session),
+            key_history,
+            hashing: JobPool::default(),
+            own_key,
+            network: tip.network,
+        };
         let position = Position::genesis(tip, genesis.clone(), block, sealer, history.link(Epoch(1)));
         Ok((seals, public, position))
     }
@@ -193,11 +203,18 @@ impl Seals {
         content: &Content,
         probe: &mut dyn Probe,
     ) -> Result<Position, BlockTooLarge> {
-        let draft = parent.sealer.application_draft(&parent.tip, moment, content)?;
+        let draft = parent.sealer.application_draft(&parent.tip, moment, content, &self.hashing)?;
         probe.passed(Stage::Sealed);
         let position = position(parent, parent.sealer.sign(draft)).with_content(content);
         probe.passed(Stage::Signed);
         Ok(position)
+    }
+
+    /// Signs a block with requests that announces `checkpoint`, after `parent`.
+    pub fn sign(&self, parent: &Position, draft: Draft, checkpoint: Option<Checkpoint>) -> Position {
+        let sealed = parent.sealer.sign(draft);
+        assert_eq!(sealed.block.header.chain, parent.tip.chain, "no entry has come in between");
+        Position { announced: checkpoint.or(parent.announced), ..position(parent, sealed) }
     }
 
     /// Seals the block of a governance transaction, after `parent`.

@@ -73,6 +73,14 @@ impl Synced {
         self.appended(self.numbers.0, self.under_way.back().map_or(self.end, |(_, end)| *end))
     }
 
+    /// Lets the write `ticket` stand for the engine's append `number`. Returns false unless it is the last one, and pending.
+    pub fn adopt(&mut self, ticket: Ticket, number: u64, end: LogEnd) -> bool {
+        let Some(last) = self.under_way.back_mut().filter(|((last, _), _)| *last == ticket) else { return false };
+        *last = ((ticket, number), end);
+        self.numbers.0 = number;
+        true
+    }
+
     /// The number of the engine's last append that is on disk.
     pub const fn persisted_number(&self) -> u64 {
         self.numbers.1

@@ -41,6 +41,9 @@ impl Node {
         } else if !request.fits_a_message() {
             // A request that exceeds a message exceeds a block too.
             Some(Refusal::TooLarge)
+        } else if request.is_in_batch() && !self.cx.governance().mode().allows_signed_batches() {
+            // A leader of an earlier release would drop all requests that are forwarded with this one.
+            Some(Refusal::SignatureInvalid)
         } else {
             self.requests.inbox.admit(now, origin, request, signed).err()
         };

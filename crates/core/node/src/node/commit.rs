@@ -9,6 +9,7 @@ use crate::event::Action;
 use crate::log::chain::Position;
 use crate::membership;
 use crate::node::Node;
+use crate::node::layers::in_order;
 use crate::requests::inbox::Waiting;
 use crate::snapshot::Snapshot;
 use crate::types::StopReason;
@@ -33,7 +34,7 @@ impl Node {
             }
         }
         self.commit_certified(now);
-        if self.leader.is_leading() && self.cosigning.record(now, &mut self.cx) {
+        if self.leader.is_leading() && !self.leader.is_sealing() && self.cosigning.record(now, &mut self.cx) {
             self.drain_effects(now);
         }
         // This node's own co-signature may have ended a round.
@@ -61,14 +62,13 @@ impl Node {
 
     /// Newer entries have replaced the end of the log. Removes their layers and requeues the requests.
     pub(super) fn on_truncated(&mut self, from: LogIndex) {
+        assert!(!self.leader.is_sealing(), "the engine reports the end of a leadership first");
         let mut lost = Vec::new();
         let mut truncated = false;
         while let Some(layer) = self.leader.layers.pop_from(from) {
             truncated = true;
             self.requests.table.pop();
-            let done = layer.requests.into_iter().flat_map(|done| done.waiting);
-            let readers = layer.readers.into_iter().map(|(waiting, _)| waiting);
-            lost.splice(0..0, done.chain(readers));
+            lost.splice(0..0, in_order(layer.requests, layer.readers));
         }
         self.accountability.on_truncated(&mut self.cx);
         self.cx.truncate(from);

@@ -82,6 +82,12 @@ impl Node {
         {
             return;
         }
+        if self.listed_leader() == Some(from)
+            && !self.is_replaced_by_recovery(from, self.cx.log().chain.last())
+            && self.write_ahead.begin(now, &mut self.cx, from, &admitted, &message)
+        {
+            return;
+        }
         match self.check_new_entries(now, from, &admitted) {
             Ok(None) => {}
             Ok(Some(MissingKeys { check, first })) => {
@@ -215,7 +221,18 @@ impl Node {
         while let Some((from, message)) = self.validation.next_append() {
             if !self.accountability.ignores(&self.cx, from) {
                 self.receive_consensus(now, from, message);
+                self.finish_write_ahead(now);
             }
+        }
+    }
+
+    /// Handles the message of a block that was written ahead again.
+    ///
+    /// The record is still ahead, so the message now takes the ordinary path. That finds the block checked, or refuses it like any
+    /// other. [`Node::settle`] removes a refused record.
+    pub(super) fn finish_write_ahead(&mut self, now: Time) {
+        while let Some((from, message)) = self.write_ahead.finish(&mut self.cx) {
+            self.on_consensus_message(now, from, Untrusted::new(message));
         }
     }
 }

@@ -21,6 +21,14 @@ pub struct Layer {
     pub readers: Vec<Reader>,
 }
 
+/// The requests that wait for a block, in the order of their arrival. So each connection keeps its order when they run again.
+pub fn in_order(done: Vec<Done>, readers: Vec<Reader>) -> Vec<Waiting> {
+    let writers = done.into_iter().flat_map(|done| done.waiting);
+    let mut all: Vec<_> = writers.chain(readers.into_iter().map(|(waiting, _)| waiting)).collect();
+    all.sort_by_key(|waiting| waiting.arrival);
+    all
+}
+
 /// A read-only request, and its response after the state that it saw is committed.
 pub type Reader = (Waiting, Result<Answer, Refusal>);
 

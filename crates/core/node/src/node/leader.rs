@@ -4,30 +4,34 @@
 //! executes a request at once. Under load, requests accumulate while earlier blocks are being replicated, so the block
 //! size adapts to the load. [`Pacing`] adapts it to the links.
 //!
+//! Two blocks can be in progress: the worker executes one while another thread [seals](sealing) the one before.
+//!
 //! [`Rules`]: synod_governance::Rules
 
 mod results;
+mod sealing;
+mod signatures;
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use synod_companion::reports::ReportCheck;
-use synod_governance::Tables;
 use synod_ledger::{Cosigners, SignedRequest, Speculated};
-use synod_types::{AdapterId, NodeId, Time, TxId, View};
-use synod_worker::{ActorFacts, BlockEnv, Call, DecidedSettings, Execute, Provenance, Source, Speculations, ToWorker};
+use synod_types::{AdapterId, Time, TxId, View};
+use synod_worker::{ActorFacts, BlockEnv, Call, DecidedSettings, Execute, Executed, Speculations, ToWorker};
 
+use self::sealing::Unsealed;
+use self::signatures::{Verdict, check_signature, provenance, verify_signatures};
 use crate::event::Action;
-use crate::node::layers::{Done, Layer, Layers};
+use crate::key_manager::rotation;
+use crate::node::layers::{Done, Layer, Layers, in_order};
 use crate::node::pacing::Pacing;
 use crate::node::tree::Tree;
 use crate::node::{Node, speculation};
 use crate::requests::digest::RequestDigest;
-use crate::requests::inbox::{GOVERNANCE_RUN_MAX, Lane, Origin, REQUEST_TIMEOUT, Waiting};
-use crate::requests::signatures::{Place, source_of};
+use crate::requests::inbox::{GOVERNANCE_RUN_MAX, Lane, REQUEST_TIMEOUT, Waiting};
 use crate::requests::table::{Known, RequestKey};
-use crate::types::{ClientRequest, Refusal, SessionValidity, answer_of};
+use crate::types::{ClientRequest, Refusal, answer_of};
 
 /// The blocks at the worker, and the state of a leader.
 #[derive(Default)]
@@ -56,9 +60,18 @@ impl Leader {
         self.term.as_mut().map(|term| &mut term.tree)
     }
 
-    /// Whether this node leads, and its worker executes no block.
+    /// Whether this node leads, and has no block in progress.
     pub fn is_idle(&self) -> bool {
-        self.term.as_ref().is_some_and(|term| term.executing.is_none())
+        self.term.as_ref().is_some_and(|term| term.executing.is_none() && term.unsealed.is_none())
+    }
+
+    /// Whether a block is being sealed for the next index of the log.
+    pub fn is_sealing(&self) -> bool {
+        self.unsealed().is_some()
+    }
+
+    fn unsealed(&self) -> Option<&Unsealed> {
+        self.term.as_ref()?.unsealed.as_ref()
     }
 }
 
@@ -68,6 +81,7 @@ struct Leadership {
     view: View,
     /// The block at the worker.
     executing: Option<Executing>,
+    unsealed: Option<Unsealed>,
     /// How many requests still get a block of their own, because their common block was too large.
     alone: usize,
     /// The time of the last block with a request that a follower has forwarded.
@@ -93,6 +107,8 @@ struct Executing {
     uses_reserve: bool,
     /// The position of each request in `requests`. A retry joins its first attempt there.
     places: HashMap<RequestKey, usize>,
+    /// The worker's result with the places of its completed calls, until the previous block is sealed.
+    result: Option<(Executed, Vec<u32>)>,
 }
 
 /// A request in a block at the worker.
@@ -115,6 +131,9 @@ impl Node {
     pub(super) fn pump(&mut self, now: Time) {
         let Some(consensus) = self.cx.consensus() else { return };
         if self.leader.is_leading() {
+            // Only now, so that certificates and configuration changes get their turn between two seals.
+            self.use_result();
+            self.drain_effects(now);
             self.replay_governance();
             self.close_block_if_due(now);
         } else if let Some(leader) = self.listed_leader() {
@@ -129,7 +148,7 @@ impl Node {
         if self.cx.governance().is_adding_adapter() {
             return None;
         }
-        let is_free = self.leader.term.as_ref()?.executing.is_none();
+        let is_free = self.leader.term.as_ref()?.executing.is_none() && !self.awaits_seal();
         (is_free && self.may_propose() && self.can_add_layer()).then_some(closes_at)
     }
 
@@ -148,11 +167,12 @@ impl Node {
         }
         let deadline = self.requests.inbox.first_deadline(self.requests.inbox.next_lane()?)?;
         let arrived = Time(deadline.0 - REQUEST_TIMEOUT.as_micros() as u64);
-        // A governance transaction has a block of its own and does not wait for others.
-        if self.is_governance_next() {
-            return Some(arrived);
-        }
         let rules = self.cx.governance().rules();
+        let is_full = self.requests.inbox.queued_calls() >= rules.block_calls_max as usize;
+        // A governance transaction has a block of its own and does not wait for others.
+        if self.leader.layers.count() == 0 || is_full || self.is_governance_next() {
+            return Some(Time(0));
+        }
         let paced = self.leader.term.as_ref()?.pacing.next_block_at(rules.blocks_uncommitted_max);
         Some(arrived.after(rules.block_delay()).max(paced))
     }
@@ -160,17 +180,25 @@ impl Node {
     /// Whether the uncommitted blocks are few and small enough for another one.
     fn can_add_layer(&self) -> bool {
         let bytes = self.cx.log().chain.uncommitted().map(|position| position.record.payload.len());
-        let is_full = self.leader.term.as_ref().is_some_and(|term| term.pacing.is_full());
+        let unsealed_bytes = self.leader.unsealed().map_or(0, |block| block.size_max);
+        let is_full = self.leader.term.as_ref().is_some_and(|term| term.pacing.is_full(unsealed_bytes));
         self.leader.layers.count() < self.cx.governance().rules().blocks_uncommitted_max as usize
-            && (self.is_governance_next() || !is_full && bytes.sum::<usize>() < UNCOMMITTED_BYTES_MAX)
+            && (self.is_governance_next() || !is_full && bytes.sum::<usize>() + unsealed_bytes < UNCOMMITTED_BYTES_MAX)
+    }
+
+    /// Whether the next entry needs the end of the log, and so must wait for the block that is being sealed.
+    fn awaits_seal(&self) -> bool {
+        self.leader.unsealed().is_some_and(|block| {
+            self.is_governance_next()
+                || self.cx.log().settings_are_due()
+                || rotation::is_epoch_over(block.time, &self.cx)
+        })
     }
 
     fn close_block_if_due(&mut self, now: Time) {
         // Governance transactions execute at once, without the worker.
         for taken in 1.. {
-            let Some(closes_at) = self.block_closes_at() else { return };
-            let is_full = self.requests.inbox.queued_calls() >= self.cx.governance().rules().block_calls_max as usize;
-            if self.leader.layers.count() > 0 && !is_full && closes_at > now && !self.is_governance_next() {
+            if self.block_closes_at().is_none_or(|closes_at| closes_at > now) {
                 return;
             }
             let (is_governance, layers) = (self.is_governance_next(), self.leader.layers.count());
@@ -180,6 +208,10 @@ impl Node {
             // A refused request creates no layer, so the limit of layers does not end this loop. Continue with the next
             // timeout, which is due immediately, so that messages and heartbeats are handled in between.
             if is_governance && (self.leader.layers.count() <= layers || taken >= GOVERNANCE_RUN_MAX) {
+                return;
+            }
+            // The same after verifying a block's worth of signatures, all of which may have been wrong.
+            if !is_governance && self.cx.governance().mode().requires_signatures() {
                 return;
             }
         }
@@ -207,6 +239,7 @@ impl Node {
         self.leader.term = Some(Leadership {
             view,
             executing: None,
+            unsealed: None,
             alone: 0,
             forwarded_at: Time(0),
             pacing: Pacing::new(),
@@ -214,13 +247,29 @@ impl Node {
         });
     }
 
-    /// Stops leading. Drops the block at the worker, which is not proposed yet, and requeues its requests.
+    /// Stops leading. Drops the blocks that are not proposed yet.
     pub(super) fn stop_leading(&mut self) {
-        let Some(leadership) = self.leader.term.take() else { return };
-        self.reads.requeue_refused(&mut self.cx, &mut self.requests);
-        if let Some(executing) = leadership.executing {
-            self.leader.stale_executions += 1;
+        self.drop_unproposed_blocks();
+        if self.leader.term.take().is_some() {
+            self.reads.requeue_refused(&mut self.cx, &mut self.requests);
+        }
+    }
+
+    /// Drops the block at the worker and the one that is being sealed, and requeues their requests.
+    ///
+    /// The next block of this view reuses the nonce, so the dropped ciphertext must never leave the enclave.
+    fn drop_unproposed_blocks(&mut self) {
+        let Some(term) = &mut self.leader.term else { return };
+        let unsealed = term.unsealed.take();
+        if let Some(executing) = term.executing.take() {
+            self.leader.stale_executions += u32::from(executing.result.is_none());
             self.drop_block(executing);
+        }
+        if let Some(Unsealed { index, base, .. }) = unsealed {
+            let layer = self.leader.layers.pop_from(index).expect("the block is the last layer");
+            self.requests.table.pop();
+            self.cx.emit(Action::Worker(ToWorker::Truncate { to: base.seqno }));
+            self.requests.inbox.put_back(in_order(layer.requests, layer.readers).into_iter());
         }
     }
 
@@ -266,7 +315,7 @@ impl Node {
     fn execute(&mut self, now: Time) {
         let seed = self.cx.random();
         let last = self.cx.log().chain.last();
-        let base = last.txid();
+        let base = self.leader.unsealed().map_or(last.txid(), |block| block.upto);
         let cosigners = last.certification.cosigners().cloned();
         let view = self.leader.term.as_ref().expect("only a leader executes").view;
         let env = BlockEnv { view, first_seqno: base.seqno.next(), time: now.max(last.tip.time), seed };
@@ -285,6 +334,7 @@ impl Node {
             is_packed,
             uses_reserve,
             places: HashMap::new(),
+            result: None,
         };
         if executing.settings.is_some() {
             self.leader.term.as_mut().expect("only a leader executes").executing = Some(executing);
@@ -292,16 +342,15 @@ impl Node {
         }
 
         let (mut calls, mut requests, mut speculations) = (Vec::new(), Vec::new(), Vec::new());
-        let mut bytes = 0;
-        let (calls_max, bytes_max) = self.block_limits();
         if self.is_governance_next() {
             return self.execute_next_governance(now, executing);
         }
-        while let Some(waiting) = self.requests.inbox.pop_application(|next| {
-            bytes += next.size();
-            calls.is_empty() || calls.len() + next.calls.len() <= calls_max && bytes <= bytes_max
-        }) {
-            let Some(batched) = self.order(waiting, &mut executing) else { continue };
+        let taken = self.take_requests();
+        let verdicts = verify_signatures(&self.cx, &taken, env.time);
+        executing.requests.reserve(taken.len());
+        executing.places.reserve(taken.len());
+        for (waiting, verdict) in taken.into_iter().zip(verdicts) {
+            let Some(batched) = self.order(waiting, verdict, &mut executing) else { continue };
             let request = &batched.waiting.request;
             let (adapter, actor) = (request.adapter, batched.actor);
             if let Some(speculated) = &batched.speculated {
@@ -318,60 +367,33 @@ impl Node {
         }
         let execute = Execute { env, calls, requests, state_quota: self.cx.governance().state_quota() };
         let packed = is_packed.then_some(Speculations(speculations));
-        let provenance = self.provenance(&executing.requests);
+        let provenance = provenance(&self.cx, &executing.requests);
         self.cx.emit(Action::Worker(ToWorker::ExecuteChecked(execute, packed, provenance)));
         self.leader.term.as_mut().expect("only a leader executes").executing = Some(executing);
-    }
-
-    /// What the worker must check of `requests`: all that other nodes will. Otherwise a follower could get this leader accused.
-    fn provenance(&self, requests: &[Batched]) -> Provenance {
-        let governance = self.cx.governance();
-        let must_repeat = self.cx.log().chain.last().certification.expects_certificates();
-        let source = |Batched { waiting: Waiting { request, origin, .. }, signed, .. }: &Batched| match (origin, signed)
-        {
-            (_, None) if governance.mode().requires_signatures() => Source::Scheduled,
-            (Origin::Client(_), _) => Source::Own,
-            (Origin::Peer(..), None) => Source::Peer,
-            (Origin::Peer(..), Some(signed)) => {
-                source_of(signed, &governance.adapters()[usize::from(request.adapter.0)]).unwrap_or(Source::Scheduled)
-            }
-        };
-        let is_checked = must_repeat || governance.mode().requires_signatures() || governance.has_checkers();
-        if !is_checked {
-            return Provenance::default();
-        }
-        Provenance { sources: requests.iter().map(source).collect(), must_repeat }
-    }
-
-    /// What the actor of `request` has signed, if members require that. Governance has signatures of its own, and adapters schedule
-    /// calls without any. A report always needs that of its node.
-    fn check_signature(&mut self, request: &ClientRequest, time: Time) -> Result<Option<Arc<SignedRequest>>, Refusal> {
-        let (governance, network) = (self.cx.governance(), self.cx.log().seals.network());
-        let tables = Tables::new(governance.state());
-        let cosigners = self.cx.log().chain.last().certification.cosigners();
-        let cosigns = |node: NodeId| cosigners.is_some_and(|cosigners| cosigners.key(node).is_some());
-        let reports = ReportCheck { network, leader: self.cx.id(), tables, mode: governance.mode(), cosigns: &cosigns };
-        reports.request(request.adapter, &request.calls).map_err(|_| Refusal::SignatureInvalid)?;
-        let adapter = governance.adapters().get(usize::from(request.adapter.0));
-        let Some(adapter) = adapter.filter(|_| governance.mode().requires_signatures()) else { return Ok(None) };
-        let Some(signed) = &request.signed else {
-            return if request.validity == SessionValidity::OF_NODE {
-                Ok(None)
-            } else {
-                Err(Refusal::SignatureRequired)
-            };
-        };
-        let place = Place { network, tables: governance.state(), time };
-        self.requests.signers.verify(place, request.actor, request.request_id, signed)?;
-        source_of(signed, adapter).map(|_| Some(Arc::clone(signed))).ok_or(Refusal::SignatureInvalid)
     }
 
     /// Executes the next governance request.
     fn execute_next_governance(&mut self, now: Time, mut executing: Executing) {
         let waiting = self.requests.inbox.pop_governance().expect("the next request is for governance");
-        if let Some(Batched { asked, actor, waiting, .. }) = self.order(waiting, &mut executing) {
+        if let Some(Batched { asked, actor, waiting, .. }) = self.order(waiting, None, &mut executing) {
             self.execute_governance(now, waiting, actor, |txid| Known { seqno: txid.seqno, asked });
         }
+    }
+
+    /// Removes the requests for the next block from the inbox.
+    fn take_requests(&mut self) -> Vec<Waiting> {
+        let (calls_max, bytes_max) = self.block_limits();
+        let mut taken = Vec::with_capacity(self.waiting_calls().min(calls_max));
+        let mut calls = 0;
+        let mut bytes = 0;
+        while let Some(waiting) = self.requests.inbox.pop_application(|next| {
+            calls += next.calls.len();
+            bytes += next.size();
+            taken.is_empty() || calls <= calls_max && bytes <= bytes_max
+        }) {
+            taken.push(waiting);
+        }
+        taken
     }
 
     /// The maximum number of calls and bytes in the next block. A single request may exceed them.
@@ -390,7 +412,7 @@ impl Node {
     }
 
     /// Decides whether a request is executed. Returns `None` if it was answered or has joined its first attempt.
-    fn order(&mut self, waiting: Waiting, executing: &mut Executing) -> Option<Batched> {
+    fn order(&mut self, waiting: Waiting, verdict: Verdict, executing: &mut Executing) -> Option<Batched> {
         let Some(actor) = self.cx.governance().actor_of(&waiting.request) else {
             self.refuse(waiting, Refusal::NotAuthorized);
             return None;
@@ -417,7 +439,7 @@ impl Node {
             (None, None) if executing.uses_reserve && !self.admit_to_reserve(&waiting.request) => {
                 self.refuse(waiting, Refusal::DiskSpaceLow);
             }
-            (None, None) => match self.check_signature(&waiting.request, executing.env.time) {
+            (None, None) => match check_signature(&self.cx, &waiting.request, verdict) {
                 Ok(signed) => {
                     let speculated = speculation::record(&self.cx, &waiting);
                     return Some(Batched { key, asked, actor, waiting, retries: Vec::new(), speculated, signed });

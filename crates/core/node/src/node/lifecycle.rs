@@ -66,6 +66,9 @@ impl Node {
         {
             self.shut_down(now, reason);
         }
+        if self.leader.is_sealing() {
+            return;
+        }
         match membership::next_step(now, &self.cx, self.leader.is_leading()) {
             Some(Step::Change(change)) => {
                 let Some(consensus) = self.cx.consensus_mut() else { unreachable!("a leader's engine runs") };

@@ -41,6 +41,11 @@ impl Pacing {
         }
     }
 
+    /// Notes a block with this time, which is about to be appended.
+    pub fn executed(&mut self, time: Time) {
+        self.appended_at = self.appended_at.max(time);
+    }
+
     /// Notes that these entries are committed.
     pub fn committed(&mut self, now: Time, records: &[LogRecord]) {
         if let Some(last) = records.last() {
@@ -54,9 +59,9 @@ impl Pacing {
         self.growth = (block_bytes / request_bytes.max(1)).clamp(1, GROWTH_MAX);
     }
 
-    /// Whether the next block must wait for a commit.
-    pub const fn is_full(&self) -> bool {
-        self.window.is_full()
+    /// Whether the next block must wait for a commit, if one with `unsealed_bytes` comes before it.
+    pub const fn is_full(&self, unsealed_bytes: usize) -> bool {
+        self.window.is_full_after(unsealed_bytes)
     }
 
     /// How many bytes of requests the next block should have at most.

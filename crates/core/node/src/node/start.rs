@@ -14,6 +14,7 @@ use rand_chacha::rand_core::Rng;
 use synod_consensus::{ConfigError, RestoreError, Restored};
 use synod_crypto::{LedgerKeys, NodeKey};
 use synod_kv::WriteSet;
+use synod_ledger::BlockRefused;
 use synod_types::boundary::{EntryKind, LogRecord, Restart};
 use synod_types::{Decode, Encode, LogIndex, NodeId, Time, TxId, Untrusted, View};
 use synod_worker::{Apply, ToWorker};
@@ -24,7 +25,7 @@ use crate::clocks::HostClocks;
 use crate::context::Context;
 use crate::continuity::Continuity;
 use crate::cosigning::Cosigning;
-use crate::event::Action;
+use crate::event::{Action, EntryFault, Report};
 use crate::governance::settings::SettingsProgress;
 use crate::governance::tables::GovernanceTables;
 use crate::health::Health;
@@ -42,6 +43,7 @@ use crate::membership::unlisted_peers::UnlistedPeers;
 use crate::membership::{self, Membership};
 use crate::node::Node;
 use crate::node::leader::Leader;
+use crate::node::write_ahead::WriteAhead;
 use crate::peer::KnownNodes;
 use crate::probe::NoProbe;
 use crate::reads::Reads;
@@ -167,8 +169,16 @@ pub struct Start {
     pub(super) snapshot: Option<TxId>,
     /// The entry of the snapshot, if another node has sent it.
     pub(super) copy: Option<LogIndex>,
+    /// The last record, if a signature is wrong. That is an error unless it ends the ledger: see [`super::write_ahead`].
+    left_out: Option<LeftOut>,
     /// The settings of the engine, with the voters of the genesis document. [`Self::finish`] draws the seed.
     pub(super) consensus: synod_consensus::Config,
+}
+
+struct LeftOut {
+    index: LogIndex,
+    signer: NodeId,
+    reason: BlockRefused,
 }
 
 impl Start {
@@ -229,6 +239,7 @@ impl Start {
             snapshots: Schedule::default(),
             keys: KeyManager::default(),
             probe: Box::new(NoProbe),
+            write_ahead: WriteAhead::default(),
             expiry_at: None,
             routes_reviewed_at: Time(0),
             stopping: None,
@@ -247,14 +258,18 @@ impl Start {
             consensus.election_timeout = times.election_timeout;
             consensus.heartbeat = times.heartbeat;
         }
-        Ok(Self { node, restored, disk, snapshot: None, copy: None, consensus })
+        Ok(Self { node, restored, disk, snapshot: None, copy: None, left_out: None, consensus })
     }
 
     /// Reads the next record.
     ///
     /// # Errors
-    /// If the record does not extend the ledger, or its signature is invalid.
+    /// If the record does not extend the ledger, or its signature is invalid. A last block whose signatures this node may not have
+    /// checked before it stopped is dropped instead, like a torn write.
     pub fn push(&mut self, record: Untrusted<LogRecord>) -> Result<(), StartError> {
+        if let Some(LeftOut { index, reason, .. }) = &self.left_out {
+            return Err(StartError::Record { index: *index, source: reason.clone().into() });
+        }
         let record = record.danger_unchecked("the record is checked against the chain or the snapshot below");
         if self.snapshot.is_some() && record.index <= self.node.cx.log().chain.committed().record.index {
             return self.check_snapshot(&record);
@@ -264,6 +279,15 @@ impl Start {
             let is_own = chain.has_recorded_entry(&position, chain.last().tip.index, &[]);
             if is_own { Ok(position) } else { Err(Uncertified::Invalid.into()) }
         });
+        if let Err(CheckRefused::Block(reason)) = &position
+            && reason.is_wrong_signature()
+            && let Some(block) = seals.check_ahead(&record, chain.last())
+        {
+            self.left_out =
+                Some(LeftOut { index: record.index, signer: block.header().signer, reason: reason.clone() });
+            self.node.cx.note_record_ahead(record);
+            return Ok(());
+        }
         let position = position.map_err(|source| StartError::Record { index: record.index, source })?;
         self.restored.push(&record)?;
         self.disk.push((record.index, record.view));
@@ -387,6 +411,13 @@ impl Start {
         let resuming = Resuming::new(now, id, known_nodes, self.disk);
         self.node.cx.begin_resuming(resuming, config, self.restored);
         self.node.accountability.on_started(now, &mut self.node.cx);
+        if let Some(LeftOut { index, signer, .. }) = self.left_out {
+            self.node.cx.emit(Action::Report(Report::EntryRefused {
+                leader: signer,
+                index,
+                fault: EntryFault::Invalid,
+            }));
+        }
         self.node.begin(now);
         Ok(self.node)
     }

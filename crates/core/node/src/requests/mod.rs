@@ -19,7 +19,6 @@ use synod_types::boundary::FreeSpace;
 use crate::peer::batch::Item;
 use crate::requests::disk_space::DiskSpace;
 use crate::requests::inbox::{Inbox, Origin, Waiting};
-use crate::requests::signatures::Signers;
 use crate::requests::table::RequestTable;
 use crate::types::{Answer, ClientRequest, Refusal, Response};
 
@@ -29,8 +28,6 @@ pub struct Requests {
     pub inbox: Inbox,
     /// The executed requests.
     pub table: RequestTable,
-    /// Verifies the signatures of actors.
-    pub signers: Signers,
     /// Nodes with little disk space.
     pub disk_space: DiskSpace,
     /// The free space of this node's machine.
@@ -55,7 +52,6 @@ impl Requests {
         Self {
             inbox: Inbox::default(),
             table: RequestTable::new(seed),
-            signers: Signers::default(),
             disk_space: DiskSpace::default(),
             free_space: FreeSpace::default(),
             responses: Responses::default(),

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use synod_ledger::{RequestRecord, Tip};
 use synod_types::limits::RETRY_TIME_MAX;
-use synod_types::{ActorId, RequestId, Seqno, TxId, encode_fields};
+use synod_types::{ActorId, RequestId, Seqno, Time, TxId, encode_fields};
 
 use crate::requests::digest::RequestDigest;
 use crate::requests::inbox::REQUEST_TIMEOUT;
@@ -41,11 +41,12 @@ const _: () = assert!(
 /// from one clock. So IDs never age faster than real time, unless that clock jumps forward, which [`AGEING_STEP_MAX`]
 /// limits.
 pub fn ageing(before: &Tip, after: &Tip) -> Duration {
-    if after.open_view == before.open_view {
-        after.time.since(before.time).min(AGEING_STEP_MAX)
-    } else {
-        Duration::ZERO
-    }
+    if after.open_view == before.open_view { ageing_in_view(before.time, after.time) } else { Duration::ZERO }
+}
+
+/// The same for two entries of one view with these times.
+pub fn ageing_in_view(before: Time, after: Time) -> Duration {
+    after.since(before).min(AGEING_STEP_MAX)
 }
 
 /// Identifies a request. Request IDs are separate for each actor.

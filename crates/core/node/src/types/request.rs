@@ -31,6 +31,11 @@ pub struct ClientRequest {
 }
 
 impl ClientRequest {
+    /// Whether its actor has signed it together with others.
+    pub(crate) fn is_in_batch(&self) -> bool {
+        self.signed.as_ref().is_some_and(|signed| signed.is_in_batch())
+    }
+
     /// The size of the request in memory, in bytes.
     pub(crate) fn size(&self) -> usize {
         self.calls.iter().chain(&self.speculations).map(Bytes::len).sum::<usize>()

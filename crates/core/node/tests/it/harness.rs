@@ -67,6 +67,11 @@ pub struct Cluster {
     /// Whether blocks from the ledger stay in `openings`.
     pub holds_openings: bool,
     openings: Vec<(NodeId, Opening)>,
+    /// Whether sealed blocks stay in `held_seals`.
+    pub holds_seals: bool,
+    pub held_seals: Vec<(NodeId, Event)>,
+    /// The number of blocks that workers have executed.
+    pub executions: usize,
     /// Messages to slots without a machine.
     pub to_unlisted: Vec<Bytes>,
     /// The nodes to which others have sent session keys.
@@ -203,6 +208,9 @@ impl Cluster {
             reads_at_once: 0,
             holds_openings: false,
             openings: Vec::new(),
+            holds_seals: false,
+            held_seals: Vec::new(),
+            executions: 0,
             to_unlisted: Vec::new(),
             keys_sent_to: BTreeSet::new(),
             old_keys: BTreeMap::new(),
@@ -311,6 +319,29 @@ impl Cluster {
         self.events.extend(opened);
     }
 
+    /// Delivers the held seals, and all later ones immediately.
+    pub fn release_seals(&mut self) {
+        self.holds_seals = false;
+        self.events.extend(self.held_seals.drain(..));
+    }
+
+    /// The signatures of requests that `node` has verified since the last call.
+    pub fn verifications(&self, node: NodeId) -> u64 {
+        self.machines[&node].node.as_ref().unwrap().take_verifications()
+    }
+
+    /// Changes the last byte of `record`, which is part of a signature, in the messages that wait for `node`.
+    pub fn falsify_signature(&mut self, node: NodeId, record: &LogRecord) {
+        for (_, event) in self.events.iter_mut().filter(|(to, _)| *to == node) {
+            let Event::PeerMessage { bytes, .. } = event else { continue };
+            let mut message = bytes.clone().check(Ok::<_, ()>).unwrap().to_vec();
+            if let Some(start) = message.windows(record.payload.len()).position(|part| part == record.payload) {
+                message[start + record.payload.len() - 1] ^= 1;
+                *bytes = synod_types::Untrusted::new(message.into());
+            }
+        }
+    }
+
     /// The first service key.
     pub const fn first_service(&self) -> &VerifyingKey {
         &self.service
@@ -394,6 +425,7 @@ impl Cluster {
         let now = machine.clock(self.now);
         let Some(running) = &mut machine.node else { return };
         running.handle(now, event);
+        running.do_deferred_work(now);
         self.work_off_actions(node);
         let reads = self.events.iter().filter(|(to, event)| *to == node && matches!(event, Event::LedgerRead { .. }));
         self.reads_at_once = self.reads_at_once.max(reads.count());

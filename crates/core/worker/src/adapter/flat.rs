@@ -16,6 +16,7 @@ use synod_kv::{Append, Appended, Derivation, EncodedWriteSet, Key, MapName, Tx, 
 use synod_types::{ActorId, Seqno};
 
 use super::{BlockEnv, CallContext, Reply};
+use crate::threads::Threads;
 
 /// An adapter with a flat path. The worker uses it only in packed blocks.
 pub trait FlatAdapter {
@@ -28,7 +29,7 @@ pub trait FlatAdapter {
     -> Reply;
 
     /// Like [`Adapter::close`](super::Adapter::close), but writes only what abridging would keep. `None` if that is everything.
-    fn close_flat(&mut self, tx: &mut Tx<'_>, block: &BlockEnv) -> Option<FlatClosing>;
+    fn close_flat(&mut self, tx: &mut Tx<'_>, block: &BlockEnv, threads: Option<&dyn Threads>) -> Option<FlatClosing>;
 
     /// Expands all notes in the block of another node. With `None`, the worker expands them one by one.
     ///

@@ -9,6 +9,7 @@ pub mod views;
 pub mod waits;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use synod_jail::WorkerHandle;
 use synod_transport::{Calendar, Lock};
@@ -42,6 +43,8 @@ pub struct CommittedState {
     pub(crate) confirmation: Confirmation,
     /// The views of committed transactions, updated for every block before its snapshot is published.
     pub views: Views,
+    /// The last transaction whose response has not waited for its snapshot.
+    promised: AtomicU64,
     /// Wakes the companions.
     pub(crate) changes: watch::Sender<()>,
 }
@@ -69,6 +72,7 @@ impl CommittedState {
             waits,
             confirmation: Confirmation::default(),
             views: Views::new(VIEWS_MAX),
+            promised: AtomicU64::new(0),
             changes,
         }
     }
@@ -99,7 +103,37 @@ impl CommittedState {
     /// # Errors
     /// If that takes too long.
     pub async fn reached(&self, seqno: Seqno) -> Result<(), Expired> {
-        self.waits.reached(seqno, || self.latest_seqno()).await
+        // The manager may hold back a commit, unless it sees a wait. This closure runs again after the wait has become visible.
+        let flush_and_look = || {
+            if self.latest_seqno() < seqno {
+                self.worker.flush();
+            }
+            self.latest_seqno()
+        };
+        self.waits.reached(seqno, flush_and_look).await
+    }
+
+    /// Whether a request waits for the publication of a transaction up to `seqno`.
+    pub fn is_awaited(&self, seqno: Seqno) -> bool {
+        self.waits.any_reached(seqno)
+    }
+
+    /// Lets responses name the committed transaction `seqno` before it is published. Later reads wait for it instead.
+    pub fn promise(&self, seqno: Seqno) {
+        self.promised.store(seqno.0, Ordering::SeqCst);
+    }
+
+    /// The promised transaction, unless it is published.
+    pub(crate) fn open_promise(&self) -> Option<Seqno> {
+        Some(Seqno(self.promised.load(Ordering::SeqCst))).filter(|seqno| *seqno > self.latest_seqno())
+    }
+
+    /// Completes when queries see all writes that this node has answered.
+    ///
+    /// # Errors
+    /// If that takes too long.
+    pub async fn promise_kept(&self) -> Result<(), Expired> {
+        self.reached(Seqno(self.promised.load(Ordering::SeqCst))).await
     }
 
     /// Watches for commits that queries or the governance tables show.

@@ -16,7 +16,7 @@ use crate::pools::{POOL_BRIEF_READS_MAX, POOL_PLANS_MAX, POOL_READS_MAX};
 use crate::purpose::Purpose;
 use crate::service::Service;
 
-/// One client connection. Its requests run on the sessions thread, one at a time.
+/// One client connection. Its requests run on one thread, one at a time.
 pub struct Connection {
     /// Differs from that of every other connection of this process, and from 0.
     pub id: u64,

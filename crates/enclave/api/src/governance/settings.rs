@@ -63,18 +63,16 @@ pub fn next_env(service: &Service, snapshot: &GovernanceSnapshot) -> Env {
 /// The response to a proposal whose settings an adapter rejects. Proposals that already exist are submitted, and get
 /// the response of the existing one. May take some tens of milliseconds.
 pub fn refusal(service: &Service, request: &[u8]) -> Option<Reply> {
-    let is_for_adapters = |action: &Action| {
-        matches!(
-            action,
-            Action::SetAdapter(_) | Action::SetBond(_) | Action::SettleBitcoin(_) | Action::ApproveSource(_)
-        )
-    };
     let body = proposed(request).filter(|body| body.actions.iter().any(is_for_adapters))?;
     match refusal_of_proposal(service, &body) {
         Ok(reply) => reply,
         // To submit the proposal would skip the check.
         Err(unreadable) => Some(governance_refusal(&unreadable.into())),
     }
+}
+
+fn is_for_adapters(action: &Action) -> bool {
+    matches!(action, Action::SetAdapter(_) | Action::SetBond(_) | Action::SettleBitcoin(_) | Action::ApproveSource(_))
 }
 
 fn refusal_of_proposal(service: &Service, body: &ProposalBody) -> Read<Option<Reply>> {
@@ -104,6 +102,10 @@ fn refused(service: &Service, tables: Tables<'_>, actions: &[Action]) -> Read<Ve
     let protocol = tables.protocol()?;
     let mut reasons = Vec::new();
     let mut orders = Vec::new();
+    if actions.iter().any(is_for_adapters) {
+        // The member may just have deployed what an action names. Without a worker, the check itself fails.
+        let _ = block_on(service.committed.promise_kept());
+    }
     for (place, action) in actions.iter().enumerate() {
         let reason = match action {
             Action::SetAdapter(action) => reason_against_settings(service, action, protocol),

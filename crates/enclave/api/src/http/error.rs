@@ -93,7 +93,7 @@ impl From<Refusal> for Failure {
             Refusal::SignatureInvalid => (
                 401,
                 "SignatureInvalid",
-                "sign for the network in GET /node/status, with the key and the certificates of this connection",
+                "sign for the network in GET /node/status, with the key and the certificates of this connection; check the signed lines, and the Merkle path in a batch",
             ),
             // Mostly the request has waited for a leader, and a retry has a new signature.
             Refusal::SignatureNotCurrent => (

@@ -30,7 +30,7 @@ pub struct Head<'a> {
 }
 
 /// Method, framing and options of a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Facts {
     /// The method; `None` only if the head is refused.
     pub method: Option<Method>,
@@ -45,7 +45,7 @@ pub struct Facts {
 }
 
 /// Options that a client sends in headers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReadOptions {
     /// `synod-request-id`: identifies retries of the same request.
     pub request_id: Option<RequestId>,
@@ -88,7 +88,7 @@ impl ReadOptions {
         } else if name.eq_ignore_ascii_case(b"synod-signature") {
             let refused = || {
                 header_refused(
-                    "synod-signature is not microseconds:signature, with 128 or 192 hexadecimal digits: r || s, not DER",
+                    "synod-signature is not microseconds:signature, with 128 or 192 hexadecimal digits: r || s, not DER; in a batch, up to 7 steps of 66 digits follow, each beginning with 00 or 01",
                 )
             };
             self.signature = Some(SignatureHeader::parse(text).ok_or_else(refused)?);

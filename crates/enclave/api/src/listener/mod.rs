@@ -1,6 +1,7 @@
 //! The client port: completes TLS handshakes, tells actors from monitors and proxies, and limits the sessions of each actor.
 
 mod session_table;
+mod threads;
 
 use std::io;
 use std::sync::Arc;
@@ -11,9 +12,10 @@ use synod_crypto::chain::is_monitor;
 use synod_governance::Monitor;
 use synod_transport::{Connections, Credentials, Lock, Stream, TaskThread, TlsSetupError, client_tls, exporter};
 use synod_types::boundary::{ConnectionId, SessionLimits};
-use tokio::runtime::Handle;
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 
+pub use self::threads::SessionThreads;
 use crate::encapsulated::{self, Encapsulation};
 use crate::http::Protocol;
 use crate::http::error::Failure;
@@ -39,6 +41,8 @@ pub struct ListenerSetup {
     pub handshakes: Arc<TaskThread>,
     /// The limits on authenticated client connections.
     pub limits: SessionLimits,
+    /// The threads of client sessions.
+    pub threads: Arc<SessionThreads>,
 }
 
 /// Serves the connections to the client port.
@@ -49,17 +53,19 @@ pub struct ClientListener {
     encapsulation: Encapsulation,
     connections: Arc<Connections>,
     handshakes: Arc<TaskThread>,
+    threads: Arc<SessionThreads>,
     /// The connections that belong to actors.
     table: Lock<SessionTable>,
 }
 
 impl ClientListener {
-    /// Creates the listener, and starts the service's periodic tasks. `sessions` is the runtime of client sessions.
+    /// Creates the listener, and starts the service's periodic tasks.
     ///
     /// # Errors
     /// If the provider does not support TLS 1.3.
-    pub fn start(setup: ListenerSetup, sessions: &Handle) -> Result<Self, TlsSetupError> {
-        let ListenerSetup { service, credentials, node_key, connections, handshakes, limits } = setup;
+    pub fn start(setup: ListenerSetup) -> Result<Self, TlsSetupError> {
+        let ListenerSetup { service, credentials, node_key, connections, handshakes, limits, threads } = setup;
+        let sessions = threads.first();
         let acceptor = client_tls(&credentials)?.into();
         let encapsulation = Encapsulation::new(node_key, credentials);
         handshakes.spawn(expiry::watch(Arc::clone(&service)));
@@ -72,6 +78,7 @@ impl ClientListener {
             encapsulation,
             connections,
             handshakes,
+            threads,
             table: Lock::new(SessionTable::new(limits)),
         })
     }
@@ -117,9 +124,7 @@ impl ClientListener {
         let serve = async {
             let service = &self.service;
             match kind {
-                ClientKind::Actor(handshake) => {
-                    session::serve(tls, Arc::clone(service), self.admitted(id, handshake)).await
-                }
+                ClientKind::Actor(handshake) => self.serve_actor(tls, self.admitted(id, handshake)).await,
                 // Other connections need not reserve the memory of these.
                 ClientKind::Monitor(monitor, protocol) => {
                     match self.admit(id, Holder { actor: monitor.actor, kind: Kind::Monitoring }) {
@@ -139,6 +144,18 @@ impl ClientListener {
             // Its reads must not delay those of others.
             () = closed => Err(io::ErrorKind::ConnectionReset.into()),
         }
+    }
+
+    /// Serves an actor on its thread, or tells a client why it is refused.
+    async fn serve_actor(&self, tls: TlsStream<Stream>, handshake: Handshake) -> io::Result<()> {
+        let id = tls.get_ref().0.id();
+        let assignment =
+            handshake.identity.as_ref().ok().map(|identity| self.threads.assign(identity.client().actor()));
+        // Boxed, so that the waiting task does not reserve the memory a second time.
+        let session = Box::pin(session::serve(tls, Arc::clone(&self.service), handshake));
+        let Some(assignment) = assignment else { return session.await };
+        self.connections.receive_on(id, assignment.thread);
+        assignment.thread.run_to_end(session).await
     }
 
     /// Counts a connection towards the share of its actor. The handshake has an error if the actor's share is used up.

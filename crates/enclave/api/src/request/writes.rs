@@ -74,8 +74,10 @@ impl Exchange {
                 }
             };
             service.telemetry.metrics.commit.observe(submission.at.elapsed());
-            // Clients may read their own writes: the response waits until reads can see the write.
-            let is_readable = service.committed.latest_seqno() >= txid.seqno
+            // Clients may read their own writes: unless later reads wait for the write, the response does.
+            let is_promised = finish.is_none() && service.committed.open_promise() >= Some(txid.seqno);
+            let is_readable = is_promised
+                || service.committed.latest_seqno() >= txid.seqno
                 || Box::pin(service.committed.reached(txid.seqno)).await.is_ok();
             match finish {
                 None => {

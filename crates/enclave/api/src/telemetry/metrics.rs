@@ -158,6 +158,7 @@ metrics! {
     Counter transactions "synod_transactions_committed_total" "Transactions that were committed.";
     Counter speculated "synod_speculations_total" "Calls that this node has executed as a follower, for the leader.";
     Counter completed "synod_speculations_used_total" "Transactions that this node did not execute as leader, because a follower had.";
+    Counter request_signatures "synod_request_signatures_verified_total" "Signatures of requests that this node has verified. The requests of a batch share one.";
     Counter reexecuted "synod_transactions_reexecuted_total" "Transactions of other nodes that gave the recorded results when this node executed them again.";
     Counter worker_restarts "synod_worker_restarts_total" "Times that the worker's process has ended while the node ran.";
     Counter peer_messages_dropped "synod_peer_messages_dropped_total" "Messages to other nodes dropped because too many waited.";

@@ -124,6 +124,8 @@ impl Network {
             sessions: SessionLimits { total_max: 4_096, per_origin_max: 4_096 },
             times: None,
             removed_grace: self.removed_grace,
+            cores: 8,
+            lend_thread: Arc::new(|_, _| ()),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Carries queries to one worker, and its answers back.
 //!
-//! Tasks on the thread of the sessions read and write the pipes. So an answer wakes no other thread, and all queries of a burst take one
+//! Tasks on the first thread of the sessions read and write the pipes. So an answer for that thread wakes no other, and all queries of a burst take one
 //! write.
 
 use std::io;
@@ -12,14 +12,14 @@ use bytes::Bytes;
 use synod_transport::Lock;
 use synod_transport::{Call, Calls, Kept};
 use synod_types::{Decode, Encode, Seqno};
-use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::AsyncWriteExt;
 use tokio::net::unix::pipe;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
 use super::process::Process;
 use super::published::Published;
-use crate::pipes::{FRAME_BYTES_MAX, READ_BYTES, append_frame, frame_buffer, recycle, violation};
+use crate::pipes::{AsyncReceiver, FRAME_BYTES_MAX, append_frame, recycle, violation};
 use crate::protocol::queries::Query;
 
 pub struct Link {
@@ -125,11 +125,9 @@ impl Link {
     }
 
     async fn read(self: Arc<Self>, pipe: OwnedFd) -> io::Result<()> {
-        let mut pipe = BufReader::with_capacity(READ_BYTES, pipe::Receiver::from_owned_fd(pipe)?);
+        let mut answers = AsyncReceiver::new(pipe)?;
         loop {
-            let mut frame = frame_buffer(pipe.read_u32_le().await?)?;
-            pipe.read_exact(&mut frame).await?;
-            self.deliver(frame.into())?;
+            self.deliver(answers.receive().await?)?;
         }
     }
 

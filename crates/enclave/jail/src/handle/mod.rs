@@ -70,7 +70,7 @@ struct Commands {
     base: CommitPoint,
     outlet: Arc<Outlet>,
     channels: FutureChannels,
-    /// Kept for its memory.
+    /// The commands that wait for [`WorkerHandle::flush`].
     frames: Vec<u8>,
     /// The number of results so far.
     results: u64,
@@ -168,13 +168,13 @@ impl WorkerHandle {
         self.0.published.listener.get_or_init(|| Box::new(listener));
     }
 
-    /// Calls `run` once queries see all commits that were sent. It must not block.
+    /// Calls `run` once queries see all commits that were queued. It must not block.
     pub fn when_published(&self, run: impl FnOnce() + Send + 'static) {
         self.0.published.defer(Box::new(run));
     }
 
-    /// Sends work to the worker, without blocking. After it, the node's last commit is `committed`.
-    pub fn send(&self, work: Vec<Work>, committed: CommitPoint) {
+    /// Queues work for [`Self::flush`]. After it, the node's last commit is `committed`.
+    pub fn queue(&self, work: Vec<Work>, committed: CommitPoint) {
         let commands = &mut *self.0.commands.lock();
         if commands.channels.get().is_none() && commands.outlet.backlog() > BACKLOG_BYTES_MAX {
             self.rebase(commands);
@@ -197,8 +197,26 @@ impl WorkerHandle {
         }
         commands.committed = committed;
         self.0.published.set_committed(committed.seqno);
-        commands.outlet.send(&commands.frames);
-        recycle(&mut commands.frames);
+    }
+
+    /// Sends the queued work to the worker, without blocking.
+    pub fn flush(&self) {
+        let commands = &mut *self.0.commands.lock();
+        if !commands.frames.is_empty() {
+            commands.outlet.send(&commands.frames);
+            recycle(&mut commands.frames);
+        }
+    }
+
+    /// The size of the queued work, in bytes.
+    pub fn queued_bytes(&self) -> usize {
+        self.0.commands.lock().frames.len()
+    }
+
+    /// Whether a worker serves, and owes no result.
+    pub fn is_free(&self) -> bool {
+        let is_open = self.0.link.lock().is_open();
+        is_open && !self.is_stalled() && !self.0.commands.lock().journal.is_executing()
     }
 
     /// Begins to read the files with history, for a node that joins. Blocks.
@@ -214,6 +232,7 @@ impl WorkerHandle {
     fn rebase(&self, commands: &mut Commands) {
         std::mem::take(&mut commands.outlet).close();
         std::mem::take(&mut commands.channels).get_or_init(|| None);
+        commands.frames.clear();
         commands.base = commands.committed;
         let mut frames = Vec::new();
         append_frame(&mut frames, |out| Load::Run.encode(out));

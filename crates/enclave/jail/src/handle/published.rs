@@ -13,7 +13,7 @@ use crate::pipes::violation;
 /// Outlives workers, and never goes back: each new one begins with all that the node has committed.
 #[derive(Default)]
 pub struct Published {
-    /// What the node has told the worker to commit.
+    /// The last commit that the node has queued for the worker.
     committed: AtomicU64,
     published: AtomicU64,
     /// Ascending.

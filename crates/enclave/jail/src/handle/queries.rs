@@ -192,7 +192,7 @@ fn check_reply(Replied(reply): Replied, effort: Effort) -> Option<Option<Reply>>
     fits.then_some(reply)
 }
 
-/// Waits for a query on a thread of a pool. Never call this on the thread of the sessions, which receives the answer.
+/// Waits for a query or a task. Never call this on a thread that runs tasks: one of them may deliver the result.
 pub fn block_on<T>(query: impl Future<Output = T>) -> T {
     struct Unpark(Thread);
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::{io, thread};
 
 use synod_node::CommitPoint;
+use synod_types::Decode;
 use tokio::runtime::Handle;
 use tokio::time::sleep;
 
@@ -12,19 +13,25 @@ use super::files::FileServer;
 use super::handovers::SideChannels;
 use super::link::Link;
 use super::loader::Loader;
+use super::queries::block_on;
 use super::watchdog::CHECK_INTERVAL;
-use crate::pipes::{Receiver, violation};
+use crate::pipes::{AsyncReceiver, Receiver, violation};
 use crate::protocol::blocks::{Completed, Outcomes};
 
 /// A worker that serves. Some thread must call [`Self::supervise`].
 pub struct Attached {
-    handle: WorkerHandle,
-    results: Receiver,
-    link: Arc<Link>,
+    results: Results,
+    pipe: Receiver,
     channels: Arc<SideChannels>,
+    _files: Option<FileServer>,
+}
+
+/// Takes the results of one worker.
+struct Results {
+    handle: WorkerHandle,
+    link: Arc<Link>,
     /// The state that the worker has loaded, until it gets queries.
     unopened: Option<CommitPoint>,
-    _files: Option<FileServer>,
 }
 
 impl WorkerHandle {
@@ -67,19 +74,12 @@ impl WorkerHandle {
         commands.channels.get_or_init(|| Some(Arc::clone(&channels)));
         link.connect(runtime, queries, answers);
         link.spawn(runtime, self.clone().watch(Arc::clone(&link)));
-        let mut worker = Attached {
-            handle: self.clone(),
-            results: blocks.receiver,
-            link,
-            channels,
-            unopened: Some(commands.base),
-            _files: files,
-        };
+        let mut results = Results { handle: self.clone(), link, unopened: Some(commands.base) };
         // A waiting block runs before any query. So a crash is then its fault, and a fatal query cannot hold up the ledger.
         if !commands.journal.is_executing() {
-            worker.open();
+            results.open();
         }
-        Ok(worker)
+        Ok(Attached { results, pipe: blocks.receiver, channels, _files: files })
     }
 
     /// Ends the worker for good.
@@ -128,24 +128,36 @@ impl WorkerHandle {
 
 impl Attached {
     /// Passes the worker's results to the node, until the worker ends. Returns the cause; `None` if the node has stopped it.
-    pub fn supervise(mut self) -> Option<String> {
-        let received = self.receive_results();
-        let _ = self.link.process.guard(received);
-        self.link.close();
-        let cause = self.link.process.end();
+    ///
+    /// `runtime` reads the results. That of the node's thread saves a wake-up for each.
+    pub fn supervise(self, runtime: &Handle) -> Option<String> {
+        let handle = self.results.handle.clone();
+        let link = Arc::clone(&self.results.link);
+        match block_on(runtime.spawn(self.results.receive(self.pipe))) {
+            Ok(received) => drop(link.process.guard(received)),
+            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+            // The runtime has ended with the node.
+            Err(_) => {}
+        }
+        link.close();
+        let cause = link.process.end();
         self.channels.end_snapshots();
-        let commands = &mut *self.handle.0.commands.lock();
+        let commands = &mut *handle.0.commands.lock();
         if commands.is_stopped {
             return None;
         }
-        commands.journal.crashed(self.link.process.was_killed());
-        self.handle.rebase(commands);
+        commands.journal.crashed(link.process.was_killed());
+        handle.rebase(commands);
         Some(cause)
     }
+}
 
-    fn receive_results(&mut self) -> io::Result<()> {
+impl Results {
+    async fn receive(mut self, pipe: Receiver) -> io::Result<()> {
+        let mut pipe = AsyncReceiver::new(pipe.into_pipe()?)?;
         loop {
-            let (Outcomes(outcomes), Completed(completed)) = self.results.receive()?;
+            let frame = pipe.receive().await?;
+            let (Outcomes(outcomes), Completed(completed)) = Decode::from_shared(&frame).map_err(violation)?;
             let mut commands = self.handle.0.commands.lock();
             let executed = commands.journal.receive(outcomes).map_err(violation)?;
             commands.results += 1;

@@ -65,7 +65,7 @@ impl PeerNetwork {
         let tls = self.attest(peer, exporter, tls).await?;
         let since = Instant::now();
         // `carry` logs why the channel has closed.
-        let _ = self.carry(peer, status, protocol, tls).await;
+        let _ = self.carry(peer, status, protocol, tls.into()).await;
         Ok(since.elapsed())
     }
 }

@@ -16,7 +16,6 @@ use synod_transport::{
 };
 use synod_types::boundary::ConnectionId;
 use synod_types::{NodeId, limits};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
@@ -50,6 +49,8 @@ pub struct PeerSetup {
     pub handshakes: Arc<TaskThread>,
     /// Receives the messages of peers.
     pub manager: ManagerPort,
+    /// The manager's thread, which also reads the channels.
+    pub manager_thread: Arc<TaskThread>,
     /// This node's clock.
     pub clock: Clock,
     /// The time for checking certificates and evidence.
@@ -69,6 +70,7 @@ pub struct PeerNetwork {
     connections: Arc<Connections>,
     handshakes: Arc<TaskThread>,
     manager: ManagerPort,
+    manager_thread: Arc<TaskThread>,
     clock: Clock,
     calendar: Calendar,
     acceptor: TlsAcceptor,
@@ -108,19 +110,31 @@ impl PeerNetwork {
     /// # Errors
     /// If the provider does not support TLS 1.3.
     pub fn start(setup: PeerSetup, channels: &TaskThread) -> Result<Arc<Self>, TlsSetupError> {
-        let PeerSetup { own, credentials, attester, nodes, keys, connections, handshakes, manager, clock, calendar } =
-            setup;
+        let PeerSetup {
+            own,
+            credentials,
+            attester,
+            nodes,
+            keys,
+            connections,
+            handshakes,
+            manager,
+            manager_thread,
+            clock,
+            calendar,
+        } = setup;
         let acceptor = running_peer_tls(&credentials, Arc::clone(&nodes), calendar.clone())?.into();
         let dialler = Dialler::new(credentials, Arc::clone(&nodes), calendar.clone())?;
         let network = Arc::new(Self {
             own,
             nodes: Arc::clone(&nodes),
-            peers: Arc::default(),
+            peers: Arc::new(Peers::new(manager_thread.runtime().clone())),
             attester,
             keys,
             connections,
             handshakes,
             manager,
+            manager_thread,
             clock,
             calendar,
             acceptor,
@@ -186,7 +200,7 @@ impl PeerNetwork {
             return Err(io::Error::other("this node dials the peer, not the reverse"));
         }
         let protocol = common_protocol(tls.get_ref().1);
-        self.carry(peer, status, protocol, self.attest(peer, exporter, tls).await?).await
+        self.carry(peer, status, protocol, self.attest(peer, exporter, tls).await?.into()).await
     }
 
     /// Authenticates the peer with these certificates, against the node list in force.
@@ -195,10 +209,13 @@ impl PeerNetwork {
     }
 
     /// Exchanges messages with `peer` until the channel closes or the peer is no longer a node.
-    async fn carry<S>(&self, peer: Peer, status: PeerStatus, protocol: u32, tls: S) -> io::Result<()>
-    where
-        S: AsyncRead + AsyncWrite + Unpin,
-    {
+    async fn carry(
+        &self,
+        peer: Peer,
+        status: PeerStatus,
+        protocol: u32,
+        tls: tokio_rustls::TlsStream<Stream>,
+    ) -> io::Result<()> {
         let _permit = match status {
             PeerStatus::Listed => None,
             PeerStatus::Joining | PeerStatus::Removed => {
@@ -209,6 +226,7 @@ impl PeerNetwork {
         let node = peer.node;
         let claim = if self.nodes.slot_has_other_key(peer) { Claim::Weaker } else { Claim::Full };
         tracing::info!(target: LOG_TARGET, peer = %node, ?status, protocol, "connected");
+        self.connections.receive_on(tls.get_ref().0.id(), &self.manager_thread);
         self.open_channels.fetch_add(1, Ordering::Relaxed);
         let result = tokio::select! {
             result = self.peers.carry(peer, claim, protocol, tls, &self.manager) => result,

@@ -6,6 +6,12 @@ use tokio::task::JoinHandle;
 
 use super::*;
 
+impl Movable for tokio::io::ReadHalf<DuplexStream> {
+    fn move_here(&self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 struct World {
     far: DuplexStream,
     commands: UnboundedSender<Command>,

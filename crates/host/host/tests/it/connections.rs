@@ -157,3 +157,25 @@ fn nodes_added_to_node_toml_are_reached_without_a_restart() {
     near.port.send(ToHost::Connect { connection: ConnectionId(5), node: NodeId(2) });
     assert!(matches!(near.next(), ToEnclave::Connected { connection: ConnectionId(5) }));
 }
+
+/// Only this thread runs the lent runtime, so the question can arrive nowhere else.
+#[test]
+fn a_connection_outlives_the_thread_that_was_lent_to_it() {
+    let world = start("");
+    let (mut client, connection) = world.connect();
+    let lent = tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap();
+    world.port.lend_thread(connection, lent.handle());
+    while lent.metrics().num_alive_tasks() == 0 {
+        std::thread::yield_now();
+    }
+    client.write_all(b"?").unwrap();
+    lent.block_on(async {
+        while !matches!(world.messages.try_recv(), Ok(ToEnclave::Received { .. })) {
+            tokio::task::yield_now().await;
+        }
+    });
+    world.write(connection, vec![7; 4 << 20]);
+    drop(lent);
+    world.port.send(ToHost::Close { connection });
+    assert_eq!(client.read_to_end(&mut Vec::new()).unwrap(), 4 << 20);
+}

@@ -17,7 +17,12 @@ impl World {
     pub(super) fn append(&mut self, node: NodeId, append: Append) -> Checked {
         secrecy::check_append(node, &append)?;
         for record in &append.records {
-            self.truth.filed(node, record)?;
+            let is_ahead = self.process(node).is_some_and(|process| process.node.has_deferred_work());
+            if is_ahead && self.truth.has_falsified_signature(record) {
+                self.probes.falsified_written_ahead += 1;
+            } else {
+                self.truth.filed(node, record)?;
+            }
             let digest = self.check_block(node, record)?;
             let fields = [("index", record.index.0), ("view", record.view.0), ("count", u64::from(record.count))];
             self.trace.note(self.now, node, "appends", &fields);
@@ -57,7 +62,7 @@ impl World {
             let seen = format!("node {node}, entry {}, epoch {}", record.index, header.epoch);
             return violated("transactions are sealed only with committed session keys", seen);
         }
-        let executes = process.and_then(|process| process.executes);
+        let executed = process.and_then(|process| process.executed.get(&header.first_seqno));
         if header.signer != node && header.time > self.machines[&node].clock.shows(self.now).after(BLOCK_TIME_AHEAD_MAX)
         {
             let seen = format!("node {node}, entry {}, made by node {}", record.index, header.signer);
@@ -65,8 +70,8 @@ impl World {
         }
         let facts = (header.view, header.first_seqno, header.time);
         let is_own = process.is_some_and(is_sealing) && header.kind == BlockKind::Application;
-        if is_own && executes.is_some_and(|env| (env.view, env.first_seqno, env.time) != facts) {
-            let seen = format!("node {node}, entry {}: {executes:?} became {facts:?}", record.index);
+        if is_own && executed.is_none_or(|env| (env.view, env.first_seqno, env.time) != facts) {
+            let seen = format!("node {node}, entry {}: {executed:?} became {facts:?}", record.index);
             return violated("a block's calls see its own facts", seen);
         }
         // Governance blocks contain the members' signatures, which differ from run to run.

@@ -22,13 +22,13 @@ impl World {
         if let Some(execute) = message.execution()
             && let Some(process) = self.process(node)
         {
-            process.executes = Some(execute.env);
+            process.executed.insert(execute.env.first_seqno, execute.env);
             self.truth.draws(node, execute.env.seed)?;
         }
         if let ToWorker::Configure(configure) = &message
             && let Some(process) = self.process(node)
         {
-            process.executes = Some(configure.env);
+            process.executed.insert(configure.env.first_seqno, configure.env);
         }
         self.through_worker(node, Item::Message(message))
     }

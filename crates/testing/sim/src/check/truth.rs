@@ -108,6 +108,14 @@ impl Truth {
         violated("an index and a view identify one entry", seen)
     }
 
+    /// Whether `record` differs from the block of its leader only in a signature.
+    pub fn has_falsified_signature(&self, record: &LogRecord) -> bool {
+        let unsigned =
+            |payload: &Bytes| payload.slice(..payload.len().saturating_sub(2 * synod_crypto::SIGNATURE_SIZE));
+        let known = self.entries.get(&(record.index, record.view));
+        known.is_some_and(|known| known != record && unsigned(&known.payload) == unsigned(&record.payload))
+    }
+
     /// Whether two records are equal, or the two blocks of a leader that has equivocated.
     pub fn is_same(&self, a: &LogRecord, b: &LogRecord) -> bool {
         a == b || (a.index, a.view) == (b.index, b.view) && self.twins.contains_key(&(a.index, a.view))
@@ -242,6 +250,9 @@ impl Truth {
         let Some(own) = machines[&node].disk.durable_at(from).filter(|own| own.view == committed.view) else {
             return Ok(());
         };
+        if self.has_falsified_signature(own) {
+            return Ok(());
+        }
         // A leader that equivocates has both blocks.
         let has_own = |id: &&NodeId| self.equivocators.contains(id) || machines[id].disk.durable_at(from) == Some(own);
         let voters = &self.configurations[0].1.voters;

@@ -160,9 +160,11 @@ impl Copy {
         if let Some(own) = self.record(new[0].index) {
             // The rule of Raft's elections (dissertation, section 3.6.1): the log whose last entry has the later view is newer.
             let last_view = self.records().next_back().map(|last| last.view);
+            // A follower writes a block before it checks the signatures, but writes nothing after one that fails.
+            let is_corrected = own.index.next() == self.next_index() && new.len() > 1 && have_same_header(own, &new[0]);
             match last_view {
                 _ if own.first_seqno <= self.committed => return Err(Refused::OtherHistory(own.index)),
-                Some(last) if last >= source_view => return Err(Refused::NotNewer(own.index)),
+                Some(last) if last >= source_view && !is_corrected => return Err(Refused::NotNewer(own.index)),
                 _ => self.truncate(own.index)?,
             }
         }
@@ -244,6 +246,11 @@ impl Copy {
         (self.after_change)(&self.dir);
         File::open(&self.dir)?.sync_all()
     }
+}
+
+fn have_same_header(one: &LogRecord, other: &LogRecord) -> bool {
+    let blocks = [one, other].map(|record| SealedBlock::from_shared(&record.payload));
+    matches!(blocks, [Ok(one), Ok(other)] if one.header == other.header)
 }
 
 fn declared_committed(record: &LogRecord) -> Option<Seqno> {

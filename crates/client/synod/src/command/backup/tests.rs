@@ -75,6 +75,24 @@ fn a_newer_source_extends_the_copy() {
 }
 
 #[test]
+fn a_last_block_with_other_signatures_is_replaced_once_the_source_continues() {
+    let copy = ledger("11111");
+    let path = copy.path().join(file_name(LogIndex(1)));
+    let mut chunk = Chunk::read(&path).unwrap();
+    let mut payload = chunk.records[4].payload.to_vec();
+    *payload.last_mut().unwrap() ^= 1;
+    chunk.records[4].payload = payload.into();
+    let mut bytes = chunk.header.to_bytes().to_vec();
+    chunk.records.iter().for_each(|record| append_record(record, &mut bytes));
+    fs::write(&path, bytes).unwrap();
+
+    assert!(run(copy.path(), ledger("11111").path()).unwrap_err().contains("not newer"));
+    let node = ledger("111111");
+    run(copy.path(), node.path()).unwrap();
+    assert_eq!(fs::read(path).unwrap(), fs::read(node.path().join(file_name(LogIndex(1)))).unwrap());
+}
+
+#[test]
 fn lost_files_are_copied_again() {
     for new in ["11|111|11|11111|1", "1111|111111111"] {
         for (lost, kept_bytes) in [(1, None), (3, None), (6, None), (3, Some(100))] {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use synod_companion::reports::removed_asker;
 use synod_governance::{Mode, Tables};
 use synod_ledger::{
-    BlockKind, BlockRefused, Certificate, Content, EpochPublic, GovernancePublic, OpenRefused, RequestRecord,
-    SealedBlock, check, check_alone, open,
+    BlockHeader, BlockKind, BlockRefused, Certificate, Content, EpochPublic, GovernancePublic, OpenRefused,
+    RequestRecord, SealedBlock, Tip, check, check_alone, check_signatures, check_without_signatures, open_in,
 };
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{ConfigurationChange, ConfigurationStep, Decode, DecodeError, Digest, Encode, Epoch};
@@ -82,6 +82,32 @@ pub enum CheckRefused {
     RecordDiffers,
 }
 
+/// An application block that has passed all checks except those of its signatures.
+pub struct Unverified {
+    parent: Tip,
+    position: Position,
+}
+
+impl Unverified {
+    /// The header of the block.
+    pub fn header(&self) -> &BlockHeader {
+        &self.block().header
+    }
+
+    fn block(&self) -> &SealedBlock {
+        self.position.block.as_ref().expect("the entry is a block")
+    }
+
+    /// Completes the check.
+    ///
+    /// # Errors
+    /// If a signature is invalid.
+    pub fn verify(self) -> Result<Position, BlockRefused> {
+        check_signatures(self.block(), &self.parent)?;
+        Ok(self.position)
+    }
+}
+
 impl Seals {
     /// Checks that `record` extends `parent`: its signatures, its encoding, and the result of a governance request. So
     /// the node rejects a block that it could not apply before it acknowledges it, and opens each block only once.
@@ -89,6 +115,27 @@ impl Seals {
     /// # Errors
     /// If a check fails.
     pub fn check(&self, record: &LogRecord, parent: &Position) -> Result<Position, CheckRefused> {
+        self.check_with(record, parent, check)
+    }
+
+    /// `None` unless `record` is a block that this node may store before it has checked the signatures.
+    pub fn check_ahead(&self, record: &LogRecord, parent: &Position) -> Option<Unverified> {
+        // Without the block, no signature would cover other entries before it.
+        let follows_block = parent.record.kind == EntryKind::Block;
+        if !follows_block || !parent.mode.writes_ahead() || parent.certification.expects_certificates() {
+            return None;
+        }
+        let position = self.check_with(record, parent, check_without_signatures).ok()?;
+        let is_of_other_node = position.block.as_ref()?.header.signer != self.id;
+        is_of_other_node.then(|| Unverified { parent: parent.tip.clone(), position })
+    }
+
+    fn check_with(
+        &self,
+        record: &LogRecord,
+        parent: &Position,
+        check_block: fn(&SealedBlock, &Tip) -> Result<Tip, BlockRefused>,
+    ) -> Result<Position, CheckRefused> {
         let before = &parent.certification;
         let (tip, block, certification) = match record.kind {
             EntryKind::Engine => {
@@ -109,7 +156,8 @@ impl Seals {
             }
             EntryKind::Block => {
                 let block = decode(record)?;
-                let (tip, certification) = (check(&block, &parent.tip)?, certification_after(&block, parent)?);
+                let tip = check_block(&block, &parent.tip)?;
+                let certification = certification_after(&block, parent)?;
                 (tip, Some(block), certification)
             }
         };
@@ -174,7 +222,7 @@ impl Seals {
 
     /// Adds the decrypted content of its block to the position.
     fn opened(&self, block: &SealedBlock, parent: &Position, position: Position) -> Result<Position, CheckRefused> {
-        let opened = open(block, parent.sealer.keys())?;
+        let opened = open_in(&self.hashing, block, parent.sealer.keys())?;
         let (content, governance) = match (opened.content, opened.admin) {
             (Some(content), _) if !is_as_decided(&content, &parent.settings, &parent.tables) => {
                 return Err(CheckRefused::SettingsNotDue);
@@ -186,6 +234,9 @@ impl Seals {
                 return Err(CheckRefused::SpeculationNotAllowed);
             }
             (Some(content), _) if !content.signed.is_empty() && !parent.mode.requires_signatures() => {
+                return Err(CheckRefused::FormatNotDecided);
+            }
+            (Some(content), _) if content.has_signed_batches() && !parent.mode.allows_signed_batches() => {
                 return Err(CheckRefused::FormatNotDecided);
             }
             (Some(content), _) if parent.certification.expects_certificates() && !may_be_recorded(&content, parent) => {

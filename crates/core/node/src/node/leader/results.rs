@@ -1,37 +1,47 @@
-//! What a leader does with the results of its worker: it seals and proposes a block, or only responds.
+//! What a leader does with the results of its worker: it makes a block of them, or only responds.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_ledger::{Content, Speculated};
+use synod_ledger::{Content, Speculated, application_size};
 use synod_types::TxId;
 use synod_worker::{Executed, Outcome, ToWorker};
 
+use super::sealing::Unsealed;
 use super::{Batched, Executing};
 use crate::event::Action;
-use crate::node::layers::{Done, Layer, Reader};
+use crate::event::sealing::Unsigned;
+use crate::node::layers::{Done, Layer, Reader, in_order};
 use crate::node::records::request_record;
 use crate::node::{Node, speculation};
-use crate::probe::Stage;
 use crate::requests::inbox::{Origin, Waiting};
-use crate::requests::table::Known;
+use crate::requests::table::{Known, ageing_in_view};
 use crate::types::{Answer, Refusal};
 
 impl Node {
-    /// Handles the worker's result: seals and proposes the block.
-    pub(in crate::node) fn on_executed(&mut self, executed: Executed, completed: &[u32]) {
+    /// Handles the worker's result.
+    pub(in crate::node) fn on_executed(&mut self, executed: Executed, completed: Vec<u32>) {
         if self.leader.stale_executions > 0 {
             self.leader.stale_executions -= 1;
             return;
         }
         let leadership = self.leader.term.as_mut().expect("a block executes for a leader, or is stale");
-        let mut executing = leadership.executing.take().expect("the worker returns only requested results");
+        let executing = leadership.executing.as_mut().expect("the worker returns only requested results");
         assert_eq!(executed.env, executing.env, "the worker answers in order");
+        executing.result = Some((executed, completed));
+        self.use_result();
+    }
+
+    /// Continues with the worker's result, if there is one and the previous block is sealed.
+    pub(super) fn use_result(&mut self) {
+        let Some(term) = self.leader.term.as_mut().filter(|term| term.unsealed.is_none()) else { return };
+        let Some(mut executing) = term.executing.take_if(|executing| executing.result.is_some()) else { return };
+        let (executed, completed) = executing.result.take().expect("checked above");
         // Requests that the worker did not start wait for the next block.
         let waiting = executing.requests.split_off(begun(&executing.requests, executed.outcomes.len()));
         self.put_back(waiting);
         self.charge(&executing.requests, &executed.outcomes);
-        self.keep_completed(&mut executing.requests, completed);
+        self.keep_completed(&mut executing.requests, &completed);
         if executed.count() == 0 {
             self.answer_readers(executing, executed.outcomes);
             return;
@@ -49,7 +59,7 @@ impl Node {
         }
         match &executing.settings {
             Some(decided) => self.propose_settings(decided, executed),
-            None => self.propose_executed(executing, executed),
+            None => self.add_layer(executing, executed),
         }
     }
 
@@ -101,9 +111,7 @@ impl Node {
     fn split_block(&mut self, done: Vec<Done>, readers: Vec<Reader>, base: TxId) {
         self.cx.emit(Action::Worker(ToWorker::Truncate { to: base.seqno }));
         let is_one = done.len() + readers.len() == 1;
-        let waiting =
-            done.into_iter().flat_map(|done| done.waiting).chain(readers.into_iter().map(|(waiting, _)| waiting));
-        let waiting: Vec<_> = waiting.collect();
+        let waiting = in_order(done, readers);
         if is_one {
             waiting.into_iter().for_each(|waiting| self.requests.respond(waiting, Err(Refusal::TooLarge)));
         } else {
@@ -122,8 +130,8 @@ impl Node {
         consensus.set_announcement_delay(if is_awaited { Duration::ZERO } else { ANNOUNCEMENT_DELAY });
     }
 
-    fn propose_executed(&mut self, executing: Executing, executed: Executed) {
-        self.probe.passed(Stage::Executed);
+    /// Notes all that the next block depends on, and begins to seal this one.
+    fn add_layer(&mut self, executing: Executing, executed: Executed) {
         self.choose_announcement_delay(&executing);
         let view = executing.env.view;
         let mut rest = executed.outcomes.into_iter();
@@ -137,9 +145,7 @@ impl Node {
             let request = &batched.waiting.request;
             let outcomes = &rest.as_slice()[..request.calls.len()];
             let writes = outcomes.iter().filter(|outcome| outcome.write_set.is_some()).count() as u64;
-            // The request was ordered, so the network has this adapter.
-            let adapter = &self.cx.governance().adapters()[usize::from(request.adapter.0)];
-            let record = (writes > 0).then(|| request_record(request, adapter, batched.actor, outcomes));
+            let record = (writes > 0).then(|| request_record(request, batched.actor, outcomes));
             seqno = seqno.plus(writes);
             let txid = if seqno == executing.base.seqno { executing.base } else { TxId::new(view, seqno) };
             let outcomes = rest.by_ref().take(request.calls.len());
@@ -160,14 +166,30 @@ impl Node {
         let content = Content { seed, requests: records, setup: None, checkpoint, speculated, is_packed, signed };
         #[cfg(feature = "adversary")]
         let content = self.cx.forge_write_set(content);
-        let moment = self.cx.log().moment(view, executing.env.time);
-        let Ok(block) = self.cx.log().seals.seal(self.cx.log().chain.last(), moment, &content, &mut *self.probe) else {
+        let Ok(size_max) = application_size(&content) else {
             return self.split_block(done, readers, executing.base);
         };
-        self.leader.pacing().expect("only a leader seals").sealed(block.record.payload.len(), request_bytes);
-        self.requests.table.push(block.age, known);
-        let index = self.cx.propose(block);
-        self.leader.layers.push(Layer { index, upto: TxId::new(view, seqno), requests: done, readers });
+        let parent = self.cx.log().chain.last();
+        let time = executing.env.time;
+        let upto = TxId::new(view, seqno);
+        self.requests.table.push(parent.age + ageing_in_view(parent.tip.time, time), known);
+        let index = parent.tip.index.next();
+        self.leader.layers.push(Layer { index, upto, requests: done, readers });
+        let block = Unsealed { index, time, base: executing.base, upto, size_max, request_bytes };
+        let is_busy = self.waiting_calls() > 0;
+        let term = self.leader.term.as_mut().expect("only a leader seals");
+        term.begin_sealing(&mut self.cx, self.probe.as_mut(), block, content, is_busy);
+    }
+
+    pub(in crate::node) fn on_sealed(&mut self, unsigned: Unsigned) {
+        let may_propose = self.may_propose();
+        // Otherwise, the block was dropped at the end of its view.
+        let Some(term) = self.leader.term.as_mut().filter(|term| term.view == unsigned.view) else { return };
+        if may_propose {
+            term.sign_and_propose(&mut self.cx, self.probe.as_mut(), unsigned);
+        } else {
+            self.drop_unproposed_blocks();
+        }
     }
 }
 
@@ -181,7 +203,7 @@ fn begun(requests: &[Batched], calls: usize) -> usize {
 }
 
 /// How long a leader waits for a block that carries a commit to its followers. A client nearby sends its next write sooner, and an
-/// announcement would wake five threads of each follower meanwhile.
+/// announcement would wake each follower meanwhile.
 const ANNOUNCEMENT_DELAY: Duration = Duration::from_millis(1);
 
 /// After this time without a forwarded request, a leader assumes that the clients of its followers do not write.

@@ -43,7 +43,10 @@ impl Cluster {
                 }
                 Action::Open(opening) if self.holds_openings => self.openings.push((id, opening)),
                 Action::Open(opening) => self.events.push_back((id, opening.run())),
+                Action::Seal(sealing) if self.holds_seals => self.held_seals.push((id, sealing.run())),
+                Action::Seal(sealing) => self.events.push_back((id, sealing.run())),
                 Action::Worker(message) => {
+                    self.executions += usize::from(message.execution().is_some());
                     if let Some(executed) = machine.worker.handle(message) {
                         self.events.push_back((id, Event::Executed(executed, Vec::new())));
                     }

@@ -81,6 +81,7 @@ impl Cluster {
         self.machines.get_mut(&id).unwrap().log = self.log(from).to_vec();
         let recovered = self.read_disk(id).unwrap().recover(self.now, approvals)?;
         let machine = self.machines.get_mut(&id).unwrap();
+        machine.log.retain(|record| record.index < recovered.records[0].index);
         machine.log.extend(recovered.records);
         machine.vote = Some(recovered.vote);
         Ok(())

@@ -10,7 +10,7 @@ use super::Cluster;
 
 impl Cluster {
     /// A write of the founder with an ID that no other request has.
-    pub(super) fn write_of(&self, token: u64, call: Bytes) -> ClientRequest {
+    pub fn write_of(&self, token: u64, call: Bytes) -> ClientRequest {
         let request_id = RequestId(u128::from(token).to_le_bytes());
         let (actor, adapter) = (self.member, AdapterId(0));
         ClientRequest {

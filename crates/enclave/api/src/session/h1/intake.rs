@@ -100,7 +100,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
             self.reading = Reading { needed: size + body, permit };
             return Ok(false);
         }
-        self.request(target, &facts, refused, (&input[size..size + body], permit));
+        self.request(target, facts, refused, (&input[size..size + body], permit));
         input.advance(size + body);
         if body > INPUT_BYTES_TYPICAL {
             // Later input must not keep the allocation of a large body, which is no longer charged to the quota.
@@ -118,7 +118,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
         self.in_flight.refuse(failure, false);
     }
 
-    fn request(&mut self, target: &str, facts: &Facts, refused: Option<Failure>, body: (&[u8], Option<Permit>)) {
+    fn request(&mut self, target: &str, facts: Facts, refused: Option<Failure>, body: (&[u8], Option<Permit>)) {
         self.continue_due = false;
         if !facts.keep_alive {
             self.intake = Intake::Stopped;

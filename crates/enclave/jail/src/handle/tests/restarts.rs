@@ -9,6 +9,7 @@ use crate::{Launcher, Loader, WorkerHandle};
 #[test]
 fn each_new_worker_wakes_the_listener() {
     let runtime = Builder::new_current_thread().build().unwrap();
+    let manager = synod_transport::TaskThread::start_with_io("manager", 1).unwrap();
     let launcher = Launcher::Threads(vec![synod_log::kit()]);
     let handle = WorkerHandle::new(vec!["log".into()], |_, _| ());
     handle.begin_after(CommitPoint::default());
@@ -25,6 +26,6 @@ fn each_new_worker_wakes_the_listener() {
         assert_eq!(Vec::from_iter(wakes.try_iter()), [true]);
         // A worker ends when the pipe with its commands closes.
         handle.0.commands.lock().outlet.close();
-        assert!(worker.supervise().is_some());
+        assert!(worker.supervise(manager.runtime()).is_some());
     }
 }

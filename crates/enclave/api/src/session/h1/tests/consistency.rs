@@ -228,3 +228,19 @@ async fn a_write_to_an_unknown_adapter_waits_for_the_latest_tables() {
     world.answer(token, Ok(QueryAnswer::ReadIndex(world.service.committed.latest())));
     assert_eq!(client.statuses().await, [503]);
 }
+
+#[tokio::test]
+async fn reads_wait_for_a_write_that_was_answered_before_its_publication() {
+    let world = World::new();
+    let [mut writer, mut reader] = [client(&world), client(&world)];
+    writer.send(&put("a", "promised")).await;
+    let request = world.submitted().concat().remove(0);
+    let (answer, last) = world.execute(&request);
+    world.service.committed.promise(last);
+    world.respond(request.token, Ok(answer));
+    assert_eq!(writer.answers().await.len(), 1);
+    reader.send(&get_with("a", "")).await;
+    assert_eq!(reader.answers().await, []);
+    world.publish(last);
+    assert_eq!(reader.statuses().await, [200]);
+}
