@@ -13,6 +13,14 @@ pub enum BenchError {
     /// The network did not respond, or the client's certificates are unusable.
     #[error(transparent)]
     Client(#[from] ClientError),
+    /// The nodes refuse this client.
+    #[error("{reason}")]
+    ClientRefused {
+        /// The message of the node.
+        reason: String,
+        /// The hint of the node.
+        hint: Option<String>,
+    },
     /// The requested node is not part of the network.
     #[error("the network has no node {0}")]
     UnknownNode(u64),

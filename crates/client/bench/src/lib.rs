@@ -31,10 +31,11 @@ mod stats;
 mod test_server;
 mod transaction;
 
+use std::error::Error;
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use synod_client::{Client, ClientOptions, Network};
+use synod_client::{Client, ClientOptions, Network, Request};
 
 pub use accounts::funded_addresses;
 pub use block_file::BlockFileError;
@@ -85,7 +86,7 @@ pub struct LogOptions {
 /// # Errors
 /// If the run could not start or finish.
 pub async fn log(network: Network, load: &Load, options: &LogOptions) -> Result<Report, BenchError> {
-    let client = client(network)?;
+    let client = connect(network).await?;
     let load = &Load { batch: 1, ..load.clone() };
     let LogOptions { reads_percent, message_bytes, keys } = *options;
     let messages = Messages::new(keys, message_bytes);
@@ -118,8 +119,7 @@ pub async fn log(network: Network, load: &Load, options: &LogOptions) -> Result<
 /// # Errors
 /// If the run could not start or finish, or the accounts have no funds.
 pub async fn transfer(network: Network, load: &Load) -> Result<Report, BenchError> {
-    let client = client(network)?;
-    client.prefer_leader().await;
+    let client = connect(network).await?;
     let chain = Chain::inspect(&client, accounts::senders()).await?;
     evm(&client, load, &chain, Kind::Transfer).await
 }
@@ -129,8 +129,7 @@ pub async fn transfer(network: Network, load: &Load) -> Result<Report, BenchErro
 /// # Errors
 /// As [`transfer`].
 pub async fn erc20(network: Network, load: &Load) -> Result<Report, BenchError> {
-    let client = client(network)?;
-    client.prefer_leader().await;
+    let client = connect(network).await?;
     let mut chain = Chain::inspect(&client, accounts::senders()).await?;
     let token = chain.deploy_token(&client).await?;
     evm(&client, load, &chain, Kind::Erc20(token)).await
@@ -142,8 +141,7 @@ pub async fn erc20(network: Network, load: &Load) -> Result<Report, BenchError> 
 /// # Errors
 /// As [`transfer`].
 pub async fn compute(network: Network, load: &Load, conflict: bool) -> Result<Report, BenchError> {
-    let client = client(network)?;
-    client.prefer_leader().await;
+    let client = connect(network).await?;
     let mut chain = Chain::inspect(&client, accounts::senders()).await?;
     let contract = chain.deploy(&client, evm::COMPUTE_CODE).await?;
     evm(&client, load, &chain, Kind::Compute { contract, conflict }).await
@@ -155,8 +153,7 @@ pub async fn compute(network: Network, load: &Load, conflict: bool) -> Result<Re
 /// # Errors
 /// If the run could not start or finish.
 pub async fn call(network: Network, load: &Load, login_statement: &str) -> Result<Report, BenchError> {
-    let client = client(network)?;
-    client.prefer_leader().await;
+    let client = connect(network).await?;
     let mut chain = Chain::inspect(&client, vec![accounts::sender(0), accounts::sender(1)]).await?;
     let token = chain.deploy_token(&client).await?;
     let calls = call::CallLoad::new(&client, token, &accounts::sender(1), login_statement).await?;
@@ -170,7 +167,7 @@ pub async fn call(network: Network, load: &Load, login_statement: &str) -> Resul
 /// # Errors
 /// If the run could not start or finish, or there are no transactions.
 pub async fn history(network: Network, load: &Load) -> Result<Report, BenchError> {
-    let client = client(network)?;
+    let client = connect(network).await?;
     let past = Past::inspect(&client).await?;
     let load = &Load { batch: 1, ..load.clone() };
     let lanes = load.connections as u64;
@@ -206,6 +203,24 @@ fn enough(load: &Load) -> u64 {
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a count within the bounds just set")]
     let count = count.clamp(1.0, TRANSACTIONS_MAX).ceil() as u64;
     count
+}
+
+/// A client that some node accepts, and that knows whether it must sign. Warns of the nodes that will take no load.
+async fn connect(network: Network) -> Result<Client, BenchError> {
+    let client = client(network)?;
+    for (node, status) in client.statuses().await {
+        let Err(error) = status else { continue };
+        let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
+        eprintln!("warning: cannot use node {node}: {error}{cause}");
+    }
+    // This waits for nodes that are starting.
+    let response = client.send(Request::get("/node/status")).await?;
+    if !response.is_success() {
+        let hint = response.error().and_then(|error| error.hint);
+        return Err(BenchError::ClientRefused { reason: response.summary(), hint });
+    }
+    client.prefer_leader().await;
+    Ok(client)
 }
 
 fn client(network: Network) -> Result<Client, BenchError> {

@@ -32,8 +32,7 @@ use crate::{BenchError, Load};
 /// # Errors
 /// If a file is unreadable, or the network accepts no imports.
 pub async fn replay(network: Network, load: &Load, files: &[PathBuf]) -> Result<Report, BenchError> {
-    let client = crate::client(network)?;
-    client.prefer_leader().await;
+    let client = crate::connect(network).await?;
     let style = ProgressStyle::with_template("{msg} {wide_bar} {pos}/{len} {eta}").expect("a constant template");
     let preparing = ProgressBar::new(files.len() as u64).with_style(style).with_message("preparing blocks");
     let mut blocks = Vec::new();

@@ -79,6 +79,22 @@ fn benchmarks_print_the_documented_figures() {
     assert!(client_seconds > 0.0);
 }
 
+#[test]
+fn benchmarks_name_a_refused_identity_before_they_begin() {
+    let sandbox = Sandbox::start();
+    let unregistered = sandbox.dir.join("unregistered").display().to_string();
+    sandbox.synod(&["identity", "new", "--name", "Unregistered", "--out", &unregistered]).succeeded();
+    for workload in ["log", "erc20"] {
+        let bench = sandbox.synod(&["bench", workload, "--identity", &unregistered]);
+        assert!(bench.stdout.is_empty(), "{}", bench.stdout);
+        assert!(
+            bench.stderr.contains("warning: cannot use node") && !bench.stderr.contains("Ethereum"),
+            "{}",
+            bench.stderr
+        );
+    }
+}
+
 /// Shown by sending them in one write, and by their blocks: one request after the other would need a block each.
 #[test]
 fn pipelined_requests_are_answered_in_order() {

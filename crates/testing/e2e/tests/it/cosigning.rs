@@ -177,3 +177,13 @@ fn only_signed_writes_are_executed() {
     assert_deposed(&leading, txid.trim());
     sandbox.synod(&["ledger", "replay", sandbox.nodes[liar as usize % 4].dir.to_str().unwrap()]).succeeded();
 }
+
+#[test]
+fn a_client_signs_its_waiting_writes_together() {
+    let sandbox = Sandbox::with_arguments(&["--cosigned", "--signed-requests"]);
+    sandbox.synod(&["bench", "log", "--depth", "1000", "--transactions", "1000", "--node", "2"]).succeeded();
+    let metrics = sandbox.client(1).get("/node/metrics").unwrap().text();
+    let verified = metrics.lines().find_map(|line| line.strip_prefix("synod_request_signatures_verified_total "));
+    assert!(verified.unwrap().parse::<u64>().unwrap() <= 1_000 / 32, "{verified:?}");
+    sandbox.synod(&["ledger", "replay", sandbox.nodes[1].dir.to_str().unwrap()]).succeeded();
+}
