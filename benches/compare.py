@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Compares builds in turn: compare.py ROUNDS WORKLOAD,... SYNOD...
 
-The workloads are log, one, many, large, erc20, batches, confidential, call, mainnet and mainnet-long. The policy is
-confidential for call, and for confidential, which otherwise equals batches.
+The workloads are log, signed, one, many, large, erc20, batches, confidential, call, mainnet and mainnet-long. The policy is
+confidential for call, and for confidential, which otherwise equals batches. signed is log with co-signatures and signed requests.
 Prints medians, and the median ratio to the first build in the same round.
 """
 
@@ -11,14 +11,14 @@ import math
 import statistics
 import sys
 
-from sandbox import WORKLOADS, Sandbox
+from sandbox import OPTIONS, WORKLOADS, Sandbox
 
 if len(sys.argv) < 4 or not sys.argv[1].isdigit() or not set(sys.argv[2].split(",")) <= set(WORKLOADS):
     sys.exit(__doc__)
 rounds, workloads, builds = int(sys.argv[1]), sys.argv[2].split(","), sys.argv[3:]
 for workload in workloads:
     with contextlib.ExitStack() as stack:
-        options = ["--policy", "confidential"] if workload in ("call", "confidential") else []
+        options = OPTIONS.get(workload, [])
         sandboxes = [stack.enter_context(Sandbox(build, *options)) for build in builds]
         results = {sandbox: [] for sandbox in sandboxes}
         for number in range(rounds):

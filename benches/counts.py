@@ -1,104 +1,104 @@
 #!/usr/bin/env python3
-"""Counts the instructions and allocations of one ERC-20 transfer in a worker, with valgrind.
+"""Counts the work of a write, and fails if a count is more than 5 % above that in benches/counts.json.
 
-Fails if a count is more than 5 % above that in benches/counts.json. Those are counts of x86-64.
+Those are counts of x86-64 with two cores. Builds a benchmark with cargo.
+Needs valgrind, and perf with the right to read tracepoints.
 """
 
 import argparse
 import json
+import os
 import pathlib
-import re
 import shutil
+import statistics
 import subprocess
 import sys
-import tempfile
+from collections.abc import Iterator
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
-RECORDED = ROOT / "benches/counts.json"
+import instructions
+import network_counts
+from instructions import Counts
+from sandbox import OPTIONS, Sandbox
+
+RECORDED = pathlib.Path(__file__).with_suffix(".json")
 GROWTH_MAX = 1.05
+ROUNDS = 7
 
-# The arguments of crates/adapters/evm/benches/executor.rs.
-WORKERS: dict[str, list[str]] = {
-    "leader": [],
-    "leader with access rules": ["protected"],
-    "follower": ["follower"],
-}
-
-# Callgrind ends a part of its profile at each of these events. The value says whose work that part contains.
-# Without the wildcard, callgrind ignores the third option.
-TRIGGERS: dict[str, str | None] = {
-    "--dump-before=executor::on_the_executor": None,
-    "--dump-after=executor::on_the_executor": "executor",
-    "--dump-before=*::on_another_thread": "executor",
-    "--dump-after=executor::on_another_thread": "other threads",
-}
-
-ALLOCATIONS = re.compile(r"^cfn=.*__rust_(?:alloc|alloc_zeroed|realloc)\ncalls=(\d+)", re.MULTILINE)
-INSTRUCTIONS = re.compile(r"^totals: (\d+)", re.MULTILINE)
-
-Counts = dict[str, float]
+# The size of a client's batches depends on when its responses arrive, so this count has a fixed bound.
+REQUESTS_FOR_A_VERIFICATION_MIN = 32
 
 
-def build() -> str:
-    """Returns the path of the benchmark's program."""
-    command = "cargo build --locked --release --workspace --bench executor --message-format json-render-diagnostics"
-    output = subprocess.run(command.split(), cwd=ROOT, check=True, stdout=subprocess.PIPE, text=True).stdout
-    messages = [json.loads(line) for line in output.splitlines()]
-    return str(next(message["executable"] for message in messages if message.get("executable")))
+def medians(rounds: list[Counts]) -> Counts:
+    return {kind: round(statistics.median(counts[kind] for counts in rounds), 2) for kind in rounds[0]}
 
 
-def count(program: str, arguments: list[str]) -> dict[str, Counts]:
-    """The counts of the executor, and of the other threads."""
-    profiles = {threads: "" for threads in TRIGGERS.values() if threads}
-    with tempfile.TemporaryDirectory() as folder:
-        command = ["valgrind", "--quiet", "--tool=callgrind", "--compress-strings=no", *TRIGGERS]
-        command += [f"--callgrind-out-file={folder}/part", program, *arguments]
-        output = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
-        parts = [path.read_text() for path in pathlib.Path(folder).iterdir()]
-    for trigger, threads in TRIGGERS.items():
-        triggered = [part for part in parts if f"Trigger: {trigger.replace('*', 'executor')}\n" in part]
-        if not triggered:
-            sys.exit(f"error: callgrind has ignored {trigger}\nhint: the program needs its symbols")
-        if threads:
-            profiles[threads] += "".join(triggered)
-    return {threads: for_each_transfer(profile, int(output.split()[0])) for threads, profile in profiles.items()}
+def count(executor: str, synod: str) -> Iterator[tuple[str, Counts]]:
+    with Sandbox(synod) as network:
+        yield "lone write on three nodes", medians([network_counts.lone_write(network) for _ in range(ROUNDS)])
+    for worker, arguments in instructions.WORKERS.items():
+        for threads, counts in instructions.count(executor, arguments).items():
+            yield f"transfer, {worker}, {threads}", counts
+    restored = subprocess.check_output([executor, "restart"], text=True)
+    yield "slot after a restart", {"bytes": int(restored.split()[0])}
 
 
-def for_each_transfer(profile: str, transfers: int) -> Counts:
-    instructions = sum(map(int, INSTRUCTIONS.findall(profile)))
-    allocations = sum(map(int, ALLOCATIONS.findall(profile)))
-    if not instructions or not allocations:
-        sys.exit("error: callgrind has written its profile in an unknown format")
-    return {"instructions": round(instructions / transfers), "allocations": round(allocations / transfers, 2)}
+def show_serial_times(synod: str, baseline: str, workload: str) -> None:
+    """The CPU time of a leader's serial threads, as parts of that of the baseline's worker and manager together."""
+    options = OPTIONS.get(workload, [])
+    with Sandbox(synod, *options) as ours, Sandbox(baseline, *options) as theirs:
+        rounds: dict[Sandbox, list[Counts]] = {ours: [], theirs: []}
+        for number in range(ROUNDS):
+            order = (ours, theirs) if number % 2 else (theirs, ours)
+            times = {network: network_counts.serial_times(network, workload) for network in order}
+            chain = times[theirs]["synod-worker"] + times[theirs]["manager"]
+            for network, ratios in rounds.items():
+                ratios.append({thread: time / chain for thread, time in times[network].items()})
+    show(f"{workload}, the leader's CPU time, baseline", medians(rounds[theirs]))
+    show(f"{workload}, the leader's CPU time", medians(rounds[ours]))
+
+
+def show(row: str, counts: Counts) -> None:
+    print(f"{row:52}", "; ".join(f"{value:,} {kind}" for kind, value in counts.items()), flush=True)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("synod", help="the program of this checkout")
+    parser.add_argument("--baseline", help="also compare CPU times with this program; they are too noisy to fail")
     parser.add_argument("--record", action="store_true", help="write the counts to benches/counts.json")
     options = parser.parse_args()
-    if not shutil.which("valgrind"):
-        sys.exit("error: valgrind is not installed")
-    program = build()
+    for program in filter(None, ["valgrind", "perf", options.synod, options.baseline]):
+        if not shutil.which(program):
+            sys.exit(f"error: cannot find the program {program}")
+    executor = instructions.build()
+    # Pools and wake-ups follow the number of cores.
+    os.sched_setaffinity(0, sorted(os.sched_getaffinity(0))[:2])
 
-    print(f"{'for each transfer':40}{'instructions':>14}{'allocations':>14}")
     counted: dict[str, Counts] = {}
-    for worker, arguments in WORKERS.items():
-        for threads, counts in count(program, arguments).items():
-            stage = f"{worker}, {threads}"
-            counted[stage] = counts
-            print(f"{stage:40}{counts['instructions']:14,}{counts['allocations']:14.1f}", flush=True)
+    for row, counts in count(executor, options.synod):
+        counted[row] = counts
+        show(row, counts)
+    batch_size = network_counts.requests_for_a_verification(options.synod)
+    show("signed writes, 1,000 in flight", {"requests for each verification": batch_size})
+    if options.baseline:
+        for workload in ("erc20", "confidential", "log"):
+            show_serial_times(options.synod, options.baseline, workload)
     if options.record:
         RECORDED.write_text(json.dumps(counted, indent=2) + "\n")
 
     recorded = json.loads(RECORDED.read_text())
+    if recorded.keys() != counted.keys():
+        sys.exit("error: other rows are recorded\nhint: run this with --record")
     grown = [
-        f"error: {stage}: {value} {kind}, but {recorded[stage][kind]} are recorded"
-        for stage, counts in counted.items()
+        f"error: {row}: {value} {kind}, but {recorded[row][kind]} are recorded"
+        for row, counts in counted.items()
         for kind, value in counts.items()
-        if value > GROWTH_MAX * recorded[stage][kind]
+        if value > GROWTH_MAX * recorded[row][kind]
     ]
     if grown:
         sys.exit("\n".join([*grown, "hint: if the growth is intended, run this with --record"]))
+    if batch_size < REQUESTS_FOR_A_VERIFICATION_MIN:
+        sys.exit(f"error: a verification must cover at least {REQUESTS_FOR_A_VERIFICATION_MIN} requests")
 
 
 if __name__ == "__main__":

@@ -15,6 +15,7 @@ MAINNET = sorted(map(str, pathlib.Path(BLOCKS).glob("*.json.gz"))) if BLOCKS els
 # Each takes a second or two. The machine's speed drifts, so many short rounds in turn compare better than a few long ones.
 WORKLOADS = {
     "log": "log --connections 1 --depth 1000 --duration 2".split(),
+    "signed": "log --connections 1 --depth 1000 --duration 2".split(),
     "one": "log --connections 1 --depth 1 --duration 1".split(),
     "many": "log --connections 64 --depth 1 --duration 1".split(),
     "erc20": "erc20 --transactions 10000".split(),
@@ -25,6 +26,13 @@ WORKLOADS = {
     "confidential": "erc20 --transactions 30000 --batch 100 --depth 20".split(),
     "large": "log --size 65536 --keys 100 --depth 50 --transactions 1000".split(),
     "mainnet-long": ["replay", *MAINNET * 11, "--batch", "100"],
+}
+
+# The options of the sandbox, for the workloads that need some.
+OPTIONS = {
+    "call": ["--policy", "confidential"],
+    "confidential": ["--policy", "confidential"],
+    "signed": "--nodes 4 --members 4 --cosigned --signed-requests".split(),
 }
 
 

@@ -10,7 +10,7 @@ import pathlib
 import sys
 
 from members import Json, synod
-from sandbox import WORKLOADS, Sandbox, processes_of
+from sandbox import OPTIONS, WORKLOADS, Sandbox, processes_of
 
 # By the role of the node and the name of the thread.
 Counts = collections.defaultdict[tuple[str, str], float]
@@ -32,7 +32,7 @@ def counters(nodes: list[Json]) -> tuple[Counts, Counts]:
 
 
 def account(program: str, workload: str) -> None:
-    with Sandbox(program) as network:
+    with Sandbox(program, *OPTIONS.get(workload, [])) as network:
         nodes = synod(network, "node", "status")["nodes"]
         synod(network, "bench", *WORKLOADS[workload])
         cpu_before, waits_before = counters(nodes)
@@ -46,7 +46,8 @@ def account(program: str, workload: str) -> None:
             print(f"{key[0]:>10} {key[1]:14} {used / count:8.1f} µs {woken / count:7.3f} wake-ups")
 
 
-if len(sys.argv) < 3 or not set(sys.argv[2:]) <= set(WORKLOADS):
-    sys.exit(__doc__)
-for name in sys.argv[2:]:
-    account(sys.argv[1], name)
+if __name__ == "__main__":
+    if len(sys.argv) < 3 or not set(sys.argv[2:]) <= set(WORKLOADS):
+        sys.exit(__doc__)
+    for name in sys.argv[2:]:
+        account(sys.argv[1], name)

@@ -1,8 +1,10 @@
 //! Runs confidential ERC-20 transfers through a worker, so that `benches/counts.py` can count its instructions.
 //!
 //!     executor [follower] [protected] [ordinary]
+//!     executor restart
 //!
 //! The worker is a leader unless it is a `follower`. A `protected` token has access rules. An `ordinary` worker lacks the flat path.
+//! `restart` prints the memory of a token's balance in a state that was built as from a snapshot.
 
 #![allow(clippy::unwrap_used, reason = "a failing benchmark is a failing run")]
 
@@ -20,7 +22,7 @@ use common::token::transfer;
 use common::wallet::{CHAIN_ID, eip1559};
 use common::{EVM, Network, applied};
 use serde_json::json;
-use synod_kv::HistoryJob;
+use synod_kv::{Entry, HistoryJob, StateBuilder};
 use synod_types::View;
 use synod_worker::threads::Threads;
 use synod_worker::{BlockEnv, Call, Execute, Executed, Speculations, ToWorker, Worker};
@@ -32,6 +34,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const BLOCKS: u64 = 16;
 const BLOCK_SIZE: u64 = 200;
 const ACCOUNTS: u64 = 1_000;
+const RESTORED_SLOTS: u64 = 1_000_000;
 
 /// OpenZeppelin's ERC-20, as in `synod bench erc20`.
 const TOKEN: &str = include_str!("../../../client/bench/src/BenchToken.hex");
@@ -39,6 +42,9 @@ const TOKEN: &str = include_str!("../../../client/bench/src/BenchToken.hex");
 fn main() {
     let is_set = |word| std::env::args().any(|argument| argument == word);
     let (mut network, token) = funded_network(is_set("protected"));
+    if is_set("restart") {
+        return println!("{} bytes", bytes_of_a_restored_slot(&network, token));
+    }
     let mut measured =
         restored(if is_set("ordinary") { ordinary_kit() } else { synod_evm::kit() }, &network.worker.snapshot());
     measured.set_threads(Arc::new(AtOnce));
@@ -85,6 +91,29 @@ fn funded_network(is_protected: bool) -> (Network, Address) {
         commit(&mut network.worker, message);
     }
     (network, token)
+}
+
+/// Copies one of the token's slots under ascending keys.
+fn bytes_of_a_restored_slot(network: &Network, token: Address) -> u64 {
+    let snapshot = network.worker.snapshot();
+    let is_slot = |entry: &Entry<'_>| entry.key.strip_prefix(token.as_slice()).is_some_and(|slot| slot.len() == 32);
+    let slot = snapshot.state.entries().find(|entry| !entry.is_append_only() && is_slot(entry)).unwrap();
+    let mut key = slot.key.to_vec();
+
+    let before = resident_bytes();
+    let mut builder = StateBuilder::default();
+    for number in 0..RESTORED_SLOTS {
+        *key.last_chunk_mut().unwrap() = number.to_be_bytes();
+        builder.insert(Entry { key: &key, ..slot });
+    }
+    let _state = black_box(builder.finish());
+    (resident_bytes() - before) / RESTORED_SLOTS
+}
+
+fn resident_bytes() -> u64 {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let kibibytes = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB")).unwrap();
+    kibibytes.trim().parse::<u64>().unwrap() * 1024
 }
 
 fn account(number: u64) -> Address {
