@@ -6,9 +6,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-use synod_transport::{Permit, Quota};
+use synod_transport::{Lock, Permit, Quota};
 use synod_types::ActorId;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, OwnedSemaphorePermit};
 
 use crate::admission::BACKLOG_BYTES_SMALL;
 
@@ -22,7 +22,12 @@ pub struct Answers {
     /// other responses wait for it.
     first: AtomicU64,
     fewer: Notify,
+    /// The turns of finished reads whose responses do not count towards the actor's quota yet.
+    uncounted: Lock<Vec<Turns>>,
 }
+
+/// The turns of a connection and of its actor for one read.
+pub type Turns = Arc<[OwnedSemaphorePermit; 2]>;
 
 /// Counts a response until this is dropped.
 #[derive(Debug)]
@@ -36,7 +41,7 @@ impl Answers {
     /// Starts at 0, for a connection of `actor`.
     pub fn new(actor: ActorId, backlogs: Arc<Quota>) -> Arc<Self> {
         let (bytes, first) = (AtomicUsize::new(0), AtomicU64::new(u64::MAX));
-        Arc::new(Self { actor, backlogs, bytes, first, fewer: Notify::new() })
+        Arc::new(Self { actor, backlogs, bytes, first, fewer: Notify::new(), uncounted: Lock::default() })
     }
 
     /// Waits until request `number` may start to read.
@@ -76,11 +81,23 @@ impl Answers {
         }
     }
 
+    /// Keeps the `turns` of a read that is about to return its response. Otherwise a session on another thread could take them,
+    /// and check the actor's quota before this response counts.
+    pub fn keep_until_counted(&self, turns: Turns) {
+        self.uncounted.lock().push(turns);
+    }
+
+    /// All finished responses count towards the actor's quota now.
+    pub fn counted(&self) {
+        self.uncounted.lock().clear();
+    }
+
     /// Counts a response of `bytes` bytes, also against the actor's quota.
     pub fn hold(self: &Arc<Self>, bytes: usize) -> Held {
         self.add(bytes);
         let mut permit = self.backlogs.permit(self.actor);
         permit.set(bytes);
+        self.counted();
         Held { answers: Arc::clone(self), bytes, _permit: permit }
     }
 }
@@ -100,6 +117,18 @@ mod tests {
     use std::task::{Context, Poll, Waker};
 
     use super::*;
+
+    #[test]
+    fn the_turns_of_a_read_are_free_only_once_its_response_counts() {
+        let quota = Quota::new(usize::MAX, 100);
+        let answers = Answers::new(ActorId::default(), Arc::clone(&quota));
+        let turns = Arc::new(tokio::sync::Semaphore::new(2));
+        answers.keep_until_counted(Arc::new([(); 2].map(|()| Arc::clone(&turns).try_acquire_owned().unwrap())));
+        assert_eq!(turns.available_permits(), 0);
+        let _held = answers.hold(100);
+        assert!(quota.is_used_up(ActorId::default()));
+        assert_eq!(turns.available_permits(), 2);
+    }
 
     #[test]
     fn waiting_reads_are_woken_only_by_progress() {

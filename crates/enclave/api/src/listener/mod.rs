@@ -146,11 +146,10 @@ impl ClientListener {
         }
     }
 
-    /// Serves an actor on its thread, or tells a client why it is refused.
+    /// Serves an actor on one of the threads, or tells a client why it is refused.
     async fn serve_actor(&self, tls: TlsStream<Stream>, handshake: Handshake) -> io::Result<()> {
         let id = tls.get_ref().0.id();
-        let assignment =
-            handshake.identity.as_ref().ok().map(|identity| self.threads.assign(identity.client().actor()));
+        let assignment = handshake.identity.is_ok().then(|| self.threads.assign());
         // Boxed, so that the waiting task does not reserve the memory a second time.
         let session = Box::pin(session::serve(tls, Arc::clone(&self.service), handshake));
         let Some(assignment) = assignment else { return session.await };

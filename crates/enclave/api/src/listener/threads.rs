@@ -1,27 +1,24 @@
-//! Spreads the sessions of actors over threads.
+//! Spreads client sessions over threads.
 //!
-//! All direct connections of an actor share a thread. So a session counts a response towards the actor's quotas before another
-//! session checks them, and an actor with many connections keeps only one thread busy. Connections through a proxy stay on
-//! the first thread: an actor with both kinds can begin one more read after its quota is used up.
+//! The host sees which thread serves a connection, so the choice must not depend on the actor. Connections through a proxy stay on
+//! the first thread.
 
-use std::collections::HashMap;
 use std::io;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
-use synod_transport::{Lock, TaskThread};
-use synod_types::ActorId;
+use synod_transport::TaskThread;
 
 /// The threads of client sessions.
 pub struct SessionThreads {
     threads: Vec<TaskThread>,
-    /// The place of each actor's thread, while one of its sessions holds that value.
-    places: Lock<HashMap<ActorId, Weak<usize>>>,
+    /// For each thread, a value of which each of its sessions holds a reference.
+    sessions: Vec<Arc<()>>,
 }
 
-/// Keeps the other sessions of an actor on the same thread.
+/// Counts a session on its thread, until this is dropped.
 pub(crate) struct Assignment<'t> {
     pub thread: &'t TaskThread,
-    _place: Arc<usize>,
+    _counted: Arc<()>,
 }
 
 impl SessionThreads {
@@ -32,7 +29,8 @@ impl SessionThreads {
     pub fn start(cores: usize) -> io::Result<Self> {
         let count = (cores / 2).clamp(1, SESSION_THREADS_MAX);
         let threads = (0..count).map(|_| TaskThread::start_with_io("sessions", TASKS_BETWEEN_POLLS));
-        Ok(Self { threads: threads.collect::<io::Result<_>>()?, places: Lock::default() })
+        let sessions = (0..count).map(|_| Arc::default()).collect();
+        Ok(Self { threads: threads.collect::<io::Result<_>>()?, sessions })
     }
 
     /// The thread on which all connections begin. It also carries the queries to the worker.
@@ -45,20 +43,12 @@ impl SessionThreads {
         &self.threads
     }
 
-    /// The thread of the actor's other sessions, or else the first one with the fewest actors.
-    pub(crate) fn assign(&self, actor: ActorId) -> Assignment<'_> {
-        let mut places = self.places.lock();
-        let place = places.get(&actor).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let mut actors = vec![0; self.threads.len()];
-            places.retain(|_, place| place.strong_count() > 0);
-            for place in places.values().filter_map(Weak::upgrade) {
-                actors[*place] += 1;
-            }
-            let place = Arc::new((0..actors.len()).min_by_key(|place| actors[*place]).expect("there is a thread"));
-            places.insert(actor, Arc::downgrade(&place));
-            place
-        });
-        Assignment { thread: &self.threads[*place], _place: place }
+    /// The first thread with the fewest sessions.
+    pub(crate) fn assign(&self) -> Assignment<'_> {
+        let all = self.threads.iter().zip(&self.sessions);
+        let (thread, sessions) =
+            all.min_by_key(|(_, sessions)| Arc::strong_count(sessions)).expect("there is a thread");
+        Assignment { thread, _counted: Arc::clone(sessions) }
     }
 }
 
@@ -73,16 +63,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_actor_keeps_its_thread_until_its_last_session_ends() {
+    fn a_session_goes_to_the_thread_with_the_fewest() {
         let threads = SessionThreads::start(4).unwrap();
-        let assign = |actor| threads.assign(ActorId([actor; 32]));
         let is_first = |assignment: &Assignment<'_>| std::ptr::eq(assignment.thread, threads.first());
-        let [one, other] = [1, 2].map(assign);
-        assert!(is_first(&one) && !is_first(&other));
-        drop(one);
-        assert!(!is_first(&assign(2)));
-        drop(other);
-        assert!(is_first(&assign(2)));
-        assert_eq!(threads.places.lock().len(), 1);
+        let [first, second, third] = [(); 3].map(|()| threads.assign());
+        assert_eq!([&first, &second, &third].map(is_first), [true, false, true]);
+        assert!(!is_first(&threads.assign()));
+        drop(first);
+        assert!(is_first(&threads.assign()));
     }
 }

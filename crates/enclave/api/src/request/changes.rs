@@ -78,6 +78,7 @@ impl Exchange {
         let shared = Arc::clone(service);
         let finish = move || finish(&shared, &reply.body, wants_governance, as_of, latest);
         let reply = service.pools.feed.run(self.actor.id, Arc::clone(&turns), finish).await.ok_or_else(panicked)??;
+        self.connection.answers.keep_until_counted(turns);
         Ok(Response { reply, txid: Some(as_of) })
     }
 }

@@ -14,6 +14,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::{Exchange, Failed, not_yet_applied, panicked, permit, unanswered, unread};
 use crate::committed::waits::Expired;
 use crate::connection::Connection;
+use crate::connection::answers::Turns;
 use crate::http::response::Response;
 use crate::recency;
 use crate::service::Service;
@@ -37,7 +38,7 @@ impl Exchange {
         committed: Option<TxId>,
         ask: impl Fn(Effort, Kept) -> F,
     ) -> Result<Response, Failed> {
-        let Connection { service, was_brief, .. } = &*self.connection;
+        let Connection { service, answers, was_brief, .. } = &*self.connection;
         let respond = |answer: F::Output| -> Result<_, Failed> {
             let Answered { value, seqno } = answer.map_err(|failed| unanswered(failed, committed))?;
             Ok(value.map(|reply| Response { reply, txid: committed.or_else(|| Some(service.committed.txid(seqno))) }))
@@ -49,7 +50,10 @@ impl Exchange {
             && let Some(turns) = self.brief_turns().await
         {
             match respond(ask(Effort::Brief, Some(Arc::clone(&turns) as _)).await)? {
-                Some(response) => return Ok(response),
+                Some(response) => {
+                    answers.keep_until_counted(turns);
+                    return Ok(response);
+                }
                 None => was_brief.store(false, Ordering::Relaxed),
             }
         }
@@ -61,20 +65,16 @@ impl Exchange {
             asked.elapsed() <= BRIEF_WAIT_MAX / 4 && response.reply.body.len() <= QUICK_REPLY_BYTES_MAX,
             Ordering::Relaxed,
         );
+        answers.keep_until_counted(turns);
         Ok(response)
     }
 
     /// Waits for the turns of the connection and its actor for a read that may take any time.
-    pub(super) async fn slow_turns(
-        &self,
-        effort: Effort,
-        committed: Option<TxId>,
-    ) -> Result<Arc<[OwnedSemaphorePermit; 2]>, Failed> {
+    pub(super) async fn slow_turns(&self, effort: Effort, committed: Option<TxId>) -> Result<Turns, Failed> {
         let Connection { service, purpose, plans, reads, actor_turns, .. } = &*self.connection;
         // The response to writes is a part of them. It must not wait for the turns of slow reads.
         let (own, shared) =
             if effort == Effort::Write { (plans, &actor_turns.reports) } else { (reads, &actor_turns.reads) };
-        // The caller holds the turns too until the response is there. The session counts it before other requests run.
         let turns = Arc::new([self.turn(own).await, permit(shared).await]);
         if service.admission.backlogs(*purpose).is_used_up(self.actor.id) {
             return Err(unread(committed));
@@ -83,7 +83,7 @@ impl Exchange {
     }
 
     /// The turns of the connection and its actor for [`Effort::Brief`], if the next read is likely to be so.
-    async fn brief_turns(&self) -> Option<Arc<[OwnedSemaphorePermit; 2]>> {
+    async fn brief_turns(&self) -> Option<Turns> {
         let Connection { service, purpose, brief_reads, was_brief, actor_turns, .. } = &*self.connection;
         if !was_brief.load(Ordering::Relaxed) {
             return None;

@@ -169,6 +169,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
     fn count_backlog(&mut self) {
         let bytes = self.backlog_bytes();
         self.backlog.set(bytes - bytes % BACKLOG_BYTES_SMALL);
+        self.connection.answers.counted();
     }
 
     /// Updates the quota for requests in flight, in steps as for memory.
