@@ -15,6 +15,8 @@ use crate::telemetry::metrics::gauge;
 
 /// The use of the actors that `reader` may see.
 pub async fn visible_to(service: &Service, reader: ActorFacts) -> Result<Usage, QueryFailed> {
+    // Without a worker, the query fails too, and says so.
+    let _ = service.committed.promise_kept().await;
     service.committed.worker.usage(reader, quota(service)).await
 }
 

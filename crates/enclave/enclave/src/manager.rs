@@ -261,8 +261,9 @@ impl Manager {
         let committed = &self.service.committed;
         let last = self.node.commit_point();
         let is_commit = |work: &Work| matches!(work, Work::Message(ToWorker::Apply(_) | ToWorker::Commit { .. }));
-        let is_urgent = !work.iter().all(is_commit) || !responses.is_empty();
         let is_lone_write = self.commits_lone_write(&work);
+        // The commit of a lone write can go to the worker with the client's next write.
+        let is_urgent = !work.iter().all(is_commit) || !responses.is_empty() && !is_lone_write;
         if !work.is_empty() {
             committed.worker.queue(work, last);
         }
@@ -282,8 +283,8 @@ impl Manager {
             && worker.is_free()
     }
 
-    /// Clients may read their own writes. So responses wait until the worker has published all commits. It publishes a lone write
-    /// at once, so later reads can wait for that instead.
+    /// Clients may read their own writes. So responses wait until the worker has published all commits. It needs only a moment
+    /// for a lone write, so later reads can wait for that instead.
     fn respond(&self, responses: Vec<Response>, is_lone_write: bool) {
         let committed = &self.service.committed;
         if is_lone_write {

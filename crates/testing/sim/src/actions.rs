@@ -23,7 +23,7 @@ use crate::world::{Local, ScheduledEvent, World};
 const SPINS_MAX: u32 = 20;
 
 /// How much likelier a crash is with two blocks in progress than between other actions, because such moments are rare.
-const TWO_BLOCKS_CRASH_FACTOR: u32 = 50;
+const TWO_BLOCKS_CRASH_FACTOR: u32 = 400;
 
 /// Sealing takes this many steps of the worker, so that the next result can arrive before or after the seal.
 const SEALING_FACTOR: u64 = 2;

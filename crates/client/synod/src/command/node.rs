@@ -119,7 +119,10 @@ impl NodeLine {
             missing_records: answer.and_then(|status| status.missing_records),
             cosigners: answer.and_then(|status| status.cosigners.clone()),
             dir: entry.dir.as_ref().map(|dir| dir.display().to_string()),
-            problem: status.as_ref().err().map(ToString::to_string),
+            problem: status.as_ref().err().map(|error| match std::error::Error::source(error) {
+                Some(cause) => format!("{error}: {cause}"),
+                None => error.to_string(),
+            }),
             is_refusal: matches!(status, Err(LinkError::Refused { .. })),
             status: answer.cloned(),
         }

@@ -61,8 +61,6 @@ impl Exchange {
     pub(super) async fn usage(&self) -> Result<Response, Failed> {
         let Connection { service, plans, .. } = &*self.connection;
         let _turn = self.turn(plans).await;
-        // Without a worker, the query fails too, and says so.
-        let _ = service.committed.promise_kept().await;
         let used = usage::visible_to(service, self.actor).await.map_err(|failed| unanswered(failed, None))?;
         Ok(Response { reply: usage::reply(service, used), txid: None })
     }

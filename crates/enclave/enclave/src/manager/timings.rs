@@ -128,13 +128,12 @@ mod tests {
     use super::*;
 
     fn requests(adapter: AdapterId, count: usize) -> Vec<ClientRequest> {
-        let (actor, request_id) = (ActorId::default(), RequestId::default());
         let request = ClientRequest {
             token: 1,
             connection: 0,
-            actor,
+            actor: ActorId::default(),
             validity: SessionValidity::default(),
-            request_id,
+            request_id: RequestId::default(),
             adapter,
             calls: vec![Bytes::new()],
             speculations: Vec::new(),

@@ -56,12 +56,16 @@ pub(super) fn check_signature(
     request: &ClientRequest,
     verdict: Verdict,
 ) -> Result<Option<Arc<SignedRequest>>, Refusal> {
-    let (governance, network) = (cx.governance(), cx.log().seals.network());
+    let governance = cx.governance();
+    let network = cx.log().seals.network();
     let tables = Tables::new(governance.state());
     let cosigners = cx.log().chain.last().certification.cosigners();
     let cosigns = |node: NodeId| cosigners.is_some_and(|cosigners| cosigners.key(node).is_some());
     let reports = ReportCheck { network, leader: cx.id(), tables, mode: governance.mode(), cosigns: &cosigns };
-    reports.request(request.adapter, &request.calls).map_err(|_| Refusal::SignatureInvalid)?;
+    // Only nodes send reports, and they do not act on the reason.
+    if reports.request(request.adapter, &request.calls).is_err() {
+        return Err(Refusal::SignatureInvalid);
+    }
     let adapter = governance.adapters().get(usize::from(request.adapter.0));
     let Some(adapter) = adapter.filter(|_| governance.mode().requires_signatures()) else { return Ok(None) };
     let Some((signed, verdict)) = request.signed.as_ref().zip(verdict) else {
