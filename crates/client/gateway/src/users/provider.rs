@@ -30,6 +30,8 @@ pub(super) struct Provider {
 /// The last request for keys.
 struct Fetched {
     at: Instant,
+    /// How long the next request waits, even if a key is missing.
+    pause: Duration,
     result: Result<(), String>,
 }
 
@@ -45,7 +47,7 @@ impl Provider {
         Ok(Self {
             issuer: issuer.into(),
             keys: RwLock::new(keys),
-            fetched: Mutex::new(Fetched { at: Instant::now(), result: Ok(()) }),
+            fetched: Mutex::new(Fetched { at: Instant::now(), pause: KEYS_AGE_MIN, result: Ok(()) }),
             is_key_missing: false.into(),
         })
     }
@@ -54,11 +56,12 @@ impl Provider {
     pub(super) async fn refresh(&self) -> Result<(), GatewayError> {
         let mut fetched = self.fetched.lock().await;
         let age = fetched.at.elapsed();
-        if age >= KEYS_AGE_MAX || (age >= KEYS_AGE_MIN && self.is_key_missing.load(Ordering::Relaxed)) {
-            self.is_key_missing.store(false, Ordering::Relaxed);
+        if age >= KEYS_AGE_MAX || (age >= fetched.pause && self.is_key_missing.load(Ordering::Relaxed)) {
+            let was_missing = self.is_key_missing.swap(false, Ordering::Relaxed);
+            let pause = if was_missing { KEYS_AGE_MAX.min(fetched.pause * 2) } else { KEYS_AGE_MIN };
             let keys = fetch_keys(&self.issuer).await;
             let result = keys.map(|keys| *self.keys.write().unwrap_or_else(PoisonError::into_inner) = keys);
-            *fetched = Fetched { at: Instant::now(), result };
+            *fetched = Fetched { at: Instant::now(), pause, result };
         }
         fetched.result.clone().map_err(GatewayError::Provider)
     }
@@ -152,7 +155,7 @@ fn is_protected(url: &Uri) -> bool {
 
 const ALGORITHMS: &str = "RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384 and EdDSA";
 
-/// The least time between two requests for keys. Anyone can cause them, with tokens that name unknown keys.
+/// The least time between two requests for keys. Anyone can cause them, with tokens that name unknown keys, so it doubles while those arrive.
 const KEYS_AGE_MIN: Duration = Duration::from_secs(2);
 
 /// How long a key works after the provider has withdrawn it.
@@ -184,7 +187,7 @@ mod tests {
         Provider {
             issuer: "unusable".into(),
             keys: RwLock::new([].into()),
-            fetched: Mutex::new(Fetched { at: Instant::now() - age, result: Ok(()) }),
+            fetched: Mutex::new(Fetched { at: Instant::now() - age, pause: KEYS_AGE_MIN, result: Ok(()) }),
             is_key_missing: false.into(),
         }
     }
@@ -196,6 +199,20 @@ mod tests {
             let provider = provider(Duration::from_secs(age));
             provider.is_key_missing.store(is_key_missing, Ordering::Relaxed);
             assert_eq!(provider.refresh().await.is_err(), expected, "after {age} s");
+        }
+    }
+
+    #[tokio::test]
+    async fn unknown_keys_cause_ever_fewer_requests() {
+        let provider = provider(KEYS_AGE_MIN);
+        for (is_key_missing, seconds) in
+            [(true, 4), (true, 8), (true, 16), (true, 32), (true, 60), (true, 60), (false, 2)]
+        {
+            provider.is_key_missing.store(is_key_missing, Ordering::Relaxed);
+            assert!(provider.refresh().await.is_err());
+            let fetched = &mut *provider.fetched.lock().await;
+            assert_eq!(fetched.pause.as_secs(), seconds);
+            fetched.at -= fetched.pause;
         }
     }
 
