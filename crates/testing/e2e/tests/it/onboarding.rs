@@ -97,15 +97,13 @@ fn three_organisations_found_a_network_and_a_fourth_joins() {
     east.args(["network", "accept", INVITATION, "--yes"]).current_dir(all.dir("east")).stderr(Stdio::null());
     let _east = Accepting(east.spawn().unwrap());
     wait_until("all nodes take part", || {
-        (all.at("east", "synod doctor").status == 0
+        let passed = all.doctor("east", "ok");
+        let checks = ["key", "certificates", "ports", "peers", "clock", "node"];
+        (checks.iter().all(|check| passed.iter().any(|passed| passed == check))
+            && all.at("east", "synod doctor").status == 0
             && all.doctor("east", "warning").iter().all(|check| check == "disk"))
         .then_some(())
     });
-    assert!(
-        ["key", "certificates", "ports", "peers", "clock", "node"]
-            .iter()
-            .all(|check| all.doctor("east", "ok").contains(&check.to_string()))
-    );
     all.at("east", r#"sed 's/"key": *"[^"]*"/"key": "absent.key"/' network.json > keyless.json"#).succeeded();
     assert!(all.at("east", "synod doctor --nodes keyless.json").stdout.contains("absent.key"));
     all.retry("east", "SYNOD_IDENTITY=desk synod doctor --nodes keyless.json");
