@@ -228,7 +228,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The node {{ $labels.instance }} refuses its new platform.crt, and would not start with it."
+          summary: "The node {{ $labels.instance }} refuses its new platform.crt, and uses the earlier one until that expires."
           description: "The log of the node has the cause. Correct the file, and pass it to the VM with `synod image disk` or `synod image settings`."
 
       - alert: SynodEndorsementsInvalid

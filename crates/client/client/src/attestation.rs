@@ -170,6 +170,10 @@ pub fn appraise(
     let entry = constitution.nodes.get(&node).filter(|entry| sha256(&[&entry.public_key]) == binding.key);
     let entry = entry.ok_or(NodeRefused::OtherKey(node))?;
     let claims = evidence.verify(now, &binding.report_data(), &entry.roots(constitution.operators(entry.owner)))?;
+    let claims = match &entry.claims {
+        Some(admitted) => admitted.as_judged(claims),
+        None => claims,
+    };
     let reasons = match (constitution.node_policy(), &entry.claims) {
         (None, _) => Policy::appraise_without_rules(claims.tee()).into_iter().collect(),
         (Some(policy), None) => policy.appraise(&claims),

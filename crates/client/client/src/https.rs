@@ -76,6 +76,14 @@ fn with_tls<C>(connector: C) -> HttpsConnector<C> {
 /// # Errors
 /// A sentence with all causes, if the server does not respond with status 200 and at most a MiB.
 pub async fn get(url: Uri) -> Result<Bytes, String> {
+    Ok(get_with_headers(url).await?.into_body())
+}
+
+/// Like [`get`], with the headers of the response.
+///
+/// # Errors
+/// As [`get`].
+pub async fn get_with_headers(url: Uri) -> Result<Response<Bytes>, String> {
     let client = Client::of(&url)?;
     let request = Request::get(url).header(ACCEPT, "application/json, */*").body(Full::default());
     let request = request.map_err(|error| error.to_string())?;
@@ -83,7 +91,8 @@ pub async fn get(url: Uri) -> Result<Bytes, String> {
     if response.status() != 200 {
         return Err(format!("the response has the status {}", response.status()));
     }
-    collect(response.into_body(), DOCUMENT_BYTES_MAX).await
+    let (head, body) = response.into_parts();
+    Ok(Response::from_parts(head, collect(body, DOCUMENT_BYTES_MAX).await?))
 }
 
 /// Reads a body of at most `bytes_max`.

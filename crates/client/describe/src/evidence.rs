@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use synod_attest::{Claims, EvidenceRefused, FirmwareId, Platform, Reason, Release, Tee};
+use synod_attest::{Claims, EvidenceRefused, Platform, Reason, Release, Tee};
 use synod_governance::document::build;
 use synod_governance::entries::{CodeVerdict, FirmwareEntry, Measurement};
 use synod_governance::gate::Gate;
@@ -23,6 +23,10 @@ pub fn is_open_to_operators(constitution: &Constitution) -> bool {
 pub const OPEN_TO_OPERATORS: &str =
     "the rules allow unknown code or nodes without confidential hardware, so operators can read all data";
 
+/// What a member must know before it approves a firmware ID that covers PCR 7.
+pub const UNUSUAL_PCR7: &str = "PCR 7 shows keys for Secure Boot, or a debugger, so the firmware ID covers it; \
+    approve that ID only if synod image doctor finds no problem";
+
 /// The code and the platform of the node that `action` adds or changes, and whether the members' rules allow them. For an
 /// action that allows a platform, whom it trusts. Empty for other actions.
 ///
@@ -37,6 +41,9 @@ pub fn lines(earlier: &[Action], action: &Action, constitution: &Constitution, n
         Action::ReplaceNode(change) => (change.evidence.is_some(), change.public_key.is_some()),
         Action::SetAnyTeeRule(set) if set.value.as_ref().is_some_and(|rule| rule.allowed) => {
             return trust(set.platform);
+        }
+        Action::SetTeeRule(set) if set.value.as_ref().is_some_and(|rule| rule.allowed) => {
+            return trust(set.platform.into());
         }
         _ => return String::new(),
     };
@@ -98,7 +105,7 @@ fn ethereum_revision(constitution: &Constitution) -> Option<u64> {
 /// The measurements that the firmware's id covers, by name, in hexadecimal digits.
 pub fn firmware_parts(claims: &Claims) -> BTreeMap<&'static str, String> {
     let digits = |name: &str| Some(Measurement::new(claims.measurements.get(name)?.clone()).ok()?.to_hex());
-    FirmwareId::parts(claims.tee()).iter().filter_map(|name| Some((*name, digits(name)?))).collect()
+    claims.firmware_parts().into_iter().filter_map(|name| Some((name, digits(name)?))).collect()
 }
 
 /// What `action` means for the node's key renewals.
@@ -155,12 +162,13 @@ fn text(
         + &line("platform", &platform(&claims, in_force, after))
         + &trust(claims.tee())
         + &firmware(&claims, in_force, after)
+        + &claims.chip_id().map_or_else(String::new, |id| line("chip", &id.to_hex()))
         + &line("evidence", &format!("valid until {}; {verdict}", events::time(claims.valid_until)))
 }
 
-/// Whom a platform that members allow by name trusts, and its assurance.
+/// Whom a platform other than software trusts, and its assurance.
 fn trust(platform: Tee) -> String {
-    let Some(whom) = platform.also_trusts().filter(|_| platform.needs_rule()) else { return String::new() };
+    let Some(whom) = platform.also_trusts().filter(|_| platform != Tee::Software) else { return String::new() };
     let processor = if platform.platform() == Platform::Software { "" } else { "besides the processor, " };
     line("trusts", &format!("{processor}{whom}; the assurance is at most {}", platform.assurance()))
 }
@@ -176,6 +184,9 @@ fn firmware(claims: &Claims, in_force: &Constitution, after: &Constitution) -> S
     };
     let mut text = line("firmware", &format!("{id}, {verdict}"));
     text.extend(firmware_parts(claims).iter().map(|(name, value)| line("", &format!("  {name} {value}"))));
+    if claims.firmware_parts().contains(&"PCR7") {
+        text += &line("warning", UNUSUAL_PCR7);
+    }
     text
 }
 
@@ -221,13 +232,16 @@ fn platform(claims: &Claims, in_force: &Constitution, after: &Constitution) -> S
     if !claims.family.is_empty() {
         let _ = write!(text, ", processor family {}", claims.family);
     }
+    if claims.family == "Milan" {
+        text += " (broken by published attacks)";
+    }
     match claims.tcb_status {
         // Intel's verdict covers more than thirty versions.
         Some(status) => {
             let _ = write!(text, ", firmware {status}");
-            text.extend(
-                claims.tcb.get(Claims::EPHEMERAL_TPM).map(|flag| format!(", {} {flag}", Claims::EPHEMERAL_TPM)),
-            );
+            for name in [Claims::EPHEMERAL_TPM, Claims::CLOUD_CERTIFICATE] {
+                text.extend(claims.tcb.get(name).map(|flag| format!(", {name} {flag}")));
+            }
         }
         None => text.extend(claims.tcb.iter().map(|(component, version)| format!(", {component} {version}"))),
     }
@@ -259,7 +273,7 @@ fn operator(key: Option<&ActorId>, in_force: &Constitution, after: &Constitution
 
 #[cfg(test)]
 mod tests {
-    use synod_attest::{CodeId, Publisher, TcbStatus};
+    use synod_attest::{CodeId, FirmwareId, Publisher, TcbStatus};
     use synod_crypto::ActorKey;
     use synod_crypto::x509::{Validity, organisation_certificate};
     use synod_governance::bounded::{Blob, Name};
@@ -334,7 +348,7 @@ mod tests {
                 vec![],
                 vec![
                     "released as \"synod\" by did:x509:0:sha256:x::eku:1.2, which the members accept, security version 5",
-                    "platform   AMD SEV-SNP, processor family Milan, microcode 219, snp 22",
+                    "platform   AMD SEV-SNP, processor family Milan (broken by published attacks), microcode 219, snp 22",
                 ],
             ),
             (

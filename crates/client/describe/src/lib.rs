@@ -4,7 +4,7 @@
 //! text of a proposer can imitate another line.
 
 mod access_warnings;
-mod action;
+pub mod action;
 pub mod events;
 pub mod evidence;
 pub mod margins;

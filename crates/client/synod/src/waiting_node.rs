@@ -22,7 +22,7 @@ use synod_client::ErrorBody;
 use synod_crypto::ActorKey;
 use synod_daemon::admission::host_of;
 use synod_daemon::node_dir::{NodeDir, OPERATOR_KEY};
-use synod_daemon::setup::{BODY_BYTES_MAX, Status, path};
+use synod_daemon::setup::{Awaited, BODY_BYTES_MAX, Status, path};
 use synod_types::ActorId;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
@@ -53,6 +53,15 @@ impl WaitingNode {
     /// # Errors
     /// Also if another node answers.
     pub async fn connect_as_operator(address: &str, dir: &Path) -> Result<Self, Failure> {
+        let node = Self::connect_even_if_running(address, dir).await?;
+        if node.status.waits_for == Awaited::Requests { Err(not_waiting(address)) } else { Ok(node) }
+    }
+
+    /// Like [`Self::connect_as_operator`]. A running node serves only its ledger, its log and the report of its boot.
+    ///
+    /// # Errors
+    /// If no node answers, or another one.
+    pub async fn connect_even_if_running(address: &str, dir: &Path) -> Result<Self, Failure> {
         let (operator, file) = (operator_key(dir)?, dir.join(OPERATOR_KEY));
         let node = Self::connect_with(address, &operator).await?;
         if !node.status.is_node_of(operator.verifying_key(), node.key) {
@@ -65,8 +74,7 @@ impl WaitingNode {
         let endpoint = Endpoint::new(address, key)?;
         let response = endpoint.wait_for_status().await?;
         if response.status != StatusCode::OK {
-            let what = format!("the server at {address} is not a waiting node");
-            return Err(Failure::new(what, "check the address; synod node status shows the nodes that already run"));
+            return Err(not_waiting(address));
         }
         Ok(Self { status: serde_json::from_slice(&response.body).hint(SAME_VERSION)?, key: response.key, endpoint })
     }
@@ -109,6 +117,12 @@ impl WaitingNode {
             Failure::new(what, "see the node's log, and run the command again")
         })
     }
+}
+
+fn not_waiting(address: &str) -> Failure {
+    let hint = "check the address; synod node status shows the nodes that already run. These answer only commands that name \
+                the directory with their operator.key";
+    Failure::new(format!("the server at {address} is not a waiting node"), hint)
 }
 
 /// The operator's key in a node's directory.

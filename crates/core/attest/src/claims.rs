@@ -5,9 +5,10 @@ use std::fmt;
 
 use aws_lc_rs::digest;
 use serde::{Deserialize, Serialize};
-use synod_types::{ActorId, Decode, Encode, Encoder, Time, encode_fields, encode_variants};
+use synod_types::{ActorId, Decode, Digest, Encode, Encoder, Time, encode_fields, encode_variants};
 
 use crate::binding::ReportData;
+use crate::pcr7::is_plain_pcr7;
 use crate::platform::Platform;
 use crate::reason::Reason;
 use crate::release::Release;
@@ -41,7 +42,7 @@ pub struct Claims {
     /// The security version of each component of the trusted computing base (TCB). AMD's components are `bootloader`,
     /// `tee`, `snp` and `microcode`, and `fmc` since Turin. Intel's have their names in the TCB info, such as `pcesvn`.
     ///
-    /// Azure adds [`Self::PARAVISOR`], [`Self::EPHEMERAL_TPM`] and [`Self::UTILITY_VM`].
+    /// The constants of this type name further components.
     pub tcb: BTreeMap<String, u32>,
     /// Intel's verdict on these versions. AMD gives none.
     pub tcb_status: Option<TcbStatus>,
@@ -65,6 +66,12 @@ impl Claims {
 
     /// The component with the security version of the utility VM that runs Azure's containers.
     pub const UTILITY_VM: &str = "utility_vm";
+
+    /// The component that is 1 if Azure has certified the key of the VM's TPM. Otherwise, the processor may be anywhere.
+    pub const CLOUD_CERTIFICATE: &str = "cloud_certificate";
+
+    /// The component that is 1 if the code ID is [that of an image with its own ACPI tables](CodeId::with_own_tables).
+    pub const OWN_ACPI_TABLES: &str = "own_acpi_tables";
 
     /// Claims about code on a platform, with nothing else. Debugging and migration are off.
     pub fn new(platform: Platform, code: CodeId) -> Self {
@@ -101,6 +108,55 @@ impl Claims {
     /// What members approve of the platform besides the code. `None` if the code id or a vendor's signature covers it.
     pub fn firmware(&self) -> Option<FirmwareId> {
         self.measurements.get(FIRMWARE_ID)?.as_slice().try_into().ok().map(FirmwareId)
+    }
+
+    /// SHA-256 of [`Self::chip`], by which members list processors and TPMs. `None` on the software platform.
+    pub fn chip_id(&self) -> Option<Digest> {
+        self.measurements.get(CHIP_ID)?.first_chunk().copied().map(Digest)
+    }
+
+    /// Replaces [`Self::chip_id`].
+    #[must_use]
+    pub fn with_chip_id(self, id: Option<Digest>) -> Self {
+        self.with_entry(CHIP_ID, id.map(|id| id.0.to_vec()))
+    }
+
+    /// The names of the measurements that [`Self::firmware`] covers: the platform's [parts](FirmwareId::parts), and from protocol 6 on
+    /// an [unusual](Self::has_unusual_pcr7) PCR 7.
+    pub fn firmware_parts(&self) -> Vec<&'static str> {
+        let usual = FirmwareId::parts(self.tee());
+        let with_pcr7 = [usual, &["PCR7"]].concat();
+        if self.firmware() == Some(self.firmware_of(&with_pcr7)) { with_pcr7 } else { usual.to_vec() }
+    }
+
+    /// Whether a TPM on a platform with a firmware ID does not show a boot without Secure Boot, keys and a debugger.
+    pub fn has_unusual_pcr7(&self) -> bool {
+        FirmwareId::parts(self.tee()).contains(&"PCR2")
+            && self.measurements.contains_key("PCR2")
+            && !self.measurements.get("PCR7").is_some_and(|value| is_plain_pcr7(value))
+    }
+
+    /// The firmware ID over these measurements. One that the platform has not signed counts as empty.
+    pub(crate) fn firmware_of(&self, names: &[&str]) -> FirmwareId {
+        let parts = names.iter().map(|name| self.measurements.get(name).map_or(&[][..], Vec::as_slice));
+        FirmwareId::new(self.tee(), &Vec::from_iter(parts))
+    }
+
+    /// What the same evidence proves in networks before protocol 6, whose nodes must all agree with earlier releases. These know
+    /// nothing of PCR 7, chip IDs, a cloud's certificate, and an image's own ACPI tables.
+    #[must_use]
+    pub fn before_protocol_6(mut self) -> Self {
+        self.tcb.remove(Self::CLOUD_CERTIFICATE);
+        if self.tcb.remove(Self::OWN_ACPI_TABLES).is_some()
+            && let Some(measurement) = self.measurements.get("MEASUREMENT")
+        {
+            self.code = CodeId::new(Platform::SevSnp, &[measurement]);
+        }
+        if self.firmware_parts().contains(&"PCR7") {
+            let firmware = self.firmware_of(FirmwareId::parts(self.tee()));
+            self = self.with_firmware(Some(firmware));
+        }
+        self.with_chip_id(None)
     }
 
     /// What AMD's versions do not express. `None` without a SEV-SNP report.
@@ -147,6 +203,7 @@ impl Claims {
 const TEE: &str = "tee";
 const FIRMWARE_ID: &str = "firmware_id";
 const AMD_FLAGS: &str = "amd_flags";
+const CHIP_ID: &str = "chip_id";
 
 /// The state of an AMD processor's defences.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -178,6 +235,17 @@ encode_fields! { AmdClaims { alias_check, mitigations, current_ask } }
 pub struct CodeId(pub [u8; 48]);
 
 impl CodeId {
+    /// The `HOST_DATA` with which the host of an SEV-SNP machine selects [`Self::with_own_tables`].
+    pub const OWN_TABLES_HOST_DATA: [u8; 32] = *b"synod image with own ACPI tables";
+
+    /// The id of an image for SEV-SNP that uses none of the host's ACPI tables.
+    ///
+    /// A host can select this kind of id for any image. That gains it nothing, because members compute such ids only for images
+    /// that have their own tables.
+    pub fn with_own_tables(measurement: &[u8]) -> Self {
+        Self::new(Platform::SevSnp, &[measurement, &Self::OWN_TABLES_HOST_DATA])
+    }
+
     /// The id of the code with these measurements, in the order of the table above.
     pub fn new(platform: Platform, measurements: &[&[u8]]) -> Self {
         Self(identify(CODE_ID_LABEL, platform.into(), measurements))
@@ -205,6 +273,7 @@ impl FirmwareId {
     /// The names of the id's parts in [`Claims::measurements`]. Empty if the platform has no firmware id.
     ///
     /// RTMR0 covers the host's ACPI tables, and PCR 2 the UEFI drivers. `ROOT` is SHA-256 of the root certificate.
+    /// [`Claims::firmware_parts`] may add PCR 7.
     pub const fn parts(platform: Tee) -> &'static [&'static str] {
         match platform {
             Tee::Tdx => &["RTMR0"],

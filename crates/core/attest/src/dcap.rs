@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use dcap_qvl::config::{Config, CryptoProvider};
+use dcap_qvl::intel::{quote_ca_with, quote_fmspc_with};
 use dcap_qvl::quote::{EnclaveReport, Quote, TDReport10};
 use dcap_qvl::signature::DerSigEncoder;
 use dcap_qvl::verify::QuoteVerifier;
@@ -54,6 +55,35 @@ pub(crate) fn verify(
         true => Ok(claims(&verified, body)),
         false => Err(EvidenceRefused::OtherPlatform { stated: platform, found: Some(body.platform) }),
     }
+}
+
+/// What selects a machine's collateral in Intel's provisioning service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CollateralQuery {
+    /// The processor's family, in hexadecimal digits.
+    pub fmspc: String,
+    /// The authority that has certified it: `platform` or `processor`.
+    pub authority: &'static str,
+}
+
+impl CollateralQuery {
+    /// Reads the certificate in a quote, without verifying either.
+    ///
+    /// # Errors
+    /// If the quote is malformed, or has no certificate.
+    pub fn of_quote(quote: &[u8]) -> Result<Self, EvidenceRefused> {
+        let query = Quote::parse(quote).and_then(|quote| {
+            Ok(Self {
+                fmspc: family(&quote_fmspc_with::<AwsLc>(&quote)?),
+                authority: quote_ca_with::<AwsLc>(&quote)?.as_id_str(),
+            })
+        });
+        query.map_err(|error| EvidenceRefused::Quote { why: shorten(format!("{error:#}")) })
+    }
+}
+
+fn family(fmspc: &[u8]) -> String {
+    fmspc.iter().map(|byte| format!("{byte:02X}")).collect()
 }
 
 /// Checks that only zeros follow the quote: some platforms fill up their buffer.
@@ -148,7 +178,7 @@ fn claims(verified: &QuoteClaims, body: Body) -> Claims {
         debug: body.debug,
         migratable: body.migratable,
         privilege_level: 0,
-        family: pck.fmspc.iter().map(|byte| format!("{byte:02X}")).collect(),
+        family: family(&pck.fmspc),
         tcb,
         tcb_status: Some(status(verified.tcb.status)),
         advisories: verified.tcb.advisory_ids.clone(),

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use synod_types::Digest;
+
 use crate::claims::{Claims, CodeId, FirmwareId, TcbStatus};
 use crate::platform::Assurance;
 use crate::reason::Reason;
@@ -15,6 +17,8 @@ pub struct Policy {
     pub platforms: BTreeMap<Tee, PlatformRule>,
     /// The approved firmware of each platform.
     pub firmware: BTreeSet<(Tee, FirmwareId)>,
+    /// The only [chips](Claims::chip_id) that nodes may run on, for the platforms that have such a list.
+    pub chips: BTreeMap<Tee, BTreeSet<Digest>>,
     /// The members' votes on single builds. They take precedence over releases.
     pub code: BTreeMap<CodeId, CodeVerdict>,
     /// Whether builds may run without an approval and without a release, unless the members denied them.
@@ -73,6 +77,13 @@ impl Policy {
             None => reasons.push(self.refuse_platform(claims.tee())),
         }
         reasons.extend(self.appraise_firmware(claims));
+        if let Some(listed) = self.chips.get(&claims.tee()) {
+            match claims.chip_id() {
+                Some(chip) if listed.contains(&chip) => {}
+                Some(chip) => reasons.push(Reason::ChipNotListed { chip }),
+                None => reasons.push(Reason::NoChip),
+            }
+        }
         match self.code.get(&claims.code) {
             Some(CodeVerdict::Approved) => {}
             Some(CodeVerdict::Denied) => reasons.push(Reason::CodeDenied { code: claims.code }),
@@ -96,6 +107,12 @@ impl Policy {
             true => claims.tee().assurance(),
             false => Assurance::OperatorVouched,
         }
+    }
+
+    /// Whether a node on `platform`, in this processor family, may run the code in its host's ACPI tables unmeasured.
+    pub fn allows_host_tables(&self, platform: Tee, family: Option<&str>) -> bool {
+        platform == Tee::SevSnp
+            && self.platforms.get(&platform).is_some_and(|rule| !rule.requires(Claims::OWN_ACPI_TABLES, family))
     }
 
     /// Whether members have approved any firmware of `platform`.

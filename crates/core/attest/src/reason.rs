@@ -110,6 +110,15 @@ pub enum Reason {
     /// AMD may have revoked the key that certified the chip.
     #[error("an unknown signing key (ASK) certified the chip; the node must present AMD's current certificates")]
     AskUnknown,
+    /// The members list the platform's chips, and not this one.
+    #[error("the chip {chip} is not listed; if you know where it is, propose set_chips with it and the listed ones")]
+    ChipNotListed {
+        /// The chip's ID.
+        chip: synod_types::Digest,
+    },
+    /// The members list the platform's chips, and have admitted the node before protocol 6.
+    #[error("the chip is unknown; the node needs new evidence")]
+    NoChip,
 }
 
 fn list(platforms: &[Platform]) -> String {

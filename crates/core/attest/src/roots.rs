@@ -28,6 +28,7 @@ pub struct VendorRoots {
     asks: [Digest; 3],
     google: Digest,
     aws: Digest,
+    azure: Digest,
     microsoft: Digest,
 }
 
@@ -70,7 +71,7 @@ impl VendorRoots {
     /// (`https://kdsintf.amd.com/vcek/v1/{Milan,Genoa,Turin}/cert_chain`), and Intel's
     /// `Intel_SGX_Provisioning_Certification_RootCA.cer`.
     pub const PRODUCTION: Self =
-        Self { amd: AMD, intel: INTEL, asks: ASKS, google: GOOGLE, aws: AWS, microsoft: MICROSOFT };
+        Self { amd: AMD, intel: INTEL, asks: ASKS, google: GOOGLE, aws: AWS, azure: AZURE, microsoft: MICROSOFT };
 
     /// Other roots, for simulated processors. An operator who could set them would read all data.
     pub const fn danger_for_tests(amd: [(&'static str, Digest); 3], intel: Digest) -> Self {
@@ -84,7 +85,7 @@ impl VendorRoots {
 
     /// The same with another root for all clouds.
     pub const fn danger_for_tests_with_cloud(self, root: Digest) -> Self {
-        Self { google: root, aws: root, microsoft: root, ..self }
+        Self { google: root, aws: root, azure: root, microsoft: root, ..self }
     }
 
     /// Whether this certificate is that of a current signing key of AMD.
@@ -95,6 +96,11 @@ impl VendorRoots {
     /// Whether this certificate is the root of Google's TPMs.
     pub fn is_google(&self, certificate: &[u8]) -> bool {
         sha256(&[certificate]) == self.google
+    }
+
+    /// Whether this certificate is the root of Azure's TPMs.
+    pub fn is_azure(&self, certificate: &[u8]) -> bool {
+        sha256(&[certificate]) == self.azure
     }
 
     /// Whether this certificate is the root of AWS's Nitro system.
@@ -139,6 +145,9 @@ const GOOGLE: Digest = digest("594759594b9b61524f6c8ef668f7177f7b9066bc0674f2f49
 
 /// `aws.nitro-enclaves`.
 const AWS: Digest = digest("641a0321a3e244efe456463195d606317ed7cdcc3c1756e09893f3c68f79bb5b");
+
+/// `Azure Virtual TPM Root Certificate Authority 2023`.
+const AZURE: Digest = digest("e6c596b17f8ffefba5c300f714cfb1260c6028704ecf7becc4ab5018efb00e95");
 
 /// `Microsoft Supply Chain RSA Root CA 2022`.
 const MICROSOFT: Digest = digest("23ffe2b8bdb9a1711515d4cffda04bc7f793d513c76c243f1020507d8669b7db");

@@ -108,11 +108,12 @@ impl Tee {
     /// Whom evidence from this platform trusts besides the processor and the code that its code id covers.
     pub const fn also_trusts(self) -> Option<&'static str> {
         match self {
-            Self::SevSnp | Self::Tdx | Self::Sgx => None,
+            Self::Tdx | Self::Sgx => None,
+            Self::SevSnp => Some("the machine's operator, unless the members require own_acpi_tables"),
             Self::Software => Some("the node's operator"),
-            Self::AzureSnp | Self::AzureTdx => {
-                Some("Microsoft's paravisor and firmware, and anyone who can read or replace a persisted TPM's state")
-            }
+            Self::AzureSnp | Self::AzureTdx => Some(
+                "Microsoft's paravisor and firmware, and anyone who can read or replace a persisted TPM's state; before protocol 6, also Azure's host",
+            ),
             Self::GcpTdx => Some("Google's firmware"),
             Self::GcpSnp => Some("Google, with its hypervisor and TPM"),
             Self::AwsNitroTpm => Some("AWS, with its hypervisor and TPM"),

@@ -18,17 +18,17 @@ use crate::actions::{Action, violation};
 use crate::admission::Admission;
 use crate::constitution::Constitution;
 use crate::entries::{
-    CertificateDer, CodeEntry, CodeVerdict, FirmwareEntry, NodeClaims, NodeEntry, ReleaseRule, Role, TcbComponent,
-    TeeRule,
+    CertificateDer, ChipList, CodeEntry, CodeVerdict, FirmwareEntry, NodeClaims, NodeEntry, ReleaseRule, Role,
+    TcbComponent, TeeRule,
 };
-use crate::protocol::{CLOUDS, CORPORATE_PKI};
+use crate::protocol::{CLOUDS, CORPORATE_PKI, LIFETIMES};
 use crate::tables::{NODES, Read, Tables};
 
 impl Tables<'_> {
     /// The rules for what nodes run; `None` if members have set none.
     pub fn node_policy(&self) -> Read<Option<synod_attest::Policy>> {
         let tees = self.tees()?;
-        Ok(node_policy(&self.code()?, &self.releases()?, &tees, &self.firmware()?))
+        Ok(node_policy(&self.code()?, &self.releases()?, &tees, &self.firmware()?, &self.chips()?))
     }
 
     /// Whether a node with this entry violates the rules for what nodes run.
@@ -68,13 +68,20 @@ impl Constitution {
     /// The rules for what nodes run; `None` if members have set none.
     pub fn node_policy(&self) -> Option<synod_attest::Policy> {
         let code = self.code.iter().map(|(measurement, entry)| (measurement.to_vec(), entry.clone())).collect();
-        node_policy(&code, &self.releases, &self.tee_rules(), &self.firmware)
+        node_policy(&code, &self.releases, &self.tee_rules(), &self.firmware, &self.chips)
     }
 
     /// The assurance of a node whose fresh claims violate no rule.
     pub fn assurance(&self, claims: &Claims) -> Assurance {
         match self.node_policy() {
-            Some(policy) if self.protocol_number() >= CLOUDS => policy.assurance(claims),
+            Some(policy) if self.protocol_number() >= LIFETIMES => {
+                let hides_debugger = claims.has_unusual_pcr7() && !claims.firmware_parts().contains(&"PCR7");
+                match hides_debugger || policy.allows_host_tables(claims.tee(), Some(&claims.family)) {
+                    true => Assurance::OperatorVouched,
+                    false => policy.assurance(claims),
+                }
+            }
+            Some(policy) if self.protocol_number() >= CLOUDS => policy.assurance(&claims.clone().before_protocol_6()),
             Some(policy) if !policy.allows_unknown_code => claims.tee().assurance(),
             _ => Assurance::OperatorVouched,
         }
@@ -115,9 +122,8 @@ impl Constitution {
             _ => return None,
         };
         let roots = Roots::production(self.operators(owner));
-        Some(verify(&admission, evidence, key, now, &roots).and_then(|(claims, recorded)| {
-            Ok((claims, recorded.under(self.protocol_number())?.appraise(self.node_policy().as_ref())))
-        }))
+        let verified = verify(&admission, evidence, key, now, &roots, self.protocol_number());
+        Some(verified.map(|(claims, recorded)| (claims, recorded.appraise(self.node_policy().as_ref()))))
     }
 }
 
@@ -132,8 +138,9 @@ fn node_policy(
     releases: &[ReleaseRule],
     tees: &BTreeMap<Tee, TeeRule>,
     firmware: &[FirmwareEntry],
+    chips: &[ChipList],
 ) -> Option<synod_attest::Policy> {
-    if code.is_empty() && releases.is_empty() && tees.is_empty() && firmware.is_empty() {
+    if code.is_empty() && releases.is_empty() && tees.is_empty() && firmware.is_empty() && chips.is_empty() {
         return None;
     }
     let allowed = tees.iter().filter(|(_, rule)| rule.allowed);
@@ -154,6 +161,7 @@ fn node_policy(
     let approved = |entry: &FirmwareEntry| Some((entry.platform, FirmwareId(entry.id[..].try_into().ok()?)));
     Some(synod_attest::Policy {
         firmware: firmware.iter().filter_map(approved).collect(),
+        chips: chips.iter().map(|list| (list.platform, list.ids.iter().copied().collect())).collect(),
         platforms,
         allows_unknown_code: releases.is_empty()
             && !code.values().any(|verdict| *verdict == synod_attest::CodeVerdict::Approved),
@@ -175,40 +183,26 @@ fn platform_rule(rule: &TeeRule) -> PlatformRule {
     }
 }
 
-impl NodeClaims {
-    /// Verifies the evidence that a node with this public key (SubjectPublicKeyInfo, DER) signed with
-    /// [`Admission::sign`].
-    ///
-    /// # Errors
-    /// If the node did not sign it, the evidence proves nothing, or others can read the node's memory.
-    pub fn verify(
-        admission: &Admission,
-        evidence: &[u8],
-        key: &[u8],
-        now: Time,
-        roots: &Roots,
-    ) -> Result<Self, EvidenceRefused> {
-        verify(admission, evidence, key, now, roots).map(|(_, recorded)| recorded)
-    }
-}
-
-/// All claims of the evidence with which a node is admitted, and those that the node list records.
-fn verify(
+/// Verifies the evidence that a node with this public key (SubjectPublicKeyInfo, DER) signed with [`Admission::sign`]. Returns all
+/// its claims, and those that the node list records under `protocol`.
+pub(crate) fn verify(
     admission: &Admission,
     evidence: &[u8],
     key: &[u8],
     now: Time,
     roots: &Roots,
+    protocol: u32,
 ) -> Result<(Claims, NodeClaims), EvidenceRefused> {
     let evidence = admission.verify(evidence, key)?;
     let binding = Binding::admission(sha256(&[key]));
     let claims = evidence.verify(now, &binding.report_data(), roots)?;
+    let claims = if protocol < LIFETIMES { claims.before_protocol_6() } else { claims };
     if let Some(exposure) = claims.exposures().into_iter().next() {
         return Err(EvidenceRefused::Exposed(exposure));
     }
     let recorded = NodeClaims::of(&claims);
     let recorded = recorded.ok_or(EvidenceRefused::Malformed { what: "list of components or advisories" })?;
-    Ok((claims, recorded))
+    Ok((claims, recorded.under(protocol)?))
 }
 
 impl NodeEntry {

@@ -15,7 +15,7 @@ use crate::actions::{
 use crate::check::check;
 use crate::context::Env;
 use crate::entries::{
-    AdapterEntry, AdminPart, AuditorEntry, AutoVote, BondRule, CodeEntry, CodeVerdict, Consequences, Epochs,
+    AdapterEntry, AdminPart, AuditorEntry, AutoVote, BondRule, ChipList, CodeEntry, CodeVerdict, Consequences, Epochs,
     FirmwareEntry, Measurement, NetworkEntry, NodeEntry, Platform, Proposers, QuorumSettings, ReleaseRule, Restart,
     Role, Rules, ServiceEntry, SourceEntry, Tee, TeeRule,
 };
@@ -55,6 +55,8 @@ pub struct Constitution {
     pub other_tees: BTreeMap<Tee, TeeRule>,
     /// The approved firmware.
     pub firmware: Vec<FirmwareEntry>,
+    /// The lists of chips.
+    pub chips: Vec<ChipList>,
     /// The HTTPS services that transactions may ask.
     pub sources: Vec<SourceEntry>,
     /// The voting policies.
@@ -127,6 +129,8 @@ pub enum Location {
     Tee(Tee),
     /// The firmware at this index.
     Firmware(usize),
+    /// The list of chips at this index.
+    Chips(usize),
     /// The share key of this actor.
     ShareKey(ActorId),
     /// The auditor at this index.
@@ -163,6 +167,7 @@ impl Constitution {
             tees: BTreeMap::new(),
             other_tees: BTreeMap::new(),
             firmware: Vec::new(),
+            chips: Vec::new(),
             sources: Vec::new(),
             policies: BTreeMap::new(),
             proposers: BTreeMap::new(),
@@ -299,6 +304,7 @@ impl Constitution {
             protocol,
             code,
             firmware: tables.firmware()?,
+            chips: tables.chips()?,
             tees: plain.into_iter().map(|(tee, rule)| (tee.platform(), rule)).collect(),
             other_tees,
             releases: tables.releases()?,
@@ -364,6 +370,9 @@ impl Constitution {
         }
         for (place, firmware) in self.firmware.iter().enumerate() {
             genesis.act(Location::Firmware(place), &Action::ApproveFirmware(firmware.clone()))?;
+        }
+        for (place, chips) in self.chips.iter().enumerate() {
+            genesis.act(Location::Chips(place), &Action::SetChips(chips.clone()))?;
         }
         for rule in &self.releases {
             let value = Some(crate::actions::ReleaseValue { svn_min: rule.svn_min });

@@ -174,7 +174,8 @@ fn is_downgrade(old: &NodeClaims, new: &NodeClaims, rule: Option<&PlatformRule>)
     let has_verdict = rule.is_some() && new.tcb_status.is_some();
     let is_judged = |component: &str| {
         let is_processor = ![Claims::PARAVISOR, Claims::EPHEMERAL_TPM, Claims::UTILITY_VM].contains(&component);
-        is_processor && has_verdict || requires(component)
+        // Azure may be late with a certificate. That must stop a restart only if members require one.
+        is_processor && has_verdict || requires(component) || component == Claims::CLOUD_CERTIFICATE
     };
     let is_kept =
         |old: &TcbVersion| new.versions().any(|it| it.component == old.component && it.version >= old.version);

@@ -124,6 +124,9 @@ pub const CREDENTIAL_BYTES_MAX: usize = 16 << 10;
 /// The most approved firmware ids: four for each node. Every recovery record repeats them.
 pub const FIRMWARE_ENTRIES_MAX: usize = 256;
 
+/// The most listed chips of one platform: four for each node. Every recovery record repeats them.
+pub const CHIPS_MAX: usize = 256;
+
 /// The most rules for signed releases: a few products of a few publishers.
 pub const RELEASE_RULES_MAX: usize = 64;
 
@@ -133,7 +136,7 @@ pub const AUDITORS_MAX: usize = 100;
 /// The longest measurement, in bytes: SHA-512.
 pub const MEASUREMENT_BYTES_MAX: usize = 64;
 
-/// The most components of a TCB version: a TDX quote has 34, and its firmware adds up to two.
+/// The most components of a TCB version: a TDX quote has 34, and a cloud adds up to five.
 pub const TCB_COMPONENTS_MAX: usize = 40;
 
 /// The most open advisories of a platform: Intel lists some thirty for the oldest versions.

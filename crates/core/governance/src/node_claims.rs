@@ -8,6 +8,7 @@
 //! | `firmware:` and the firmware id in hexadecimal digits | 1 |
 //! | `current_ask`, `alias_check` | 0 or 1 |
 //! | `mitigations_low`, `mitigations_high` | the halves of AMD's vector |
+//! | from [`LIFETIMES`](crate::protocol::LIFETIMES) on, `chip:` and the chip's id in hexadecimal digits | 1 |
 //!
 //! A node that members admitted earlier lacks them, and is appraised without them until it gets new evidence. So raising the
 //! protocol removes no node.
@@ -80,6 +81,11 @@ impl NodeClaims {
         Some(FirmwareId(Measurement::from_hex(digits)?[..].try_into().ok()?))
     }
 
+    /// The processor or TPM, if it was recorded.
+    pub fn chip_id(&self) -> Option<Digest> {
+        Digest::from_hex(self.after_prefix(CHIP_PREFIX)?)
+    }
+
     fn after_prefix(&self, prefix: &str) -> Option<&str> {
         self.tcb.iter().find_map(|part| part.component.as_str().strip_prefix(prefix))
     }
@@ -101,19 +107,26 @@ impl NodeClaims {
     /// The components of [`Claims::tcb`].
     pub(crate) fn versions(&self) -> impl Iterator<Item = &TcbVersion> {
         let is_added = |name: &str| {
-            name.starts_with(TEE_PREFIX) || name.starts_with(FIRMWARE_PREFIX) || AMD_COMPONENTS.contains(&name)
+            [TEE_PREFIX, FIRMWARE_PREFIX, CHIP_PREFIX].iter().any(|prefix| name.starts_with(prefix))
+                || AMD_COMPONENTS.contains(&name)
         };
         self.tcb.iter().filter(move |part| !is_added(part.component.as_str()))
     }
 
+    /// The `fresh` claims of a node that members admitted with these, with the IDs that the rules see.
+    pub fn as_judged(&self, fresh: Claims) -> Claims {
+        if self.chip_id().is_some() { fresh } else { fresh.before_protocol_6() }
+    }
+
     /// Every rule that a node violates that members admitted with these claims, and that has proved `fresh` claims since.
     pub fn fresh_violations(&self, fresh: &Claims, policy: &Policy) -> Vec<Reason> {
+        let fresh = self.as_judged(fresh.clone());
         // A release may have admitted the code, and fresh evidence contains none.
         let is_admitted = fresh.code.0[..] == self.code[..];
         let is_violated = |reason: &Reason| !(is_admitted && matches!(reason, Reason::CodeUnknown { .. }));
         let reasons = match fresh.tee() == self.tee() && !self.needs_clouds() {
-            true => policy.appraise(&fresh.clone().with_firmware(None).with_amd(None)),
-            false => policy.appraise(fresh),
+            true => policy.appraise(&fresh.with_firmware(None).with_amd(None)),
+            false => policy.appraise(&fresh),
         };
         reasons.into_iter().filter(is_violated).collect()
     }
@@ -137,6 +150,7 @@ impl NodeClaims {
                 ..Claims::on(self.tee(), code)
             }
             .with_firmware(self.firmware())
+            .with_chip_id(self.chip_id())
             .with_amd(self.amd()),
         )
     }
@@ -157,6 +171,7 @@ fn components(claims: &Claims) -> BTreeMap<String, u32> {
         components.insert(format!("{TEE_PREFIX}{}", claims.tee().name()), 1);
     }
     components.extend(claims.firmware().map(|id| (format!("{FIRMWARE_PREFIX}{id}"), 1)));
+    components.extend(claims.chip_id().map(|id| (format!("{CHIP_PREFIX}{}", id.to_hex()), 1)));
     if let Some(AmdClaims { alias_check, mitigations, current_ask, .. }) = claims.amd() {
         let half = |shift: u32| u32::try_from(mitigations >> shift & 0xffff_ffff).expect("masked to 32 bits");
         let versions = [current_ask.into(), alias_check.into(), half(0), half(32)];
@@ -168,4 +183,5 @@ fn components(claims: &Claims) -> BTreeMap<String, u32> {
 const TEE_PREFIX: &str = "platform:";
 const FIRMWARE_PREFIX: &str = "firmware:";
 
+const CHIP_PREFIX: &str = "chip:";
 const AMD_COMPONENTS: [&str; 4] = ["current_ask", TcbMinimum::ALIAS_CHECK, "mitigations_low", "mitigations_high"];

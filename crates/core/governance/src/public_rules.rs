@@ -4,8 +4,8 @@ use synod_kv::{State, Tx, WriteSet};
 
 use crate::entries::{Address, FirmwareEntry, NodeEntry};
 use crate::format::bounded::Name;
-use crate::protocol::CLOUDS;
-use crate::tables::{CODE, FIRMWARE, NODES, PROTOCOL, RELEASES, Read, TEES, Tables};
+use crate::protocol::{CLOUDS, LIFETIMES};
+use crate::tables::{CHIPS, CODE, FIRMWARE, NODES, PROTOCOL, RELEASES, Read, TEES, Tables};
 
 impl Tables<'_> {
     /// The node list and the rules for what nodes run, as writes to empty tables. They are public, so names and addresses of
@@ -33,9 +33,15 @@ impl Tables<'_> {
             let (key, firmware) = entry?;
             FIRMWARE.put(&mut tx, &key, &FirmwareEntry { name: None, ..firmware });
         }
+        for list in self.chips()? {
+            CHIPS.put(&mut tx, &(list.platform as u8), &list);
+        }
         // Members appraise the node of a recovery under this protocol. Raising it alone must not change the record, because
         // all releases compute the result of that action.
-        if self.protocol()? >= CLOUDS && self.uses_clouds()? {
+        let mut recorded = self.nodes()?.into_values().filter_map(|node| node.claims);
+        if !self.chips()?.is_empty() || recorded.any(|claims| claims.chip_id().is_some()) {
+            PROTOCOL.put(&mut tx, &(), &LIFETIMES);
+        } else if self.protocol()? >= CLOUDS && self.uses_clouds()? {
             PROTOCOL.put(&mut tx, &(), &CLOUDS);
         }
         Ok(tx.into_write_set())

@@ -2,16 +2,22 @@
 //!
 //! Without a majority, nothing can be decided in the network. So members sign the same [`RecoveryBody`] outside. It names one
 //! exact history, so the signatures cannot continue another one.
+//!
+//! The last rules may allow no machine that still exists, as after a cloud's update of its firmware. So a recovery can change them.
 
 use std::collections::BTreeSet;
 
-use synod_types::{ActorId, Digest, NodeId};
+use synod_types::codec::DecodeReason;
+use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, NodeId};
 
 use crate::actions::reason::{ActionReason, Reason};
-use crate::actions::{Action, ActionContext, ActionHandler, ActionKind, AddNode, RemoveNode, Roster, request_rotation};
+use crate::actions::{
+    Action, ActionContext, ActionHandler, ActionKind, AddNode, RemoveNode, Roster, SetProtocol, request_rotation,
+};
 use crate::context::{Work, opened};
 use crate::event::Event;
-use crate::format::macros::record;
+use crate::format::bounded::List;
+use crate::limits::ACTIONS_MAX;
 use crate::policy::Verdict;
 use crate::proposals::decide::evaluate;
 use crate::proposals::propose::skip_lost_ids;
@@ -19,18 +25,59 @@ use crate::proposals::tally::{Choice, Tally};
 use crate::protocol::LIFETIMES;
 use crate::refused::Refused;
 use crate::request::Statement;
-use crate::statement::Body;
+use crate::statement::{Body, StatementRefused, open};
 use crate::tables::{NODES, RECOVERIES, Read, Tables};
 
-record! {
-    /// A member's approval of one recovery.
-    pub struct RecoveryBody {
-        /// The seqno of the last transaction that continues.
-        pub last: u64,
-        /// The root over all transactions up to it.
-        pub root: Digest,
-        /// The node that continues the ledger. All others are removed.
-        pub node: AddNode,
+/// A member's approval of one recovery.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecoveryBody {
+    /// The seqno of the last transaction that continues.
+    pub last: u64,
+    /// The root over all transactions up to it.
+    pub root: Digest,
+    /// The node that continues the ledger. All others are removed.
+    pub node: AddNode,
+    /// Changes to the rules for what nodes run, which take effect first. Earlier releases cannot execute these, so they also raise a
+    /// lower protocol to [`LIFETIMES`]. The encoding omits an empty list.
+    pub changes: List<Action, ACTIONS_MAX>,
+}
+
+impl RecoveryBody {
+    /// The body of this approval. Does not verify the signer.
+    ///
+    /// # Errors
+    /// If it is malformed, or another kind of statement.
+    pub fn of(approval: &Statement) -> Result<Self, StatementRefused> {
+        Ok(open(approval)?.0)
+    }
+}
+
+impl Encode for RecoveryBody {
+    fn encode(&self, out: &mut Encoder) {
+        self.last.encode(out);
+        self.root.encode(out);
+        self.node.encode(out);
+        if !self.changes.is_empty() {
+            self.changes.encode(out);
+        }
+    }
+}
+
+impl Decode for RecoveryBody {
+    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let mut body = Self {
+            last: Decode::decode(input.reading("RecoveryBody.last"))?,
+            root: Decode::decode(input.reading("RecoveryBody.root"))?,
+            node: Decode::decode(input)?,
+            changes: List::default(),
+        };
+        if !input.rest().is_empty() {
+            body.changes = Decode::decode(input.reading("RecoveryBody.changes"))?;
+            if body.changes.is_empty() {
+                return Err(input.error(DecodeReason::ValueNotAllowed));
+            }
+        }
+        Ok(body)
     }
 }
 
@@ -61,6 +108,7 @@ pub(crate) fn recover(work: &mut Work<'_>, approvals: &[Statement]) -> Result<()
         return Err(Refused::RecoveryNotAccepted { accepting: members.len(), policy: missing.policy.to_string() });
     }
     let missing_shares = work.tables().missing_shares(&work.tables().nodes()?)?;
+    change_rules(work, &recovery.changes, &tally)?;
     nodes.iter().for_each(|node| NODES.remove(&mut work.tx, node));
     let mut reasons = Vec::new();
     let (kind, roster) = (ActionKind::AddNode, Roster::default());
@@ -83,6 +131,36 @@ pub(crate) fn recover(work: &mut Work<'_>, approvals: &[Statement]) -> Result<()
     }
     work.events.push(Event::Recovered { node, members: members.into_iter().collect() });
     Ok(())
+}
+
+/// Applies the `changes` of a recovery, if the policy of each accepts `tally`.
+fn change_rules(work: &mut Work<'_>, changes: &[Action], tally: &Tally) -> Result<(), Refused> {
+    if !changes.is_empty() && work.tables().protocol()? < LIFETIMES {
+        apply_change(work, None, &Action::SetProtocol(SetProtocol { number: LIFETIMES }), tally)?;
+    }
+    for (place, change) in changes.iter().enumerate() {
+        if !change.kind().changes_node_policy() {
+            let reason = Reason::NotInRecovery { kind: change.kind() };
+            return Err(Refused::Actions { reasons: vec![ActionReason { action: Some(place), reason }] });
+        }
+        apply_change(work, Some(place), change, tally)?;
+    }
+    Ok(())
+}
+
+fn apply_change(work: &mut Work<'_>, place: Option<usize>, change: &Action, tally: &Tally) -> Result<(), Refused> {
+    let policies = evaluate(work.tables(), std::slice::from_ref(change), tally)?;
+    if let Some(missing) = policies.iter().find(|policy| policy.verdict != Verdict::Accepted) {
+        let policy = missing.policy.to_string();
+        return Err(Refused::RecoveryChangeNotAccepted { accepting: tally.accepting(), kind: change.kind(), policy });
+    }
+    let reasons = change.check_and_apply(&mut work.tx, work.env, &mut Roster::default())?;
+    if reasons.is_empty() {
+        return Ok(());
+    }
+    Err(Refused::Actions {
+        reasons: reasons.into_iter().map(|reason| ActionReason { action: place, reason }).collect(),
+    })
 }
 
 /// The recovery that these statements approve, and the members who signed them.

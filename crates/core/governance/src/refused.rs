@@ -211,6 +211,16 @@ coded! {
             /// The policy.
             policy: String,
         } => "let more members approve the recovery",
+        /// More members must approve a recovery that changes rules.
+        #[error("only {accepting} of the members approved the recovery, but the policy for its action {kind} is: {policy}")]
+        RecoveryChangeNotAccepted {
+            /// How many members approved it.
+            accepting: u64,
+            /// The kind of the change.
+            kind: crate::actions::ActionKind,
+            /// Its policy.
+            policy: String,
+        } => "let more members approve the recovery",
         /// No proposal to close.
         #[error("no open proposal has expired")]
         NothingExpired => "no action is needed",

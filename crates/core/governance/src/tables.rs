@@ -11,7 +11,7 @@ use synod_types::{ActorId, AdapterId, Decode, Decoder, Digest, NodeId, QuorumRul
 
 use crate::actions::{ActionKind, PolicyKey, SettleBitcoin};
 use crate::entries::{
-    ActorEntry, AdapterEntry, AuditorEntry, AutoVote, BallotRecord, Bond, BondRule, CodeEntry, Consequences,
+    ActorEntry, AdapterEntry, AuditorEntry, AutoVote, BallotRecord, Bond, BondRule, ChipList, CodeEntry, Consequences,
     Conviction, CrlEntry, Decision, Deposit, Epochs, FirmwareEntry, KeyRenewals, Lease, Measurement, NetworkEntry,
     NodeEntry, Pause, Proposal, Proposers, QuorumSettings, ReleaseRule, Restart, Role, RuleRecord, Rules, ServiceEntry,
     Settings, SourceEntry, Status, Tee, TeeRule,
@@ -60,6 +60,8 @@ pub(crate) const RELEASES: Map<Vec<u8>, ReleaseRule> = Map::from_static("gov.rel
 pub(crate) const TEES: Map<u8, TeeRule> = Map::from_static("gov.tees");
 /// By platform and id.
 pub(crate) const FIRMWARE: Map<(u8, Vec<u8>), FirmwareEntry> = Map::from_static("gov.firmware");
+/// By platform.
+pub(crate) const CHIPS: Map<u8, ChipList> = Map::from_static("gov.chips");
 pub(crate) const RULES: Map<(), Rules> = Map::from_static("gov.rules");
 pub(crate) const EPOCHS: Map<(), Epochs> = Map::from_static("gov.epochs");
 pub(crate) const LEASE: Map<(), u64> = Map::from_static("gov.lease");
@@ -358,6 +360,11 @@ impl<'s> Tables<'s> {
     /// The source with this name.
     pub fn source(&self, name: &str) -> Read<Option<SourceEntry>> {
         SOURCES.get(self.0, &name.to_owned())
+    }
+
+    /// The lists of chips, by platform.
+    pub fn chips(&self) -> Read<Vec<ChipList>> {
+        CHIPS.range(self.0, ..).map(|entry| Ok(entry?.1)).collect()
     }
 
     /// The approved firmware, by platform and id.

@@ -6,8 +6,8 @@
 use synod_kv::State;
 
 use crate::tables::{
-    ACTORS, ADAPTERS, AUDITORS, CODE, CONVICTIONS, FIRMWARE, NODES, OPERATOR_KEYS, RELEASES, REVOKED, SHARE_KEYS,
-    SHARE_THRESHOLD, SUB_CA_CRLS_CHANGED, TEES,
+    ACTORS, ADAPTERS, AUDITORS, CHIPS, CODE, CONVICTIONS, FIRMWARE, NODES, OPERATOR_KEYS, RELEASES, REVOKED,
+    SHARE_KEYS, SHARE_THRESHOLD, SUB_CA_CRLS_CHANGED, TEES,
 };
 
 /// Compares two states, one derived from the other.
@@ -66,7 +66,9 @@ impl<'s> UnchangedTables<'s> {
 
     /// Whether the rules for what nodes run are unchanged: see [`crate::Tables::node_policy`].
     pub fn node_policy(self) -> bool {
-        [CODE.name(), RELEASES.name(), TEES.name(), FIRMWARE.name()].into_iter().all(|name| self.0.shares(self.1, name))
+        [CODE.name(), RELEASES.name(), TEES.name(), FIRMWARE.name(), CHIPS.name()]
+            .into_iter()
+            .all(|name| self.0.shares(self.1, name))
     }
 
     /// Whether the convictions are unchanged.

@@ -9,7 +9,7 @@ use crate::constitution::Constitution;
 use crate::format::bounded::Name;
 use crate::gate::{Gate, Need};
 use crate::limits::LEASE_SECONDS_MIN;
-use crate::protocol::CLOUDS;
+use crate::protocol::{CLOUDS, LIFETIMES};
 use crate::shares::missing_shares;
 
 /// A weakness of a constitution. The message ends with the remedy.
@@ -81,6 +81,26 @@ pub enum Warning {
         "a lease of {0} s is too short for a restart, and suspends healthy nodes; set at least {LEASE_SECONDS_MIN} s"
     )]
     LeaseTooShort(u64),
+    /// SEV-SNP does not measure the host's ACPI tables.
+    #[error(
+        "on AMD SEV-SNP, the operator can read all data through ACPI tables, so nodes are only operator-vouched from protocol {LIFETIMES} on; under that protocol, admit each node again with an image that has its own tables, and then require own_acpi_tables in tcb_min"
+    )]
+    HostTables,
+    /// The protocol does not judge PCR 7.
+    #[error(
+        "on {0}, the host can turn on the firmware's debugger unnoticed; approve the firmware IDs that synod image doctor accepts on machines of your own, and raise the protocol to {LIFETIMES}"
+    )]
+    UncheckedDebugger(Tee),
+    /// Members admitted this node before [`LIFETIMES`].
+    #[error(
+        "node {0} was admitted without a check of PCR 7, which can change its firmware ID; approve the ID that synod image doctor accepts on a machine of your own, and then restart the node"
+    )]
+    AdmittedWithoutPcr7(NodeId),
+    /// Nothing ties this platform of Azure to Azure.
+    #[error(
+        "on {0}, anyone who has broken a processor of the same vendor can forge evidence; require cloud_certificate in tcb_min, from protocol {LIFETIMES} on"
+    )]
+    AnyChip(Tee),
 }
 
 impl Constitution {
@@ -102,6 +122,9 @@ impl Constitution {
             warnings.extend(self.platform_warnings(&policy, claims.tee(), claims.family.as_ref()));
             if self.protocol_number() >= CLOUDS && is_stricter_with_clouds(claims.tee()) && !claims.needs_clouds() {
                 warnings.insert(Warning::OldAdmission(slot, claims.tee()));
+            }
+            if self.protocol_number() >= LIFETIMES && judges_pcr7(claims.tee()) && claims.chip_id().is_none() {
+                warnings.insert(Warning::AdmittedWithoutPcr7(slot));
             }
         }
         for platform in allowed().filter(|platform| recorded().all(|(_, claims)| claims.tee() != *platform)) {
@@ -146,7 +169,11 @@ impl Constitution {
         let is_amd = platform.platform() == Platform::SevSnp;
         let needs_firmware =
             !FirmwareId::parts(platform).is_empty() && (platform.needs_rule() || !policy.allows_unknown_code);
+        let is_located = rule.requires(Claims::CLOUD_CERTIFICATE, name) || policy.chips.contains_key(&platform);
         let found = [
+            (policy.allows_host_tables(platform, name), Warning::HostTables),
+            (platform.has_paravisor() && self.protocol_number() < LIFETIMES, Warning::UncheckedDebugger(platform)),
+            (platform.has_paravisor() && !is_located, Warning::AnyChip(platform)),
             (is_amd && !rule.has_amd_minimum(name), Warning::NoAmdMinimum(platform, family.cloned())),
             (is_amd && !rule.requires(TcbMinimum::ALIAS_CHECK, name), Warning::NoAliasCheck(platform)),
             (platform.has_paravisor() && !rule.requires(Claims::EPHEMERAL_TPM, name), Warning::PersistedTpm(platform)),
@@ -159,6 +186,10 @@ impl Constitution {
         ];
         found.into_iter().filter_map(|(is_weak, warning)| is_weak.then_some(warning)).collect()
     }
+}
+
+const fn judges_pcr7(platform: Tee) -> bool {
+    matches!(platform, Tee::AzureSnp | Tee::AzureTdx | Tee::Tpm)
 }
 
 const fn is_stricter_with_clouds(platform: Tee) -> bool {

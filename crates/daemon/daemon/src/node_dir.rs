@@ -183,6 +183,10 @@ pub const RELEASE: &str = "release.cose";
 
 /// The file with the approvals, in the directory of a node that creates its key in its VM.
 pub const APPROVALS: &str = "approvals";
+/// The time of the quarantine that the node's VM lifts at its next boot.
+pub const LIFT_QUARANTINE: &str = "lift-quarantine";
+/// Intel's collateral that the node has last adopted.
+pub const ADOPTED_COLLATERAL: &str = "collateral.json";
 
 /// The operator's key, in the directory of a node that creates its own keys. It authenticates the operator to the waiting node, and signs
 /// the renewals of the node's key. It opens no data.

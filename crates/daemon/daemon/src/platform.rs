@@ -15,6 +15,7 @@ use synod_host::NodeConfig;
 use synod_tee::{Machine, Platform};
 
 pub use self::boot_report::BootReport;
+pub use self::measured::DISCARDS_EARLIER;
 use self::measured::Measured;
 pub use self::sealed_keys::unsealed;
 pub(crate) use self::sealed_keys::{
@@ -58,7 +59,7 @@ fn running(node: &Path) -> Option<&'static Platform> {
 pub(crate) fn prepare_vm(machine: &Machine) -> Result<(), Failure> {
     let node = Path::new(IN_VM);
     match Measured::prepare_vm(machine, Path::new("/"), node)? {
-        Some(measured) => measured.platform(endorsements_file(node)?).map(drop),
+        Some(measured) => measured.platform(node, endorsements_file(node)?).map(drop),
         None if key_file(node)?.exists() => Ok(()),
         None => Err(Failure::new(
             NO_PLATFORM,
@@ -73,12 +74,12 @@ const NO_PLATFORM: &str = "no processor or TPM measures this VM, and its host pa
 ///
 /// # Errors
 /// If the platform is not usable, or a key is not writable.
-pub(crate) fn start(node: &Path) -> Result<(), Failure> {
+pub(crate) fn start(node: &Path, keep: endorsements::KeepCollateral) -> Result<(), Failure> {
     let platform = match measured(node)? {
         Some(measured) => {
-            let platform = measured.platform(endorsements_file(node)?)?;
+            let platform = measured.platform(node, endorsements_file(node)?)?;
             refresh_keys(node, &platform)?;
-            endorsements::watch(endorsements_file(node)?, platform.clone())?;
+            endorsements::watch(endorsements_file(node)?, platform.clone(), keep)?;
             platform
         }
         None => of_node(node)?,

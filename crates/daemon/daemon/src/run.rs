@@ -11,6 +11,7 @@ use std::{fs, thread};
 
 use synod_companion::CompanionKit;
 use synod_enclave::{Enclave, EnclaveError, Launcher, Setup, SnapshotSettings, StartingNode};
+use synod_governance::protocol;
 use synod_host::{Acceptor, Host, HostError, LedgerError, NodeConfig, explained, terminated};
 use synod_types::LogIndex;
 use synod_types::boundary::{Listener, Restart, ToHost};
@@ -22,7 +23,8 @@ use tokio::time::sleep;
 use crate::admission::{create_keys_at_start, replace_unreadable_key};
 use crate::agreed::Agreed;
 use crate::failure::{DISK_FAILED, Failure, Hint, REFUSED, cannot_read, unwritable};
-use crate::node_dir::{DISK, NEXT_SLOT_KEY_FILE, NodeDir, OPERATOR_KEY, SLOT_CERTIFICATE};
+use crate::file::{Access, write};
+use crate::node_dir::{ADOPTED_COLLATERAL, DISK, NEXT_SLOT_KEY_FILE, NodeDir, OPERATOR_KEY, SLOT_CERTIFICATE};
 use crate::provision::{self, Fetcher, NEXT_KEY, Repairer, Scanner, SlotKey, is_caused_by_gap};
 use crate::setup::{Orders, Routes};
 use crate::{decryptor, log, platform, vm};
@@ -66,7 +68,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         let hint = format!("start it with synod image run --dir {}", dir.display());
         return Err(Failure::new("this node runs in a VM, which has its ledger", hint).with_exit(REFUSED));
     }
-    platform::start(dir)?;
+    start_platform(dir, options.vm_disk.clone())?;
     create_keys_at_start(dir)?;
     // Such a node does what its operator cannot do with commands in its directory.
     let is_unattended = options.vm_disk.is_some() || platform::is_container() || dir.join(OPERATOR_KEY).exists();
@@ -80,7 +82,8 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     let platform = Arc::new(platform::of_node(dir)?);
     let (orders, order_port) = Orders::new(dir, options.vm_disk.as_deref(), &platform, kits);
     let slot = SlotKey::read_current(dir, &platform)?;
-    let routes = is_unattended.then(|| Routes::new(dir, slot.key.verifying_key().actor_id(), &host, order_port));
+    let routes =
+        is_unattended.then(|| Routes::new(dir, slot.key.verifying_key().actor_id(), &host, order_port.clone()));
     let Supervision { starting, is_asked_to_stop } = Supervision::start(options, &host, slot, routes.transpose()?)?;
     let fetch_first = |host: &Host| fetch_and_start_again(Fetcher::of(dir, &platform, host), &is_asked_to_stop);
     let repair_first = |host: &mut Host, failure: Failure| {
@@ -103,6 +106,10 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     let (clients, peers) = (config.client_address.clone(), config.peer_address.clone());
     let known = config.peers.iter().map(|(slot, address)| (*slot, address.clone())).collect();
     let vote = host.vote().hint("check the disk of the ledger's directory")?;
+    // A renewal may have replaced the key.
+    let tls_key = SlotKey::read_current(dir, &platform)?.key.verifying_key().actor_id();
+    let operator = Routes::new(dir, tls_key, &host, order_port)?.into_running();
+    let cores = thread::available_parallelism().map_or(1, usize::from);
     let to_host = host.port();
     let sockets = host.port();
     let setup = Setup {
@@ -120,12 +127,14 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
             kept: host.snapshots_kept(),
             history: host.history(),
         }),
-        payloads: host.payloads(),
+        payloads: Some(host.payloads()),
+        payloads_protocol: if host.is_on_device() { protocol::LIFETIMES } else { protocol::FIRST },
+        operator,
         vote,
         sessions: host.session_limits(),
         times: None,
         removed_grace: None,
-        cores: thread::available_parallelism().map_or(1, usize::from),
+        cores,
         lend_thread: Arc::new(move |connection, runtime| sockets.lend_thread(connection, runtime)),
     };
     let restarts = Arc::new(AtomicBool::new(false));
@@ -171,7 +180,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     thread::Builder::new().name("ledger scan".into()).spawn(scan).hint(THREADS)?;
     drop(starting);
     let _pid = PidFile::write(dir)?;
-    tracing::info!(target: log::RUN, node = %enclave.id(), pid = std::process::id(), %clients, %peers, "the node is running");
+    tracing::info!(target: log::RUN, node = %enclave.id(), pid = std::process::id(), cores, %clients, %peers, "the node is running");
 
     let port = enclave.port();
     let reason = host
@@ -191,6 +200,15 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         "start the node again; if it stops again, see its log"
     };
     Err(Failure::new(format!("the node stopped: {reason}"), hint))
+}
+
+fn start_platform(dir: &NodeDir, vm_disk: Option<PathBuf>) -> Result<(), Failure> {
+    let node = dir.clone();
+    let keep_collateral = move |collateral: &[u8]| {
+        write(&node.join(ADOPTED_COLLATERAL), collateral, Access::Public)?;
+        vm_disk.iter().try_for_each(|disk| vm::store_file(&node, ADOPTED_COLLATERAL, disk))
+    };
+    platform::start(dir, Box::new(keep_collateral))
 }
 
 /// Opens the host, and repairs the files that it refuses as damaged. Also returns these files.

@@ -4,7 +4,7 @@
 //!
 //! | layer | modules |
 //! |---|---|
-//! | the client port | `listener`, `starting`, `encapsulated` |
+//! | the client port | `listener`, `starting`, `operator`, `encapsulated` |
 //! | HTTP/1.1 and HTTP/2 | `session` |
 //! | one request | `request`, `connection`, `identity` |
 //! | endpoints and periodic tasks | `governance`, `queries`, `metrics`, `usage`, `readiness`, `recency`, `expiry` |
@@ -27,6 +27,7 @@ mod identity;
 mod listener;
 mod metrics;
 mod node_link;
+mod operator;
 mod payloads;
 mod pools;
 mod probe;
@@ -51,6 +52,7 @@ pub use committed::governance::GovernanceApi;
 pub use committed::governance_tables::GovernanceSnapshot;
 pub use listener::{ClientListener, ListenerSetup, SessionThreads};
 pub use node_link::NodeLink;
+pub use operator::OperatorRoutes;
 pub use payloads::{PayloadErasure, PayloadStore, PayloadWrite};
 pub use pools::Pools;
 pub use service::Service;

@@ -66,6 +66,14 @@ impl Service {
         self.committed.governance.log.restore(events);
     }
 
+    /// The protocol in the committed tables.
+    ///
+    /// # Panics
+    /// As [`Self::govern`].
+    pub fn protocol(&self) -> u32 {
+        Tables::new(&self.committed.tables.latest().state).protocol().expect("the node has read these tables")
+    }
+
     /// Replaces the governance tables and the actors.
     ///
     /// # Panics
@@ -79,6 +87,11 @@ impl Service {
         if !unchanged.adapters() {
             let names = Tables::new(&snapshot.state).adapter_names().expect("the node has read these tables");
             self.committed.worker.note_adapters(names);
+        }
+        // Each network has nodes, so this includes the first tables.
+        if !unchanged.node_policy() || !unchanged.nodes() {
+            let policy = Tables::new(&snapshot.state).node_policy().expect("the node has read these tables");
+            self.attester.platform.set_rules(policy);
         }
         if !unchanged.actors() {
             let actors = Tables::new(&snapshot.state).actors().expect("the node has read these tables");

@@ -46,8 +46,8 @@ impl StartingNode {
     }
 }
 
-/// A connection to a [`StartingNode`]. It serves one request.
-pub struct StartingConnection<S>(TlsStream<S>);
+/// A connection to a [`StartingNode`], or from the operator of a running one. It serves one request.
+pub struct StartingConnection<S>(pub(crate) TlsStream<S>);
 
 impl<S: AsyncRead + AsyncWrite + Unpin> StartingConnection<S> {
     /// Whether the client uses HTTP/1.1, and has proved that it holds the key with this digest.
@@ -99,7 +99,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> StartingConnection<S> {
             self.read_more(&mut input).await?;
         };
         if facts.body_size > body_bytes_max {
-            let message = format!("the body is larger than {} MiB", body_bytes_max >> 20);
+            let message = format!("the body is larger than {body_bytes_max} bytes");
             return Ok(Err(Failure::new(413, "BodyTooLarge", message, "send a smaller body")));
         }
         input.advance(head_size);

@@ -66,6 +66,8 @@ pub struct Setup {
     pub snapshots: Option<SnapshotSettings>,
     /// The files with payloads; `None` if the node cannot store any.
     pub payloads: Option<Arc<dyn SealedFiles>>,
+    /// The first protocol under which the node writes these files. Earlier releases overwrite those on a raw device.
+    pub payloads_protocol: u32,
     /// The vote record on disk.
     pub vote: Option<Untrusted<Bytes>>,
     /// The limits on authenticated client connections.
@@ -78,6 +80,8 @@ pub struct Setup {
     pub cores: usize,
     /// Offers the host a thread for a socket.
     pub lend_thread: LendThread,
+    /// The routes of the node's operator, if it has a key.
+    pub operator: Option<Arc<synod_api::OperatorRoutes>>,
 }
 
 /// The name under which a node's slot key is sealed.
@@ -194,7 +198,8 @@ impl Enclave {
         let kept = setup.snapshots.as_ref().map_or(0, |settings| settings.kept);
         let session_limits = setup.sessions;
         let companion_kits = setup.companions.clone();
-        let cores = setup.cores;
+        let Setup { cores, payloads_protocol, .. } = setup;
+        let operator = setup.operator.clone();
         let connections = Connections::new(Arc::clone(&host), Arc::clone(&setup.lend_thread));
         let mut copied = None;
         let resumed = match (resume(setup.clone(), &manager, &clock, &mut copied), copied) {
@@ -223,6 +228,7 @@ impl Enclave {
             handshakes: Arc::clone(&handshakes),
             limits: session_limits,
             threads: Arc::clone(&client_threads),
+            operator,
         };
         let clients = ClientListener::start(listener_setup)?;
         let peer_setup = PeerSetup {
@@ -240,8 +246,15 @@ impl Enclave {
         };
         let network = PeerNetwork::start(peer_setup, &channels)?;
         let peers = Arc::clone(&network.peers);
-        let payloads = payload_files
-            .map(|files| Payloads::start(Arc::clone(&service), Arc::clone(&network), Arc::clone(&transfers), files));
+        let payloads = payload_files.map(|files| {
+            Payloads::start(
+                Arc::clone(&service),
+                Arc::clone(&network),
+                Arc::clone(&transfers),
+                files,
+                payloads_protocol,
+            )
+        });
         let fetches = Arc::new(start("sources")?);
         let companions = start("companions")?;
         let resources = Resources {

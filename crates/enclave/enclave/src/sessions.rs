@@ -126,8 +126,11 @@ impl Sessions {
                 Listener::Client => shared.clients.serve(registration.id(), stream).await,
                 Listener::Peer => shared.serve_peer(registration.id(), stream).await,
             };
-            if let Err(error) = result {
-                tracing::debug!(%error, ?listener, "connection ended");
+            // The host can turn these lines on, and the error of a client may quote what it has sent.
+            if let Err(error) = result
+                && listener == Listener::Peer
+            {
+                tracing::debug!(%error, "a peer's connection ended");
             }
         };
         match listener {

@@ -36,6 +36,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
+use synod_governance::protocol::LIFETIMES;
 use synod_ledger::SealedBlock;
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::chunk::{FileHeader, append_record};
@@ -71,6 +72,23 @@ pub enum Asked {
         /// The entry of its snapshot.
         snapshot: LogIndex,
     },
+    /// Like `Outlined`, for a ledger on a raw device.
+    OutlinedForDevice {
+        /// A ledger of at most this size comes whole.
+        whole_bytes: u64,
+    },
+}
+
+impl Asked {
+    /// What the sender serves under `protocol`. Until members have left earlier releases behind, a device gets no gap, which
+    /// those would misread.
+    pub const fn under(self, protocol: u32) -> Self {
+        match self {
+            Self::OutlinedForDevice { whole_bytes } if protocol >= LIFETIMES => Self::Outlined { whole_bytes },
+            Self::OutlinedForDevice { .. } => Self::Whole,
+            _ => self,
+        }
+    }
 }
 
 encode_variants! {
@@ -79,6 +97,7 @@ encode_variants! {
         2 => Outlined { whole_bytes },
         3 => Records { from, to },
         4 => Digest { snapshot },
+        5 => OutlinedForDevice { whole_bytes },
     }
 }
 
@@ -205,3 +224,16 @@ const PART_BYTES: usize = 64 << 10;
 
 /// How many frames are read from disk before they are sent.
 const FRAMES_AHEAD: usize = 2;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_device_gets_a_gap_only_from_protocol_6() {
+        let outlined = Asked::Outlined { whole_bytes: 7 };
+        let for_device = Asked::OutlinedForDevice { whole_bytes: 7 };
+        assert_eq!([5, 6].map(|protocol| for_device.under(protocol)), [Asked::Whole, outlined]);
+        assert_eq!(outlined.under(5), outlined);
+    }
+}

@@ -1,7 +1,8 @@
 //! The vendor's endorsements of a platform's key.
 //!
 //! The operator replaces their file while the node runs: Intel's collateral lasts a month, and AMD's certificate changes with the
-//! firmware. Evidence contains only endorsements that have passed a check, so a wrong file does not cut the node off.
+//! firmware. Evidence contains only endorsements that have passed a check, so a wrong file does not cut the node off. Nor does
+//! collateral in which Intel rates the same machine lower than the members accept: the earlier collateral stays while it lasts.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -10,7 +11,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
-use synod_attest::{Claims, Evidence, EvidenceRefused, ReportData, Roots, Tee};
+use synod_attest::{Claims, Evidence, EvidenceRefused, Policy, Reason, ReportData, Roots, TcbStatus, Tee};
 use synod_types::Time;
 
 use crate::error::PlatformError;
@@ -29,6 +30,41 @@ pub struct Endorsed {
 struct InUse {
     items: Vec<Vec<u8>>,
     status: EndorsementStatus,
+    rules: Rules,
+}
+
+/// The members' rules for what nodes run.
+#[derive(Debug, Default)]
+enum Rules {
+    /// The node has not applied its ledger yet.
+    #[default]
+    Unknown,
+    Known(Option<Policy>),
+}
+
+impl Rules {
+    /// What peers hold against a node with these claims, or may hold.
+    fn objections(&self, claims: &Claims) -> Vec<Reason> {
+        match self {
+            Self::Known(policy) => policy.iter().flat_map(|policy| policy.appraise(claims)).collect(),
+            Self::Unknown => {
+                let status = claims.tcb_status.filter(|status| *status != TcbStatus::UpToDate);
+                let advisories = claims.advisories.iter().map(|advisory| Reason::Advisory { found: advisory.clone() });
+                let component = Claims::CLOUD_CERTIFICATE.to_owned();
+                let uncertified = (!claims.tcb.contains_key(&component)).then_some(Reason::Tcb {
+                    component,
+                    found: None,
+                    required: 1,
+                });
+                status
+                    .map(|found| Reason::TcbStatus { found })
+                    .into_iter()
+                    .chain(advisories)
+                    .chain(uncertified)
+                    .collect()
+            }
+        }
+    }
 }
 
 /// The result of the last check of the endorsements.
@@ -42,34 +78,76 @@ pub struct EndorsementStatus {
     pub is_file_refused: bool,
 }
 
+/// Valid evidence with the endorsements in use.
+pub struct Checked {
+    pub evidence: Evidence,
+    pub claims: Claims,
+    /// Why these are not the offered ones.
+    pub refusal: Option<PlatformError>,
+}
+
 impl Endorsed {
     /// Uses nothing before the first [`Self::check`].
     pub fn new(source: Source, roots: Roots) -> Self {
         Self { source, roots, in_use: Mutex::default() }
     }
 
-    /// Verifies a fresh report with the endorsements that the source offers, and uses these from now on.
+    /// Begins with the endorsements that were in use before the node's restart.
+    pub fn continuing(self, items: Vec<Vec<u8>>) -> Self {
+        self.in_use().items = items;
+        self
+    }
+
+    /// Sets the rules under which later checks appraise new endorsements.
+    pub fn set_rules(&self, policy: Option<Policy>) {
+        self.in_use().rules = Rules::Known(policy);
+    }
+
+    /// The endorsements in use.
+    pub fn items(&self) -> Vec<Vec<u8>> {
+        self.in_use().items.clone()
+    }
+
+    /// Verifies a fresh report with the endorsements that the source offers, and uses these from now on, unless the earlier
+    /// ones are better.
     ///
     /// # Errors
-    /// If there is no report, or they do not endorse it. The earlier endorsements then stay in use.
-    pub fn check(&self, now: Time) -> Result<(Evidence, Claims), PlatformError> {
+    /// If there is no report, or neither endorse it.
+    pub fn check(&self, now: Time) -> Result<Checked, PlatformError> {
         let current = self.evidence(&SELF_CHECK).inspect_err(|_| self.in_use().status.is_valid = false)?;
-        let checked = self.verify_offer(now, current.clone());
-        if let Ok((evidence, claims)) = &checked {
-            let status = EndorsementStatus { is_valid: true, valid_until: claims.valid_until, is_file_refused: false };
-            *self.in_use() = InUse { items: evidence.endorsements.clone(), status };
-        } else {
-            let is_valid = current.verify(now, &SELF_CHECK, &self.roots).is_ok();
-            let mut in_use = self.in_use();
-            in_use.status = EndorsementStatus { is_valid, is_file_refused: is_valid, ..in_use.status };
-        }
-        checked
+        let earlier = current.verify(now, &SELF_CHECK, &self.roots);
+        let offered = self.verify_offer(now, current.clone()).and_then(|(evidence, claims)| {
+            match earlier.iter().find_map(|earlier| self.new_objection(earlier, &claims)) {
+                Some(reason) => Err(PlatformError::AgainstRules(reason)),
+                None => Ok((evidence, claims)),
+            }
+        });
+        let mut in_use = self.in_use();
+        let checked = match (offered, earlier) {
+            (Ok((evidence, claims)), _) => Checked { evidence, claims, refusal: None },
+            (Err(refusal), Ok(claims)) => Checked { evidence: current, claims, refusal: Some(refusal) },
+            (Err(refusal), Err(_)) => {
+                in_use.status = EndorsementStatus { is_valid: false, is_file_refused: false, ..in_use.status };
+                return Err(refusal);
+            }
+        };
+        in_use.items.clone_from(&checked.evidence.endorsements);
+        let valid_until = checked.claims.valid_until;
+        in_use.status = EndorsementStatus { is_valid: true, valid_until, is_file_refused: checked.refusal.is_some() };
+        Ok(checked)
+    }
+
+    /// A rule that only the `offered` claims violate. Other violations do not depend on the endorsements.
+    fn new_objection(&self, earlier: &Claims, offered: &Claims) -> Option<Reason> {
+        let rules = &self.in_use().rules;
+        let known = rules.objections(earlier);
+        rules.objections(offered).into_iter().find(|reason| !known.contains(reason))
     }
 
     /// A fresh report about `data`, with the endorsements in use.
     pub fn evidence(&self, data: &ReportData) -> io::Result<Evidence> {
         let report = self.source.report(data)?;
-        Ok(Evidence { endorsements: self.in_use().items.clone(), ..report })
+        Ok(Evidence { endorsements: self.items(), ..report })
     }
 
     /// The result of the last check.

@@ -16,6 +16,9 @@ pub enum PlatformError {
     /// The endorsements are not those of this processor, or have expired, for example.
     #[error("the node's own evidence is not valid")]
     Report(#[from] EvidenceRefused),
+    /// The endorsements are valid, but rate the machine lower than those in use.
+    #[error("with the new endorsements, peers may refuse this node")]
+    AgainstRules(#[source] synod_attest::Reason),
     /// The endorsements are missing or malformed.
     #[error("the endorsements are missing or unreadable")]
     Unreadable(#[source] io::Error),

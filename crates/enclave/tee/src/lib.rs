@@ -38,4 +38,4 @@ pub use machine::{Cloud, Machine};
 pub use memory::{hide_memory, protect_memory};
 pub use platform::Platform;
 pub use source::{SELF_CHECK, Source};
-pub use sources::azure::AskMetadata;
+pub use sources::azure::{AskMetadata, azure_tpm_issuer};

@@ -4,13 +4,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use synod_attest::{Binding, Claims, CodeId, Evidence, Purpose, Roots, SoftwareReport};
+use synod_attest::{Binding, Claims, CodeId, Evidence, Policy, Purpose, Roots, SoftwareReport};
 use synod_crypto::{PlatformKey, SealingKey, random_bytes};
 use synod_types::{Decode, Digest, Encode, Time};
 use zeroize::Zeroizing;
 
 use crate::Build;
-use crate::endorsements::{Endorsed, EndorsementStatus};
+use crate::endorsements::{Checked, Endorsed, EndorsementStatus};
 use crate::error::{PlatformError, UnsealError};
 use crate::firmware::{Firmware, SevGuest, Tcb};
 use crate::inherited::InheritedKeys;
@@ -57,7 +57,16 @@ impl Platform {
     /// # Errors
     /// If the source's evidence is not valid now. Other nodes check that too, but here the operator learns of it at once.
     pub fn measured(source: Source, memory_key: PlatformKey) -> Result<Self, PlatformError> {
-        Self::start(now(), Endorsed::new(source, Roots::production(Vec::new())), memory_key, Arc::new(SevGuest))
+        Self::restarted(source, memory_key, Vec::new())
+    }
+
+    /// Like [`Self::measured`], for a node that has used these `earlier` endorsements.
+    ///
+    /// # Errors
+    /// If the source's evidence is not valid with these either.
+    pub fn restarted(source: Source, memory_key: PlatformKey, earlier: Vec<Vec<u8>>) -> Result<Self, PlatformError> {
+        let source = Endorsed::new(source, Roots::production(Vec::new())).continuing(earlier);
+        Self::start(now(), source, memory_key, Arc::new(SevGuest))
     }
 
     pub(crate) fn start(
@@ -66,7 +75,7 @@ impl Platform {
         memory_key: PlatformKey,
         firmware: Arc<dyn Firmware>,
     ) -> Result<Self, PlatformError> {
-        let (evidence, claims) = source.check(now)?;
+        let Checked { evidence, claims, .. } = source.check(now)?;
         let (key, firmware) = if claims.tee() == synod_attest::Tee::SevSnp {
             let tcb = Tcb::for_sealing(&evidence.report).expect("a verified report has its full size");
             (firmware.derive(Some(tcb))?, Some((firmware, tcb)))
@@ -131,10 +140,24 @@ impl Platform {
     /// Does nothing on the software platform.
     ///
     /// # Errors
-    /// If the processor refuses, or the file does not endorse it. The earlier endorsements then stay in use.
+    /// If the processor refuses, or the file does not endorse it under [the rules](Self::set_rules). The earlier endorsements
+    /// then stay in use.
     pub fn check_endorsements(&self, now: Time) -> Result<(), PlatformError> {
         let Attester::Measured(source, _) = &self.attester else { return Ok(()) };
-        source.check(now).map(drop)
+        source.check(now)?.refusal.map_or(Ok(()), Err)
+    }
+
+    /// Sets the members' rules for what nodes run. Until then, the platform refuses all endorsements that rate it lower.
+    pub fn set_rules(&self, policy: Option<Policy>) {
+        if let Attester::Measured(source, _) = &self.attester {
+            source.set_rules(policy);
+        }
+    }
+
+    /// Intel's collateral that is in use; `None` on other processors.
+    pub fn collateral(&self) -> Option<Vec<u8>> {
+        let Attester::Measured(source, first) = &self.attester else { return None };
+        first.1.tcb_status.and_then(|_| source.items().pop())
     }
 
     /// The result of the last check. `None` on the software platform: peers know its key, and ignore its certificate's expiry.

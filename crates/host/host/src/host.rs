@@ -34,7 +34,6 @@ use crate::outbox::Outboxes;
 use crate::record::Recorder;
 use crate::sealed::Kind;
 use crate::sealed::directory::SealedDirectory;
-use crate::sealed::payloads::PayloadDirectory;
 use crate::{HostError, NodeConfig, address, config_warnings, quarantine};
 
 /// A host that has locked its directory and bound its ports. The enclave is not yet running.
@@ -258,10 +257,15 @@ impl Host {
         self.ledger.gap().cloned()
     }
 
-    /// The size of the largest ledger that a new node copies before it starts; `None` if it copies any.
-    pub fn whole_copy_bytes(&self) -> Option<u64> {
+    /// Whether the node stores its files on a raw device.
+    pub fn is_on_device(&self) -> bool {
+        is_device(&self.config.directory)
+    }
+
+    /// The size of the largest ledger that a new node copies before it starts.
+    pub fn whole_copy_bytes(&self) -> u64 {
         let mib = self.config.whole_copy_mib.unwrap_or(WHOLE_COPY_MIB_DEFAULT);
-        self.ledger.allows_gap().then(|| mib.saturating_mul(1 << 20))
+        mib.saturating_mul(1 << 20)
     }
 
     /// The snapshots on disk.
@@ -283,11 +287,9 @@ impl Host {
         Arc::new(SealedDirectory::new(directory, Kind::History, self.config.fsync(), *disk_reserve_mib).for_copy())
     }
 
-    /// The files with payloads; `None` on a device, where each would take a whole slot.
-    pub fn payloads(&self) -> Option<Arc<dyn SealedFiles>> {
-        let NodeConfig { directory, disk_reserve_mib, .. } = &self.config;
-        let open = || Arc::new(PayloadDirectory::open(directory, self.config.fsync(), *disk_reserve_mib)) as _;
-        (!is_device(directory)).then(open)
+    /// Opens the files with payloads. Call this once.
+    pub fn payloads(&self) -> Arc<dyn SealedFiles> {
+        self.ledger.payloads(self.config.disk_reserve_mib)
     }
 
     /// After how many bytes of new records the node takes a snapshot; `None` if it takes none.

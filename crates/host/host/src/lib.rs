@@ -63,3 +63,4 @@ pub use ledger::{
     DamagedPart, Gap, GapWriter, LedgerError, LedgerFiles, RecordReader, Records, begin_ledger, copy_ledger,
     extend_ledger, has_gap, is_vacant, move_ledger, write_ledger,
 };
+pub use quarantine::{lift as lift_quarantine, quarantined_since};

@@ -53,9 +53,18 @@ pub fn quarantine(directory: &Path, reason: &str) -> io::Result<()> {
     file.sync_all()
 }
 
-/// Ends the quarantine of a directory.
+/// The time in the mark of a device, which tells one quarantine from the next. `None` without a readable mark.
+pub fn quarantined_since(device: &Path) -> Option<String> {
+    let mark = device::read_mark(device).unwrap_or_default();
+    String::from_utf8_lossy(&mark).split_whitespace().next().map(str::to_owned)
+}
+
+/// Ends the quarantine of a directory or a device.
+///
+/// # Errors
+/// If it is not writable.
 pub fn lift(directory: &Path) -> io::Result<()> {
-    fs::remove_file(directory.join(NAME))
+    if device::is_device(directory) { device::write_mark(directory, "") } else { fs::remove_file(directory.join(NAME)) }
 }
 
 const NAME: &str = "refused";

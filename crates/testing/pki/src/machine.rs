@@ -22,7 +22,7 @@ impl Default for Machine {
     /// A machine that is up to date. Its collateral is valid in January 2026.
     fn default() -> Self {
         let root = ca("root", None);
-        let authority = ca("platform authority", Some(&root));
+        let authority = ca("Platform authority", Some(&root));
         let key = make("machine", Some(&authority), |params| {
             // 1.2.840.113741.1.13.1
             let oid = [1, 2, 840, 113_741, 1, 13, 1];

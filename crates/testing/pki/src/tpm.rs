@@ -4,6 +4,7 @@ use rcgen::{CertificateParams, KeyUsagePurpose};
 use synod_attest::boot::{Bank, Digests, ImageDigests, Pcrs};
 use synod_attest::{CloudReport, CodeId, Evidence, FirmwareId, ReportData, Tee, TpmQuote};
 use synod_crypto::{ActorKey, sha256};
+use synod_types::Digest;
 
 use crate::{ca, make};
 
@@ -69,6 +70,11 @@ pub(crate) fn booted(image: &ImageDigests, bank: Bank) -> Pcrs {
     let separator = bank.fold(&[Digests::of(&[&[0; 4]])]);
     let mut pcrs = image.pcrs(bank);
     pcrs.extend([(0, vec![1; bank.size()]), (2, separator)]);
+    if bank == Bank::Sha256 {
+        // Secure Boot is off, and has no keys.
+        let plain = Digest::from_hex("65caf8dd1e0ea7a6347b635d2b379c93b9a1351edc2afc3ecda700e534eb3068").unwrap();
+        pcrs.insert(7, plain.0.to_vec());
+    }
     pcrs
 }
 

@@ -69,6 +69,7 @@ Other actions, with their keys:
   set_tee_rule         platform, value: { allowed, tcb_min, tcb_statuses, advisories_denied }
   approve_firmware     platform, id, optional name
   remove_firmware      platform, id
+  set_chips            platform, ids: the only chips that nodes may run on; [] allows any
   set_release_rule     issuer, feed, value: { svn_min }
   rotate_service_identity, begin_epoch
 

@@ -12,7 +12,7 @@ pub enum ImageCommand {
     /// Build the image: Debian's cloud kernel and this program, and nothing else.
     ///
     /// Writes vmlinuz, initrd and measurement.json, and for UEFI the program synod.efi and the boot disk boot.raw. Equal
-    /// programs, libraries and packages give equal files. All nodes of a network can use the same image, because it
+    /// programs and packages give equal files. All nodes of a network can use the same image, because it
     /// contains no settings. With --json: the content of measurement.json.
     Build(ImageBuildArgs),
     /// Make the disk of a node's virtual machine from the node's directory.
@@ -24,6 +24,11 @@ pub enum ImageCommand {
     ///
     /// They contain operator.key, so keep them private. With --json and --out: file, cloud, bytes, endorsements and notes.
     Settings(ImageSettingsArgs),
+    /// Fetch Intel's collateral for a virtual machine under TDX, and print its expiry and Intel's verdict.
+    ///
+    /// Collateral lasts a month. Pass the file on with `synod image settings` or `synod image disk`. With --json: file,
+    /// family, valid_until (seconds since 1970), tcb_status and advisories.
+    Collateral(ImageCollateralArgs),
     /// Boot the virtual machine of a node in QEMU, until SIGTERM or Ctrl-C.
     ///
     /// The first start moves the node's ledger to the file `disk` in its directory. From then on, the node runs only in the
@@ -37,6 +42,10 @@ pub enum ImageCommand {
     ///
     /// `synod ledger` can verify and show it there. Never start a node from a copy: see Backup in the manual.
     Export(ImageExportArgs),
+    /// Print the last MiB of the log of a node in a virtual machine.
+    ///
+    /// The lines of the boot and of the worker's process are only on the serial line. With --json: lines.
+    Log(ImageLogArgs),
     /// Name what is wrong with the boot of a virtual machine, from its log or its evidence.
     ///
     /// For valid evidence, it prints the platform, code ID and firmware ID that members approve. The exit status is 1 if there
@@ -61,10 +70,16 @@ pub struct ImageBuildArgs {
     /// With --kernel, the boot disk is built only if --stub or --cloud is given.
     #[arg(long, value_name = "FILE")]
     pub stub: Option<PathBuf>,
+    /// A Debian package with libraries that this program needs. Repeat the option for each package.
+    ///
+    /// By default, Debian 13's libc6 and libgcc-s1 are downloaded. With --kernel, they are kept beside that file, as libc6.deb and
+    /// libgcc-s1.deb.
+    #[arg(long = "library", value_name = "FILE")]
+    pub libraries: Vec<PathBuf>,
     /// Also write the boot disk for upload to azure (azure.vhd), gcp (gcp.tar.gz) or aws (aws.raw). Can be repeated.
     #[arg(long, value_delimiter = ',')]
     pub cloud: Vec<synod_tee::Cloud>,
-    /// Also compute what an SEV-SNP processor measures with this firmware. Needs --firmware-sha256.
+    /// Also write firmware.fd for SEV-SNP from this firmware, and compute what a processor measures. Needs --firmware-sha256.
     #[arg(long, value_name = "FILE")]
     pub firmware: Option<PathBuf>,
     /// The SHA-256 digest of a firmware build that you have checked.
@@ -124,6 +139,40 @@ pub struct ImageProposalArgs {
     /// Propose a restarted node as a new one, for `synod recover plan`.
     #[arg(long, requires = "dir")]
     pub recovery: bool,
+    /// Propose the node's firmware instead of its key, for `synod proposal submit` or `synod recover plan --changes`.
+    #[arg(long)]
+    pub firmware: bool,
+    /// Leave PCR 7 out of the firmware ID, for a vote in a network whose protocol is below 6.
+    #[arg(long, requires = "firmware")]
+    pub before_protocol_6: bool,
+}
+
+/// The machine that needs collateral.
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("source").required(true).args(["file", "vm"]))]
+pub struct ImageCollateralArgs {
+    /// The serial output of a boot without collateral, or a file from `synod image doctor --save`.
+    pub file: Option<PathBuf>,
+    /// The node's client address.
+    #[arg(long, value_name = "HOST:PORT")]
+    pub vm: Option<String>,
+    /// The node's directory, with its operator.key. A running node answers only with it.
+    #[arg(long, requires = "vm")]
+    pub dir: Option<PathBuf>,
+    /// The file to write: platform.crt beside the node's directory. Earlier collateral or certificates in it are replaced.
+    #[arg(long, value_name = "FILE", default_value = "platform.crt")]
+    pub out: PathBuf,
+    /// The address of a caching service (PCCS) [default: Intel's provisioning service].
+    #[arg(long, value_name = "URL")]
+    pub service: Option<String>,
+    /// On Azure, the issuers of the TPM's certificate and their root, for the flag cloud_certificate [default: those in --out].
+    #[arg(long, value_name = "FILE")]
+    pub tpm_issuers: Option<PathBuf>,
+    /// Let the node start with this collateral even if it has a lower verdict or more advisories than the earlier one.
+    ///
+    /// A node that waits for its admission does not know the members' rules, and would otherwise keep the earlier collateral.
+    #[arg(long)]
+    pub discard_earlier: bool,
 }
 
 /// A node for a cloud.
@@ -156,9 +205,12 @@ fn serial(text: &str) -> Result<String, &'static str> {
 pub struct ImageDoctorArgs {
     /// The VM's serial output, as text or in the JSON of a cloud's command; or a file from --save.
     pub file: Option<PathBuf>,
-    /// The client address of a node that waits to be admitted.
+    /// The node's client address.
     #[arg(long, value_name = "HOST:PORT")]
     pub vm: Option<String>,
+    /// The node's directory, with its operator.key. A running node answers only with it.
+    #[arg(long, requires = "vm")]
+    pub dir: Option<PathBuf>,
     /// Check that the VM runs the image in this folder.
     #[arg(long, value_name = "DIR")]
     pub image: Option<PathBuf>,
@@ -168,6 +220,20 @@ pub struct ImageDoctorArgs {
     /// Save evidence and event log to this new file, as a test case. It has no secrets, but identifies the machine.
     #[arg(long, value_name = "FILE")]
     pub save: Option<PathBuf>,
+}
+
+/// The node whose log to print.
+#[derive(Debug, Args)]
+pub struct ImageLogArgs {
+    /// The node's client address.
+    #[arg(long, value_name = "HOST:PORT")]
+    pub vm: String,
+    /// The node's directory, with its operator.key.
+    #[arg(long)]
+    pub dir: PathBuf,
+    /// Set the level of further lines, until the node restarts.
+    #[arg(long, value_parser = ["error", "warn", "info", "debug"])]
+    pub level: Option<String>,
 }
 
 /// The ledger to copy.

@@ -76,7 +76,7 @@ pub struct BackupArgs {
     /// The directory of the node [default: the first node in the network file that is on this machine].
     #[arg(long, value_name = "DIR")]
     pub node: Option<PathBuf>,
-    /// The client address of that node, if it waits in a virtual machine, as after a stop of all nodes.
+    /// The client address of that node, if it is in a virtual machine. It may be running or waiting.
     #[arg(long, value_name = "HOST:PORT", requires = "node")]
     pub vm: Option<String>,
     /// The network file.

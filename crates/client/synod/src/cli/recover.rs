@@ -100,6 +100,11 @@ pub struct RecoverPlanArgs {
     /// The output of `synod node init` for the node that continues.
     #[arg(long, value_name = "FILE")]
     pub node: PathBuf,
+    /// A proposal file that changes the rules for code, releases, platforms, firmware or chips, so that they allow the node.
+    ///
+    /// Each action needs the approvals of its own voting policy. `synod image proposal --firmware` prints such a file.
+    #[arg(long, value_name = "FILE")]
+    pub changes: Option<PathBuf>,
     /// The new file for the plan.
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
@@ -148,6 +153,9 @@ pub struct RecoverApproveArgs {
     /// The new file for the approval.
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
+    /// Also approve the plan's changes to the rules for what nodes run. Without this option, the command shows and refuses them.
+    #[arg(long)]
+    pub accept_changes: bool,
     /// Do not ask for confirmation. Scripts are never asked.
     #[arg(long)]
     pub yes: bool,

@@ -177,7 +177,11 @@ impl Report {
         if self.json {
             self.transactions.push(as_json(&governed));
         }
-        let Governed { audited, lines, .. } = governed;
+        let Governed { audited, mut lines, .. } = governed;
+        let changes = audited.asked.as_ref().and_then(|(_, request)| recovery_changes(request));
+        lines.extend(
+            changes.iter().flatten().map(|change| format!("the recovery changes the rules: {}", change.summary())),
+        );
         if self.names.is_empty() || audited.status == Some(Status::Accepted) {
             let actors = Tables::new(self.governance.audit.tables()).actors().hint(SAME_VERSION)?;
             self.names.extend(actors.into_iter().map(|(id, actor)| (id, actor.name.as_str().to_owned())));
@@ -273,7 +277,7 @@ impl Report {
 /// A transaction as JSON.
 pub fn as_json(Governed { audited, events, .. }: &Governed) -> Value {
     let events = events.iter().map(|event| json!({ "event": event.name, "data": document(event) }));
-    json!({
+    let mut transaction = json!({
         "txid": audited.txid.to_string(),
         "time": audited.time.0,
         "actor": audited.asked.as_ref().map(|(actor, _)| actor.to_hex()),
@@ -281,7 +285,18 @@ pub fn as_json(Governed { audited, events, .. }: &Governed) -> Value {
         "proposal": audited.proposal,
         "status": audited.status.map(Status::name),
         "events": events.collect::<Vec<_>>(),
-    })
+    });
+    if let Some(changes) = audited.asked.as_ref().and_then(|(_, request)| recovery_changes(request)) {
+        transaction["changes"] = json!(changes);
+    }
+    transaction
+}
+
+/// The changes to the rules, if the audited `request` is a recovery.
+fn recovery_changes(request: &Request) -> Option<Vec<synod_governance::Action>> {
+    let Request::Recover(approvals) = request else { return None };
+    let body = synod_governance::RecoveryBody::of(approvals.first()?).expect("the audit has executed the request");
+    Some(body.changes.to_vec())
 }
 
 fn document(event: &EventView) -> Value {

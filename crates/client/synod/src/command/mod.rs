@@ -32,6 +32,7 @@ pub mod payload;
 pub mod proof;
 pub mod receipt;
 pub mod recover;
+mod recovery_rules;
 pub mod release;
 pub mod renew;
 pub mod replay;

@@ -6,7 +6,7 @@
 //! finish    a majority of both ──▶ the ledger of the new node
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use serde::de::IgnoredAny;
@@ -26,6 +26,7 @@ use synod_describe::{events, evidence};
 use synod_files::LARGE_FILE_BYTES_MAX;
 use synod_governance::bounded::Blob;
 use synod_governance::limits::CHAIN_CERTIFICATES_MAX;
+use synod_governance::protocol::CLOUDS;
 use synod_governance::statement::prepare as prepare_statement;
 use synod_governance::{Action, AddNode, Admission, Constitution, RecoveryBody, Statement, Tables};
 use synod_kv::State;
@@ -37,6 +38,7 @@ use synod_worker::AdapterKit;
 use super::governance::{certificates, prepared};
 use super::ledger_copy::LedgerCopy;
 use super::network::read_node;
+use super::recovery_rules;
 use super::share::ShareKey;
 use crate::cli::{RecoverApproveArgs, RecoverCommand, RecoverFinishArgs, RecoverPlanArgs, RecoverPrepareArgs};
 use crate::failure::{Failure, Hint, SAME_VERSION, unreadable};
@@ -136,9 +138,15 @@ impl Plan {
         Err(Failure::new(format!("{dir} contains other transactions than the plan"), BOTH_COPIES))
     }
 
+    /// The rules with which a member compares the changes: its own, because the plan's author may have forged those in the plan.
+    fn rules_before_changes(&self, known: &Constitution) -> Result<Constitution, Failure> {
+        let rules = if known.actors.is_empty() { public_rules(&self.record, &self.body.node)? } else { known.clone() };
+        Ok(recovery_rules::raised(&Constitution { nodes: BTreeMap::new(), ..rules }))
+    }
+
     /// Prints what a member is about to approve.
-    fn show(&self, known: &Constitution) {
-        let RecoveryBody { last, root, node } = &self.body;
+    fn show(&self, known: &Constitution) -> Result<(), Failure> {
+        let RecoveryBody { last, root, node, .. } = &self.body;
         let owner =
             known.name_of(&known.resolve_actor(&node.owner)).map(|name| format!("{name:?}, ")).unwrap_or_default();
         eprintln!("network    {}", self.network);
@@ -146,7 +154,9 @@ impl Plan {
         eprintln!("new node   {:?} at {}", node.name.as_str(), node.address);
         eprintln!("owner      {owner}{}", node.owner);
         eprintln!("key        {}", sha256(&[&node.public_key]));
+        eprint!("{}", recovery_rules::describe_changes(&self.rules_before_changes(known)?, &self.body));
         warn_of_share_key(node, &self.record, known);
+        Ok(())
     }
 
     /// Shows what the new node runs, and refuses one that the members' rules do not allow: it would get the network's keys. `known`
@@ -156,22 +166,36 @@ impl Plan {
         let with_rules = |tables: &State| known.clone().with_node_rules(Tables::new(tables)).hint(SAME_VERSION);
         let mut constitutions = rules.iter().map(with_rules).collect::<Result<Vec<_>, _>>()?;
         let action = Action::AddNode(self.body.node.clone());
-        match constitutions[0].appraise(&action, now()) {
-            Some(Err(_)) if known.actors.is_empty() => {
-                eprintln!("evidence   not checked: --constitution shows who vouches for the machine");
-            }
-            _ => eprint!("{}", evidence::lines(&[], &action, &constitutions[0], now())),
+        let shown =
+            if self.body.changes.is_empty() { constitutions[0].clone() } else { self.rules_before_changes(known)? };
+        let is_unchecked = known.actors.is_empty() && matches!(shown.appraise(&action, now()), Some(Err(_)));
+        if is_unchecked {
+            eprintln!("evidence   not checked: --constitution shows who vouches for the machine");
+        } else {
+            eprint!("{}", evidence::lines(&self.body.changes, &action, &shown, now()));
         }
         // Without --constitution, the member knows no rules of its own.
         constitutions.extend((!known.actors.is_empty() || known.node_policy().is_some()).then(|| known.clone()));
-        if constitutions.iter().all(|constitution| constitution.admits(&action, now())) {
+        if constitutions.iter().all(|constitution| recovery_rules::admit(constitution, &self.body)) {
+            // Public rules can name protocol 3 although members have raised it, and protocol 6 judges more of the evidence.
+            let mut uncertain =
+                constitutions.iter().filter(|rules| known.actors.is_empty() && rules.protocol_number() >= CLOUDS);
+            if uncertain.any(|rules| !recovery_rules::admit(&recovery_rules::raised(rules), &self.body)) {
+                return Err(Failure::new(
+                    "the members' rules allow this node only before protocol 6",
+                    "set --constitution to a saved output of synod constitution show, which names the protocol; \
+                     or plan again with --changes",
+                ));
+            }
             return Ok(());
         }
+        let cause = if is_unchecked { ", as far as they can be checked without --constitution" } else { "" };
         Err(Failure::new(
-            "the members' rules do not allow this node",
+            format!("the members' rules do not allow this node{cause}"),
             "if an organisation vouches for its software, set --constitution to a saved output of synod constitution show, \
              which contains the organisation's certificate; if members have not approved its build, create the node again \
-             with one that they have, or with synod node init --release FILE",
+             with one that they have, or with synod node init --release FILE; if no allowed machine exists any more, \
+             plan again with --changes",
         ))
     }
 }
@@ -181,16 +205,23 @@ fn plan(args: &RecoverPlanArgs, json: bool) -> Result<(), Failure> {
     let (newest, others) = LedgerCopy::newest(&args.ledgers)?;
     let record = newest.recovery()?;
     let has_operator_key = node.operator_key().is_some();
-    let node = node.for_protocol(Tables::new(&record.tables().hint(SAME_VERSION)?).protocol().hint(SAME_VERSION)?);
+    let rules = public_rules(&record, &node)?;
+    let changes = args.changes.as_deref().map(|file| recovery_rules::read_changes(file, &rules)).transpose()?;
+    let node = if changes.is_some() { node } else { node.for_protocol(rules.protocol_number()) };
     if has_operator_key && node.operator_key().is_none() {
         eprintln!("warning: this recovery cannot register the node's operator key; set_operator_key does that later");
     }
     warn_of_share_key(&node, &record, &Constitution::named(node.name.clone()));
-    let file = PlanFile {
-        network: newest.network.to_hex(),
-        to_sign: blob(&RecoveryBody { last: newest.last.seqno.0, root: newest.root(), node })?,
-        recovery_record: blob(&record)?,
-    };
+    let body =
+        RecoveryBody { last: newest.last.seqno.0, root: newest.root(), node, changes: changes.unwrap_or_default() };
+    // Software evidence needs the certificates of the organisations, which are not public.
+    let is_checkable = matches!(rules.appraise(&Action::AddNode(body.node.clone()), now()), Some(Ok(_)));
+    if is_checkable && !recovery_rules::admit(&rules, &body) {
+        eprintln!(
+            "warning: the rules seem not to allow this node; synod recover approve shows why, and --changes can change them"
+        );
+    }
+    let file = PlanFile { network: newest.network.to_hex(), to_sign: blob(&body)?, recovery_record: blob(&record)? };
     let text = serde_json::to_string_pretty(&file).expect("a plan has a JSON form");
     write_new(&args.out, text.as_bytes(), Access::Public)?;
     let (needed, holders) = (record.keys.threshold(), record.keys.holders().count());
@@ -209,6 +240,12 @@ fn plan(args: &RecoverPlanArgs, json: bool) -> Result<(), Failure> {
         args.out.display()
     );
     Ok(())
+}
+
+/// A constitution with only the rules for what nodes run.
+fn public_rules(record: &RecoveryRecord, node: &AddNode) -> Result<Constitution, Failure> {
+    let tables = record.tables().hint(SAME_VERSION)?;
+    Constitution::named(node.name.clone()).with_node_rules(Tables::new(&tables)).hint(SAME_VERSION)
 }
 
 /// Announces a likely refusal of `finish`. Only that step can read the tables that decide it.
@@ -236,7 +273,7 @@ fn blob<const MAX: usize>(item: &impl Encode) -> Result<Blob<MAX>, Failure> {
 
 fn prepare(args: &RecoverPrepareArgs) -> Result<(), Failure> {
     let plan = Plan::load(&args.plan)?;
-    plan.show(&Constitution::named(plan.body.node.name.clone()));
+    plan.show(&Constitution::named(plan.body.node.name.clone()))?;
     let chain = certificates(&args.signer)?.iter().map(|der| der.to_vec()).collect();
     prepared::write(&args.out, &prepare_statement(&plan.body, plan.network, now(), chain).hint(KEY_KINDS)?)
 }
@@ -260,13 +297,20 @@ fn approve(args: &RecoverApproveArgs, kits: &[AdapterKit]) -> Result<(), Failure
         Some(file) => read_expected(file, None, kits).map_err(|refused| refused.into_failure(file))?,
         None => Constitution::named(plan.body.node.name.clone()),
     };
-    plan.show(&known);
+    plan.show(&known)?;
     let mut rules = vec![plan.record.tables().hint(SAME_VERSION)?];
     if let Some(own) = &own {
         eprintln!("your copy  ends with transaction {} of {}", own.last, events::time(own.time));
         rules.push(own.recovery()?.tables().hint(SAME_VERSION)?);
     }
     plan.check_node(&known, &rules)?;
+    // The node gets the shares before it counts the approvals, and the changes may allow code that does not count them.
+    if !plan.body.changes.is_empty() && !args.accept_changes {
+        return Err(Failure::new(
+            "the plan changes the rules for what nodes run, and so who can read all data",
+            "check the changes above as you would for a vote, and that enough members agree; then add --accept-changes",
+        ));
+    }
     eprintln!("All other nodes are removed. The new node gets the network's keys.");
     if !args.yes {
         output::confirm("approve this recovery?")?;
@@ -349,7 +393,8 @@ fn shares_for_node(
     let recipient = VerifyingKey::from_spki_der(&body.node.public_key).hint("the plan contains no valid node")?;
     let shares = seal_shares(record, *network, key, &recipient).hint(DEVICE)?;
     shares.ok_or("this key opens no share of the network's last keys").hint(
-        "use the share key that members registered last, or the directory of a node that was in the last node list",
+        "use the share key that members registered last, or the directory of a node that was in the last node list; \
+         an organisation without a node holds no share, and sets only --identity",
     )
 }
 
@@ -367,7 +412,7 @@ pub fn own_key(share_key: Option<&str>, node: Option<&Path>) -> Result<Option<Sh
 
 fn finish(args: &RecoverFinishArgs, json: bool) -> Result<(), Failure> {
     let plan = Plan::load(&args.plan)?;
-    let (approvals, signed_files) = read_approvals(&args.approvals)?;
+    let (approvals, signed_files) = read_approvals(&args.approvals, &plan.body)?;
     if let Some(address) = &args.vm {
         show_numbers(&signed_files);
         check_share_count(&plan, &approvals)?;
@@ -464,7 +509,7 @@ fn report(continued: &Continued, start: &str, json: bool) -> Result<(), Failure>
 }
 
 /// The content of these files, and the file of each statement.
-fn read_approvals(files: &[PathBuf]) -> Result<(Approvals, Vec<&Path>), Failure> {
+fn read_approvals<'f>(files: &'f [PathBuf], plan: &RecoveryBody) -> Result<(Approvals, Vec<&'f Path>), Failure> {
     let mut signed_files = Vec::new();
     let mut approvals = Approvals::default();
     for file in files {
@@ -474,6 +519,9 @@ fn read_approvals(files: &[PathBuf]) -> Result<(Approvals, Vec<&Path>), Failure>
         let approval: ApprovalFile =
             synod_files::json(file, LARGE_FILE_BYTES_MAX).hint("let this organisation approve the plan again")?;
         if let Some(statement) = approval.statement {
+            if RecoveryBody::of(&statement).is_ok_and(|approved| approved != *plan) {
+                return Err(refused("it approves another recovery than the plan".into()));
+            }
             approvals.statements.push(statement);
             signed_files.push(file.as_path());
         }

@@ -1,8 +1,8 @@
 //! `synod image build`.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde::Serialize;
 use synod_attest::{CodeId, Platform};
@@ -12,11 +12,12 @@ use synod_tee::Build;
 
 use super::boot_disk::{self, BootDisk, BootMeasurement};
 use super::cpio::Archive;
-use super::firmware;
 use super::kernel::Kernel;
-use super::launch::{Firmware, PROCESSOR};
+use super::libraries::Libraries;
+use super::sev_snp::{FIRMWARE, SevSnp};
+use super::{acpi, firmware};
 use crate::cli::ImageBuildArgs;
-use crate::failure::{Failure, Hint, unreadable};
+use crate::failure::{Failure, Hint, unreadable, unwritable};
 use crate::output;
 
 /// The content of `measurement.json`: everything that decides what a VM runs.
@@ -32,6 +33,10 @@ pub struct Measurement {
     pub vmlinuz_sha256: String,
     /// The SHA-256 digest of the file `initrd`.
     pub initrd_sha256: String,
+    /// The SHA-256 digests of the packages with libraries, by name and version.
+    pub library_packages: BTreeMap<String, String>,
+    /// The SHA-256 digests of the files in `initrd`, by path.
+    pub initrd_files: BTreeMap<String, String>,
     /// The kernel's command line.
     pub command_line: String,
     /// What an SEV-SNP processor measures.
@@ -42,28 +47,6 @@ pub struct Measurement {
     pub boot_disk: Option<BootMeasurement>,
 }
 
-/// The measurements of SEV-SNP processors for one firmware.
-#[derive(Debug, Serialize)]
-pub struct SevSnp {
-    /// The SHA-256 digest of the firmware.
-    pub firmware_sha256: String,
-    /// The model of the virtual processors.
-    pub processor: &'static str,
-    /// The measurement depends on their number.
-    pub launches: Vec<Launch>,
-}
-
-/// The measurement of a VM.
-#[derive(Debug, Serialize)]
-pub struct Launch {
-    /// The number of virtual processors.
-    pub processors: u32,
-    /// The launch digest in the processor's report.
-    pub measurement: String,
-    /// The code ID that members approve.
-    pub code: String,
-}
-
 /// Builds an image from this program and Debian's kernel.
 ///
 /// # Errors
@@ -72,7 +55,6 @@ pub fn build(args: &ImageBuildArgs, json: bool) -> Result<(), Failure> {
     if cfg!(not(target_arch = "x86_64")) {
         return Err(Failure::new("images are for x86-64 only", "build the image on such a machine"));
     }
-    // A build with a kernel's file needs no network, unless it asks for more.
     let has_disk = args.kernel.is_none() || args.stub.is_some() || !args.cloud.is_empty();
     let earlier = synod_files::json(&args.out.join(MEASUREMENT), synod_files::SMALL_FILE_BYTES_MAX);
     let earlier: serde_json::Value = earlier.unwrap_or_default();
@@ -83,11 +65,22 @@ pub fn build(args: &ImageBuildArgs, json: bool) -> Result<(), Failure> {
     if has_disk && earlier_disk.is_none() {
         refuse_existing(&args.out, &boot_disk::FILES)?;
     }
+    let had_firmware = earlier["sev_snp"].get("own_tables").is_some();
+    if args.firmware.is_some() && !had_firmware {
+        refuse_existing(&args.out, &[FIRMWARE])?;
+    }
     let firmware = args.firmware.as_deref().map(|path| firmware::read(path, args.firmware_sha256)).transpose()?;
     let working = output::spinner("building the image");
     let stub = has_disk.then(|| BootDisk::stub(args.stub.as_deref())).transpose()?;
     let kernel = Kernel::read(args.kernel.as_deref())?;
-    let initrd = initrd(&kernel)?;
+    if firmware.is_some() {
+        kernel.check_own_tables()?;
+    }
+    let libraries = Libraries::read(&args.libraries, args.kernel.as_deref())?;
+    let files = initrd_files(&kernel, &libraries)?;
+    let initrd = initrd(&files);
+    let (sev_snp, firmware) =
+        firmware.map(|firmware| SevSnp::new(&firmware, &kernel.image, &initrd, COMMAND_LINE)).unzip();
     let disk = stub.map(|stub| BootDisk::new(stub, &kernel.image, COMMAND_LINE, &initrd)).transpose()?;
     let code = Build::of_this_process().hint("the program must be able to read its own file")?;
     let digest = |content: &[u8]| synod_crypto::sha256(&[content]).to_hex();
@@ -97,8 +90,10 @@ pub fn build(args: &ImageBuildArgs, json: bool) -> Result<(), Failure> {
         kernel_package_sha256: kernel.package_digest,
         vmlinuz_sha256: digest(&kernel.image),
         initrd_sha256: digest(&initrd),
+        library_packages: libraries.packages.into_iter().map(|package| (package.name, package.digest)).collect(),
+        initrd_files: files.iter().map(|(path, content)| (path.clone(), digest(content))).collect(),
         command_line: COMMAND_LINE.into(),
-        sev_snp: firmware.map(|firmware| sev_snp(&firmware, &kernel.image, &initrd)),
+        sev_snp,
         boot_disk: disk.as_ref().map(BootDisk::measurement),
     };
     if earlier_disk.is_some_and(|code| measurement.boot_disk.as_ref().is_none_or(|disk| disk.code != code)) {
@@ -106,6 +101,14 @@ pub fn build(args: &ImageBuildArgs, json: bool) -> Result<(), Failure> {
     }
     write(&args.out.join(KERNEL), &kernel.image, Access::Public)?;
     write(&args.out.join(INITRD), &initrd, Access::Public)?;
+    let firmware_file = args.out.join(FIRMWARE);
+    match firmware {
+        Some(content) => write(&firmware_file, &content, Access::Public)?,
+        None if had_firmware && firmware_file.exists() => {
+            fs::remove_file(&firmware_file).map_err(unwritable(&firmware_file))?
+        }
+        None => {}
+    }
     let text = serde_json::to_string_pretty(&measurement).expect("strings have a JSON form") + "\n";
     write(&args.out.join(MEASUREMENT), text.as_bytes(), Access::Public)?;
     if let Some(disk) = disk {
@@ -115,6 +118,11 @@ pub fn build(args: &ImageBuildArgs, json: bool) -> Result<(), Failure> {
     if measurement.boot_disk.is_some() && !json {
         eprintln!("wrote the image to {}", args.out.display());
         eprintln!("hint: for machines that boot the disk, as all rented ones do, members approve boot_disk.code");
+    }
+    if measurement.sev_snp.is_some() {
+        eprintln!(
+            "hint: on SEV-SNP, use only the launches under own_tables; with the others, the host can read all data"
+        );
     }
     if json { output::json(&measurement) } else { output::text(&text) }
 }
@@ -126,53 +134,32 @@ fn refuse_existing(folder: &Path, names: &[&str]) -> Result<(), Failure> {
     Err(crate::failure::already_exists(&file, hint).into())
 }
 
-/// Computes the launch digests for usual numbers of virtual processors.
-fn sev_snp(firmware: &Firmware, kernel: &[u8], initrd: &[u8]) -> SevSnp {
-    let sha256 = |content: &[u8]| synod_crypto::sha256(&[content]);
-    let digests = [kernel, initrd, format!("{COMMAND_LINE}\0").as_bytes()].map(|content| sha256(content).0);
-    let launches = [1, 2, 4, 8, 16, 32, 64].map(|processors| {
-        let measurement = firmware.launch(digests, processors);
-        Launch {
-            processors,
-            measurement: alloy_primitives::hex::encode(measurement),
-            code: CodeId::new(Platform::SevSnp, &[&measurement]).to_string(),
-        }
-    });
-    SevSnp { firmware_sha256: firmware.sha256().to_hex(), processor: PROCESSOR, launches: launches.into() }
+/// The files of the initrd by their paths: this program, its libraries, the kernel's modules and a table for SEV-SNP.
+fn initrd_files(kernel: &Kernel, libraries: &Libraries) -> Result<BTreeMap<String, Vec<u8>>, Failure> {
+    let program = Path::new("/proc/self/exe");
+    let program = fs::read(program).map_err(unreadable(program))?;
+    let mut files = libraries.needed_by(&program)?;
+    files.insert(INIT.into(), program);
+    // On other platforms, it matches no table, and the kernel ignores it.
+    files.insert(acpi::DSDT_FILE.into(), acpi::dsdt());
+    for (name, content) in &kernel.modules {
+        files.insert(format!("{MODULE_FOLDER}/{name}.ko.xz"), content.clone());
+    }
+    Ok(files)
 }
 
-/// The archive with this program, its libraries and the kernel's modules.
-fn initrd(kernel: &Kernel) -> Result<Vec<u8>, Failure> {
+fn initrd(files: &BTreeMap<String, Vec<u8>>) -> Vec<u8> {
     let mut archive = Archive::default();
     for folder in ["/dev", "/proc", "/sys"] {
         archive.folder(folder);
     }
     // Without a console, programs start with closed standard streams, and Rust's replace them with this device.
     archive.device("/dev/null", 1, 3);
-    let program = Path::new("/proc/self/exe");
-    archive.file(INIT, &fs::read(program).map_err(unreadable(program))?);
-    for library in libraries()? {
-        let content = fs::read(&library).map_err(unreadable(&library))?;
-        let is_loader = library.file_name().is_some_and(|name| name == LOADER);
-        let path = if is_loader { format!("/lib64/{LOADER}") } else { library.display().to_string() };
-        archive.file(&path, &content);
+    for (path, content) in files {
+        archive.file(path, content);
     }
-    for (name, content) in &kernel.modules {
-        archive.file(&format!("{MODULE_FOLDER}/{name}.ko.xz"), content);
-    }
-    Ok(archive.finish())
+    archive.finish()
 }
-
-/// The shared libraries that this process has loaded.
-fn libraries() -> Result<BTreeSet<PathBuf>, Failure> {
-    let maps = Path::new("/proc/self/maps");
-    let text = fs::read_to_string(maps).map_err(unreadable(maps))?;
-    let paths = text.lines().filter_map(|line| line.find('/').map(|start| &line[start..]));
-    Ok(paths.filter(|path| path.contains(".so")).map(PathBuf::from).collect())
-}
-
-/// Programs name their loader by its path, `/lib64/` and this name.
-const LOADER: &str = "ld-linux-x86-64.so.2";
 
 /// The kernel's command line. It is measured, and has nothing that differs between nodes. The kernel has no console, because
 /// its error messages show registers and memory. For the same reason, it ignores the host's store for the log of a panic

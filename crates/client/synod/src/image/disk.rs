@@ -7,8 +7,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 
-use rustix::fs::{FlockOperation, fcntl_lock};
-use rustix::io::Errno;
+use rustix::process::{Flock, FlockType, fcntl_getlk};
 use synod_daemon::ledger_files;
 use synod_daemon::node_dir::NODE_CONFIG;
 use synod_daemon::vm::{Interface, Settings};
@@ -26,6 +25,9 @@ pub fn disk(args: &ImageDiskArgs) -> Result<(), Failure> {
     let interface =
         Interface { address: args.address, prefix: args.prefix, gateway: args.gateway, name_server: args.name_server };
     let settings = Settings::of_node(&args.dir, config, interface)?;
+    if let Some(warning) = super::collateral::expiry_warning(&settings.endorsements, std::time::SystemTime::now()) {
+        eprintln!("warning: {warning}");
+    }
     let content = if args.out.exists() {
         let old = Settings::read(&args.out).map_err(|_| {
             Failure::new(format!("{} is not the disk of a node", args.out.display()), "choose a new file with --out")
@@ -50,7 +52,11 @@ pub fn disk(args: &ImageDiskArgs) -> Result<(), Failure> {
 /// If the VM is running, the disk is damaged, or the directory already contains a ledger.
 pub fn export(args: &ImageExportArgs) -> Result<(), Failure> {
     check_stopped(&args.disk)?;
-    let network = Settings::read(&args.disk)?.node.network;
+    let settings = Settings::read(&args.disk).map_err(|failure| {
+        let what = format!("{} is not the data disk of a node: {}", args.disk.display(), failure.message());
+        Failure::new(what, "set --disk to the whole disk, in raw format")
+    })?;
+    let network = settings.node.network;
     let (out, hint) = (&args.out, "choose a new directory with --out");
     if ledger_files::files(out).is_ok() {
         return Err(Failure::new(format!("{} already contains a ledger", out.display()), hint));
@@ -59,6 +65,10 @@ pub fn export(args: &ImageExportArgs) -> Result<(), Failure> {
     // Within the directory, which may be a mount point.
     let draft = tempfile::Builder::new().prefix(".export-").tempdir_in(out).map_err(unwritable(out))?;
     copy_ledger(&args.disk, draft.path(), network).hint("check the disk, and the free space in --out")?;
+    if ledger_files::files(draft.path()).is_err() {
+        let what = format!("{} contains no ledger", args.disk.display());
+        return Err(Failure::new(what, "check that the file is complete, and that its node has joined a network"));
+    }
     let names = fs::read_dir(&draft).and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect());
     let names: BTreeSet<_> = names.map_err(unwritable(out))?;
     if let Some(name) = names.iter().find(|name| out.join(name).symlink_metadata().is_ok()) {
@@ -66,15 +76,16 @@ pub fn export(args: &ImageExportArgs) -> Result<(), Failure> {
     }
     // The first file comes last: an interrupted export must not look like a shorter ledger.
     let moved = names.iter().rev().try_for_each(|name| fs::rename(draft.path().join(name), out.join(name)));
-    Ok(moved.and_then(|()| File::open(out)?.sync_all()).map_err(unwritable(out))?)
+    moved.and_then(|()| File::open(out)?.sync_all()).map_err(unwritable(out))?;
+    eprintln!("hint: synod ledger verify {} checks the copy, and shows where it ends", out.display());
+    Ok(())
 }
 
-/// Fails if QEMU uses the disk: its content changes, and opening it could cut off a write in progress.
+/// Fails if QEMU uses the disk: its content changes.
 pub fn check_stopped(disk: &Path) -> Result<(), Failure> {
     // QEMU locks single bytes with fcntl, which Linux keeps apart from the flock of nodes.
-    let conflict = |file| fcntl_lock(file, FlockOperation::NonBlockingLockExclusive).err();
-    let opened = File::options().write(true).open(disk);
-    let is_locked = opened.is_ok_and(|file| matches!(conflict(file), Some(Errno::AGAIN | Errno::ACCESS)));
+    let conflict = |file| fcntl_getlk(file, &Flock::from(FlockType::WriteLock));
+    let is_locked = File::open(disk).is_ok_and(|file| matches!(conflict(file), Ok(Some(_))));
     match is_locked || UnixStream::connect(disk.with_file_name(MONITOR)).is_ok() {
         true => Err(Failure::new(
             format!("a virtual machine uses {}", disk.display()),
@@ -183,6 +194,29 @@ mod tests {
         export(&args).unwrap();
         assert!(crate::command::ledger::walk(&args.out, |_| Ok(())).is_ok() && args.out.join("notes.new").exists());
         assert!(export(&args).unwrap_err().to_string().contains("already contains a ledger"));
+    }
+
+    #[test]
+    fn a_truncated_disk_is_not_exported() {
+        let net = made_for_test(1);
+        disk(&args(net.path())).unwrap();
+        let args = ImageExportArgs { disk: net.path().join("disk"), out: net.path().join("copy") };
+        for (size, cause) in [(4_300_000, "contains no ledger"), (0, "is not the data disk")] {
+            File::options().write(true).open(&args.disk).unwrap().set_len(size).unwrap();
+            let refused = export(&args).unwrap_err().to_string();
+            assert!(refused.contains(cause), "{refused}");
+        }
+    }
+
+    #[test]
+    fn only_endorsements_reach_the_disk() {
+        let net = made_for_test(1);
+        let key = synod_crypto::ActorKey::generate().expose_pem();
+        for wrong in ["{\"tcb_info\": ", "<html>", &key] {
+            fs::write(net.path().join("platform.crt"), wrong).unwrap();
+            let refused = disk(&args(net.path())).unwrap_err().to_string();
+            assert!(refused.contains("platform.crt"), "{refused}");
+        }
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use synod_daemon::vm;
 
+use super::acpi;
 use super::package::{Package, Source};
 use crate::failure::Failure;
 
@@ -17,6 +18,8 @@ pub struct Kernel {
     pub image: Vec<u8>,
     /// The [`vm::modules`], compressed.
     pub modules: Vec<(&'static str, Vec<u8>)>,
+    /// The options with which it was built; empty if the package does not list them.
+    configuration: String,
 }
 
 impl Kernel {
@@ -30,9 +33,24 @@ impl Kernel {
         Ok(Self {
             image: package.file("vmlinuz")?,
             modules: vm::modules().map(module).collect::<Result<_, Failure>>()?,
+            configuration: String::from_utf8_lossy(&package.file("config-").unwrap_or_default()).into_owned(),
             package: package.name,
             package_digest: package.digest,
         })
+    }
+
+    /// Checks that the kernel can use an image's own ACPI tables.
+    ///
+    /// # Errors
+    /// If it would use those of the host.
+    pub fn check_own_tables(&self) -> Result<(), Failure> {
+        match acpi::KERNEL_OPTIONS.iter().find(|option| !self.configuration.lines().any(|line| line == **option)) {
+            None => Ok(()),
+            Some(option) => Err(Failure::new(
+                format!("{} lacks {option}, so it would use the host's ACPI tables", self.package),
+                KERNEL.hint,
+            )),
+        }
     }
 }
 

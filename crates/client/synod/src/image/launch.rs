@@ -65,6 +65,16 @@ impl Firmware {
         bytes.len().is_multiple_of(PAGE).then(|| Self { bytes: bytes.to_vec(), digests_at, others_start_at, sections })
     }
 
+    /// The same firmware after these pages. Its addresses count from its end, so they stay.
+    pub fn after(&self, pages: &[u8]) -> Self {
+        Self { bytes: [pages, &self.bytes].concat(), sections: self.sections.clone(), ..*self }
+    }
+
+    /// The file.
+    pub fn bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
     /// The SHA-256 digest of the file.
     pub fn sha256(&self) -> Digest {
         synod_crypto::sha256(&[&self.bytes])

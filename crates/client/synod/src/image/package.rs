@@ -1,10 +1,11 @@
-//! Packages of Debian 13, from which an image takes its kernel and its boot stub.
+//! Packages of Debian 13, from which an image takes its kernel, its boot stub and its libraries.
 
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use synod_daemon::file::{Access, write};
 use tempfile::TempDir;
 
 use crate::failure::{Failure, Hint, cannot_run, unreadable, unwritable};
@@ -36,26 +37,43 @@ impl Package {
     /// # Errors
     /// If it cannot be downloaded or unpacked.
     pub fn read(source: &Source, file: Option<&Path>) -> Result<Self, Failure> {
-        let folder = TempDir::new().hint("free some space in the folder for temporary files")?;
+        let folder = TempDir::new().hint(FREE_SPACE)?;
         let file = match file {
             Some(file) if file.exists() => file.to_path_buf(),
             Some(file) => {
-                fs::copy(download(source, folder.path())?, file).map_err(unwritable(file))?;
+                write(file, &read_archive(&download(source, folder.path())?, source.hint)?, Access::Public)?;
                 file.to_path_buf()
             }
             None => download(source, folder.path())?,
         };
-        let content = read_archive(&file, source.hint)?;
-        let unpacked = folder.path().join("files");
-        unpack(&file, &unpacked, source.hint)?;
+        Self::open(&file, source.hint)
+    }
+
+    /// Unpacks `file`. `hint` says how a user gets the right one.
+    ///
+    /// # Errors
+    /// If it is missing, or cannot be unpacked.
+    pub fn open(file: &Path, hint: &'static str) -> Result<Self, Failure> {
+        let folder = TempDir::new().hint(FREE_SPACE)?;
+        let content = read_archive(file, hint)?;
+        let unpacked = folder.path().canonicalize().map_err(unreadable(folder.path()))?.join("files");
+        unpack(file, &unpacked, hint)?;
+        let mut files = files_below(&unpacked)?;
+        // An absolute link would lead to a file of this machine.
+        files.retain(|file| file.canonicalize().is_ok_and(|target| target.starts_with(&unpacked)));
         let name = ["--showformat", "${Package} ${Version}", "--show"];
         Ok(Self {
-            name: run(Command::new("dpkg-deb").args(name).arg(&file), source.hint)?,
+            name: run(Command::new("dpkg-deb").args(name).arg(file), hint)?,
             digest: synod_crypto::sha256(&[&content]).to_hex(),
-            files: files_below(&unpacked)?,
-            hint: source.hint,
+            files,
+            hint,
             _folder: folder,
         })
+    }
+
+    /// Whether the package has a file with exactly this name.
+    pub fn has(&self, name: &str) -> bool {
+        self.files.iter().any(|path| path.ends_with(name))
     }
 
     /// The content of the first file whose name starts with `name`.
@@ -175,6 +193,7 @@ fn run(command: &mut Command, hint: &str) -> Result<String, Failure> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
+const FREE_SPACE: &str = "free some space in the folder for temporary files";
 const USE_DEBIAN: &str = "build the image on Debian, and run it anywhere";
 
 /// The start of every package: see deb(5).

@@ -3,12 +3,17 @@
 use std::path::Path;
 
 use serde_json::json;
+use synod_attest::{Evidence, FirmwareId, Roots};
 use synod_daemon::admission::Proposal;
 use synod_daemon::node_dir::OPERATOR_KEY;
 use synod_daemon::setup::path;
 use synod_daemon::vm;
 use synod_daemon::vm::steps::{NODE_ENDED, STARTED};
-use synod_governance::Action;
+use synod_describe::evidence::{UNUSUAL_PCR7, firmware_parts};
+use synod_governance::bounded::Blob;
+use synod_governance::entries::FirmwareEntry;
+use synod_governance::{Action, Admission};
+use synod_types::Decode;
 
 use super::serial_log;
 use crate::cli::ImageProposalArgs;
@@ -31,11 +36,52 @@ pub async fn proposal(args: &ImageProposalArgs, json: bool) -> Result<(), Failur
     if let (None, Some(dir)) = (&args.vm, &args.dir) {
         check_operator(&parse()?, dir)?;
     }
+    if args.firmware {
+        let proposal = firmware_proposal(&parse()?, args.before_protocol_6)?;
+        let text = toml::to_string(&proposal).expect("an action has a TOML form");
+        let document = json!({"note": proposal.note, "action": proposal.action, "toml": text});
+        return output::json_or_text(json, &document, || text.clone());
+    }
     if !json {
         return output::bytes(&bytes);
     }
     let Proposal { note, action } = parse()?;
     output::json(&json!({"note": note, "action": action, "toml": text}))
+}
+
+/// The proposal to approve the firmware in the evidence of a node's own proposal.
+fn firmware_proposal(of_node: &Proposal, before_protocol_6: bool) -> Result<Proposal, Failure> {
+    let signed = match &of_node.action {
+        [Action::AddNode(node)] => node.evidence.as_ref(),
+        [Action::ReplaceNode(change)] => change.evidence.as_ref(),
+        _ => None,
+    };
+    let hint = "synod image doctor shows what the VM proves";
+    let signed = signed.ok_or("the node's proposal has no evidence").hint(hint)?;
+    let evidence = Evidence::from_bytes(Admission::unverified(signed)).hint(SAME_VERSION)?;
+    let platform = evidence.tee();
+    if FirmwareId::parts(platform).is_empty() {
+        return Err(Failure::new(
+            format!("the platform {} has no firmware ID", platform.name()),
+            "leave out --firmware",
+        ));
+    }
+    let claims = evidence.authenticate(synod_client::now(), &Roots::production(Vec::new())).hint(hint)?.stated;
+    let claims = if before_protocol_6 { claims.before_protocol_6() } else { claims };
+    let id = claims.firmware().expect("the platform has a firmware ID");
+    if claims.firmware_parts().contains(&"PCR7") {
+        eprintln!("warning: {UNUSUAL_PCR7}");
+        eprintln!("hint: for a vote under an earlier protocol, add --before-protocol-6");
+    }
+    eprintln!(
+        "hint: malicious firmware can forge all evidence, so each member compares the ID with a machine of its own"
+    );
+    let parts: Vec<_> = firmware_parts(&claims).iter().map(|(name, value)| format!("{name} {value}")).collect();
+    let entry = FirmwareEntry { platform, id: Blob::new(id.0.to_vec()).expect("it is a measurement"), name: None };
+    Ok(Proposal {
+        note: format!("The firmware of a waiting node: {}", parts.join(", ")),
+        action: [Action::ApproveFirmware(entry)],
+    })
 }
 
 async fn from_node(address: &str, args: &ImageProposalArgs) -> Result<Vec<u8>, Failure> {

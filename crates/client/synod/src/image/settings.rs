@@ -65,7 +65,8 @@ fn notes(args: &ImageSettingsArgs, settings: &Settings) -> Result<Vec<String>, F
     };
     let dir = args.dir.canonicalize().map_err(unreadable(&args.dir))?;
     let (beside, inside) = (dir.with_file_name(ENDORSEMENTS), dir.join(ENDORSEMENTS));
-    let mut notes = Vec::new();
+    let mut notes =
+        Vec::from_iter(super::collateral::expiry_warning(&settings.endorsements, std::time::SystemTime::now()));
     if settings.endorsements.is_empty() {
         notes.push(format!("{needs}; for such a VM, write {} and run this command again", beside.display()));
     }

@@ -12,6 +12,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::Value;
 use synod_types::{Decode, Decoder, Time};
 
+use super::azure_certificate::is_certified;
 use super::quote::AttestationKey;
 use super::report::TpmQuote;
 use super::signed::{Signed, measurement};
@@ -35,12 +36,18 @@ pub(super) fn snp(
     claims.measurements.insert("ID_KEY_DIGEST", launch.id_key_digest.to_vec());
     // A genuine report states 0x1000b where others state 10 or 12. The whole number would pass every minimum.
     claims.tcb.insert(Claims::PARAVISOR.to_owned(), launch.guest_svn & 0xffff);
-    hcl_report.authenticate(claims, quote)
+    hcl_report.authenticate(claims, quote, endorsements, roots)
 }
 
 /// `processor` is from the verified TD quote. The TD report inside `hcl_report` has no signature, and is ignored.
-pub(super) fn tdx(processor: Claims, hcl_report: &[u8], quote: &TpmQuote) -> Result<Signed, EvidenceRefused> {
-    HclReport::read(hcl_report, TDX_REPORT).ok_or(MALFORMED)?.authenticate(processor, quote)
+pub(super) fn tdx(
+    processor: Claims,
+    hcl_report: &[u8],
+    quote: &TpmQuote,
+    endorsements: &[Vec<u8>],
+    roots: &Roots,
+) -> Result<Signed, EvidenceRefused> {
+    HclReport::read(hcl_report, TDX_REPORT).ok_or(MALFORMED)?.authenticate(processor, quote, endorsements, roots)
 }
 
 /// Refuses SEV-SNP reports whose report data the renter could choose, whichever firmware id members approve.
@@ -65,10 +72,11 @@ struct HclReport<'a> {
     hash: &'static digest::Algorithm,
     /// JSON.
     claims: &'a [u8],
+    /// The rest of the NV index, and what the guest has appended.
+    trailer: &'a [u8],
 }
 
 impl<'a> HclReport<'a> {
-    /// Ignores what follows the claims: the NV index is larger than the report.
     fn read(bytes: &'a [u8], expected_type: u32) -> Option<Self> {
         let mut input = Decoder::new(bytes.strip_prefix(b"HCLA")?);
         input.raw(28).ok()?; // The rest of the header, whose versions have the same layout.
@@ -87,11 +95,17 @@ impl<'a> HclReport<'a> {
         };
         input.raw(capabilities_size).ok()?;
         let claims = input.raw(claims_size?.try_into().ok()?).ok()?;
-        (report_type? == expected_type).then_some(Self { hardware_report, hash, claims })
+        (report_type? == expected_type).then_some(Self { hardware_report, hash, claims, trailer: input.rest() })
     }
 
     /// Follows the chain from the processor's verified claims to the quote.
-    fn authenticate(&self, mut processor: Claims, quote: &TpmQuote) -> Result<Signed, EvidenceRefused> {
+    fn authenticate(
+        &self,
+        mut processor: Claims,
+        quote: &TpmQuote,
+        endorsements: &[Vec<u8>],
+        roots: &Roots,
+    ) -> Result<Signed, EvidenceRefused> {
         let padding = processor.report_data.strip_prefix(digest::digest(self.hash, self.claims).as_ref());
         if !padding.is_some_and(|padding| padding.iter().all(|byte| *byte == 0)) {
             return Err(EvidenceRefused::Unrelated { what: "paravisor's claims", signed: "processor's report" });
@@ -99,6 +113,9 @@ impl<'a> HclReport<'a> {
         let claims: Value = serde_json::from_slice(self.claims).map_err(|_| MALFORMED)?;
         let [modulus, exponent] = attestation_key(&claims).ok_or(MALFORMED)?;
         processor.tcb.insert(Claims::EPHEMERAL_TPM.to_owned(), is_ephemeral(&claims["vm-configuration"]).into());
+        if is_certified([&modulus, &exponent], self.trailer, endorsements, roots) {
+            processor.tcb.insert(Claims::CLOUD_CERTIFICATE.to_owned(), 1);
+        }
         AttestationKey::Rsa { modulus: &modulus, exponent: &exponent }.verify(quote, processor)
     }
 }

@@ -11,10 +11,13 @@
 //! | it quotes other registers under our numbers | the signed selection must equal the stated one |
 //! | it signs a quote with a key of its own | only the key that the paravisor or a certificate names for quotes counts |
 //! | it runs its own paravisor or firmware | the firmware id, which members approve |
+//! | the host turns on the firmware's debugger | PCR 7 changes the firmware id |
+//! | it has broken a processor of its own | members require Azure's certificate, or list chips |
 //! | it rents another product under the same root | Google's PCR 0, AWS's name of the registers, Microsoft's feed |
 
 mod aws;
 mod azure;
+mod azure_certificate;
 mod containers;
 mod google;
 mod quote;
@@ -45,7 +48,9 @@ pub(crate) fn authenticate(
     let tdx = |td_quote| dcap::verify(now, Platform::Tdx, td_quote, endorsements, roots);
     let mut signed = match report {
         CloudReport::AzureSnp { hcl_report, quote, .. } => azure::snp(now, hcl_report, quote, endorsements, roots)?,
-        CloudReport::AzureTdx { hcl_report, td_quote, quote, .. } => azure::tdx(tdx(td_quote)?, hcl_report, quote)?,
+        CloudReport::AzureTdx { hcl_report, td_quote, quote, .. } => {
+            azure::tdx(tdx(td_quote)?, hcl_report, quote, endorsements, roots)?
+        }
         CloudReport::GcpTdx { td_quote, .. } => Signed::direct(tdx(td_quote)?),
         CloudReport::GcpSnp { quote, image } => google::authenticate(now, quote, image.code_id(), endorsements, roots)?,
         CloudReport::AwsNitroTpm { document, image } => {
@@ -97,7 +102,10 @@ pub(crate) fn check_boot(
 }
 
 fn firmware_id(claims: &Claims) -> Result<Option<FirmwareId>, EvidenceRefused> {
-    let names = FirmwareId::parts(claims.tee()).iter();
-    let parts: Vec<_> = names.map(|name| measurement(claims, name)).collect::<Result<_, _>>()?;
-    Ok((!parts.is_empty()).then(|| FirmwareId::new(claims.tee(), &parts)))
+    let mut names = FirmwareId::parts(claims.tee()).to_vec();
+    for name in &names {
+        measurement(claims, name)?;
+    }
+    names.extend(claims.has_unusual_pcr7().then_some("PCR7"));
+    Ok((!names.is_empty()).then(|| claims.firmware_of(&names)))
 }

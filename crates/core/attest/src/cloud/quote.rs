@@ -105,7 +105,7 @@ fn read_scalar(input: &mut Decoder<'_>) -> Option<[u8; 32]> {
     Some(scalar)
 }
 
-fn trim_zeros(number: &[u8]) -> &[u8] {
+pub(super) fn trim_zeros(number: &[u8]) -> &[u8] {
     &number[number.iter().take_while(|byte| **byte == 0).count()..]
 }
 

@@ -72,6 +72,19 @@ pub enum CloudReport {
 }
 
 impl CloudReport {
+    /// On Azure, a guest may append this to the paravisor's report, and then the certificate of its TPM and the issuers, in DER.
+    pub const TPM_CHAIN_MARK: &[u8] = b"synod TPM chain 1";
+
+    /// On TDX, this field of the collateral has these issuers instead, in PEM.
+    pub const TPM_ISSUERS_FIELD: &str = "tpm_issuers";
+
+    /// What follows [`Self::TPM_CHAIN_MARK`] in a paravisor's report.
+    pub fn tpm_chain_in(hcl_report: &[u8]) -> Option<&[u8]> {
+        let mark = Self::TPM_CHAIN_MARK;
+        let start = hcl_report.windows(mark.len()).position(|window| window == mark)?;
+        Some(&hcl_report[start + mark.len()..])
+    }
+
     /// The platform.
     pub const fn tee(&self) -> Tee {
         match self {

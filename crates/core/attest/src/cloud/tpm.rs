@@ -58,7 +58,7 @@ impl<'a> Chain<'a> {
 
 /// The same authorities certify endorsement keys, which decrypt. A key that both signs and decrypts is never restricted,
 /// and a key for another purpose, such as TLS, signs outside data.
-fn may_sign_quotes(certificate: &X509Certificate<'_>) -> bool {
+pub(super) fn may_sign_quotes(certificate: &X509Certificate<'_>) -> bool {
     let (Ok(Some(usage)), Ok(purposes)) = (certificate.key_usage(), certificate.extended_key_usage()) else {
         return false;
     };

@@ -23,6 +23,21 @@ pub(crate) use report::REPORT_SIZE;
 use report::{Launch, Report, SIGNED_SIZE};
 use vcek::Vcek;
 
+/// Verifies the report of a VM whose measurement covers the kernel.
+pub(crate) fn verify_direct_boot(
+    now: Time,
+    bytes: &[u8],
+    endorsements: &[Vec<u8>],
+    roots: &Roots,
+) -> Result<Claims, EvidenceRefused> {
+    let (mut claims, launch) = verify(now, bytes, endorsements, roots)?;
+    if launch.host_data == CodeId::OWN_TABLES_HOST_DATA {
+        claims.code = CodeId::with_own_tables(&claims.measurements["MEASUREMENT"]);
+        claims.tcb.insert(Claims::OWN_ACPI_TABLES.to_owned(), 1);
+    }
+    Ok(claims)
+}
+
 pub(crate) fn verify(
     now: Time,
     bytes: &[u8],

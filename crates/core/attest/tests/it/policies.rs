@@ -37,6 +37,7 @@ fn policy() -> Policy {
         advisories_denied: ["INTEL-SA-00615".to_owned()].into(),
     };
     Policy {
+        chips: [].into(),
         platforms: [(Platform::SevSnp.into(), rule)].into(),
         code: [(CodeId([1; 48]), CodeVerdict::Approved), (CodeId([2; 48]), CodeVerdict::Denied)].into(),
         allows_unknown_code: false,

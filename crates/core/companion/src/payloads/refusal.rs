@@ -69,7 +69,7 @@ impl Refusal {
             Self::ContentDiffers => (400, "send the bytes whose SHA-256 is in the record"),
             Self::NotAHolder => (421, "use a node of one of the holders"),
             Self::PayloadsNotSupported => {
-                (501, "the network needs the adapter payloads, and the node must not run in a VM")
+                (501, "the network needs the adapter payloads, and a node in a VM needs protocol 6")
             }
             Self::ContentMissing => (
                 503,

@@ -9,7 +9,7 @@ use super::{ActionContext, ActionHandler, ActionKind};
 use crate::actions::reason::Reason;
 use crate::admission::Admission;
 use crate::context::Env;
-use crate::entries::{Address, NodeClaims, NodeEntry, NodeRole};
+use crate::entries::{Address, NodeEntry, NodeRole};
 use crate::format::bounded::{Blob, Name};
 use crate::format::macros::record;
 use crate::limits::{EVIDENCE_BYTES_MAX, PUBLIC_KEY_BYTES_MAX};
@@ -84,9 +84,9 @@ pub(super) fn with_claims(
     let operators = tables.operators_for(node.owner, Admission::unverified(evidence))?;
     let roots = Roots { vendors: env.vendors, ..Roots::production(operators) };
     let protocol = tables.protocol()?;
-    let claims = NodeClaims::verify(admission, evidence, &node.public_key, env.time, &roots);
-    Ok(match Admission::check_form(evidence, protocol).and(claims).and_then(|claims| claims.under(protocol)) {
-        Ok(claims) => Ok(NodeEntry { claims: Some(claims), ..node }),
+    let verified = crate::attestation::verify(admission, evidence, &node.public_key, env.time, &roots, protocol);
+    Ok(match Admission::check_form(evidence, protocol).and(verified) {
+        Ok((_, claims)) => Ok(NodeEntry { claims: Some(claims), ..node }),
         // No rule needs it.
         Err(_) if tables.node_policy()?.is_none() && (protocol < CLOUDS || !states_cloud(evidence)) => Ok(node),
         Err(why) => Err(Reason::EvidenceRefused { name: node.name, why }),

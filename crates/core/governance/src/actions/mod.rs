@@ -22,6 +22,7 @@ mod roster;
 mod rotate_service_identity;
 mod set_adapter;
 mod set_auto_vote;
+mod set_chips;
 mod set_operator_key;
 mod set_policy;
 mod set_proposers;
@@ -60,6 +61,7 @@ pub use rotate_service_identity::RotateServiceIdentity;
 pub(crate) use rotate_service_identity::request_rotation;
 pub use set_adapter::{CUSTODY_ADAPTER, SetAdapter};
 pub use set_auto_vote::SetAutoVote;
+pub use set_chips::SetChips;
 pub use set_operator_key::SetOperatorKey;
 pub use set_policy::SetPolicy;
 pub use set_proposers::SetProposers;
@@ -332,13 +334,14 @@ registry! {
     55 => RestoreActor(RestoreActor), "restore_actor", "Adds a participant with the ID and the data of a former actor.";
     56 => AcceptLoss(AcceptLoss), "accept_loss", "Accepts a loss that the proposal's other actions cause.";
     57 => SettleBitcoin(SettleBitcoin), "settle_bitcoin", "Credits, closes or pays a debt of the vault, or spends from its reserve.";
+    58 => SetChips(SetChips), "set_chips", "Lists the only processors or TPMs of a platform that nodes may run on; with an empty list, any.";
 }
 
 impl ActionKind {
     /// The first [protocol](crate::protocol) that has this kind.
     pub const fn protocol(self) -> u32 {
         match self {
-            Self::AcceptLoss | Self::SettleBitcoin => protocol::LIFETIMES,
+            Self::AcceptLoss | Self::SettleBitcoin | Self::SetChips => protocol::LIFETIMES,
             Self::SetProtocol => protocol::CORPORATE_PKI,
             Self::ApproveFirmware | Self::RemoveFirmware | Self::SetOperatorKey => protocol::CLOUDS,
             Self::SetElectionTimeout | Self::SetQuorums => protocol::WIDE_AREA,
@@ -359,7 +362,7 @@ impl ActionKind {
     /// no way around an existing constitution.
     pub const fn parent(self) -> Option<Self> {
         match self {
-            Self::ApproveFirmware | Self::RemoveFirmware => Some(Self::SetTeeRule),
+            Self::ApproveFirmware | Self::RemoveFirmware | Self::SetChips => Some(Self::SetTeeRule),
             Self::SetOperatorKey => Some(Self::ReplaceNode),
             // In earlier protocols, a removal could cause each of these losses.
             Self::AcceptLoss => Some(Self::RemoveNode),
@@ -399,7 +402,7 @@ impl ActionKind {
     }
 
     /// Whether the kind changes the rules for what nodes run.
-    pub(crate) const fn changes_node_policy(self) -> bool {
+    pub const fn changes_node_policy(self) -> bool {
         matches!(
             self,
             Self::ApproveCode
@@ -409,6 +412,7 @@ impl ActionKind {
                 | Self::SetTeeRule
                 | Self::ApproveFirmware
                 | Self::RemoveFirmware
+                | Self::SetChips
         )
     }
 

@@ -370,6 +370,15 @@ coded! {
             /// The platform.
             platform: synod_attest::Tee,
         } => "allow the platform with set_tee_rule, and require its versions in tcb_min",
+        /// Members admit the key of a software platform with its node.
+        #[error("the software platform has no chips")]
+        PlatformWithoutChips => "name the platform that synod verify node shows",
+        /// A recovery changes something else than the rules for what nodes run.
+        #[error("a recovery cannot contain {kind}")]
+        NotInRecovery {
+            /// The action's kind.
+            kind: ActionKind,
+        } => "keep the actions on code, releases, platforms, firmware and chips; vote on the others after the recovery",
         /// The firmware's id has an invalid size.
         #[error("a firmware ID has 48 bytes, but this one has {size}")]
         FirmwareIdSize {

@@ -132,6 +132,11 @@ fn facts(constitution: &Constitution) -> BTreeMap<String, String> {
         let name = firmware.name.as_ref().map(|name| format!(", name {:?}", name.as_str())).unwrap_or_default();
         add(format!("firmware {} of {}", firmware.id.to_hex(), short(&firmware.platform)), format!("approved{name}"));
     }
+    for chips in &constitution.chips {
+        for id in chips.ids.iter() {
+            add(format!("chip {} of {}", id.to_hex(), short(&chips.platform)), "listed".into());
+        }
+    }
     for (key, policy) in &constitution.policies {
         add(format!("policy {}", key.name()), policy.to_string());
     }

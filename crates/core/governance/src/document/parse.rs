@@ -65,6 +65,8 @@ struct Parsed {
     #[serde(default)]
     firmware: Vec<Spanned<FirmwareEntry>>,
     #[serde(default)]
+    chips: Vec<Spanned<crate::entries::ChipList>>,
+    #[serde(default)]
     source: Vec<Spanned<crate::entries::SourceEntry>>,
     #[serde(default)]
     policies: BTreeMap<Spanned<String>, NamedPolicy>,
@@ -249,8 +251,9 @@ impl Document {
             let protocol = self.constitution.protocol.unwrap_or(crate::protocol::LATEST);
             let operator = node.operator_key().filter(|_| protocol >= crate::protocol::CLOUDS);
             self.constitution.operator_keys.extend(operator.map(|key| (slot, key)));
-            let claims = NodeClaims::verify(&node.admission(), evidence, &node.public_key, now, &roots);
-            entry.claims = match claims.and_then(|claims| claims.under(protocol)) {
+            let verified =
+                crate::attestation::verify(&node.admission(), evidence, &node.public_key, now, &roots, protocol);
+            entry.claims = match verified.map(|(_, recorded)| recorded) {
                 Err(why) if states_cloud(evidence) => {
                     return Err(self.problem(Reason::EvidenceRefused { name: node.name, why }.to_string()));
                 }
@@ -267,9 +270,9 @@ impl Document {
         errors.retain(|error| !matches!(error.reason, Reason::NodeViolatesRules { .. } | Reason::NoEvidence { .. }));
         if errors.is_empty() {
             // Genesis checks the constitution as a whole only if no entry has an error.
-            let (code, releases, tees, other_tees, firmware) = Default::default();
+            let (code, releases, tees, other_tees, firmware, chips) = Default::default();
             let without_rules =
-                Constitution { code, releases, tees, other_tees, firmware, ..self.constitution.clone() };
+                Constitution { code, releases, tees, other_tees, firmware, chips, ..self.constitution.clone() };
             errors = without_rules.genesis_writes(time).err().unwrap_or_default();
         }
         errors.iter().map(|error| self.locate(error)).collect()
@@ -345,6 +348,10 @@ impl Reader<'_> {
         for (place, firmware) in parsed.firmware.into_iter().enumerate() {
             self.document.places.insert(Location::Firmware(place), firmware.span().start);
             self.document.constitution.firmware.push(firmware.into_inner());
+        }
+        for (place, chips) in parsed.chips.into_iter().enumerate() {
+            self.document.places.insert(Location::Chips(place), chips.span().start);
+            self.document.constitution.chips.push(chips.into_inner());
         }
         for (place, source) in parsed.source.into_iter().enumerate() {
             self.document.places.insert(Location::Source(place), source.span().start);

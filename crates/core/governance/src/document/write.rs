@@ -173,6 +173,14 @@ impl Writer<'_> {
             self.key("id", &firmware.id);
             self.key_if("name", firmware.name.as_ref());
         }
+        if !constitution.chips.is_empty() {
+            self.heading("The only processors and TPMs that nodes may run on");
+        }
+        for chips in &constitution.chips {
+            self.section("[chips]");
+            self.key("platform", &chips.platform);
+            self.key("ids", &chips.ids);
+        }
     }
 
     fn voting(&mut self, constitution: &Constitution) {

@@ -5,7 +5,7 @@ use synod_types::Digest;
 
 use crate::format::bounded::{Blob, List, Name};
 use crate::format::macros::{record, tagged};
-use crate::limits::{ADVISORIES_MAX, LIST_MAX, MEASUREMENT_BYTES_MAX, TCB_COMPONENTS_MAX};
+use crate::limits::{ADVISORIES_MAX, CHIPS_MAX, LIST_MAX, MEASUREMENT_BYTES_MAX, TCB_COMPONENTS_MAX};
 
 /// A platform's measurement of the code that it started.
 pub type Measurement = Blob<MEASUREMENT_BYTES_MAX>;
@@ -77,6 +77,16 @@ record! {
         /// A display name, such as the type of machine.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub name: Option<Name>,
+    }
+}
+
+record! {
+    /// The only processors or TPMs of a platform that nodes may run on.
+    pub struct ChipList {
+        /// The platform.
+        pub platform: Tee,
+        /// Their [ids](synod_attest::Claims::chip_id). An empty list allows any chip.
+        pub ids: List<Digest, CHIPS_MAX>,
     }
 }
 

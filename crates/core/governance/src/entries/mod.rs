@@ -17,7 +17,7 @@ pub use accountability::{Challenge, Consequence, Consequences, Conviction, Encod
 pub use actor::{ActorEntry, AuditorEntry, CertificateDer, CrlEntry, Part, Pins, Role};
 pub use bonds::{Account, Amount, Bond, BondRule, BondStatus, Deposit};
 pub use code::{
-    CodeEntry, CodeVerdict, FirmwareEntry, Measurement, NodeClaims, ReleaseClaim, ReleaseRule, TcbComponent,
+    ChipList, CodeEntry, CodeVerdict, FirmwareEntry, Measurement, NodeClaims, ReleaseClaim, ReleaseRule, TcbComponent,
     TcbVersion, TeeRule,
 };
 pub(crate) use credential::Shown;

@@ -262,7 +262,10 @@ mod tests {
             statement::rule_digest(&rule()).to_hex(),
             "e9fc77983e05cbbf601089f5adec75005ca649882ca70cf4a7309d97388f9ae3"
         );
-        check(RecoveryBody { last: 7, root: Digest([2; 32]), node: add_node() }, "7b39a8484c7d468828b63cc923d7cde7");
+        check(
+            RecoveryBody { last: 7, root: Digest([2; 32]), node: add_node(), changes: Default::default() },
+            "7b39a8484c7d468828b63cc923d7cde7",
+        );
         check(RuleBody { rule: rule(), counter: 1 }, "02000000070a010200000000030004030000000100000000000000");
         check(
             RuleRemovalBody { rule: Digest([2; 32]), counter: 2 },

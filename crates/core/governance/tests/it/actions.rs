@@ -84,7 +84,7 @@ fn each_kind_of_action_changes_only_its_own_entries() {
     // Raising the protocol also adds the rules of new kinds: see `protocol.rs`.
     executed.insert(ActionKind::SetProtocol);
     // See `platforms.rs`.
-    executed.extend([ActionKind::ApproveFirmware, ActionKind::RemoveFirmware]);
+    executed.extend([ActionKind::ApproveFirmware, ActionKind::RemoveFirmware, ActionKind::SetChips]);
     // It needs a later protocol: see `key_renewal.rs`.
     executed.insert(ActionKind::SetOperatorKey);
     // See `wide_area.rs`.

@@ -58,6 +58,7 @@ fn full() -> Constitution {
         Predicate::ProposerIs(Members(Set::new([a.id()]).unwrap())),
     ];
     Constitution {
+        chips: Default::default(),
         operator_keys: Default::default(),
         firmware: Default::default(),
         sources: Default::default(),

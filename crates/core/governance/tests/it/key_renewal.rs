@@ -224,7 +224,10 @@ fn admissions_and_recoveries_register_the_key_if_the_protocol_has_it() {
         let mut public = synod_kv::State::default();
         public.apply(&world.tables().public_rules().unwrap(), world.seqno);
         let node = applicant("rescue").for_protocol(Tables(&public).protocol().unwrap());
-        let approval = alpha().sign(NETWORK, &RecoveryBody { last: world.seqno.0, root: Digest::default(), node });
+        let approval = alpha().sign(
+            NETWORK,
+            &RecoveryBody { last: world.seqno.0, root: Digest::default(), node, changes: Default::default() },
+        );
         world.request(&alpha(), &Request::Recover(List::new(vec![approval]).unwrap())).unwrap();
         assert!(world.tables().operator_keys().unwrap().into_iter().eq(expected.map(|key| (NodeId(7), key))));
     }

@@ -4,11 +4,12 @@ use synod_attest::{AmdClaims, Assurance, Binding, Claims, CodeId, Evidence, Firm
 use synod_governance::bounded::{Blob, List};
 use synod_governance::document::{Document, diff, to_toml};
 use synod_governance::entries::{FirmwareEntry, NodeClaims, Platform, Proposers, TcbComponent, Tee, TeeRule};
-use synod_governance::protocol::{CLOUDS, CORPORATE_PKI};
+use synod_governance::protocol::{CLOUDS, CORPORATE_PKI, LIFETIMES};
 use synod_governance::*;
 use synod_kv::State;
 use synod_pki::TpmMachine;
 use synod_pki::chip::Chip;
+use synod_pki::cloud::{Cloud, Part};
 use synod_pki::machine::Machine;
 use synod_types::{Decode, Digest, Encode, NodeId, Seqno};
 
@@ -238,7 +239,7 @@ fn hardware_needs_a_minimum_for_the_family_of_amd() {
         assert_eq!(requiring(protocol, &required).assurance(&amd(family, patched(|_| ()))), expected);
     }
     assert!(requiring(CORPORATE_PKI, &[]).warnings().contains(&Warning::NoAmdMinimum(Tee::SevSnp, None)));
-    assert!(requiring(CLOUDS, &["snp", "microcode", "alias_check"]).warnings().is_empty());
+    assert!(requiring(CLOUDS, &["snp", "microcode", "alias_check", "own_acpi_tables"]).warnings().is_empty());
 }
 
 #[test]
@@ -347,7 +348,7 @@ fn a_recovery_leaves_the_keys_recoverable() {
     let ((mut world, alpha), machine) = (ruled(CLOUDS), TpmMachine::new(1));
     let recover = |world: &mut World| {
         let node = attested("rescue", &alpha, |data| machine.evidence(data));
-        let body = RecoveryBody { last: world.seqno.0, root: Digest::default(), node };
+        let body = RecoveryBody { last: world.seqno.0, root: Digest::default(), node, changes: Default::default() };
         world.request(&alpha, &Request::Recover(List::new(vec![alpha.sign(NETWORK, &body)]).unwrap())).map(|_| 0)
     };
     assert_eq!(refusals(recover(&mut world)), ["NodeViolatesRules"]);
@@ -355,4 +356,150 @@ fn a_recovery_leaves_the_keys_recoverable() {
     assert_eq!(refusals(recover(&mut world)), ["ShareKeysMissing"]);
     accept(&mut world, &alpha, vec![share_key(&alpha)]);
     recover(&mut world).unwrap();
+}
+
+fn recover(world: &mut World, members: &[&Org], node: &AddNode, changes: &[Action]) -> Result<ProposalId, Refused> {
+    let changes = List::new(changes.to_vec()).unwrap();
+    let body = RecoveryBody { last: world.seqno.0, root: Digest::default(), node: node.clone(), changes };
+    let approvals = members.iter().map(|member| member.sign(NETWORK, &body));
+    world.request(members[0], &Request::Recover(List::new(approvals.collect()).unwrap())).map(|_| 0)
+}
+
+#[test]
+fn each_change_in_a_recovery_needs_its_own_policy() {
+    let [a, b, c] = ["Alpha", "Beta", "Gamma"].map(Org::new);
+    let machine = TpmMachine::new(1);
+    let node = attested("rescue", &a, |data| machine.evidence(data));
+    let changes = allow_tpm(&machine);
+    for strict in
+        [ActionKind::ApproveCode, ActionKind::SetTeeRule, ActionKind::ApproveFirmware, ActionKind::SetProtocol]
+    {
+        let mut constitution = Constitution { protocol: Some(CLOUDS), ..constitution(&[&a, &b, &c]) };
+        set_rules(&mut constitution);
+        constitution.policies.insert(PolicyKey::Kind(strict), Policy::MOfN(3));
+        let mut world = World::of(&constitution);
+        assert_eq!(world.decide(&[&a, &b], vec![share_key(&a)]), Status::Accepted);
+
+        let refused = recover(&mut world, &[&a, &b], &node, &changes);
+        assert!(
+            matches!(refused, Err(Refused::RecoveryChangeNotAccepted { accepting: 2, kind, .. }) if kind == strict)
+        );
+        assert_eq!(refusals(recover(&mut world, &[&a, &b, &c], &node, &changes[..2])), ["NodeViolatesRules"]);
+        assert_eq!(refusals(recover(&mut world, &[&a, &b, &c], &node, &[share_key(&b)])), ["NotInRecovery"]);
+        recover(&mut world, &[&a, &b, &c], &node, &changes).unwrap();
+        assert_eq!(shown(&world).protocol, Some(LIFETIMES));
+        assert_eq!(shown(&world).nodes.len(), 1);
+    }
+}
+
+#[test]
+fn a_recovery_can_accept_a_lower_verdict_of_intel() {
+    let (mut world, alpha) = ruled(LIFETIMES);
+    let machine = Machine::default();
+    world.vendors = machine.roots().vendors;
+    let quote =
+        |data: &ReportData| machine.quote(Platform::Tdx, "OutOfDate", |report| report[520..].copy_from_slice(data));
+    let claims = quote(&[0; 64]).verify(START, &[0; 64], &machine.roots()).unwrap();
+    let firmware = approve(Tee::Tdx, &claims.firmware().unwrap().0);
+    accept(&mut world, &alpha, vec![share_key(&alpha), approve_id(claims.code), allow(Tee::Tdx, &[]), firmware]);
+    let node = attested("rescue", &alpha, quote);
+    assert_eq!(refusals(recover(&mut world, &[&alpha], &node, &[])), ["NodeViolatesRules"]);
+    let tcb_statuses = List::new(vec![claims.tcb_status.unwrap()]).unwrap();
+    let value = Some(TeeRule { tcb_statuses, ..shown(&world).tees[&Platform::Tdx].clone() });
+    recover(&mut world, &[&alpha], &node, &[Action::SetTeeRule(SetTeeRule { platform: Platform::Tdx, value })])
+        .unwrap();
+}
+
+#[test]
+fn a_debugger_changes_the_firmware_id_from_protocol_6_on() {
+    let cloud = Cloud::default();
+    for (platform, pcr7) in [(Tee::AzureSnp, vec![9; 32]), (Tee::AzureTdx, vec![9; 32]), (Tee::Tpm, Vec::new())] {
+        let debugged = |data: &ReportData| {
+            cloud.evidence(platform, data, |part, bytes| {
+                if part == Part::Pcr(7) {
+                    bytes.clone_from(&pcr7);
+                }
+            })
+        };
+        let verify = |evidence: Evidence| evidence.verify(START, &[0; 64], &cloud.roots()).unwrap();
+        let plain = verify(cloud.evidence(platform, &[0; 64], |_, _| ()));
+        let fresh = verify(debugged(&[0; 64]));
+        let (mut world, alpha) = ruled(CLOUDS);
+        world.vendors = cloud.roots().vendors;
+        let firmware = approve(platform, &plain.firmware().unwrap().0);
+        accept(&mut world, &alpha, vec![share_key(&alpha), approve_id(plain.code), allow(platform, &[]), firmware]);
+        accept(&mut world, &alpha, vec![Action::AddNode(attested("early", &alpha, debugged))]);
+        assert_eq!(shown(&world).warnings().contains(&Warning::UncheckedDebugger(platform)), platform != Tee::Tpm);
+
+        accept(&mut world, &alpha, vec![Action::SetProtocol(SetProtocol { number: LIFETIMES })]);
+        let late = Action::AddNode(attested("late", &alpha, debugged));
+        assert_eq!(refusals(world.propose(&alpha, vec![late])), ["NodeViolatesRules"]);
+        let node = attested("plain", &alpha, |data| cloud.evidence(platform, data, |_, _| ()));
+        accept(&mut world, &alpha, vec![Action::AddNode(node)]);
+        let raised = shown(&world);
+        assert!(raised.warnings().contains(&Warning::AdmittedWithoutPcr7(NodeId(2))));
+        let violations = |slot| {
+            raised.nodes[&NodeId(slot)]
+                .claims
+                .as_ref()
+                .unwrap()
+                .fresh_violations(&fresh, &raised.node_policy().unwrap())
+        };
+        assert_eq!([2, 3].map(|slot| violations(slot).len()), [0, 1]);
+    }
+}
+
+#[test]
+fn only_an_image_with_its_own_tables_earns_hardware_on_sev_snp() {
+    let chip = Chip::new("Milan");
+    let report = |host_data: [u8; 32], data: &ReportData| {
+        chip.report(|report| {
+            report[0x50..0x90].copy_from_slice(data);
+            report[0xc0..0xe0].copy_from_slice(&host_data);
+        })
+    };
+    let [old, own] = [[0; 32], CodeId::OWN_TABLES_HOST_DATA]
+        .map(|host_data| report(host_data, &[0; 64]).verify(START, &[0; 64], &chip.roots()).unwrap());
+    assert_eq!(own.clone().before_protocol_6(), old.clone().before_protocol_6());
+    let (mut world, alpha) = ruled(LIFETIMES);
+    world.vendors = chip.roots().vendors;
+    let node = |host_data| Action::AddNode(attested("new", &alpha, |data| report(host_data, data)));
+    accept(&mut world, &alpha, vec![approve_id(old.code), allow(Tee::SevSnp, &["snp", "microcode"])]);
+    assert!(shown(&world).warnings().contains(&Warning::HostTables));
+    assert_eq!(shown(&world).assurance(&old), Assurance::OperatorVouched);
+
+    accept(&mut world, &alpha, vec![allow(Tee::SevSnp, &["snp", "microcode", Claims::OWN_ACPI_TABLES])]);
+    // The host of the approved, older image gains nothing by stating that it has its own tables.
+    for host_data in [[0; 32], CodeId::OWN_TABLES_HOST_DATA] {
+        assert_eq!(refusals(world.propose(&alpha, vec![node(host_data)])), ["NodeViolatesRules"]);
+    }
+    accept(&mut world, &alpha, vec![approve_id(own.code), node(CodeId::OWN_TABLES_HOST_DATA)]);
+    assert!(!shown(&world).warnings().contains(&Warning::HostTables));
+    assert_eq!(shown(&world).assurance(&own), Assurance::Hardware);
+}
+
+#[test]
+fn nodes_run_only_on_listed_chips() {
+    let list =
+        |platform, ids: &[Digest]| Action::SetChips(SetChips { platform, ids: List::new(ids.to_vec()).unwrap() });
+    let other = Digest([7; 32]);
+    assert_eq!(list(Tee::Tpm, &[other]).to_bytes(), [&[58, 10, 1, 0, 0, 0][..], &[7; 32]].concat());
+    let (mut world, alpha) = ruled(CLOUDS);
+    assert_eq!(refusals(world.propose(&alpha, vec![list(Tee::Tpm, &[other])])), ["KindNeedsProtocol"]);
+
+    let (mut world, alpha) = ruled(LIFETIMES);
+    assert_eq!(refusals(world.propose(&alpha, vec![list(Tee::Software, &[other])])), ["PlatformWithoutChips"]);
+    let machine = TpmMachine::new(1);
+    let roots = synod_attest::Roots::production(Vec::new());
+    let own = machine.evidence(&[0; 64]).verify(START, &[0; 64], &roots).unwrap().chip_id().unwrap();
+    let node = Action::AddNode(attested("new", &alpha, |data| machine.evidence(data)));
+    accept(&mut world, &alpha, [allow_tpm(&machine), vec![share_key(&alpha), list(Tee::Tpm, &[other])]].concat());
+    assert_eq!(refusals(world.propose(&alpha, vec![node.clone()])), ["NodeViolatesRules"]);
+    accept(&mut world, &alpha, vec![list(Tee::Tpm, &[other, own]), node]);
+    let mut public = State::default();
+    public.apply(&world.tables().public_rules().unwrap(), Seqno(1));
+    assert_eq!(Tables::new(&public).chips().unwrap(), shown(&world).chips);
+    assert_eq!(shown(&world).after(&[list(Tee::Tpm, &[other])], START).violators().count(), 1);
+    accept(&mut world, &alpha, vec![list(Tee::Tpm, &[])]);
+    assert!(shown(&world).chips.is_empty());
 }

@@ -19,7 +19,12 @@ fn a_majority_of_the_members_replaces_all_nodes_by_a_new_one() {
     let mut constitution = constitution(&[&a, &b, &c]);
     constitution.nodes.insert(NodeId(4), node("vn4", b.id()));
     let mut world = World::of(&constitution);
-    let body = RecoveryBody { last: world.seqno.0, root: Digest::default(), node: new_node("rescue", a.id()) };
+    let body = RecoveryBody {
+        last: world.seqno.0,
+        root: Digest::default(),
+        node: new_node("rescue", a.id()),
+        changes: Default::default(),
+    };
     let own = |org| (org, body.clone());
     let other = |org: &Org| (&b, RecoveryBody { node: new_node("other", org.id()), ..body.clone() });
     let outsider = Org::new("Omega");
@@ -62,7 +67,12 @@ fn no_proposal_gets_the_id_of_a_lost_one() {
         constitution.protocol = Some(protocol);
         let mut world = World::of(&constitution);
         assert_eq!(world.propose(&a, rotate()), Ok(1));
-        let body = RecoveryBody { last: world.seqno.0, root: Digest::default(), node: new_node("rescue", a.id()) };
+        let body = RecoveryBody {
+            last: world.seqno.0,
+            root: Digest::default(),
+            node: new_node("rescue", a.id()),
+            changes: Default::default(),
+        };
         let last_kept = world.seqno;
         world.request(&a, &request(&[(&a, body)])).unwrap();
         assert_eq!(world.tables().recovered_before(last_kept), Ok(None));

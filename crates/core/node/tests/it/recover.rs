@@ -1,8 +1,8 @@
 //! A new node continues a ledger whose nodes have lost their majority.
 
-use synod_governance::bounded::List;
+use synod_governance::bounded::{Blob, List};
 use synod_governance::limits::APPROVALS_MAX;
-use synod_governance::{Action, BeginEpoch, RecoveryBody, Refused, Request, Statement};
+use synod_governance::{Action, BeginEpoch, DenyCode, ForgetCode, RecoveryBody, Refused, Request, Statement};
 use synod_ledger::{BlockKind, SealedBlock};
 use synod_node::{RecoverError, Role};
 use synod_types::{Decode, Encode, NodeId};
@@ -16,7 +16,7 @@ use crate::rotation::keys_of_ledger;
 pub fn approvals(cluster: &mut Cluster, from: NodeId, rescue: NodeId) -> List<Statement, APPROVALS_MAX> {
     let Action::AddNode(node) = new_node(cluster, rescue.0) else { unreachable!("it adds a node") };
     let header = last_block(cluster, from).header;
-    let body = RecoveryBody { last: header.last_seqno().0, root: header.root, node };
+    let body = RecoveryBody { last: header.last_seqno().0, root: header.root, node, changes: Default::default() };
     List::new(vec![founder_of(cluster).sign(network(cluster, from), &body)]).unwrap()
 }
 
@@ -131,4 +131,34 @@ fn a_new_node_continues_the_ledger_of_lost_ones() {
     cluster.run_idle();
     assert!(lost.into_iter().all(|node| cluster.read(node, 3).is_none()));
     check(&mut cluster, &[4, 5], 10);
+}
+
+#[test]
+fn a_recovery_with_changes_raises_the_protocol() {
+    for (protocol, cosigning) in [(1, None), (5, None), (5, Some(true))] {
+        let mut cluster = Cluster::with_constitution(4, |constitution| {
+            constitution.protocol = Some(protocol);
+            constitution.cosigning = cosigning;
+        });
+        let from = cluster.run_until_leader();
+        cluster.write(from, 1, put(1, "before")).unwrap();
+        cluster.run_idle();
+        (1..=4).for_each(|node| cluster.stop(NodeId(node)));
+
+        let rescue = NodeId(5);
+        let plain = RecoveryBody::of(&approvals(&mut cluster, from, rescue)[0]).unwrap();
+        // These nodes have no evidence, so the changes leave no rule.
+        let measurement = Blob::new(vec![7; 48]).unwrap();
+        let deny = Action::DenyCode(DenyCode { measurement: measurement.clone(), name: None });
+        let changes = List::new(vec![deny, Action::ForgetCode(ForgetCode { measurement })]).unwrap();
+        let approval = founder_of(&cluster).sign(network(&cluster, from), &RecoveryBody { changes, ..plain });
+        cluster.recover(rescue, from, List::new(vec![approval]).unwrap()).unwrap();
+        cluster.start(rescue);
+        assert_eq!(cluster.run_until_leader(), rescue);
+        cluster.write(rescue, 2, put(2, "after")).unwrap();
+        cluster.restart(rescue);
+        assert_eq!(cluster.run_until_leader(), rescue);
+        cluster.write(rescue, 3, put(3, "after a restart")).unwrap();
+        assert_eq!([1, 2].map(|key| cluster.read(rescue, key).unwrap()), ["before", "after"]);
+    }
 }

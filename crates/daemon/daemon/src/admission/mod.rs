@@ -20,7 +20,7 @@ use crate::failure::{Failure, Hint};
 pub use self::first_key::{Applicant, NewKey, NewNode, host_of, owner};
 pub(crate) use self::first_key::{create_keys_at_start, proposal_as_new_node};
 pub use self::next_key::NextKey;
-pub(crate) use self::next_key::replace_unreadable_key;
+pub(crate) use self::next_key::{replace_unreadable_key, replacement};
 
 /// The TOML form of a proposal.
 #[derive(Serialize, Deserialize)]

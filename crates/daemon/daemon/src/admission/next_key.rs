@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use synod_crypto::ActorKey;
 use synod_crypto::rotated::names;
 use synod_crypto::slot::slot_of;
+use synod_crypto::{ActorKey, NodeKey};
 use synod_governance::bounded::Blob;
 use synod_governance::{Action, Admission, ReplaceNode};
 use synod_tee::Platform;
@@ -45,6 +45,30 @@ pub fn replace_unreadable_key(dir: &NodeDir) -> Result<(), Failure> {
     Ok(())
 }
 
+/// The action that registers `key` for the node in `dir`, with fresh evidence.
+///
+/// # Errors
+/// If the platform refuses, or a file is unreadable.
+pub fn replacement(
+    dir: &Path,
+    slot: NodeId,
+    key: &NodeKey,
+    platform: &Platform,
+    release: Option<&Path>,
+) -> Result<ReplaceNode, Failure> {
+    let admission = Admission { slot: Some(slot), owner: None };
+    let operator = NodeDir::new(dir).operator_key()?;
+    let operator = operator.as_ref().map(ActorKey::verifying_key);
+    Ok(ReplaceNode {
+        node: slot,
+        name: None,
+        owner: None,
+        public_key: Some(Blob::new(key.verifying_key().to_spki_der()).expect("a key of ours fits")),
+        address: None,
+        evidence: Some(admission_evidence(&admission, key, platform, release, operator)?),
+    })
+}
+
 /// A node's next key. It replaces the old one when members accept the proposal.
 pub struct NextKey {
     /// The node.
@@ -82,16 +106,7 @@ impl NextKey {
         write(&dir.join(NEXT_SLOT_CERTIFICATE), certificate.to_pem().as_bytes(), Access::Public)?;
         write(&dir.join(file), &platform.seal(name, key.expose_pem().as_bytes()), Access::Secret)?;
 
-        let (admission, operator) = (Admission { slot: Some(slot), owner: None }, NodeDir::new(dir).operator_key()?);
-        let operator = operator.as_ref().map(ActorKey::verifying_key);
-        let replace = ReplaceNode {
-            node: slot,
-            name: None,
-            owner: None,
-            public_key: Some(Blob::new(key.verifying_key().to_spki_der()).expect("a key of ours fits")),
-            address: None,
-            evidence: Some(admission_evidence(&admission, &key, platform, release, operator)?),
-        };
+        let replace = replacement(dir, slot, &key, platform, release)?;
         let proposal = Proposal::text(format!("new key for node {slot}"), Action::ReplaceNode(replace));
         Ok(Self { slot, id: key.verifying_key().actor_id(), proposal })
     }

@@ -53,7 +53,12 @@ impl BootReport {
     }
 
     pub(super) fn of_platform(platform: &synod_tee::Platform) -> Self {
-        Self::new(Some(platform.kind()), platform.sample(), None)
+        let mut sample = platform.sample().cloned();
+        if let Some((sample, collateral)) = sample.as_mut().zip(platform.collateral()) {
+            // That of the start may have expired.
+            sample.endorsements = vec![collateral];
+        }
+        Self::new(Some(platform.kind()), sample.as_ref(), None)
     }
 
     pub(super) fn of_source(source: Source) -> Self {

@@ -12,19 +12,23 @@ use crate::clock::now;
 use crate::failure::{Failure, Hint};
 use crate::log;
 
+/// Stores the collateral in use, so that a restart does not adopt a refused file.
+pub type KeepCollateral = Box<dyn Fn(&[u8]) -> Result<(), Failure> + Send>;
+
 /// Starts the thread that checks the endorsements of `platform`, and follows their `file`.
 ///
 /// # Errors
 /// If the thread cannot start.
-pub fn watch(file: PathBuf, platform: Platform) -> Result<(), Failure> {
-    let thread = thread::Builder::new().name("endorsements".into()).spawn(move || follow(&file, &platform));
+pub fn watch(file: PathBuf, platform: Platform, keep: KeepCollateral) -> Result<(), Failure> {
+    let thread = thread::Builder::new().name("endorsements".into()).spawn(move || follow(&file, &platform, &keep));
     thread.map(drop).hint("raise the process's limit on threads")
 }
 
 /// Never returns.
-fn follow(file: &Path, platform: &Platform) {
+fn follow(file: &Path, platform: &Platform, keep: &KeepCollateral) {
     // The first check comes at once: the file may have changed since the platform's own.
     let mut schedule = Schedule::default();
+    let mut kept = None;
     loop {
         thread::sleep(LOOK_EVERY);
         let before = platform.endorsements().unwrap_or_default();
@@ -35,12 +39,27 @@ fn follow(file: &Path, platform: &Platform) {
         if check == Check::Regular || status != before {
             report(result, status);
         }
+        if let Some(collateral) = platform.collateral().filter(|collateral| kept.as_ref() != Some(collateral)) {
+            match keep(&collateral) {
+                Ok(()) => kept = Some(collateral),
+                Err(failure) => {
+                    tracing::warn!(target: log::ENDORSEMENTS, %failure, "cannot keep the collateral for the next start")
+                }
+            }
+        }
     }
 }
 
 fn report(result: Result<(), PlatformError>, status: EndorsementStatus) {
     let valid_until = status.valid_until.seconds();
-    let hint = "put the vendor's current endorsements into platform.crt, and pass it to the VM with synod image disk or synod image settings";
+    let hint = match result {
+        Err(PlatformError::AgainstRules(_)) => {
+            "before the earlier one expires, update the machine's firmware, or let members accept it with set_tee_rule"
+        }
+        _ => {
+            "put the vendor's current endorsements into platform.crt, and pass it to the VM with synod image disk or synod image settings"
+        }
+    };
     match result.map_err(|error| explained(&error)).err().as_deref() {
         None => tracing::info!(target: log::ENDORSEMENTS, valid_until, "the endorsements are valid, and in use"),
         Some(cause) if status.is_valid => {

@@ -17,6 +17,7 @@ use synod_tee::{Attestation, Machine, Platform, PlatformError, Source};
 use crate::failure::{Failure, Hint, unreadable};
 use crate::file::{Access, write};
 use crate::metadata::Client;
+use crate::node_dir::ADOPTED_COLLATERAL;
 
 /// What measures the node.
 pub enum Measured {
@@ -61,15 +62,16 @@ impl Measured {
         }
     }
 
-    /// Opens the source, and checks its evidence.
-    pub fn platform(self, file: PathBuf) -> Result<Platform, Failure> {
+    /// Opens the source, and checks the evidence of the node in the directory `node`.
+    pub fn platform(self, node: &Path, file: PathBuf) -> Result<Platform, Failure> {
+        let earlier = earlier_collateral(node, &file);
         let (source, machine_hint) = (self.source(file)?, self.hint());
         let kind = source.platform();
         let key = match self {
             Self::Vm(.., key) => *key,
             Self::Container(_) => PlatformKey::generate(),
         };
-        Platform::measured(source, key).map_err(|error| {
+        Platform::restarted(source, key, earlier).map_err(|error| {
             let hint = match error {
                 PlatformError::Request(_) | PlatformError::Report(EvidenceRefused::OtherMachine { .. }) => machine_hint,
                 PlatformError::Report(EvidenceRefused::Boot(_) | EvidenceRefused::Driver) => {
@@ -100,10 +102,22 @@ impl Measured {
     }
 }
 
+/// The field of the collateral with which an operator discards the one that the node has adopted before.
+pub const DISCARDS_EARLIER: &str = "discards_earlier";
+
+/// The collateral from before the start, unless the operator's `file` discards it. Only nodes on TDX have any.
+fn earlier_collateral(node: &Path, file: &Path) -> Vec<Vec<u8>> {
+    let offered: serde_json::Value = synod_files::json(file, synod_files::SMALL_FILE_BYTES_MAX).unwrap_or_default();
+    if offered[DISCARDS_EARLIER] == true {
+        return Vec::new();
+    }
+    synod_tee::read_endorsements(&node.join(ADOPTED_COLLATERAL)).unwrap_or_default()
+}
+
 fn endorsements_hint(platform: synod_attest::Tee) -> String {
     use synod_attest::Tee::{AwsNitroTpm, AzureContainers, AzureTdx, GcpSnp, GcpTdx, Tdx, Tpm};
     let content = match platform {
-        Tdx | AzureTdx | GcpTdx => "Intel's current collateral for this processor (QuoteCollateralV3 in JSON)",
+        Tdx | AzureTdx | GcpTdx => "Intel's current collateral for this processor (from synod image collateral)",
         GcpSnp | Tpm => "the issuers of the TPM's certificate and their root",
         AwsNitroTpm => return "check the VM's clock; synod image doctor reads this log".into(),
         _ => "AMD's certificates VCEK, ASK and ARK for this processor (in PEM and in this order)",

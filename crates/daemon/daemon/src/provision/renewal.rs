@@ -4,19 +4,22 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::fs;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
+use synod_attest::Tee;
 use synod_crypto::ActorKey;
 use synod_enclave::{ProvisionError, RENEWAL_PAUSE, RenewalAnswer, request_renewal};
 use synod_governance::{Action, KeyRenewal, PublicKeyDer};
 use synod_host::{Host, NodeConfig, dial};
+use synod_types::NodeId;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::slot_key::SlotKey;
-use crate::admission::Proposal;
+use crate::admission::{Proposal, replacement};
 use crate::failure::Failure;
-use crate::log;
 use crate::node_dir::{NodeDir, PROPOSAL};
+use crate::{log, platform};
 
 /// A new key that the node list lacks, and the key that signs for it.
 pub struct PendingRenewal {
@@ -56,9 +59,10 @@ impl PendingRenewal {
 
     /// Repeats the request, if there is one, and logs each change of the result. Drop the future when the node has the keys.
     pub async fn repeat(pending: Option<Self>, dir: &NodeDir) -> Infallible {
-        let Some(pending) = pending.map(Arc::new) else { return std::future::pending().await };
+        let Some(mut pending) = pending.map(Arc::new) else { return std::future::pending().await };
         let (mut requests, mut asked, mut logged) = (JoinSet::new(), BTreeSet::new(), None);
         let mut rounds_without_quorum = 0;
+        let mut attested = Instant::now();
         loop {
             // Operators may correct the settings. The requests for the network's keys report errors in them.
             if let Ok(NodeConfig { network, peers, .. }) = dir.config() {
@@ -78,12 +82,31 @@ impl PendingRenewal {
                 progress = progress.min(answer);
             }
             rounds_without_quorum = if progress == Progress::NoQuorum { rounds_without_quorum + 1 } else { 0 };
+            if matches!(progress, Progress::Refused(_)) && attested.elapsed() >= ATTEST_EVERY {
+                attested = Instant::now();
+                match Self::with_fresh_evidence(dir, pending.renewal.node) {
+                    Ok(fresh) => pending = fresh.map_or(pending, Arc::new),
+                    Err(failure) => tracing::warn!(target: log::NEXT_KEY, %failure, "cannot renew the evidence"),
+                }
+            }
             let is_settled =
                 progress != Progress::Busy && !(1..ROUNDS_BEFORE_RECOVERY).contains(&rounds_without_quorum);
             if is_settled && logged.as_ref() != Some(&progress) {
                 pending.log(logged.insert(progress));
             }
         }
+    }
+
+    /// The same request with today's endorsements, which may have improved; `None` on the software platform.
+    fn with_fresh_evidence(dir: &NodeDir, node: NodeId) -> Result<Option<Self>, Failure> {
+        let platform = platform::of_node(dir)?;
+        if platform.kind() == Tee::Software {
+            return Ok(None);
+        }
+        let slots = SlotKey::read_all(dir, &platform)?;
+        let [SlotKey { is_next: true, key, .. }] = &slots[..] else { return Ok(None) };
+        let renewal = KeyRenewal::of(replacement(dir, node, key, &platform, dir.release().as_deref())?);
+        Ok(renewal.zip(dir.operator_key()?).map(|(renewal, operator)| Self { renewal, operator }))
     }
 
     fn log(&self, progress: &Progress) {
@@ -124,6 +147,9 @@ impl Progress {
         }
     }
 }
+
+/// How often a refused node asks its platform for new evidence. Clouds limit the rate of reports.
+const ATTEST_EVERY: Duration = Duration::from_secs(60);
 
 /// After how many rounds without a quorum the log speaks of a recovery. A slow peer may miss one or two.
 const ROUNDS_BEFORE_RECOVERY: u64 = 3;

@@ -142,8 +142,8 @@ impl<'a> KeyRequests<'a> {
         // Only peers that the operator has configured: a removed node could send a ledger with a false end.
         let mut peers = self.config.peers.clone();
         let peers: Vec<_> = peers.remove_entry(&first).into_iter().chain(peers).collect();
-        // Nodes of release 3541c2ab send only whole ledgers.
-        let limits = host.whole_copy_bytes().map(Some).into_iter().chain([None]);
+        // Nodes of release 3541c2ab send only whole ledgers, and so do those of 46d60007 to a device.
+        let limits = [Some(host.whole_copy_bytes()), None].into_iter();
         let attempts = limits.flat_map(|limit| peers.iter().map(move |peer| (limit, peer)));
         let mut uncertified = BTreeSet::new();
         for (whole_bytes, (peer, address)) in attempts {
@@ -184,6 +184,7 @@ impl<'a> KeyRequests<'a> {
         host: &mut Host,
     ) -> Result<Result<(), ProvisionError>, Failure> {
         let (snapshots, history) = (StoredSnapshots::new(host.snapshots()), host.history_for_copy());
+        let is_device = host.is_on_device();
         let mut written = Ok(());
         let mut append = |append: Append| {
             written = host.write_copy(&append);
@@ -192,7 +193,14 @@ impl<'a> KeyRequests<'a> {
         let others: Vec<_> = self.config.peers.values().filter(|other| *other != address).collect();
         let node = &self.nodes[slot];
         let ask_cosigners = |snapshot: LogIndex| ask_for_confirmations(node, &others, snapshot);
-        let target = CopyTarget { snapshots, history, whole_bytes, append: &mut append, ask_cosigners: &ask_cosigners };
+        let target = CopyTarget {
+            snapshots,
+            history,
+            whole_bytes,
+            is_device,
+            append: &mut append,
+            ask_cosigners: &ask_cosigners,
+        };
         let copying = async {
             let io = dial(address).await?;
             node.copy(io, provision, target).await

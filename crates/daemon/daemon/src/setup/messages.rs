@@ -24,6 +24,8 @@ pub mod path {
     pub const LEDGER: &str = "/setup/ledger";
     /// `GET`: the proposal that adds the node as a new one. `POST` with the approvals continues the ledger.
     pub const RECOVERY: &str = "/setup/recovery";
+    /// `GET`: the end of the node's log. `POST` with the name of a level sets it.
+    pub const LOG: &str = "/setup/log";
 }
 
 /// What everyone may know of a waiting node.
@@ -65,6 +67,8 @@ pub enum Awaited {
     Keys,
     /// It has the keys, and applies its ledger.
     Nothing,
+    /// It runs, and answers only its operator on these routes.
+    Requests,
 }
 
 impl fmt::Display for Awaited {
@@ -76,6 +80,7 @@ impl fmt::Display for Awaited {
             Self::Recovery => "the approvals of a recovery",
             Self::Keys => "the network's keys from other nodes",
             Self::Nothing => "nothing: it applies its ledger",
+            Self::Requests => "requests: it is running",
         })
     }
 }

@@ -48,6 +48,7 @@ impl Order {
 }
 
 /// Sends orders to the thread that owns the host.
+#[derive(Clone)]
 pub struct OrderPort {
     orders: mpsc::Sender<Pending>,
     status: watch::Receiver<Status>,

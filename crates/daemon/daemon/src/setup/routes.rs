@@ -9,23 +9,23 @@ use std::{fs, io};
 use bytes::Bytes;
 use serde_json::json;
 use synod_crypto::SIGNATURE_SIZE;
-use synod_enclave::StartingConnection;
+use synod_enclave::{OperatorRoutes, StartingConnection};
 use synod_governance::bounded::Blob;
 use synod_host::{Host, Permit, RecordReader};
-use synod_types::chunk::{FileHeader, RECORD_OVERHEAD, append_record};
+use synod_types::chunk::{FILE_HEADER_SIZE, FileHeader, RECORD_OVERHEAD, append_record};
 use synod_types::{ActorId, Decode, LogIndex};
 use synod_worker::{ContentType, Method, Reply};
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
-use super::messages::{BODY_BYTES_MAX, Status, path};
+use super::messages::{Awaited, BODY_BYTES_MAX, Status, path};
 use super::orders::{Order, OrderPort};
 use crate::admission::proposal_as_new_node;
 use crate::failure::{Failure, Hint};
 use crate::node_dir::{NodeDir, PROPOSAL};
-use crate::platform;
 use crate::provision::approvals::Approvals;
+use crate::{log, platform};
 
 /// The setup routes of one node.
 pub struct Routes {
@@ -40,6 +40,8 @@ pub struct Routes {
     ledger: RecordReader,
     orders: OrderPort,
     operator_requests: Semaphore,
+    /// One turn, which blocking work keeps even after its connection has closed.
+    slow_work: Arc<Semaphore>,
 }
 
 impl Routes {
@@ -59,7 +61,33 @@ impl Routes {
             ledger: host.record_reader(),
             orders,
             operator_requests: Semaphore::new(OPERATOR_REQUESTS_MAX),
+            slow_work: Arc::new(Semaphore::new(1)),
         }))
+    }
+
+    /// The routes of the running node; `None` if it has no operator's key.
+    pub fn into_running(self: Arc<Self>) -> Option<Arc<OperatorRoutes>> {
+        Some(OperatorRoutes::new(self.operator?, move |method, target, body| {
+            Arc::clone(&self).while_running(method, target, body)
+        }))
+    }
+
+    async fn while_running(self: Arc<Self>, method: Method, target: String, body: Bytes) -> Reply {
+        match (method, &target[..]) {
+            (Method::Get, path::STATUS) => {
+                Reply::json(200, json!(Status { waits_for: Awaited::Requests, ..self.status() }).to_string())
+            }
+            (Method::Get, path::BOOT) => {
+                self.in_turn(|routes| Ok(Reply::json(200, json!(platform::boot_report(&routes.dir)).to_string()))).await
+            }
+            (_, path::LOG) => self.for_operator(method, target, body).await,
+            (Method::Get, _) if target.starts_with(path::LEDGER) => self.read(&target).await,
+            _ => error(409, "SetupRefused", "the node no longer waits", "see synod node status"),
+        }
+    }
+
+    fn status(&self) -> Status {
+        Status { operator_signature: self.operator_signature.clone(), ..self.orders.status() }
     }
 
     /// Answers one request.
@@ -82,10 +110,7 @@ impl Routes {
 
     fn public(self: &Arc<Self>, target: &str) -> Option<Reply> {
         Some(match target {
-            path::STATUS => {
-                let status = Status { operator_signature: self.operator_signature.clone(), ..self.orders.status() };
-                Reply::json(200, json!(status).to_string())
-            }
+            path::STATUS => Reply::json(200, json!(self.status()).to_string()),
             path::PROPOSAL => match &self.proposal {
                 Some(proposal) => Reply::new(200, ContentType::Text, proposal.clone()),
                 None => error(404, "NoSuchProposal", "the node has no new key", "start the other nodes"),
@@ -111,6 +136,8 @@ impl Routes {
     async fn for_operator(self: Arc<Self>, method: Method, target: String, body: Bytes) -> Reply {
         let hint = "use the version of synod that the node runs";
         let order = match (method, &target[..]) {
+            (Method::Get, path::LOG) => return Reply::new(200, ContentType::Text, log::recent().into()),
+            (Method::Post, path::LOG) => return set_log_level(&body),
             (Method::Get, _) => return self.read(&target).await,
             (Method::Post, path::FOUND) => serde_json::from_slice(&body).map(Order::Found).hint(hint),
             (Method::Post, path::JOIN) => serde_json::from_slice(&body).map(Order::Join).hint(hint),
@@ -126,11 +153,25 @@ impl Routes {
 
     async fn read(self: Arc<Self>, target: &str) -> Reply {
         let index = target.strip_prefix(path::LEDGER).and_then(|rest| rest.strip_prefix('/')?.parse().ok());
-        let work = match (target, index) {
-            (path::RECOVERY, _) => spawn_blocking(move || Ok(Reply::text(200, proposal_as_new_node(&self.dir)?))),
-            (_, Some(index @ 1..)) => spawn_blocking(move || self.chunk_file(LogIndex(index))),
-            _ => return self.public(target).unwrap_or_else(no_such_path),
-        };
+        match (target, index) {
+            (path::RECOVERY, _) => {
+                self.in_turn(|routes| Ok(Reply::text(200, proposal_as_new_node(&routes.dir)?))).await
+            }
+            (_, Some(index @ 1..)) => {
+                let index = LogIndex(index);
+                // The first attempt may meet a write in progress.
+                self.in_turn(move |routes| routes.chunk_file(index).or_else(|_| routes.chunk_file(index))).await
+            }
+            _ => self.public(target).unwrap_or_else(no_such_path),
+        }
+    }
+
+    async fn in_turn(self: Arc<Self>, work: impl FnOnce(&Self) -> Result<Reply, Failure> + Send + 'static) -> Reply {
+        let turn = Arc::clone(&self.slow_work).acquire_owned().await;
+        let work = spawn_blocking(move || {
+            let _turn = turn;
+            work(&self)
+        });
         or_refused(work.await.hint("see the node's log").flatten())
     }
 
@@ -140,6 +181,10 @@ impl Routes {
         let network = self.orders.status().network.ok_or("the node has no ledger").hint(hint)?;
         let mut file = FileHeader { network, first_index }.to_bytes().to_vec();
         for record in self.ledger.starting_at(first_index).hint(hint)? {
+            // The node may be writing this record. If it is damaged, the request for it fails.
+            if record.is_err() && file.len() > FILE_HEADER_SIZE {
+                break;
+            }
             let record = record.hint(hint)?.danger_unchecked("it returns to the operator, whose disk it is from");
             if file.len() + RECORD_OVERHEAD + record.payload.len() > BODY_BYTES_MAX {
                 break;
@@ -148,6 +193,15 @@ impl Routes {
         }
         Ok(Reply::new(200, ContentType::Binary, file.into()))
     }
+}
+
+fn set_log_level(name: &[u8]) -> Reply {
+    let Ok(level) = String::from_utf8_lossy(name).trim().parse::<tracing::Level>() else {
+        return error(400, "RequestNotValid", "there is no such level", "send error, warn, info or debug");
+    };
+    tracing::info!(target: log::SETUP, %level, "the operator sets the level of the log");
+    log::set_level(level.into());
+    Reply::json(200, "{}")
 }
 
 fn or_refused(reply: Result<Reply, Failure>) -> Reply {

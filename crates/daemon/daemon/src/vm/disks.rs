@@ -65,6 +65,11 @@ pub fn extend_timeout(disk: &Path) {
     let _ = fs::write(queue.join("io_timeout"), IO_TIME_MS_MAX.to_string());
 }
 
+/// Lets the kernel notice that a disk has grown. Only SCSI needs this, and has the file.
+pub fn measure_again(disk: &Path) {
+    let _ = fs::write(Path::new("/sys/block").join(disk.file_name().unwrap_or_default()).join("device/rescan"), "1");
+}
+
 fn content(path: &Path, sysfs: &Path) -> io::Result<Content> {
     let mut file = File::open(path)?;
     let size = file.seek(SeekFrom::End(0))?;

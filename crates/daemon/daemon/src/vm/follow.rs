@@ -17,6 +17,7 @@ pub fn follow(provider: Option<Provider>, disk: &Path, dir: &NodeDir, mut known:
     let mut reported = None;
     loop {
         sleep(SETTINGS_AGE_MAX);
+        super::disks::measure_again(disk);
         let failure = provider.and_then(|provider| provider.settings().and_then(|new| store(&new, disk)).err());
         let failure = failure.map(|failure| format!("{}\nhint: {}", failure.message(), failure.hint()));
         if let Some(warning) = failure.as_ref().filter(|_| failure != reported) {

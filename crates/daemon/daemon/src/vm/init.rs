@@ -26,7 +26,7 @@ use super::power::{Ending, Power};
 use super::settings::{Interface, Settings};
 use super::settings_files::ENDORSEMENTS;
 use super::steps::{self, wait_at_most, wait_for};
-use super::{INIT, PLATFORM_KEY_ITEM, clock, data_disk, dhcp, drivers, guest_device, serial_proposal};
+use super::{INIT, PLATFORM_KEY_ITEM, clock, data_disk, dhcp, drivers, guest_device, quarantine, serial_proposal};
 use crate::failure::{Failure, Hint};
 use crate::file::{Access, write};
 use crate::node_dir::{IN_VM, NodeDir, PROPOSAL};
@@ -64,6 +64,7 @@ fn boot(power: &Arc<Power>, provider: &mut Option<Provider>) -> Result<ExitStatu
     thread::spawn(clock::follow_host);
     let (dir, known) = (NodeDir::new(IN_VM), Settings::read_operators(&disk)?);
     write_node(&dir, &disk)?;
+    quarantine::lift_if_named(&dir, &disk)?;
     let metadata = provider.map(|provider| provider.metadata);
     prepare_platform(&dir, &Machine { cloud, metadata, boot_disk: boot_disk()? })?;
 
@@ -73,8 +74,9 @@ fn boot(power: &Arc<Power>, provider: &mut Option<Provider>) -> Result<ExitStatu
     let mut node = node.spawn().hint(OWN_IMAGE)?;
     power.attach(&node);
     eprintln!("{}", steps::NODE_STARTED);
-    thread::spawn(move || follow(provider, &disk, &dir, known));
-    node.wait().hint(OWN_IMAGE)
+    let followed = disk.clone();
+    thread::spawn(move || follow(provider, &followed, &dir, known));
+    node.wait().hint(OWN_IMAGE).inspect(|_| quarantine::print_remedy(&disk))
 }
 
 fn prepare_kernel() -> io::Result<()> {
@@ -99,7 +101,7 @@ fn prepare_own_machine() -> Result<PathBuf, Failure> {
     if let Some(Interface { address, prefix, gateway, name_server }) = Settings::read(&disk)?.interface {
         let (routes, name_servers) = (vec![Route::default_via(gateway)], Vec::from_iter(name_server));
         wait_at_most(DEVICE_DELAY_MAX, "a network interface", Device::open)?
-            .assign(&Assignment { address, prefix, routes, name_servers, mtu: None })
+            .assign(&Assignment { address, prefix, routes, name_servers, domain: None, mtu: None })
             .hint("set the address of the VM when you write its disk")?;
     } else {
         dhcp::start();

@@ -20,6 +20,8 @@ pub struct Assignment {
     pub routes: Vec<Route>,
     /// The servers that resolve the host names of peers.
     pub name_servers: Vec<IpAddr>,
+    /// The suffix for short host names.
+    pub domain: Option<String>,
     /// The largest packet in bytes, instead of the driver's default.
     pub mtu: Option<u16>,
 }
@@ -100,8 +102,9 @@ impl Device {
             }
         }
         let servers = assignment.name_servers.iter().map(|server| format!("nameserver {server}\n"));
+        let search = assignment.domain.iter().map(|domain| format!("search {domain}\n"));
         fs::create_dir_all("/etc")?;
-        fs::write("/etc/resolv.conf", servers.collect::<String>())?;
+        fs::write("/etc/resolv.conf", servers.chain(search).collect::<String>())?;
         eprintln!("{NETWORK} {} {assignment}", self.name);
         Ok(())
     }

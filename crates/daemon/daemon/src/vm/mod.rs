@@ -26,6 +26,8 @@ mod interface;
 mod modules;
 #[cfg(target_os = "linux")]
 mod power;
+#[cfg(target_os = "linux")]
+mod quarantine;
 mod serial_proposal;
 mod settings;
 mod settings_disk;
@@ -42,8 +44,8 @@ pub use self::init::{init, is_init};
 pub use self::modules::{MODULE_FOLDER, modules};
 pub use self::serial_proposal::proposal_in_log;
 pub use self::settings::{Interface, Settings};
-pub(crate) use self::settings_disk::store;
 pub use self::settings_disk::{import, pass_operator_files, proposal};
+pub(crate) use self::settings_disk::{store, store_file};
 pub use self::shutdown::run_if_shutdown;
 
 /// The name under which QEMU passes the key of the software platform.

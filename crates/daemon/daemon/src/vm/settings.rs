@@ -14,7 +14,7 @@ use synod_host::NodeConfig;
 use synod_types::NodeId;
 
 use super::settings_files::{
-    ENDORSEMENTS, Files, NODE_FILES, OPERATOR_FILES, OWN_KEY, read_decrypted_files, write_files,
+    ENDORSEMENTS, Files, NODE_FILES, OPERATOR_FILES, OWN_KEY, check_collateral, read_decrypted_files, write_files,
 };
 use crate::admission::Applicant;
 use crate::failure::{Failure, unreadable};
@@ -79,9 +79,9 @@ impl Settings {
         let endorsements =
             match (synod_files::text(&path, synod_files::SMALL_FILE_BYTES_MAX), synod_files::chain(&path)) {
                 // Intel's collateral contains certificates too.
-                (Ok(json), _) if json.trim_start().starts_with('{') => json,
-                (_, Ok(chain)) => chain.iter().map(synod_crypto::Certificate::to_pem).collect(),
-                (text, Err(_)) => text?,
+                (Ok(json), _) if json.trim_start().starts_with('{') => check_collateral(&path, &json).map(|()| json)?,
+                (Ok(text), _) if text.trim().is_empty() => text,
+                (_, chain) => chain?.iter().map(Certificate::to_pem).collect(),
             };
         Ok(Self {
             interface: Some(interface),

@@ -16,6 +16,7 @@
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::Path;
+use std::sync::{Mutex, PoisonError};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -90,6 +91,7 @@ pub fn pass_operator_files(node: &Path) -> Result<bool, Failure> {
 /// # Errors
 /// If the disk is not writable.
 pub fn store(node: &Path, config: &NodeConfig, disk: &Path) -> Result<(), Failure> {
+    let _turn = NODE_PART.lock().unwrap_or_else(PoisonError::into_inner);
     let old = Settings::read(disk)?;
     let node_files = read_files(node, &NODE_FILES)?;
     // Only nodes with an operator's key take orders. For others, a write would needlessly hide keys that the operator writes later.
@@ -102,6 +104,20 @@ pub fn store(node: &Path, config: &NodeConfig, disk: &Path) -> Result<(), Failur
         Settings { node: config.clone(), node_files, operator_files: Files::new(), endorsements: String::new(), ..old };
     write_part(disk, FROM_NODE, Some(&new))
 }
+
+/// Like [`store`] for one file. Another thread may be writing the others.
+///
+/// # Errors
+/// If the disk is not writable.
+pub fn store_file(node: &Path, name: &str, disk: &Path) -> Result<(), Failure> {
+    let _turn = NODE_PART.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut new = Settings { operator_files: Files::new(), endorsements: String::new(), ..Settings::read(disk)? };
+    new.node_files.extend(read_files(node, &[name])?);
+    write_part(disk, FROM_NODE, Some(&new))
+}
+
+/// Held while the node reads, changes and writes its part.
+static NODE_PART: Mutex<()> = Mutex::new(());
 
 /// Moves keys that the node got in its VM from the disk to the node's directory. Does nothing if there are none.
 ///
@@ -290,7 +306,8 @@ mod tests {
         for (name, content) in [(PROPOSAL, &proposal[..]), (RELEASE, &proposal[..32 << 10])] {
             fs::write(node.join(name), content).unwrap();
         }
-        fs::write(node.with_file_name(ENDORSEMENTS), &proposal[..64 << 10]).unwrap();
+        let collateral = serde_json::json!({"tcb_info": "0".repeat(64 << 10), "qe_identity": "", "pck_crl": ""});
+        fs::write(node.with_file_name(ENDORSEMENTS), collateral.to_string()).unwrap();
         settings(&node).write(&node.join(DISK)).unwrap();
     }
 

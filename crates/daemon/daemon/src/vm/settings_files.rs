@@ -13,8 +13,8 @@ use zeroize::Zeroizing;
 use crate::failure::{Failure, Hint, unreadable, unwritable};
 use crate::file::{Access, write};
 use crate::node_dir::{
-    APPROVALS, NEXT_SLOT_CERTIFICATE, NEXT_SLOT_KEY_FILE, OPERATOR_KEY, PROPOSAL, RELEASE, REQUEST,
-    SERVICE_CERTIFICATE, SLOT_CERTIFICATE, SLOT_KEY_FILE,
+    ADOPTED_COLLATERAL, APPROVALS, LIFT_QUARANTINE, NEXT_SLOT_CERTIFICATE, NEXT_SLOT_KEY_FILE, OPERATOR_KEY, PROPOSAL,
+    RELEASE, REQUEST, SERVICE_CERTIFICATE, SLOT_CERTIFICATE, SLOT_KEY_FILE,
 };
 
 /// Files of the node's directory, in base64.
@@ -24,11 +24,18 @@ pub(super) type Files = BTreeMap<String, String>;
 pub const ENDORSEMENTS: &str = "platform.crt";
 
 /// The files that only the operator changes. So the VM always uses the current ones.
-pub(super) const OPERATOR_FILES: [&str; 4] = [REQUEST, RELEASE, APPROVALS, OPERATOR_KEY];
+pub(super) const OPERATOR_FILES: [&str; 5] = [REQUEST, RELEASE, APPROVALS, OPERATOR_KEY, LIFT_QUARANTINE];
 
 /// The files that the node changes.
-pub(super) const NODE_FILES: [&str; 6] =
-    [PROPOSAL, OWN_KEY[0], OWN_KEY[1], NEXT_SLOT_KEY_FILE.0, NEXT_SLOT_CERTIFICATE, SERVICE_CERTIFICATE];
+pub(super) const NODE_FILES: [&str; 7] = [
+    PROPOSAL,
+    OWN_KEY[0],
+    OWN_KEY[1],
+    NEXT_SLOT_KEY_FILE.0,
+    NEXT_SLOT_CERTIFICATE,
+    SERVICE_CERTIFICATE,
+    ADOPTED_COLLATERAL,
+];
 
 /// The files that every node has after its first start.
 pub(super) const OWN_KEY: [&str; 2] = [SLOT_KEY_FILE.0, SLOT_CERTIFICATE];
@@ -84,6 +91,15 @@ pub(super) fn write_files(node: &Path, names: &[&str], files: &Files) -> Result<
 }
 
 pub(super) const REWRITE: &str = "write the disk with synod image disk";
+
+/// Refuses a cut-off download, or the error page of a server. Only the VM can tell whether collateral fits its processor.
+pub fn check_collateral(path: &Path, text: &str) -> Result<(), Failure> {
+    let invalid = |why| format!("{} is not Intel's collateral: {why}", path.display());
+    let hint = "fetch it again with synod image collateral";
+    let json: serde_json::Value = serde_json::from_str(text).map_err(|error| invalid(error.to_string())).hint(hint)?;
+    let missing = ["tcb_info", "qe_identity", "pck_crl"].into_iter().find(|field| json.get(field).is_none());
+    missing.map_or(Ok(()), |field| Err(Failure::new(invalid(format!("it lacks {field}")), hint)))
+}
 
 #[cfg(test)]
 mod tests {

@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
+use synod_attest::VendorRoots;
 use synod_crypto::Certificate;
 use synod_host::NodeConfig;
 use synod_tee::Cloud;
 
 use super::settings::Settings;
-use super::settings_files::{ENDORSEMENTS, Files, OPERATOR_FILES, read_decrypted_files};
+use super::settings_files::{ENDORSEMENTS, Files, OPERATOR_FILES, check_collateral, read_decrypted_files};
 use crate::admission::Applicant;
 use crate::failure::{Failure, Hint};
 use crate::node_dir::{LEDGER, NodeDir, OPERATOR_KEY, REQUEST};
@@ -108,7 +109,7 @@ fn on_any_address(address: &str) -> Result<String, Failure> {
     Ok(format!("0.0.0.0:{port}"))
 }
 
-/// Intel's collateral for TDX, the issuers of a TPM on Google Cloud, or AMD's certificates in place of those that Azure delivers.
+/// Intel's collateral for TDX, the issuers of a TPM, or AMD's certificates in place of those that Azure delivers.
 fn needed_endorsements(node: &Path, cloud: Cloud) -> Result<String, Failure> {
     let path = node.with_file_name(ENDORSEMENTS);
     if cloud == Cloud::Aws || !path.exists() {
@@ -120,18 +121,11 @@ fn needed_endorsements(node: &Path, cloud: Cloud) -> Result<String, Failure> {
         _ => {}
     }
     let chain = without_software_platform(synod_files::chain(&path)?, node);
-    let is_needed =
-        cloud == Cloud::Gcp || chain.iter().any(|one| one.common_name().is_some_and(|name| name == "SEV-VCEK"));
+    let is_for_azure = |one: &Certificate| {
+        one.common_name().is_some_and(|name| name == "SEV-VCEK") || VendorRoots::PRODUCTION.is_azure(one.der())
+    };
+    let is_needed = cloud == Cloud::Gcp || chain.iter().any(is_for_azure);
     Ok(if is_needed { chain.iter().map(Certificate::to_pem).collect() } else { String::new() })
-}
-
-/// Refuses a cut-off download, or the error page of a server. Only the VM can tell whether collateral fits its processor.
-fn check_collateral(path: &Path, text: &str) -> Result<(), Failure> {
-    let invalid = |why| format!("{} is not Intel's collateral: {why}", path.display());
-    let hint = "fetch it again: see Endorsements in the manual";
-    let json: serde_json::Value = serde_json::from_str(text).map_err(|error| invalid(error.to_string())).hint(hint)?;
-    let missing = ["tcb_info", "qe_identity", "pck_crl"].into_iter().find(|field| json.get(field).is_none());
-    missing.map_or(Ok(()), |field| Err(Failure::new(invalid(format!("it lacks {field}")), hint)))
 }
 
 /// `synod node init` leaves the chain of a software platform in the file, and the operator may have appended to it.

@@ -22,9 +22,11 @@ use crate::http::error::Failure;
 use crate::identity::Identity;
 use crate::listener::session_table::{Holder, Kind, SessionTable};
 use crate::metrics::sample_growth;
+use crate::operator::OperatorRoutes;
 use crate::purpose::Purpose;
 use crate::service::Service;
 use crate::session::{self, Handshake, monitor};
+use crate::starting::StartingConnection;
 use crate::{expiry, readiness, recency};
 
 /// The inputs of a [`ClientListener`].
@@ -43,6 +45,8 @@ pub struct ListenerSetup {
     pub limits: SessionLimits,
     /// The threads of client sessions.
     pub threads: Arc<SessionThreads>,
+    /// The routes of the node's operator, if it has a key.
+    pub operator: Option<Arc<OperatorRoutes>>,
 }
 
 /// Serves the connections to the client port.
@@ -54,6 +58,7 @@ pub struct ClientListener {
     connections: Arc<Connections>,
     handshakes: Arc<TaskThread>,
     threads: Arc<SessionThreads>,
+    operator: Option<Arc<OperatorRoutes>>,
     /// The connections that belong to actors.
     table: Lock<SessionTable>,
 }
@@ -64,7 +69,8 @@ impl ClientListener {
     /// # Errors
     /// If the provider does not support TLS 1.3.
     pub fn start(setup: ListenerSetup) -> Result<Self, TlsSetupError> {
-        let ListenerSetup { service, credentials, node_key, connections, handshakes, limits, threads } = setup;
+        let ListenerSetup { service, credentials, node_key, connections, handshakes, limits, threads, operator } =
+            setup;
         let sessions = threads.first();
         let acceptor = client_tls(&credentials)?.into();
         let encapsulation = Encapsulation::new(node_key, credentials);
@@ -79,6 +85,7 @@ impl ClientListener {
             connections,
             handshakes,
             threads,
+            operator,
             table: Lock::new(SessionTable::new(limits)),
         })
     }
@@ -146,9 +153,17 @@ impl ClientListener {
         }
     }
 
-    /// Serves an actor on one of the threads, or tells a client why it is refused.
+    /// Serves an actor on one of the threads, or the operator, or tells a client why it is refused.
     async fn serve_actor(&self, tls: TlsStream<Stream>, handshake: Handshake) -> io::Result<()> {
         let id = tls.get_ref().0.id();
+        let client = StartingConnection(tls);
+        if let Some(operator) = &self.operator
+            && handshake.identity.is_err()
+            && client.is_http1_of(operator.key)
+        {
+            return Box::pin(operator.serve(client, || self.connections.report_authenticated(id))).await;
+        }
+        let StartingConnection(tls) = client;
         let assignment = handshake.identity.is_ok().then(|| self.threads.assign());
         // Boxed, so that the waiting task does not reserve the memory a second time.
         let session = Box::pin(session::serve(tls, Arc::clone(&self.service), handshake));

@@ -38,6 +38,8 @@ pub struct Payloads {
     network: Arc<PeerNetwork>,
     transfers: Arc<TaskThread>,
     store: Store,
+    /// The first protocol under which the node writes to it.
+    protocol_min: u32,
     /// To other nodes.
     connections: Lock<BTreeMap<NodeId, transfer::Slot>>,
     /// Limits the contents that are being stored.
@@ -65,6 +67,7 @@ impl Payloads {
         network: Arc<PeerNetwork>,
         transfers: Arc<TaskThread>,
         files: Arc<dyn SealedFiles>,
+        protocol_min: u32,
     ) -> Arc<Self> {
         let writes = Quota::new(WRITES_MAX, WRITES_PER_ACTOR_MAX);
         let payloads = Arc::new(Self {
@@ -72,6 +75,7 @@ impl Payloads {
             network,
             transfers,
             store: Store::new(files),
+            protocol_min,
             connections: Lock::default(),
             writes,
             erasures: Quota::new(ERASURES_MAX, ERASURES_PER_ACTOR_MAX),
@@ -112,6 +116,9 @@ impl Payloads {
         record: Record,
         content: Bytes,
     ) -> Result<(), Refusal> {
+        if self.service.protocol() < self.protocol_min {
+            return Err(Refusal::PayloadsNotSupported);
+        }
         let written = self.on_disk(actor, move |payloads| payloads.store.write(id, &record, &content)).await;
         written.unwrap_or(Err(Refusal::ContentNotStored))
     }

@@ -108,6 +108,7 @@ async fn ask_for(
         snapshots: snapshots.clone(),
         history: Arc::<Files>::default(),
         whole_bytes,
+        is_device: false,
         append: &mut append,
         ask_cosigners: &|_| Default::default(),
     };

@@ -126,6 +126,8 @@ impl Network {
             removed_grace: self.removed_grace,
             cores: 8,
             lend_thread: Arc::new(|_, _| ()),
+            operator: None,
+            payloads_protocol: 1,
         }
     }
 

@@ -47,6 +47,8 @@ pub struct CopyTarget<'h> {
     pub history: Arc<dyn SealedFiles>,
     /// The size from which the records before the snapshot are left out; `None` if the ledger must have no gap.
     pub whole_bytes: Option<u64>,
+    /// Whether the ledger is on a raw device.
+    pub is_device: bool,
     /// Writes to the ledger, which has only the genesis block. The last call has the only vote record, which accepts the
     /// copy: all records must be on disk before it. No snapshot or history file is complete before that call.
     pub append: &'h mut (dyn FnMut(Append) -> io::Result<()> + Send),
@@ -69,7 +71,11 @@ impl LockedNode {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let asked = target.whole_bytes.map_or(Asked::Whole, |whole_bytes| Asked::Outlined { whole_bytes });
+        let asked = match target.whole_bytes {
+            Some(whole_bytes) if target.is_device => Asked::OutlinedForDevice { whole_bytes },
+            Some(whole_bytes) => Asked::Outlined { whole_bytes },
+            None => Asked::Whole,
+        };
         let (mut tls, sending) = self.request_copy(io, asked).await?;
         let mut receiving = Receiving::new(self, provision, target, sending);
         receiving.run(&mut IdleTimeout::new(&mut tls, SILENCE_MAX)).await
@@ -181,7 +187,7 @@ type Parts = SnapshotCopy<Box<dyn FnMut(Bytes) -> io::Result<()>>>;
 
 impl<'c> Receiving<'c> {
     fn new(node: &'c LockedNode, provision: &'c Provision, target: CopyTarget<'c>, sending: Sending) -> Self {
-        let CopyTarget { snapshots, history, append, whole_bytes, ask_cosigners } = target;
+        let CopyTarget { snapshots, history, append, whole_bytes, ask_cosigners, .. } = target;
         Self {
             node,
             provision,

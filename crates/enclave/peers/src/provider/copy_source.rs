@@ -108,6 +108,7 @@ impl KeyProvider {
     where
         S: AsyncWrite + Unpin,
     {
+        let asked = asked.under(mode.protocol());
         let offered = self.copy.offer(mode);
         let provider = Arc::clone(self);
         // Before the keys, so that these include all epochs up to that block.

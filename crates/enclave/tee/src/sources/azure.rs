@@ -13,6 +13,7 @@ use synod_attest::{CloudReport, ReportData, Tee};
 use synod_types::Encode;
 use x509_parser::parse_x509_certificate;
 
+use super::certified_tpm::{chain_up_to, describe_issuer};
 use crate::endorsements::{certificates, read_endorsements};
 use crate::source::Source;
 use crate::tpm::Tpm;
@@ -22,11 +23,13 @@ pub type AskMetadata<'a> = &'a dyn Fn(&str, Option<&[u8]>) -> io::Result<Vec<u8>
 
 pub fn open(mut tpm: Tpm, image: ImageDigests, file: PathBuf, ask: AskMetadata<'_>) -> io::Result<Source> {
     let hcl_report = tpm.read(REPORT_INDEX)?;
+    let mut chain = TpmChain { certificates: Vec::new(), file: file.clone() };
     match hcl_report.get(TYPE_OFFSET..).and_then(<[u8]>::first_chunk).copied().map(u32::from_le_bytes) {
         Some(SNP) => {
             let report = move |data: &ReportData| {
                 let quote = tpm.quote(ATTESTATION_KEY, data)?;
-                Ok(CloudReport::AzureSnp { hcl_report: hcl_report.clone(), quote, image: image.clone() }.to_bytes())
+                let hcl_report = chain.append_to(&hcl_report, &mut tpm);
+                Ok(CloudReport::AzureSnp { hcl_report, quote, image: image.clone() }.to_bytes())
             };
             let offered = ask("/metadata/THIM/amd/certification", None);
             Ok(Source::new(Tee::AzureSnp, report, amd_certificates(offered, file)))
@@ -34,14 +37,54 @@ pub fn open(mut tpm: Tpm, image: ImageDigests, file: PathBuf, ask: AskMetadata<'
         Some(TDX) => {
             let td_quote = td_quote(&hcl_report[TD_REPORT], ask)?;
             let report = move |data: &ReportData| {
-                let (hcl_report, td_quote, image) = (hcl_report.clone(), td_quote.clone(), image.clone());
-                Ok(CloudReport::AzureTdx { hcl_report, td_quote, quote: tpm.quote(ATTESTATION_KEY, data)?, image }
+                let quote = tpm.quote(ATTESTATION_KEY, data)?;
+                let hcl_report = chain.append_to(&hcl_report, &mut tpm);
+                Ok(CloudReport::AzureTdx { hcl_report, td_quote: td_quote.clone(), quote, image: image.clone() }
                     .to_bytes())
             };
             Ok(Source::new(Tee::AzureTdx, report, move || read_endorsements(&file)))
         }
         _ => Err(io::Error::other("the paravisor's report is neither from SEV-SNP nor from TDX")),
     }
+}
+
+/// Azure's certificate for the attestation key, and the file with its issuers.
+struct TpmChain {
+    /// None, only the first, or all. A complete chain stays, so that a wrong file cuts no running node off.
+    certificates: Vec<Vec<u8>>,
+    file: PathBuf,
+}
+
+impl TpmChain {
+    /// The paravisor's report with as much of the chain as there is. Only rules that require it make it necessary.
+    fn append_to(&mut self, hcl_report: &[u8], tpm: &mut Tpm) -> Vec<u8> {
+        // The paravisor may get the certificate only after the boot.
+        if self.certificates.is_empty()
+            && let Ok(stored) = tpm.read(CERTIFICATE_INDEX)
+            && let Ok((_, certificate)) = parse_x509_certificate(&stored)
+        {
+            self.certificates.push(certificate.as_raw().to_vec());
+        }
+        // On TDX, the file is the collateral, which carries the issuers itself.
+        if let [leaf] = &self.certificates[..]
+            && let Ok(chain) = chain_up_to(TPM_CHAIN_MAX, leaf, &self.file)
+        {
+            self.certificates = chain;
+        }
+        match self.certificates.is_empty() {
+            true => hcl_report.to_vec(),
+            false => [hcl_report, CloudReport::TPM_CHAIN_MARK, &self.certificates.concat()].concat(),
+        }
+    }
+}
+
+/// The name and the address of the authority that has certified the TPM in a report from Azure. Nothing of it is verified.
+pub fn azure_tpm_issuer(report: &CloudReport) -> Option<String> {
+    let (CloudReport::AzureSnp { hcl_report, .. } | CloudReport::AzureTdx { hcl_report, .. }) = report else {
+        return None;
+    };
+    let Ok((_, leaf)) = parse_x509_certificate(CloudReport::tpm_chain_in(hcl_report)?) else { return None };
+    Some(describe_issuer(&leaf))
 }
 
 /// VCEK, ASK and ARK from the JSON that Azure has `offered`. If `file` begins with a VCEK, it takes precedence, so that an operator
@@ -58,7 +101,7 @@ pub fn amd_certificates(offered: io::Result<Vec<u8>>, file: PathBuf) -> impl Fn(
         certificates(&format!("{vcek_cert}\n{certificate_chain}"))
     });
     move || match (read_endorsements(&file), &offered) {
-        (Ok(own), _) if own.first().is_some_and(|first| is_vcek(first)) => Ok(own),
+        (Ok(own), _) if own.first().is_some_and(|first| is_vcek(first)) => Ok(own.into_iter().take(3).collect()),
         (_, Ok(offered)) => Ok(offered.clone()),
         (_, Err(error)) => Err(io::Error::other(format!("Azure does not provide AMD's certificates: {error}"))),
     }
@@ -83,7 +126,11 @@ fn td_quote(report: &[u8], ask: AskMetadata<'_>) -> io::Result<Vec<u8>> {
     quote.map_err(|error| io::Error::other(format!("Azure does not provide the quote of TDX: {error}")))
 }
 
+/// The TPM's certificate, two intermediates and the root.
+const TPM_CHAIN_MAX: usize = 4;
+
 const REPORT_INDEX: u32 = 0x0140_0001;
+const CERTIFICATE_INDEX: u32 = 0x01c1_01d0;
 const ATTESTATION_KEY: u32 = 0x8100_0003;
 
 // Places and values in the paravisor's report.

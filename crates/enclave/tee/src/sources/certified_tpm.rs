@@ -30,12 +30,17 @@ pub fn open(mut tpm: Tpm, image: ImageDigests, file: PathBuf) -> io::Result<Sour
 
 /// The certificates from `leaf` to a root. `file` may list more issuers, in any order: Google has several.
 pub fn chain(leaf: &[u8], file: &Path) -> io::Result<Vec<Vec<u8>>> {
+    chain_up_to(CHAIN_MAX, leaf, file)
+}
+
+/// Like [`chain`], with at most so many certificates.
+pub fn chain_up_to(count_max: usize, leaf: &[u8], file: &Path) -> io::Result<Vec<Vec<u8>>> {
     let listed = read_endorsements(file)?;
     let issuers: Vec<_> = listed.iter().filter_map(|der| Some(parse_x509_certificate(der).ok()?.1)).collect();
     // The index may be larger than the certificate.
     let (_, leaf) = parse_x509_certificate(leaf).map_err(|_| io::Error::other("the TPM's certificate is malformed"))?;
     let (mut last, mut chain) = (&leaf, vec![leaf.as_raw().to_vec()]);
-    while !names_issuer(last, last) && chain.len() < CHAIN_MAX {
+    while !names_issuer(last, last) && chain.len() < count_max {
         last = issuers.iter().find(|issuer| names_issuer(last, issuer)).ok_or_else(|| missing_issuer(last))?;
         chain.push(last.as_raw().to_vec());
     }
@@ -55,9 +60,13 @@ fn names_issuer(certificate: &X509Certificate<'_>, issuer: &X509Certificate<'_>)
         && wanted.zip(found).is_none_or(|(wanted, found)| wanted == found)
 }
 
-/// Says where the issuer is published (RFC 5280, section 4.2.2.1). The VM itself may have no route there.
 fn missing_issuer(certificate: &X509Certificate<'_>) -> io::Error {
-    let mut message = format!("platform.crt lacks the issuer {:?}", certificate.issuer().to_string());
+    io::Error::other(format!("platform.crt lacks the issuer {}", describe_issuer(certificate)))
+}
+
+/// Says where the issuer is published (RFC 5280, section 4.2.2.1). The VM itself may have no route there.
+pub fn describe_issuer(certificate: &X509Certificate<'_>) -> String {
+    let mut message = format!("{:?}", certificate.issuer().to_string());
     for extension in certificate.iter_extensions() {
         let ParsedExtension::AuthorityInfoAccess(access) = extension.parsed_extension() else { continue };
         for description in access.iter().filter(|description| description.access_method.to_id_string() == CA_ISSUERS) {
@@ -66,7 +75,7 @@ fn missing_issuer(certificate: &X509Certificate<'_>) -> io::Error {
             }
         }
     }
-    io::Error::other(message)
+    message
 }
 
 /// Leaf, intermediate and root: evidence has no space for more.

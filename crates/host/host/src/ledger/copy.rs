@@ -5,9 +5,12 @@ use std::{fs, io};
 
 use bytes::Bytes;
 use synod_types::Digest;
-use synod_types::boundary::{Append, LogRecord};
+use synod_types::boundary::{Append, LogRecord, SealedFiles};
 
-use super::{Ledger, LedgerError, doing};
+use super::device::{Access, is_device};
+use super::{Ledger, LedgerError, Storage, doing};
+use crate::sealed::payload_slots::PayloadSlots;
+use crate::sealed::payloads::PayloadDirectory;
 use crate::sync::{self, Fsync};
 use crate::{HostError, quarantine};
 
@@ -43,8 +46,9 @@ pub fn extend_ledger(
 /// outdated.
 ///
 /// # Errors
-/// As [`copy_ledger`].
+/// As [`copy_ledger`], or if the source is quarantined.
 pub fn move_ledger(from: &Path, (draft, to): (&Path, &Path), network: Digest) -> Result<(), HostError> {
+    quarantine::check(from)?;
     copy_ledger(from, draft, network)?;
     // Before the new ledger is usable, so that two nodes never continue with the same one.
     let moved = format!("the node continues with the ledger in {}", to.display());
@@ -123,19 +127,29 @@ fn move_files(draft: &Path, to: &Path) -> Result<(), HostError> {
     Ok(sync::directory(to, Fsync::Always)?)
 }
 
-/// Copies the ledger of a stopped node from a directory to an empty device, or back.
+/// Copies the ledger and the payloads of a stopped node from a directory to an empty device, or back. A device is only read. The
+/// copy inherits a quarantine.
 ///
 /// # Errors
-/// If a node uses one of them, the source is damaged or quarantined, or the target is not empty.
+/// If a node uses one of them, the source is damaged, or the target is not empty.
 pub fn copy_ledger(from: &Path, to: &Path, network: Digest) -> Result<(), HostError> {
-    quarantine::check(from)?;
-    let source = Ledger::open(from, network, Fsync::Always)?;
+    let source = match is_device(from) {
+        true => Ledger::open_device(from, network, Fsync::Never, Access::Read)?,
+        false => Ledger::open(from, network, Fsync::Always)?,
+    };
+    if source.has_unchecked_copy()? {
+        return Err(doing("copy", from)(io::Error::other("the node was stopped before it had joined")).into());
+    }
     if let Some(gap) = source.gap() {
         return Err(LedgerError::OlderRecordsMissing { end: gap.end() }.into());
     }
     let mut target = Ledger::open(to, network, Fsync::Always)?;
     if target.next_index().is_some() {
         return Err(LedgerError::NotEmpty { path: to.into() }.into());
+    }
+    if let Err(HostError::Quarantined { text, .. }) = quarantine::check(from) {
+        quarantine::quarantine(to, &format!("copied from a disk in quarantine: {text}"))
+            .map_err(doing("quarantine", to))?;
     }
     if let Some(vote) = source.vote()? {
         target.write(&[Append { vote: Some(vote), ..Append::default() }])?;
@@ -146,7 +160,31 @@ pub fn copy_ledger(from: &Path, to: &Path, network: Digest) -> Result<(), HostEr
     }
     target.flush()?;
     target.sync()?;
-    Ok(())
+    Ok(copy_payloads(&source, &*target.payloads(Some(0))).map_err(doing("copy the payloads of", from))?)
+}
+
+fn copy_payloads(source: &Ledger, target: &dyn SealedFiles) -> io::Result<()> {
+    let copy = |files: &dyn SealedFiles, read: &dyn Fn(u64) -> io::Result<Vec<u8>>| {
+        for id in files.list()?.danger_unchecked("the host has listed its own files") {
+            let content = read(id)?;
+            // An empty file is damaged, and the node fetches it again.
+            if !content.is_empty() {
+                target.append(id, &content)?;
+                target.complete(id)?;
+            }
+        }
+        Ok(())
+    };
+    match &source.storage {
+        Storage::Directory { .. } => {
+            let files = PayloadDirectory::open(&source.directory, source.fsync, None);
+            copy(&files, &|id| files.read_whole(id))
+        }
+        Storage::Device(device) => {
+            let files = PayloadSlots::open(device.slots(), None);
+            copy(&files, &|id| files.read_whole(id))
+        }
+    }
 }
 
 /// The name of a draft inside the directory for which it is written.

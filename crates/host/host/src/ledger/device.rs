@@ -19,7 +19,7 @@
 //! mark [`VOTE_IN_SLOTS`] in its place.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, Seek, SeekFrom};
+use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -55,23 +55,30 @@ pub struct Device {
     vote_in_slots: Option<(VoteSlots, Bytes)>,
 }
 
+/// Whether opening a device repairs what a crash has left.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    Read,
+    Write,
+}
+
 impl Device {
     /// Opens and locks the device at `path`.
     ///
     /// # Errors
     /// If another process has locked it, or it cannot be read or written.
-    pub fn open(path: &Path, network: Digest, fsync: Fsync) -> Result<Self, LedgerError> {
-        let mut file = OpenOptions::new().read(true).write(true).open(path).map_err(doing("open", path))?;
+    pub fn open(path: &Path, network: Digest, fsync: Fsync, access: Access) -> Result<Self, LedgerError> {
+        let open =
+            || OpenOptions::new().read(true).write(access == Access::Write).open(path).map_err(doing("open", path));
+        let file = open()?;
         match file.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => return Err(LedgerError::DirectoryInUse { path: path.into() }),
             Err(TryLockError::Error(error)) => return Err(doing("lock", path)(error)),
         }
-        let size = file.seek(SeekFrom::End(0)).map_err(doing("measure", path))?;
         // Opened again, because the system reports a failed write only once for each open file. The ledger must learn of it even if another
         // thread syncs first.
-        let shared = OpenOptions::new().read(true).write(true).open(path).map_err(doing("open", path))?;
-        let slots = Slots::read(path.into(), shared, size, fsync).map_err(doing("read", path))?;
+        let slots = Slots::read(path.into(), open()?, fsync).map_err(doing("read", path))?;
         let slots = Arc::new(slots);
         let mut device = Self {
             path: path.into(),
@@ -87,7 +94,7 @@ impl Device {
         };
         // What is read here may be only in the page cache, and the next write overwrites the older copy.
         device.sync()?;
-        device.recover_state()?;
+        device.recover_state(access)?;
         device.read_vote_slots()?;
         Ok(device)
     }
@@ -101,7 +108,9 @@ impl Device {
     pub fn begin(&self, first_index: LogIndex) -> Result<(Place, File), LedgerError> {
         let slot = self.slots.take_for_ledger(first_index).map_err(doing("append to", &self.path))?;
         let place = self.slots.place(slot);
-        let header = FileHeader { network: self.network, first_index }.to_bytes();
+        let mut header = FileHeader { network: self.network, first_index }.to_bytes().to_vec();
+        // A cloud's new disk may read as random bytes.
+        header.resize(SECTOR_SIZE, 0);
         self.write(&header, place.start)?;
         // Before the records, so that a slot without a header has no records of an earlier attempt.
         self.sync()?;
@@ -230,7 +239,7 @@ impl Device {
     }
 
     /// Reads the newer copy of the state. Repairs the older copy if a crash has left a different vote there.
-    fn recover_state(&mut self) -> Result<(), LedgerError> {
+    fn recover_state(&mut self, access: Access) -> Result<(), LedgerError> {
         let mut votes = Vec::new();
         let mut are_both_written = true;
         for copy in 0..2 {
@@ -260,16 +269,17 @@ impl Device {
             votes.push(vote);
         }
         self.is_state_lost = are_both_written && votes.is_empty();
-        if votes.iter().any(|vote| *vote != self.vote_in_state) {
+        if access == Access::Write && votes.iter().any(|vote| *vote != self.vote_in_state) {
             self.write_state()?;
             self.sync()?;
         }
         Ok(())
     }
 
-    /// The space for the ledger.
-    pub fn space(&self) -> Space {
-        self.slots.space()
+    /// The space for the ledger, with what the operator has added to the device.
+    pub fn space(&self) -> io::Result<Space> {
+        self.slots.grow()?;
+        Ok(self.slots.space())
     }
 
     fn write(&self, bytes: &[u8], at: u64) -> Result<(), LedgerError> {
@@ -309,7 +319,9 @@ pub fn read_mark(path: &Path) -> io::Result<Vec<u8>> {
 /// Writes the mark of a quarantine.
 pub fn write_mark(path: &Path, text: &str) -> io::Result<()> {
     let file = OpenOptions::new().write(true).open(path)?;
-    file.write_all_at(&text.as_bytes()[..text.len().min(MARK_SIZE)], MARK)?;
+    let mut mark = text.as_bytes().to_vec();
+    mark.resize(MARK_SIZE, 0);
+    file.write_all_at(&mark, MARK)?;
     file.sync_all()
 }
 

@@ -357,3 +357,126 @@ fn a_quarantined_device_stays_closed() {
     let Err(HostError::Quarantined { text, .. }) = quarantine::check(&disk.path) else { panic!("not refused") };
     assert!(text.contains("node 2 saw more"), "{text}");
 }
+
+#[test]
+fn a_device_grows_while_it_is_open() {
+    let disk = Disk::new(2);
+    let mut ledger = disk.open().unwrap();
+    ledger.set_chunk_bytes_max(25_000);
+    ledger.sealed_files(Kind::History, Some(0)).unwrap().append(1, b"in the last slot").unwrap();
+    ledger.write(&[append(1..=2, 1)]).unwrap();
+    assert_eq!(ledger.space().unwrap().free, 0);
+    // A new part of a cloud's disk may read as random bytes.
+    disk.write_at(slots::start(2), &[0x5a; 100_000]);
+    disk.write_at(slots::start(4) - 1, &[0]);
+    assert_eq!(ledger.space().unwrap().free, 2 * CHUNK_BYTES_MAX as u64);
+    ledger.set_chunk_bytes_max(1);
+    ledger.write(&[Append { records: vec![record(3, 1, 10), record(4, 1, 10)], ..Append::default() }]).unwrap();
+    assert!(ledger.reader().starting_at(LogIndex(1)).unwrap().all(|record| record.is_ok()));
+    drop(ledger);
+    assert_eq!(all(&disk.open().unwrap()), expected(1..=4, 1));
+}
+
+#[test]
+fn a_gap_is_filled_across_restarts_and_closes_only_at_the_end() {
+    let disk = Disk::new(7);
+    // Two fill a file.
+    let large = |from: u64, to: u64, view| Append {
+        truncate_from: Some(LogIndex(from)),
+        records: (from..=to).map(|index| record(index, view, 12 << 20)).collect(),
+        ..Append::default()
+    };
+    let mut ledger = disk.open().unwrap();
+    ledger.write(&[append(1..=1, 1)]).unwrap();
+    ledger.write_copy(&append(9..=9, 1)).unwrap();
+    drop(ledger);
+    let mut ledger = disk.open().unwrap();
+    assert!(ledger.gap().is_none() && ledger.may_copy().unwrap(), "an unchecked copy is discarded");
+    ledger.write_copy(&Append { vote: Some("vote".into()), ..append(6..=7, 1) }).unwrap();
+    let mut writer = ledger.gap().unwrap().writer(Some(0)).unwrap();
+    writer.write(&append(1..=1, 1)).unwrap();
+    writer.write(&large(2, 5, 9)).unwrap();
+    drop((writer, ledger));
+
+    let mut ledger = disk.open().unwrap();
+    let read = |reader: RecordReader| {
+        reader.starting_at(LogIndex(1)).unwrap().map(|record| record.map(drop)).collect::<Vec<_>>()
+    };
+    assert!(matches!(read(ledger.reader())[..], [Ok(()), Err(LedgerError::OlderRecordsMissing { end: LogIndex(6) })]));
+    let mut writer = ledger.gap().unwrap().writer(Some(0)).unwrap();
+    assert_eq!(read(writer.reader()).len(), 3);
+    writer.write(&large(2, 5, 1)).unwrap();
+    writer.finish().unwrap();
+    ledger.close_gap();
+    ledger.set_chunk_bytes_max(25_000);
+    ledger.write(&[append(8..=9, 1)]).unwrap();
+    assert_eq!(all(&ledger), expected(1..=9, 1));
+    assert_eq!(read(ledger.reader()).into_iter().flatten().count(), 9);
+    drop(ledger);
+
+    let ledger = disk.open().unwrap();
+    assert!(ledger.gap().is_none());
+    assert_eq!(all(&ledger), expected(1..=9, 1));
+    let outline = ledger.reader().outline(LogIndex(9), 0).unwrap().unwrap();
+    assert_eq!(outline.flat_map(Result::unwrap).count(), 6, "all from 3 to 8; the bytes of 2 make it an application's");
+}
+
+#[test]
+fn payloads_share_slots_and_are_erased() {
+    let disk = Disk::new(3);
+    let ledger = disk.open().unwrap();
+    let files = ledger.payloads(Some(0));
+    let content = |id: u64| vec![id as u8; [0, 1, 4_096, 4_097, 20 << 20, 20 << 20, 5_000][id as usize]];
+    let put = |id| files.append(id, &content(id)).and_then(|()| files.complete(id)).unwrap();
+    (1..=4).for_each(put);
+    files.remove(3);
+    let sectors = slots::start(2) + (132 << 10);
+    assert_eq!(disk.read_at(sectors + 8_192, 8_192), [0; 8_192]);
+    put(6);
+    assert_eq!(disk.read_at(sectors + 8_192, 1), [6], "it takes the free sectors");
+    assert_eq!(disk.read_at(slots::start(2) + 4_096 + 32, 16), [6, 0, 0, 0, 0, 0, 0, 0, 0x88, 0x13, 0, 0, 0, 0, 0, 0]);
+    put(5);
+    assert_eq!(ledger.space().unwrap().free, CHUNK_BYTES_MAX as u64);
+    files.append(7, b"incomplete").unwrap();
+    // A damaged entry, with an impossible size.
+    disk.write_at(slots::start(2) + 4_096 + 8_000 * 16, &[0xff; 16]);
+    // A power cut during a write.
+    disk.write_at(slots::start(2) + 4_096 + 8_001 * 16, &[8, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0x80]);
+    disk.write_at(sectors + 8_001 * 4_096, b"half");
+
+    let files = ledger.payloads(Some(0));
+    assert_eq!(disk.read_at(sectors + 8_001 * 4_096, 4), [0; 4]);
+    assert_eq!(files.list().unwrap().check(Ok::<_, ()>).unwrap(), [1, 2, 4, 5, 6]);
+    for id in [1, 2, 4, 5, 6] {
+        assert!(files.read(id, 0, content(id).len()).unwrap().check(Ok::<_, ()>).unwrap() == content(id));
+        assert_eq!(files.read(id, 1, content(id).len()).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
+        files.remove(id);
+    }
+    assert_eq!(ledger.space().unwrap().free, 3 * CHUNK_BYTES_MAX as u64);
+}
+
+#[test]
+fn a_copy_changes_no_device_and_takes_payloads_and_the_quarantine_along() {
+    let disk = Disk::new(2);
+    let mut ledger = disk.open().unwrap();
+    ledger.write(&[append(1..=2, 1)]).unwrap();
+    let files = ledger.payloads(Some(0));
+    files.append(7, b"sealed").and_then(|()| files.complete(7)).unwrap();
+    disk.write_at(end(&ledger), b"torn");
+    drop(ledger);
+    quarantine::quarantine(&disk.path, "a sync has failed").unwrap();
+    let before = disk.read_at(0, 4 << 20);
+    let copy = disk.folder.path().join("copy");
+    copy_ledger(&disk.path, &copy, NETWORK).unwrap();
+    assert!(disk.read_at(0, 4 << 20) == before);
+    assert!(quarantine::check(&copy).is_err());
+
+    let other = Disk::new(2);
+    copy_ledger(&copy, &other.path, NETWORK).unwrap();
+    let ledger = other.open().unwrap();
+    assert_eq!(all(&ledger), expected(1..=2, 1));
+    assert_eq!(ledger.payloads(None).read(7, 0, 6).unwrap().check(Ok::<_, ()>).unwrap(), "sealed");
+    assert!(quarantine::quarantined_since(&other.path).unwrap().ends_with('Z'));
+    quarantine::lift(&other.path).unwrap();
+    quarantine::check(&other.path).unwrap();
+}

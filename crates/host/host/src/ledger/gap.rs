@@ -7,7 +7,7 @@
 //! older/                 a ledger of its own, which grows from the genesis block up to the end of the gap
 //! older.done/            that ledger is complete, and its files are moving into the gap
 //! ```
-//! The directory has one of these three names at a time. A raw device has no gap.
+//! The directory has one of these three names at a time. A raw device has [slots](super::older_slots) instead.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -18,7 +18,9 @@ use synod_types::chunk::{Scan, Tail};
 use synod_types::{Digest, LogIndex, Seqno};
 
 use super::chunk_file::ChunkFile;
+use super::older_slots::OlderSlots;
 use super::open::chunk_paths;
+use super::slots::Slots;
 use super::{Ledger, LedgerError, RecordReader, Storage, doing, file_system_space, index_file};
 use crate::disk_space::has_room;
 use crate::sync::{self, Fsync};
@@ -31,6 +33,8 @@ pub struct Gap {
     network: Digest,
     fsync: Fsync,
     end: LogIndex,
+    /// `None` in a directory.
+    slots: Option<Arc<Slots>>,
     /// The files before `end`, once they are in place.
     files: Arc<OnceLock<Vec<Arc<ChunkFile>>>>,
 }
@@ -39,8 +43,14 @@ pub struct Gap {
 #[derive(Debug)]
 pub struct GapWriter {
     gap: Gap,
-    older: Ledger,
+    older: Older,
     reserve_mib: Option<u64>,
+}
+
+#[derive(Debug)]
+enum Older {
+    Directory(Box<Ledger>),
+    Device(OlderSlots),
 }
 
 impl Gap {
@@ -54,6 +64,10 @@ impl Gap {
     /// # Errors
     /// If the directory is not writable, or the disk is almost full.
     pub fn writer(&self, reserve_mib: Option<u64>) -> Result<GapWriter, LedgerError> {
+        if let Some(slots) = &self.slots {
+            let older = OlderSlots::open(Arc::clone(slots), self.network, self.end, reserve_mib)?;
+            return Ok(GapWriter { gap: self.clone(), older: Older::Device(older), reserve_mib });
+        }
         let (path, complete) = (self.directory.join(OLDER), self.directory.join(COMPLETE));
         if complete.is_dir() {
             return Err(doing("continue with", &complete)(io::Error::other(
@@ -67,14 +81,17 @@ impl Gap {
             // Other nodes have these records.
             _ => fs::remove_dir_all(&path).map_err(doing("remove", &path)).and_then(|()| open()),
         })?;
-        Ok(GapWriter { gap: self.clone(), older, reserve_mib })
+        Ok(GapWriter { gap: self.clone(), older: Older::Directory(Box::new(older)), reserve_mib })
     }
 }
 
 impl GapWriter {
-    /// Reads the records that have arrived.
+    /// Reads the records that have arrived before this writer.
     pub fn reader(&self) -> RecordReader {
-        self.older.reader()
+        match &self.older {
+            Older::Directory(older) => older.reader(),
+            Older::Device(older) => older.reader(),
+        }
     }
 
     /// Adds records. The first one of all is the genesis block.
@@ -82,9 +99,13 @@ impl GapWriter {
     /// # Errors
     /// If the disk fails or is almost full. This writer must not be used again.
     pub fn write(&mut self, append: &Append) -> Result<(), LedgerError> {
-        check_room(&self.older.directory, self.reserve_mib)?;
-        self.older.write_behind(append)?;
-        self.older.limit_indexes(0);
+        let older = match &mut self.older {
+            Older::Directory(older) => older,
+            Older::Device(older) => return older.write(append),
+        };
+        check_room(&older.directory, self.reserve_mib)?;
+        older.write_behind(append)?;
+        older.limit_indexes(0);
         Ok(())
     }
 
@@ -93,7 +114,16 @@ impl GapWriter {
     /// # Errors
     /// If records are missing, or the disk fails.
     pub fn finish(self) -> Result<(), LedgerError> {
-        let Self { gap, mut older, .. } = self;
+        let files = match self.older {
+            Older::Directory(older) => Self::move_into_gap(&self.gap, *older)?,
+            Older::Device(older) => older.finish()?,
+        };
+        // A second writer would have found no records to continue.
+        let _ = self.gap.files.set(files);
+        Ok(())
+    }
+
+    fn move_into_gap(gap: &Gap, mut older: Ledger) -> Result<Vec<Arc<ChunkFile>>, LedgerError> {
         if older.next_index() != Some(gap.end) {
             return Err(LedgerError::RecordOutOfOrder { expected: older.next_index(), found: gap.end });
         }
@@ -106,9 +136,7 @@ impl GapWriter {
         for file in files.iter_mut().map(Arc::make_mut) {
             file.place.path = gap.directory.join(file.place.path.file_name().unwrap_or_default());
         }
-        // A second writer would have found no records to continue.
-        let _ = gap.files.set(files);
-        Ok(())
+        Ok(files)
     }
 }
 
@@ -118,15 +146,20 @@ impl Ledger {
         self.gap.as_ref()
     }
 
-    /// Whether a copy may leave a gap.
-    pub const fn allows_gap(&self) -> bool {
-        matches!(self.storage, Storage::Directory { .. })
+    /// The slots of a device.
+    fn slots(&self) -> Option<Arc<Slots>> {
+        match &self.storage {
+            Storage::Directory { .. } => None,
+            Storage::Device(device) => Some(device.slots()),
+        }
     }
 
     /// Continues a ledger that has only the genesis block at `end`.
     pub(super) fn begin_gap(&mut self, end: LogIndex) -> Result<(), LedgerError> {
-        let older = self.directory.join(OLDER);
-        fs::create_dir_all(&older).map_err(doing("make", &older))?;
+        if self.slots().is_none() {
+            let older = self.directory.join(OLDER);
+            fs::create_dir_all(&older).map_err(doing("make", &older))?;
+        }
         self.begin_file(end)?;
         self.note_gap(end);
         Ok(())
@@ -134,7 +167,7 @@ impl Ledger {
 
     /// Forgets the gap, once the records after it are removed.
     pub(super) fn abandon_gap(&mut self) -> Result<(), LedgerError> {
-        if self.gap.take().is_none() {
+        if self.gap.take().is_none_or(|gap| gap.slots.is_some()) {
             return Ok(());
         }
         let older = self.directory.join(OLDER);
@@ -142,9 +175,16 @@ impl Ledger {
     }
 
     pub(super) fn note_gap(&mut self, end: LogIndex) {
+        let slots = self.slots();
         let Self { directory, network, fsync, .. } = self;
-        self.gap =
-            Some(Gap { directory: directory.clone(), network: *network, fsync: *fsync, end, files: Arc::default() });
+        self.gap = Some(Gap {
+            directory: directory.clone(),
+            network: *network,
+            fsync: *fsync,
+            end,
+            slots,
+            files: Arc::default(),
+        });
     }
 
     /// Adopts the files of the gap, if they are in place.

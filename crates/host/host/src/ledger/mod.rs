@@ -18,6 +18,7 @@ mod error;
 mod gap;
 mod index_file;
 mod listing;
+mod older_slots;
 mod open;
 mod outline;
 mod read;
@@ -42,6 +43,8 @@ use crate::lock::Lock;
 use crate::sealed::Kind;
 use crate::sealed::device::SealedSlots;
 use crate::sealed::directory::SealedDirectory;
+use crate::sealed::payload_slots::PayloadSlots;
+use crate::sealed::payloads::PayloadDirectory;
 use crate::sync::Fsync;
 use crate::vote::VoteWriter;
 use crate::{sync, vote};
@@ -186,7 +189,7 @@ impl Ledger {
     pub fn space(&self) -> io::Result<Space> {
         match &self.storage {
             Storage::Directory { .. } => file_system_space(&self.directory),
-            Storage::Device(device) => Ok(device.space()),
+            Storage::Device(device) => device.space(),
         }
     }
 
@@ -202,6 +205,14 @@ impl Ledger {
                 Arc::new(files.map_err(doing("write to", &self.directory))?)
             }
         })
+    }
+
+    /// The files with payloads. They leave four times `reserve_mib` free.
+    pub fn payloads(&self, reserve_mib: Option<u64>) -> Arc<dyn SealedFiles> {
+        match &self.storage {
+            Storage::Directory { .. } => Arc::new(PayloadDirectory::open(&self.directory, self.fsync, reserve_mib)),
+            Storage::Device(device) => Arc::new(PayloadSlots::open(device.slots(), reserve_mib).without_unfinished()),
+        }
     }
 
     /// Limits the size of new files.

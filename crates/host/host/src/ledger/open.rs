@@ -9,7 +9,7 @@ use synod_types::chunk::{Damage, Scan, Tail, parse_file_name};
 use synod_types::{Digest, LogIndex};
 
 use super::chunk_file::{ChunkFile, Place};
-use super::device::{self, Device};
+use super::device::{self, Access, Device};
 use super::error::{LedgerError, doing};
 use super::{CHUNK_BYTES_MAX, Ledger, Storage, TEMPORARY_EXTENSION, gap};
 use crate::sealed::{Kind, is_incomplete, newest_snapshot};
@@ -26,7 +26,7 @@ impl Ledger {
     /// If another process has locked the directory, or a file is in a state that no crash explains.
     pub fn open(directory: &Path, network: Digest, fsync: Fsync) -> Result<Self, LedgerError> {
         let mut ledger = if device::is_device(directory) {
-            Self::open_device(directory, network, fsync)?
+            Self::open_device(directory, network, fsync, Access::Write)?
         } else {
             Self::open_directory(directory, network, fsync)?
         };
@@ -82,18 +82,23 @@ impl Ledger {
         Ok(ledger)
     }
 
-    fn open_device(path: &Path, network: Digest, fsync: Fsync) -> Result<Self, LedgerError> {
-        let device = Device::open(path, network, fsync)?;
+    pub(super) fn open_device(path: &Path, network: Digest, fsync: Fsync, access: Access) -> Result<Self, LedgerError> {
+        let device = Device::open(path, network, fsync, access)?;
+        let gap_end = super::older_slots::find_gap(&device.slots());
         let (chunks, synced) = (device.slots().chunks().collect::<Vec<_>>(), device.synced());
         let mut ledger = Self::empty(path, network, fsync, Storage::Device(device));
-        let needed_from = ledger.newest_snapshot()?;
+        // Listing the snapshots removes incomplete ones.
+        let needed_from = if access == Access::Write { ledger.newest_snapshot()? } else { LogIndex(0) };
+        gap_end.into_iter().for_each(|end| ledger.note_gap(end));
         let Storage::Device(device) = &mut ledger.storage else { unreachable!("set above") };
         let files = &mut ledger.files;
         let next_indexes: Vec<_> = chunks.iter().skip(1).map(|(first_index, _)| *first_index).collect();
         let mut is_torn = false;
         for (number, (first_index, place)) in chunks.into_iter().enumerate() {
-            let expected = files.last().map(|file| file.next_index);
-            if let Some(next_index) = next_indexes.get(number).filter(|next| **next <= needed_from) {
+            let expected = files.last().map(|file| file.next_index).filter(|_| Some(first_index) != gap_end);
+            if let Some(next_index) =
+                next_indexes.get(number).filter(|next| **next <= needed_from && Some(**next) != gap_end)
+            {
                 let slot = (place, CHUNK_BYTES_MAX as u64);
                 files.push(unread(slot, *next_index, expected.unwrap_or(first_index), network)?);
                 continue;
@@ -110,7 +115,7 @@ impl Ledger {
         if end < synced {
             return Err(LedgerError::RecordsMissing { path: path.into(), end, expected: synced });
         }
-        if let Some(file) = files.last() {
+        if let Some(file) = files.last().filter(|_| access == Access::Write) {
             if is_torn {
                 tracing::info!(end, "removing an incomplete write at the end of the ledger");
                 device.clear(&file.place, file.size, CHUNK_BYTES_MAX as u64)?;

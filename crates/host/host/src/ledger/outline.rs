@@ -4,9 +4,8 @@
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{LogIndex, Untrusted};
 
-use super::chunk_file::{ChunkFile, Place};
+use super::chunk_file::ChunkFile;
 use super::gap::START;
-use super::open::chunk_paths;
 use super::{LedgerError, RecordReader};
 
 /// The outline of one file.
@@ -16,7 +15,7 @@ impl RecordReader {
     /// The outline after the genesis block, followed by the block with which the file of the committed record `needed` begins. So the new node's
     /// files get the same names and content as these.
     ///
-    /// `None` if the files before have at most `bytes_min` bytes, and on a raw device, which has no indexes to find the blocks with.
+    /// `None` if the files before have at most `bytes_min` bytes. A raw device stores no indexes, so it reads all these files.
     ///
     /// # Errors
     /// If the directory or an archive is unreadable.
@@ -25,11 +24,10 @@ impl RecordReader {
         needed: LogIndex,
         bytes_min: u64,
     ) -> Result<Option<impl Iterator<Item = OutlinePart> + use<>>, LedgerError> {
-        let Self::Directory(directory) = self else { return Ok(None) };
-        let mut paths = chunk_paths(directory)?;
-        paths.retain(|(first_index, _)| *first_index <= needed);
+        let mut places = self.files()?;
+        places.retain(|(first_index, ..)| *first_index <= needed);
         let last = loop {
-            let Some((first_index, _)) = paths.pop().filter(|(first_index, _)| *first_index > START) else {
+            let Some((first_index, ..)) = places.pop().filter(|(first_index, ..)| *first_index > START) else {
                 return Ok(None);
             };
             let first = self.starting_at(first_index)?.next().ok_or(LedgerError::NoSuchRecord(first_index))??;
@@ -39,9 +37,9 @@ impl RecordReader {
             }
         };
         let next_indexes: Vec<_> =
-            paths.iter().skip(1).map(|(first_index, _)| *first_index).chain([last.index]).collect();
-        let file = |((first_index, path), next_index)| ChunkFile::later(Place::file(path), 0, first_index, next_index);
-        let files: Vec<_> = paths.into_iter().zip(next_indexes).map(file).collect();
+            places.iter().skip(1).map(|(first_index, ..)| *first_index).chain([last.index]).collect();
+        let file = |((first_index, place, size), next_index)| ChunkFile::later(place, size, first_index, next_index);
+        let files: Vec<_> = places.into_iter().zip(next_indexes).map(file).collect();
         if files.iter().map(ChunkFile::size).sum::<Result<u64, _>>()? <= bytes_min {
             return Ok(None);
         }

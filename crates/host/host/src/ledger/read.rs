@@ -194,23 +194,30 @@ pub enum RecordReader {
     Directory(PathBuf),
     /// The slots of a device.
     Device(Arc<Slots>),
+    /// Those that fill a gap.
+    OlderSlots(Arc<Slots>),
 }
 
 impl RecordReader {
+    /// The first record, the place and the [size](ChunkFile::size) of each file, in order.
+    pub(super) fn files(&self) -> Result<Vec<(LogIndex, Place, u64)>, LedgerError> {
+        let in_slot = |(first_index, place)| (first_index, place, CHUNK_BYTES_MAX as u64);
+        Ok(match self {
+            Self::Directory(directory) => chunk_paths(directory)?
+                .into_iter()
+                .map(|(first_index, path)| (first_index, Place::file(path), 0))
+                .collect(),
+            Self::Device(slots) => slots.chunks().map(in_slot).collect(),
+            Self::OlderSlots(slots) => slots.older_chunks().into_iter().map(in_slot).collect(),
+        })
+    }
+
     /// The records from `index` on. An incomplete write ends them.
     ///
     /// # Errors
     /// If the directory is unreadable.
     pub fn starting_at(&self, index: LogIndex) -> Result<Records, LedgerError> {
-        let files: Vec<_> = match self {
-            Self::Directory(directory) => {
-                let paths = chunk_paths(directory)?;
-                paths.into_iter().map(|(first_index, path)| (first_index, Place::file(path), 0)).collect()
-            }
-            Self::Device(slots) => {
-                slots.chunks().map(|(index, place)| (index, place, CHUNK_BYTES_MAX as u64)).collect()
-            }
-        };
+        let files = self.files()?;
         let next_indexes = files.iter().skip(1).map(|(first_index, ..)| *first_index).chain([LogIndex(u64::MAX)]);
         let next_indexes: Vec<_> = next_indexes.collect();
         let files = files.into_iter().zip(next_indexes).filter(|(_, next_index)| *next_index > index);

@@ -8,11 +8,13 @@
 //! with remains of a file. Other free slots are zero.
 //!
 //! The ledger continues in the next free slot after its last one, so its chunk files are in order. Sealed files take the last free slot.
+//! So do the [files that fill a gap](super::older_slots), which are recognised by following a file with later records.
 
 use std::fs::File;
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use synod_types::chunk::{FILE_HEADER_SIZE, Scan};
 use synod_types::{Decode, Decoder, Encode, Encoder, LogIndex, encode_fields};
@@ -31,6 +33,10 @@ pub struct Slots {
     file: File,
     fsync: Fsync,
     contents: Lock<Vec<Content>>,
+    /// Whether the older files are complete, and take the place of the file with only the genesis block.
+    is_gap_closed: AtomicBool,
+    /// Held during a sync. The system reports a failed write to only one of the threads that share the file.
+    has_sync_failed: Lock<bool>,
 }
 
 /// What a slot contains.
@@ -42,6 +48,8 @@ pub enum Content {
     Remains,
     /// The chunk file that begins with this record.
     Ledger(LogIndex),
+    /// The same for a file that was fetched after later ones.
+    Older(LogIndex),
     /// A part of a sealed file.
     Part(Part),
 }
@@ -97,16 +105,49 @@ impl Content {
 }
 
 impl Slots {
-    /// Reads the headers of a device with `size` bytes.
-    pub fn read(path: PathBuf, file: File, size: u64, fsync: Fsync) -> io::Result<Self> {
-        let count = size.saturating_sub(SLOTS) / CHUNK_BYTES_MAX as u64;
-        let mut header = vec![0; SECTOR_SIZE];
-        let contents = (0..count).map(|slot| {
-            file.read_exact_at(&mut header, start(slot as usize))?;
-            Ok(Content::read(&header))
-        });
-        let contents = Lock::new(contents.collect::<io::Result<_>>()?);
-        Ok(Self { path, file, fsync, contents })
+    /// Reads the headers of a device.
+    pub fn read(path: PathBuf, file: File, fsync: Fsync) -> io::Result<Self> {
+        let slots = Self {
+            path,
+            file,
+            fsync,
+            contents: Lock::new(Vec::new()),
+            is_gap_closed: AtomicBool::new(false),
+            has_sync_failed: Lock::new(false),
+        };
+        let mut latest = LogIndex(0);
+        for slot in 0..slots.capacity()? {
+            let mut content = slots.read_header(slot)?;
+            match content {
+                Content::Ledger(first_index) if first_index < latest => content = Content::Older(first_index),
+                Content::Ledger(first_index) => latest = first_index,
+                _ => {}
+            }
+            slots.contents.lock().push(content);
+        }
+        Ok(slots)
+    }
+
+    /// Adds some of the slots by which the device has grown. Only one thread calls this.
+    pub fn grow(&self) -> io::Result<()> {
+        let known = self.contents.lock().len();
+        for slot in known..self.capacity()?.min(known + GROWTH_SLOTS_MAX) {
+            let content = if self.read_header(slot)? == Content::Nothing { Content::Nothing } else { Content::Remains };
+            self.contents.lock().push(content);
+        }
+        Ok(())
+    }
+
+    fn capacity(&self) -> io::Result<usize> {
+        // Reads and writes name their positions, so this disturbs none.
+        let size = (&self.file).seek(SeekFrom::End(0))?;
+        Ok((size.saturating_sub(SLOTS) / CHUNK_BYTES_MAX as u64) as usize)
+    }
+
+    fn read_header(&self, slot: usize) -> io::Result<Content> {
+        let mut header = ZEROS;
+        self.file.read_exact_at(&mut header, start(slot))?;
+        Ok(Content::read(&header))
     }
 
     /// What each slot contains.
@@ -116,10 +157,60 @@ impl Slots {
 
     /// The chunk files of the ledger, with the first index of each.
     pub fn chunks(&self) -> impl Iterator<Item = (LogIndex, Place)> {
-        self.contents().into_iter().enumerate().filter_map(|(slot, content)| match content {
+        let is_gap_closed = self.is_gap_closed.load(Ordering::Acquire);
+        let older = if is_gap_closed { self.older_chunks() } else { Vec::new() };
+        let written = self.contents().into_iter().enumerate().filter_map(move |(slot, content)| match content {
+            Content::Ledger(LogIndex(1)) if is_gap_closed => None,
             Content::Ledger(first_index) => Some((first_index, self.place(slot))),
             _ => None,
-        })
+        });
+        older.into_iter().chain(written)
+    }
+
+    /// The files that fill a gap, in order.
+    pub fn older_chunks(&self) -> Vec<(LogIndex, Place)> {
+        let files = self.contents().into_iter().enumerate().filter_map(|(slot, content)| match content {
+            Content::Older(first_index) => Some((first_index, self.place(slot))),
+            _ => None,
+        });
+        let mut files = Vec::from_iter(files);
+        files.sort_by_key(|(first_index, _)| *first_index);
+        files
+    }
+
+    /// Makes these files a part of [`Self::chunks`].
+    pub fn close_gap(&self) {
+        self.is_gap_closed.store(true, Ordering::Release);
+    }
+
+    /// Stores a whole file for the gap. A crash leaves all of it, or a free slot.
+    pub fn write_older(&self, first_index: LogIndex, mut file: Vec<u8>) -> io::Result<()> {
+        let slot = {
+            let mut contents = self.contents.lock();
+            let last = contents.iter().rposition(|content| content.is_free() || content.is_ledger());
+            let slot = last.filter(|slot| contents[*slot].is_free()).ok_or(ErrorKind::StorageFull)?;
+            // On disk, the slot has remains until its first sector is written.
+            self.set(&mut contents, slot, Content::Older(first_index))?;
+            slot
+        };
+        file.resize(CHUNK_BYTES_MAX, 0);
+        let (first, rest) = file.split_at(SECTOR_SIZE);
+        let written = self.sync().and_then(|()| {
+            // Bit by bit, so that the ledger's next sync does not wait for the whole file.
+            for (offset, part) in (0..).step_by(SYNC_BYTES).zip(rest.chunks(SYNC_BYTES)) {
+                self.write_part(slot, offset, part)?;
+                self.sync()?;
+            }
+            self.file.write_all_at(first, start(slot))?;
+            self.sync()
+        });
+        written.inspect_err(|_| drop(self.replace(slot, Content::Remains)))
+    }
+
+    /// Frees the slot of a file from [`Self::write_older`].
+    pub fn remove_older(&self, place: &Place) -> io::Result<()> {
+        self.replace((place.start - SLOTS) as usize / CHUNK_BYTES_MAX, Content::Remains)?;
+        self.sync()
     }
 
     /// The place of a chunk file.
@@ -205,7 +296,11 @@ impl Slots {
 
     /// Syncs everything that was written to the device.
     pub fn sync(&self) -> io::Result<()> {
-        sync::data(&self.file, &self.path, self.fsync).map_err(io::Error::other)
+        let mut has_failed = self.has_sync_failed.lock();
+        if *has_failed {
+            return Err(io::Error::other("an earlier sync of the disk has failed"));
+        }
+        sync::data(&self.file, &self.path, self.fsync).inspect_err(|_| *has_failed = true).map_err(io::Error::other)
     }
 }
 
@@ -216,6 +311,12 @@ pub const fn start(slot: usize) -> u64 {
 
 /// The largest part of a sealed file, in bytes.
 pub const PART_BYTES_MAX: u64 = (CHUNK_BYTES_MAX - SECTOR_SIZE) as u64;
+
+/// The slots that are added at once: 2 GiB. The ledger's writes wait while their headers are read.
+const GROWTH_SLOTS_MAX: usize = 64;
+
+/// A cloud's disk writes this much in some tens of milliseconds.
+const SYNC_BYTES: usize = 4 << 20;
 
 const MAGIC: &[u8; 8] = b"SYNODPRT";
 

@@ -37,7 +37,7 @@ impl Ledger {
                 return Err(LedgerError::NotEmpty { path: self.directory.clone() });
             }
             self.replace_vote(&Bytes::from_static(UNCHECKED_COPY))?;
-            if let Some(first) = append.records.first().filter(|first| first.index > START && self.allows_gap()) {
+            if let Some(first) = append.records.first().filter(|first| first.index > START) {
                 self.begin_gap(first.index)?;
             }
         }
@@ -70,7 +70,7 @@ impl Ledger {
         }
     }
 
-    fn has_unchecked_copy(&self) -> Result<bool, LedgerError> {
+    pub(super) fn has_unchecked_copy(&self) -> Result<bool, LedgerError> {
         Ok(self.vote()?.is_some_and(|vote| vote == UNCHECKED_COPY))
     }
 }

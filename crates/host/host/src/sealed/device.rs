@@ -182,7 +182,7 @@ mod tests {
     }
 
     fn open(path: &Path) -> (Device, SealedSlots) {
-        let device = Device::open(path, Digest([7; 32]), Fsync::Never).unwrap();
+        let device = Device::open(path, Digest([7; 32]), Fsync::Never, crate::ledger::device::Access::Write).unwrap();
         let files = SealedSlots::open(device.slots(), Kind::History, Some(0)).unwrap();
         (device, files)
     }

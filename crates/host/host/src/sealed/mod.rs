@@ -8,6 +8,7 @@
 
 pub mod device;
 pub mod directory;
+pub mod payload_slots;
 pub mod payloads;
 
 use std::collections::BTreeSet;
@@ -26,18 +27,21 @@ pub enum Kind {
     Snapshot = 1,
     /// Older entries of the state.
     History = 2,
+    /// [Many payloads](payload_slots), only on a device.
+    Payloads = 3,
 }
 
-encode_variants! { Kind { Snapshot, History } }
+encode_variants! { Kind { Snapshot, History, Payloads } }
 
 impl Kind {
-    /// All kinds.
+    /// The kinds in a ledger's directory.
     pub const ALL: [Self; 2] = [Self::Snapshot, Self::History];
 
     const fn name(self) -> &'static str {
         match self {
             Self::Snapshot => "snapshot",
             Self::History => "history",
+            Self::Payloads => "payloads",
         }
     }
 
@@ -45,6 +49,7 @@ impl Kind {
         match self {
             Self::Snapshot => "a snapshot",
             Self::History => "history",
+            Self::Payloads => "payloads",
         }
     }
 

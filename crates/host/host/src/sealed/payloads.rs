@@ -40,6 +40,11 @@ impl PayloadDirectory {
         self.directory.join(format!("{id}{SUFFIX}"))
     }
 
+    /// The whole file of a payload.
+    pub fn read_whole(&self, id: u64) -> io::Result<Vec<u8>> {
+        fs::read(self.path(id))
+    }
+
     fn incomplete(&self, id: u64) -> PathBuf {
         self.path(id).with_added_extension(INCOMPLETE)
     }

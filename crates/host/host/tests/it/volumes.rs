@@ -25,7 +25,7 @@ fn nodes_begin_on_new_volumes() {
     let volumes = [settings.directory.clone(), settings.directory.join("payloads")];
     volumes.iter().for_each(|volume| mount(volume));
     let mut host = Host::open(settings).unwrap();
-    for files in [host.snapshots(), host.history(), host.payloads().unwrap()] {
+    for files in [host.snapshots(), host.history(), host.payloads()] {
         assert!(files.list().unwrap().check(Ok::<_, ()>).unwrap().is_empty());
     }
     host.begin(&record(1)).unwrap();

@@ -1,5 +1,8 @@
 //! Nodes in virtual machines. QEMU emulates the processor, so this works on every machine.
 
+mod acpi_tables;
+mod operations;
+
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -248,15 +251,25 @@ fn new_node(network: &Stopped, peers: &[Node]) -> Node {
     node
 }
 
+/// Runs `synod` with these words in `dir`. It must succeed.
+fn synod_in(dir: &Path, words: &str) -> Finished {
+    let mut command = Command::new(synod());
+    command.args(words.split(' ')).current_dir(dir).env("SYNOD_NODES", "network.json");
+    Finished::from(command.output().expect("the program starts")).succeeded()
+}
+
 /// Builds the image of a build of `synod`.
 fn build_image(program: &Path, image: &Path) -> PathBuf {
     let kernel = kernel_package();
-    let build = || {
+    let build = |preloaded: &str| {
         let mut command = Command::new(program);
+        command.env("LD_PRELOAD", preloaded);
         command.args(["image", "build", "--json", "--kernel"]).arg(&kernel).arg("--out").arg(image);
         Finished::from(command.output().expect("the program starts")).succeeded().json()
     };
-    assert_eq!(build(), build(), "the same parts give the same image");
+    // Earlier releases have taken all libraries of the building process.
+    let other_library = if program == synod() { "libdl.so.2" } else { "" };
+    assert_eq!(build(other_library), build(""), "the same parts give the same image");
     image.to_owned()
 }
 

@@ -58,6 +58,20 @@ fn a_node_votes_before_it_has_the_older_records() {
     // So the file of one node can replace a damaged one of another.
     let first_file = |dir: &Path| fs::read(dir.join("ledger").join(file_name(LogIndex(1)))).unwrap();
     assert!(first_file(&dir) == first_file(&sandbox.nodes[0].dir));
+
+    // The same on a raw disk, as in a VM.
+    write(&sandbox, 60);
+    let dir = admit(&sandbox, 6);
+    let disk = dir.join("raw");
+    fs::File::create(&disk).unwrap().set_len(8 << 30).unwrap();
+    let address = String::new();
+    synod_e2e::Node { id: 6, address, dir: dir.clone() }.configure([("directory", "raw".into())]);
+    let mut node = RunningNode::start(&dir);
+    wait_until("the gap closes", || node.said().contains("the ledger is complete").then_some(()));
+    node.kill();
+    let _node = RunningNode::start(&dir);
+    wait_for_vote(&sandbox, 6);
+    assert_eq!(receipt(&dir, &old), 200);
 }
 
 /// Returns the last transaction.

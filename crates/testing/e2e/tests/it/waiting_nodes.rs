@@ -28,6 +28,12 @@ fn operators_found_and_recover_without_a_shell() {
     let network = found(&world, &vms);
     world.run("synod log put --key 1 --message kept");
     world.refused(&format!("synod image proposal {}", north.options()), "is not a waiting node");
+    world.run(&format!("synod backup live --node north/node --vm {} && synod ledger verify live", north.client));
+    world.refused(&format!("synod image log --dir south/node --vm {}", north.client), "is not a waiting node");
+    let log = world.run(&format!("synod image log {} --level debug", north.options())).stdout;
+    assert!(log.contains("the node is running") && log.contains("level=DEBUG"), "{log}");
+    let order = Client::connect(&north.client, &world.operator("north")).unwrap().get("/setup/recovery").unwrap();
+    assert_eq!(order.status, 409);
 
     // All lose their keys.
     nodes.iter_mut().for_each(RunningNode::stop);

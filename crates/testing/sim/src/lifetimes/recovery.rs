@@ -123,7 +123,7 @@ impl Operator<'_> {
         let node_key = world.new_node_key();
         let node = add_node_action(tables.next_slot().expect(READABLE), owner, &node_key, NodeRole::Voter);
         let last = blocks(&backup.ledger).last().expect("a ledger has the genesis block").header;
-        let body = RecoveryBody { last: last.last_seqno().0, root: last.root, node };
+        let body = RecoveryBody { last: last.last_seqno().0, root: last.root, node, changes: Default::default() };
         let approvals = members.iter().map(|member| sign(&world.consortium, &member.identity, &body)).collect();
         let approvals = List::new(approvals).expect("few members");
 

@@ -1,6 +1,6 @@
-//! Copies the ledger of a node that waits in its virtual machine.
+//! Copies the ledger of a node in its virtual machine.
 
-use synod_daemon::setup::path;
+use synod_daemon::setup::{BODY_BYTES_MAX, path};
 use synod_types::LogIndex;
 
 use super::copy::{Chunk, Copy};
@@ -12,8 +12,12 @@ use crate::waiting_node::WaitingNode;
 /// Adds the new records of the node's ledger to the copy.
 pub(super) async fn update(mut copy: Copy, node: &WaitingNode) -> Result<Copy, Failure> {
     let (mut next, spinner) = (copy.compared_from(), output::spinner("copying"));
+    let mut earlier_size = BODY_BYTES_MAX;
     loop {
-        let chunk = Chunk::parse(node.get(&format!("{}/{next}", path::LEDGER)).await?).ok();
+        let file = node.get(&format!("{}/{next}", path::LEDGER)).await?;
+        // The earlier response had room for these records, so they are newer than this command. A busy ledger has no other end.
+        let is_recent = std::mem::replace(&mut earlier_size, file.len()) + file.len() < BODY_BYTES_MAX;
+        let chunk = Chunk::parse(file).ok();
         let chunk = chunk.filter(|chunk| chunk.header.first_index == next);
         let chunk = chunk.ok_or("the node has sent a damaged file").hint("back up another node")?;
         let Some(last) = chunk.records.last() else { break };
@@ -21,6 +25,9 @@ pub(super) async fn update(mut copy: Copy, node: &WaitingNode) -> Result<Copy, F
         copy.add(&chunk, last.view).map_err(refusal)?;
         next = chunk.next_index();
         spinner.set_message(format!("copied {} MiB", copy.bytes_written >> 20));
+        if is_recent {
+            break;
+        }
     }
     if next == LogIndex(1) {
         return Err(Failure::new("the node's ledger has no record", "back up another node"));

@@ -64,7 +64,7 @@ fn copy_from_directory(node: &Path, dir: &Path) -> Result<Copy, Failure> {
 }
 
 async fn copy_from_vm(address: &str, node: &Path, dir: &Path) -> Result<Copy, Failure> {
-    let node = WaitingNode::connect_as_operator(address, node).await?;
+    let node = WaitingNode::connect_even_if_running(address, node).await?;
     let _locks = lock(dir)?;
     download::update(open(dir)?, &node).await
 }

@@ -76,7 +76,7 @@ fn action(mut table: Table, base: &Path, constitution: &Constitution) -> Result<
     let kind: ActionKind = kind.try_into().map_err(|error: toml::de::Error| error.message().to_owned())?;
     let mut fields = Value::Table(table);
     // Their `id` is not that of an actor.
-    if !matches!(kind, ActionKind::ApproveFirmware | ActionKind::RemoveFirmware) {
+    if !matches!(kind, ActionKind::ApproveFirmware | ActionKind::RemoveFirmware | ActionKind::SetChips) {
         resolve(&mut fields, constitution)?;
     }
     let mut action = Action::from_fields(kind, fields).map_err(|error| with_field(&error))?;

@@ -2,7 +2,7 @@
 
 mod ballot;
 mod constitution;
-mod file;
+pub mod file;
 pub mod prepared;
 mod proposal;
 mod revoke;

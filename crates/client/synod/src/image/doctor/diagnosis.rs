@@ -31,6 +31,7 @@ pub struct Machine {
     pub also_trusts: Option<&'static str>,
     pub code: String,
     pub firmware: Option<String>,
+    pub chip: Option<String>,
     pub family: String,
     pub tcb: BTreeMap<String, u32>,
 }
@@ -53,11 +54,12 @@ impl fmt::Display for Diagnosis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut line = |label: &str, text: &dyn fmt::Display| writeln!(f, "{label:<10}{text}");
         self.passed.iter().try_for_each(|step| line("ok", step))?;
-        if let Some(Machine { platform, assurance, also_trusts, code, firmware, family, tcb }) = &self.machine {
+        if let Some(Machine { platform, assurance, also_trusts, code, firmware, chip, family, tcb }) = &self.machine {
             line("platform", &format!("{}; assurance at best: {assurance}", platform.name()))?;
             also_trusts.iter().try_for_each(|party| line("trusts", party))?;
             line("code", code)?;
             firmware.iter().try_for_each(|id| line("firmware", id))?;
+            chip.iter().try_for_each(|id| line("chip", id))?;
             if !tcb.is_empty() {
                 let versions: Vec<_> = tcb.iter().map(|(name, version)| format!("{name} {version}")).collect();
                 line("versions", &format!("{family}: {}", versions.join(", ")))?;

@@ -4,6 +4,7 @@ use alloy_primitives::hex;
 use synod_attest::boot::{Bank, BootRefused, Digests};
 use synod_attest::{Authenticated, Claims, CloudReport, Evidence, EvidenceRefused, Roots, TcbStatus, Tee};
 use synod_daemon::platform::BootReport;
+use synod_describe::evidence::UNUSUAL_PCR7;
 use synod_types::{Decode, Time};
 
 use super::diagnosis::{Diagnosis, Machine};
@@ -33,7 +34,18 @@ pub fn examine(report: &BootReport, roots: &Roots, found: &mut Diagnosis) {
     found.passed.push("the evidence has valid signatures".into());
     found.registers = signed.stated.measurements.iter().map(|(name, value)| (*name, hex::encode(value))).collect();
     match signed.check_boot() {
-        Ok(()) => describe(&signed.stated, found),
+        Ok(()) => {
+            if signed.stated.firmware_parts().contains(&"PCR7") {
+                check_debugger(report, &signed.stated, found);
+            }
+            describe(&signed.stated, found);
+            if !signed.stated.tcb.contains_key(Claims::CLOUD_CERTIFICATE) {
+                let issuer = signed.report.as_ref().and_then(synod_tee::azure_tpm_issuer);
+                found
+                    .notes
+                    .extend(issuer.map(|issuer| format!("cloud_certificate needs the TPM's issuers, from {issuer}")));
+            }
+        }
         Err(refused) => {
             if is_in_log {
                 found.problems.clear();
@@ -63,9 +75,18 @@ fn describe(claims: &Claims, found: &mut Diagnosis) {
         also_trusts: platform.also_trusts(),
         code: claims.code.to_string(),
         firmware: claims.firmware().map(|id| id.to_string()),
+        chip: claims.chip_id().map(|id| id.to_hex()),
         family: claims.family.clone(),
         tcb: claims.tcb.clone(),
     });
+    if claims.firmware_parts().contains(&"PCR7") {
+        found.notes.push(UNUSUAL_PCR7.into());
+        let earlier = claims.clone().before_protocol_6().firmware();
+        found.notes.extend(earlier.map(|id| format!("before protocol 6, the firmware ID is {id}")));
+    }
+    if platform == Tee::SevSnp && !claims.tcb.contains_key(Claims::OWN_ACPI_TABLES) {
+        found.notes.push("the VM was started without host-data, so it counts as using the host's ACPI tables".into());
+    }
     for exposure in claims.exposures() {
         found.fail(exposure, "create the VM without this option");
     }
@@ -96,6 +117,22 @@ fn foreign_events(log: &EventLog, signed: &Authenticated) -> Vec<String> {
         .map(|event| format!("not from the image: {} {}", name(event.register), event.describe()))
         .chain(differing.map(|(number, _)| format!("the event log does not explain {}", name(number))))
         .collect()
+}
+
+/// Checks that the event log explains PCR 7, and has no debugger there. Only the digests of events are authentic.
+fn check_debugger(report: &BootReport, claims: &Claims, found: &mut Diagnosis) {
+    let debugger = Digests::of(&[b"UEFI Debug Mode"]).sha256;
+    let explains = |log: &EventLog| {
+        log.replay(Bank::Sha256).get(&7).is_some_and(|value| claims.measurements.get("PCR7") == Some(value))
+    };
+    let hint = "do not approve this firmware ID; create the VM again, or ask its cloud";
+    match log_of(report).filter(explains) {
+        None => found.fail("no event log explains PCR 7", hint),
+        Some(log) if log.events.iter().any(|event| event.digest(Bank::Sha256) == Some(&debugger[..])) => {
+            found.fail("the firmware's debugger is on, so the host can read all data", hint);
+        }
+        Some(_) => found.passed.push("the firmware's debugger is off".into()),
+    }
 }
 
 /// `EV_SEPARATOR`, `EV_EFI_GPT_EVENT` and `EV_EFI_ACTION`.

@@ -30,17 +30,7 @@ pub async fn doctor(args: &ImageDoctorArgs, json: bool) -> Result<(), Failure> {
     }
     let expected = args.image.as_deref().map(code_ids).transpose()?;
     let mut found = Diagnosis::default();
-    let report = match (&args.vm, &args.file) {
-        (Some(address), _) => Some(ask(address, &mut found).await?),
-        (None, Some(file)) if !file.exists() && file.to_str().is_some_and(|text| host_of(text).is_ok()) => {
-            let file = file.display();
-            return Err(Failure::new(
-                format!("there is no file {file}"),
-                format!("to ask a waiting node, use --vm {file}"),
-            ));
-        }
-        (None, file) => read(file.as_ref().ok_or("no VM was named").hint("pass a log, or --vm")?, &mut found)?,
-    };
+    let report = obtain(args.vm.as_deref(), args.dir.as_deref(), args.file.as_deref(), &mut found).await?;
     if let Some(report) = &report {
         evidence::examine(report, &Roots::production(Vec::new()), &mut found);
     }
@@ -66,8 +56,39 @@ pub async fn doctor(args: &ImageDoctorArgs, json: bool) -> Result<(), Failure> {
     }
 }
 
-async fn ask(address: &str, found: &mut Diagnosis) -> Result<BootReport, Failure> {
-    let node = WaitingNode::connect(address).await?;
+/// The boot report of the node at the address `vm`, or that in a `file`.
+///
+/// # Errors
+/// If there is none.
+pub async fn boot_report(vm: Option<&str>, dir: Option<&Path>, file: Option<&Path>) -> Result<BootReport, Failure> {
+    let report = obtain(vm, dir, file, &mut Diagnosis::default()).await?;
+    report.ok_or("the log has no boot report").hint("ask the node with --vm HOST:PORT")
+}
+
+async fn obtain(
+    vm: Option<&str>,
+    dir: Option<&Path>,
+    file: Option<&Path>,
+    found: &mut Diagnosis,
+) -> Result<Option<BootReport>, Failure> {
+    Ok(match (vm, file) {
+        (Some(address), _) => Some(ask(address, dir, found).await?),
+        (None, Some(file)) if !file.exists() && file.to_str().is_some_and(|text| host_of(text).is_ok()) => {
+            let file = file.display();
+            return Err(Failure::new(
+                format!("there is no file {file}"),
+                format!("to ask a waiting node, use --vm {file}"),
+            ));
+        }
+        (None, file) => read(file.ok_or("no VM was named").hint("pass a log, or --vm")?, found)?,
+    })
+}
+
+async fn ask(address: &str, dir: Option<&Path>, found: &mut Diagnosis) -> Result<BootReport, Failure> {
+    let node = match dir {
+        Some(dir) => WaitingNode::connect_even_if_running(address, dir).await?,
+        None => WaitingNode::connect(address).await?,
+    };
     found.passed.push(format!("the node answers, and waits for {}", node.status.waits_for));
     serde_json::from_slice(&node.boot_report().await?).hint("use the version of synod that built the image")
 }
@@ -86,7 +107,8 @@ fn read(path: &Path, found: &mut Diagnosis) -> Result<Option<BootReport>, Failur
 fn code_ids(image: &Path) -> Result<Vec<String>, Failure> {
     let measurement: Value = synod_files::json(&image.join(MEASUREMENT), synod_files::SMALL_FILE_BYTES_MAX)
         .hint("set --image to the folder from synod image build")?;
-    let launches = measurement["sev_snp"]["launches"].as_array().into_iter().flatten();
+    let kinds = [&measurement["sev_snp"], &measurement["sev_snp"]["own_tables"]];
+    let launches = kinds.into_iter().filter_map(|kind| kind["launches"].as_array()).flatten();
     Ok(launches.chain([&measurement["boot_disk"]]).filter_map(|part| Some(part["code"].as_str()?.into())).collect())
 }
 

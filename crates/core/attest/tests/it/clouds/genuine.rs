@@ -65,7 +65,11 @@ fn azure_snp_has_one_firmware_id_for_two_paravisors() {
         let found = check(&evidence, MARCH_2026, &[("MEASUREMENT", measurement), ("PCR4", pcr4), ("nonce", nonce)]);
         let claims = &found.stated;
         assert_eq!((claims.tcb[Claims::PARAVISOR], claims.tcb[Claims::EPHEMERAL_TPM]), (svn, 0));
-        assert_eq!(claims.firmware(), Some(FirmwareId::new(Tee::AzureSnp, &[&id_key, &no_driver])));
+        let earlier = claims.clone().before_protocol_6();
+        assert_eq!(earlier.firmware(), Some(FirmwareId::new(Tee::AzureSnp, &[&id_key, &no_driver])));
+        // These VMs have keys for Secure Boot.
+        let pcr7 = &claims.measurements["PCR7"];
+        assert_eq!(claims.firmware(), Some(FirmwareId::new(Tee::AzureSnp, &[&id_key, &no_driver, pcr7])));
         assert_eq!(found.check_boot(), Err(Boot(BootRefused::Program)));
     }
 }
@@ -315,4 +319,35 @@ fn quote_parts(quote: synod_attest::TpmQuote) -> Vec<Part> {
     let pcrs: Part =
         (pcrs.collect(), |at, refusal| at % 37 < 5 || matches!(refusal, Unrelated { what: "registers", .. }));
     vec![signed(quote.attest), signed(quote.signature), pcrs]
+}
+
+#[test]
+fn azures_certificate_counts_only_for_its_own_key_and_root() {
+    let (Some(tdx), Some(snp)) = (samples::azure_tdx(2026), samples::azure_snp("genoa")) else { return };
+    let yaml = samples::text("azure-tdx/evidence-2026.yaml").unwrap();
+    let mut chain = samples::certificates(Vec::from_iter(yaml.lines().map(str::trim)).join("\n"));
+    chain.extend(samples::certificates(samples::text("azure-tdx/vtpm-root-2023.pem").unwrap()));
+    let is_certified = |evidence: &Evidence, appended: &[Vec<u8>], in_collateral: &[Vec<u8>]| {
+        let mut report = CloudReport::from_bytes(&evidence.report).unwrap();
+        let (CloudReport::AzureTdx { hcl_report, .. } | CloudReport::AzureSnp { hcl_report, .. }) = &mut report else {
+            panic!()
+        };
+        hcl_report.extend([CloudReport::TPM_CHAIN_MARK, &appended.concat()].concat());
+        let mut endorsements = evidence.endorsements.clone();
+        if let [text] = &mut endorsements[..] {
+            let mut collateral: serde_json::Value = serde_json::from_slice(text).unwrap();
+            let issuers = in_collateral.iter().map(|der| synod_crypto::pem::encode("CERTIFICATE", der));
+            collateral[CloudReport::TPM_ISSUERS_FIELD] = issuers.collect::<String>().into();
+            *text = collateral.to_string().into_bytes();
+        }
+        let found = Evidence::of_cloud(&report, endorsements).authenticate(Time(AZURE_TDX * 1_000_000), &production());
+        found.unwrap().stated.tcb.contains_key(Claims::CLOUD_CERTIFICATE)
+    };
+    assert!(is_certified(&tdx, &chain[..1], &chain[1..]));
+    assert!(is_certified(&tdx, &chain[..2], &chain[2..]));
+    assert!(!is_certified(&tdx, &chain[..1], &chain[1..3]), "without the root");
+    assert!(!is_certified(&tdx, &chain[..1], &chain[2..]), "without the issuer");
+    assert!(!is_certified(&snp, &chain, &[]), "for another key");
+    *chain[0].last_mut().unwrap() ^= 1;
+    assert!(!is_certified(&tdx, &chain[..1], &chain[1..]), "with a wrong signature");
 }

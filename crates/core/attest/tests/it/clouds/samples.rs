@@ -195,6 +195,6 @@ fn base64(text: &str) -> Vec<u8> {
     BASE64URL_NOPAD.decode(text.trim_end_matches('=').as_bytes()).unwrap()
 }
 
-fn certificates(pem: impl AsRef<[u8]>) -> Vec<Vec<u8>> {
+pub fn certificates(pem: impl AsRef<[u8]>) -> Vec<Vec<u8>> {
     Pem::iter_from_buffer(pem.as_ref()).map(|pem| pem.unwrap().contents).collect()
 }

@@ -137,7 +137,7 @@ fn only_quotes_of_the_stated_registers_count() {
         ("43478018", "43478014", malformed),         // the contents of an NV index
         ("01000b03", "01000c03", OtherBank),
         ("01000b03", "02000403000000000b03", OtherBank),
-        ("0b03153a00", "0b03151a01", unrelated.clone()), // PCR 16, which a guest can reset, as PCR 13
+        ("0b03953a00", "0b03951a01", unrelated.clone()), // PCR 16, which a guest can reset, as PCR 13
     ] {
         assert_eq!(with(Tpm, Part::Attest, replace(hex(old), hex(new))), Err(refusal), "{new}");
     }

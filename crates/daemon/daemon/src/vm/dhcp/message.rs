@@ -77,7 +77,7 @@ impl Transaction {
             client_identifier: Some(EthernetAddress(self.mac)),
             server_identifier: offer.map(|offer| offer.server),
             // RFC 3442 requires the classless routes before the routers.
-            parameter_request_list: Some(&[SUBNET_MASK, CLASSLESS_ROUTES, ROUTERS, NAME_SERVERS, MTU]),
+            parameter_request_list: Some(&[SUBNET_MASK, CLASSLESS_ROUTES, ROUTERS, NAME_SERVERS, DOMAIN_NAME, MTU]),
             dns_servers: None,
             max_size: Some(PACKET_BYTES_MAX),
             lease_duration: None,
@@ -112,6 +112,13 @@ impl Transaction {
     }
 }
 
+/// The first name in the option. It goes into a file of settings, so it may have only the characters of host names.
+pub(super) fn domain(option: &[u8]) -> Option<String> {
+    let name = option.split(|byte| b" \0".contains(byte)).next()?;
+    let is_plain = name.iter().all(|byte| byte.is_ascii_alphanumeric() || b".-".contains(byte));
+    (is_plain && (1..=253).contains(&name.len())).then(|| String::from_utf8_lossy(name).into_owned())
+}
+
 fn lease(message: &DhcpRepr<'_>, packet: &DhcpPacket<&[u8]>) -> Option<Lease> {
     // A long option comes in parts: RFC 3396.
     let option = |kind| -> Vec<u8> {
@@ -132,6 +139,7 @@ fn lease(message: &DhcpRepr<'_>, packet: &DhcpPacket<&[u8]>) -> Option<Lease> {
         prefix: mask.leading_ones() as u8,
         routes,
         name_servers: message.dns_servers.iter().flatten().copied().filter(is_unicast).map(Into::into).collect(),
+        domain: domain(&option(DOMAIN_NAME)),
         mtu: option(MTU).try_into().ok().map(u16::from_be_bytes).filter(|mtu| *mtu >= MTU_MIN),
     };
     let time = |seconds: u32| Duration::from_secs(seconds.into()).max(LEASE_TIME_MIN);
@@ -177,5 +185,6 @@ const REQUEST_SIZE: usize = 300;
 const SUBNET_MASK: u8 = 1;
 const ROUTERS: u8 = 3;
 const NAME_SERVERS: u8 = 6;
+const DOMAIN_NAME: u8 = 15;
 const MTU: u8 = 26;
 const CLASSLESS_ROUTES: u8 = 121;

@@ -147,3 +147,11 @@ fn a_lease_is_renewed_then_rebound_then_given_up() {
     let endless = decoded(&offer(&[51, 4, 255, 255, 255, 255])).unwrap();
     assert_eq!(extend(&mut script(&[None, Some(ACK)]), &endless), Some(lease));
 }
+
+#[test]
+fn only_a_plain_name_becomes_the_search_domain() {
+    use super::message::domain;
+    assert_eq!(domain(b"c.harbour.internal\0").unwrap(), "c.harbour.internal");
+    assert_eq!(domain(b"ec2.internal example.org").unwrap(), "ec2.internal");
+    assert_eq!([domain(b""), domain(b"a\noptions debug")], [None, None]);
+}

@@ -47,7 +47,7 @@ fn joined(directory: &TempDir) -> Ledger {
 
 fn writer(ledger: &Ledger) -> GapWriter {
     let mut writer = ledger.gap().unwrap().writer(Some(0)).unwrap();
-    writer.older.set_chunk_bytes_max(1_000);
+    writer.older().set_chunk_bytes_max(1_000);
     writer
 }
 
@@ -138,7 +138,7 @@ fn older_records_leave_the_reserve_free_and_damaged_ones_are_dropped() {
     assert!(ledger.gap().unwrap().writer(Some(u64::MAX)).is_err());
     writer(&ledger).write(&append(1..30)).unwrap();
     fs::write(directory.path().join(OLDER).join(file_name(LogIndex(1))), [7; 500]).unwrap();
-    assert_eq!(writer(&ledger).older.next_index(), None);
+    assert_eq!(writer(&ledger).older().next_index(), None);
 }
 
 #[test]
@@ -171,4 +171,11 @@ fn an_operator_can_close_the_gap_with_the_files_of_another_node() {
         fs::copy(path, directory.path().join(file_name(first))).unwrap();
     }
     assert!(open(&directory).gap().is_none() && !has_gap(directory.path()));
+}
+
+impl GapWriter {
+    fn older(&mut self) -> &mut Ledger {
+        let Older::Directory(older) = &mut self.older else { unreachable!("these tests use directories") };
+        older
+    }
 }

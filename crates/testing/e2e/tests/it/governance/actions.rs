@@ -149,15 +149,17 @@ fn recovery_plans_warn_of_a_withdrawn_share_key() {
     assert!(plan("after.json").contains("share key; it has none"));
 }
 
-fn cloud_rows() -> [Row; 3] {
+fn cloud_rows() -> [Row; 4] {
     let tee = "action = 'set_tee_rule'\nplatform = 'gcp_tdx'";
     let firmware = |action| format!("action = '{action}'\nplatform = 'tpm'\nid = '{}'", "cd".repeat(48));
     let operator = "action = 'set_operator_key'\nnode = 1";
+    let chips = "action = 'set_chips'\nplatform = 'gcp_tdx'\nids = ";
     let key = synod_crypto::ActorKey::from_seed(&[7; 32]).verifying_key().to_spki_der();
     let key: String = key.iter().map(|byte| format!("{byte:02x}")).collect();
     [
         row([&format!("{tee}\nvalue = {{ allowed = true }}"), "", tee], ["platform = \"gcp_tdx\"\nallowed = true"; 2]),
         row([&firmware("approve_firmware"), "", &firmware("remove_firmware")], ["id = \"cdcdcdcd"; 2]),
+        row([&format!("{chips}['{}']", "ef".repeat(32)), "", &format!("{chips}[]")], ["ids = [\"efefefef"; 2]),
         row([&format!("{operator}\npublic_key = '{key}'"), "", operator], ["\noperator_key = "; 2]),
     ]
 }

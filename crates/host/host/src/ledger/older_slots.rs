@@ -1,0 +1,145 @@
+//! A [gap](super::gap) on a device.
+//!
+//! The older files begin with the genesis block again. Each is collected in memory, and written to a slot as a whole. The last one
+//! is written only once the enclave has verified all records. So the gap is closed exactly if the files reach its end.
+
+use std::io::ErrorKind;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use synod_types::boundary::{Append, LogRecord};
+use synod_types::chunk::{FILE_HEADER_SIZE, FileHeader, RECORD_OVERHEAD, Scan, append_record};
+use synod_types::{Digest, LogIndex};
+
+use super::chunk_file::{ChunkFile, Place};
+use super::device::read_used;
+use super::gap::START;
+use super::slots::Slots;
+use super::{CHUNK_BYTES_MAX, LedgerError, RecordReader, doing};
+use crate::disk_space::has_room;
+
+/// Collects the records of a gap.
+#[derive(Debug)]
+pub struct OlderSlots {
+    slots: Arc<Slots>,
+    path: PathBuf,
+    network: Digest,
+    end: LogIndex,
+    reserve_mib: Option<u64>,
+    next_index: LogIndex,
+    /// The records of the next file.
+    pending: Vec<LogRecord>,
+    pending_bytes: usize,
+}
+
+impl OlderSlots {
+    /// Continues after the files that have arrived before, towards `end`.
+    pub fn open(
+        slots: Arc<Slots>,
+        network: Digest,
+        end: LogIndex,
+        reserve_mib: Option<u64>,
+    ) -> Result<Self, LedgerError> {
+        let path = slots.place(0).path;
+        let mut next_index = LogIndex(1);
+        for (first_index, place) in slots.older_chunks() {
+            match records_in(&place).last().filter(|_| first_index == next_index) {
+                Some(last) => next_index = last.index.next(),
+                // Other nodes have these records.
+                None => slots.remove_older(&place).map_err(doing("write to", &path))?,
+            }
+        }
+        Ok(Self { slots, path, network, end, reserve_mib, next_index, pending: Vec::new(), pending_bytes: 0 })
+    }
+
+    /// Reads the files that are on disk.
+    pub fn reader(&self) -> RecordReader {
+        RecordReader::OlderSlots(Arc::clone(&self.slots))
+    }
+
+    pub fn write(&mut self, append: &Append) -> Result<(), LedgerError> {
+        if let Some(from) = append.truncate_from.filter(|from| *from < self.next_index) {
+            self.truncate(from)?;
+        }
+        for record in &append.records {
+            if record.index != self.next_index || record.index >= self.end {
+                return Err(LedgerError::RecordOutOfOrder { expected: Some(self.next_index), found: record.index });
+            }
+            if FILE_HEADER_SIZE + self.pending_bytes + size(record) > CHUNK_BYTES_MAX {
+                self.store_pending()?;
+            }
+            self.pending_bytes += size(record);
+            self.pending.push(record.clone());
+            self.next_index = record.index.next();
+        }
+        Ok(())
+    }
+
+    /// Closes the gap, and returns its files.
+    pub fn finish(mut self) -> Result<Vec<Arc<ChunkFile>>, LedgerError> {
+        if self.next_index != self.end {
+            return Err(LedgerError::RecordOutOfOrder { expected: Some(self.next_index), found: self.end });
+        }
+        self.store_pending()?;
+        let mut files = Vec::new();
+        let mut next_index = self.end;
+        for (first_index, place) in self.slots.older_chunks().into_iter().rev() {
+            files.push(Arc::new(ChunkFile::unread(place, CHUNK_BYTES_MAX as u64, next_index)?.0));
+            next_index = first_index;
+        }
+        files.reverse();
+        self.slots.close_gap();
+        Ok(files)
+    }
+
+    fn truncate(&mut self, from: LogIndex) -> Result<(), LedgerError> {
+        let mut files = self.slots.older_chunks();
+        while self.pending.first().is_none_or(|first| first.index > from)
+            && let Some((_, place)) = files.pop()
+        {
+            self.pending = records_in(&place);
+            self.slots.remove_older(&place).map_err(doing("write to", &self.path))?;
+        }
+        self.pending.retain(|record| record.index < from);
+        self.pending_bytes = self.pending.iter().map(size).sum();
+        self.next_index = self.pending.last().map_or(from, |last| last.index.next());
+        Ok(())
+    }
+
+    fn store_pending(&mut self) -> Result<(), LedgerError> {
+        let Some(first_index) = self.pending.first().map(|first| first.index) else { return Ok(()) };
+        if !has_room(self.slots.space(), self.reserve_mib) {
+            return Err(doing("write to", &self.path)(ErrorKind::StorageFull.into()));
+        }
+        let mut file = Vec::with_capacity(CHUNK_BYTES_MAX);
+        file.extend(FileHeader { network: self.network, first_index }.to_bytes());
+        self.pending.drain(..).for_each(|record| append_record(&record, &mut file));
+        self.pending_bytes = 0;
+        self.slots.write_older(first_index, file).map_err(doing("write to", &self.path))
+    }
+}
+
+/// The end of the gap on a device that has just been opened. Closes a gap whose files are complete. Writes nothing.
+pub(super) fn find_gap(slots: &Slots) -> Option<LogIndex> {
+    let (end, _) = slots.chunks().find(|(first_index, _)| *first_index > LogIndex(1))?;
+    let next_index = |place: &Place| records_in(place).last().map(|last| last.index.next());
+    let older = slots.older_chunks();
+    if let Some(((LogIndex(1), _), (_, last))) = older.first().zip(older.last())
+        && next_index(last) == Some(end)
+    {
+        slots.close_gap();
+        return None;
+    }
+    let (_, first) = slots.chunks().next()?;
+    (end > START && next_index(&first) == Some(START)).then_some(end)
+}
+
+/// The records of a file; none if it is damaged or unreadable. That must not stop a start, because other nodes have them.
+fn records_in(place: &Place) -> Vec<LogRecord> {
+    let Ok(Ok(scan)) = read_used(place).map(Scan::new) else { return Vec::new() };
+    scan.map(|placed| placed.map(|placed| placed.record)).collect::<Result<_, _>>().unwrap_or_default()
+}
+
+fn size(record: &LogRecord) -> usize {
+    RECORD_OVERHEAD + record.payload.len()
+}
