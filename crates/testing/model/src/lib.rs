@@ -10,6 +10,7 @@
 //! `tree` has the entries that a lying leader offers. `cosigning` has the rules by which honest nodes co-sign and
 //! commit them, and those of an offline verifier. Each `Variant` changes one rule, to show what depends on it.
 //! `properties` states what must hold, and what must be reachable. `acknowledging` is a network without co-signatures.
+//! `locking` is a separate model with views and progress, and has its own search. The rest of this page does not apply to it.
 //!
 //! # What is abstracted away
 //!
@@ -34,6 +35,7 @@
 
 mod acknowledging;
 mod cosigning;
+mod locking;
 mod properties;
 mod search;
 mod set;
