@@ -31,6 +31,8 @@ fn disks_are_reproducible_and_valid_for_other_tools() {
     tool(folder, "qemu-img compare -f vpc -F raw azure.vhd aws.raw");
     assert_eq!(tool(folder, "tar -xvzf gcp.tar.gz"), "disk.raw\n");
     tool(folder, "cmp disk.raw aws.raw");
+    tool(folder, "qemu-img convert -O vpc -o subformat=fixed,force_size disk.raw converted.vhd");
+    assert!(tool(folder, "qemu-img info -f vpc converted.vhd").contains("(1073741824 bytes)"));
 
     assert!(build(folder, &[]).succeeded().json().get("boot_disk").is_none());
     assert!(!folder.join("azure.vhd").exists(), "the files of the earlier image are gone");
