@@ -13,7 +13,7 @@ pub struct History(u64);
 pub const GENESIS: History = History(0);
 
 /// The content of the entry that changes the voters. It is printed as `H`.
-const HANDOVER: u8 = 6;
+pub const HANDOVER: u8 = 6;
 
 /// The content of the entry with which an honest leader opens its view. Smaller numbers are the liar's blocks.
 pub const OPENING: u8 = 7;

@@ -8,7 +8,7 @@
 //! 1. A voter *prepares* one entry for each view and base. A locked voter prepares only its locked entry.
 //! 2. Once a quorum has prepared an entry in the current view, a voter locks it and co-signs it.
 //! 3. A voter elects a candidate with the same base whose lock is not older than its own. Votes are signed.
-//! 4. A quorum of votes releases older locks on other entries. A higher certificate releases any lock.
+//! 4. A quorum of votes on the voter's own base releases an older lock on another entry. A higher certificate releases any lock.
 //! 5. A follower keeps its locked entries. A candidate discards the entries after them.
 //! 6. A proposal ends at a *handover*, which changes the voters. A certificate travels with those of earlier handovers.
 //!    A removed voter passes certificates on until its successors have certified an entry.

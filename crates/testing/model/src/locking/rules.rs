@@ -48,6 +48,8 @@ pub enum Deviation {
     VolatileCertificate,
     /// A voter locks on entries that are not synced yet.
     LockBeforeSync,
+    /// An election proof also releases locks on a later base, which may have other voters.
+    EarlierBaseReleases,
     /// The old voters sign entries after a handover, as long as their base is before it.
     SignsPastHandover,
     /// A certificate travels without those of the handovers before it, so only nodes that know its voters can verify it.

@@ -1,6 +1,6 @@
 //! The rule holds, and each deviation from it fails.
 
-use super::history::{GENESIS, History, all_trees};
+use super::history::{GENESIS, HANDOVER, History, all_trees};
 use super::rules::Deviation::{self, *};
 use super::rules::{PROTOCOL_5, Rules, Voters};
 use super::search::Case;
@@ -9,8 +9,16 @@ use super::search::Failure::{self, *};
 const FIXED: [&str; 2] = ["LABC", "LABC"];
 const REPLACEMENT: [&str; 2] = ["LABC", "LABD"];
 
-/// Members replace, add or remove an honest voter, or they replace or remove the liar.
-const CHANGES: [[&str; 2]; 5] = [REPLACEMENT, ["LABC", "LABCD"], ["LABCD", "LABC"], ["LABC", "ABCD"], ["LABC", "ABC"]];
+/// Members replace, add or remove an honest voter, or the liar leaves or joins.
+const CHANGES: [[&str; 2]; 7] = [
+    REPLACEMENT,
+    ["LABC", "LABCD"],
+    ["LABCD", "LABC"],
+    ["LABC", "ABCD"],
+    ["LABC", "ABC"],
+    ["ABC", "LABC"],
+    ["ABCD", "LABC"],
+];
 
 fn case(voters: [&str; 2], entries: usize, views: u8) -> Case {
     let rules = Rules { deviations: &[], window: 2, voters: voters.map(Voters::named) };
@@ -62,6 +70,16 @@ fn changes_of_voters_hold_for_larger_trees_and_more_views() {
         case(voters, 2, 2).check();
         case(voters, 3, 1).with_window(3).check();
     }
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn former_voters_release_no_lock_of_their_successors() {
+    let handover = GENESIS.push(1, HANDOVER).unwrap();
+    let tree = vec![GENESIS, handover, handover.push(1, 0).unwrap(), handover.push(2, 0).unwrap()];
+    let conflict = || Case { trees: vec![tree.clone()], ..case(REPLACEMENT, 3, 2) };
+    conflict().check();
+    conflict().fails(&[EarlierBaseReleases], Fork);
 }
 
 #[test]

@@ -102,7 +102,8 @@ impl Node {
         if rules.has(SinglePhase) || rules.has(NoRelease) || rules.has(OnlyLocksRelease) && entry == base {
             return;
         }
-        if base == self.base && self.lock.is_some_and(|lock| lock.view < self.view && lock.entry != entry) {
+        let is_own_base = base == self.base || rules.has(EarlierBaseReleases);
+        if is_own_base && self.lock.is_some_and(|lock| lock.view < self.view && lock.entry != entry) {
             self.lock = None;
         }
     }
