@@ -1,5 +1,6 @@
 //! Shared state of all client sessions.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use synod_governance::{Tables, UnchangedTables};
@@ -34,6 +35,7 @@ pub struct Service {
     pub pools: Pools,
     /// Weak, because they refer to this. The drivers of the companions own them.
     payloads: OnceLock<Weak<dyn PayloadStore>>,
+    has_replayed: AtomicBool,
 }
 
 impl Service {
@@ -47,6 +49,7 @@ impl Service {
             attester: Arc::new(attester),
             pools,
             payloads: OnceLock::new(),
+            has_replayed: AtomicBool::new(false),
         }
     }
 
@@ -74,6 +77,17 @@ impl Service {
         Tables::new(&self.committed.tables.latest().state).protocol().expect("the node has read these tables")
     }
 
+    /// Notes that the stored ledger is applied. Only now may the platform appraise collateral under the members' rules: earlier
+    /// ones may have been laxer.
+    pub fn note_replayed(&self) {
+        self.has_replayed.store(true, Ordering::Relaxed);
+        self.pass_rules_to_platform(Tables::new(&self.committed.tables.latest().state));
+    }
+
+    fn pass_rules_to_platform(&self, tables: Tables<'_>) {
+        self.attester.platform.set_rules(tables.node_policy().expect("the node has read these tables"));
+    }
+
     /// Replaces the governance tables and the actors.
     ///
     /// # Panics
@@ -88,10 +102,8 @@ impl Service {
             let names = Tables::new(&snapshot.state).adapter_names().expect("the node has read these tables");
             self.committed.worker.note_adapters(names);
         }
-        // Each network has nodes, so this includes the first tables.
-        if !unchanged.node_policy() || !unchanged.nodes() {
-            let policy = Tables::new(&snapshot.state).node_policy().expect("the node has read these tables");
-            self.attester.platform.set_rules(policy);
+        if !unchanged.node_policy() && self.has_replayed.load(Ordering::Relaxed) {
+            self.pass_rules_to_platform(Tables::new(&snapshot.state));
         }
         if !unchanged.actors() {
             let actors = Tables::new(&snapshot.state).actors().expect("the node has read these tables");

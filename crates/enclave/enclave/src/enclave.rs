@@ -212,6 +212,7 @@ impl Enclave {
         };
         let Resumed { own, mut node, worker, supervisor, credentials, publisher } = resumed?;
         let service = Arc::clone(&publisher.service);
+        service.note_replayed();
 
         pools::start(&mut node, cores).map_err(EnclaveError::Thread)?;
         let client_threads = Arc::new(SessionThreads::start(cores).map_err(EnclaveError::Thread)?);

@@ -54,7 +54,8 @@ fn report(result: Result<(), PlatformError>, status: EndorsementStatus) {
     let valid_until = status.valid_until.seconds();
     let hint = match result {
         Err(PlatformError::AgainstRules(_)) => {
-            "before the earlier one expires, update the machine's firmware, or let members accept it with set_tee_rule"
+            "before the earlier one expires, update the machine's firmware, or let members accept it with set_tee_rule; \
+             if peers refuse the earlier one, use synod image collateral --discard-earlier, and restart the node"
         }
         _ => {
             "put the vendor's current endorsements into platform.crt, and pass it to the VM with synod image disk or synod image settings"
