@@ -26,7 +26,6 @@ use synod_describe::{events, evidence};
 use synod_files::LARGE_FILE_BYTES_MAX;
 use synod_governance::bounded::Blob;
 use synod_governance::limits::CHAIN_CERTIFICATES_MAX;
-use synod_governance::protocol::CLOUDS;
 use synod_governance::statement::prepare as prepare_statement;
 use synod_governance::{Action, AddNode, Admission, Constitution, RecoveryBody, Statement, Tables};
 use synod_kv::State;
@@ -177,17 +176,7 @@ impl Plan {
         // Without --constitution, the member knows no rules of its own.
         constitutions.extend((!known.actors.is_empty() || known.node_policy().is_some()).then(|| known.clone()));
         if constitutions.iter().all(|constitution| recovery_rules::admit(constitution, &self.body)) {
-            // Public rules can name protocol 3 although members have raised it, and protocol 6 judges more of the evidence.
-            let mut uncertain =
-                constitutions.iter().filter(|rules| known.actors.is_empty() && rules.protocol_number() >= CLOUDS);
-            if uncertain.any(|rules| !recovery_rules::admit(&recovery_rules::raised(rules), &self.body)) {
-                return Err(Failure::new(
-                    "the members' rules allow this node only before protocol 6",
-                    "set --constitution to a saved output of synod constitution show, which names the protocol; \
-                     or plan again with --changes",
-                ));
-            }
-            return Ok(());
+            return recovery_rules::check_if_raised(&constitutions, known, &self.body);
         }
         let cause = if is_unchecked { ", as far as they can be checked without --constitution" } else { "" };
         Err(Failure::new(

@@ -6,7 +6,7 @@ use synod_client::now;
 use synod_describe::{action, evidence};
 use synod_governance::bounded::List;
 use synod_governance::limits::ACTIONS_MAX;
-use synod_governance::protocol::LIFETIMES;
+use synod_governance::protocol::{CLOUDS, LIFETIMES};
 use synod_governance::{Action, ActionKind, Constitution, Policy, PolicyKey, RecoveryBody};
 
 use super::governance::file;
@@ -39,6 +39,23 @@ pub fn read_changes(path: &Path, rules: &Constitution) -> Result<List<Action, AC
 pub fn admit(rules: &Constitution, body: &RecoveryBody) -> bool {
     let rules = if body.changes.is_empty() { rules.clone() } else { raised(rules).after(&body.changes, now()) };
     rules.admits(&Action::AddNode(body.node.clone()), now())
+}
+
+/// Appraises the node under protocol 6, which judges more of the evidence. Public rules can name protocol 3 although members have
+/// raised it, and the constitution that the member has `known` may be outdated.
+pub fn check_if_raised(rules: &[Constitution], known: &Constitution, body: &RecoveryBody) -> Result<(), Failure> {
+    if rules.iter().all(|rules| rules.protocol_number() < CLOUDS || admit(&raised(rules), body)) {
+        return Ok(());
+    }
+    let finding = "the members' rules allow this node only before protocol 6";
+    if known.actors.is_empty() {
+        let hint = "set --constitution to the latest output of synod constitution show, or plan again with --changes";
+        return Err(Failure::new(finding, hint));
+    }
+    eprintln!(
+        "warning    {finding}; do not approve it if members have raised the protocol since you saved the constitution"
+    );
+    Ok(())
 }
 
 /// The changes of `body` in words, with the weaknesses that they add to `rules`.

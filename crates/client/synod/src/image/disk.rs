@@ -77,6 +77,13 @@ pub fn export(args: &ImageExportArgs) -> Result<(), Failure> {
     // The first file comes last: an interrupted export must not look like a shorter ledger.
     let moved = names.iter().rev().try_for_each(|name| fs::rename(draft.path().join(name), out.join(name)));
     moved.and_then(|()| File::open(out)?.sync_all()).map_err(unwritable(out))?;
+    // A disk does not record its size, but we and the clouds create whole GiB.
+    if fs::metadata(&args.disk).is_ok_and(|disk| !disk.len().is_multiple_of(1 << 30)) {
+        eprintln!(
+            "warning: {} seems truncated, so the copy may lack payloads and the last records",
+            args.disk.display()
+        );
+    }
     eprintln!("hint: synod ledger verify {} checks the copy, and shows where it ends", out.display());
     Ok(())
 }
