@@ -14,7 +14,7 @@ use synod_daemon::vm::{Interface, Settings};
 use synod_host::{NodeConfig, copy_ledger, move_ledger};
 
 use crate::cli::{ImageDiskArgs, ImageExportArgs};
-use crate::failure::{Failure, Hint, already_exists, unwritable};
+use crate::failure::{Failure, Hint, already_exists, unreadable, unwritable};
 
 /// Makes the disk of a node's VM. If the disk exists, replaces its settings; the VM may be running.
 ///
@@ -52,6 +52,7 @@ pub fn disk(args: &ImageDiskArgs) -> Result<(), Failure> {
 /// If the VM is running, the disk is damaged, or the directory already contains a ledger.
 pub fn export(args: &ImageExportArgs) -> Result<(), Failure> {
     check_stopped(&args.disk)?;
+    File::open(&args.disk).map_err(unreadable(&args.disk))?;
     let settings = Settings::read(&args.disk).map_err(|failure| {
         let what = format!("{} is not the data disk of a node: {}", args.disk.display(), failure.message());
         Failure::new(what, "set --disk to the whole disk, in raw format")
