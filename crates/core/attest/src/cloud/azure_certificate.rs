@@ -21,7 +21,8 @@ const AZURE_ISSUERS_MAX: usize = 12;
 /// The same root also certifies TPMs that run in a hypervisor, under other names.
 const CONFIDENTIAL_VM: &[u8] = b".ConfidentialVM.Azure.windows.net";
 
-/// Whether Azure has certified the RSA key with this modulus and exponent. A defect is no error, because it is none for earlier releases.
+/// Whether Azure has certified the RSA key with this modulus and exponent. A defective chain gives `false` and no error,
+/// because earlier releases accept such evidence.
 pub(super) fn is_certified(key: [&[u8]; 2], trailer: &[u8], endorsements: &[Vec<u8>], roots: &Roots) -> bool {
     let mut certificates = appended(trailer);
     if certificates.is_empty() {

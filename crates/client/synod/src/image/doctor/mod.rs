@@ -59,7 +59,7 @@ pub async fn doctor(args: &ImageDoctorArgs, json: bool) -> Result<(), Failure> {
 /// The boot report of the node at the address `vm`, or that in a `file`.
 ///
 /// # Errors
-/// If there is none.
+/// If no report is available.
 pub async fn boot_report(vm: Option<&str>, dir: Option<&Path>, file: Option<&Path>) -> Result<BootReport, Failure> {
     let report = obtain(vm, dir, file, &mut Diagnosis::default()).await?;
     report.ok_or("the log has no boot report").hint("ask the node with --vm HOST:PORT")
