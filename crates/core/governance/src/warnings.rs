@@ -101,6 +101,14 @@ pub enum Warning {
         "on {0}, anyone who has broken a processor of the same vendor can forge evidence; require cloud_certificate in tcb_min, from protocol {LIFETIMES} on"
     )]
     AnyChip(Tee),
+    /// The rule requires a flag that evidence has only from [`LIFETIMES`] on.
+    #[error(
+        "on {0}, no node can meet {1} before protocol {LIFETIMES}; raise the protocol, or remove the flag from tcb_min"
+    )]
+    FlagNeedsProtocol(Tee, &'static str),
+    /// The rule requires a flag that only other platforms have.
+    #[error("on {0}, no node can meet {1}, which only other platforms have; remove the flag from tcb_min")]
+    FlagOfOtherPlatform(Tee, &'static str),
 }
 
 impl Constitution {
@@ -184,7 +192,18 @@ impl Constitution {
             (!is_old && needs_firmware && !policy.has_firmware(platform), Warning::NoFirmware(platform)),
             (is_old && is_stricter_with_clouds(platform), Warning::OldProtocol(platform)),
         ];
-        found.into_iter().filter_map(|(is_weak, warning)| is_weak.then_some(warning)).collect()
+        let mut warnings: Vec<_> =
+            found.into_iter().filter_map(|(is_weak, warning)| is_weak.then_some(warning)).collect();
+        let flags =
+            [(Claims::OWN_ACPI_TABLES, platform == Tee::SevSnp), (Claims::CLOUD_CERTIFICATE, platform.has_paravisor())];
+        for (flag, is_of_platform) in flags.into_iter().filter(|(flag, _)| rule.requires(flag, name)) {
+            if !is_of_platform {
+                warnings.push(Warning::FlagOfOtherPlatform(platform, flag));
+            } else if self.protocol_number() < LIFETIMES {
+                warnings.push(Warning::FlagNeedsProtocol(platform, flag));
+            }
+        }
+        warnings
     }
 }
 

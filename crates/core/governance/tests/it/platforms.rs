@@ -239,7 +239,23 @@ fn hardware_needs_a_minimum_for_the_family_of_amd() {
         assert_eq!(requiring(protocol, &required).assurance(&amd(family, patched(|_| ()))), expected);
     }
     assert!(requiring(CORPORATE_PKI, &[]).warnings().contains(&Warning::NoAmdMinimum(Tee::SevSnp, None)));
-    assert!(requiring(CLOUDS, &["snp", "microcode", "alias_check", "own_acpi_tables"]).warnings().is_empty());
+    assert!(requiring(LIFETIMES, &["snp", "microcode", "alias_check", "own_acpi_tables"]).warnings().is_empty());
+}
+
+#[test]
+fn a_flag_that_no_node_can_meet_causes_a_warning() {
+    for (protocol, tee, flag, expected) in [
+        (CLOUDS, Tee::SevSnp, "own_acpi_tables", [true, false]),
+        (LIFETIMES, Tee::SevSnp, "own_acpi_tables", [false, false]),
+        (LIFETIMES, Tee::AzureSnp, "own_acpi_tables", [false, true]),
+        (CLOUDS, Tee::AzureTdx, "cloud_certificate", [true, false]),
+        (LIFETIMES, Tee::AzureTdx, "cloud_certificate", [false, false]),
+        (CLOUDS, Tee::SevSnp, "cloud_certificate", [false, true]),
+    ] {
+        let found = requiring(protocol, &[]).after(&[allow(tee, &[flag])], START).warnings();
+        let warnings = [Warning::FlagNeedsProtocol(tee, flag), Warning::FlagOfOtherPlatform(tee, flag)];
+        assert_eq!(warnings.map(|warning| found.contains(&warning)), expected, "{flag} on {tee} under {protocol}");
+    }
 }
 
 #[test]
