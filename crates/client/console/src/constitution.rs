@@ -8,7 +8,8 @@ use synod_client::governance::{AgreedConstitution, Governance};
 use synod_describe::proposal::{duration, inline, policy_in_words};
 use synod_governance::document::{Document, to_toml};
 use synod_governance::entries::{AdminPart, Restart, shares_needed};
-use synod_governance::limits::{ELECTION_TIMEOUT_MS, STATE_QUOTA_BYTES};
+use synod_governance::limits::{ELECTION_TIMEOUT_MS, STATE_QUOTA_BYTES, TURN_SECONDS};
+use synod_governance::protocol::LIFETIMES;
 use synod_governance::view::{BondList, ConstitutionView};
 use synod_governance::{AddActor, Constitution, PolicyKey, Role};
 use synod_types::{ActorId, Digest, NodeId};
@@ -124,6 +125,8 @@ impl<'c> Sections<'c> {
             |seconds: Option<u64>, word| seconds.map_or("never".into(), |it| format!("{word} {}", duration(it)));
         let delay = Duration::from_micros(rules.block_delay_us);
         let required = |setting| if setting == Some(true) { "required" } else { "off" }.to_owned();
+        let takes_turns = constitution.cosigning == Some(true) && constitution.protocol_number() >= LIFETIMES;
+        let turn_seconds = takes_turns.then(|| u64::from(constitution.turn_seconds.unwrap_or(TURN_SECONDS)));
         let fixed = [
             ("Protocol", constitution.protocol_number().to_string()),
             ("Proposals expire", or_never(constitution.proposal_expiry_seconds, "after")),
@@ -146,6 +149,7 @@ impl<'c> Sections<'c> {
             ("Bond of a node", constitution.bond.as_ref().map_or("none".into(), inline)),
             ("Speculation", constitution.speculation_gas_min.map_or("off".into(), |gas| format!("from {gas} gas"))),
             ("Election timeout", format!("{} ms", constitution.election_timeout_ms.unwrap_or(ELECTION_TIMEOUT_MS))),
+            ("Leaders take turns", or_never(turn_seconds, "every")),
             ("Governance in the ledger's files", admin.into()),
         ];
         let proposers =

@@ -10,7 +10,7 @@ use crate::actions::reason::Reason;
 use crate::entries::{NodeEntry, Rules, Settings};
 use crate::limits::{
     BLOCK_DELAY_US_MAX, BLOCKS_UNCOMMITTED_MAX, ELECTION_TIMEOUT_MS_MAX, ELECTION_TIMEOUT_MS_MIN, PERIOD_SECONDS_MAX,
-    STATE_QUOTA_BYTES_MAX,
+    STATE_QUOTA_BYTES_MAX, TURN_SECONDS_MAX, TURN_SECONDS_MIN,
 };
 use crate::policy::Policy;
 use crate::tables::{POLICIES, Read, Tables};
@@ -21,10 +21,14 @@ pub(crate) fn check(tables: Tables<'_>) -> Read<Vec<Reason>> {
     check_policies(tables, &mut reasons)?;
     check_nodes(tables, &mut reasons)?;
     check_settings(&tables.settings()?, &mut reasons);
-    let (min, max) = (ELECTION_TIMEOUT_MS_MIN, ELECTION_TIMEOUT_MS_MAX);
-    if let Some(value) = tables.election_timeout_ms()?.filter(|value| !(min..=max).contains(value)) {
-        let range = format!("{min} to {max}");
-        reasons.push(Reason::RuleOutOfRange { what: "election_timeout_ms", value: value.into(), range });
+    let timers = [
+        ("election_timeout_ms", tables.election_timeout_ms()?, ELECTION_TIMEOUT_MS_MIN, ELECTION_TIMEOUT_MS_MAX),
+        ("turn_seconds", tables.turn_seconds()?, TURN_SECONDS_MIN, TURN_SECONDS_MAX),
+    ];
+    for (what, value, min, max) in timers {
+        if let Some(value) = value.filter(|value| !(min..=max).contains(value)) {
+            reasons.push(Reason::RuleOutOfRange { what, value: value.into(), range: format!("{min} to {max}") });
+        }
     }
     Ok(reasons)
 }

@@ -85,6 +85,8 @@ pub struct Constitution {
     pub consequences: Option<Consequences>,
     /// How long a leader may be silent, in milliseconds.
     pub election_timeout_ms: Option<u32>,
+    /// How long one node leads a network with co-signatures, in seconds.
+    pub turn_seconds: Option<u32>,
     /// Which voters must have stored a transaction.
     pub quorums: Option<QuorumSettings>,
     /// The least gas of a call whose result a follower may compute.
@@ -149,6 +151,8 @@ pub enum Location {
     Quorums,
     /// The source at this index.
     Source(usize),
+    /// The length of a leader's turn.
+    Turn,
 }
 
 impl Constitution {
@@ -181,6 +185,7 @@ impl Constitution {
             restart: None,
             sample_percent: None,
             election_timeout_ms: None,
+            turn_seconds: None,
             quorums: None,
             speculation_gas_min: None,
             cosigning: None,
@@ -480,6 +485,7 @@ const fn location_of(action: &Action) -> Location {
     match action {
         Action::SetElectionTimeout(_) => Location::ElectionTimeout,
         Action::SetQuorums(_) => Location::Quorums,
+        Action::SetTurn(_) => Location::Turn,
         _ => Location::Whole,
     }
 }

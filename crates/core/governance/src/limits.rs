@@ -195,5 +195,14 @@ pub const ELECTION_TIMEOUT_MS_MIN: u32 = 300;
 /// The longest election timeout in milliseconds. An election then still ends before waiting requests expire.
 pub const ELECTION_TIMEOUT_MS_MAX: u32 = 3_000;
 
+/// A leader's turn in seconds, unless members set another. One lying leader can hold back a request for this long.
+pub const TURN_SECONDS: u32 = 300;
+
+/// The shortest turn in seconds. It leaves a new leader time to commit a few blocks.
+pub const TURN_SECONDS_MIN: u32 = 2;
+
+/// The longest turn in seconds. Censorship by one leader then still ends within an hour.
+pub const TURN_SECONDS_MAX: u32 = 3_600;
+
 /// The fewest voters that commit a transaction, where there are as many: one disk may be lost.
 pub const COMMIT_QUORUM_MIN: u32 = 2;

@@ -96,6 +96,11 @@ impl Mode {
         self.is_cosigned() && self.protocol >= LIFETIMES
     }
 
+    /// Whether leaders take turns of [`Tables::turn_seconds`]. Otherwise, a leader stays until it fails or hands over.
+    pub const fn takes_turns(self) -> bool {
+        self.is_cosigned && self.protocol >= LIFETIMES
+    }
+
     /// Whether all nodes can decode the announcement of a node's [copies](crate::gate::Copies).
     pub const fn announces_copies(self) -> bool {
         self.protocol >= LIFETIMES

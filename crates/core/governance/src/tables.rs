@@ -75,6 +75,8 @@ pub(crate) const SERVICE: Map<(), ServiceEntry> = Map::from_static("gov.service"
 pub(crate) const SAMPLE_PERCENT: Map<(), u32> = Map::from_static("gov.sample_percent");
 /// In milliseconds.
 pub(crate) const ELECTION_TIMEOUT: Map<(), u32> = Map::from_static("gov.election_timeout");
+/// In seconds.
+pub(crate) const TURN: Map<(), u32> = Map::from_static("gov.turn");
 pub(crate) const QUORUMS: Map<(), QuorumSettings> = Map::from_static("gov.quorums");
 /// The seqno of the last change of [`QUORUMS`], which may have removed the entry.
 pub(crate) const QUORUMS_SET_AT: Map<(), u64> = Map::from_static("gov.quorums_set_at");
@@ -390,6 +392,11 @@ impl<'s> Tables<'s> {
     /// The election timeout in milliseconds; `None` for [the default](crate::limits::ELECTION_TIMEOUT_MS).
     pub fn election_timeout_ms(&self) -> Read<Option<u32>> {
         ELECTION_TIMEOUT.get(self.0, &())
+    }
+
+    /// The length of a [leader's turn](Mode::takes_turns) in seconds; `None` for [the default](crate::limits::TURN_SECONDS).
+    pub fn turn_seconds(&self) -> Read<Option<u32>> {
+        TURN.get(self.0, &())
     }
 
     /// [`Mode::is_cosigned`], for callers without another question.

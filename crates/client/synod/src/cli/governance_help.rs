@@ -47,6 +47,7 @@ Other actions, with their keys:
   set_operator_key     node, public_key
   set_share_key        as `synod share new` prints it
   set_election_timeout milliseconds: how long a leader may be silent
+  set_turn             seconds: how long one node leads, with co-signatures
   set_quorums          value: commit, two_owners, groups
   set_role             nodes, role: \"replica\" or \"validator\", for nodes without a vote
   set_speculation      gas_min: followers execute calls of that much gas for the leader

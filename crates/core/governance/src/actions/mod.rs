@@ -73,7 +73,7 @@ pub use set_tee_rule::{SetAnyTeeRule, SetTeeRule};
 pub(crate) use settings::{SETTINGS, Setting};
 pub use settings::{
     SetBlocks, SetConsequences, SetCosigning, SetElectionTimeout, SetEpochs, SetLease, SetProposalExpiry, SetRestart,
-    SetSample, SetShareThreshold, SetSignedRequests, SetSpeculation, SetStateQuota,
+    SetSample, SetShareThreshold, SetSignedRequests, SetSpeculation, SetStateQuota, SetTurn,
 };
 pub use settle_bitcoin::{Remedy, SettleBitcoin};
 pub use sources::{ApproveSource, RemoveSource};
@@ -335,13 +335,14 @@ registry! {
     56 => AcceptLoss(AcceptLoss), "accept_loss", "Accepts a loss that the proposal's other actions cause.";
     57 => SettleBitcoin(SettleBitcoin), "settle_bitcoin", "Credits, closes or pays a debt of the vault, or spends from its reserve.";
     58 => SetChips(SetChips), "set_chips", "Lists the only processors or TPMs of a platform that nodes may run on; with an empty list, any.";
+    59 => SetTurn(SetTurn), "set_turn", "Sets how long one node leads a network with co-signatures; without a value, the default applies.";
 }
 
 impl ActionKind {
     /// The first [protocol](crate::protocol) that has this kind.
     pub const fn protocol(self) -> u32 {
         match self {
-            Self::AcceptLoss | Self::SettleBitcoin | Self::SetChips => protocol::LIFETIMES,
+            Self::AcceptLoss | Self::SettleBitcoin | Self::SetChips | Self::SetTurn => protocol::LIFETIMES,
             Self::SetProtocol => protocol::CORPORATE_PKI,
             Self::ApproveFirmware | Self::RemoveFirmware | Self::SetOperatorKey => protocol::CLOUDS,
             Self::SetElectionTimeout | Self::SetQuorums => protocol::WIDE_AREA,
@@ -366,7 +367,7 @@ impl ActionKind {
             Self::SetOperatorKey => Some(Self::ReplaceNode),
             // In earlier protocols, a removal could cause each of these losses.
             Self::AcceptLoss => Some(Self::RemoveNode),
-            Self::SetElectionTimeout => Some(Self::SetBlocks),
+            Self::SetElectionTimeout | Self::SetTurn => Some(Self::SetBlocks),
             Self::SetQuorums | Self::SetRole | Self::SetCosigning | Self::SetSignedRequests => Some(Self::RemoveNode),
             // Both can take a node out.
             Self::SetBond | Self::SettleBond => Some(Self::RemoveNode),

@@ -13,11 +13,11 @@ use crate::context::Env;
 use crate::document::{short, value};
 use crate::entries::{Consequences, Epochs, Restart, Rules};
 use crate::format::macros::record;
-use crate::limits::{ELECTION_TIMEOUT_MS, LEASE_SECONDS_MIN, STATE_QUOTA_BYTES};
+use crate::limits::{ELECTION_TIMEOUT_MS, LEASE_SECONDS_MIN, STATE_QUOTA_BYTES, TURN_SECONDS};
 use crate::protocol::LIFETIMES;
 use crate::tables::{
     CONSEQUENCES, COSIGNING, ELECTION_TIMEOUT, EPOCHS, EXPIRY, LEASE, RESTART, RULES, Read, SAMPLE_PERCENT,
-    SHARE_THRESHOLD, SIGNED_REQUESTS, SPECULATION_GAS_MIN, STATE_QUOTA, Tables,
+    SHARE_THRESHOLD, SIGNED_REQUESTS, SPECULATION_GAS_MIN, STATE_QUOTA, TURN, Tables,
 };
 
 /// How one optional value of a [`Constitution`] is read, written and compared. The functions return `None` if it is unset.
@@ -56,6 +56,7 @@ pub(crate) const SETTINGS: &[&[Setting]] = &[
     &[QUORUMS],
     &[SetSpeculation::SETTING],
     &[SetCosigning::SETTING, SetSignedRequests::SETTING, BOND],
+    &[SetTurn::SETTING],
 ];
 
 impl Setting {
@@ -295,6 +296,18 @@ setting! {
     difference: "signed requests", short,
     summary_set: |is_on| if *is_on { "accept only writes that their actors have signed" } else { "accept writes without signatures" }.into(),
     summary_removed: "accept writes without signatures (the default)",
+}
+
+setting! {
+    /// Sets how long one node leads a network with co-signatures before the next one takes over. Without seconds, the default
+    /// applies.
+    SetTurn { seconds: u32 } in TURN,
+    constitution: turn_seconds,
+    key: "turn_seconds",
+    comment: format!("turn_seconds = {TURN_SECONDS} (with co-signatures, how long one node leads)"),
+    difference: "leaders' turn", |seconds| format!("{seconds} s"),
+    summary_set: |seconds| format!("set each leader's turn: {seconds} s"),
+    summary_removed: "set each leader's turn to the default",
 }
 
 /// [`SetQuorums`] has checks of its own.

@@ -173,6 +173,7 @@ struct ParsedSettings {
     signed_requests: Option<bool>,
     bond: Option<crate::entries::BondRule>,
     election_timeout_ms: Option<Spanned<u32>>,
+    turn_seconds: Option<Spanned<u32>>,
     quorums: Option<Spanned<super::fixed::Quorums>>,
     consequences: Option<Consequences>,
 }
@@ -303,6 +304,7 @@ impl Document {
                 Location::Policy(kind.map_or(PolicyKey::Default, |kind| PolicyKey::Kind(*kind)))
             }
             (Location::Whole, Reason::RuleOutOfRange { what: "election_timeout_ms", .. }) => Location::ElectionTimeout,
+            (Location::Whole, Reason::RuleOutOfRange { what: "turn_seconds", .. }) => Location::Turn,
             (location, reason @ Reason::ShareKeysMissing { .. }) => {
                 return self.problem_at(location, format!("{reason}; {}", reason.hint()));
             }
@@ -374,6 +376,10 @@ impl Reader<'_> {
         if let Some(timeout) = settings.election_timeout_ms {
             self.document.places.insert(Location::ElectionTimeout, timeout.span().start);
             constitution.election_timeout_ms = Some(timeout.into_inner());
+        }
+        if let Some(turn) = settings.turn_seconds {
+            self.document.places.insert(Location::Turn, turn.span().start);
+            constitution.turn_seconds = Some(turn.into_inner());
         }
         if let Some(quorums) = settings.quorums {
             self.document.places.insert(Location::Quorums, quorums.span().start);

@@ -96,6 +96,8 @@ fn each_kind_of_action_changes_only_its_own_entries() {
         ActionKind::SetCosigning,
         ActionKind::SetSignedRequests,
     ]);
+    // See `turns.rs`.
+    executed.insert(ActionKind::SetTurn);
     // See `gate.rs`.
     executed.insert(ActionKind::AcceptLoss);
     // See `added_adapters.rs`.

@@ -110,6 +110,7 @@ fn full() -> Constitution {
         restart: Some(entries::Restart::Vote),
         sample_percent: Some(5),
         election_timeout_ms: None,
+        turn_seconds: None,
         speculation_gas_min: None,
         cosigning: None,
         signed_requests: None,

@@ -27,6 +27,7 @@ mod shared_work;
 mod sources;
 mod story;
 mod succession;
+mod turns;
 mod views;
 mod wide_area;
 mod world;

@@ -242,6 +242,10 @@ fn rows(add_node: &str, eve: &str) -> Vec<Row> {
             ["election_timeout_ms = 900", "election_timeout_ms = 700"],
         ),
         row(
+            ["action = 'set_turn'\nseconds = 120", "action = 'set_turn'\nseconds = 900", "action = 'set_turn'"],
+            ["turn_seconds = 120", "turn_seconds = 900"],
+        ),
+        row(
             [
                 "action = 'set_policy'\nvalue = { m_of_n = 2 }",
                 "action = 'set_policy'\nvalue = { at_least = { k = 1, of = ['unanimous', { m_of_n = 2 }] } }",
