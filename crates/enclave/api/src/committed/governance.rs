@@ -10,7 +10,7 @@ use synod_transport::Quota;
 use synod_types::{Digest, Seqno, TxId};
 
 use crate::committed::event_log::{Frame, Log};
-use crate::committed::views::{GOVERNED_VIEWS_MAX, Views};
+use crate::committed::views::Views;
 
 /// State of the governance API in addition to the tables. Shared between threads.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ impl GovernanceApi {
     pub fn new(network: Digest, log_bytes_max: usize) -> Self {
         let log = Log::new(log_bytes_max);
         let watchers = Quota::new(usize::MAX, WATCHES_OF_ACTOR_MAX);
-        Self { network, log, watchers, views: Views::new(GOVERNED_VIEWS_MAX) }
+        Self { network, log, watchers, views: Views::complete() }
     }
 
     /// Records the events of a committed governance transaction that changed the tables `before`. Called for each in
@@ -51,7 +51,7 @@ impl GovernanceApi {
         self.log.push(frames.collect());
     }
 
-    /// The transaction id of a committed governance transaction, if its view is still known.
+    /// The transaction id of a committed governance transaction, if its view is known.
     pub(crate) fn txid_of(&self, seqno: Seqno) -> Option<TxId> {
         self.views.txid(seqno)
     }

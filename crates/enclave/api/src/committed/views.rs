@@ -4,7 +4,7 @@ use std::sync::{PoisonError, RwLock};
 
 use synod_types::{Seqno, TxId};
 
-/// The last committed transaction of each view, for a limited number of views.
+/// The last committed transaction of each view, or of the latest views only.
 #[derive(Debug)]
 pub struct Views {
     known: RwLock<Known>,
@@ -22,6 +22,12 @@ impl Views {
     /// Creates an empty map for at most `views_max` views.
     pub(crate) const fn new(views_max: usize) -> Self {
         Self { known: RwLock::new(Known { last: Vec::new(), forgotten: Seqno(0) }), views_max }
+    }
+
+    /// Creates an empty map that drops no view. Like the node's own history, it takes 16 bytes for each: at most 1.7 MB a year if
+    /// leaders change every five minutes.
+    pub(crate) const fn complete() -> Self {
+        Self::new(usize::MAX)
     }
 
     /// Records that `txid` is committed. Must be called in order.
@@ -57,12 +63,9 @@ impl Views {
     }
 }
 
-/// Views kept for all transactions: a snapshot is at most a few blocks behind.
-pub const VIEWS_MAX: usize = 16;
-
-/// Views kept for governance transactions, which clients may look up at any time later: one view a day for more than
-/// a century, in 1 MiB.
-pub const GOVERNED_VIEWS_MAX: usize = 1 << 16;
+/// Views kept for all transactions. A slow read needs the view of its snapshot when it ends. These last for half an hour of
+/// the shortest turns of leaders.
+pub const VIEWS_MAX: usize = 1_024;
 
 #[cfg(test)]
 mod tests {
@@ -90,6 +93,14 @@ mod tests {
         views.restore(&["1.1", "2.5", "3.20"].map(|txid| txid.parse().unwrap()));
         let found = [1, 5, 9, 20, 21].map(|seqno| views.txid(Seqno(seqno)).map(|txid| txid.to_string()));
         assert_eq!(found.map(|txid| txid.unwrap_or_default()), ["1.1", "2.5", "3.9", "3.20", ""]);
+    }
+
+    #[test]
+    fn the_first_view_is_known_after_a_year_of_turns() {
+        let history: Vec<_> = (1..=365 * 24 * 12).map(|view| TxId::new(View(view), Seqno(view))).collect();
+        let views = Views::complete();
+        views.restore(&history);
+        assert_eq!(views.txid(Seqno(1)), Some(history[0]));
     }
 
     #[test]
