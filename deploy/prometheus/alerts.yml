@@ -34,6 +34,7 @@ groups:
           summary: "No node leads, so nothing is committed."
           description: "Start a majority of the nodes, and check that they can reach each other."
 
+      # With co-signatures, turns add 600 / turn_seconds views in ten minutes: two by default. Raise the limit for shorter turns.
       - alert: SynodFrequentElections
         expr: max by (job) (delta(synod_view[10m])) > 5
         for: 1m

@@ -3,6 +3,8 @@
 //! An ID is the seqno of the transaction that creates the payload. But a recovery skips only views, and uses the seqnos of lost
 //! transactions again. So with the setting `unique_ids`, a payload in a view that may follow a recovery gets the ledger's time in
 //! microseconds instead. That is above every seqno, above the time of every lost block, and exact as a number of JavaScript.
+//!
+//! A network whose leaders take turns reaches such views within days, without a recovery. Its IDs still ascend and stay unique.
 
 use synod_companion::payloads::RECOVERED_VIEW_MIN;
 use synod_kv::{Map, Tx};

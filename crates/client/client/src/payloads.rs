@@ -24,7 +24,7 @@ pub const PAYLOAD_SALT_SIZE: usize = 32;
 /// The record of a payload. Actors and the digest are in hexadecimal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PayloadRecord {
-    /// Its ID: the seqno of the transaction that has created it, or a higher number after a recovery.
+    /// Its ID: the seqno of the transaction that has created it, or a higher number after a recovery or many changes of leader.
     pub id: u64,
     /// The actor that has created it.
     pub author: String,
