@@ -157,15 +157,24 @@ export class Client {
     return this.#http.call<"get_transaction">("GET", `transactions/${encodeURIComponent(txid)}`);
   }
 
-  /** The receipt of a committed transaction, for `Service.verify`. */
-  async getReceipt(txid: string): Promise<Bytes> {
-    return bytesOf((await this.#http.call<"get_receipt">("GET", `receipts/${encodeURIComponent(txid)}`)).receipt);
+  /**
+   * The receipt of a committed transaction, for `Service.verify`.
+   *
+   * With `certified`, it waits for the voters' certificate, and the receipt is for `Service.verifyCertified`.
+   */
+  async getReceipt(txid: string, options: { certified?: boolean } = {}): Promise<Bytes> {
+    const path = `receipts/${encodeURIComponent(txid)}`;
+    return bytesOf((await this.#http.call<"get_receipt">("GET", path, certifiedFlag(options))).receipt);
   }
 
   /** The ledger's receipt of an Ethereum transaction. A confidential instance needs the token of `synod_login`. */
-  async getEthereumReceipt(hash: string, options: { instance?: string; login?: string } = {}): Promise<Bytes> {
+  async getEthereumReceipt(
+    hash: string,
+    options: { instance?: string; login?: string; certified?: boolean } = {},
+  ): Promise<Bytes> {
     const { instance = "main", login } = options;
-    const found = await this.#http.call<"get_ethereum_receipt">("GET", ethereumPath(instance, hash), { login });
+    const query = { login, ...certifiedFlag(options) };
+    const found = await this.#http.call<"get_ethereum_receipt">("GET", ethereumPath(instance, hash), query);
     if (found.event) {
       const hint = "log in as the sender, or fetch the receipt of an event with getEventReceipt";
       // The code and the status are those for any other hidden transaction.
@@ -179,14 +188,15 @@ export class Client {
    *
    * `logIndex` is the one that this reader sees. The contract must have access rules or `canReadEvent`.
    * `login` is the token of `synod_login`, unless the gateway's organisation reads the event itself.
+   * With `certified`, the receipt is for `Service.verifyCertifiedEvent`.
    */
   async getEventReceipt(
     hash: string,
     logIndex: Key,
-    options: { instance?: string; login?: string } = {},
+    options: { instance?: string; login?: string; certified?: boolean } = {},
   ): Promise<string> {
     const { instance = "main", login } = options;
-    const query = { log_index: Number(u64(logIndex)), login };
+    const query = { log_index: Number(u64(logIndex)), login, ...certifiedFlag(options) };
     const path = ethereumPath(instance, hash);
     const { txid, receipt, event } = await this.#http.call<"get_ethereum_receipt">("GET", path, query);
     if (event?.transaction_hash !== `0x${toHex(digestBytes(hash))}`) {
@@ -307,6 +317,11 @@ export class Client {
 
 function ethereumPath(instance: string, hash: string): string {
   return `ethereum/${encodeURIComponent(instance)}/receipts/0x${toHex(digestBytes(hash))}`;
+}
+
+/** An unset flag is left out, because an earlier gateway refuses parameters that it does not know. */
+function certifiedFlag({ certified }: { certified?: boolean }): { certified?: true } {
+  return certified ? { certified: true } : {};
 }
 
 function once({ requestId }: WriteOptions) {

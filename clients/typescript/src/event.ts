@@ -14,7 +14,7 @@ import { SynodError } from "./error.js";
 import type { Schemas } from "./schemas.js";
 
 /** A well-formed receipt that is not yet verified. */
-interface EventReceipt {
+export interface EventReceipt {
   txid: string;
   receipt: Bytes;
   event: Schemas["EventProof"];

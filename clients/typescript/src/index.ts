@@ -1,6 +1,7 @@
 /** A client for the JSON API of a Synod gateway, and an offline verifier of receipts. */
 
 export type { Bytes, Content, Key } from "./bytes.js";
+export type { Certification } from "./certificate.js";
 export * as claims from "./claims.js";
 export { Client, type ClientOptions, type Message, type WriteOptions } from "./client.js";
 export { SynodError } from "./error.js";

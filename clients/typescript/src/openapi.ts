@@ -1100,9 +1100,11 @@ export interface components {
         Receipt: {
             /** @description Only for Ethereum. If it is present, the receipt proves this event, and nothing else of the event's transaction. */
             event?: components["schemas"]["EventProof"] | null;
-            /** @description A COSE_Sign1 message (RFC 9942, with CCF's profile). */
+            /** @description A COSE_Sign1 message (RFC 9942, with CCF's profile). If certified, Synod's format that contains this message. */
             receipt: components["schemas"]["Base64"];
             txid: components["schemas"]["TransactionId"];
+            /** @description Only with the parameter `cosigners`. */
+            verified?: components["schemas"]["VerifiedCertificate"] | null;
         };
         /** @description Random digits. A retry of a write with the same ones is not executed again, and gets the first response. */
         RequestId: string;
@@ -1204,6 +1206,20 @@ export interface components {
          * @enum {string}
          */
         TransactionStatus: "Unknown" | "Pending" | "Committed" | "Invalid";
+        /** @description What the gateway has verified. */
+        VerifiedCertificate: {
+            /** @description The claims digest of the transaction. Compare it with that of the content that you expect. */
+            claims: components["schemas"]["Digest"] | null;
+            /** @description The digest of these voters. */
+            cosigners: components["schemas"]["Digest"];
+            /** @description The nodes that have co-signed. */
+            signers: number[];
+            /**
+             * Format: int64
+             * @description The number of voters at that time.
+             */
+            voters: number;
+        };
         /** @description The ballots that count. */
         Votes: {
             /** Format: uint32 */
@@ -1537,6 +1553,8 @@ export interface operations {
     get_ethereum_receipt: {
         parameters: {
             query?: {
+                /** @description Add the voters' certificate, once it is recorded. The network must have co-signatures. */
+                certified?: boolean;
                 /** @description Prove only the event with this `logIndex`. Without it, an organisation that has not submitted the transaction gets its first restricted event. */
                 log_index?: number;
                 /** @description The token of `synod_login`, on a confidential instance. Without logins at the gateway, it may be the bearer token instead. */
@@ -2009,7 +2027,12 @@ export interface operations {
     };
     get_receipt: {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description Add the voters' certificate, once it is recorded. The network must have co-signatures. */
+                certified?: boolean;
+                /** @description The digest of voters that you trust. Implies `certified`: the gateway verifies that they, or their successors, have co-signed. */
+                cosigners?: components["schemas"]["Digest"];
+            };
             header?: never;
             path: {
                 txid: components["schemas"]["TransactionId"];

@@ -9,9 +9,17 @@
 
 import { encode } from "cborg";
 import { type Bytes, type Content, concat, digestBytes, equal, sha256, toBytes, toHex, toText } from "./bytes.js";
+import {
+  type Certification,
+  ES256,
+  isCertified,
+  parseCertified,
+  RECEIPT_BYTES_MAX,
+  verifyCertificate,
+} from "./certificate.js";
 import { decodeCbor, decodeSign1, encodeSign1, toBeSigned } from "./cose.js";
 import { SynodError } from "./error.js";
-import { eventClaims, parseEventReceipt } from "./event.js";
+import { type EventReceipt, eventClaims, parseEventReceipt } from "./event.js";
 import { pemBlock, publicKeyInfo } from "./pem.js";
 import type { Schemas } from "./schemas.js";
 
@@ -83,15 +91,49 @@ export class Service {
   async verifyEvent(receipt: Content, { instance = "main" } = {}): Promise<Schemas["EventProof"]> {
     const parsed = parseEventReceipt(receipt);
     const txid = await this.verify(parsed.receipt, eventClaims(parsed.event));
-    if (txid !== parsed.txid) {
-      throw new SynodError("ReceiptNotValid", `the field txid differs from the receipt's transaction ${txid}`);
-    }
-    if (parsed.event.instance !== instance) {
-      const message = `the receipt proves an event on instance ${parsed.event.instance}, not on ${instance}`;
-      throw new SynodError("OtherClaims", message, "check the option instance");
-    }
-    return parsed.event;
+    return provenEvent(parsed, txid, instance);
   }
+
+  /**
+   * Like `verify`, and checks that more than two thirds of the voters have co-signed. No one node can forge that.
+   *
+   * `cosigners` is the digest of voters that you trust, as `synod node status` shows it. The successors that they have
+   * certified count too. Do not take it from the party that gives you the receipt.
+   */
+  async verifyCertified(
+    receipt: Uint8Array,
+    claims: Uint8Array | Promise<Uint8Array> | string | null,
+    cosigners: string,
+  ): Promise<Certification> {
+    // This comes first, so that no other error leaves a rejection unhandled.
+    const expected = await claims;
+    const trusted = digestBytes(cosigners);
+    const certified = await parseCertified(receipt);
+    const txid = await this.verify(certified.receipt, expected);
+    return verifyCertificate(certified, txid, await rootOf(parse(certified.receipt)), trusted);
+  }
+
+  /** Like `verifyEvent`, with the checks of `verifyCertified`. */
+  async verifyCertifiedEvent(
+    receipt: Content,
+    cosigners: string,
+    { instance = "main" }: { instance?: string } = {},
+  ): Promise<Schemas["EventProof"]> {
+    const parsed = parseEventReceipt(receipt);
+    const { txid } = await this.verifyCertified(parsed.receipt, eventClaims(parsed.event), cosigners);
+    return provenEvent(parsed, txid, instance);
+  }
+}
+
+function provenEvent(parsed: EventReceipt, txid: string, instance: string): Schemas["EventProof"] {
+  if (txid !== parsed.txid) {
+    throw new SynodError("ReceiptNotValid", `the field txid differs from the receipt's transaction ${txid}`);
+  }
+  if (parsed.event.instance !== instance) {
+    const message = `the receipt proves an event on instance ${parsed.event.instance}, not on ${instance}`;
+    throw new SynodError("OtherClaims", message, "check the option instance");
+  }
+  return parsed.event;
 }
 
 interface TxId {
@@ -117,6 +159,10 @@ interface Receipt {
 }
 
 function parse(receipt: Uint8Array): Receipt {
+  if (isCertified(receipt)) {
+    const hint = "use verifyCertified or verifyCertifiedEvent, with the voters that you trust";
+    throw new SynodError("ReceiptNotValid", "expected an ordinary receipt, but this one is certified", hint);
+  }
   try {
     return decodeReceipt(receipt);
   } catch {
@@ -203,11 +249,9 @@ async function termOf(format: "spki" | "raw", bytes: Bytes, after: TxId | null):
   return { key, header: encode(new Map<number, unknown>([[1, -7], [4, toBytes(id)], [395, 2]])), after };
 }
 
-const ES256 = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 const EVIDENCE = /^ce:(0|[1-9][0-9]{0,18})\.(0|[1-9][0-9]{0,18}):[0-9a-f]{64}$/;
 const HISTORY = "SYNOD SERVICE HISTORY V1";
 
 // The bounds of the nodes' own verifier.
-const RECEIPT_BYTES_MAX = 16 << 10;
 const NUMBER_MAX = 1n << 62n;
 const KEYS_MAX = 256;

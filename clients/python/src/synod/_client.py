@@ -190,13 +190,20 @@ class Client:
         """Whether a transaction is committed."""
         return self._http.call(models.Transaction, "GET", f"transactions/{_segment(txid)}")
 
-    def get_receipt(self, txid: str) -> bytes:
-        """The receipt of a committed transaction, for `Service.verify`."""
-        return self._http.call(bytes, "GET", f"receipts/{_segment(txid)}", field="receipt")
+    def get_receipt(self, txid: str, *, certified: bool = False) -> bytes:
+        """The receipt of a committed transaction, for `Service.verify`.
 
-    def get_ethereum_receipt(self, hash: str, *, instance: str = "main", login: str | None = None) -> bytes:
+        With `certified`, it waits for the voters' certificate, and the receipt is for `Service.verify_certified`.
+        """
+        return self._http.call(bytes, "GET", f"receipts/{_segment(txid)}", field="receipt", certified=_flag(certified))
+
+    def get_ethereum_receipt(
+        self, hash: str, *, instance: str = "main", login: str | None = None, certified: bool = False
+    ) -> bytes:
         """The ledger's receipt of an Ethereum transaction. A confidential instance needs the token of `synod_login`."""
-        found = self._http.call(_Receipt, "GET", _ethereum_path(instance, hash), login=login)
+        found = self._http.call(
+            _Receipt, "GET", _ethereum_path(instance, hash), login=login, certified=_flag(certified)
+        )
         if found.event is not None:
             message = "this reader may see only events of the transaction"
             hint = "log in as the sender, or fetch the receipt of an event with get_event_receipt"
@@ -204,13 +211,19 @@ class Client:
             raise SynodError("TransactionNotFound", message, hint, 404)
         return found.receipt
 
-    def get_event_receipt(self, hash: str, log_index: int, *, instance: str = "main", login: str | None = None) -> str:
+    def get_event_receipt(
+        self, hash: str, log_index: int, *, instance: str = "main", login: str | None = None, certified: bool = False
+    ) -> str:
         """The receipt of one Ethereum event in JSON, for `Service.verify_event`. Each call writes to the ledger.
 
         `log_index` is the `logIndex` that this reader sees. The contract must have access rules or `canReadEvent`.
         `login` is the token of `synod_login`, unless the gateway's organisation reads the event itself.
+        With `certified`, the receipt is for `Service.verify_certified_event`.
         """
-        found = self._http.call(_Receipt, "GET", _ethereum_path(instance, hash), log_index=u64(log_index), login=login)
+        path = _ethereum_path(instance, hash)
+        found = self._http.call(
+            _Receipt, "GET", path, log_index=u64(log_index), login=login, certified=_flag(certified)
+        )
         if found.event is None or found.event.transaction_hash != f"0x{digest_bytes(hash).hex()}":
             raise SynodError("InvalidResponse", "the response has no event of this transaction", None, 200)
         return json.dumps({"txid": found.txid, "receipt": to_base64(found.receipt), "event": asdict(found.event)})
@@ -341,6 +354,11 @@ class _Receipt:
 
 def _once(request_id: str | None) -> str:
     return request_id or secrets.token_hex(16)
+
+
+def _flag(is_set: bool) -> str | None:
+    """An unset flag is left out, because an earlier gateway refuses parameters that it does not know."""
+    return "true" if is_set else None
 
 
 def _ethereum_path(instance: str, hash: str) -> str:

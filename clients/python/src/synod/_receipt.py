@@ -19,13 +19,13 @@ from typing import NamedTuple
 
 import cbor2
 from cryptography import x509
-from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
-from cryptography.hazmat.primitives import hashes
+from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from . import _event
+from . import _certificate, _event
+from ._certificate import RECEIPT_BYTES_MAX, Certification
+from ._ecdsa import is_signed
 from ._error import SynodError
 from ._values import digest_bytes
 from .models import EventProof
@@ -61,7 +61,7 @@ class Service:
             hint = "after a rotation of the service key, use the file of synod node service --out"
             raise SynodError("OtherService", "the receipt was signed by another service", hint)
         (term, until), txid = found, parsed.txid
-        if not _is_signed(term.key, cbor2.dumps(["Signature1", parsed.header, b"", parsed.root]), parsed.signature):
+        if not is_signed(term.key, cbor2.dumps(["Signature1", parsed.header, b"", parsed.root]), parsed.signature):
             raise SynodError("ReceiptNotValid", "the signature of the receipt is invalid")
         # The last transaction of a key is the one that replaced it.
         has_begun = term.after is None or (term.after.seqno < txid.seqno and term.after.view <= txid.view)
@@ -80,12 +80,33 @@ class Service:
         """
         parsed = _event.parse(receipt)
         txid = self.verify(parsed.receipt, _event.claims_of(parsed.event))
-        if txid != parsed.txid:
-            raise SynodError("ReceiptNotValid", f"the field txid differs from the receipt's transaction {txid}")
-        if parsed.event.instance != instance:
-            message = f"the receipt proves an event on instance {parsed.event.instance}, not on {instance}"
-            raise SynodError("OtherClaims", message, "check the option instance")
-        return parsed.event
+        return _proven_event(parsed, txid, instance)
+
+    def verify_certified(self, receipt: bytes, claims: bytes | str | None, cosigners: str) -> Certification:
+        """Like `verify`, and checks that more than two thirds of the voters have co-signed. No one node can forge that.
+
+        `cosigners` is the digest of voters that you trust, as `synod node status` shows it. The successors that they
+        have certified count too. Do not take it from the party that gives you the receipt.
+        """
+        trusted = digest_bytes(cosigners)
+        certified = _certificate.parse(receipt)
+        txid = self.verify(certified.receipt, claims)
+        return _certificate.verify(certified, txid, _parse(certified.receipt).root, trusted)
+
+    def verify_certified_event(self, receipt: str | bytes, cosigners: str, *, instance: str = "main") -> EventProof:
+        """Like `verify_event`, with the checks of `verify_certified`."""
+        parsed = _event.parse(receipt)
+        certification = self.verify_certified(parsed.receipt, _event.claims_of(parsed.event), cosigners)
+        return _proven_event(parsed, certification.txid, instance)
+
+
+def _proven_event(parsed: _event.EventReceipt, txid: str, instance: str) -> EventProof:
+    if txid != parsed.txid:
+        raise SynodError("ReceiptNotValid", f"the field txid differs from the receipt's transaction {txid}")
+    if parsed.event.instance != instance:
+        message = f"the receipt proves an event on instance {parsed.event.instance}, not on {instance}"
+        raise SynodError("OtherClaims", message, "check the option instance")
+    return parsed.event
 
 
 class _TxId(NamedTuple):
@@ -111,6 +132,9 @@ class _Receipt:
 
 
 def _parse(receipt: bytes) -> _Receipt:
+    if _certificate.is_certified(receipt):
+        hint = "use verify_certified or verify_certified_event, with the voters that you trust"
+        raise SynodError("ReceiptNotValid", "expected an ordinary receipt, but this one is certified", hint)
     try:
         return _decode(receipt)
     # The kinds of errors for malformed input differ between the versions of cbor2.
@@ -119,7 +143,7 @@ def _parse(receipt: bytes) -> _Receipt:
 
 
 def _decode(receipt: bytes) -> _Receipt:
-    if len(receipt) > _RECEIPT_BYTES_MAX:
+    if len(receipt) > RECEIPT_BYTES_MAX:
         raise ValueError
     header, unprotected, _, signature = cbor2.loads(receipt).value
     proof = cbor2.loads(unprotected[396][-1][0])
@@ -153,15 +177,6 @@ def _header(key: ec.EllipticCurvePublicKey) -> bytes:
     return cbor2.dumps({1: -7, 4: key_id.encode(), 395: 2})
 
 
-def _is_signed(key: ec.EllipticCurvePublicKey, message: bytes, signature: bytes) -> bool:
-    der = encode_dss_signature(int.from_bytes(signature[:32], "big"), int.from_bytes(signature[32:], "big"))
-    try:
-        key.verify(der, message, ec.ECDSA(hashes.SHA256()))
-    except InvalidSignature:
-        return False
-    return True
-
-
 def _read_terms(text: str) -> list[_Term]:
     key = x509.load_der_x509_certificate(_pem_block(text, "CERTIFICATE")).public_key()
     if not isinstance(key, ec.EllipticCurvePublicKey) or not isinstance(key.curve, ec.SECP256R1):
@@ -170,7 +185,7 @@ def _read_terms(text: str) -> list[_Term]:
         return [_Term(key, None)]
     signed = _pem_block(text, _HISTORY)
     history, signature = signed[:-64], signed[-64:]
-    if not _is_signed(key, b"synod service history v1\0" + history, signature):
+    if not is_signed(key, b"synod service history v1\0" + history, signature):
         raise ValueError("the certificate's key has not signed the key history")
     terms = _read_history(history)
     if terms[-1].key != key:
@@ -208,6 +223,5 @@ _EVIDENCE = re.compile(r"ce:(0|[1-9][0-9]{0,18})\.(0|[1-9][0-9]{0,18}):[0-9a-f]{
 _HISTORY = "SYNOD SERVICE HISTORY V1"
 
 # The bounds of the nodes' own verifier.
-_RECEIPT_BYTES_MAX = 16 << 10
 _NUMBER_MAX = 1 << 62
 _KEYS_MAX = 256

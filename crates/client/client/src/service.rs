@@ -9,7 +9,7 @@ use synod_crypto::{Certificate, VerifyingKey};
 use synod_ledger::ServiceHistory;
 use synod_types::{NodeId, Time, TxId};
 
-use crate::{Client, ClientError, Request, Response, now};
+use crate::{Client, ClientError, ReceiptError, Request, Response, Service, now};
 
 /// The service's certificates and key history, verified from the pinned key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -117,6 +117,14 @@ impl Client {
             answers.push((node, read(node, &response, &pinned)));
         }
         latest(answers)
+    }
+
+    /// The verifier for receipts of the pinned key. It asks no node, so it lacks the other keys of [`Self::service`].
+    ///
+    /// # Errors
+    /// If the pinned certificate is not a service certificate.
+    pub fn pinned_service(&self) -> Result<Service, ReceiptError> {
+        Service::from_pem(&Certificate::from_der(self.pinned().to_vec())?.to_pem())
     }
 }
 

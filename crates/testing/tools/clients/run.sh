@@ -113,6 +113,7 @@ test_typescript() {
         --types node --typeRoots "$tools/node_modules/@types" generated.ts manual.js readme.js
     node built/generated.js
     timeout 300 node --test-reporter spec client.test.js
+    timeout 300 node --test-reporter spec certified.test.js
 }
 
 test_schemathesis() {

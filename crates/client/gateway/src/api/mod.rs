@@ -5,6 +5,7 @@
 
 mod actors;
 mod bitcoin;
+mod certification;
 mod error;
 mod feed;
 mod governance;

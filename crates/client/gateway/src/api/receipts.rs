@@ -8,8 +8,9 @@ use serde_json::{Value, json};
 use synod_client::Request;
 use synod_types::{Seqno, TxId};
 
+use super::certification::{self, VerifiedCertificate};
 use super::route::{NoParameters, Route, routes};
-use super::values::{Base64, EthereumHash, Login, Name, TransactionId};
+use super::values::{Base64, Digest, EthereumHash, Login, Name, TransactionId};
 use super::{ApiError, ApiPart, Context, parse};
 use crate::ethereum::endpoint::endpoint;
 
@@ -34,6 +35,16 @@ struct ById {
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+struct ReceiptById {
+    txid: TransactionId,
+    /// Add the voters' certificate, once it is recorded. The network must have co-signatures.
+    certified: Option<bool>,
+    /// The digest of voters that you trust. Implies `certified`: the gateway verifies that they, or their successors, have co-signed.
+    cosigners: Option<Digest>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 struct ByHash {
     /// Usually `main`.
     instance: Name,
@@ -42,6 +53,8 @@ struct ByHash {
     login: Option<Login>,
     /// Prove only the event with this `logIndex`. Without it, an organisation that has not submitted the transaction gets its first restricted event.
     log_index: Option<u64>,
+    /// Add the voters' certificate, once it is recorded. The network must have co-signatures.
+    certified: Option<bool>,
 }
 
 /// The service's keys. A verifier must get them from a source that it trusts, which need not be this gateway.
@@ -71,11 +84,14 @@ enum TransactionStatus {
 #[derive(Serialize, JsonSchema)]
 struct Receipt {
     txid: TransactionId,
-    /// A COSE_Sign1 message (RFC 9942, with CCF's profile).
+    /// A COSE_Sign1 message (RFC 9942, with CCF's profile). If certified, Synod's format that contains this message.
     receipt: Base64,
     /// Only for Ethereum. If it is present, the receipt proves this event, and nothing else of the event's transaction.
     #[serde(skip_serializing_if = "Option::is_none")]
     event: Option<EventProof>,
+    /// Only with the parameter `cosigners`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    verified: Option<VerifiedCertificate>,
 }
 
 /// An event, and its path to the claims of a receipt. Bytes are hexadecimal digits after 0x.
@@ -103,11 +119,19 @@ async fn get_transaction(cx: Context<'_>, by: ById, (): ()) -> Result<Transactio
     parse(&cx.send(Request::get(format!("/node/tx/{}", by.txid))).await?.body)
 }
 
-async fn get_receipt(cx: Context<'_>, by: ById, (): ()) -> Result<Receipt, ApiError> {
-    receipt(cx, by.txid.parse()?).await
+async fn get_receipt(cx: Context<'_>, by: ReceiptById, (): ()) -> Result<Receipt, ApiError> {
+    let txid = by.txid.parse()?;
+    let is_certified = by.certified == Some(true) || by.cosigners.is_some();
+    let kind = if is_certified { ReceiptKind::Certified } else { ReceiptKind::Ordinary };
+    let mut found = receipt(cx, txid, kind).await?;
+    if let Some(trusted) = &by.cosigners {
+        found.verified = Some(certification::verify(&cx.state.client, &found.receipt.0, txid, trusted).await?);
+    }
+    Ok(found)
 }
 
 async fn get_ethereum_receipt(cx: Context<'_>, by: ByHash, (): ()) -> Result<Receipt, ApiError> {
+    let kind = if by.certified == Some(true) { ReceiptKind::Certified } else { ReceiptKind::Ordinary };
     let login = by.login.map(|token| format!("/t/{token}")).unwrap_or_default();
     let endpoint = endpoint(&format!("/{}{login}", by.instance), cx.headers);
     let endpoint = endpoint.ok_or_else(|| ApiError::invalid("the login is not a token of synod_login"))?;
@@ -115,7 +139,7 @@ async fn get_ethereum_receipt(cx: Context<'_>, by: ByHash, (): ()) -> Result<Rec
         && let (Some(seqno), _) = call::<U64>(cx, &endpoint, "synod_getSeqno", json!([by.hash])).await?
     {
         let txid = cx.state.client.transaction_at(Seqno(seqno.to())).await?;
-        return receipt(cx, txid).await;
+        return receipt(cx, txid, kind).await;
     }
     // An attestation is a write, so first check that there is something to prove.
     let log_index = by.log_index.map(U64::from);
@@ -127,7 +151,7 @@ async fn get_ethereum_receipt(cx: Context<'_>, by: ByHash, (): ()) -> Result<Rec
     let (count, txid) = call::<U64>(cx, &endpoint, "synod_attestEvents", json!([])).await?;
     let (count, txid) = count.zip(txid).ok_or_else(|| ApiError::invalid_response("it names no attestation"))?;
     let event = prove(Some(count)).await?.0.ok_or_else(|| not_found(missing))?;
-    Ok(Receipt { event: Some(event), ..receipt(cx, txid).await? })
+    Ok(Receipt { event: Some(event), ..receipt(cx, txid, kind).await? })
 }
 
 /// The result of a JSON-RPC method, and the transaction that it has written or read.
@@ -168,11 +192,24 @@ fn not_found(message: &str) -> ApiError {
 const UNKNOWN: &str = "the instance has no such transaction, or this reader may not see it";
 const UNKNOWN_EVENT: &str = "the transaction has no restricted event with this index that this reader may see";
 
-async fn receipt(cx: Context<'_>, txid: TxId) -> Result<Receipt, ApiError> {
-    let receipt = match cx.state.turns.send(cx.user, Request::get(format!("/node/receipt/{txid}"))).await? {
-        // Only that node lacks the block.
-        response if matches!(response.status, 410 | 500) => cx.state.client.receipt(txid).await?,
-        response => ApiError::check(response)?.body,
+#[derive(Clone, Copy)]
+enum ReceiptKind {
+    Ordinary,
+    Certified,
+}
+
+/// The client retries the status 503, so this waits while a certificate is pending.
+async fn receipt(cx: Context<'_>, txid: TxId, kind: ReceiptKind) -> Result<Receipt, ApiError> {
+    let path = match kind {
+        ReceiptKind::Ordinary => format!("/node/receipt/{txid}"),
+        ReceiptKind::Certified => format!("/node/receipt/{txid}/certified"),
     };
-    Ok(Receipt { txid: TransactionId::of(Some(txid))?, receipt: Base64(receipt.into()), event: None })
+    let response = cx.state.turns.send(cx.user, Request::get(path)).await?;
+    let receipt = match (response.status, kind) {
+        // Only that node lacks the block.
+        (410 | 500, ReceiptKind::Ordinary) => cx.state.client.receipt(txid).await?,
+        (410 | 500, ReceiptKind::Certified) => cx.state.client.certified_receipt(txid).await?,
+        _ => ApiError::check(response)?.body,
+    };
+    Ok(Receipt { txid: TransactionId::of(Some(txid))?, receipt: Base64(receipt.into()), event: None, verified: None })
 }

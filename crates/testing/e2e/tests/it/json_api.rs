@@ -60,6 +60,14 @@ impl<'s> Api<'s> {
         self.ok("POST /v1/statements/submit", json!({"statement": prepared["statement"], "signature": signature}))
     }
 
+    fn first_ethereum_transaction(&self) -> String {
+        // Empty blocks follow, and the gateway's node may lag.
+        let call = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_getBlockByNumber", "params": ["0x1", false]});
+        wait_until("the first block", || {
+            self.ok("POST /", call.clone())["result"]["transactions"][0].as_str().map(str::to_owned)
+        })
+    }
+
     fn verify(&self, receipt: &Value, options: &str) {
         let line = format!(
             "cd $SYNOD_DIR; echo {} | base64 -d > receipt; synod receipt verify receipt {options}",
@@ -118,11 +126,44 @@ fn programs_write_read_and_prove() {
         ("PUT /v1/log/1", json!({"message": "x".repeat(70_000)}), 413, "MessageTooLarge"),
         ("PUT /v1/groups/a%20HTTP%2F1.1%0D%0A", json!({"actors": []}), 400, "RequestNotValid"),
         ("GET /v1/receipts/2.999999", Value::Null, 404, "NotCommitted"),
+        (format!("GET /v1/receipts/{txid}?certified=true").as_str(), Value::Null, 404, "NotCertified"),
+        ("GET /v1/receipts/2.2?cosigners=first", Value::Null, 400, "RequestNotValid"),
         ("POST /v1/log/1", Value::Null, 405, "MethodNotAllowed"),
         ("GET /v1/logs", Value::Null, 404, "NoSuchPath"),
     ] {
         api.refuses(request, body, status, code);
     }
+}
+
+#[test]
+fn certified_receipts_are_verified_across_a_handover() {
+    let sandbox = Sandbox::with_arguments(&["--cosigned", "--nodes", "5"]);
+    let api = Api::start(&sandbox, "members/member-1", &["--api"]);
+    let status = sandbox.synod(&["node", "status", "--json"]).json();
+    let first = status["nodes"][0]["cosigners"]["first"].as_str().unwrap();
+    let write = || {
+        let written = api.ok("PUT /v1/log/1", json!({"message": "sold"}));
+        format!("/v1/receipts/{}", written["txid"].as_str().unwrap())
+    };
+    let options = format!("--cosigners {first} --key 1 --message sold");
+
+    let before = write();
+    let fetched = api.get(&format!("{before}?certified=true"));
+    assert_eq!(fetched["verified"], Value::Null);
+    api.verify(&fetched, &options);
+
+    sandbox.synod(&["bench", "transfer", "--transactions", "1"]).succeeded();
+    let hash = api.first_ethereum_transaction();
+    let transfer = api.get(&format!("/v1/ethereum/main/receipts/{hash}?certified=true"));
+    api.verify(&transfer, &format!("--cosigners {first} --transaction {hash}"));
+
+    sandbox.decide("action = 'remove_node'\nnode = 5");
+    let after = wait_until("four voters certify", || {
+        Some(api.get(&format!("{}?cosigners={first}", write()))).filter(|found| found["verified"]["voters"] == 4)
+    });
+    api.verify(&after, &options);
+    let later = after["verified"]["cosigners"].as_str().unwrap();
+    api.refuses(&format!("GET {before}?cosigners={later}"), Value::Null, 422, "CertificateNotValid");
 }
 
 #[test]
@@ -188,11 +229,7 @@ fn without_the_option_a_gateway_adds_only_receipts_of_ethereum() {
     }
 
     sandbox.synod(&["bench", "transfer", "--transactions", "1"]).succeeded();
-    // Empty blocks follow, and the gateway's node may lag.
-    let call = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_getBlockByNumber", "params": ["0x1", false]});
-    let hash = wait_until("the first block", || {
-        api.ok("POST /", call.clone())["result"]["transactions"][0].as_str().map(str::to_owned)
-    });
+    let hash = api.first_ethereum_transaction();
     fs::write(sandbox.dir.join("keys.pem"), api.get("/v1/service")["pem"].as_str().unwrap()).unwrap();
     api.verify(
         &api.get(&format!("/v1/ethereum/main/receipts/{hash}")),
