@@ -40,7 +40,7 @@ for (const [index, [role, name]] of Object.entries(ORGANISATIONS).entries()) {
 files.set("/settings.json", JSON.stringify({ form, parties, contract: await deploy(form, parties) }));
 
 console.log(`open ${origin}`);
-console.error(`the contract has ${form === "plain" ? "no " : ""}access rules; stop with Ctrl-C`);
+console.error(`the contract ${form === "plain" ? "does not check" : "checks"} who reads; stop with Ctrl-C`);
 
 async function startGateway(number) {
   const identity = `${SYNOD_DIR}/participants/participant-${number}`;

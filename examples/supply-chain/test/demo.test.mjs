@@ -1,4 +1,4 @@
-// What each of the four readers sees, with and without access rules.
+// What each of the four readers sees, with the ordinary and with the confidential contract.
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -11,13 +11,13 @@ const ALDER = ["AO-1042", "€4,200", "Microscope lenses", "€186,000"];
 const BIRCH = ["BI-77", "€3,650", "Laser rangefinders", "€94,500"];
 const HIDDEN = "Confidential";
 
-test("without rules, every reader sees everything", () =>
+test("the ordinary contract shows everything", () =>
   withDemo(["--plain"], async ({ pages }) => {
     for (const page of Object.values(pages)) assert.deepEqual(await shipmentsOn(page), [ALDER, BIRCH]);
     await screenshot(pages.competitor, "plain");
   }));
 
-test("with rules", (t) =>
+test("the confidential contract", (t) =>
   withDemo([], async (demo) => {
     await t.test("each reader sees its part", () => checkReaders(demo));
     await t.test("direct requests show the competitor nothing more", () => checkDirectRequests(demo));

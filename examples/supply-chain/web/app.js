@@ -21,8 +21,8 @@ let contract;
 let shown;
 
 $(`nav a[href$="=${role}"]`).setAttribute("aria-current", "page");
-$("#rules").textContent = settings.form === "plain" ? "No access rules" : "Access rules on";
-$("#rules").className = settings.form;
+$("#contract-kind").textContent = settings.form === "plain" ? "Ordinary contract" : "Confidential contract";
+$("#contract-kind").className = settings.form;
 $("h1").textContent = party.name;
 $("#account").textContent = `Account ${party.address.slice(0, 8)}… at gateway ${new URL(party.gateway).host}`;
 $("form").onsubmit = book;
