@@ -26,6 +26,19 @@ DOCUMENTED = (
 
 EDITION = "2024"
 
+CONSTITUTION = """
+[network]
+name = "auctions"
+
+[[member]]
+name = "north"
+certificate_file = "north.crt"
+
+[[adapter]]
+name = "auction"
+settings = ""
+"""
+
 
 def test(root: Path, releases: list[str], build: Path) -> None:
     """Tests the example adapter as it was at each release and as it is, and the doc examples of each release."""
@@ -121,6 +134,17 @@ def _test_project(project: Path, output: Path, libraries: dict[str, str], search
         # Each node hashes its program when it starts.
         subprocess.run([*rustc, own, "-Cstrip=symbols", main, "-o", program], check=True)
         subprocess.run([program, "sandbox", "--exec", "./story.sh"], cwd=project, check=True)
+        _start_with_constitution(program)
+
+
+def _start_with_constitution(program: Path) -> None:
+    """Starts a sandbox from a constitution that names the adapter, as docs/src/develop/adapters.md does."""
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "auctions.toml").write_text(CONSTITUTION)
+        subprocess.run([program, "identity", "new", "--name", "north", "--out", "north"], cwd=folder, check=True)
+        options = ["--constitution", "auctions.toml", "--identity", "north"]
+        check = f"{program.name} constitution show --adapter auction"
+        subprocess.run([program, "sandbox", *options, "--exec", check], cwd=folder, check=True)
 
 
 def _dependencies(project: Path, *, with_itself: bool) -> set[str]:

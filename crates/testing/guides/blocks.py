@@ -47,7 +47,7 @@ def find(page: str, text: str) -> str:
 
 
 def accounted_blocks() -> set[tuple[str, str]]:
-    names = [name for script in HERE.glob("*.sh") for name in CALL.findall(script.read_text())]
+    names = [name for script in HERE.rglob("*.sh") for name in CALL.findall(script.read_text())]
     for line in (HERE / "elsewhere.txt").read_text().splitlines():
         if not line or line.startswith("#"):
             continue
