@@ -4,6 +4,8 @@
 //
 // Reads each pair 1,000 times in random order, directly from a node, and prints the z of the Mann-Whitney U test. Below 3, the test
 // cannot distinguish the two. The last pair is a control: its times do differ. Needs ethers, which ./test.sh --all installs.
+//
+// For small records in memory, the test cannot tell hidden from absent, while it does distinguish two calls that differ by 26,000 gas.
 import { execSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import https from "node:https";

@@ -14,6 +14,7 @@ fn documents() -> Vec<PathBuf> {
     found.extend(repository::files_below("docs", ".md"));
     found.extend(repository::files_below("crates", ".md"));
     found.extend(repository::files_below("contracts", ".md"));
+    found.extend(repository::files_below("deploy", ".md"));
     found.extend(repository::files_below("examples", ".md"));
     found.sort();
     found

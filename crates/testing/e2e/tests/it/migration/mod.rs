@@ -60,7 +60,7 @@ fn networks_of_all_releases_continue() {
     }
 }
 
-/// CONTRIBUTING.md says when to run this.
+/// `deploy/RELEASING.md` says when to run this.
 #[test]
 #[ignore = "writes into the repository, once for each release"]
 fn record_the_network_of_this_release() {
