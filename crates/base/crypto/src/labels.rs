@@ -72,6 +72,14 @@ pub const SIGN_FROST: &str = "synod frost message v1";
 pub const FROST_SHARE: &str = "synod frost share v1";
 /// The prefix of a voter's co-signature.
 pub const SIGN_COSIGNATURE: &str = "synod co-signature v1";
+/// The prefix of a co-signature that also names its round.
+pub const SIGN_COSIGNATURE_IN_ROUND: &str = "synod co-signature v2";
+/// The prefix of the statement with which a voter prepares an entry for a certificate.
+pub const SIGN_PREPARE: &str = "synod prepare v1";
+/// The prefix of a co-signer's vote for a leader.
+pub const SIGN_ELECTION: &str = "synod election v1";
+/// The prefix of the statement with which a co-signer leaves a view.
+pub const SIGN_TIMEOUT: &str = "synod timeout v1";
 /// The prefix of a node's signed finding that another node has signed an invalid block.
 pub const SIGN_FINDING: &str = "synod finding v1";
 /// The prefix of the results that a follower has computed for a request.

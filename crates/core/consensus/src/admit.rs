@@ -14,6 +14,7 @@ use synod_types::limits::PEER_MESSAGE_BYTES_MAX;
 use synod_types::{Configuration, Decode, LogIndex, NodeId, Untrusted, View};
 
 use crate::admitted::{Admitted, NewEntries};
+use crate::effect::Appointment;
 use crate::format::{PeerMessage, ReadContext, VoteKind, WireEntry};
 use crate::log::{Log, Slot};
 use crate::misbehaviour::PeerMisbehaved;
@@ -29,6 +30,7 @@ pub(crate) struct AdmissionContext<'a> {
     pub role: StateRole,
     pub view: View,
     pub leader: Option<NodeId>,
+    pub appointment: Option<Appointment>,
     pub committed: u64,
     /// The last view in which this node's vote requests were sent.
     pub asked: Option<View>,
@@ -60,6 +62,7 @@ impl AdmissionContext<'_> {
             return Err(PeerMisbehaved::MessageTooLarge { size: bytes.size() });
         }
         let message = bytes.check(|bytes| PeerMessage::from_shared(&bytes))?;
+        self.check_appointment(from, &message)?;
         self.check_view(&message)?;
         let promise = self.promise(&message);
         // An unknown leader or candidate may have joined after the end of our log, so any authenticated sender may act
@@ -109,6 +112,17 @@ impl AdmissionContext<'_> {
 
     fn leads(&self, view: View) -> bool {
         self.role == StateRole::Leader && view == self.view
+    }
+
+    fn check_appointment(&self, from: NodeId, message: &PeerMessage) -> Result<(), PeerMisbehaved> {
+        let Some(Appointment { view, leader }) = self.appointment else { return Ok(()) };
+        let fits = match message {
+            PeerMessage::VoteRequest { .. } | PeerMessage::VoteResponse { .. } | PeerMessage::TimeoutNow { .. } => {
+                false
+            }
+            _ => message.view().is_none_or(|found| found == view) && (is_for_members(message) || leader == Some(from)),
+        };
+        if fits { Ok(()) } else { Err(PeerMisbehaved::NotAppointed) }
     }
 
     /// The engine treats view 0 as a local message, and adds to views without overflow checks.

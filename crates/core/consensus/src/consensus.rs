@@ -7,7 +7,7 @@ use synod_types::boundary::LogRecord;
 use synod_types::{ConfigurationChange, LogIndex, NodeId, QuorumRule, Time, Untrusted};
 
 use crate::admitted::Admitted;
-use crate::effect::Effect;
+use crate::effect::{Appointment, Effect};
 use crate::errors::{ChangeError, ProposeError, StaleAdmission, TooManyReads, TransferError};
 use crate::log::RecordsRefused;
 use crate::misbehaviour::PeerMisbehaved;
@@ -29,6 +29,8 @@ use crate::status::Status;
 /// 6. **Checked entries.** An entry of a peer is appended only after [`Admitted::entries`] has shown it.
 /// 7. **Any network.** Messages may be lost, repeated and reordered, and no bytes cause a panic. Followers in step get equal bytes, so
 ///    that the node can broadcast them.
+///
+/// While the caller [appoints](Self::appoint) the leaders, it answers for properties 2 and 4, and decides what commits.
 ///
 /// # Adding an engine
 /// Implement this trait and [`Status`] in this crate. Give its messages a first byte of their own, and teach [`Summary`](crate::Summary)
@@ -147,11 +149,24 @@ pub trait Consensus: Status + Send {
     fn commit(&mut self, index: LogIndex);
 
     /// Transfers leadership to `to`. The node accepts no proposals until `to` leads or the minimum election timeout has
-    /// passed.
+    /// passed. An appointed leader only stops proposing, until the next appointment.
     ///
     /// # Errors
     /// If this node is not the leader, or `to` is not another voter.
     fn transfer_leadership(&mut self, to: NodeId) -> Result<(), TransferError>;
+
+    /// Suspends elections, and sets the view and its leader. The view may be an earlier one. With `None`, elections resume, and the
+    /// current leader stays.
+    ///
+    /// # Panics
+    /// If the log has entries of a later view. To lead, this node must be a [synced](Status::is_synced) voter without entries of that view.
+    fn appoint(&mut self, appointment: Option<Appointment>);
+
+    /// Removes the entries after `last`. They leave the disk with the next append.
+    ///
+    /// # Panics
+    /// If one of them is committed, or this node is not a [synced](Status::is_synced) follower.
+    fn discard_after(&mut self, last: LogIndex);
 
     /// Stops this node from starting elections. It still votes and follows a leader.
     fn stop_campaigning(&mut self);

@@ -17,7 +17,7 @@ pub enum Effect {
         /// A message for the receiver's `admit`.
         bytes: Bytes,
     },
-    /// A new leader has replaced entry `from` and all later ones.
+    /// A new leader has replaced entry `from` and all later ones, or the node has discarded them.
     Truncated {
         /// The first removed entry.
         from: LogIndex,
@@ -86,4 +86,13 @@ pub enum Role {
     Candidate,
     /// Orders transactions.
     Leader,
+}
+
+/// The result of an election outside the engine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Appointment {
+    /// The current view.
+    pub view: View,
+    /// Its leader, once there is one.
+    pub leader: Option<NodeId>,
 }

@@ -1,5 +1,6 @@
 //! [`Raft`]: [`Consensus`] with the `raft` library. `ready.rs` produces the effects.
 
+mod appointment;
 mod limit;
 mod proposals;
 mod quorums;
@@ -26,7 +27,7 @@ use crate::admitted::Admitted;
 use crate::clock::Clock;
 use crate::config::{Config, ConfigError, Ticks};
 use crate::consensus::Consensus;
-use crate::effect::{Effect, Role, Vote};
+use crate::effect::{Appointment, Effect, Role, Vote};
 use crate::errors::{ChangeError, ProposeError, StaleAdmission, TooManyReads, TransferError};
 use crate::flow::Flow;
 use crate::log::RecordsRefused;
@@ -67,6 +68,11 @@ pub struct Raft {
     pub(crate) now: Time,
     /// Incremented by each call that may change the result of `admit`.
     pub(crate) stamp: u64,
+    /// The first discarded entry, until an append removes it from the disk.
+    pub(crate) discarded_from: Option<LogIndex>,
+    appointment: Option<Appointment>,
+    /// The node for which an appointed leader has stopped proposing.
+    successor: Option<NodeId>,
     quorums: FlexibleQuorums,
     commit_limit: CommitLimit,
     clock: Clock,
@@ -127,6 +133,9 @@ impl Raft {
             announce_at: None,
             now,
             stamp: 0,
+            discarded_from: None,
+            appointment: None,
+            successor: None,
             quorums: FlexibleQuorums::default(),
             commit_limit: CommitLimit::new(applied),
             clock: Clock::new(now, config.tick, ticks.election_max),
@@ -151,6 +160,7 @@ impl Raft {
             role: raft.state,
             view: self.view(),
             leader: self.leader(),
+            appointment: self.appointment,
             committed: raft.raft_log.committed,
             asked: self.asked,
             incarnation: self.reads.incarnation(),
@@ -187,6 +197,10 @@ impl Consensus for Raft {
         }
         for _ in 0..ticks {
             let raft = &mut self.raw.raft;
+            if self.appointment.is_some() && raft.state != StateRole::Leader {
+                self.tick_as_appointed_follower();
+                continue;
+            }
             if !self.campaigns && raft.state != StateRole::Leader {
                 // This is long enough to grant votes to others, and too short to request any.
                 let most = self.election_ticks.saturating_sub(2).max(self.ticks.election_min);
@@ -206,6 +220,8 @@ impl Consensus for Raft {
         let engine = if raft.state == StateRole::Leader {
             let heartbeat = raft.heartbeat_timeout().saturating_sub(raft.heartbeat_elapsed());
             heartbeat.min(raft.election_timeout().saturating_sub(raft.election_elapsed))
+        } else if self.appointment.is_some() && self.leader().is_none() {
+            self.ticks.election_max
         } else if raft.promotable() && self.campaigns {
             self.election_ticks.saturating_sub(raft.election_elapsed)
         } else {
@@ -347,9 +363,20 @@ impl Consensus for Raft {
         if to == self.id || !self.configuration.voters.contains(&to) {
             return Err(TransferError::NotAPeer { to });
         }
-        self.raw.transfer_leader(to.0);
+        match self.appointment {
+            Some(_) => self.successor = Some(to),
+            None => self.raw.transfer_leader(to.0),
+        }
         self.settle();
         Ok(())
+    }
+
+    fn appoint(&mut self, appointment: Option<Appointment>) {
+        self.follow_appointment(appointment);
+    }
+
+    fn discard_after(&mut self, last: LogIndex) {
+        self.shorten_log(last);
     }
 
     fn stop_campaigning(&mut self) {

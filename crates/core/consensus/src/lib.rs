@@ -57,8 +57,8 @@
 //! - **Group commit** (Raft dissertation, section 10.2.1): a leader sends its messages immediately, in parallel with its
 //!   own sync. A follower sends a message after [`Consensus::persisted`] has confirmed the state behind it. Only
 //!   heartbeat responses need no sync. [`Effect::Committed`] follows this node's own sync.
-//! - **Truncation** is explicit: [`Effect::Truncated`] names the first entry that a new leader has replaced. Nothing else
-//!   removes entries. So an entry of a deposed leader stays until then, and may still commit.
+//! - **Truncation** is explicit: [`Effect::Truncated`] names the first entry that a new leader has replaced. Otherwise, only
+//!   [`Consensus::discard_after`] removes entries. So an entry of a deposed leader stays until then, and may still commit.
 //! - **Peer input** is decoded by a bounded codec and validated by [`Consensus::admit`] before the engine sees it. The
 //!   engine panics on many malformed messages, and its protobuf parser is not made for untrusted input. `MsgPropose` and
 //!   snapshots have no encoding.
@@ -97,7 +97,7 @@ mod translate;
 pub use admitted::{Admitted, NewEntries};
 pub use config::{Config, ConfigError, RETAINED_BYTES_MAX};
 pub use consensus::Consensus;
-pub use effect::{Append, Effect, Role, Vote};
+pub use effect::{Append, Appointment, Effect, Role, Vote};
 pub use engine::Raft;
 pub use errors::{ChangeError, NextBlock, ProposeError, StaleAdmission, TooManyReads, TransferError};
 pub use log::RecordsRefused;

@@ -203,12 +203,13 @@ impl Log {
         truncated
     }
 
-    fn truncate(&mut self, from: u64) {
+    /// Removes the entry `from` and all later ones. They must not be applied.
+    pub fn truncate(&mut self, from: u64) {
         while self.last() >= from {
             let slot = self.window.pop_back().expect("entries after the applied ones are in the window");
             self.window_bytes -= slot.bytes();
         }
-        self.runs.retain(|run| run.first < from);
+        self.runs.truncate(self.runs.partition_point(|run| run.first < from));
         self.changes.retain(|(index, _)| *index < from);
     }
 

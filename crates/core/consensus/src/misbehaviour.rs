@@ -14,6 +14,9 @@ pub enum PeerMisbehaved {
         /// The sender.
         from: NodeId,
     },
+    /// The message is for an election, another view or another leader, while leaders are appointed. Either node may merely lag.
+    #[error("the message does not fit the appointed leader")]
+    NotAppointed,
     /// The message exceeds the limit of its kind.
     #[error("message of {size} bytes exceeds the limit")]
     MessageTooLarge {

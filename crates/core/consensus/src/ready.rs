@@ -123,6 +123,7 @@ impl Raft {
         if let Some(from) = truncate_from {
             self.effects.push_back(Effect::Truncated { from });
         }
+        let truncate_from = truncate_from.or(self.discarded_from.take());
         self.effects.push_back(Effect::Append(Append { number: ready.number(), truncate_from, records, vote }));
         true
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use synod_types::boundary::LogRecord;
 use synod_types::{Configuration, ConfigurationChange, LogIndex, NodeId, Seqno, View};
 
-use crate::effect::Role;
+use crate::effect::{Appointment, Role};
 use crate::errors::{NextBlock, ProposeError};
 use crate::prefix::LogPrefix;
 
@@ -40,6 +40,12 @@ pub trait Status {
 
     /// The target of a leadership transfer in progress.
     fn transferring_to(&self) -> Option<NodeId>;
+
+    /// The last [appointment](crate::Consensus::appoint). [`Self::leader`] differs from it while that leader is silent, or has lost its quorum.
+    fn appointment(&self) -> Option<Appointment>;
+
+    /// Whether no append waits for the disk.
+    fn is_synced(&self) -> bool;
 
     /// The last entry of the log, which may not be synced yet, and its view.
     fn last(&self) -> (LogIndex, View);

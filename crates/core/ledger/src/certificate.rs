@@ -11,9 +11,10 @@ use std::sync::Arc;
 
 use synod_crypto::{NodeKey, Signature, VerifyingKey, labels, sha256};
 use synod_types::codec::DecodeReason;
-use synod_types::codec::field::List;
 use synod_types::limits::NODES_MAX;
-use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, Seqno, encode_fields};
+use synod_types::{
+    Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, Seqno, View, encode_fields,
+};
 
 /// The voters whose co-signatures count. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,11 +49,23 @@ pub struct Cosigned {
     pub next: Option<Digest>,
 }
 
+/// One attempt to certify the entries after a certified one. Rounds are ordered in time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Round {
+    /// The view of the attempt.
+    pub view: View,
+    /// The certified entry.
+    pub base: LogIndex,
+}
+
 /// A statement with co-signatures, which may be invalid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certificate {
     /// The statement.
     pub statement: Cosigned,
+    /// From protocol 6 on, co-signatures count only together with those of the same round, because an election can release
+    /// the voters from an attempt that has failed.
+    pub round: Option<Round>,
     /// The co-signatures, by ascending slot.
     pub signatures: Vec<(NodeId, Signature)>,
 }
@@ -88,6 +101,11 @@ impl Cosigners {
         self.digest
     }
 
+    /// Their network.
+    pub const fn network(&self) -> Digest {
+        self.network
+    }
+
     /// Their slots, ascending.
     pub fn nodes(&self) -> impl ExactSizeIterator<Item = NodeId> + '_ {
         self.voters.iter().map(|voter| voter.node)
@@ -104,11 +122,14 @@ impl Cosigners {
     }
 
     /// Whether `node` is one of them, and has made `signature`.
-    pub fn has_signed(&self, node: NodeId, statement: &Cosigned, signature: &Signature) -> bool {
-        let is_valid = |key: &VerifyingKey| {
-            key.verify_labelled(labels::SIGN_COSIGNATURE, &statement.to_bytes(), signature).is_ok()
-        };
-        statement.by == self.digest && self.key(node).is_some_and(is_valid)
+    pub fn has_signed(&self, node: NodeId, text: &SignedText, signature: &Signature) -> bool {
+        self.key(node).is_some_and(|key| key.verify_labelled(text.label, &text.bytes, signature).is_ok())
+    }
+
+    /// Whether `signatures` are in the order of their slots, and would be enough if they were valid.
+    pub fn are_quorum(&self, signatures: &[(NodeId, Signature)]) -> bool {
+        signatures.is_sorted_by(|a, b| a.0 < b.0)
+            && self.suffice(|node| signatures.iter().any(|(signer, _)| *signer == node))
     }
 
     /// Whether these are the voters with the digest `trusted`, or certified `handovers` lead from those to these.
@@ -124,29 +145,77 @@ impl Cosigners {
     }
 
     /// Whether all co-signatures of `certificate` are valid, and are enough.
-    pub fn have_certified(&self, Certificate { statement, signatures }: &Certificate) -> bool {
-        signatures.is_sorted_by(|a, b| a.0 < b.0)
-            && self.suffice(|node| signatures.iter().any(|(signer, _)| *signer == node))
-            && signatures.iter().all(|(node, signature)| self.has_signed(*node, statement, signature))
+    pub fn have_certified(&self, Certificate { statement, round, signatures }: &Certificate) -> bool {
+        let text = statement.text(*round);
+        statement.by == self.digest
+            && self.are_quorum(signatures)
+            && signatures.iter().all(|(node, signature)| self.has_signed(*node, &text, signature))
+    }
+}
+
+/// The bytes that a voter signs, with the label of their purpose.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SignedText {
+    /// One of [`labels`].
+    pub label: &'static str,
+    /// The encoded statement.
+    pub bytes: Vec<u8>,
+}
+
+impl SignedText {
+    /// The signature of the node with `key`.
+    pub fn sign(&self, key: &NodeKey) -> Signature {
+        key.sign_labelled(self.label, &self.bytes)
     }
 }
 
 impl Cosigned {
-    /// The co-signature of the node with `key`.
+    /// What a co-signature covers.
+    pub fn text(&self, round: Option<Round>) -> SignedText {
+        match round {
+            None => SignedText { label: labels::SIGN_COSIGNATURE, bytes: self.to_bytes() },
+            Some(round) => SignedText { label: labels::SIGN_COSIGNATURE_IN_ROUND, bytes: (*self, round).to_bytes() },
+        }
+    }
+
+    /// The co-signature of the node with `key`, under protocol 5.
     pub fn sign(&self, key: &NodeKey) -> Signature {
-        key.sign_labelled(labels::SIGN_COSIGNATURE, &self.to_bytes())
+        self.text(None).sign(key)
     }
 }
 
 encode_fields! {
     Cosigner { node, organisation, key }
     Cosigned as "co-signed statement" { index, chain, seqno, root, by, next }
-    #[format(FORMAT)]
-    Certificate as "certificate" { statement, signatures: List(NODES_MAX) }
+    Round { view, base }
     Handover { from, certificate }
 }
 
 const FORMAT: u8 = 1;
+
+/// The format of certificates with a round, from protocol 6 on.
+const ROUND_FORMAT: u8 = 2;
+
+impl Encode for Certificate {
+    fn encode(&self, out: &mut Encoder) {
+        if self.round.is_some() { ROUND_FORMAT } else { FORMAT }.encode(out);
+        self.statement.encode(out);
+        self.round.iter().for_each(|round| round.encode(out));
+        out.list(&self.signatures);
+    }
+}
+
+impl Decode for Certificate {
+    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let has_round = input.reading("certificate").rest().first() == Some(&ROUND_FORMAT);
+        input.constant(if has_round { ROUND_FORMAT } else { FORMAT })?;
+        Ok(Self {
+            statement: Cosigned::decode(input)?,
+            round: has_round.then(|| Round::decode(input)).transpose()?,
+            signatures: input.list(NODES_MAX)?,
+        })
+    }
+}
 
 impl Encode for Cosigners {
     fn encode(&self, out: &mut Encoder) {

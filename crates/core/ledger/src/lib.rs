@@ -46,7 +46,7 @@ mod tip;
 mod verify;
 
 pub use block::SealedBlock;
-pub use certificate::{Certificate, Cosigned, Cosigners, Handover};
+pub use certificate::{Certificate, Cosigned, Cosigners, Handover, Round, SignedText};
 pub use certified_receipt::{CertificateRefused, CertifiedReceipt, RootProof, TREES_MAX};
 pub use chain::{CHAIN_START, block_entry_digest, chain_next, configuration_entry_digest, engine_entry_digest};
 pub use check::{BlockRefused, check, check_alone, check_parts, check_signatures, check_without_signatures};

@@ -136,7 +136,8 @@ impl Health {
             .filter(|(_, peer)| peer.is_reachable && peer.matched >= consensus.committed())
             .map(|(node, _)| node)
             .filter(|node| voters.contains(node) && listed.contains_key(node))
-            .filter(|node| turns(node) < turns_max)
+            // Co-signers lead again in any case, so a node without a worker resigns each time.
+            .filter(|node| turns(node) < turns_max || self.is_worker_stalled && consensus.appointment().is_some())
             .min_by_key(|node| (turns(node), self.last_led.get(node).copied()))
     }
 }

@@ -38,6 +38,7 @@ use crate::clocks::HostClocks;
 use crate::context::{Context, Engine};
 use crate::continuity::Continuity;
 use crate::cosigning::Cosigning;
+use crate::cosigning::turns::Turns;
 use crate::event::{Action, Event};
 use crate::governance::tables::GovernanceTables;
 use crate::health::Health;
@@ -79,6 +80,7 @@ pub struct Node {
     accountability: Accountability,
     validation: Validation,
     cosigning: Cosigning,
+    turns: Turns,
     health: Health,
     ignored_leader: IgnoredLeader,
     host_clocks: HostClocks,
@@ -119,10 +121,12 @@ enum Timer {
     Cosign,
     /// The leader has not handed over after a complaint: see [`crate::cosigning`].
     Depose,
+    /// A turn ends, or a message of [`synod_agreement`] is late.
+    Agreement,
 }
 
 impl Timer {
-    const ALL: [Self; 10] = [
+    const ALL: [Self; 11] = [
         Self::Consensus,
         Self::CloseBlock,
         Self::BeginEpoch,
@@ -133,6 +137,7 @@ impl Timer {
         Self::Review,
         Self::Cosign,
         Self::Depose,
+        Self::Agreement,
     ];
 }
 
@@ -241,6 +246,7 @@ impl Node {
             Timer::AnnounceSynced => self.cx.log().synced.announce_at(),
             Timer::Cosign => self.cosigning.deadline().filter(|_| !self.leader.is_sealing()),
             Timer::Depose => self.cosigning.depose_at(),
+            Timer::Agreement => self.turns.agreement.deadline().filter(|_| self.takes_turns()),
             Timer::Review => self
                 .accountability
                 .review_at(&self.cx)
@@ -387,8 +393,13 @@ impl Node {
     fn on_timer(&mut self, now: Time, timer: Timer) {
         match timer {
             // Every event advances the engine first, and does what is due for these at its end.
-            Timer::Consensus | Timer::BeginEpoch | Timer::CloseBlock | Timer::Cosign => {}
-            Timer::Depose => self.cosigning.depose(now, &self.cx),
+            Timer::Consensus | Timer::BeginEpoch | Timer::CloseBlock | Timer::Cosign | Timer::Agreement => {}
+            Timer::Depose => {
+                let accused = self.cosigning.depose(now, &self.cx);
+                if accused.is_some() && accused == self.turns.agreement.leader() {
+                    self.with_turns(now, |turns, replica| turns.agreement.time_out(replica));
+                }
+            }
             Timer::OldKeys => self.on_old_keys_timer(now),
             Timer::ExpireRequests => self.expire(now),
             Timer::Stop => {
@@ -466,6 +477,10 @@ impl Node {
         }
         self.pump(now);
         self.drain_effects(now);
+        if self.leader.is_leading() {
+            // A proposal travels with its block.
+            self.agree(now);
+        }
 
         // Report the result once. Waiting clients get their responses before a change of the availability turns them away.
         let is_idle = self.requests.inbox.is_idle() && self.reads.is_idle();

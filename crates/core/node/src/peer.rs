@@ -104,6 +104,8 @@ pub enum PeerMessage {
     Cosign(Box<Cosign>),
     /// The leader of this view does not serve the sender's clients: see [`crate::cosigning::progress`].
     Complaint(View),
+    /// For [`synod_agreement`]. From protocol 6 on.
+    Agreement(Box<synod_agreement::Message>),
 }
 
 /// A message of the engine, with what [`crate::accountability::statements`] checks.
@@ -191,6 +193,10 @@ impl Encode for PeerMessage {
                 message.encode(out);
             }
             Self::Complaint(view) => (23u8, *view).encode(out),
+            Self::Agreement(message) => {
+                29u8.encode(out);
+                message.encode(out);
+            }
             Self::Resume => 3u8.encode(out),
             Self::Remembered { promise, known_nodes } => {
                 match known_nodes.commit_size {
@@ -297,6 +303,7 @@ impl PeerMessage {
                 | Self::ForwardSigned { .. }
                 | Self::Cosign(_)
                 | Self::Complaint(_)
+                | Self::Agreement(_)
         )
     }
 
@@ -361,6 +368,7 @@ impl PeerMessage {
                 Self::ForwardSigned { is_light, requests }
             }
             22 => Self::Cosign(Box::new(Decode::decode(&mut input)?)),
+            29 => Self::Agreement(Box::new(Decode::decode(&mut input)?)),
             23 => Self::Complaint(View::decode(&mut input)?),
             _ => return Err(input.error(DecodeReason::ValueNotAllowed)),
         };

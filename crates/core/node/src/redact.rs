@@ -117,6 +117,7 @@ impl fmt::Debug for PeerMessage {
             Self::ForwardSigned { requests, .. } => f.debug_tuple("ForwardSigned").field(requests).finish(),
             Self::Cosign(message) => message.fmt(f),
             Self::Complaint(view) => f.debug_tuple("Complaint").field(view).finish(),
+            Self::Agreement(message) => message.fmt(f),
             Self::Resume => f.write_str("Resume"),
             Self::Remembered { promise, known_nodes } => {
                 f.debug_tuple("Remembered").field(promise).field(known_nodes).finish()

@@ -6,12 +6,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use synod_governance::bounded::{Blob, List, Name, Note};
 use synod_governance::entries::{Address, CertificateDer, Pause, QuorumSettings, Restart};
+use synod_governance::limits::TURN_SECONDS_MIN;
 use synod_governance::protocol::{LATEST, LIFETIMES};
 use synod_governance::statement::{Body, prepare, proposal_digest};
 use synod_governance::{
     AcceptLoss, Action, AddActor, BallotBody, Choice, Loss, NodeRole, Pins, ProposalBody, RemoveActor, RemoveNode,
     Request, ResumeNetwork, RotateServiceIdentity, SetCosigning, SetProtocol, SetQuorums, SetRestart,
-    SetShareThreshold, Tables,
+    SetShareThreshold, SetTurn, Tables,
 };
 use synod_kv::State;
 use synod_node::{Answer, ClientRequest, Refusal};
@@ -285,6 +286,8 @@ impl World {
                 self.actions_of(Decision::RotateService).into_iter().chain(replaces).collect()
             }
             Decision::RaiseProtocol => vec![Action::SetProtocol(SetProtocol { number: LATEST })],
+            Decision::ShortenTurns if tables.protocol().expect(READABLE) < LATEST => Vec::new(),
+            Decision::ShortenTurns => vec![Action::SetTurn(SetTurn { seconds: Some(TURN_SECONDS_MIN) })],
             Decision::ToggleCosigning => {
                 vec![Action::SetCosigning(SetCosigning { value: Some(!tables.is_cosigned().expect(READABLE)) })]
             }

@@ -21,12 +21,14 @@ impl World {
     pub(crate) fn add_liar(&mut self, leader: NodeId, lie: Lie) -> Checked {
         let is_of_follower = match lie {
             Lie::CosignAnything | Lie::DenyAcknowledgement | Lie::Disturb => true,
-            Lie::Withhold | Lie::ForgeSender | Lie::ForgeCall => self.chance.chance(400_000),
+            Lie::Withhold | Lie::RaiseView | Lie::ForgeSender | Lie::ForgeCall => self.chance.chance(400_000),
             _ => false,
         };
         let follower = self.consortium.voters().into_iter().find(|it| *it != leader && !self.liars.contains_key(it));
         let wanted = follower.filter(|_| is_of_follower).unwrap_or(leader);
-        let may_join = self.liars.len() < self.swarm.liars_max || self.liars.contains_key(&wanted);
+        // Two of seven voters are too many if they keep two of five owners from counting.
+        let is_tolerated = self.liars.is_empty() || self.swarm.nodes < 7 || !self.are_liars_needed(Some(wanted));
+        let may_join = self.liars.len() < self.swarm.liars_max && is_tolerated || self.liars.contains_key(&wanted);
         let node = if may_join { wanted } else { *self.chance.pick(&Vec::from_iter(self.liars.keys().copied())) };
         if lie == Lie::ForgeAdmission {
             self.decide(Decision::RotateService);
@@ -62,14 +64,17 @@ impl World {
         }
     }
 
-    /// Whether liars can stop the network: the others are too few for a certificate, or a leader has locked them on two histories.
+    /// Whether liars can stop the network: the others are too few for a certificate.
     pub(crate) fn may_be_stopped_by_liars(&self) -> bool {
+        self.are_liars_needed(None)
+    }
+
+    fn are_liars_needed(&self, further: Option<NodeId>) -> bool {
         let voters = &self.truth.configuration().voters;
         let tables = Tables::new(self.truth.tables());
         let cosigners = cosigners_among(self.consortium.network, tables, |node| voters.contains(&node))
             .expect("nodes have read these tables");
-        let are_needed = cosigners.is_some_and(|it| !it.suffice(|node| !self.liars.contains_key(&node)));
-        !self.liars.is_empty() && (are_needed || self.truth.has_twins())
+        cosigners.is_some_and(|it| !it.suffice(|node| !self.liars.contains_key(&node) && Some(node) != further))
     }
 
     /// Checks that no node has committed one of two histories while another has committed the other.

@@ -7,7 +7,7 @@ use synod_types::boundary::LogRecord;
 use synod_types::{Configuration, ConfigurationChange, LogIndex, NodeId, Seqno, View};
 
 use super::{Raft, node};
-use crate::effect::Role;
+use crate::effect::{Appointment, Role};
 use crate::errors::{NextBlock, ProposeError};
 use crate::log::Slot;
 use crate::prefix::LogPrefix;
@@ -56,7 +56,15 @@ impl Status for Raft {
     }
 
     fn transferring_to(&self) -> Option<NodeId> {
-        self.raw.raft.lead_transferee.map(NodeId)
+        self.raw.raft.lead_transferee.map(NodeId).or(self.successor)
+    }
+
+    fn appointment(&self) -> Option<Appointment> {
+        self.appointment
+    }
+
+    fn is_synced(&self) -> bool {
+        self.gate.is_open()
     }
 
     fn last(&self) -> (LogIndex, View) {
@@ -110,8 +118,8 @@ impl Status for Raft {
         if raft.state != StateRole::Leader {
             return Err(ProposeError::NotLeader { leader: self.leader() });
         }
-        if let Some(to) = raft.lead_transferee {
-            return Err(ProposeError::TransferPending { to: NodeId(to) });
+        if let Some(to) = self.transferring_to() {
+            return Err(ProposeError::TransferPending { to });
         }
         let log = &self.raw.store().log;
         let first_seqno = log.next_seqno_after(log.last()).expect("the last entry is in the window or before it");

@@ -26,7 +26,11 @@ fn voters(first: u64, owners: &str) -> Cosigners {
 fn certificate(by: &Cosigners, next: &Cosigners, root: Digest, signers: RangeInclusive<u64>) -> Certificate {
     let (by, next) = (by.digest(), Some(next.digest()));
     let statement = Cosigned { index: LogIndex(9), chain: Digest([2; 32]), seqno: Seqno(5), root, by, next };
-    Certificate { statement, signatures: signers.map(|node| (NodeId(node), statement.sign(&key(node)))).collect() }
+    Certificate {
+        statement,
+        round: None,
+        signatures: signers.map(|node| (NodeId(node), statement.sign(&key(node)))).collect(),
+    }
 }
 
 /// Voters 1 to 4 have handed over to 2 to 5, which have certified the block after [`ROOT`].

@@ -151,7 +151,8 @@ impl Accountability {
     /// Drops this node's branch if no quorum has committed it. Must be the last step of an event.
     pub fn drop_dead_branch(&mut self, cx: &mut Context) {
         let Some(consensus) = cx.consensus() else { return };
-        if self.forks.peers.is_empty() {
+        // An appointed leader has its followers discard the other branch, without a restart.
+        if self.forks.peers.is_empty() || consensus.appointment().is_some() {
             return;
         }
         let Some((from, proof)) = self.dead_branch(cx, consensus) else { return };

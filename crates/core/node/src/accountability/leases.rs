@@ -2,7 +2,7 @@
 //!
 //! The leader challenges one node at a time, and only while the others can commit without it. A challenged node restarts, unless
 //! it has just started, and then sends fresh evidence. Each new leader gives it the full time to respond again. So the nodes of a
-//! network that was down renew as they start.
+//! network that was down renew as they start. Where leaders take turns, that time may exceed a turn, so followers count it too.
 //!
 //! Some nodes outlive their lease. A node that cannot seal its key returns only if the others commit its next key, and it loses
 //! its shares of the vault's keys. The restart of a sole voter would be a stop of all nodes. The [gate](synod_governance::gate)
@@ -41,14 +41,14 @@ pub struct Leases {
     /// When to replace evidence that governance has refused.
     attest_again_at: Option<Time>,
     /// What this node waits for in a view, and since when.
-    waiting: Option<((View, Awaited), Time)>,
+    waiting: Option<((Option<View>, Awaited), Time)>,
     /// When it last looked at that.
     looked: Time,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Awaited {
-    /// As leader, the response to this challenge.
+    /// The response to this challenge.
     Response(Challenge),
     /// As follower, the renewal of the leader's expired lease.
     Leader,
@@ -83,6 +83,13 @@ impl Leases {
             // The network may have lost a voter since the challenge.
             let duty = self.respond_to_challenge(now, cx, length, &lease, &challenge);
             return duty.filter(|duty| !(matches!(duty, Duty::Restart) && must_keep_running(cx, &holders, cx.id())));
+        }
+        if cx.governance().mode().takes_turns() {
+            self.watch_challenge(now, cx, &holders);
+            // The next leader challenges one that has not renewed its own lease.
+            if !is_leading {
+                return None;
+            }
         }
         if !is_leading {
             return if is_learner { None } else { self.watch_leader(now, cx, length, &holders) };
@@ -151,12 +158,13 @@ impl Leases {
         }
         let consensus = cx.consensus()?;
         if let Some((node, challenge)) = challenged(holders) {
+            let view = (!cx.governance().mode().takes_turns()).then(|| consensus.view());
             if !may_suspend(cx, node, &cx.joined(now)) {
                 // The node may be starting just when the network can spare it again. It then gets the full time.
-                self.waiting = None;
+                self.waiting.take_if(|_| view.is_some());
                 return None;
             }
-            let waited = self.waited(now, consensus.view(), Awaited::Response(challenge));
+            let waited = self.waited(now, view, Awaited::Response(challenge));
             return (waited >= Lease::response_time(length)).then_some(node);
         }
         let gate = committed_gate(cx);
@@ -184,6 +192,22 @@ impl Leases {
         due.filter(|(at, _)| *at <= now).min().map(|(_, node)| node)
     }
 
+    /// Counts the time in which a challenged node could respond, and the network could spare it.
+    fn watch_challenge(&mut self, now: Time, cx: &Context, holders: &[Holder]) {
+        let is_spare = |node| may_suspend(cx, node, &listed_gate(cx).possibly_joined(cx.voters()));
+        let Some((_, challenge)) = challenged(holders).filter(|(node, _)| is_spare(*node)) else {
+            return self.waiting = None;
+        };
+        let since_last_review = now.since(self.looked);
+        let waited = self.waited(now, None, Awaited::Response(challenge));
+        let is_up = |node| node == cx.id() || cx.channels().is_open(node);
+        let can_commit = cx.consensus().is_some_and(|consensus| consensus.leader().is_some())
+            && cx.log().chain.last().certification.cosigners().is_none_or(|voters| voters.suffice(is_up));
+        if let Some((_, since)) = self.waiting.as_mut().filter(|_| !can_commit) {
+            *since = since.after(since_last_review.min(waited));
+        }
+    }
+
     /// Deposes a leader that does not renew its own lease. A correct leader may be late while it waits for other nodes.
     fn watch_leader(&mut self, now: Time, cx: &Context, length: Duration, holders: &[Holder]) -> Option<Duty> {
         let consensus = cx.consensus()?;
@@ -196,7 +220,7 @@ impl Leases {
         let is_waiting = challenged(holders).is_some_and(|(node, _)| is_needed(node));
         let is_blocked = |leader| is_waiting || must_keep_running(cx, holders, leader);
         match consensus.leader().filter(|leader| has_expired(leader) && !is_blocked(*leader)) {
-            Some(leader) if self.waited(now, consensus.view(), Awaited::Leader) >= length => {
+            Some(leader) if self.waited(now, Some(consensus.view()), Awaited::Leader) >= length => {
                 self.waiting = None;
                 return Some(Duty::Depose { leader, view: consensus.view() });
             }
@@ -211,8 +235,8 @@ impl Leases {
         self.attest_again_at = Some(now.after(ATTEST_AGAIN_AFTER));
     }
 
-    /// For how long this node has been waiting for `awaited` in `view`.
-    fn waited(&mut self, now: Time, view: View, awaited: Awaited) -> Duration {
+    /// For how long this node has been waiting for `awaited` in `view`, or in any view.
+    fn waited(&mut self, now: Time, view: Option<View>, awaited: Awaited) -> Duration {
         let is_interrupted = now.since(std::mem::replace(&mut self.looked, now)) > WAIT_INTERRUPTED_AFTER;
         self.waiting.take_if(|(other, _)| is_interrupted || *other != (view, awaited));
         now.since(self.waiting.get_or_insert(((view, awaited), now)).1)

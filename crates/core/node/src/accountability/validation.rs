@@ -23,6 +23,7 @@ use synod_types::{Digest, LogIndex, NodeId, Seqno, Time};
 use synod_worker::{KEPT_STATES_MAX, ToWorker};
 
 use crate::context::Context;
+use crate::cosigning::replica::Executions;
 use crate::event::Action;
 use crate::event::comparison::Requirements;
 use crate::event::reexecution::{Purpose, Reexecuted, Reexecution, Step};
@@ -44,7 +45,7 @@ pub struct Validation {
     sampled: Digest,
     /// The chains after the invalid blocks in the last sample that had any.
     invalid: BTreeSet<Digest>,
-    /// The chains after the uncommitted blocks that gave the recorded results, by index.
+    /// The chains after the last blocks that gave the recorded results, by index.
     executed: BTreeMap<LogIndex, Digest>,
     /// Whether an accusation is being checked.
     is_confirming: bool,
@@ -162,16 +163,7 @@ impl Validation {
         Verdict::Wait
     }
 
-    /// Whether this node has sealed or executed all uncommitted blocks up to the entry `index`.
-    pub fn has_executed(&mut self, cx: &Context, index: LogIndex) -> bool {
-        let committed = cx.log().chain.committed().tip.index;
-        while self.executed.first_key_value().is_some_and(|(first, _)| *first <= committed) {
-            self.executed.pop_first();
-        }
-        !cx.log().chain.uncommitted().any(|position| position.tip.index <= index && self.is_unchecked(position))
-    }
-
-    /// Begins to execute the others. Returns false if an earlier execution must end first.
+    /// Begins to execute the uncommitted blocks up to the entry `index`. Returns false if an earlier execution must end first.
     pub fn execute_log(&mut self, cx: &mut Context, table: &mut RequestTable, index: LogIndex) -> bool {
         if self.is_sampling {
             return false;
@@ -241,7 +233,6 @@ impl Validation {
             Purpose::Sample => {
                 self.is_sampling = false;
                 self.executed.extend(valid);
-                // Only a node that co-signs removes them otherwise.
                 while self.executed.len() > EXECUTED_MAX {
                     self.executed.pop_first();
                 }
@@ -288,6 +279,12 @@ impl Validation {
             cx.emit(Action::Worker(ToWorker::Keep));
         }
         self.grown += position.record.payload.len();
+    }
+}
+
+impl Executions for Validation {
+    fn has_executed(&self, cx: &Context, index: LogIndex) -> bool {
+        !cx.log().chain.uncommitted().any(|position| position.tip.index <= index && self.is_unchecked(position))
     }
 }
 

@@ -1,5 +1,7 @@
 //! A node that lies, for tests. Only builds with the feature `adversary` contain it.
 
+mod agreement;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
@@ -28,6 +30,8 @@ pub struct Adversary {
     twins: BTreeMap<LogIndex, (Bytes, Bytes, Tip)>,
     /// The statement about the second history that is being co-signed, with the co-signatures so far.
     twin_round: Option<Certificate>,
+    /// Whether a quorum has prepared that statement.
+    is_twin_prepared: bool,
     /// The requests that this node will execute again.
     pub repeats: Vec<ClientRequest>,
     /// Those that it has admitted again.
@@ -43,6 +47,11 @@ impl Context {
     /// Whether this node has a lie to tell.
     pub const fn is_lying(&self) -> bool {
         self.adversary.lie.is_some()
+    }
+
+    /// The time for this leader's next block.
+    pub fn claimed_time(&self, now: Time) -> Time {
+        if self.adversary.lie == Some(Lie::StopTime) { self.log.chain.last().tip.time } else { now }
     }
 
     /// Changes the first write set of the next block, also in this node's own state.
@@ -133,7 +142,7 @@ impl Context {
                 let (Some(twin), Some(cosigners)) = (&mut self.adversary.twin_round, cosigners) else {
                     return Some(message);
                 };
-                if !cosigners.has_signed(from, &twin.statement, signature)
+                if !cosigners.has_signed(from, &twin.statement.text(None), signature)
                     || twin.signatures.iter().any(|it| it.0 == from)
                 {
                     return Some(message);
@@ -153,7 +162,7 @@ impl Context {
         let Some((.., tip)) = self.adversary.twins.get(&statement.index) else { return false };
         let statement = Cosigned { chain: tip.chain, root: tip.root, ..*statement };
         let own = (self.id, statement.sign(self.log.chain.last().sealer.node_key()));
-        self.adversary.twin_round = Some(Certificate { statement, signatures: vec![own] });
+        self.adversary.twin_round = Some(Certificate { statement, round: None, signatures: vec![own] });
         self.peers().into_iter().for_each(|peer| self.send_cosign(peer, Cosign::Request(statement)));
         true
     }
@@ -171,7 +180,7 @@ impl Context {
                 let signature = statement.sign(self.log.chain.last().sealer.node_key());
                 let (_, cosigners) = self.log.chain.statement_at(statement.index)?;
                 let signatures = cosigners.nodes().map(|node| (node, signature)).collect();
-                Some(Cosign::Certificate(Certificate { statement, signatures }))
+                Some(Cosign::Certificate(Certificate { statement, round: None, signatures }))
             }
             (Some(Lie::Equivocate), Cosign::Request(statement)) => {
                 // The true request comes last, because a voter answers only its last one.
@@ -184,15 +193,29 @@ impl Context {
         }
     }
 
+    /// Whether `node` is the one voter that this node treats differently in the current view.
+    fn is_target(&self, node: NodeId) -> bool {
+        let others = Vec::from_iter(self.voters().iter().filter(|voter| **voter != self.id));
+        let view = self.consensus().map_or(0, |consensus| consensus.view().0 as usize);
+        view.checked_rem(others.len()).is_some_and(|place| *others[place] == node)
+    }
+
     /// What this node sends instead of `message`, if anything.
     pub(super) fn distort(&mut self, to: NodeId, message: &PeerMessage) -> Option<PeerMessage> {
         let adversary = &self.adversary;
         Some(match message.clone() {
             PeerMessage::Cosign(message) => PeerMessage::Cosign(Box::new(self.distort_cosign(to, *message)?)),
+            PeerMessage::Agreement(message) => PeerMessage::Agreement(Box::new(self.distort_agreement(to, *message)?)),
+            PeerMessage::Consensus(message) if adversary.lie == Some(Lie::RaiseView) && self.is_target(to) => {
+                PeerMessage::Consensus(ConsensusMessage { bytes: in_later_view(&message.bytes, FAR_VIEWS)?, ..message })
+            }
+            PeerMessage::Consensus(message) if adversary.lie == Some(Lie::HideWrites) && self.is_target(to) => {
+                PeerMessage::Consensus(ConsensusMessage { bytes: without_writes(&message.bytes)?, ..message })
+            }
             PeerMessage::Consensus(message)
                 if adversary.lie == Some(Lie::Disturb) && Summary::of(&message.bytes) == Summary::Other =>
             {
-                PeerMessage::Consensus(ConsensusMessage { bytes: in_next_view(&message.bytes)?, ..message })
+                PeerMessage::Consensus(ConsensusMessage { bytes: in_later_view(&message.bytes, 1)?, ..message })
             }
             PeerMessage::Consensus(ConsensusMessage { vote: Some(vote), chain, bytes })
                 if adversary.lie == Some(Lie::DenyAcknowledgement) =>
@@ -223,8 +246,21 @@ impl Adversary {
 }
 
 /// A message of the engine with a higher view, which follows its format and its kind.
-fn in_next_view(message: &[u8]) -> Option<Bytes> {
+fn in_later_view(message: &[u8], views: u64) -> Option<Bytes> {
     let ((head, rest), size) = (message.split_at_checked(2)?, size_of::<u64>());
     let view = View::from_bytes(rest.get(..size)?).ok()?;
-    Some([head, &View(view.0 + 1).to_bytes(), &rest[size..]].concat().into())
+    Some([head, &View(view.0.wrapping_add(views)).to_bytes(), &rest[size..]].concat().into())
 }
+
+/// A message of the engine, unless it is an append. If it confirms a read, it names the genesis block.
+fn without_writes(message: &Bytes) -> Option<Bytes> {
+    const READ_INDEX_RESPONSE: u8 = 10;
+    let mut message = message.to_vec();
+    if message[1] == READ_INDEX_RESPONSE {
+        message[10..18].copy_from_slice(&LogIndex(1).to_bytes());
+    }
+    (!matches!(Summary::of(&message), Summary::Append { .. })).then(|| message.into())
+}
+
+/// How far [`Lie::RaiseView`] raises a view.
+const FAR_VIEWS: u64 = 1 << 32;

@@ -1,11 +1,11 @@
 //! Changes the end of the log and the vote record, and has the host write them.
 
 use bytes::Bytes;
-use synod_governance::protocol::LIFETIMES;
+use synod_agreement::Record;
 use synod_ledger::Cosigned;
 use synod_misbehaviour::{EntryRef, Proof};
 use synod_types::boundary::{Append, EntryKind, LogRecord, Ticket, VOTE_IN_PLACE};
-use synod_types::{LogIndex, NodeId, Time};
+use synod_types::{LogIndex, NodeId, Time, View};
 
 use crate::context::{Context, Engine};
 use crate::event::Action;
@@ -112,6 +112,23 @@ impl Context {
         ticket
     }
 
+    /// Puts the state of the agreement into the vote record, for the next write.
+    pub fn note_agreement(&mut self, record: Record) {
+        self.log.vote_record.note_agreement(record, self.log.synced.end());
+    }
+
+    /// Writes that state now. Returns the ticket of the write.
+    pub fn write_agreement(&mut self) -> Ticket {
+        let ticket = self.log.synced.written();
+        self.write_vote_record(ticket);
+        ticket
+    }
+
+    /// Lets the engine's next append return to `view`, if it is in a later one.
+    pub fn abandon_views_after(&mut self, view: View) {
+        self.log.vote_record.abandon_views_after(view);
+    }
+
     /// Notes a committed entry in the vote record. Only that record shows that a configuration change is committed, so it is
     /// written at once for such a change.
     pub fn note_in_vote_record(&mut self, committed: &LogRecord) {
@@ -150,8 +167,7 @@ impl Context {
     fn sealed_vote_record(&self) -> Bytes {
         let sealed = self.log.seals.seal_vote(&self.log.vote_record);
         // A co-signer writes its record for every block. Other nodes write it too rarely to gain from the format.
-        let has_cosigned = self.log.vote_record.cosigned().is_some();
-        if has_cosigned && self.governance.committed_protocol() >= LIFETIMES {
+        if self.log.vote_record.agreement().is_some() {
             return [&sealed[..], VOTE_IN_PLACE].concat().into();
         }
         sealed

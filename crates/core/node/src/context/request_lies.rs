@@ -32,6 +32,11 @@ impl Context {
             || request.signed.is_none() && self.governance.mode().requires_signatures();
         match self.adversary.lie {
             Some(Lie::Censor) if is_forwarded => (None, None),
+            Some(Lie::RefuseBallots) if is_forwarded && request.adapter == AdapterId::GOVERNANCE => {
+                let replies = vec![Reply::text(409, "refused by a liar")];
+                requests.answer(origin, Ok(Answer { txid: self.log.history.committed(), replies }));
+                (None, None)
+            }
             _ if is_spared => (Some(request), None),
             Some(Lie::ForgeAnswer) if is_forwarded => {
                 let replies = vec![Reply::text(200, "forged"); request.calls.len()];

@@ -48,7 +48,7 @@ impl Cosigning {
         is_ignored: bool,
     ) -> bool {
         let (Some(consensus), Some(view)) = (cx.consensus(), admitted.view()) else { return false };
-        if !cx.log().chain.expects_certificates_at_either_end() {
+        if !has_suspects(cx) {
             return false;
         }
         if is_ignored {
@@ -66,7 +66,7 @@ impl Cosigning {
     /// Notes what a message of the leader or candidate `from` has changed. `before` is this node's view and leader before it.
     pub fn note_election(&mut self, now: Time, cx: &Context, from: NodeId, before: (View, Option<NodeId>)) {
         let Some(consensus) = cx.consensus() else { return };
-        if !cx.log().chain.expects_certificates_at_either_end() {
+        if !has_suspects(cx) {
             return;
         }
         if consensus.view() > before.0 {
@@ -117,15 +117,21 @@ impl Cosigning {
         self.complaints.note_complaint(now, from, now.after(timeouts(cx, HAND_OVER_TIMEOUTS)))
     }
 
-    /// The leader has not handed over in time.
-    pub fn depose(&mut self, now: Time, cx: &Context) {
+    /// The leader has not handed over in time. Returns it, unless it is this node.
+    pub fn depose(&mut self, now: Time, cx: &Context) -> Option<NodeId> {
         // A leader could hide in a pause of its heartbeats, so it need not be the current one.
-        if let (Some(leader), Some(consensus)) = (self.complaints.take_accused(), cx.consensus())
-            && leader != cx.id()
-        {
+        let leader = self.complaints.take_accused().filter(|leader| *leader != cx.id())?;
+        if let Some(consensus) = cx.consensus().filter(|_| has_suspects(cx)) {
             self.suspects.add(now, leader, consensus.view());
         }
+        Some(leader)
     }
+}
+
+/// Whether voters co-sign, but the engine elects their leaders.
+fn has_suspects(cx: &Context) -> bool {
+    cx.log().chain.expects_certificates_at_either_end()
+        && cx.consensus().is_some_and(|consensus| consensus.appointment().is_none())
 }
 
 fn timeouts(cx: &Context, count: u32) -> Duration {

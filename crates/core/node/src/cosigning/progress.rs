@@ -3,6 +3,8 @@
 //! A follower cannot tell a leader that censors from one that is overloaded, and one actor can cause the latter. So a *complaint*
 //! accuses no one, and needs no proof: the leader hands over, which takes a round trip. Each node may complain once a minute.
 //!
+//! If it does not, the voters end its view. Under protocol 5, they can only ignore it, as follows.
+//!
 //! A leader that does not hand over, or whose blocks are invalid, becomes a *suspect*. So does a node that raises the view again and
 //! again without committing. A suspect cannot lead or raise this node's view, unless the other nodes fail to elect a leader.
 //!

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use synod_companion::reports::removed_asker;
 use synod_governance::entries::{Pause, Restart};
+use synod_governance::limits::TURN_SECONDS;
 use synod_governance::{LastChange, Mode, Role, Rules, Settings, Tables, UnchangedTables};
 use synod_kv::{EntryRefused, State, WriteSet};
 use synod_types::{ActorId, AdapterId, LogIndex, NodeId, Seqno, Time};
@@ -42,6 +43,7 @@ struct View {
     sample_percent: u32,
     lease: Option<Duration>,
     election_timeout: Option<Duration>,
+    turn_length: Duration,
     is_rotation_due: bool,
 }
 
@@ -171,11 +173,6 @@ impl GovernanceTables {
         self.tip().mode
     }
 
-    /// The protocol number in the committed tables. A new leader may still undo a higher one at the tip.
-    pub fn committed_protocol(&self) -> u32 {
-        self.committed.mode.protocol()
-    }
-
     /// The percentage of blocks that a follower executes again, in the committed tables.
     pub const fn sample_percent(&self) -> u32 {
         self.committed.sample_percent
@@ -189,6 +186,11 @@ impl GovernanceTables {
     /// The election timeout in the committed tables, if members have set one.
     pub const fn election_timeout(&self) -> Option<Duration> {
         self.committed.election_timeout
+    }
+
+    /// How long a leader of co-signers stays in office, in the committed tables.
+    pub const fn turn_length(&self) -> Duration {
+        self.committed.turn_length
     }
 
     /// Whether a convicted node knows the service key, at the tip.
@@ -245,6 +247,7 @@ impl View {
         let (lease, is_rotation_due) = (lease_seconds.map(Duration::from_secs), tables.is_rotation_due());
         let pause = tables.pause()?;
         let election_timeout = tables.election_timeout_ms()?.map(|ms| Duration::from_millis(ms.into()));
+        let turn_length = Duration::from_secs(tables.turn_seconds()?.unwrap_or(TURN_SECONDS).into());
         let epoch_length = Duration::from_secs(epochs.length_seconds);
         let key_lifetime = Duration::from_secs(epochs.key_lifetime_seconds);
         Ok(Self {
@@ -263,6 +266,7 @@ impl View {
             sample_percent,
             lease,
             election_timeout,
+            turn_length,
             is_rotation_due,
             state,
         })

@@ -142,6 +142,9 @@ pub const UNRECORDED_MAX: u64 = 256;
 /// The most entries of any kind after it. Each election adds two, and each epoch one.
 const BACKLOG_MAX: u64 = 1 << 14;
 
+/// The part of the backlog that voters leave for a new leader, which may open its view and an epoch before it records a certificate.
+const BACKLOG_RESERVE: u64 = 8;
+
 const _: () = assert!(2 * UNRECORDED_MAX <= TREES_MAX as u64, "a certified receipt can reach its certificate");
 
 impl Certification {
@@ -251,6 +254,11 @@ impl Certification {
         if is_overdue { Err(Uncertified::Overdue) } else { Ok(()) }
     }
 
+    /// Whether a leader could continue the log after `tip`, if voters were locked on that entry.
+    pub fn leaves_room_for_a_view(&self, tip: &Tip) -> bool {
+        tip.index.0 - self.records.last.index.0 <= BACKLOG_MAX - BACKLOG_RESERVE
+    }
+
     /// The state after an engine entry.
     pub fn after_engine_entry(&self, tip: &Tip, tables: &State) -> Self {
         let mut next = self.clone();
@@ -281,19 +289,22 @@ impl Certification {
     }
 
     /// The state after a governance transaction. A recovery needs no certificate: members have signed it.
-    pub fn after_governance(&self, tip: &Tip, tables: &State, is_recovery: bool) -> Self {
+    ///
+    /// A decision that `begins_turns` is a handover, so that no certificate covers entries under both rules.
+    pub fn after_governance(&self, tip: &Tip, tables: &State, is_recovery: bool, begins_turns: bool) -> Self {
         let mut next = self.clone();
         if is_recovery && let Some(ended) = self.current_term() {
             // The receipts of this term need its co-signers. A handover without signatures stores them in the format that snapshots
             // of protocol 5 have, and no verifier follows it.
-            let certificate = Certificate { statement: statement_about(tip, ended, None), signatures: Vec::new() };
+            let certificate =
+                Certificate { statement: statement_about(tip, ended, None), round: None, signatures: Vec::new() };
             let records = Arc::make_mut(&mut next.records);
             Arc::make_mut(&mut records.handovers).push(Handover { from: ended.clone(), certificate });
             records.open = None;
             records.is_recovering = true;
             next.cosigners = None;
         }
-        next.follow(tip, tables, false)
+        next.follow(tip, tables, begins_turns)
     }
 
     /// Checks the header of the block after `tip`, unless it records a certificate.

@@ -137,8 +137,9 @@ impl Position {
         let mode = mode_of(&tables);
         let settings = self.settings.with_governance(&self.tables, &tables);
         let epoch = self.epoch.with_governance(&self.tables, &tables);
-        let certification =
-            self.certification.after_governance(&self.tip, &tables, self.kind() == Some(BlockKind::Recovery));
+        let is_recovery = self.kind() == Some(BlockKind::Recovery);
+        let begins_turns = mode.takes_turns() && !self.mode.takes_turns();
+        let certification = self.certification.after_governance(&self.tip, &tables, is_recovery, begins_turns);
         let sealer = match service {
             Some(service) => Arc::new(self.sealer.with_service(service)),
             None => self.sealer,

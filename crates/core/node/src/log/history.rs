@@ -5,7 +5,7 @@ use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, Seqno, TxId, Vi
 
 use crate::types::TxStatus;
 
-/// The views of the committed transactions as runs. A view covers many transactions, so this stays small.
+/// The views of the committed transactions as runs. With a new leader every five minutes, they grow by 1.7 MB a year.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
     /// The first seqno of each run and its view.

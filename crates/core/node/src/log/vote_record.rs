@@ -18,7 +18,8 @@
 //! is newer than the record.
 
 use bytes::Bytes;
-use synod_consensus::Vote;
+use synod_agreement::Record;
+use synod_consensus::{Promise, Vote};
 use synod_crypto::{SealingKey, ServiceKey};
 use synod_ledger::Cosigned;
 use synod_misbehaviour::{EntryRef, Proof};
@@ -47,8 +48,12 @@ pub struct VoteRecord {
     lock: EntryRef,
     /// The proof against the leader of the last branch that the node has dropped: see [`crate::accountability::forks`].
     dropped: Option<Proof>,
-    /// The last entry that the node has co-signed: see [`crate::cosigning`].
+    /// The last entry that the node has co-signed under protocol 5.
     cosigned: Option<CosignLock>,
+    /// The node's view, base and lock, once voters have taken turns.
+    agreement: Option<Record>,
+    /// The highest view from which the engine has returned to a proven one: see [`crate::cosigning::turns`].
+    abandoned: View,
 }
 
 /// An unsigned entry.
@@ -120,6 +125,30 @@ impl VoteRecord {
         self.cosigned
     }
 
+    /// The node's view, base and lock, once voters have taken turns.
+    pub const fn agreement(&self) -> Option<&Record> {
+        self.agreement.as_ref()
+    }
+
+    /// Replaces them. `synced` covers the locked entry.
+    pub fn note_agreement(&mut self, record: Record, synced: LogEnd) {
+        self.agreement = Some(record);
+        self.synced = synced;
+    }
+
+    /// Lets the engine return to `view`, if it is in a later one.
+    pub fn abandon_views_after(&mut self, view: View) {
+        if self.vote.view > view {
+            self.abandoned = self.abandoned.max(self.vote.view);
+            self.vote.view = view;
+        }
+    }
+
+    /// What a peer has `seen` this node promise, unless that was in an abandoned view.
+    pub fn still_binding(&self, seen: Promise) -> Promise {
+        if self.abandoned > View(0) && seen.view <= self.abandoned { Promise::default() } else { seen }
+    }
+
     /// Whether a log that ends at `last` is at least as new as this record, and not newer than its view. `view_at`
     /// returns the views of the log's entries.
     pub fn fits(&self, last: LogEnd, view_at: impl Fn(LogIndex) -> Option<View>) -> Result<(), Outdated> {
@@ -128,7 +157,7 @@ impl VoteRecord {
             return Err(Outdated::Log);
         }
         // The genesis block exists from the beginning. All other entries are written after a vote record of their view.
-        if last.0 > LogIndex(1) && last.1 > self.vote.view {
+        if last.0 > LogIndex(1) && last.1 > self.vote.view.max(self.abandoned) {
             return Err(Outdated::Record);
         }
         Ok(())
@@ -152,7 +181,7 @@ impl VoteRecord {
     /// Notes an append of the engine, with its `vote` if that has changed.
     ///
     /// # Panics
-    /// If the view decreases. The engine starts in the view of this record or a later one, and never goes back.
+    /// If the view decreases. The engine starts in the view of this record or a later one, and goes back only after [`Self::abandon_views_after`].
     pub fn note_append(&mut self, vote: Option<Vote>, records: &[LogRecord], synced: LogEnd) {
         if let Some(vote) = vote {
             assert!(vote.view >= self.vote.view, "a node that returned to an earlier view could vote twice there");
@@ -241,9 +270,17 @@ const FORMAT: u8 = 1;
 /// The format of records with a co-signed entry, from protocol 5 on.
 const COSIGNED_FORMAT: u8 = 2;
 
+/// The format of records with the state of the agreement, from protocol 6 on.
+const AGREEMENT_FORMAT: u8 = 3;
+
 impl Encode for VoteRecord {
     fn encode(&self, out: &mut Encoder) {
-        if self.cosigned.is_some() { COSIGNED_FORMAT } else { FORMAT }.encode(out);
+        let format = match (&self.agreement, self.cosigned) {
+            (Some(_), _) => AGREEMENT_FORMAT,
+            (None, Some(_)) => COSIGNED_FORMAT,
+            (None, None) => FORMAT,
+        };
+        format.encode(out);
         self.vote.view.encode(out);
         self.vote.voted_for.encode(out);
         self.synced.0.encode(out);
@@ -258,14 +295,24 @@ impl Encode for VoteRecord {
         }
         self.lock.encode(out);
         self.dropped.encode(out);
-        self.cosigned.iter().for_each(|lock| lock.encode(out));
+        match &self.agreement {
+            Some(agreement) => {
+                self.cosigned.encode(out);
+                agreement.encode(out);
+                self.abandoned.encode(out);
+            }
+            None => self.cosigned.iter().for_each(|lock| lock.encode(out)),
+        }
     }
 }
 
 impl Decode for VoteRecord {
     fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let has_cosigned = input.reading("vote record").rest().first() == Some(&COSIGNED_FORMAT);
-        input.constant(if has_cosigned { COSIGNED_FORMAT } else { FORMAT })?;
+        let format = match input.reading("vote record").rest().first() {
+            Some(&later @ (COSIGNED_FORMAT | AGREEMENT_FORMAT)) => later,
+            _ => FORMAT,
+        };
+        input.constant(format)?;
         let view = View::decode(input.reading("vote"))?;
         let vote = Vote { view, voted_for: Option::decode(input)? };
         let synced = (LogIndex::decode(input.reading("synced log end"))?, View::decode(input)?);
@@ -287,7 +334,13 @@ impl Decode for VoteRecord {
             engine_entries,
             lock: EntryRef::decode(input.reading("lock"))?,
             dropped: Option::decode(input)?,
-            cosigned: has_cosigned.then(|| CosignLock::decode(input)).transpose()?,
+            cosigned: match format {
+                AGREEMENT_FORMAT => Option::decode(input)?,
+                COSIGNED_FORMAT => Some(CosignLock::decode(input)?),
+                _ => None,
+            },
+            agreement: (format == AGREEMENT_FORMAT).then(|| Record::decode(input)).transpose()?,
+            abandoned: if format == AGREEMENT_FORMAT { View::decode(input)? } else { View(0) },
         })
     }
 }
@@ -398,6 +451,8 @@ mod tests {
             lock: EntryRef { view: View(6), index: LogIndex(11), ..EntryRef::default() },
             dropped: None,
             cosigned: None,
+            agreement: None,
+            abandoned: View(0),
             vote: Vote { view: View(7), voted_for: Some(NodeId(3)) },
             synced: (LogIndex(9), View(6)),
             committed: LogIndex(4),
@@ -411,7 +466,9 @@ mod tests {
         };
         let lock =
             CosignLock { index: LogIndex(8), chain: Digest([1; 32]), dropped: Some((LogIndex(7), Digest([2; 32]))) };
-        for record in [VoteRecord::default(), VoteRecord { cosigned: Some(lock), ..full.clone() }, full] {
+        let cosigned = VoteRecord { cosigned: Some(lock), ..full.clone() };
+        let with_turns = VoteRecord { agreement: Some(Record::default()), abandoned: View(12), ..cosigned.clone() };
+        for record in [VoteRecord::default(), cosigned, with_turns, full] {
             let bytes = record.to_bytes();
             assert_eq!(VoteRecord::from_bytes(&bytes).as_ref(), Ok(&record));
             assert!((0..bytes.len()).all(|end| VoteRecord::from_bytes(&bytes[..end]).is_err()));

@@ -164,6 +164,10 @@ impl Node {
                 Err(refusal) => Err(refusal),
             },
             Query::ReadIndex if self.membership.is_removed() => Err(Refusal::NodeRemoved),
+            Query::ReadIndex if self.takes_turns() => match self.reads.await_confirmation(now, token) {
+                Ok(context) => return self.turns.agreement.read(context),
+                Err(refusal) => Err(refusal),
+            },
             Query::ReadIndex => match self.reads.begin_read_index(now, &mut self.cx, token) {
                 Ok(()) => return,
                 Err(refusal) => Err(refusal),
@@ -237,6 +241,7 @@ impl Node {
             self.requests.respond(waiting, Err(Refusal::NoLeader));
         }
         self.reads.expire(now, &mut self.cx, &mut self.requests, Refusal::NoLeader);
+        self.turns.agreement.retain_reads(|context| self.reads.awaits_confirmation(context));
     }
 
     /// Refuses all waiting requests and reads.

@@ -1,10 +1,13 @@
 //! What leaders and followers do when the engine appends, truncates or commits entries.
 
+use synod_agreement::Message;
 use synod_consensus::Append;
 use synod_types::boundary::{EntryKind, LogRecord, Ticket};
-use synod_types::{ConfigurationChange, Decode, LogIndex, Time};
+use synod_types::{ConfigurationChange, Decode, LogIndex, NodeId, Time};
 use synod_worker::ToWorker;
 
+use crate::cosigning::replica::{Executions, LocalReplica};
+use crate::cosigning::turns::Turns;
 use crate::event::Action;
 use crate::log::chain::Position;
 use crate::membership;
@@ -17,12 +20,80 @@ use crate::types::StopReason;
 impl Node {
     /// Takes the steps towards the next certificate that are due.
     pub(super) fn cosign(&mut self, now: Time) {
-        if !self.cx.is_running() || !self.cx.log().chain.last().certification.has_ever_needed_certificate() {
+        if !self.cx.is_running() || self.turns.are_unknown(&self.cx) {
             // The entry that began it may have been replaced.
             return self.cosigning.on_role_changed();
         }
-        self.cosigning.accept_early(&self.cx);
-        self.commit_certified(now);
+        self.follow_agreement(now);
+        if !self.turns.apply(&self.cx) {
+            self.cosign_in_single_phase(now);
+            self.follow_agreement(now);
+        }
+        self.agree(now);
+        if self.leader.is_leading() && !self.leader.is_sealing() && self.cosigning.record(now, &mut self.cx) {
+            self.drain_effects(now);
+        }
+        self.cosigning.note_leader(now, &self.cx);
+    }
+
+    /// Whether the agreement acts on its own. A removed node only answers.
+    pub(super) fn takes_turns(&self) -> bool {
+        self.turns.apply(&self.cx) && self.cx.is_running() && !self.membership.is_removed() && !self.stopped
+    }
+
+    /// Lets the agreement take its steps, if voters take turns.
+    pub(super) fn agree(&mut self, now: Time) {
+        while self.takes_turns() {
+            self.count_confirmations();
+            let has_changed = self.with_turns(now, |turns, replica| turns.agreement.advance(replica));
+            if !self.follow_agreement(now) && !has_changed {
+                let execute = |index| self.validation.execute_log(&mut self.cx, &mut self.requests.table, index);
+                return self.turns.execute_if_due(now, execute);
+            }
+        }
+    }
+
+    /// Lets the agreement read this node, whose engine must run.
+    pub(super) fn with_turns<T>(&mut self, now: Time, step: impl FnOnce(&mut Turns, &LocalReplica<'_>) -> T) -> T {
+        let may_sign = self.promises.may_cosign();
+        step(&mut self.turns, &LocalReplica { now, cx: &self.cx, may_sign, executions: &self.validation })
+    }
+
+    pub(super) fn on_agreement_message(&mut self, now: Time, from: NodeId, message: Message) {
+        if !self.cx.is_running() {
+            return;
+        }
+        #[cfg(feature = "adversary")]
+        let Some(message) = self.cx.collude_in_agreement(from, message) else { return };
+        self.with_turns(now, |turns, replica| turns.agreement.handle(replica, from, message));
+        self.perform_agreement();
+    }
+
+    fn perform_agreement(&mut self) {
+        let confirmed = self.turns.perform(&mut self.cx, &mut self.cosigning);
+        self.reads.on_reads_confirmed(&mut self.cx, &mut self.requests, &confirmed);
+    }
+
+    /// Brings the agreement, the log and the engine to the same base, view and leader. Returns whether that has changed the last two.
+    fn follow_agreement(&mut self, now: Time) -> bool {
+        let mut has_changed = false;
+        while !self.stopped {
+            let committed = self.cx.log().chain.committed().tip.index;
+            let may_sign = self.promises.may_cosign();
+            let replica = LocalReplica { now, cx: &self.cx, may_sign, executions: &self.validation };
+            self.turns.follow_log(&replica, self.cosigning.latest());
+            self.perform_agreement();
+            self.commit_certified(now);
+            if committed == self.cx.log().chain.committed().tip.index && !self.turns.steer_engine(&mut self.cx) {
+                break;
+            }
+            self.drain_effects(now);
+            has_changed = true;
+        }
+        has_changed
+    }
+
+    fn cosign_in_single_phase(&mut self, now: Time) {
         self.cosigning.ask(now, &mut self.cx);
         if self.promises.may_cosign()
             && let Some((index, may_try)) = self.cosigning.due(&self.cx)
@@ -34,12 +105,8 @@ impl Node {
             }
         }
         self.commit_certified(now);
-        if self.leader.is_leading() && !self.leader.is_sealing() && self.cosigning.record(now, &mut self.cx) {
-            self.drain_effects(now);
-        }
         // This node's own co-signature may have ended a round.
         self.cosigning.ask(now, &mut self.cx);
-        self.cosigning.note_leader(now, &self.cx);
     }
 
     fn commit_certified(&mut self, now: Time) {
@@ -58,6 +125,7 @@ impl Node {
     pub(super) fn on_persisted(&mut self, now: Time, ticket: Ticket) {
         self.cx.note_persisted(now, ticket);
         self.cosigning.on_persisted(ticket);
+        self.turns.on_persisted(ticket);
     }
 
     /// Newer entries have replaced the end of the log. Removes their layers and requeues the requests.

@@ -1,7 +1,7 @@
 //! The follower: checks the entries of a leader before it acknowledges them.
 
 use bytes::Bytes;
-use synod_consensus::{Admitted, NewEntries, PeerMisbehaved};
+use synod_consensus::{Admitted, NewEntries, PeerMisbehaved, Summary};
 use synod_ledger::{BlockRefused, SealedBlock, open_admin};
 use synod_misbehaviour::Offence;
 use synod_types::boundary::{EntryKind, LogRecord};
@@ -26,7 +26,7 @@ struct MissingKeys {
 }
 
 /// An entry of a message is wrong.
-struct Refused;
+struct Refused(EntryFault);
 
 impl Node {
     /// The leader, if it is another node and listed. Client requests go only to such a leader.
@@ -38,11 +38,20 @@ impl Node {
 
     /// Passes a peer's message on, if it agrees with this log and with the peer's earlier statements.
     pub(super) fn receive_consensus(&mut self, now: Time, from: NodeId, message: ConsensusMessage) {
-        if !self.validation.delays(from, &message)
-            && self.accountability.accepts_consensus(now, &mut self.cx, &mut self.ignored_leader, from, &message)
-        {
-            self.on_consensus_message(now, from, Untrusted::new(message.bytes));
+        if self.validation.delays(from, &message) {
+            return;
         }
+        if self.accountability.accepts_consensus(now, &mut self.cx, &mut self.ignored_leader, from, &message) {
+            self.on_consensus_message(now, from, Untrusted::new(message.bytes));
+        } else if matches!(Summary::of(&message.bytes), Summary::Append { .. }) {
+            self.discard_twins(now, from);
+        }
+    }
+
+    /// The log of `leader` differs from this one where the engine sees no difference.
+    fn discard_twins(&mut self, now: Time, leader: NodeId) {
+        self.turns.discard_twins(&mut self.cx, leader);
+        self.drain_effects(now);
     }
 
     /// Passes a peer's message to the engine after checking its new entries against this node's chain. So the node
@@ -61,13 +70,18 @@ impl Node {
         } else {
             consensus.admit(from, bytes)
         };
-        if let Err(PeerMisbehaved::ConflictsWithCommitted { index, .. } | PeerMisbehaved::EntryDiffers { index, .. }) =
-            admitted
-            && !is_unlisted
-        {
-            return self.ignored_leader.report_refusal(now, &mut self.cx, from, index, EntryFault::OtherHistory);
-        }
-        let Ok(mut admitted) = admitted else { return };
+        let mut admitted = match admitted {
+            Ok(admitted) if self.turns.protects_from(&self.cx, admitted.entries()) => return,
+            Ok(admitted) => admitted,
+            Err(PeerMisbehaved::NotAppointed) => return self.compare_progress(now, from),
+            Err(PeerMisbehaved::ConflictsWithCommitted { index, .. } | PeerMisbehaved::EntryDiffers { index, .. }) => {
+                if !is_unlisted {
+                    self.ignored_leader.report_refusal(now, &mut self.cx, from, index, EntryFault::OtherHistory);
+                }
+                return self.discard_twins(now, from);
+            }
+            Err(_) => return,
+        };
         let before = admitted.is_from_leader().then(|| (consensus.view(), consensus.leader()));
         if is_known && consensus.configuration().contains(from) {
             self.cx.note_heard(now, from);
@@ -95,7 +109,13 @@ impl Node {
                 // A node whose key was replaced gets no keys. It must learn of that from the entries before.
                 admitted.drop_entries_after(last_checked(&admitted, first, is_unlisted));
             }
-            Err(Refused) => return self.cx.forget_checked(),
+            Err(Refused(fault)) => {
+                self.cx.forget_checked();
+                if fault == EntryFault::OtherHistory {
+                    self.discard_twins(now, from);
+                }
+                return;
+            }
         }
         // Each check would otherwise apply all uncommitted blocks again.
         let has_layers = self.cx.log().chain.expects_certificates_at_either_end()
@@ -137,11 +157,13 @@ impl Node {
     ) -> Result<Option<MissingKeys>, Refused> {
         let entries = admitted.entries();
         let Some(view) = admitted.view().filter(|_| !entries.records.is_empty()) else { return Ok(None) };
-        let Some(mut parent) = self.cx.log().chain.at(entries.after).cloned() else { return Err(Refused) };
+        let Some(mut parent) = self.cx.log().chain.at(entries.after).cloned() else {
+            return Err(Refused(EntryFault::Invalid));
+        };
         let mut chains = Vec::with_capacity(entries.records.len());
         for record in &entries.records {
             if self.is_replaced_by_recovery(from, &parent) {
-                return Err(Refused);
+                return Err(Refused(EntryFault::Invalid));
             }
             let position = match self.cx.log().chain.checked(record.index, record.view) {
                 // The leader may send an entry again before the engine has appended it. It is the same entry only if
@@ -158,13 +180,8 @@ impl Node {
                             return Ok(Some(MissingKeys { check, first: record.index }));
                         }
                         Err(refused) => {
-                            self.ignored_leader.report_refusal(
-                                now,
-                                &mut self.cx,
-                                from,
-                                record.index,
-                                fault_of(&refused),
-                            );
+                            let fault = fault_of(&refused);
+                            self.ignored_leader.report_refusal(now, &mut self.cx, from, record.index, fault);
                             if let (CheckRefused::Governance(_), Some((offence, block))) =
                                 (refused, governance_offence(record, &parent))
                             {
@@ -172,7 +189,7 @@ impl Node {
                             }
                             self.accountability.show_last_block(&mut self.cx, &mut self.reads, from, entries.after);
                             self.ignored_leader.refuse(now, from, view, record.index);
-                            return Err(Refused);
+                            return Err(Refused(fault));
                         }
                     };
                     if self.ignored_leader.refuses_time(now, from, view, position.tip.time) {
@@ -183,7 +200,7 @@ impl Node {
                             record.index,
                             EntryFault::TimeAhead,
                         );
-                        return Err(Refused);
+                        return Err(Refused(EntryFault::TimeAhead));
                     }
                     position
                 }

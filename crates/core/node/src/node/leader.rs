@@ -318,6 +318,8 @@ impl Node {
         let base = self.leader.unsealed().map_or(last.txid(), |block| block.upto);
         let cosigners = last.certification.cosigners().cloned();
         let view = self.leader.term.as_ref().expect("only a leader executes").view;
+        #[cfg(feature = "adversary")]
+        let now = self.cx.claimed_time(now);
         let env = BlockEnv { view, first_seqno: base.seqno.next(), time: now.max(last.tip.time), seed };
         let settings = self.configure(env);
         let uses_reserve = self.needs_low_disks(now);

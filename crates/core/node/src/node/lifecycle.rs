@@ -39,6 +39,17 @@ impl Node {
         if !self.cx.is_running() {
             return;
         }
+        // A node may have to vote before any leader can give it the log. Certified handovers name the voters as surely.
+        let base = self.turns.agreement.base();
+        if let Some(voters) = base.voters().filter(|voters| voters.key(self.cx.id()).is_some()) {
+            let certified =
+                KnownNodes { known_at: base.entry.index, voters: voters.nodes().collect(), ..KnownNodes::default() };
+            let has_key = |node, digest| voters.key(node).is_some_and(|key| key.digest() == digest);
+            if confirmations.are_quorum_of(&certified, has_key) {
+                self.promises.confirmations = None;
+                return;
+            }
+        }
         // Voters from before this node's admission remember nothing of it, and one of them may have been a quorum.
         if !self.cx.log().seals.key_history.had_slot(self.cx.id()) {
             return;

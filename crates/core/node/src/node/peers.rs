@@ -110,6 +110,8 @@ impl Node {
             PeerMessage::ForwardSigned { is_light, requests } => {
                 self.admit_forwarded(now, from, if is_light { Priority::Light } else { Priority::Heavy }, requests)
             }
+            PeerMessage::Agreement(message) => self.on_agreement_message(now, from, *message),
+            PeerMessage::Cosign(_) if self.takes_turns() => self.compare_progress(now, from),
             PeerMessage::Cosign(message) => self.cosigning.on_message(&mut self.cx, from, *message),
             PeerMessage::Complaint(view) => {
                 if self.cosigning.on_complaint(now, &mut self.cx, from, view) {
@@ -178,6 +180,11 @@ impl Node {
         }
     }
 
+    /// Exchanges proofs with a peer that follows another rule, view or leader.
+    pub(super) fn compare_progress(&mut self, now: Time, peer: NodeId) {
+        self.with_turns(now, |turns, replica| turns.agreement.ask(replica, peer));
+    }
+
     pub(super) fn ask_all(&mut self) {
         let mut peers = self.cx.peers();
         if self.cx.log().chain.committed().certification.needs_certificate() {
@@ -191,6 +198,7 @@ impl Node {
     }
 
     fn on_remembered(&mut self, now: Time, from: NodeId, seen: Promise, known_nodes: KnownNodes) {
+        let seen = self.cx.log().vote_record.still_binding(seen);
         let (was_unconfirmed, is_unlisted) = (self.promises.is_unconfirmed(from), self.cx.is_unlisted(from));
         if let Some(confirmations) = &mut self.promises.confirmations {
             if is_unlisted && confirmations.is_full() {

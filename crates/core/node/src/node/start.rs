@@ -25,6 +25,7 @@ use crate::clocks::HostClocks;
 use crate::context::Context;
 use crate::continuity::Continuity;
 use crate::cosigning::Cosigning;
+use crate::cosigning::turns::Turns;
 use crate::event::{Action, EntryFault, Report};
 use crate::governance::settings::SettingsProgress;
 use crate::governance::tables::GovernanceTables;
@@ -232,6 +233,7 @@ impl Start {
             accountability: Accountability::new(synod_crypto::sha256(&[b"synod launch", &config.seed])),
             validation: Validation::default(),
             cosigning: Cosigning::default(),
+            turns: Turns::new(id, None, position.tip.index, 0),
             health: Health::default(),
             ignored_leader: IgnoredLeader::default(),
             host_clocks: HostClocks::default(),
@@ -402,6 +404,8 @@ impl Start {
         let config = synod_consensus::Config { seed: self.node.cx.generator().next_u64(), ..self.consensus };
         self.node.requests.inbox.number_from(self.node.cx.generator().next_u64());
         config.check()?;
+        let agreement = self.node.cx.log().vote_record.agreement().cloned();
+        self.node.turns = Turns::new(id, agreement, self.disk.last().0, config.seed);
         self.node.ignored_leader = IgnoredLeader::new(config.election_timeout.1);
         self.node.unlisted_peers = UnlistedPeers::new(config.election_timeout.1);
         if self.node.cx.log().was_removed(id) && known_nodes.nodes().all(|node| node != id) {

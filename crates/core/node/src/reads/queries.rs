@@ -20,12 +20,31 @@ impl Reads {
     /// Answers the query `token` once consensus has confirmed the leader.
     pub fn begin_read_index(&mut self, now: Time, cx: &mut Context, token: u64) -> Result<(), Refusal> {
         let Some(consensus) = cx.consensus_mut() else { return Err(Refusal::Starting) };
-        let context = self.indexes.ask(now.after(REQUEST_TIMEOUT), ReadIndexCaller::Query { token })?;
+        let context = self.await_confirmation(now, token)?;
         if consensus.read_index(context).is_err() {
             self.indexes.forget(context);
             return Err(Refusal::TooManyPending);
         }
         Ok(())
+    }
+
+    /// Keeps the query `token` until its read is confirmed. Returns the context of that read.
+    pub fn await_confirmation(&mut self, now: Time, token: u64) -> Result<u64, Refusal> {
+        self.indexes.ask(now.after(REQUEST_TIMEOUT), ReadIndexCaller::Query { token })
+    }
+
+    /// Whether the read with this context has neither ended nor expired.
+    pub fn awaits_confirmation(&self, context: u64) -> bool {
+        self.indexes.contains(context)
+    }
+
+    /// The voters have confirmed that the committed state is recent enough for these reads.
+    pub fn on_reads_confirmed(&mut self, cx: &mut Context, requests: &mut Requests, contexts: &[u64]) {
+        if !contexts.is_empty() {
+            let committed = cx.log().chain.committed().tip.index;
+            contexts.iter().for_each(|context| self.indexes.ready(*context, committed));
+            self.answer_read_indexes(cx, requests);
+        }
     }
 
     /// Consensus has confirmed a read: it may be answered when entry `index` is committed here.

@@ -109,6 +109,11 @@ impl ReadIndexQueue {
         read.caller
     }
 
+    /// Whether the request with this context is waiting.
+    pub fn contains(&self, context: u64) -> bool {
+        self.waiting.contains_key(&context)
+    }
+
     /// Whether no request is waiting.
     pub fn is_idle(&self) -> bool {
         self.waiting.is_empty()

@@ -22,9 +22,9 @@ pub struct UnconfirmedPeers {
     views: BTreeSet<View>,
 }
 
-/// After how many views a node stops waiting for missing answers: a peer that is offline for so many elections is long
-/// given up.
-const VIEWS_MAX: usize = 4_096;
+/// After how many views a node stops waiting for missing answers: with a new leader every five minutes, that is more than
+/// seven months.
+const VIEWS_MAX: usize = 1 << 16;
 
 impl UnconfirmedPeers {
     /// Peers other than `confirmed` may remember promises that `at_start` does not contain.

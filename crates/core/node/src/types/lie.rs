@@ -31,6 +31,16 @@ pub enum Lie {
     Withhold,
     /// Answers each heartbeat from a later view, so that the leader steps down.
     Disturb,
+    /// As leader, lets only one voter lock an entry, or see its certificate. As follower, signs nothing.
+    SplitLocks,
+    /// Sends messages and timeouts of a far later view to one voter, and signs nothing else.
+    RaiseView,
+    /// As leader, answers the governance requests of other nodes with a false error, and does not hand over.
+    RefuseBallots,
+    /// As leader, gives its blocks the time of the one before.
+    StopTime,
+    /// As leader, sends one voter no blocks and no certificates. Confirms every read at once.
+    HideWrites,
 }
 
 impl Lie {
@@ -51,6 +61,11 @@ impl Lie {
             "censor" => Self::Censor,
             "withhold" => Self::Withhold,
             "disturb" => Self::Disturb,
+            "split-locks" => Self::SplitLocks,
+            "raise-view" => Self::RaiseView,
+            "refuse-ballots" => Self::RefuseBallots,
+            "stop-time" => Self::StopTime,
+            "hide-writes" => Self::HideWrites,
             _ => return None,
         })
     }

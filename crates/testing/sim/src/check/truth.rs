@@ -126,11 +126,6 @@ impl Truth {
         self.twins.keys().any(|(first, _)| *first <= index)
     }
 
-    /// Whether a leader has shown two blocks for one place.
-    pub fn has_twins(&self) -> bool {
-        !self.twins.is_empty()
-    }
-
     /// Whether nodes have taken two different blocks at one place for committed.
     pub fn has_committed_twins(&self) -> bool {
         self.twins.values().any(|both| *both)

@@ -9,25 +9,34 @@ use crate::consortium::RESERVE;
 use crate::prng::Prng;
 
 /// The lies that co-signatures alone defeat.
-const LIES: [Lie; 11] = [
+const LIES: [Lie; 15] = [
     Lie::ForgeWriteSet,
     Lie::ForgeAdmission,
     Lie::ForgeSender,
     Lie::ForgeAnswer,
     Lie::ForgeCertificate,
     Lie::Equivocate,
-    Lie::DenyAcknowledgement,
     Lie::CosignAnything,
     Lie::Censor,
     Lie::Withhold,
     Lie::Disturb,
+    Lie::SplitLocks,
+    Lie::SplitLocks,
+    Lie::RaiseView,
+    Lie::StopTime,
+    Lie::HideWrites,
 ];
+
+/// Those that stop no network while it has protocol 5, or no co-signatures.
+const LIES_ABOUT_CERTIFICATES: [Lie; 5] =
+    [Lie::SplitLocks, Lie::SplitLocks, Lie::Withhold, Lie::CosignAnything, Lie::ForgeCertificate];
 
 /// Those that need signed requests too.
 const LIES_ABOUT_CALLS: [Lie; 4] = [Lie::ForgeCall, Lie::ForgeCall, Lie::RepeatRequest, Lie::RepeatRequest];
 
 impl Swarm {
-    /// Draws a swarm of four or seven voters that co-sign. In every sixth one, no node lies, and members change more.
+    /// Draws a swarm of four or seven voters that co-sign. In every sixth one, no node lies, and members change more. In as many, they
+    /// switch the mode or the protocol beside liars. In half of all, a turn lasts only two seconds.
     pub fn draw_cosigned(seed: u64) -> Self {
         let (mut prng, drawn) = (Prng::new(seed, "cosigned"), Self::draw(seed));
         let (prng, Self { faults_last, snapshot_interval, .. }) = (&mut prng, &drawn);
@@ -48,7 +57,12 @@ impl Swarm {
         swarm.faults.retain(|(_, fault)| !matches!(fault, Fault::RollBack { .. } | Fault::Forge { .. }));
         match prng.below(6) {
             0 => swarm.add_decisions(prng),
-            _ => swarm.add_lies(prng),
+            1 => swarm.add_switches(prng),
+            _ => swarm.add_lies(prng, &swarm.lies()),
+        }
+        if prng.chance(500_000) {
+            let at = if swarm.rules == RuleSet::ReleasedCosigned { faults_last / 2 } else { 0 };
+            swarm.decisions.push((at, Decision::ShortenTurns));
         }
         swarm.decisions.sort_by_key(|(at, _)| *at);
         swarm
@@ -82,10 +96,22 @@ impl Swarm {
         LIES.into_iter().chain(about_calls).collect()
     }
 
-    fn add_lies(&mut self, prng: &mut Prng) {
-        let lies = self.lies();
+    fn add_switches(&mut self, prng: &mut Prng) {
+        if prng.chance(500_000) {
+            self.rules = RuleSet::ReleasedCosigned;
+            self.reports_protocols = true;
+            self.decisions.push((prng.below(self.faults_last / 2), Decision::RaiseProtocol));
+        } else {
+            for _ in 0..prng.between(1, 4) {
+                self.decisions.push((prng.between(500_000, self.faults_last), Decision::ToggleCosigning));
+            }
+        }
+        self.add_lies(prng, &LIES_ABOUT_CERTIFICATES);
+    }
+
+    fn add_lies(&mut self, prng: &mut Prng, lies: &[Lie]) {
         for _ in 0..prng.between(1, 2 * self.liars_max as u64) {
-            self.faults.push((prng.between(500_000, self.faults_last * 2 / 3), Fault::Lie(*prng.pick(&lies))));
+            self.faults.push((prng.between(500_000, self.faults_last * 2 / 3), Fault::Lie(*prng.pick(lies))));
         }
         if prng.chance(150_000) {
             (self.new_nodes, self.new_nodes_start_ppm) = (RESERVE, 700_000);

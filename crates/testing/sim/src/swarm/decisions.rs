@@ -47,6 +47,8 @@ pub enum Decision {
     RaiseProtocol,
     /// Switch co-signatures on, or off.
     ToggleCosigning,
+    /// Lets the leaders of co-signers change as often as possible.
+    ShortenTurns,
     /// Remove a participant, or add it again.
     ToggleParticipant {
         /// The participant.

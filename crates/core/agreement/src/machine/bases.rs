@@ -1,0 +1,113 @@
+//! How the base advances: by certificates, also through changes of the voters and of the rule.
+
+use synod_ledger::{Certificate, Cosigners};
+use synod_types::NodeId;
+
+use super::{Agreement, Output, includes_honest};
+use crate::replica::Replica;
+use crate::statements::Base;
+
+impl Agreement {
+    /// Takes a base that is verified, or that the node's own log proves.
+    pub fn learn(&mut self, replica: &impl Replica, base: Base) {
+        if base.entry.index > self.base().entry.index {
+            return self.move_to(replica, base);
+        }
+        if base.entry != self.base().entry {
+            return;
+        }
+        if self.base().certificate.is_none() && base.certificate.is_some() {
+            self.record_mut().base.certificate = base.certificate;
+        }
+        if base.takes_turns {
+            self.begin_turns(replica);
+        }
+    }
+
+    /// Notes that the co-signers take turns from the current base on.
+    pub fn begin_turns(&mut self, replica: &impl Replica) {
+        if !self.base().takes_turns && self.base().cosigners.is_some() {
+            let record = self.record_to_write();
+            record.base.takes_turns = true;
+            record.closed = record.closed.max(record.view).max(replica.last_unproven_view());
+        }
+    }
+
+    fn move_to(&mut self, replica: &impl Replica, base: Base) {
+        let round = base.certificate.as_ref().and_then(|certificate| certificate.round);
+        let takes_turns = base.takes_turns;
+        let is_handover = base.cosigners != self.base().cosigners;
+        self.outputs.extend(base.certificate.clone().map(Output::Certified));
+        let record = self.record_mut();
+        if is_handover {
+            let key_in = |base: &Base, node| base.cosigners.as_ref().and_then(|voters| voters.key(node)).cloned();
+            record.timeouts.retain(|timeout| key_in(&base, timeout.node) == key_in(&record.base, timeout.node));
+        }
+        record.base = Base { takes_turns: takes_turns && record.base.takes_turns, ..base };
+        record.lock = None;
+        self.claimable = None;
+        self.attempt = Default::default();
+        self.campaign.forget_votes();
+        self.witnesses.clear();
+        if takes_turns {
+            self.begin_turns(replica);
+        }
+        if let Some(round) = round {
+            self.enter(round.view);
+            self.note_certificate(round.view);
+        }
+        if is_handover {
+            // Views have other owners now, and the new voters could not verify the election.
+            let led = self.turn.election.take().map(|election| election.claim.round).or(round).unwrap_or_default();
+            let record = self.record_to_write();
+            record.closed = record.closed.max(led.view);
+            self.campaign = Default::default();
+            self.reads.begin_again();
+        }
+    }
+
+    pub(super) fn on_certified(&mut self, replica: &impl Replica, from: NodeId, certificate: Certificate) {
+        if certificate.statement.index <= self.base().entry.index {
+            return;
+        }
+        let cosigners = self.base().cosigners.clone();
+        match self.is_valid(&certificate, cosigners.as_ref()) {
+            true => self.learn(replica, Base::certified(certificate, cosigners)),
+            false => self.ask(replica, from),
+        }
+    }
+
+    /// Takes as much of a peer's `base` as is proven.
+    pub(super) fn on_base(&mut self, replica: &impl Replica, from: NodeId, is_from_voter: bool, base: Base) {
+        if self.base().cosigners.is_none() {
+            // As far as this node knows, members trust every listed node.
+            if base.voters().is_some() && base.entry.index > replica.committed() && replica.is_listed(from) {
+                self.learn(replica, base);
+            }
+            return;
+        }
+        let Base { entry, certificate, cosigners, takes_turns } = base;
+        if let Some(certificate) = certificate
+            && certificate.statement.index > self.base().entry.index
+            && self.is_valid(&certificate, cosigners.as_ref())
+        {
+            self.learn(replica, Base::certified(certificate, cosigners));
+        }
+        // The last certificate of protocol 5 does not show that its entry raises the protocol.
+        if takes_turns && is_from_voter && entry == self.base().entry {
+            self.witnesses.insert(from);
+            let has_witnessed = |node| self.witnesses.contains(&node);
+            if self.base().cosigners.as_ref().is_some_and(|voters| includes_honest(voters, has_witnessed)) {
+                self.begin_turns(replica);
+            }
+        }
+    }
+
+    /// Whether the base's co-signers have made `certificate`, and name `next` as their successors.
+    fn is_valid(&self, Certificate { statement, round, signatures }: &Certificate, next: Option<&Cosigners>) -> bool {
+        self.base().cosigners.as_ref().map(Cosigners::digest) == Some(statement.by)
+            && next.map(Cosigners::digest) == statement.next
+            && (round.is_some() || !self.base().takes_turns)
+            && self.is_proven(&statement.text(*round), signatures)
+    }
+}

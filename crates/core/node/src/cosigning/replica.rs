@@ -1,0 +1,190 @@
+//! Answers the questions of [`synod_agreement`] from the log and the engine.
+
+use std::time::Duration;
+
+use synod_agreement::{Base, Entry, Proposal, Readiness, Replica};
+use synod_consensus::{Consensus, Role};
+use synod_crypto::{NodeKey, VerifyingKey};
+use synod_ledger::{Cosigned, Cosigners};
+use synod_types::{LogIndex, NodeId, Time, View};
+
+use crate::context::Context;
+use crate::log::chain::{Chain, Position};
+
+/// A running node at one moment.
+pub struct LocalReplica<'a> {
+    pub now: Time,
+    pub cx: &'a Context,
+    /// Whether peers have confirmed the disk.
+    pub may_sign: bool,
+    pub executions: &'a dyn Executions,
+}
+
+/// Knows which blocks a node has executed.
+pub trait Executions {
+    /// Whether this node has sealed or executed all uncommitted blocks up to the entry `index`.
+    fn has_executed(&self, cx: &Context, index: LogIndex) -> bool;
+}
+
+/// How far the time of a new block may be behind a voter's clock. Otherwise, a leader could keep deadlines from passing.
+const BLOCK_TIME_BEHIND_MAX: Duration = Duration::from_secs(60);
+
+/// The most views after the committed entry that count as used when turns begin. A higher view of the engine is taken for a lie.
+const UNPROVEN_VIEWS_MAX: u64 = 16;
+
+/// The most bytes of blocks in a proposal that followers have not stored yet, unless one block is larger. On a slow link, more would
+/// delay the certificate of the blocks before them.
+const UNREPLICATED_BYTES_MAX: usize = 256 << 10;
+
+impl LocalReplica<'_> {
+    fn consensus(&self) -> &dyn Consensus {
+        self.cx.consensus().expect("only a running node takes part in the agreement")
+    }
+
+    const fn chain(&self) -> &Chain {
+        &self.cx.log().chain
+    }
+}
+
+/// The position of `entry`, if it is in this log and no later one is committed.
+pub fn position_of(chain: &Chain, entry: Entry) -> Option<&Position> {
+    chain.at(entry.index).filter(|position| position.tip.chain == entry.chain)
+}
+
+/// Whether this node could discard the entries after `entry`, and open `view` there.
+pub fn may_lead(cx: &Context, view: View, entry: Entry) -> bool {
+    cx.voters().contains(&cx.id())
+        && cx.log().chain.last().tip.entry_view != view
+        && position_of(&cx.log().chain, entry).is_some_and(|position| position.tip.entry_view < view)
+}
+
+/// What to sign for this entry, if voters may prepare it.
+fn statement_of(Position { certification, tip, .. }: &Position) -> Option<Cosigned> {
+    let (statement, _) = certification.statement(tip)?;
+    certification.leaves_room_for_a_view(tip).then_some(statement)
+}
+
+impl Replica for LocalReplica<'_> {
+    fn now(&self) -> Time {
+        self.now
+    }
+
+    fn election_timeout(&self) -> Duration {
+        self.consensus().election_timeout().1
+    }
+
+    fn turn_length(&self) -> Duration {
+        self.cx.governance().turn_length()
+    }
+
+    fn key(&self) -> &NodeKey {
+        self.chain().last().sealer.node_key()
+    }
+
+    fn may_sign(&self) -> bool {
+        self.may_sign
+    }
+
+    fn is_connected(&self, peer: NodeId) -> bool {
+        self.cx.channels().is_open(peer)
+    }
+
+    fn is_listed(&self, peer: NodeId) -> bool {
+        !self.cx.is_unlisted(peer)
+    }
+
+    fn has_key(&self, peer: NodeId, key: &VerifyingKey) -> bool {
+        match self.cx.channels().key(peer) {
+            Some(authenticated) => *authenticated == key.digest(),
+            // A relayed message has a MAC of the listed key.
+            None => self.chain().committed().tip.signers.keys().node(peer).is_none_or(|listed| listed == key),
+        }
+    }
+
+    fn last_unproven_view(&self) -> View {
+        self.consensus().view().min(View(self.chain().committed().tip.entry_view.0 + UNPROVEN_VIEWS_MAX))
+    }
+
+    fn has_lost_leader(&self, view: View) -> bool {
+        let appointment = self.consensus().appointment();
+        appointment.is_some_and(|appointed| appointed.view == view && appointed.leader != self.consensus().leader())
+    }
+
+    fn committed(&self) -> LogIndex {
+        self.chain().committed().tip.index
+    }
+
+    fn last(&self) -> LogIndex {
+        self.chain().last().tip.index
+    }
+
+    fn readiness(&self, base: Entry, Proposal { statement, round }: &Proposal) -> Readiness {
+        let has_base = base.index < self.committed() || position_of(self.chain(), base).is_some();
+        let is_proposed = |position: &Position| {
+            statement_of(position) == Some(*statement)
+                && position.tip.entry_view <= round.view
+                && position.certification.recorded().index <= base.index
+        };
+        let is_synced = statement.index <= self.cx.log().synced.end().0;
+        if !has_base || !is_synced || !self.chain().at(statement.index).is_some_and(is_proposed) {
+            return Readiness::Missing;
+        }
+        if self.executions.has_executed(self.cx, statement.index) { Readiness::Ready } else { Readiness::Unexecuted }
+    }
+
+    fn is_recent(&self, Proposal { statement, round }: &Proposal) -> bool {
+        let added = round.base.next()..=statement.index;
+        // Times never decrease along the log.
+        let first = self.chain().uncommitted().find(|it| added.contains(&it.tip.index) && it.block.is_some());
+        first.is_none_or(|first| self.now.since(first.tip.time) <= BLOCK_TIME_BEHIND_MAX)
+    }
+
+    fn may_lead(&self, view: View, entry: Entry) -> bool {
+        may_lead(self.cx, view, entry)
+    }
+
+    fn handovers_after(&self, index: LogIndex) -> impl Iterator<Item = Base> {
+        let certification = &self.chain().last().certification;
+        let certificates = certification.handovers().map(|handover| &handover.certificate);
+        certificates.filter(move |certificate| certificate.statement.index > index).map(|certificate| {
+            let Cosigned { index, next, .. } = certificate.statement;
+            Base::certified(certificate.clone(), next.and(certification.cosigners_at(index.next())).cloned())
+        })
+    }
+
+    fn next_statement(&self, view: View, base: LogIndex) -> Option<Cosigned> {
+        if self.consensus().role() != Role::Leader || self.consensus().view() != view {
+            return None;
+        }
+        let replicated = self.replicated();
+        let mut unreplicated_bytes = 0;
+        let mut next = None;
+        for position in self.chain().uncommitted().filter(|position| position.tip.index > base) {
+            if position.tip.index > replicated {
+                unreplicated_bytes += position.record.payload.len();
+            }
+            if next.is_some() && unreplicated_bytes > UNREPLICATED_BYTES_MAX {
+                break;
+            }
+            next = statement_of(position).or(next);
+        }
+        next
+    }
+
+    fn cosigners_after(&self, index: LogIndex) -> Option<Cosigners> {
+        self.chain().at(index).expect("a leader keeps its proposed entry").certification.cosigners().cloned()
+    }
+
+    fn replicated(&self) -> LogIndex {
+        self.consensus().replicated()
+    }
+
+    fn is_handing_over(&self) -> bool {
+        self.consensus().transferring_to().is_some()
+    }
+
+    fn is_catching_up(&self, peer: NodeId, index: LogIndex) -> bool {
+        let liveness = self.cx.peer_liveness(self.now);
+        self.is_connected(peer) && liveness.get(&peer).is_some_and(|peer| peer.is_reachable && peer.matched < index)
+    }
+}

@@ -1,0 +1,229 @@
+//! How networks of protocol 5 make certificates, until members raise the protocol.
+//!
+//! ```text
+//! leader     a quorum has stored the entry ── Request ──▶ voter    has executed it, writes its lock to disk
+//!            collects the certificate      ◀─ Signature ─┘
+//!            commits, responds             ── Certificate ──▶ all  commit
+//! ```
+//! Voters co-sign only when asked, and an honest leader asks only for what consensus would have committed. So crashes never lock honest voters on
+//! different histories. A leader that lies about this can, and then stops the network without deceiving it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use synod_consensus::Role;
+use synod_crypto::Signature;
+use synod_ledger::{Certificate, Cosigned};
+use synod_types::boundary::Ticket;
+use synod_types::{LogIndex, NodeId, Time};
+
+use super::{Cosigning, Signatures};
+use crate::context::Context;
+use crate::log::cosign_lock::CosignLock;
+use crate::peer::PeerMessage;
+use crate::peer::cosigning::Cosign;
+
+#[derive(Debug, Default)]
+pub(super) struct SinglePhase {
+    /// The request that this node has not answered yet.
+    asked: Option<Asked>,
+    /// The write of the lock, until it is on disk.
+    locking: Option<Ticket>,
+    /// As leader: the co-signatures so far.
+    round: Option<Round>,
+    /// As follower: when to ask for the certificate of an entry that the leader calls committed.
+    ask_at: Option<Time>,
+}
+
+#[derive(Debug)]
+struct Asked {
+    leader: NodeId,
+    statement: Cosigned,
+    /// Whether this request has had its entries executed. The leader repeats it, and so gives a failed execution another try.
+    is_tried: bool,
+}
+
+#[derive(Debug)]
+struct Round {
+    statement: Cosigned,
+    signatures: BTreeMap<NodeId, Signature>,
+    repeat_at: Time,
+}
+
+/// How long a node waits for a co-signature or a certificate before it asks again, in addition to a round trip: a heartbeat.
+const REPEAT_DELAY: Duration = Duration::from_millis(100);
+
+impl SinglePhase {
+    pub fn deadline(&self) -> Option<Time> {
+        self.round.iter().map(|round| round.repeat_at).chain(self.ask_at).min()
+    }
+
+    pub fn forget_leader(&mut self) {
+        *self = Self { locking: self.locking, ..Self::default() };
+    }
+
+    pub const fn on_certificate(&mut self) {
+        self.ask_at = None;
+    }
+
+    pub fn on_persisted(&mut self, ticket: Ticket) {
+        self.locking.take_if(|locking| *locking <= ticket);
+    }
+}
+
+impl Cosigning {
+    /// Handles a message of `from`.
+    pub fn on_message(&mut self, cx: &mut Context, from: NodeId, message: Cosign) {
+        let Some(consensus) = cx.consensus() else { return };
+        let is_leader = consensus.leader() == Some(from);
+        #[cfg(feature = "adversary")]
+        let Some(message) = cx.collude(from, message) else { return };
+        match message {
+            Cosign::Request(statement) if is_leader => {
+                // A new leader may lack the certificate of a handover, and the former voters may be gone.
+                if statement.index <= self.certified() {
+                    self.send_latest(cx, from);
+                }
+                self.single_phase.asked = Some(Asked { leader: from, statement, is_tried: false });
+            }
+            Cosign::Request(_) => {}
+            Cosign::Signature { index, signature } => self.add_signature(cx, from, index, signature),
+            Cosign::Certificate(certificate)
+                if is_leader || certificate.statement.index <= cx.log().chain.last().tip.index =>
+            {
+                self.receive(cx, certificate, Signatures::Unverified);
+            }
+            Cosign::Certificate(_) => {}
+            Cosign::RequestCertificate => self.send_latest(cx, from),
+        }
+    }
+
+    fn send_latest(&self, cx: &mut Context, to: NodeId) {
+        if let Some(latest) = &self.latest {
+            cx.send(to, &PeerMessage::Cosign(Box::new(Cosign::Certificate(latest.clone()))));
+        }
+    }
+
+    /// As leader, asks for the co-signatures of the newest entry that can have a certificate. As follower, asks for a missing certificate.
+    pub fn ask(&mut self, now: Time, cx: &mut Context) {
+        let Some(consensus) = cx.consensus() else { return };
+        let (replicated, leader) = (consensus.replicated(), consensus.leader());
+        let patience = REPEAT_DELAY.max(consensus.election_timeout().0 / 2);
+        if consensus.role() != Role::Leader {
+            let is_missing = replicated > consensus.committed().max(self.certified());
+            let Some(leader) = leader.filter(|_| is_missing) else { return self.single_phase.ask_at = None };
+            if self.single_phase.ask_at.take_if(|at| *at <= now).is_some() {
+                cx.send(leader, &PeerMessage::Cosign(Box::new(Cosign::RequestCertificate)));
+            }
+            self.single_phase.ask_at.get_or_insert(now.after(patience));
+            return;
+        }
+        let (chain, certified) = (&cx.log().chain, self.certified());
+        // After a restart, a handover may be committed here without its certificate in memory.
+        let open = chain.last().certification.open_handover().map(|(statement, _)| statement.index);
+        let is_wanted = |index: LogIndex| index > certified && (index > consensus.committed() || Some(index) == open);
+        self.single_phase.round.take_if(|round| !is_wanted(round.statement.index));
+        if self.single_phase.round.is_none() {
+            let next = chain.last_certifiable(replicated).filter(|statement| is_wanted(statement.index));
+            self.single_phase.round =
+                next.map(|statement| Round { statement, signatures: BTreeMap::new(), repeat_at: now });
+        }
+        let Some(round) = self.single_phase.round.as_mut().filter(|round| round.repeat_at <= now) else { return };
+        round.repeat_at = now.after(patience);
+        let signers =
+            chain.statement_at(round.statement.index).into_iter().flat_map(|(_, cosigners)| cosigners.nodes());
+        let missing: Vec<_> = signers.filter(|node| !round.signatures.contains_key(node)).collect();
+        let request = PeerMessage::Cosign(Box::new(Cosign::Request(round.statement)));
+        for node in missing {
+            match node == cx.id() {
+                true => {
+                    self.single_phase.asked = Some(Asked { leader: node, statement: round.statement, is_tried: false })
+                }
+                false => cx.send(node, &request),
+            }
+        }
+    }
+
+    /// The entry that this node is asked to co-sign, if nothing but its execution may be missing. Also whether that is worth a try.
+    pub fn due(&mut self, cx: &Context) -> Option<(LogIndex, bool)> {
+        let Asked { statement, is_tried, .. } =
+            self.single_phase.asked.as_mut().filter(|_| self.single_phase.locking.is_none())?;
+        let (own, cosigners) = cx.log().chain.statement_at(statement.index)?;
+        let may_sign = own == *statement
+            && !needs_two_phases(cx, statement.index)
+            && cosigners.key(cx.id()) == Some(cx.log().seals.own_key())
+            && statement.index <= cx.log().synced.end().0
+            && cx.log().vote_record.cosigned().is_none_or(|lock| is_kept(cx, &lock) || is_released(cx, &lock));
+        may_sign.then_some((statement.index, !*is_tried))
+    }
+
+    /// Notes that the entries of the [due](Self::due) request are being executed.
+    pub fn note_tried(&mut self) {
+        self.single_phase.asked.iter_mut().for_each(|asked| asked.is_tried = true);
+    }
+
+    /// Co-signs the [due](Self::due) entry, which this node has executed. If the lock must move first, this waits for the disk, and
+    /// must be called again.
+    pub fn sign(&mut self, cx: &mut Context) {
+        let Some(&Asked { leader, statement, .. }) = self.single_phase.asked.as_ref() else { return };
+        let index = statement.index;
+        // A committed entry is certified already. To lock on it could lower the lock.
+        let is_locked = index <= cx.log().chain.committed().tip.index
+            || cx.log().vote_record.cosigned().is_some_and(|lock| lock.index >= index && is_kept(cx, &lock));
+        if !is_locked {
+            self.single_phase.locking = Some(cx.lock_cosigned(&statement));
+            return;
+        }
+        self.single_phase.asked = None;
+        let signature = statement.sign(cx.log().chain.last().sealer.node_key());
+        match leader == cx.id() {
+            true => self.add_signature(cx, leader, index, signature),
+            false => cx.send(leader, &PeerMessage::Cosign(Box::new(Cosign::Signature { index, signature }))),
+        }
+    }
+
+    /// As leader, counts a co-signature, and sends the certificate once it is complete.
+    fn add_signature(&mut self, cx: &mut Context, from: NodeId, index: LogIndex, signature: Signature) {
+        let Some(Round { statement, signatures, .. }) =
+            self.single_phase.round.as_mut().filter(|it| it.statement.index == index)
+        else {
+            return;
+        };
+        let Some((_, cosigners)) = cx.log().chain.statement_at(index) else { return };
+        if signatures.contains_key(&from)
+            || from != cx.id() && !cosigners.has_signed(from, &statement.text(None), &signature)
+        {
+            return;
+        }
+        signatures.insert(from, signature);
+        if cosigners.suffice(|node| signatures.contains_key(&node)) {
+            let certificate = Certificate {
+                statement: *statement,
+                round: None,
+                signatures: Vec::from_iter(std::mem::take(signatures)),
+            };
+            let message = PeerMessage::Cosign(Box::new(Cosign::Certificate(certificate.clone())));
+            (self.latest, self.single_phase.round) = (Some(certificate), None);
+            cx.peers().into_iter().for_each(|peer| cx.send(peer, &message));
+        }
+    }
+}
+
+/// Whether the entry `index` needs a certificate of protocol 6.
+fn needs_two_phases(cx: &Context, index: LogIndex) -> bool {
+    cx.log().chain.at(LogIndex(index.0.saturating_sub(1))).is_some_and(|parent| parent.mode.takes_turns())
+}
+
+/// Whether the locked entry is in this log, and no later one is committed.
+fn is_kept(cx: &Context, lock: &CosignLock) -> bool {
+    cx.log().chain.at(lock.index).is_some_and(|position| position.tip.chain == lock.chain)
+}
+
+/// Whether a certificate has decided on the locked entry, for it or against it.
+///
+/// A restart may lose the commit, so the lock stays on disk until the next one replaces it.
+fn is_released(cx: &Context, lock: &CosignLock) -> bool {
+    let committed = cx.log().chain.committed().tip.index;
+    let differs = |(index, chain)| index <= committed && cx.entry_at(index).is_some_and(|entry| entry.chain != chain);
+    lock.index <= committed || lock.dropped.is_some_and(differs)
+}

@@ -1,0 +1,244 @@
+//! Connects [`synod_agreement`] to the log, the vote record and the engine.
+//!
+//! # When the rule applies
+//! Turns begin at a final entry after which voters co-sign under protocol 6: the genesis block, the decision to co-sign or to raise the
+//! protocol, or the first entry after a recovery. The engine's leader steps down there. They end with the certificate of the decision
+//! to switch co-signatures off, and the leader stays.
+//!
+//! A new node may be unable to verify an election, because no certificate leads across a recovery. So it follows any leader until its
+//! own log admits it, and commits only what that log proves.
+//!
+//! # Views without a proof
+//! Before the rule applies to a node, a liar can raise the view of its engine beyond that of all other nodes. The engine therefore returns
+//! to the view of a proven election. The vote record notes the abandoned view, so that this does not look like a rollback.
+
+use std::time::Duration;
+
+use synod_agreement::{Agreement, Base, Entry, Output, Record};
+use synod_consensus::{Appointment, NewEntries};
+use synod_ledger::{BlockKind, Certificate};
+use synod_types::boundary::Ticket;
+use synod_types::{Decode, LogIndex, NodeId, Time};
+
+use super::replica::{LocalReplica, may_lead, position_of};
+use super::{Cosigning, Signatures};
+use crate::context::Context;
+use crate::log::certification::Recorded;
+use crate::log::chain::Position;
+use crate::peer::PeerMessage;
+
+/// The agreement, and what the node does for it.
+#[derive(Debug)]
+pub struct Turns {
+    pub agreement: Agreement,
+    /// The last write of its record, until that is on disk.
+    writing: Option<Ticket>,
+    /// The last entry that the node has begun to execute for a signature, and when.
+    executing: (LogIndex, Time),
+}
+
+/// How long after a failed execution the node tries again.
+const EXECUTION_RETRY_DELAY: Duration = Duration::from_millis(250);
+
+impl Turns {
+    /// See [`Agreement::new`].
+    pub fn new(id: NodeId, record: Option<Record>, last: LogIndex, random: u64) -> Self {
+        let agreement = Agreement::new(id, record.unwrap_or_default(), last, random);
+        Self { agreement, writing: None, executing: Default::default() }
+    }
+
+    /// Whether the agreement decides whom this node follows.
+    pub fn apply(&self, cx: &Context) -> bool {
+        self.agreement.base().takes_turns && (self.agreement.leader().is_some() || self.is_admitted(cx))
+    }
+
+    /// Whether the log or the base shows that this node belongs to the network.
+    fn is_admitted(&self, cx: &Context) -> bool {
+        cx.log().seals.key_history.had_slot(cx.id())
+            || self.agreement.base().voters().is_some_and(|voters| voters.key(cx.id()).is_some())
+    }
+
+    /// Whether neither the log nor a peer has ever shown co-signatures.
+    pub fn are_unknown(&self, cx: &Context) -> bool {
+        self.agreement.base().entry.index == LogIndex(0)
+            && !cx.log().chain.last().certification.has_ever_needed_certificate()
+    }
+
+    /// Gives the agreement the highest base that the log proves, also with its `latest` certificate.
+    pub fn follow_log(&mut self, replica: &LocalReplica<'_>, latest: Option<&Certificate>) {
+        let chain = &replica.cx.log().chain;
+        let known = self.agreement.base().entry.index;
+        if let Some(base) = committed_base(chain.committed(), self.agreement.base()) {
+            self.agreement.learn(replica, base);
+        }
+        if chain.last().certification.recorded().index > known
+            && let Some(record) = chain.uncommitted().rfind(|it| it.kind() == Some(BlockKind::Certificate))
+            && let Some(block) = &record.block
+        {
+            let certificate = Certificate::from_bytes(&block.public).expect("the block was checked");
+            self.agreement.learn(replica, certified_base(certificate, record));
+        }
+        if let Some(latest) = latest.filter(|latest| latest.statement.index > known)
+            && let Some(position) = chain.at(latest.statement.index)
+        {
+            self.agreement.learn(replica, certified_base(latest.clone(), position));
+        }
+        if position_of(chain, self.agreement.base().entry).is_some_and(|base| base.mode.takes_turns()) {
+            self.agreement.begin_turns(replica);
+        }
+    }
+
+    /// Stores the agreement's record, and performs its outputs. Returns the confirmed reads.
+    pub fn perform(&mut self, cx: &mut Context, cosigning: &mut Cosigning) -> Vec<u64> {
+        // Earlier releases cannot read the record.
+        if (cx.log().vote_record.agreement().is_some() || self.apply(cx))
+            && let Some((record, must_write)) = self.agreement.take_record()
+        {
+            cx.note_agreement(record);
+            if must_write {
+                self.writing = Some(cx.write_agreement());
+            }
+        }
+        let mut confirmed = Vec::new();
+        while let Some(output) = self.agreement.poll_output() {
+            match output {
+                Output::Send(to, message) => cx.send(to, &PeerMessage::Agreement(Box::new(message))),
+                Output::Broadcast(message) => self.broadcast(cx, &PeerMessage::Agreement(Box::new(message))),
+                Output::Certified(certificate) => cosigning.receive(cx, certificate, Signatures::Verified),
+                #[cfg(feature = "adversary")]
+                Output::HandOver(_) if cx.clings_to_office() => {}
+                // If the engine refuses, the agreement resigns after its timeout.
+                Output::HandOver(to) => _ = cx.consensus_mut().map(|consensus| consensus.transfer_leadership(to)),
+                Output::ReadsConfirmed(reads) => confirmed.extend(reads),
+            }
+        }
+        cosigning.accept_early(cx);
+        if let Some(certificate) = &self.agreement.base().certificate {
+            cosigning.accept(cx, certificate, Signatures::Verified);
+        }
+        confirmed
+    }
+
+    /// The base may have voters that the log does not list yet.
+    fn broadcast(&self, cx: &mut Context, message: &PeerMessage) {
+        let mut peers = cx.peers();
+        for voter in self.agreement.base().cosigners.iter().flat_map(|voters| voters.nodes()) {
+            if voter != cx.id() && !peers.contains(&voter) {
+                peers.push(voter);
+            }
+        }
+        peers.into_iter().for_each(|peer| cx.send(peer, message));
+    }
+
+    /// The write `ticket` and all earlier ones are on disk.
+    pub fn on_persisted(&mut self, ticket: Ticket) {
+        if self.writing.take_if(|writing| *writing <= ticket).is_some() {
+            self.agreement.on_written();
+        }
+    }
+
+    /// Executes the entries that a signature waits for. `execute` returns whether it has begun.
+    pub fn execute_if_due(&mut self, now: Time, execute: impl FnOnce(LogIndex) -> bool) {
+        let (tried, tried_at) = self.executing;
+        if let Some(index) = self.agreement.unexecuted()
+            && (index != tried || now.since(tried_at) >= EXECUTION_RETRY_DELAY)
+            && execute(index)
+        {
+            self.executing = (index, now);
+        }
+    }
+
+    /// Takes one step that brings the engine to the agreement's view and leader. Returns whether there was one.
+    #[must_use]
+    pub fn steer_engine(&mut self, cx: &mut Context) -> bool {
+        let Some(consensus) = cx.consensus() else { return false };
+        let current = consensus.appointment();
+        if current.is_some_and(|appointed| appointed.leader != consensus.leader()) && !self.is_admitted(cx) {
+            // The election may be from before a recovery.
+            self.agreement.forget_leader();
+        }
+        let (wanted, keep) = match self.apply(cx) {
+            true => self.next_appointment(cx),
+            false => (None, None),
+        };
+        let Some(consensus) = cx.consensus_mut() else { return false };
+        if wanted.is_none() {
+            for read in self.agreement.take_reads() {
+                // A read that the engine refuses expires.
+                let _ = consensus.read_index(read);
+            }
+        }
+        if wanted == current {
+            return false;
+        }
+        keep.into_iter().for_each(|last| consensus.discard_after(last));
+        consensus.appoint(wanted);
+        wanted.into_iter().for_each(|wanted| cx.abandon_views_after(wanted.view));
+        true
+    }
+
+    /// What to tell the engine next, and the last entry to keep before that.
+    fn next_appointment(&self, cx: &Context) -> (Option<Appointment>, Option<LogIndex>) {
+        let consensus = cx.consensus().expect("the caller has checked that the engine runs");
+        let view = self.agreement.view();
+        let elected = Some(Appointment { view, leader: self.agreement.leader() });
+        let vacant = Some(Appointment { view: view.max(consensus.view()), leader: None });
+        let keep = match self.agreement.leader().zip(self.agreement.claimed()) {
+            None => return (vacant, None),
+            Some(_) if consensus.appointment() == elected => return (elected, None),
+            Some((leader, claimed)) if leader == cx.id() => may_lead(cx, view, claimed).then_some(claimed.index),
+            Some(_) if view >= consensus.view() => return (elected, None),
+            Some(_) => Some(consensus.last_up_to(consensus.last().0, view)),
+        };
+        let is_idle = consensus.appointment() == vacant && consensus.is_synced();
+        match keep.filter(|keep| is_idle && *keep >= self.last_kept(cx)) {
+            Some(keep) => (elected, Some(keep)),
+            None => (vacant, None),
+        }
+    }
+
+    /// The last entry that this node never gives up.
+    fn last_kept(&self, cx: &Context) -> LogIndex {
+        let chain = &cx.log().chain;
+        let entry = self.agreement.locked().unwrap_or(self.agreement.base().entry);
+        position_of(chain, entry).unwrap_or(chain.committed()).tip.index
+    }
+
+    /// Whether these entries of a leader would replace one that this node must keep.
+    pub fn protects_from(&self, cx: &Context, entries: &NewEntries) -> bool {
+        self.agreement.base().takes_turns && !entries.records.is_empty() && entries.after < self.last_kept(cx)
+    }
+
+    /// Discards the unlocked entries, because the log of `leader` has a *twin* of one: another entry with the same index and view. The
+    /// engine would take them for equal. Entries of the current view stay, because only that leader can have made their twins.
+    pub fn discard_twins(&self, cx: &mut Context, leader: NodeId) {
+        let keep = self.last_kept(cx);
+        if let Some(consensus) = cx.consensus_mut()
+            && consensus.appointment().is_some_and(|appointed| appointed.leader == Some(leader))
+            && consensus.last().1 < consensus.view()
+            && consensus.is_synced()
+        {
+            consensus.discard_after(keep);
+        }
+    }
+}
+
+/// The base of `certificate`. `position` is its entry, or the block that records it.
+fn certified_base(certificate: Certificate, position: &Position) -> Base {
+    let base = Base::certified(certificate, position.certification.cosigners().cloned());
+    Base { takes_turns: base.cosigners.is_some() && position.mode.takes_turns(), ..base }
+}
+
+/// The base that the `committed` entry shows, if it is later than the `known` one. The entry itself may lie between two certificates.
+fn committed_base(Position { certification, tip, mode, .. }: &Position, known: &Base) -> Option<Base> {
+    let Recorded { index, chain, .. } = certification.recorded();
+    let (entry, cosigners, takes_turns) = match (certification.open_handover(), certification.cosigners()) {
+        // The certificate of the handover must be recorded, so the earlier voters may have to make it again.
+        (Some((_, earlier)), _) => (Entry { index, chain }, Some(earlier), known.takes_turns),
+        (None, Some(cosigners)) => (Entry { index, chain }, Some(cosigners), mode.takes_turns()),
+        (None, None) if known.cosigners.is_none() && known.entry.index >= index => return None,
+        (None, None) => (Entry { index: tip.index, chain: tip.chain }, None, false),
+    };
+    let base = || Base { entry, certificate: None, cosigners: cosigners.cloned(), takes_turns };
+    (entry.index > known.entry.index).then(base)
+}
