@@ -25,7 +25,7 @@
 //! 6. **Make room.** A new leader discards everything after [its claim](Agreement::claimed), and voters leave room in the log for
 //!    the first entries of a view.
 //! 7. **Rotate.** The voters own the views in turn. A voter signs a *timeout* when the leader fails or resigns, when its turn is over,
-//!    when the voters change, or when so many have timed out that one of them is honest. Only a quorum raises the view.
+//!    when the voters change, after a [`Complaint`], or when so many have timed out that one of them is honest. Only a quorum raises the view.
 //! 8. **Write first.** The view and the lock are on disk before a signature relies on them: see [`Record`].
 //!
 //! # Sources
@@ -46,4 +46,4 @@ pub use machine::{Agreement, Output};
 pub use message::{HANDOVERS_PER_MESSAGE_MAX, Message, Progress};
 pub use record::Record;
 pub use replica::{Readiness, Replica};
-pub use statements::{Base, Claim, Election, Entry, Prepared, Proposal, Timeout};
+pub use statements::{Base, Claim, Complaint, Election, Entry, Prepared, Proposal, Timeout};

@@ -1,19 +1,21 @@
 //! [`Agreement`]: the state, and the dispatch of messages.
 
 mod bases;
+mod complaints;
 mod elections;
 mod progress;
 mod reads;
 mod rounds;
 mod views;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use synod_crypto::Signature;
 use synod_ledger::{Certificate, Cosigners, SignedText};
-use synod_types::{LogIndex, NodeId, Time, View};
+use synod_types::{Digest, LogIndex, NodeId, Time, View};
 
+use self::complaints::Complaints;
 use self::elections::Campaign;
 use self::reads::Reads;
 use self::rounds::Attempt;
@@ -37,14 +39,15 @@ pub struct Agreement {
     disk: Disk,
     turn: Turn,
     failures: Failures,
+    complaints: Complaints,
     campaign: Campaign,
     attempt: Attempt,
     /// The leader's last proposal, until this node has answered it. It may be for a later base.
     proposed: Option<Proposal>,
     /// The latest entry that is prepared on this base, and that this node has held. It claims that as a candidate.
     claimable: Option<Prepared>,
-    /// The co-signers that say that turns begin at this base.
-    witnesses: BTreeSet<NodeId>,
+    /// Until this node takes turns: the last base at which each voter has said that it does, with the digest of the voters there.
+    witnesses: BTreeMap<NodeId, (Entry, Digest)>,
     /// When this node has last asked each peer for proofs.
     asked: BTreeMap<NodeId, Time>,
     /// This node's last signatures, which it need not make or verify again.
@@ -72,7 +75,7 @@ pub enum Output {
     /// Commit this entry, once the log has it.
     Certified(Certificate),
     /// Order no further requests, because this voter's turn is next.
-    HandOver(NodeId),
+    Resign(NodeId),
     /// Answer these reads from the committed state.
     ReadsConfirmed(Vec<u64>),
 }
@@ -93,10 +96,11 @@ impl Agreement {
             // The node may have led this view before, so it does not stand in it.
             turn: Turn::default(),
             failures: Failures::default(),
+            complaints: Complaints::default(),
             campaign: Campaign::default(),
             attempt: Attempt::default(),
             proposed: None,
-            witnesses: BTreeSet::new(),
+            witnesses: BTreeMap::new(),
             asked: BTreeMap::new(),
             signed: VecDeque::new(),
             reads: Reads::new(random),
@@ -142,6 +146,7 @@ impl Agreement {
             Message::Certified(certificate) => self.on_certified(replica, from, certificate),
             Message::Timeouts(timeouts) => self.on_timeouts(replica, &timeouts),
             Message::Elected(election) => self.on_elected(replica, from, election),
+            Message::Complaint(complaint) => self.on_complaint(replica, complaint),
             Message::Read(number) => self.on_read(replica, from, number),
             // The sender may have become a voter after this base.
             _ if !is_from_voter || !self.base().takes_turns => self.ask(replica, from),
@@ -162,6 +167,7 @@ impl Agreement {
         let Some(voters) = self.base().voters().cloned() else { return false };
         let before = (self.record.round(), self.leader());
         self.watch_leader(replica, &voters);
+        self.check_supply(replica);
         self.elect(replica, &voters);
         self.repeat_progress(replica);
         self.confirm_reads(replica, &voters);
@@ -254,7 +260,7 @@ impl Agreement {
     }
 
     /// Whether the time `at` has come. If not, the machine wakes then.
-    fn is_due(&mut self, replica: &impl Replica, at: Time) -> bool {
+    fn poll_timer(&mut self, replica: &impl Replica, at: Time) -> bool {
         let is_due = at <= replica.now();
         if !is_due {
             self.deadline = Some(self.deadline.map_or(at, |earlier| earlier.min(at)));
@@ -265,13 +271,13 @@ impl Agreement {
     /// When to repeat a message that is sent now. The machine wakes then.
     fn schedule_repetition(&mut self, replica: &impl Replica) -> Time {
         let at = replica.now().after(repetition_delay(replica));
-        self.is_due(replica, at);
+        self.poll_timer(replica, at);
         at
     }
 
     /// The voters to ask for their signatures now.
     fn missing_voters(&mut self, replica: &impl Replica, voters: &Cosigners, tally: &mut Tally) -> Vec<NodeId> {
-        if !self.is_due(replica, tally.ask_at) {
+        if !self.poll_timer(replica, tally.ask_at) {
             return Vec::new();
         }
         tally.ask_at = self.schedule_repetition(replica);

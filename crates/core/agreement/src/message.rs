@@ -6,7 +6,7 @@ use synod_types::codec::field::List;
 use synod_types::limits::NODES_MAX;
 use synod_types::{LogIndex, encode_fields, encode_variants};
 
-use crate::statements::{Base, Claim, Election, Prepared, Proposal, Timeout};
+use crate::statements::{Base, Claim, Complaint, Election, Prepared, Proposal, Timeout};
 
 /// A message.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +33,8 @@ pub enum Message {
     Bases(Vec<Base>),
     /// The last timeout of each voter.
     Timeouts(Vec<Timeout>),
+    /// The leader must resign.
+    Complaint(Complaint),
     /// Asks, under a number, which entries may have a certificate.
     Read(u64),
     /// The answer: the sender has co-signed no later entry than this one, unless an election has released it.
@@ -72,5 +74,6 @@ encode_variants! {
         10 => Timeouts(timeouts: List(NODES_MAX)),
         11 => Read(number),
         12 => ReadBound(number, index),
+        13 => Complaint(complaint),
     }
 }

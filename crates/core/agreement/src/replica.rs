@@ -13,7 +13,7 @@ pub trait Replica {
     /// The time. It never decreases.
     fn now(&self) -> Time;
 
-    /// How long an election or a hand-over may take.
+    /// How long an election or a resignation may take.
     fn election_timeout(&self) -> Duration;
 
     /// How long a leader stays in office.
@@ -28,8 +28,8 @@ pub trait Replica {
     /// Whether there is a channel to `peer`.
     fn is_connected(&self, peer: NodeId) -> bool;
 
-    /// Whether the log lists `peer` with the key of its channel.
-    fn is_listed(&self, peer: NodeId) -> bool;
+    /// While the log has no co-signatures: how many voters must name `base` before the node believes it. `None` unless `peer` is one.
+    fn witnesses_needed(&self, peer: NodeId, base: &Base) -> Option<usize>;
 
     /// Whether the messages of `peer` come from the holder of `key`.
     fn has_key(&self, peer: NodeId, key: &VerifyingKey) -> bool;
@@ -52,6 +52,9 @@ pub trait Replica {
     /// Whether the blocks that `proposal` adds to its base have about the current time.
     fn is_recent(&self, proposal: &Proposal) -> bool;
 
+    /// Whether the node sees no harm in those entries that the leader has added at its own discretion.
+    fn endorses(&self, proposal: &Proposal) -> bool;
+
     /// Whether the node could discard the entries after `entry`, and open `view` there.
     fn may_lead(&self, view: View, entry: Entry) -> bool;
 
@@ -68,7 +71,7 @@ pub trait Replica {
     fn replicated(&self) -> LogIndex;
 
     /// As leader: whether the node has stopped ordering requests, in order to resign.
-    fn is_handing_over(&self) -> bool;
+    fn is_resigning(&self) -> bool;
 
     /// As leader: whether `peer` responds, but has not stored the entry `index` yet.
     fn is_catching_up(&self, peer: NodeId, index: LogIndex) -> bool;

@@ -131,7 +131,28 @@ impl Timeout {
     }
 }
 
+/// A voter says that the leader of a view does not serve it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Complaint {
+    /// The voter.
+    pub node: NodeId,
+    /// The view.
+    pub view: View,
+    /// Its signature.
+    pub signature: Signature,
+}
+
+impl Complaint {
+    /// What a voter of `network` signs: its timeout, with a suffix.
+    pub fn text(network: Digest, view: View) -> SignedText {
+        let mut text = Timeout::text(network, view);
+        text.bytes.extend(b"complaint");
+        text
+    }
+}
+
 encode_fields! {
+    Complaint { node, view, signature }
     Entry { index, chain }
     Base as "base" { entry, certificate, cosigners, takes_turns }
     Proposal { statement, round }

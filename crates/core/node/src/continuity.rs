@@ -51,6 +51,11 @@ impl State {
 }
 
 impl Continuity {
+    /// Whether the log is continuous.
+    pub fn is_continuous(&self) -> bool {
+        self.state == State::Continuous
+    }
+
     /// The committed transactions, for peers; `None` unless the log is continuous.
     pub fn continuous_prefix(&self, cx: &Context) -> Option<Prefix> {
         (self.state == State::Continuous).then(|| Prefix::of(&cx.log().chain.committed().tip))

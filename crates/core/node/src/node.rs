@@ -246,7 +246,7 @@ impl Node {
             Timer::AnnounceSynced => self.cx.log().synced.announce_at(),
             Timer::Cosign => self.cosigning.deadline().filter(|_| !self.leader.is_sealing()),
             Timer::Depose => self.cosigning.depose_at(),
-            Timer::Agreement => self.turns.agreement.deadline().filter(|_| self.takes_turns()),
+            Timer::Agreement => self.turns.agreement.deadline().filter(|_| self.runs_agreement()),
             Timer::Review => self
                 .accountability
                 .review_at(&self.cx)
@@ -394,12 +394,7 @@ impl Node {
         match timer {
             // Every event advances the engine first, and does what is due for these at its end.
             Timer::Consensus | Timer::BeginEpoch | Timer::CloseBlock | Timer::Cosign | Timer::Agreement => {}
-            Timer::Depose => {
-                let accused = self.cosigning.depose(now, &self.cx);
-                if accused.is_some() && accused == self.turns.agreement.leader() {
-                    self.with_turns(now, |turns, replica| turns.agreement.time_out(replica));
-                }
-            }
+            Timer::Depose => self.cosigning.depose(now, &self.cx),
             Timer::OldKeys => self.on_old_keys_timer(now),
             Timer::ExpireRequests => self.expire(now),
             Timer::Stop => {
@@ -563,7 +558,11 @@ impl Node {
         if let (Some(unconfirmed_peers), Some(_)) = (&mut self.promises.unconfirmed_peers, leader) {
             unconfirmed_peers.note_view(view);
         }
+        if leader.is_some() && self.runs_agreement() {
+            self.promises.of_peers.forget_views_after(view);
+        }
         if role == synod_consensus::Role::Leader {
+            self.cx.note_led(view);
             self.start_leading(now, view);
         }
         if let Some((_, reason)) = self.stopping.filter(|_| role != synod_consensus::Role::Leader) {

@@ -56,8 +56,8 @@ impl World {
     }
 
     fn settle(&mut self) -> Checked {
-        // A leader may serve each client just before another node would complain.
-        let patience = if self.liars.is_empty() { RECOVERY_MAX } else { 2 * RECOVERY_MAX };
+        // A leader may serve each client just before another node would complain, and that node may have to wait for a minute.
+        let patience = if self.liars.is_empty() { RECOVERY_MAX } else { 4 * RECOVERY_MAX };
         if self.run_while_not(patience, Self::is_settled)? {
             return Ok(());
         }

@@ -36,10 +36,10 @@ impl Agreement {
     fn move_to(&mut self, replica: &impl Replica, base: Base) {
         let round = base.certificate.as_ref().and_then(|certificate| certificate.round);
         let takes_turns = base.takes_turns;
-        let is_handover = base.cosigners != self.base().cosigners;
+        let have_voters_changed = base.cosigners != self.base().cosigners;
         self.outputs.extend(base.certificate.clone().map(Output::Certified));
         let record = self.record_mut();
-        if is_handover {
+        if have_voters_changed {
             let key_in = |base: &Base, node| base.cosigners.as_ref().and_then(|voters| voters.key(node)).cloned();
             record.timeouts.retain(|timeout| key_in(&base, timeout.node) == key_in(&record.base, timeout.node));
         }
@@ -56,7 +56,7 @@ impl Agreement {
             self.enter(round.view);
             self.note_certificate(round.view);
         }
-        if is_handover {
+        if have_voters_changed {
             // Views have other owners now, and the new voters could not verify the election.
             let led = self.turn.election.take().map(|election| election.claim.round).or(round).unwrap_or_default();
             let record = self.record_to_write();
@@ -80,11 +80,7 @@ impl Agreement {
     /// Takes as much of a peer's `base` as is proven.
     pub(super) fn on_base(&mut self, replica: &impl Replica, from: NodeId, is_from_voter: bool, base: Base) {
         if self.base().cosigners.is_none() {
-            // As far as this node knows, members trust every listed node.
-            if base.voters().is_some() && base.entry.index > replica.committed() && replica.is_listed(from) {
-                self.learn(replica, base);
-            }
-            return;
+            return self.on_unproven_base(replica, from, base);
         }
         let Base { entry, certificate, cosigners, takes_turns } = base;
         if let Some(certificate) = certificate
@@ -94,12 +90,27 @@ impl Agreement {
             self.learn(replica, Base::certified(certificate, cosigners));
         }
         // The last certificate of protocol 5 does not show that its entry raises the protocol.
-        if takes_turns && is_from_voter && entry == self.base().entry {
-            self.witnesses.insert(from);
-            let has_witnessed = |node| self.witnesses.contains(&node);
-            if self.base().cosigners.as_ref().is_some_and(|voters| includes_honest(voters, has_witnessed)) {
+        if takes_turns
+            && is_from_voter
+            && entry == self.base().entry
+            && let Some(voters) = &self.record.base.cosigners
+        {
+            self.witnesses.insert(from, (entry, voters.digest()));
+            if includes_honest(voters, |node| self.witnesses.contains_key(&node)) {
                 self.begin_turns(replica);
             }
+        }
+    }
+
+    /// This node has missed that members have switched co-signatures on, which no certificate shows. The other voters may need its vote
+    /// before a leader can give it the log.
+    fn on_unproven_base(&mut self, replica: &impl Replica, from: NodeId, base: Base) {
+        let Some(voters) = base.voters().filter(|_| base.entry.index > replica.committed()) else { return };
+        let Some(needed) = replica.witnesses_needed(from, &base) else { return };
+        let claim = (base.entry, voters.digest());
+        self.witnesses.insert(from, claim);
+        if self.witnesses.values().filter(|other| **other == claim).count() >= needed {
+            self.learn(replica, Base { certificate: None, ..base });
         }
     }
 

@@ -46,13 +46,13 @@ impl Agreement {
     pub(super) fn repeat_progress(&mut self, replica: &impl Replica) {
         let is_in_doubt = self.has_left(self.id, self.view()) || replica.has_lost_leader(self.view());
         let Some(leader) = self.leader().filter(|_| !is_in_doubt) else {
-            if self.is_due(replica, self.turn.repeat_at) {
+            if self.poll_timer(replica, self.turn.repeat_at) {
                 self.broadcast_progress(replica);
             }
             return;
         };
         if let Some(since) = self.turn.waiting_since
-            && self.is_due(replica, since.after(repetition_delay(replica)).max(self.turn.repeat_at))
+            && self.poll_timer(replica, since.after(repetition_delay(replica)).max(self.turn.repeat_at))
         {
             self.send(leader, Message::Progress(self.progress()));
             self.turn.repeat_at = self.schedule_repetition(replica);

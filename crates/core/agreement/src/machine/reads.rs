@@ -89,7 +89,7 @@ impl Agreement {
             let is_reached = |voter| self.reads.bounds.get(&voter).is_some_and(|bound| *bound <= committed);
             // After a start, the log may be committed beyond the base, and have other voters there.
             if !(self.reads.base..=base).contains(&committed) || !voters.suffice(is_reached) {
-                if self.is_due(replica, self.reads.ask_at) {
+                if self.poll_timer(replica, self.reads.ask_at) {
                     self.reads.ask_at = self.schedule_repetition(replica);
                     voters.nodes().for_each(|voter| self.send(voter, Message::Read(self.reads.number)));
                 }

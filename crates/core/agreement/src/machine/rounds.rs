@@ -72,11 +72,13 @@ impl Agreement {
         let Some(proposal) = self.proposed.filter(|proposal| proposal.round == self.record.round()) else { return };
         let is_only_one = proposal.round > self.record.prepared || self.attempt.prepared == Some(proposal);
         let fits_lock = self.locked().is_none_or(|locked| locked == proposal.entry());
-        if !is_only_one || !fits_lock || !self.is_ready(replica, &proposal) {
+        if !is_only_one || !fits_lock || !self.poll_readiness(replica, &proposal) {
             return;
         }
-        // A quorum has accepted the time of a claimed entry before.
-        if !(replica.is_recent(&proposal) || self.claimed() == Some(proposal.entry()) || self.turn.accepts_old_blocks) {
+        // A quorum has accepted a claimed entry before, and voters may be locked on it.
+        let is_claimed = self.claimed() == Some(proposal.entry());
+        let is_timely = self.turn.accepts_old_blocks || replica.is_recent(&proposal);
+        if !(is_claimed || is_timely && replica.endorses(&proposal)) {
             return;
         }
         self.record_mut().prepared = proposal.round;
@@ -88,8 +90,8 @@ impl Agreement {
         }
     }
 
-    /// Whether this node may sign `proposal`, as far as its disk and its log are concerned.
-    fn is_ready(&mut self, replica: &impl Replica, proposal: &Proposal) -> bool {
+    /// Whether this node may sign `proposal`, as far as its disk and its log are concerned. Notes a missing execution.
+    fn poll_readiness(&mut self, replica: &impl Replica, proposal: &Proposal) -> bool {
         if !self.may_sign(replica) || !self.is_on_base(proposal) {
             return false;
         }
@@ -153,7 +155,7 @@ impl Agreement {
     /// Locks the prepared entry. Once that is on disk, a further call co-signs it.
     fn cosign(&mut self, replica: &impl Replica, leader: NodeId) {
         let Some(proposal) = self.attempt.to_cosign.as_ref().map(|prepared| prepared.proposal) else { return };
-        if !self.is_ready(replica, &proposal) {
+        if !self.poll_readiness(replica, &proposal) {
             return;
         }
         if self.record.lock.as_ref().is_none_or(|lock| lock.proposal != proposal) {

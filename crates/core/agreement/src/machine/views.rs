@@ -3,6 +3,7 @@
 use synod_ledger::Cosigners;
 use synod_types::{NodeId, Time, View};
 
+use super::complaints::Supply;
 use super::{Agreement, Output, includes_honest};
 use crate::message::Message;
 use crate::replica::Replica;
@@ -20,22 +21,33 @@ pub(super) struct Turn {
     pub waiting_since: Option<Time>,
     /// When to send this node's progress again.
     pub repeat_at: Time,
-    has_certificate: bool,
+    pub has_certificate: bool,
+    pub supply: Supply,
     has_expired: bool,
-    elected_at: Option<Time>,
-    handing_over_since: Option<Time>,
+    /// When the leader must resign.
+    ends_at: Option<Time>,
+    resigning_since: Option<Time>,
 }
 
-/// The views since the last certificate.
+impl Turn {
+    pub fn end_by(&mut self, time: Time) {
+        self.ends_at = Some(self.ends_at.map_or(time, |earlier| earlier.min(time)));
+    }
+}
+
+/// The last views that have failed.
 #[derive(Debug, Default)]
 pub(super) struct Failures {
+    /// All views since the last certificate.
     views: usize,
-    /// Those in which this node has waited in vain.
-    expired: u32,
+    /// Those among them in which this node has waited for the election in vain.
+    elections: u32,
+    /// The leaders in a row under which it has waited for a certificate in vain. A view's small first entries may still have got one.
+    leaders: u32,
 }
 
 /// How long a follower waits for a certificate of its entries, in election timeouts: more than the most expensive call takes.
-const FOLLOWER_PATIENCE: u32 = 3;
+pub(super) const FOLLOWER_PATIENCE: u32 = 3;
 
 /// The same for a leader, whose wait includes the transfer of its blocks.
 const LEADER_PATIENCE: u32 = 12;
@@ -48,7 +60,7 @@ const DOUBLINGS_MAX: u32 = 3;
 
 impl Agreement {
     /// Asks the other voters to end the current view.
-    pub fn time_out(&mut self, replica: &impl Replica) {
+    fn time_out(&mut self, replica: &impl Replica) {
         self.sign_timeout(replica, self.view().max(self.record.closed));
         self.count_timeouts(replica);
     }
@@ -65,7 +77,12 @@ impl Agreement {
         }
         self.record_to_write().view = view;
         self.failures.views += 1;
-        self.failures.expired += u32::from(self.turn.has_expired);
+        match (&self.turn.election, self.turn.has_expired) {
+            (None, true) => self.failures.elections += 1,
+            (Some(_), true) => self.failures.leaders += 1,
+            (Some(_), false) if self.turn.waiting_since.is_none() => self.failures.leaders = 0,
+            (_, false) => {}
+        }
         self.turn = Turn { may_stand: true, accepts_old_blocks: self.have_all_failed(), ..Turn::default() };
         self.campaign = Default::default();
         self.attempt = Default::default();
@@ -74,7 +91,7 @@ impl Agreement {
 
     /// Notes a new certificate of `view`.
     pub(super) fn note_certificate(&mut self, view: View) {
-        self.failures = Failures::default();
+        self.failures = Failures { leaders: self.failures.leaders, ..Failures::default() };
         if view == self.view() {
             self.turn.has_certificate = true;
             self.turn.waiting_since = None;
@@ -153,51 +170,59 @@ impl Agreement {
     pub(super) fn watch_leader(&mut self, replica: &impl Replica, voters: &Cosigners) {
         let view = self.view();
         let has_resigned = self.owner(view).is_some_and(|owner| self.has_left(owner, view));
-        if self.has_waited_in_vain(replica)
-            || has_resigned
+        self.turn.has_expired = self.poll_patience(replica);
+        let is_over = voters.nodes().len() > 1 && self.poll_end_of_turn(replica);
+        if has_resigned
+            || self.turn.has_expired
+            || is_over
             || view <= self.record.closed
             || replica.has_lost_leader(view)
-            || voters.nodes().len() > 1 && self.is_turn_over(replica)
         {
             self.time_out(replica);
         }
     }
 
-    fn has_waited_in_vain(&mut self, replica: &impl Replica) -> bool {
-        let timeouts = match self.leader() {
-            None => 1,
+    /// Runs the timer for the election or the next certificate. Returns whether it has expired.
+    fn poll_patience(&mut self, replica: &impl Replica) -> bool {
+        let (timeouts, failures) = match self.leader() {
+            None => (1, self.failures.elections),
             Some(_) if self.turn.has_certificate && replica.last() <= self.base().entry.index => {
                 self.turn.waiting_since = None;
                 return false;
             }
-            Some(leader) if leader == self.id => LEADER_PATIENCE,
-            Some(_) => FOLLOWER_PATIENCE,
+            Some(leader) if leader == self.id => (LEADER_PATIENCE, self.failures.leaders),
+            Some(_) => (FOLLOWER_PATIENCE, self.failures.leaders),
         };
-        let patience = replica.election_timeout() * (timeouts << (self.failures.expired / 2).min(DOUBLINGS_MAX));
+        let patience = replica.election_timeout() * (timeouts << (failures / 2).min(DOUBLINGS_MAX));
         let since = *self.turn.waiting_since.get_or_insert(replica.now());
-        self.turn.has_expired = self.is_due(replica, since.after(patience));
-        self.turn.has_expired
+        self.poll_timer(replica, since.after(patience))
     }
 
-    fn is_turn_over(&mut self, replica: &impl Replica) -> bool {
-        let Some(leader) = self.leader() else { return false };
-        let end = self.turn.elected_at.get_or_insert(replica.now()).after(replica.turn_length());
-        let grace = replica.election_timeout() * RESIGNATION_GRACE;
-        self.is_due(replica, end.after(grace)) || leader == self.id && self.has_handed_over(replica, end)
-    }
-
-    /// A leader first has its log certified and copied to its successor, so that no request must be executed again.
-    fn has_handed_over(&mut self, replica: &impl Replica, end_of_turn: Time) -> bool {
-        let Some(successor) = self.owner(View(self.view().0.saturating_add(1))) else { return false };
-        if self.turn.handing_over_since.is_none() {
-            if !replica.is_handing_over() && !self.is_due(replica, end_of_turn) {
-                return false;
-            }
-            self.outputs.push_back(Output::HandOver(successor));
+    /// Runs the timer for the turn, which counts from its first certificate. Returns whether the turn is over.
+    fn poll_end_of_turn(&mut self, replica: &impl Replica) -> bool {
+        if self.turn.has_certificate {
+            self.turn.end_by(replica.now().after(replica.turn_length()));
         }
-        let since = *self.turn.handing_over_since.get_or_insert(replica.now());
+        if self.leader() == Some(self.id) && replica.is_resigning() {
+            self.turn.end_by(replica.now());
+        }
+        let Some(end) = self.turn.ends_at else { return false };
+        match self.leader() == Some(self.id) {
+            true => self.poll_timer(replica, end) && self.poll_resignation(replica),
+            false => self.poll_timer(replica, end.after(replica.election_timeout() * RESIGNATION_GRACE)),
+        }
+    }
+
+    /// A leader first has its log certified and copied to its successor, so that no request must be executed again. Returns whether
+    /// that is done, or has taken too long.
+    fn poll_resignation(&mut self, replica: &impl Replica) -> bool {
+        let Some(successor) = self.owner(View(self.view().0.saturating_add(1))) else { return false };
+        if self.turn.resigning_since.is_none() {
+            self.outputs.push_back(Output::Resign(successor));
+        }
+        let since = *self.turn.resigning_since.get_or_insert(replica.now());
         let base = self.base().entry.index;
         let is_done = replica.last() <= base && !replica.is_catching_up(successor, base);
-        is_done || self.is_due(replica, since.after(replica.election_timeout()))
+        is_done || self.poll_timer(replica, since.after(replica.election_timeout()))
     }
 }

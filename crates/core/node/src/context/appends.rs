@@ -124,6 +124,11 @@ impl Context {
         ticket
     }
 
+    /// Notes that this node leads `view`, for the next write of the vote record.
+    pub fn note_led(&mut self, view: View) {
+        self.log.vote_record.note_led(view);
+    }
+
     /// Lets the engine's next append return to `view`, if it is in a later one.
     pub fn abandon_views_after(&mut self, view: View) {
         self.log.vote_record.abandon_views_after(view);
@@ -133,7 +138,10 @@ impl Context {
     /// written at once for such a change.
     pub fn note_in_vote_record(&mut self, committed: &LogRecord) {
         match committed.kind {
-            EntryKind::Block => self.log.vote_record.note_committed_block(committed.index),
+            EntryKind::Block => {
+                self.log.vote_record.note_committed_block(committed.index);
+                self.log.vote_record.note_committed_view(committed.view);
+            }
             EntryKind::Configuration => {
                 self.log.vote_record.note_committed_change(committed.index, self.log.synced.end());
                 self.write_vote_record(self.log.synced.last_ticket());

@@ -6,13 +6,14 @@
 //! [`synod_agreement`] elects the leaders and makes the certificates, and [`turns`] connects it to the node. Under protocol 5, the engine
 //! elects, and certificates take a [single phase](single_phase).
 //!
-//! A follower also distrusts what certificates do not cover: the leader's [answers], its [progress], and the claims of
+//! A follower also distrusts what certificates do not cover: the leader's [answers], its [progress], its [discretion], and the claims of
 //! [witnesses].
 //!
 //! `synod-model` checks these rules. [`crate::log::certification`] has those for the log, and [`crate::resume::confirmations`] says
 //! when a node may co-sign after its start.
 
 pub mod answers;
+pub mod discretion;
 mod oversight;
 mod progress;
 pub mod replica;
@@ -151,6 +152,11 @@ impl Cosigning {
         self.single_phase.forget_leader();
         self.record_at = None;
         self.early.clear();
+    }
+
+    /// Forgets the requests and timers of protocol 5.
+    pub fn end_single_phase(&mut self) {
+        self.single_phase.forget_leader();
     }
 
     /// The write `ticket` and all earlier ones are on disk.

@@ -76,17 +76,22 @@ impl Cosigning {
         }
     }
 
-    /// Notes that a forwarded request of `actor` is open, and complains if the actor has waited for too long.
-    pub fn note_waiting(&mut self, now: Time, cx: &mut Context, actor: ActorId) {
-        let Some(consensus) = cx.consensus() else { return };
+    /// Notes that a forwarded request of `actor` is open. Returns whether the actor has waited for too long.
+    #[must_use]
+    pub fn note_waiting(&mut self, now: Time, cx: &Context, actor: ActorId) -> bool {
         // No other leader would serve the request either.
         let is_up = |node| node == cx.id() || cx.channels().is_open(node);
         let can_certify = cx.log().chain.last().certification.cosigners().is_none_or(|all| all.suffice(is_up));
-        if cx.governance().actor(&actor).is_none() || cx.governance().is_paused() || !can_certify {
-            return;
+        if !cx.is_running() || cx.governance().actor(&actor).is_none() || cx.governance().is_paused() || !can_certify {
+            return false;
         }
-        let (view, patience) = (consensus.view(), PATIENCE.max(timeouts(cx, PATIENCE_TIMEOUTS)));
-        if self.complaints.note_waiting(now, actor, patience) && self.note_complaint(now, cx, cx.id()) {
+        self.complaints.note_waiting(now, actor, PATIENCE.max(timeouts(cx, PATIENCE_TIMEOUTS)))
+    }
+
+    /// Complains about the leader under protocol 5.
+    pub fn complain(&mut self, now: Time, cx: &mut Context) {
+        let Some(view) = cx.consensus().map(|consensus| consensus.view()) else { return };
+        if self.note_complaint(now, cx, cx.id()) {
             cx.peers().into_iter().for_each(|peer| cx.send(peer, &PeerMessage::Complaint(view)));
         }
     }
@@ -97,10 +102,7 @@ impl Cosigning {
     pub fn on_complaint(&mut self, now: Time, cx: &mut Context, from: NodeId, view: View) -> bool {
         let Some(consensus) = cx.consensus() else { return false };
         let Some(leader) = consensus.leader().filter(|_| consensus.view() == view) else { return false };
-        if !cx.log().chain.expects_certificates_at_either_end()
-            || cx.is_unlisted(from)
-            || !self.note_complaint(now, cx, from)
-        {
+        if !has_suspects(cx) || cx.is_unlisted(from) || !self.note_complaint(now, cx, from) {
             return false;
         }
         if leader != cx.id() {
@@ -117,14 +119,14 @@ impl Cosigning {
         self.complaints.note_complaint(now, from, now.after(timeouts(cx, HAND_OVER_TIMEOUTS)))
     }
 
-    /// The leader has not handed over in time. Returns it, unless it is this node.
-    pub fn depose(&mut self, now: Time, cx: &Context) -> Option<NodeId> {
+    /// The leader has not handed over in time.
+    pub fn depose(&mut self, now: Time, cx: &Context) {
         // A leader could hide in a pause of its heartbeats, so it need not be the current one.
-        let leader = self.complaints.take_accused().filter(|leader| *leader != cx.id())?;
-        if let Some(consensus) = cx.consensus().filter(|_| has_suspects(cx)) {
+        if let (Some(leader), Some(consensus)) = (self.complaints.take_accused(), cx.consensus())
+            && leader != cx.id()
+        {
             self.suspects.add(now, leader, consensus.view());
         }
-        Some(leader)
     }
 }
 

@@ -1,9 +1,9 @@
 //! Progress with co-signatures: a leader that serves no requests of an actor is replaced, and a node that disturbs elections is ignored.
 //!
+//! [`synod_agreement`] needs only to learn that an actor waits. The rest of this module is for protocol 5.
+//!
 //! A follower cannot tell a leader that censors from one that is overloaded, and one actor can cause the latter. So a *complaint*
 //! accuses no one, and needs no proof: the leader hands over, which takes a round trip. Each node may complain once a minute.
-//!
-//! If it does not, the voters end its view. Under protocol 5, they can only ignore it, as follows.
 //!
 //! A leader that does not hand over, or whose blocks are invalid, becomes a *suspect*. So does a node that raises the view again and
 //! again without committing. A suspect cannot lead or raise this node's view, unless the other nodes fail to elect a leader.

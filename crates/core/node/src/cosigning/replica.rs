@@ -6,17 +6,21 @@ use synod_agreement::{Base, Entry, Proposal, Readiness, Replica};
 use synod_consensus::{Consensus, Role};
 use synod_crypto::{NodeKey, VerifyingKey};
 use synod_ledger::{Cosigned, Cosigners};
-use synod_types::{LogIndex, NodeId, Time, View};
+use synod_types::{LogIndex, NodeId, Threshold, Time, View};
 
+use super::discretion;
 use crate::context::Context;
 use crate::log::chain::{Chain, Position};
+use crate::log::quorums;
+use crate::resume::Promises;
 
 /// A running node at one moment.
 pub struct LocalReplica<'a> {
     pub now: Time,
     pub cx: &'a Context,
-    /// Whether peers have confirmed the disk.
-    pub may_sign: bool,
+    pub promises: &'a Promises,
+    /// Whether the log continues that of a running network.
+    pub is_continuous: bool,
     pub executions: &'a dyn Executions,
 }
 
@@ -54,6 +58,7 @@ pub fn position_of(chain: &Chain, entry: Entry) -> Option<&Position> {
 /// Whether this node could discard the entries after `entry`, and open `view` there.
 pub fn may_lead(cx: &Context, view: View, entry: Entry) -> bool {
     cx.voters().contains(&cx.id())
+        && !cx.log().vote_record.has_led(view)
         && cx.log().chain.last().tip.entry_view != view
         && position_of(&cx.log().chain, entry).is_some_and(|position| position.tip.entry_view < view)
 }
@@ -82,15 +87,28 @@ impl Replica for LocalReplica<'_> {
     }
 
     fn may_sign(&self) -> bool {
-        self.may_sign
+        self.promises.may_cosign()
     }
 
     fn is_connected(&self, peer: NodeId) -> bool {
         self.cx.channels().is_open(peer)
     }
 
-    fn is_listed(&self, peer: NodeId) -> bool {
-        !self.cx.is_unlisted(peer)
+    fn witnesses_needed(&self, peer: NodeId, base: &Base) -> Option<usize> {
+        let voters = self.cx.voters();
+        if !voters.contains(&peer) || self.cx.is_unlisted(peer) {
+            return None;
+        }
+        // The peer then says only that the decision in this log is committed, as a leader would.
+        let is_own_decision = position_of(self.chain(), base.entry).is_some_and(|own| {
+            own.mode.takes_turns()
+                && own.certification.recorded().index == own.tip.index
+                && own.certification.cosigners() == base.cosigners.as_ref()
+        });
+        // With two witnesses, no single node can cut this one off. But with small commit quorums, only one may be left.
+        let tolerated = voters.len() - Threshold::Certificate.of(voters.len());
+        let may_be_alone = quorums::rule_at(self.chain().committed()).sizes(voters.len()).commits(tolerated + 1);
+        Some(if is_own_decision || may_be_alone { 1 } else { 2 })
     }
 
     fn has_key(&self, peer: NodeId, key: &VerifyingKey) -> bool {
@@ -139,6 +157,14 @@ impl Replica for LocalReplica<'_> {
         first.is_none_or(|first| self.now.since(first.tip.time) <= BLOCK_TIME_BEHIND_MAX)
     }
 
+    fn endorses(&self, Proposal { statement, round }: &Proposal) -> bool {
+        let added = round.base.next()..=statement.index;
+        let pairs = self.chain().positions().zip(self.chain().uncommitted());
+        pairs.filter(|(_, position)| added.contains(&position.tip.index)).all(|(parent, position)| {
+            discretion::endorses(self.cx, &self.promises.of_peers, self.is_continuous, parent, position)
+        })
+    }
+
     fn may_lead(&self, view: View, entry: Entry) -> bool {
         may_lead(self.cx, view, entry)
     }
@@ -179,7 +205,7 @@ impl Replica for LocalReplica<'_> {
         self.consensus().replicated()
     }
 
-    fn is_handing_over(&self) -> bool {
+    fn is_resigning(&self) -> bool {
         self.consensus().transferring_to().is_some()
     }
 

@@ -10,7 +10,8 @@
 //!
 //! # Views without a proof
 //! Before the rule applies to a node, a liar can raise the view of its engine beyond that of all other nodes. The engine therefore returns
-//! to the view of a proven election. The vote record notes the abandoned view, so that this does not look like a rollback.
+//! to the view of a proven election. This must not look like a rollback, so peers forget the promises of later views, and the node
+//! ignores them until it has committed a block of that view.
 
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use synod_agreement::{Agreement, Base, Entry, Output, Record};
 use synod_consensus::{Appointment, NewEntries};
 use synod_ledger::{BlockKind, Certificate};
 use synod_types::boundary::Ticket;
-use synod_types::{Decode, LogIndex, NodeId, Time};
+use synod_types::{Decode, LogIndex, NodeId, Time, View};
 
 use super::replica::{LocalReplica, may_lead, position_of};
 use super::{Cosigning, Signatures};
@@ -35,7 +36,13 @@ pub struct Turns {
     writing: Option<Ticket>,
     /// The last entry that the node has begun to execute for a signature, and when.
     executing: (LogIndex, Time),
+    /// The last view in which the log was truncated, and how often.
+    truncations: (View, u32),
 }
+
+/// How often a leader may have a follower truncate its log: a correct one needs to remove twins, and to replace a locked entry after its
+/// release. The vote record grows each time.
+const TRUNCATIONS_PER_VIEW_MAX: u32 = 4;
 
 /// How long after a failed execution the node tries again.
 const EXECUTION_RETRY_DELAY: Duration = Duration::from_millis(250);
@@ -44,11 +51,11 @@ impl Turns {
     /// See [`Agreement::new`].
     pub fn new(id: NodeId, record: Option<Record>, last: LogIndex, random: u64) -> Self {
         let agreement = Agreement::new(id, record.unwrap_or_default(), last, random);
-        Self { agreement, writing: None, executing: Default::default() }
+        Self { agreement, writing: None, executing: Default::default(), truncations: Default::default() }
     }
 
     /// Whether the agreement decides whom this node follows.
-    pub fn apply(&self, cx: &Context) -> bool {
+    pub fn are_in_force(&self, cx: &Context) -> bool {
         self.agreement.base().takes_turns && (self.agreement.leader().is_some() || self.is_admitted(cx))
     }
 
@@ -91,7 +98,7 @@ impl Turns {
     /// Stores the agreement's record, and performs its outputs. Returns the confirmed reads.
     pub fn perform(&mut self, cx: &mut Context, cosigning: &mut Cosigning) -> Vec<u64> {
         // Earlier releases cannot read the record.
-        if (cx.log().vote_record.agreement().is_some() || self.apply(cx))
+        if (cx.log().vote_record.agreement().is_some() || self.are_in_force(cx))
             && let Some((record, must_write)) = self.agreement.take_record()
         {
             cx.note_agreement(record);
@@ -106,9 +113,9 @@ impl Turns {
                 Output::Broadcast(message) => self.broadcast(cx, &PeerMessage::Agreement(Box::new(message))),
                 Output::Certified(certificate) => cosigning.receive(cx, certificate, Signatures::Verified),
                 #[cfg(feature = "adversary")]
-                Output::HandOver(_) if cx.clings_to_office() => {}
+                Output::Resign(_) if cx.clings_to_office() => {}
                 // If the engine refuses, the agreement resigns after its timeout.
-                Output::HandOver(to) => _ = cx.consensus_mut().map(|consensus| consensus.transfer_leadership(to)),
+                Output::Resign(to) => _ = cx.consensus_mut().map(|consensus| consensus.transfer_leadership(to)),
                 Output::ReadsConfirmed(reads) => confirmed.extend(reads),
             }
         }
@@ -157,10 +164,7 @@ impl Turns {
             // The election may be from before a recovery.
             self.agreement.forget_leader();
         }
-        let (wanted, keep) = match self.apply(cx) {
-            true => self.next_appointment(cx),
-            false => (None, None),
-        };
+        let (wanted, keep) = self.are_in_force(cx).then(|| self.next_appointment(cx)).unzip();
         let Some(consensus) = cx.consensus_mut() else { return false };
         if wanted.is_none() {
             for read in self.agreement.take_reads() {
@@ -171,26 +175,26 @@ impl Turns {
         if wanted == current {
             return false;
         }
-        keep.into_iter().for_each(|last| consensus.discard_after(last));
+        keep.flatten().into_iter().for_each(|last| consensus.discard_after(last));
         consensus.appoint(wanted);
         wanted.into_iter().for_each(|wanted| cx.abandon_views_after(wanted.view));
         true
     }
 
     /// What to tell the engine next, and the last entry to keep before that.
-    fn next_appointment(&self, cx: &Context) -> (Option<Appointment>, Option<LogIndex>) {
+    fn next_appointment(&self, cx: &Context) -> (Appointment, Option<LogIndex>) {
         let consensus = cx.consensus().expect("the caller has checked that the engine runs");
         let view = self.agreement.view();
-        let elected = Some(Appointment { view, leader: self.agreement.leader() });
-        let vacant = Some(Appointment { view: view.max(consensus.view()), leader: None });
+        let elected = Appointment { view, leader: self.agreement.leader() };
+        let vacant = Appointment { view: view.max(consensus.view()), leader: None };
         let keep = match self.agreement.leader().zip(self.agreement.claimed()) {
             None => return (vacant, None),
-            Some(_) if consensus.appointment() == elected => return (elected, None),
+            Some(_) if consensus.appointment() == Some(elected) => return (elected, None),
             Some((leader, claimed)) if leader == cx.id() => may_lead(cx, view, claimed).then_some(claimed.index),
             Some(_) if view >= consensus.view() => return (elected, None),
             Some(_) => Some(consensus.last_up_to(consensus.last().0, view)),
         };
-        let is_idle = consensus.appointment() == vacant && consensus.is_synced();
+        let is_idle = consensus.appointment() == Some(vacant) && consensus.is_synced();
         match keep.filter(|keep| is_idle && *keep >= self.last_kept(cx)) {
             Some(keep) => (elected, Some(keep)),
             None => (vacant, None),
@@ -206,16 +210,29 @@ impl Turns {
 
     /// Whether these entries of a leader would replace one that this node must keep.
     pub fn protects_from(&self, cx: &Context, entries: &NewEntries) -> bool {
-        self.agreement.base().takes_turns && !entries.records.is_empty() && entries.after < self.last_kept(cx)
+        let truncates = || !entries.records.is_empty() && entries.after < cx.log().chain.last().tip.index;
+        self.are_in_force(cx) && truncates() && (entries.after < self.last_kept(cx) || !self.may_truncate(cx))
+    }
+
+    /// Entries of the current view stay until the next one: peers would take their loss for a rollback.
+    fn may_truncate(&self, cx: &Context) -> bool {
+        let view = self.agreement.view();
+        cx.log().chain.last().tip.entry_view < view && self.truncations < (view, TRUNCATIONS_PER_VIEW_MAX)
+    }
+
+    /// Counts a truncation of the log.
+    pub fn note_truncation(&mut self) {
+        let (view, count) = self.truncations.max((self.agreement.view(), 0));
+        self.truncations = (view, count.saturating_add(1));
     }
 
     /// Discards the unlocked entries, because the log of `leader` has a *twin* of one: another entry with the same index and view. The
-    /// engine would take them for equal. Entries of the current view stay, because only that leader can have made their twins.
+    /// engine would take them for equal.
     pub fn discard_twins(&self, cx: &mut Context, leader: NodeId) {
         let keep = self.last_kept(cx);
-        if let Some(consensus) = cx.consensus_mut()
+        if self.may_truncate(cx)
+            && let Some(consensus) = cx.consensus_mut()
             && consensus.appointment().is_some_and(|appointed| appointed.leader == Some(leader))
-            && consensus.last().1 < consensus.view()
             && consensus.is_synced()
         {
             consensus.discard_after(keep);

@@ -52,8 +52,10 @@ pub struct VoteRecord {
     cosigned: Option<CosignLock>,
     /// The node's view, base and lock, once voters have taken turns.
     agreement: Option<Record>,
-    /// The highest view from which the engine has returned to a proven one: see [`crate::cosigning::turns`].
+    /// The view from which the engine has returned to a proven one, until a block of that one is committed: see [`crate::cosigning::turns`].
     abandoned: View,
+    /// The views after that of the committed block which the node has led. The engine may return to an earlier one, and reach them again.
+    led: Vec<View>,
 }
 
 /// An unsigned entry.
@@ -141,6 +143,24 @@ impl VoteRecord {
         if self.vote.view > view {
             self.abandoned = self.abandoned.max(self.vote.view);
             self.vote.view = view;
+        }
+    }
+
+    /// Notes that this node leads `view`.
+    pub fn note_led(&mut self, view: View) {
+        self.led.push(view);
+    }
+
+    /// Whether this node has led `view`. Two openings of one view would prove an equivocation.
+    pub fn has_led(&self, view: View) -> bool {
+        self.led.contains(&view)
+    }
+
+    /// Notes that a block of `view` is committed and synced.
+    pub fn note_committed_view(&mut self, view: View) {
+        self.led.retain(|led| *led > view);
+        if view == self.vote.view {
+            self.abandoned = View(0);
         }
     }
 
@@ -300,6 +320,7 @@ impl Encode for VoteRecord {
                 self.cosigned.encode(out);
                 agreement.encode(out);
                 self.abandoned.encode(out);
+                out.list(&self.led);
             }
             None => self.cosigned.iter().for_each(|lock| lock.encode(out)),
         }
@@ -341,6 +362,7 @@ impl Decode for VoteRecord {
             },
             agreement: (format == AGREEMENT_FORMAT).then(|| Record::decode(input)).transpose()?,
             abandoned: if format == AGREEMENT_FORMAT { View::decode(input)? } else { View(0) },
+            led: if format == AGREEMENT_FORMAT { input.list(usize::MAX)? } else { Vec::new() },
         })
     }
 }
@@ -453,6 +475,7 @@ mod tests {
             cosigned: None,
             agreement: None,
             abandoned: View(0),
+            led: Vec::new(),
             vote: Vote { view: View(7), voted_for: Some(NodeId(3)) },
             synced: (LogIndex(9), View(6)),
             committed: LogIndex(4),
@@ -467,7 +490,12 @@ mod tests {
         let lock =
             CosignLock { index: LogIndex(8), chain: Digest([1; 32]), dropped: Some((LogIndex(7), Digest([2; 32]))) };
         let cosigned = VoteRecord { cosigned: Some(lock), ..full.clone() };
-        let with_turns = VoteRecord { agreement: Some(Record::default()), abandoned: View(12), ..cosigned.clone() };
+        let with_turns = VoteRecord {
+            agreement: Some(Record::default()),
+            abandoned: View(12),
+            led: vec![View(9)],
+            ..cosigned.clone()
+        };
         for record in [VoteRecord::default(), cosigned, with_turns, full] {
             let bytes = record.to_bytes();
             assert_eq!(VoteRecord::from_bytes(&bytes).as_ref(), Ok(&record));

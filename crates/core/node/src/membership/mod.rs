@@ -22,12 +22,13 @@ pub mod unlisted_peers;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use synod_consensus::{Consensus, PeerProgress};
+use synod_consensus::PeerProgress;
 use synod_governance::entries::suspended_key;
 use synod_types::{ConfigurationChange, ConfigurationStep, LogIndex, NodeId, Time};
 
 use crate::context::{Context, Engine};
 use crate::continuity::Continuity;
+use crate::cosigning::discretion::may_promote;
 use crate::event::Action;
 use crate::log::chain::Position;
 use crate::membership::reconfigure::{ReconfigurationInput, Step};
@@ -147,15 +148,12 @@ pub fn next_step(now: Time, cx: &Context, has_opened_view: bool) -> Option<Step>
         committed: consensus.committed(),
         peers: cx.peer_liveness(now),
     };
-    scene.next_step().filter(|step| !promotes_too_early(consensus, &scene, *step))
-}
-
-/// A promotion ends the view of an appointed leader. The new voter can verify the next election only if its log has passed all
-/// recoveries, so it must have all changes of the configuration.
-fn promotes_too_early(consensus: &dyn Consensus, scene: &ReconfigurationInput<'_>, step: Step) -> bool {
-    let Step::Change(ConfigurationChange { step: ConfigurationStep::Promote, node }) = step else { return false };
-    let mut missing = (scene.peers[&node].matched.next().0..=scene.committed.0).map(LogIndex);
-    consensus.appointment().is_some() && missing.any(|index| consensus.change_at(index).is_some())
+    scene.next_step().filter(|step| match *step {
+        Step::Change(ConfigurationChange { step: ConfigurationStep::Promote, node }) => {
+            consensus.appointment().is_none() || may_promote(cx, node, scene.peers[&node].matched, scene.committed)
+        }
+        Step::Change(_) | Step::TransferLeadership => true,
+    })
 }
 
 /// Transfers leadership to the listed voter with the longest log. Returns whether a transfer has begun.

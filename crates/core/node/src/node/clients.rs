@@ -1,7 +1,7 @@
 //! Client requests and queries: admission, forwarding to the leader, responses and expiry.
 
 use synod_governance::protocol::WIDE_AREA;
-use synod_types::{NodeId, Seqno, Time, TxId, View};
+use synod_types::{ActorId, NodeId, Seqno, Time, TxId, View};
 
 use crate::context::{Context, Engine};
 use crate::cosigning::answers::doubts;
@@ -130,10 +130,21 @@ impl Node {
             result => {
                 let Some(waiting) = self.requests.inbox.take_forwarded(from, token) else { return };
                 if is_cosigned {
-                    self.cosigning.note_waiting(now, &mut self.cx, waiting.request.actor);
+                    self.note_waiting(now, waiting.request.actor);
                 }
                 self.requests.respond(waiting, result);
             }
+        }
+    }
+
+    /// Complains about the leader if it has not served `actor` for too long.
+    fn note_waiting(&mut self, now: Time, actor: ActorId) {
+        if !self.cosigning.note_waiting(now, &self.cx, actor) {
+            return;
+        }
+        match self.runs_agreement() {
+            true => self.with_turns(now, |turns, replica| turns.agreement.complain(replica)),
+            false => self.cosigning.complain(now, &mut self.cx),
         }
     }
 
@@ -164,7 +175,7 @@ impl Node {
                 Err(refusal) => Err(refusal),
             },
             Query::ReadIndex if self.membership.is_removed() => Err(Refusal::NodeRemoved),
-            Query::ReadIndex if self.takes_turns() => match self.reads.await_confirmation(now, token) {
+            Query::ReadIndex if self.runs_agreement() => match self.reads.await_confirmation(now, token) {
                 Ok(context) => return self.turns.agreement.read(context),
                 Err(refusal) => Err(refusal),
             },
@@ -224,11 +235,7 @@ impl Node {
             Engine::Idle | Engine::Resuming { .. } => None,
         };
         if self.cx.log().chain.expects_certificates_at_either_end() {
-            self.requests
-                .inbox
-                .forwarding_actors()
-                .into_iter()
-                .for_each(|actor| self.cosigning.note_waiting(now, &mut self.cx, actor));
+            self.requests.inbox.forwarding_actors().into_iter().for_each(|actor| self.note_waiting(now, actor));
         }
         self.requests.inbox.recall(now, leader);
         // A leader that commits has merely not reached them.

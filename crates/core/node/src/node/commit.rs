@@ -25,9 +25,12 @@ impl Node {
             return self.cosigning.on_role_changed();
         }
         self.follow_agreement(now);
-        if !self.turns.apply(&self.cx) {
+        if !self.turns.are_in_force(&self.cx) {
             self.cosign_in_single_phase(now);
             self.follow_agreement(now);
+        }
+        if self.turns.are_in_force(&self.cx) {
+            self.cosigning.end_single_phase();
         }
         self.agree(now);
         if self.leader.is_leading() && !self.leader.is_sealing() && self.cosigning.record(now, &mut self.cx) {
@@ -37,13 +40,13 @@ impl Node {
     }
 
     /// Whether the agreement acts on its own. A removed node only answers.
-    pub(super) fn takes_turns(&self) -> bool {
-        self.turns.apply(&self.cx) && self.cx.is_running() && !self.membership.is_removed() && !self.stopped
+    pub(super) fn runs_agreement(&self) -> bool {
+        self.turns.are_in_force(&self.cx) && self.cx.is_running() && !self.membership.is_removed() && !self.stopped
     }
 
     /// Lets the agreement take its steps, if voters take turns.
     pub(super) fn agree(&mut self, now: Time) {
-        while self.takes_turns() {
+        while self.runs_agreement() {
             self.count_confirmations();
             let has_changed = self.with_turns(now, |turns, replica| turns.agreement.advance(replica));
             if !self.follow_agreement(now) && !has_changed {
@@ -55,8 +58,11 @@ impl Node {
 
     /// Lets the agreement read this node, whose engine must run.
     pub(super) fn with_turns<T>(&mut self, now: Time, step: impl FnOnce(&mut Turns, &LocalReplica<'_>) -> T) -> T {
-        let may_sign = self.promises.may_cosign();
-        step(&mut self.turns, &LocalReplica { now, cx: &self.cx, may_sign, executions: &self.validation })
+        let is_continuous = self.continuity.is_continuous();
+        step(
+            &mut self.turns,
+            &LocalReplica { now, cx: &self.cx, promises: &self.promises, is_continuous, executions: &self.validation },
+        )
     }
 
     pub(super) fn on_agreement_message(&mut self, now: Time, from: NodeId, message: Message) {
@@ -79,8 +85,14 @@ impl Node {
         let mut has_changed = false;
         while !self.stopped {
             let committed = self.cx.log().chain.committed().tip.index;
-            let may_sign = self.promises.may_cosign();
-            let replica = LocalReplica { now, cx: &self.cx, may_sign, executions: &self.validation };
+            let is_continuous = self.continuity.is_continuous();
+            let replica = LocalReplica {
+                now,
+                cx: &self.cx,
+                promises: &self.promises,
+                is_continuous,
+                executions: &self.validation,
+            };
             self.turns.follow_log(&replica, self.cosigning.latest());
             self.perform_agreement();
             self.commit_certified(now);
@@ -139,6 +151,7 @@ impl Node {
             lost.splice(0..0, in_order(layer.requests, layer.readers));
         }
         self.accountability.on_truncated(&mut self.cx);
+        self.turns.note_truncation();
         self.cx.truncate(from);
         if truncated {
             let to =

@@ -38,6 +38,13 @@ impl Node {
 
     /// Passes a peer's message on, if it agrees with this log and with the peer's earlier statements.
     pub(super) fn receive_consensus(&mut self, now: Time, from: NodeId, message: ConsensusMessage) {
+        // Such appends must not take the place of the leader's in the queue.
+        if self.runs_agreement()
+            && self.turns.agreement.leader() != Some(from)
+            && matches!(Summary::of(&message.bytes), Summary::Append { .. })
+        {
+            return self.compare_progress(now, from);
+        }
         if self.validation.delays(from, &message) {
             return;
         }

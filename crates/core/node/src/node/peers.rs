@@ -111,7 +111,7 @@ impl Node {
                 self.admit_forwarded(now, from, if is_light { Priority::Light } else { Priority::Heavy }, requests)
             }
             PeerMessage::Agreement(message) => self.on_agreement_message(now, from, *message),
-            PeerMessage::Cosign(_) if self.takes_turns() => self.compare_progress(now, from),
+            PeerMessage::Cosign(_) if self.runs_agreement() => self.compare_progress(now, from),
             PeerMessage::Cosign(message) => self.cosigning.on_message(&mut self.cx, from, *message),
             PeerMessage::Complaint(view) => {
                 if self.cosigning.on_complaint(now, &mut self.cx, from, view) {
@@ -137,7 +137,10 @@ impl Node {
                 let (view, index) = acknowledged.signed.statement.entry.rank();
                 self.accountability.on_acknowledged(now, &mut self.cx, &mut self.reads, from, &acknowledged);
                 self.accountability.repeat_search(&mut self.cx, from);
-                self.promises.of_peers.note(from, Promise::acknowledged(view, index, view));
+                // The peer may yet abandon a view that has no proof.
+                if !self.runs_agreement() || view <= self.turns.agreement.view() {
+                    self.promises.of_peers.note(from, Promise::acknowledged(view, index, view));
+                }
                 self.requests.disk_space.update(from, space_low);
                 if let Some(prefix) = continuous.filter(|_| self.cx.log().is_listed(from)) {
                     self.continuity.on_continuous_peer(now, &mut self.cx, prefix);

@@ -62,6 +62,11 @@ impl PeerPromises {
         self.0.get(&node).copied().unwrap_or_default()
     }
 
+    /// Forgets the promises in views after that of a proven election, because their nodes return to it.
+    pub fn forget_views_after(&mut self, view: View) {
+        self.0.retain(|_, promise| promise.view <= view);
+    }
+
     /// Adds a promise of `node`.
     pub fn note(&mut self, node: NodeId, promise: Promise) {
         self.0.entry(node).or_default().add(promise);

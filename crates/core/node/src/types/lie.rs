@@ -29,7 +29,7 @@ pub enum Lie {
     Censor,
     /// Sends no co-signatures and no certificates.
     Withhold,
-    /// Answers each heartbeat from a later view, so that the leader steps down.
+    /// Answers each heartbeat from a later view, so that the leader steps down. Complains about each new leader.
     Disturb,
     /// As leader, lets only one voter lock an entry, or see its certificate. As follower, signs nothing.
     SplitLocks,

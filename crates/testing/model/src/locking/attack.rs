@@ -45,6 +45,7 @@ pub enum Step {
     Append(History),
     Sign(Statement),
     LoseLastEntry,
+    Write,
     Crash,
 }
 
@@ -122,12 +123,13 @@ impl Attack {
             let proofs = self.each(state.proofs).filter(|it| it.kind == Kind::Prepare && it.base == node.base);
             steps.extend(proofs.map(|proof| Step::Sign(Statement { kind: Kind::Cosign, ..proof })));
         }
-        steps.extend([Step::LoseLastEntry, Step::Crash]);
+        steps.extend([Step::LoseLastEntry, Step::Write, Step::Crash]);
         steps
     }
 
     fn take(&self, state: &mut State, id: usize, step: Step) {
         let rules = self.rules;
+        let before = state.nodes[id];
         let node = &mut state.nodes[id];
         match step {
             Step::Enter(view) => node.enter(view),
@@ -135,6 +137,7 @@ impl Attack {
             Step::Follow(proof) => node.follow(rules, proof.base, proof.entry),
             Step::Append(entry) => node.append(rules, entry),
             Step::LoseLastEntry => node.lose_last_entry(rules),
+            Step::Write => node.write(rules),
             Step::Crash => node.crash(rules),
             Step::Sign(statement) if !rules.voters_on(statement.base).honest[id] => {}
             Step::Sign(statement) => {
@@ -149,9 +152,15 @@ impl Attack {
                 }
             }
         }
+        let node = &mut state.nodes[id];
+        let has_locked = matches!(step, Step::Sign(_)) && node.lock != before.lock;
+        let has_truncated = !node.log.contains(before.log) && !rules.has(TruncatesBeforeWrite);
+        if node.view > before.view || has_locked || has_truncated {
+            node.write(rules);
+        }
     }
 
-    /// Gives the liar every vote that a node would sign now. A real node signs only one of them in each view.
+    /// Gives the liar every vote that a node would sign now.
     fn collect_votes(&self, state: &mut State) {
         if self.rules.has(SinglePhase) {
             return;
@@ -214,7 +223,7 @@ impl Attack {
         }
         let nodes = state.nodes;
         let has_left_view = |node: &Node, statement: &Statement| node.view > statement.view;
-        let has_left_base = |node: &Node, statement: &Statement| node.base.len() > statement.base.len();
+        let has_left_base = |node: &Node, statement: &Statement| node.durable_base(rules).len() > statement.base.len();
         let signed = state.signed;
         for id in rules.nodes() {
             state.signed[id] = self.without(signed[id], |place, statement| {
@@ -276,6 +285,7 @@ impl fmt::Display for Step {
             }
             Self::Sign(Statement { view, entry, .. }) => write!(f, "co-signs {entry} in view {view}"),
             Self::LoseLastEntry => write!(f, "crashes, and loses its last entry"),
+            Self::Write => write!(f, "writes its record"),
             Self::Crash => write!(f, "crashes"),
         }
     }

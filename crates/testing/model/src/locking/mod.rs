@@ -1,5 +1,5 @@
-//! A model of a rule for locks and elections under which no single liar can stop the network. **Nodes do not follow it yet:**
-//! theirs is [`rules::PROTOCOL_5`], whose dead ends the model finds.
+//! A model of the rule for locks and elections in `synod-agreement`, under which no single liar can stop the network. It also finds
+//! the dead ends of [`rules::PROTOCOL_5`].
 //!
 //! # The rule
 //!
@@ -9,7 +9,7 @@
 //! 2. Once a quorum has prepared an entry in the current view, a voter locks it and co-signs it.
 //! 3. A voter elects a candidate with the same base whose lock is not older than its own. Votes are signed.
 //! 4. A quorum of votes on the voter's own base releases an older lock on another entry. A higher certificate releases any lock.
-//! 5. A follower keeps its locked entries. A candidate discards the entries after them.
+//! 5. A follower keeps its locked entries. A new leader discards the entries after them.
 //! 6. A proposal ends at a *handover*, which changes the voters. A certificate travels with those of earlier handovers.
 //!    A removed voter passes certificates on until its successors have certified an entry.
 //!

@@ -46,9 +46,6 @@ impl Progress {
     fn successors(self, rules: Rules) -> Vec<Self> {
         let mut successors = Vec::new();
         let candidates = self.running(rules).filter(|id| self.may_lead(rules, *id));
-        if self.elections_left > 1 && !rules.has(CandidateKeepsTail) {
-            successors.extend(candidates.clone().map(|candidate| self.lose_election(candidate)));
-        }
         if self.elections_left > 0 {
             successors.extend(candidates.filter_map(|candidate| self.elect(rules, candidate, None)));
         }
@@ -76,12 +73,6 @@ impl Progress {
             receiver.learn(rules, sender.base);
         }
         self
-    }
-
-    /// A candidate discards the entries after its lock even if it then loses. That does not count as an election.
-    fn lose_election(mut self, candidate: usize) -> Self {
-        self.nodes[candidate].log = self.nodes[candidate].kept();
-        Self { leader: None, ..self }
     }
 
     /// Elects `candidate` for the next view. If a node is `left_out`, the liar votes in its place.

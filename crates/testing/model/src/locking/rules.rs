@@ -46,6 +46,8 @@ pub enum Deviation {
     VolatileProof,
     /// A crash loses the certificate that has replaced a lock.
     VolatileCertificate,
+    /// With lazy writes: a node truncates its log without writing its record.
+    TruncatesBeforeWrite,
     /// A voter locks on entries that are not synced yet.
     LockBeforeSync,
     /// An election proof also releases locks on a later base, which may have other voters.
@@ -70,6 +72,8 @@ pub struct Rules {
     pub deviations: &'static [Deviation],
     /// Voters prepare an entry only if it is at most this far from the last recorded certificate.
     pub window: usize,
+    /// Whether nodes must write their record only for a new view, a lock or a truncation, as real ones do. That multiplies the states.
+    pub writes_lazily: bool,
     /// The voters before and after a handover.
     pub voters: [Voters; 2],
 }

@@ -79,7 +79,12 @@ impl Search<'_> {
         }
         // With view proofs, each node can reach the latest view. They sign nothing before the view after that.
         let view_of = |node: Node| if rules.has(UnprovenViews) { node.view } else { views };
-        let nodes = state.nodes.map(|node| Node { view: view_of(node), has_prepared: false, ..node });
+        let nodes = state.nodes.map(|node| Node {
+            view: view_of(node),
+            unprepared_from: 0,
+            written: Default::default(),
+            ..node
+        });
         let has_fixed_voters = rules.voters[0] == rules.voters[1];
         let key = fingerprint(rules, &State { nodes, signed: [0; NODES], proofs: 0, certified: 0 });
         *self.verdicts.entry(key).or_insert_with(|| {

@@ -21,13 +21,17 @@ const CHANGES: [[&str; 2]; 7] = [
 ];
 
 fn case(voters: [&str; 2], entries: usize, views: u8) -> Case {
-    let rules = Rules { deviations: &[], window: 2, voters: voters.map(Voters::named) };
+    let rules = Rules { deviations: &[], window: 2, writes_lazily: false, voters: voters.map(Voters::named) };
     Case { rules, views, trees: all_trees(entries, views, voters != FIXED), expected: None }
 }
 
 impl Case {
     fn with_window(self, window: usize) -> Self {
         Self { rules: Rules { window, ..self.rules }, ..self }
+    }
+
+    fn with_lazy_writes(self) -> Self {
+        Self { rules: Rules { writes_lazily: true, ..self.rules }, ..self }
     }
 
     /// Offers only the logs whose entries have these views.
@@ -45,6 +49,23 @@ impl Case {
 fn one_liar_causes_no_fork_and_no_stall() {
     case(FIXED, 2, 2).check();
     case(FIXED, 3, 1).check();
+}
+
+#[test]
+fn a_prepare_signature_needs_no_write() {
+    case(FIXED, 2, 1).with_lazy_writes().check();
+    case(FIXED, 1, 2).with_lazy_writes().check();
+    for deviation in [&[VolatilePrepare], &[TruncatesBeforeWrite]] {
+        case(FIXED, 2, 1).with_lazy_writes().fails(deviation, Fork);
+    }
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn lazy_writes_hold_for_larger_trees_and_more_views() {
+    case(FIXED, 2, 2).with_lazy_writes().check();
+    case(FIXED, 3, 1).with_lazy_writes().check();
+    case(REPLACEMENT, 2, 1).with_lazy_writes().check();
 }
 
 #[test]

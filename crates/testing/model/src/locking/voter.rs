@@ -4,7 +4,7 @@ use super::history::{GENESIS, History};
 use super::rules::Deviation::*;
 use super::rules::Rules;
 
-/// An honest voter. All fields are on its disk.
+/// An honest voter. All fields are on its disk, unless it [writes lazily](Rules::writes_lazily).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Node {
     pub view: u8,
@@ -13,8 +13,10 @@ pub struct Node {
     pub base: History,
     /// The last entry that the node has co-signed on this base.
     pub lock: Option<Lock>,
-    /// Whether the node has signed a prepare statement in this view and on this base.
-    pub has_prepared: bool,
+    /// In this view, the node prepares only on a base with at least this many entries.
+    pub unprepared_from: u8,
+    /// With lazy writes: what a crash leaves of the last three fields.
+    pub written: (History, Option<Lock>, u8),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -56,7 +58,7 @@ impl Node {
     pub fn enter(&mut self, view: u8) {
         if view > self.view {
             self.view = view;
-            self.has_prepared = false;
+            self.unprepared_from = 0;
         }
     }
 
@@ -69,7 +71,7 @@ impl Node {
             return;
         }
         self.base = certified;
-        self.has_prepared = false;
+        self.normalise();
         let is_undecided = self.lock.is_some_and(|lock| lock.entry != certified && lock.entry.contains(certified));
         if !(rules.has(SinglePhase) && is_undecided) {
             self.lock = None;
@@ -131,8 +133,10 @@ impl Node {
         let fits_lock = self
             .lock
             .is_none_or(|lock| entry == lock.entry || rules.has(PrepareExtensions) && entry.contains(lock.entry));
-        let signs = !self.has_prepared && fits_lock && self.may_sign(rules, entry);
-        self.has_prepared |= signs;
+        let signs = self.base.len() >= self.unprepared_from.into() && fits_lock && self.may_sign(rules, entry);
+        if signs {
+            self.unprepared_from = self.base.len() as u8 + 1;
+        }
         signs
     }
 
@@ -169,9 +173,32 @@ impl Node {
         }
     }
 
+    /// Keeps the search small: earlier bases make no difference.
+    fn normalise(&mut self) {
+        if self.base.len() >= self.unprepared_from.into() {
+            self.unprepared_from = 0;
+        }
+    }
+
+    pub fn write(&mut self, rules: Rules) {
+        if rules.writes_lazily {
+            self.written = (self.base, self.lock, self.unprepared_from);
+        }
+    }
+
+    /// The earliest base to which the node can return.
+    pub fn durable_base(&self, rules: Rules) -> History {
+        if rules.writes_lazily { self.written.0 } else { self.base }
+    }
+
     pub fn crash(&mut self, rules: Rules) {
+        if rules.writes_lazily {
+            (self.base, self.lock, self.unprepared_from) = self.written;
+            self.unprepared_from = self.unprepared_from.max(self.log.len() as u8);
+            self.normalise();
+        }
         if rules.has(VolatilePrepare) {
-            self.has_prepared = false;
+            self.unprepared_from = 0;
         }
         if rules.has(VolatileLock) {
             self.lock = None;

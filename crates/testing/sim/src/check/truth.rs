@@ -9,7 +9,7 @@ use synod_kv::{HistoryError, State, Value};
 use synod_ledger::SealedBlock;
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{
-    Configuration, ConfigurationChange, Decode, Digest, LogIndex, NodeId, QuorumRule, Seqno, TxId, View,
+    Configuration, ConfigurationChange, Decode, Digest, LogIndex, NodeId, QuorumRule, Seqno, Threshold, TxId, View,
 };
 
 use super::{Checked, violated};
@@ -246,6 +246,15 @@ impl Truth {
             return Ok(());
         };
         if self.has_falsified_signature(own) {
+            return Ok(());
+        }
+        // A follower with a twin discards all that it has not locked or committed. Those who have co-signed the entry keep it.
+        let others = machines.values().filter(|other| other.id != node && other.disk.durable_at(from) == Some(own));
+        let has_twins = self.twins.keys().any(|(index, _)| *index >= from);
+        if has_twins
+            && Tables::new(&self.tables).mode().expect(READABLE).takes_turns()
+            && Threshold::Consensus.is_met(others.count(), self.configuration().voters.len())
+        {
             return Ok(());
         }
         // A leader that equivocates has both blocks.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 
+use synod_ledger::BlockKind;
 use synod_crypto::{AuditorKeys, LedgerKeys};
 use synod_governance::Tables;
 use synod_ledger::Cosigners;
@@ -114,8 +115,10 @@ fn cosigners(records: &[LogRecord], keys: &LedgerKeys, state: &ReceivedState) ->
         anchor.note(&block.header, tables).expect(READABLE);
         was_always_cosigned &= tables.mode().expect(READABLE).is_cosigned();
     }
+    // The voters of a recovery are promoted after its block.
+    let has_voters = blocks(records).last().is_none_or(|block| block.header.kind != BlockKind::Recovery);
     match anchor.cosigners_of(state, Tables::new(audit.tables())) {
-        Err(cause) if was_always_cosigned => violated("trust follows the ledger", cause.to_string()),
+        Err(cause) if was_always_cosigned && has_voters => violated("trust follows the ledger", cause.to_string()),
         found => Ok(found.ok()),
     }
 }

@@ -1,6 +1,6 @@
 //! What a lying node does with the messages of [`synod_agreement`].
 
-use synod_agreement::{Message, Prepared, Progress, Proposal, Timeout};
+use synod_agreement::{Complaint, Message, Prepared, Progress, Proposal, Timeout};
 use synod_crypto::Signature;
 use synod_ledger::{Certificate, Cosigned, SignedText};
 use synod_types::{Encode, LogIndex, NodeId, View};
@@ -27,6 +27,12 @@ impl Context {
                 Message::Cosign(proposal.round, self.sign_text(&proposal.cosign_text()))
             }
             (Some(Lie::CosignAnything), Message::Candidacy(claim, _)) => Message::Vote(self.sign_text(&claim.text())),
+            (Some(Lie::Disturb | Lie::Censor | Lie::RefuseBallots), Message::Elected(election)) => {
+                let view = election.claim.round.view;
+                let signature = self.sign_text(&Complaint::text(self.log.chain.last().tip.network, view));
+                self.send_undistorted(from, Message::Complaint(Complaint { node: self.id, view, signature }));
+                return Some(message);
+            }
             (Some(Lie::Equivocate), Message::Prepare(_, signature) | Message::Cosign(_, signature)) => {
                 self.count_for_twin(from, *signature);
                 return Some(message);
