@@ -3,6 +3,7 @@
 
 The workloads are log, signed, one, many, large, erc20, batches, confidential, call, mainnet and mainnet-long. The policy is
 confidential for call, and for confidential, which otherwise equals batches. signed is log with co-signatures and signed requests.
+cosigned, cosigned-one and cosigned-erc20 are log, one and erc20 with co-signatures.
 Prints medians, and the median ratio to the first build in the same round.
 """
 

@@ -17,6 +17,9 @@ WORKLOADS = {
     "log": "log --connections 1 --depth 1000 --duration 2".split(),
     "signed": "log --connections 1 --depth 1000 --duration 2".split(),
     "one": "log --connections 1 --depth 1 --duration 1".split(),
+    "cosigned": "log --connections 1 --depth 1000 --duration 2".split(),
+    "cosigned-one": "log --connections 1 --depth 1 --duration 1".split(),
+    "cosigned-erc20": "erc20 --transactions 5000".split(),
     "many": "log --connections 64 --depth 1 --duration 1".split(),
     "erc20": "erc20 --transactions 10000".split(),
     "call": "call --duration 1".split(),
@@ -33,6 +36,7 @@ OPTIONS = {
     "call": ["--policy", "confidential"],
     "confidential": ["--policy", "confidential"],
     "signed": "--nodes 4 --members 4 --cosigned --signed-requests".split(),
+    **dict.fromkeys(["cosigned", "cosigned-one", "cosigned-erc20"], "--nodes 4 --members 4 --cosigned".split()),
 }
 
 

@@ -12,7 +12,7 @@ use crate::statements::{Base, Prepared, Timeout};
 /// Only a new view, a new lock and a change of the voters ask for a write, so a certificate costs one. A crash may lose the rest:
 ///
 /// - **A later base, or the release of a lock.** The node is then back at an earlier base together with its last lock there, as if it
-///   had missed a message.
+///   had missed a message. That may cost one view, if the node helps to elect a leader on that base.
 /// - **The last prepared round.** A voter prepares only synced entries, so the base of that round lies before the end of its log. After
 ///   a start, it treats all such rounds of its view as prepared.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -43,3 +43,36 @@ impl Record {
 }
 
 encode_fields! { Record as "record of the agreement" { base, view, closed, timeouts: List(NODES_MAX), prepared, lock } }
+
+#[cfg(test)]
+mod tests {
+    use synod_crypto::{SIGNATURE_SIZE, Signature};
+    use synod_ledger::Cosigned;
+    use synod_types::{Decode, Digest, Encode, NodeId, Seqno};
+
+    use super::*;
+    use crate::statements::{Entry, Proposal};
+
+    #[test]
+    fn the_format_of_the_record_is_unchanged() {
+        let chain = Digest([9; 32]);
+        let signature = Signature::from_bytes(&[8; SIGNATURE_SIZE]).unwrap();
+        let round = Round { view: View(6), base: LogIndex(7) };
+        let statement = Cosigned { index: LogIndex(8), chain, seqno: Seqno(9), root: chain, by: chain, next: None };
+        let record = Record {
+            base: Base { entry: Entry { index: LogIndex(1), chain }, takes_turns: true, ..Base::default() },
+            view: View(2),
+            closed: View(3),
+            timeouts: vec![Timeout { node: NodeId(4), view: View(5), signature }],
+            prepared: round,
+            lock: Some(Prepared { proposal: Proposal { statement, round }, signatures: Vec::new() }),
+        };
+        let numbers = |numbers: &[u64]| Vec::from_iter(numbers.iter().flat_map(|number| number.to_le_bytes()));
+        let base = [numbers(&[1]), vec![9; 32], vec![0, 0, 1]].concat();
+        let timeouts = [vec![1, 0, 0, 0], numbers(&[4, 5]), vec![8; SIGNATURE_SIZE]].concat();
+        let lock = [vec![1], statement.to_bytes(), numbers(&[6, 7]), vec![0; 4]].concat();
+        let bytes = [base, numbers(&[2, 3]), timeouts, numbers(&[6, 7]), lock].concat();
+        assert_eq!(record.to_bytes(), bytes);
+        assert_eq!(Record::from_bytes(&bytes), Ok(record));
+    }
+}

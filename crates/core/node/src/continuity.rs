@@ -65,6 +65,8 @@ impl Continuity {
     pub fn on_continuous_peer(&mut self, now: Time, cx: &mut Context, prefix: Prefix) {
         let is_news = match self.state {
             State::Unknown => true,
+            // A liar must not block the prefixes of the others with one that never commits.
+            State::Awaits(_) if cx.governance().mode().takes_turns() => !self.has_awaited_prefix(cx),
             // A lagging peer must not hide that transactions are missing.
             State::Awaits(awaited) => awaited.seqno <= prefix.seqno && !self.has_awaited_prefix(cx),
             State::Pauses(_) => !self.has_awaited_prefix(cx),
@@ -98,6 +100,10 @@ impl Continuity {
     /// `is_idle` says whether its worker executes no block. Returns whether it has proposed the pause.
     #[must_use]
     pub fn establish(&mut self, now: Time, cx: &mut Context, is_idle: bool) -> bool {
+        #[cfg(feature = "adversary")]
+        if cx.pauses_falsely() {
+            self.state = State::Unknown;
+        }
         let chain = &cx.log().chain;
         // Until then, earlier leaders' entries may still change the setting.
         let leads = chain.committed().record.view == chain.last().record.view;

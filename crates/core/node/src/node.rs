@@ -524,7 +524,7 @@ impl Node {
                 Effect::Send { to, bytes } => outgoing.push(to, bytes),
                 Effect::Truncated { from } => {
                     may_change_quorums = true;
-                    self.on_truncated(from);
+                    self.on_truncated(now, from);
                 }
                 Effect::Append(append) => {
                     self.leader.pacing().into_iter().for_each(|pacing| pacing.appended(now, &append.records));

@@ -104,7 +104,8 @@ fn the_http_reference_lists_every_error_code() {
 /// The page of invariants closes each one with `Tested by:` and names in backquotes.
 #[test]
 fn every_invariant_names_an_existing_test() {
-    let page = repository::read("crates/testing/INVARIANTS.md");
+    let pages = ["crates/testing/INVARIANTS.md", "docs/src/concepts/threat-model.md"];
+    let page = pages.map(repository::read).join("\n\n");
     let sources: Vec<_> = ["crates", "examples", "fuzz"]
         .iter()
         .flat_map(|folder| repository::files_below(folder, ".rs"))
@@ -125,7 +126,7 @@ fn every_invariant_names_an_existing_test() {
         missing.extend(names.into_iter().filter(|name| !exists(name)).map(str::to_owned));
     }
     assert!(invariants >= 10, "the page lists the invariants, each with its tests");
-    assert!(missing.is_empty(), "INVARIANTS.md names tests or checks that do not exist: {missing:#?}");
+    assert!(missing.is_empty(), "{pages:?} name tests or checks that do not exist: {missing:#?}");
 }
 
 #[test]

@@ -27,9 +27,16 @@ impl World {
         let follower = self.consortium.voters().into_iter().find(|it| *it != leader && !self.liars.contains_key(it));
         let wanted = follower.filter(|_| is_of_follower).unwrap_or(leader);
         // Two of seven voters are too many if they keep two of five owners from counting.
-        let is_tolerated = self.liars.is_empty() || self.swarm.nodes < 7 || !self.are_liars_needed(Some(wanted));
-        let may_join = self.liars.len() < self.swarm.liars_max && is_tolerated || self.liars.contains_key(&wanted);
+        let is_tolerated = |node: &NodeId| self.swarm.nodes < 7 || !self.are_liars_needed(Some(*node));
+        let honest = self.consortium.voters().into_iter().filter(|node| !self.liars.contains_key(node));
+        let tolerated = std::iter::once(wanted).chain(honest).find(is_tolerated);
+        let wanted = tolerated.or(self.liars.keys().next().copied()).unwrap_or(wanted);
+        let may_join = self.liars.len() < self.swarm.liars_max || self.liars.contains_key(&wanted);
         let node = if may_join { wanted } else { *self.chance.pick(&Vec::from_iter(self.liars.keys().copied())) };
+        self.make_liar(node, lie)
+    }
+
+    pub(crate) fn make_liar(&mut self, node: NodeId, lie: Lie) -> Checked {
         if lie == Lie::ForgeAdmission {
             self.decide(Decision::RotateService);
         }

@@ -270,6 +270,15 @@ impl World {
         self.liar().expect("a node leads")
     }
 
+    /// Makes this co-signer lie.
+    ///
+    /// # Panics
+    /// On a violation.
+    pub fn lie_at(&mut self, node: NodeId, lie: Lie) {
+        let checked = self.make_liar(node, lie);
+        self.must(checked);
+    }
+
     /// The latest governance tables that any node has reported.
     pub const fn tables(&self) -> Tables<'_> {
         Tables::new(self.truth.tables())

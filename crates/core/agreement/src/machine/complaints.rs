@@ -59,7 +59,7 @@ impl Agreement {
         let is_allowed = self.complaints.counted.get(&node).is_none_or(|(last, at)| {
             view > *last && (view.0 - last.0 >= voters.nodes().len() as u64 || now.since(*at) >= COMPLAINT_INTERVAL)
         });
-        if view > self.view()
+        if view != self.view()
             || !is_allowed
             || !voters.has_signed(node, &Complaint::text(voters.network(), view), &signature)
         {
@@ -67,9 +67,7 @@ impl Agreement {
         }
         self.complaints.counted.insert(node, (view, now));
         self.outputs.push_back(Output::Broadcast(Message::Complaint(complaint)));
-        if view == self.view() {
-            self.turn.end_by(now);
-        }
+        self.turn.end_by(now);
     }
 
     /// Complains if entries that were certified at the last check are still missing. If no certificate has come since, asks another

@@ -1,5 +1,8 @@
 //! Step 7: when a voter leaves a view, and when the next one begins. Only progress depends on these timers.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use synod_ledger::Cosigners;
 use synod_types::{NodeId, Time, View};
 
@@ -23,7 +26,8 @@ pub(super) struct Turn {
     pub repeat_at: Time,
     pub has_certificate: bool,
     pub supply: Supply,
-    has_expired: bool,
+    /// Whether the current wait has lasted for an election timeout.
+    is_late: bool,
     /// When the leader must resign.
     ends_at: Option<Time>,
     resigning_since: Option<Time>,
@@ -42,8 +46,9 @@ pub(super) struct Failures {
     views: usize,
     /// Those among them in which this node has waited for the election in vain.
     elections: u32,
-    /// The leaders in a row under which it has waited for a certificate in vain. A view's small first entries may still have got one.
-    leaders: u32,
+    /// For each leader, how many of its turns in a row have ended with a late certificate. Counted apart, so that a liar's quick turn
+    /// does not shorten the waits for the others.
+    leaders: BTreeMap<NodeId, u32>,
 }
 
 /// How long a follower waits for a certificate of its entries, in election timeouts: more than the most expensive call takes.
@@ -55,7 +60,7 @@ const LEADER_PATIENCE: u32 = 12;
 /// How long after its turn a leader has to resign, in election timeouts.
 const RESIGNATION_GRACE: u32 = 2;
 
-/// How often the waits for an election and a certificate double, in case the network is merely slow: once for every two that expire.
+/// How often the waits for an election and a certificate double, in case the network is merely slow.
 const DOUBLINGS_MAX: u32 = 3;
 
 impl Agreement {
@@ -75,14 +80,13 @@ impl Agreement {
         if view <= self.view() {
             return;
         }
-        self.record_to_write().view = view;
-        self.failures.views += 1;
-        match (&self.turn.election, self.turn.has_expired) {
-            (None, true) => self.failures.elections += 1,
-            (Some(_), true) => self.failures.leaders += 1,
-            (Some(_), false) if self.turn.waiting_since.is_none() => self.failures.leaders = 0,
-            (_, false) => {}
+        match (self.leader(), self.turn.is_late) {
+            (None, is_late) => self.failures.elections += u32::from(is_late),
+            (Some(leader), true) => *self.failures.leaders.entry(leader).or_default() += 1,
+            (Some(leader), false) => _ = self.failures.leaders.remove(&leader),
         }
+        self.failures.views += 1;
+        self.record_to_write().view = view;
         self.turn = Turn { may_stand: true, accepts_old_blocks: self.have_all_failed(), ..Turn::default() };
         self.campaign = Default::default();
         self.attempt = Default::default();
@@ -91,7 +95,8 @@ impl Agreement {
 
     /// Notes a new certificate of `view`.
     pub(super) fn note_certificate(&mut self, view: View) {
-        self.failures = Failures { leaders: self.failures.leaders, ..Failures::default() };
+        self.failures.views = 0;
+        self.failures.elections = 0;
         if view == self.view() {
             self.turn.has_certificate = true;
             self.turn.waiting_since = None;
@@ -170,32 +175,37 @@ impl Agreement {
     pub(super) fn watch_leader(&mut self, replica: &impl Replica, voters: &Cosigners) {
         let view = self.view();
         let has_resigned = self.owner(view).is_some_and(|owner| self.has_left(owner, view));
-        self.turn.has_expired = self.poll_patience(replica);
+        let has_expired = self.poll_patience(replica);
         let is_over = voters.nodes().len() > 1 && self.poll_end_of_turn(replica);
-        if has_resigned
-            || self.turn.has_expired
-            || is_over
-            || view <= self.record.closed
-            || replica.has_lost_leader(view)
-        {
+        if has_resigned || has_expired || is_over || view <= self.record.closed || replica.has_lost_leader(view) {
             self.time_out(replica);
         }
     }
 
     /// Runs the timer for the election or the next certificate. Returns whether it has expired.
     fn poll_patience(&mut self, replica: &impl Replica) -> bool {
-        let (timeouts, failures) = match self.leader() {
-            None => (1, self.failures.elections),
+        let timeouts = match self.leader() {
+            None => 1,
             Some(_) if self.turn.has_certificate && replica.last() <= self.base().entry.index => {
                 self.turn.waiting_since = None;
+                self.turn.is_late = false;
                 return false;
             }
-            Some(leader) if leader == self.id => (LEADER_PATIENCE, self.failures.leaders),
-            Some(_) => (FOLLOWER_PATIENCE, self.failures.leaders),
+            Some(leader) if leader == self.id => LEADER_PATIENCE,
+            Some(_) => FOLLOWER_PATIENCE,
         };
-        let patience = replica.election_timeout() * (timeouts << (failures / 2).min(DOUBLINGS_MAX));
         let since = *self.turn.waiting_since.get_or_insert(replica.now());
-        self.poll_timer(replica, since.after(patience))
+        self.turn.is_late = self.poll_timer(replica, since.after(replica.election_timeout()));
+        self.poll_timer(replica, since.after(self.stretched_timeout(replica) * timeouts))
+    }
+
+    /// The election timeout, doubled for every two failed elections, or for each late turn of the current leader.
+    fn stretched_timeout(&self, replica: &impl Replica) -> Duration {
+        let doublings = match self.leader() {
+            None => self.failures.elections / 2,
+            Some(leader) => self.failures.leaders.get(&leader).copied().unwrap_or(0),
+        };
+        replica.election_timeout() * (1 << doublings.min(DOUBLINGS_MAX))
     }
 
     /// Runs the timer for the turn, which counts from its first certificate. Returns whether the turn is over.
@@ -209,7 +219,7 @@ impl Agreement {
         let Some(end) = self.turn.ends_at else { return false };
         match self.leader() == Some(self.id) {
             true => self.poll_timer(replica, end) && self.poll_resignation(replica),
-            false => self.poll_timer(replica, end.after(replica.election_timeout() * RESIGNATION_GRACE)),
+            false => self.poll_timer(replica, end.after(self.stretched_timeout(replica) * RESIGNATION_GRACE)),
         }
     }
 
@@ -223,6 +233,6 @@ impl Agreement {
         let since = *self.turn.resigning_since.get_or_insert(replica.now());
         let base = self.base().entry.index;
         let is_done = replica.last() <= base && !replica.is_catching_up(successor, base);
-        is_done || self.poll_timer(replica, since.after(replica.election_timeout()))
+        is_done || self.poll_timer(replica, since.after(self.stretched_timeout(replica)))
     }
 }

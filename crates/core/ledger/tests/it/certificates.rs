@@ -140,3 +140,14 @@ fn certified_receipts_match_their_vector() {
     let file = CertifiedReceipt { receipt: "receipt".into(), proof }.to_file();
     assert_eq!(sha256(&[&file]).to_hex(), "022b4a8e8b745909b00424b1a9779e763db9dedb51b223e9e8efb4ca1238c7c9");
 }
+
+#[test]
+fn three_voters_of_four_can_certify_any_root() {
+    let four = voters(1, "abcd");
+    let invented = Digest([66; 32]);
+    for (liars, expected) in [(1..=2, Err(CertificateRefused::TooFewSignatures)), (1..=3, Ok(()))] {
+        let certificate = certificate(&four, &four, invented, liars);
+        let proof = RootProof { trees: Vec::new(), certificate, cosigners: four.clone(), handovers: Vec::new() };
+        assert_eq!(proof.verify(invented, four.digest()), expected);
+    }
+}

@@ -180,7 +180,7 @@ impl Leases {
             if !gate.voters().contains(node) {
                 return true;
             }
-            if survives_restart(cx, &gate, *node, entry, &ready) {
+            if cx.survives_restart(&gate, *node, entry, &ready) {
                 return true;
             }
             // With two voters, or three that co-sign, none can ever be spared. Commits then wait for the restart.
@@ -255,26 +255,10 @@ fn committed_gate(cx: &Context) -> Gate {
     cx.gate(cx.governance().committed())
 }
 
-/// Whether the other `running` nodes are enough while `node` restarts.
-fn survives_restart(cx: &Context, gate: &Gate, node: NodeId, entry: &NodeEntry, running: &BTreeSet<NodeId>) -> bool {
-    let restarting = BTreeSet::from([node]);
-    if !gate.continues(&(running - &restarting)) {
-        return false;
-    }
-    entry.seals_keys() || !cx.inventory().locks_vault(gate, &restarting, running)
-}
-
 /// Whether a restart of `node` would do harm even if all other nodes ran.
 fn must_keep_running(cx: &Context, holders: &[Holder], node: NodeId) -> bool {
-    let Some((_, entry, _)) = holders.iter().find(|(holder, ..)| *holder == node) else { return false };
-    let gate = committed_gate(cx);
-    if !gate.voters().contains(&node) {
-        return false;
-    }
-    if gate.voters().len() == 1 {
-        return true;
-    }
-    !entry.seals_keys() && !survives_restart(cx, &gate, node, entry, &gate.active())
+    let holder = holders.iter().find(|(holder, ..)| *holder == node);
+    holder.is_some_and(|(_, entry, _)| cx.must_keep_running(&committed_gate(cx), node, entry))
 }
 
 /// Whether enough remains if `node` is suspended. Governance counts the listed voters, and the leader those that have joined.

@@ -49,6 +49,11 @@ impl Context {
         self.adversary.lie.is_some()
     }
 
+    /// Whether this leader pauses the network now.
+    pub fn pauses_falsely(&mut self) -> bool {
+        self.adversary.lie.take_if(|lie| *lie == Lie::FalsePause).is_some()
+    }
+
     /// The time for this leader's next block.
     pub fn claimed_time(&self, now: Time) -> Time {
         if self.adversary.lie == Some(Lie::StopTime) { self.log.chain.last().tip.time } else { now }

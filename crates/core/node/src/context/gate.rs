@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use synod_governance::Tables;
 use synod_governance::gate::{Copies, Gate, Holding, Inventory};
+use synod_governance::{NodeEntry, Tables};
 use synod_kv::State;
 use synod_types::{LogIndex, NodeId, Time};
 
@@ -26,6 +26,23 @@ impl Context {
     pub fn gate(&self, tables: &State) -> Gate {
         let gate = Gate::of(Tables::new(tables)).expect("governance has read and written the tables");
         gate.among(self.voters())
+    }
+
+    /// Whether the other `running` nodes are enough while `node` restarts.
+    pub fn survives_restart(&self, gate: &Gate, node: NodeId, entry: &NodeEntry, running: &BTreeSet<NodeId>) -> bool {
+        let restarting = BTreeSet::from([node]);
+        if !gate.continues(&(running - &restarting)) {
+            return false;
+        }
+        entry.seals_keys() || !self.inventory.locks_vault(gate, &restarting, running)
+    }
+
+    /// Whether a restart of `node` would do harm even if all other nodes ran.
+    pub fn must_keep_running(&self, gate: &Gate, node: NodeId, entry: &NodeEntry) -> bool {
+        if !gate.voters().contains(&node) {
+            return false;
+        }
+        gate.voters().len() == 1 || !entry.seals_keys() && !self.survives_restart(gate, node, entry, &gate.active())
     }
 
     /// As leader: this node, and the participants that respond.

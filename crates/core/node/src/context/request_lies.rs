@@ -33,7 +33,7 @@ impl Context {
         match self.adversary.lie {
             Some(Lie::Censor) if is_forwarded => (None, None),
             Some(Lie::RefuseBallots) if is_forwarded && request.adapter == AdapterId::GOVERNANCE => {
-                let replies = vec![Reply::text(409, "refused by a liar")];
+                let replies = vec![Reply::text(409, r#"{"error":{"code":"NotDue","message":"refused by a liar"}}"#)];
                 requests.answer(origin, Ok(Answer { txid: self.log.history.committed(), replies }));
                 (None, None)
             }

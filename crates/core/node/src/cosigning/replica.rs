@@ -5,7 +5,7 @@ use std::time::Duration;
 use synod_agreement::{Base, Entry, Proposal, Readiness, Replica};
 use synod_consensus::{Consensus, Role};
 use synod_crypto::{NodeKey, VerifyingKey};
-use synod_ledger::{Cosigned, Cosigners};
+use synod_ledger::{BlockKind, Cosigned, Cosigners};
 use synod_types::{LogIndex, NodeId, Threshold, Time, View};
 
 use super::discretion;
@@ -152,8 +152,9 @@ impl Replica for LocalReplica<'_> {
 
     fn is_recent(&self, Proposal { statement, round }: &Proposal) -> bool {
         let added = round.base.next()..=statement.index;
-        // Times never decrease along the log.
-        let first = self.chain().uncommitted().find(|it| added.contains(&it.tip.index) && it.block.is_some());
+        // Times never decrease along the log. The record of a certificate repeats the last one.
+        let has_own_time = |position: &Position| position.kind().is_some_and(|kind| kind != BlockKind::Certificate);
+        let first = self.chain().uncommitted().find(|it| added.contains(&it.tip.index) && has_own_time(it));
         first.is_none_or(|first| self.now.since(first.tip.time) <= BLOCK_TIME_BEHIND_MAX)
     }
 

@@ -21,6 +21,7 @@ use synod_ledger::{BlockKind, Certificate};
 use synod_types::boundary::Ticket;
 use synod_types::{Decode, LogIndex, NodeId, Time, View};
 
+use super::discretion::FailedPromotions;
 use super::replica::{LocalReplica, may_lead, position_of};
 use super::{Cosigning, Signatures};
 use crate::context::Context;
@@ -32,6 +33,7 @@ use crate::peer::PeerMessage;
 #[derive(Debug)]
 pub struct Turns {
     pub agreement: Agreement,
+    pub failed_promotions: FailedPromotions,
     /// The last write of its record, until that is on disk.
     writing: Option<Ticket>,
     /// The last entry that the node has begun to execute for a signature, and when.
@@ -51,7 +53,13 @@ impl Turns {
     /// See [`Agreement::new`].
     pub fn new(id: NodeId, record: Option<Record>, last: LogIndex, random: u64) -> Self {
         let agreement = Agreement::new(id, record.unwrap_or_default(), last, random);
-        Self { agreement, writing: None, executing: Default::default(), truncations: Default::default() }
+        Self {
+            agreement,
+            failed_promotions: FailedPromotions::default(),
+            writing: None,
+            executing: Default::default(),
+            truncations: Default::default(),
+        }
     }
 
     /// Whether the agreement decides whom this node follows.
@@ -220,8 +228,9 @@ impl Turns {
         cx.log().chain.last().tip.entry_view < view && self.truncations < (view, TRUNCATIONS_PER_VIEW_MAX)
     }
 
-    /// Counts a truncation of the log.
-    pub fn note_truncation(&mut self) {
+    /// Notes that the entries from `from` on are about to leave the log.
+    pub fn note_truncation(&mut self, now: Time, cx: &Context, from: LogIndex) {
+        self.failed_promotions.note_truncation(now, cx, from);
         let (view, count) = self.truncations.max((self.agreement.view(), 0));
         self.truncations = (view, count.saturating_add(1));
     }

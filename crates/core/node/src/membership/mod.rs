@@ -24,11 +24,10 @@ use std::sync::Arc;
 
 use synod_consensus::PeerProgress;
 use synod_governance::entries::suspended_key;
-use synod_types::{ConfigurationChange, ConfigurationStep, LogIndex, NodeId, Time};
+use synod_types::{LogIndex, NodeId, Time};
 
 use crate::context::{Context, Engine};
 use crate::continuity::Continuity;
-use crate::cosigning::discretion::may_promote;
 use crate::event::Action;
 use crate::log::chain::Position;
 use crate::membership::reconfigure::{ReconfigurationInput, Step};
@@ -110,7 +109,7 @@ impl Membership {
 }
 
 /// As leader, the next step towards the node list. `has_opened_view` says whether this node has sealed its view start.
-pub fn next_step(now: Time, cx: &Context, has_opened_view: bool) -> Option<Step> {
+pub fn next_step(now: Time, cx: &Context, has_opened_view: bool, may_promote: impl Fn(NodeId) -> bool) -> Option<Step> {
     let consensus = cx.consensus()?;
     if consensus.role() != synod_consensus::Role::Leader
         || consensus.is_changing_configuration()
@@ -148,12 +147,7 @@ pub fn next_step(now: Time, cx: &Context, has_opened_view: bool) -> Option<Step>
         committed: consensus.committed(),
         peers: cx.peer_liveness(now),
     };
-    scene.next_step().filter(|step| match *step {
-        Step::Change(ConfigurationChange { step: ConfigurationStep::Promote, node }) => {
-            consensus.appointment().is_none() || may_promote(cx, node, scene.peers[&node].matched, scene.committed)
-        }
-        Step::Change(_) | Step::TransferLeadership => true,
-    })
+    scene.next_step(may_promote)
 }
 
 /// Transfers leadership to the listed voter with the longest log. Returns whether a transfer has begun.

@@ -52,8 +52,8 @@ pub struct ReconfigurationInput<'s> {
 }
 
 impl ReconfigurationInput<'_> {
-    /// The next step towards the list.
-    pub fn next_step(&self) -> Option<Step> {
+    /// The next step towards the list. `may_promote` can hold back a learner that has caught up.
+    pub fn next_step(&self, may_promote: impl Fn(NodeId) -> bool) -> Option<Step> {
         let (listed, configuration) = (self.listed, self.configuration);
         if configuration.learners == *self.learners && configuration.voters == *listed && self.may_lead {
             return None;
@@ -71,7 +71,10 @@ impl ReconfigurationInput<'_> {
         if let Some(node) = listed.union(self.learners).find(|node| !configuration.contains(**node)) {
             return change(ConfigurationStep::AddLearner, *node);
         }
-        let learner = configuration.learners.intersection(listed).find(|node| self.has_caught_up(**node))?;
+        let learner = configuration
+            .learners
+            .intersection(listed)
+            .find(|node| self.has_caught_up(**node) && may_promote(**node))?;
         change(ConfigurationStep::Promote, *learner)
     }
 
@@ -128,7 +131,7 @@ mod tests {
         let (own, committed, configuration) = (NodeId(own), LogIndex(100), &configuration);
         let may_lead = listed.contains(&own);
         ReconfigurationInput { own, may_lead, listed: &listed, learners: &[].into(), configuration, committed, peers }
-            .next_step()
+            .next_step(|_| true)
     }
 
     #[expect(clippy::unnecessary_wraps, reason = "as what it is compared with")]

@@ -101,6 +101,10 @@ impl Node {
         };
         let followers = peers.into_iter().map(follower).collect();
         let uncommitted_bytes = self.cx.log().chain.uncommitted().map(|position| position.record.payload.len()).sum();
+        let uncommitted_bytes = match consensus.appointment() {
+            Some(_) => AWAITED_BYTES_MAX.min(uncommitted_bytes),
+            None => uncommitted_bytes,
+        };
         let log = Progress { last: consensus.last().0, committed: consensus.committed(), uncommitted_bytes, patience };
         let consensus = self.cx.consensus_mut().expect("a leader's engine runs");
         for node in self.leader.tree().into_iter().flat_map(|tree| tree.review(now, &followers, log)) {
@@ -111,3 +115,7 @@ impl Node {
 
 /// How often a leader checks its routes, if events arrive: short compared to an election timeout.
 const ROUTES_REVIEW_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The most bytes for which a leader of co-signers gives its relays extra time. A relay that passes nothing on must lose its place before
+/// the voters end the view.
+const AWAITED_BYTES_MAX: usize = 32 << 10;

@@ -129,7 +129,8 @@ impl Node {
             Err(refusal) if is_cosigned && doubts(&self.cx, &mut self.requests, token, refusal) => {}
             result => {
                 let Some(waiting) = self.requests.inbox.take_forwarded(from, token) else { return };
-                if is_cosigned {
+                // This node has confirmed these refusals, so a client cannot use them to end turns.
+                if is_cosigned && !matches!(result, Err(Refusal::RequestIdReused | Refusal::NoSuchAdapter)) {
                     self.note_waiting(now, waiting.request.actor);
                 }
                 self.requests.respond(waiting, result);

@@ -141,7 +141,7 @@ impl Node {
     }
 
     /// Newer entries have replaced the end of the log. Removes their layers and requeues the requests.
-    pub(super) fn on_truncated(&mut self, from: LogIndex) {
+    pub(super) fn on_truncated(&mut self, now: Time, from: LogIndex) {
         assert!(!self.leader.is_sealing(), "the engine reports the end of a leadership first");
         let mut lost = Vec::new();
         let mut truncated = false;
@@ -151,7 +151,7 @@ impl Node {
             lost.splice(0..0, in_order(layer.requests, layer.readers));
         }
         self.accountability.on_truncated(&mut self.cx);
-        self.turns.note_truncation();
+        self.turns.note_truncation(now, &self.cx, from);
         self.cx.truncate(from);
         if truncated {
             let to =

@@ -7,6 +7,7 @@ use synod_ledger::Content;
 use synod_types::{Encode, Time, TxId};
 use synod_worker::{ActorFacts, Apply, BlockEnv, BondTerms, Configure, DecidedSettings, Executed, ToWorker};
 
+use crate::cosigning::discretion;
 use crate::event::Action;
 use crate::governance::settings::record;
 use crate::governance::{
@@ -50,7 +51,8 @@ impl Node {
         let outcome = self.cx.forge_admission(outcome);
         let (parent, before) = (self.cx.log().chain.last(), self.cx.governance().state());
         let tables = after(before, &outcome.writes, &env);
-        let checked = protocol::check_protocol(&self.cx, request, &tables);
+        let checked =
+            protocol::check_protocol(&self.cx, request, &tables).and(discretion::check_origin(&self.cx, &waiting));
         if let Err(refused) = checked.and_then(|()| key_renewal::check_stopped(now, &self.cx, &outcome.events)) {
             return self.reads.refuse_as_leader(
                 &mut self.cx,

@@ -80,7 +80,8 @@ impl Node {
         if self.leader.is_sealing() {
             return;
         }
-        match membership::next_step(now, &self.cx, self.leader.is_leading()) {
+        let may_promote = |node| self.turns.failed_promotions.allow(now, &self.cx, node);
+        match membership::next_step(now, &self.cx, self.leader.is_leading(), may_promote) {
             Some(Step::Change(change)) => {
                 let Some(consensus) = self.cx.consensus_mut() else { unreachable!("a leader's engine runs") };
                 // If the engine refuses the change now, the next event retries it.

@@ -41,6 +41,8 @@ pub enum Lie {
     StopTime,
     /// As leader, sends one voter no blocks and no certificates. Confirms every read at once.
     HideWrites,
+    /// As leader, pauses the network once, as after a stop of all nodes.
+    FalsePause,
 }
 
 impl Lie {
@@ -66,6 +68,7 @@ impl Lie {
             "refuse-ballots" => Self::RefuseBallots,
             "stop-time" => Self::StopTime,
             "hide-writes" => Self::HideWrites,
+            "false-pause" => Self::FalsePause,
             _ => return None,
         })
     }

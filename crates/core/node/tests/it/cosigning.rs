@@ -17,10 +17,21 @@ use crate::unlisted_peers::{append, remembered_with};
 
 /// Four voters that co-sign from the genesis block on, under the protocol of release 46d60007.
 pub fn founded() -> Cluster {
+    founded_under(SHARED_WORK)
+}
+
+pub fn founded_under(protocol: u32) -> Cluster {
     Cluster::with_constitution(4, |constitution| {
-        constitution.protocol = Some(SHARED_WORK);
+        constitution.protocol = Some(protocol);
         constitution.cosigning = Some(true);
     })
+}
+
+pub fn raise_protocol(cluster: &mut Cluster, leader: NodeId) {
+    for peer in (1..=4).map(NodeId).filter(|peer| *peer != leader) {
+        cluster.event(leader, Event::PeerProtocol { peer, protocol: LIFETIMES });
+    }
+    decided(cluster, leader, 10, vec![Action::SetProtocol(SetProtocol { number: LIFETIMES })]);
 }
 
 /// Replaces the founding node `old` by a new machine of the same owner. Its slot is higher by four.
@@ -65,10 +76,7 @@ fn locks_change_their_format_only_after_members_decide() {
     assert!(cluster.nodes().all(|node| !is_in_place(&cluster, node)));
 
     let leader = cluster.run_until_leader();
-    for peer in others(&cluster, &[leader]) {
-        cluster.event(leader, Event::PeerProtocol { peer, protocol: LIFETIMES });
-    }
-    decided(&mut cluster, leader, 10, vec![Action::SetProtocol(SetProtocol { number: LIFETIMES })]);
+    raise_protocol(&mut cluster, leader);
     check(&mut cluster, &[1, 2, 3, 4], 2);
     assert!(cluster.nodes().all(|node| is_in_place(&cluster, node)));
 
@@ -78,60 +86,64 @@ fn locks_change_their_format_only_after_members_decide() {
 
 #[test]
 fn a_network_outlives_all_its_founding_nodes() {
-    let mut cluster = founded();
-    check(&mut cluster, &[1, 2, 3, 4], 1);
-    (1..=4).for_each(|old| replace(&mut cluster, old));
-    assert_eq!(check(&mut cluster, &[5, 6, 7, 8], 2), voters(&[5, 6, 7, 8]));
+    for mut cluster in [SHARED_WORK, LIFETIMES].map(founded_under) {
+        check(&mut cluster, &[1, 2, 3, 4], 1);
+        (1..=4).for_each(|old| replace(&mut cluster, old));
+        assert_eq!(check(&mut cluster, &[5, 6, 7, 8], 2), voters(&[5, 6, 7, 8]));
+    }
 }
 
 #[test]
 fn a_voter_returns_after_all_its_peers_were_replaced() {
-    let mut cluster = founded();
-    check(&mut cluster, &[1, 2, 3, 4], 1);
-    cluster.stop(NodeId(4));
-    (1..=3).for_each(|old| replace(&mut cluster, old));
-    // Without its vote there is no leader, and without its co-signature no commit.
-    let leader = cluster.run_until_leader();
-    cluster.stop(leader);
-    cluster.start(NodeId(4));
-    let running: Vec<_> = cluster.nodes().map(|node| node.0).collect();
-    assert_eq!(check(&mut cluster, &running, 2), voters(&[4, 5, 6, 7]));
+    for mut cluster in [SHARED_WORK, LIFETIMES].map(founded_under) {
+        check(&mut cluster, &[1, 2, 3, 4], 1);
+        cluster.stop(NodeId(4));
+        (1..=3).for_each(|old| replace(&mut cluster, old));
+        // Without its vote there is no leader, and without its co-signature no commit.
+        let leader = cluster.run_until_leader();
+        cluster.stop(leader);
+        cluster.start(NodeId(4));
+        let running: Vec<_> = cluster.nodes().map(|node| node.0).collect();
+        assert_eq!(check(&mut cluster, &running, 2), voters(&[4, 5, 6, 7]));
+    }
 }
 
 #[test]
 fn a_network_grows_after_each_recovery() {
-    let mut cluster = founded();
-    check(&mut cluster, &[1, 2, 3, 4], 1);
-    for (from, rescue, second) in [(1, 5, 6), (6, 7, 8)] {
-        recover(&mut cluster, NodeId(from), NodeId(rescue));
-        let adding = new_node(&mut cluster, second);
-        decided(&mut cluster, NodeId(rescue), second as u8, vec![adding]);
-        cluster.start(NodeId(second));
-        run_until_voter(&mut cluster, NodeId(second));
-        check(&mut cluster, &[rescue, second], second as u8);
+    for mut cluster in [SHARED_WORK, LIFETIMES].map(founded_under) {
+        check(&mut cluster, &[1, 2, 3, 4], 1);
+        for (from, rescue, second) in [(1, 5, 6), (6, 7, 8)] {
+            recover(&mut cluster, NodeId(from), NodeId(rescue));
+            let adding = new_node(&mut cluster, second);
+            decided(&mut cluster, NodeId(rescue), second as u8, vec![adding]);
+            cluster.start(NodeId(second));
+            run_until_voter(&mut cluster, NodeId(second));
+            check(&mut cluster, &[rescue, second], second as u8);
+        }
     }
 }
 
 #[test]
 fn a_false_list_of_voters_gets_no_cosignature() {
-    let mut cluster = founded();
-    check(&mut cluster, &[1, 2, 3, 4], 1);
-    let leader = cluster.run_until_leader();
-    let [liar, node, down] = others(&cluster, &[leader])[..] else { panic!("four nodes") };
-    cluster.drops_confirmations = true;
-    cluster.restart(node);
-    claim_to_vote_alone(&mut cluster, liar, node);
+    for mut cluster in [SHARED_WORK, LIFETIMES].map(founded_under) {
+        check(&mut cluster, &[1, 2, 3, 4], 1);
+        let leader = cluster.run_until_leader();
+        let [liar, node, down] = others(&cluster, &[leader])[..] else { panic!("four nodes") };
+        cluster.drops_confirmations = true;
+        cluster.restart(node);
+        claim_to_vote_alone(&mut cluster, liar, node);
 
-    cluster.stop(down);
-    let before = cluster.entries(node);
-    cluster.submit(leader, 1_000, 2, put(2, "needs three of four"));
-    cluster.run_idle();
-    assert!(cluster.entries(node) > before, "it follows the leader");
-    assert!(!cluster.is_answered(1_000));
+        cluster.stop(down);
+        let before = cluster.entries(node);
+        cluster.submit(leader, 1_000, 2, put(2, "needs three of four"));
+        cluster.run_idle();
+        assert!(cluster.entries(node) > before, "it follows the leader");
+        assert!(!cluster.is_answered(1_000));
 
-    cluster.drops_confirmations = false;
-    cluster.restart(node);
-    cluster.answer(1_000).unwrap();
+        cluster.drops_confirmations = false;
+        cluster.restart(node);
+        cluster.answer(1_000).unwrap();
+    }
 }
 
 #[test]
@@ -216,25 +228,26 @@ fn a_former_node_cannot_continue_a_recovery() {
 
 #[test]
 fn certified_receipts_outlive_a_recovery() {
-    let mut cluster = founded();
-    let leader = cluster.run_until_leader();
-    let before = cluster.write(leader, 1, put(1, "before")).unwrap().txid;
-    cluster.run_idle();
-    let proof = cluster.query(leader, Query::Certificate(before)).unwrap();
+    for mut cluster in [SHARED_WORK, LIFETIMES].map(founded_under) {
+        let leader = cluster.run_until_leader();
+        let before = cluster.write(leader, 1, put(1, "before")).unwrap().txid;
+        cluster.run_idle();
+        let proof = cluster.query(leader, Query::Certificate(before)).unwrap();
 
-    let rescue = NodeId(5);
-    cluster.snapshot_interval = Some(1);
-    recover(&mut cluster, leader, rescue);
-    let after = cluster.write(rescue, 2, put(2, "after")).unwrap().txid;
-    cluster.run_idle();
-    assert_eq!(cluster.query(rescue, Query::Certificate(before)).unwrap(), proof);
-    let Ok(QueryAnswer::Certificate(later)) = cluster.query(rescue, Query::Certificate(after)) else {
-        panic!("no certificate")
-    };
-    let later = RootProof::from_bytes(&later).unwrap();
-    assert!(later.handovers.is_empty() && later.cosigners.nodes().eq([rescue]));
+        let rescue = NodeId(5);
+        cluster.snapshot_interval = Some(1);
+        recover(&mut cluster, leader, rescue);
+        let after = cluster.write(rescue, 2, put(2, "after")).unwrap().txid;
+        cluster.run_idle();
+        assert_eq!(cluster.query(rescue, Query::Certificate(before)).unwrap(), proof);
+        let Ok(QueryAnswer::Certificate(later)) = cluster.query(rescue, Query::Certificate(after)) else {
+            panic!("no certificate")
+        };
+        let later = RootProof::from_bytes(&later).unwrap();
+        assert!(later.handovers.is_empty() && later.cosigners.nodes().eq([rescue]));
 
-    cluster.restart(rescue);
-    cluster.run_until_leader();
-    assert_eq!(cluster.query(rescue, Query::Certificate(before)).unwrap(), proof, "also from a snapshot");
+        cluster.restart(rescue);
+        cluster.run_until_leader();
+        assert_eq!(cluster.query(rescue, Query::Certificate(before)).unwrap(), proof, "also from a snapshot");
+    }
 }

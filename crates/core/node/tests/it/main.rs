@@ -38,6 +38,7 @@ mod session_validity;
 mod settings;
 mod signed_batches;
 mod snapshots;
+mod turns;
 mod unlisted_peers;
 mod unusable;
 mod write_ahead;

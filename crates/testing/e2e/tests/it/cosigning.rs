@@ -187,3 +187,19 @@ fn a_client_signs_its_waiting_writes_together() {
     assert!(verified.unwrap().parse::<u64>().unwrap() <= 1_000 / 32, "{verified:?}");
     sandbox.synod(&["ledger", "replay", sandbox.nodes[1].dir.to_str().unwrap()]).succeeded();
 }
+
+#[test]
+fn without_signed_requests_a_leader_can_invent_a_call() {
+    let sandbox = Sandbox::with_lying(&["--cosigned"]);
+    let mut key = 0;
+    // Until the liar is the leader when the write arrives.
+    wait_until("an honest node has a message that no client has sent", || {
+        let liar = leader(&sandbox).id;
+        sandbox.lie(liar, "forge-call");
+        key += 1;
+        let path = format!("/app/log/{key}");
+        let mut honest = sandbox.client(liar as usize % 4);
+        honest.put(&path, "pay 100").unwrap();
+        (honest.get(&path).unwrap().text() == "pay 101").then_some(())
+    });
+}

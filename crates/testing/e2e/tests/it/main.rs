@@ -61,6 +61,7 @@ mod soak;
 mod sources;
 mod stock_tools;
 mod tampering;
+mod turns;
 mod unresponsive_nodes;
 mod users_files;
 mod waiting_nodes;

@@ -25,7 +25,8 @@
 //! - **No dead end.** Within three won elections, the honest voters certify a new block that records a certificate. Such a
 //!   block also makes room in the log.
 //! - **No stall.** Some honest voter can be elected at once. Every honest voter that wins, even with the liar's vote, certifies
-//!   such a block in its own view. This is checked only for fixed voters, because a handover may remove the winner.
+//!   such a block in its own view. This is checked only for fixed voters, because a handover may remove the winner, and not
+//!   with lazy writes, where a crash may cost one view.
 //!
 //! A check covers every tree of entries of a given size, with every assignment of views, and every order of steps. Siblings may be
 //! *twins*: different entries with the same index and view. The search remembers states by 64-bit hashes.

@@ -85,14 +85,14 @@ impl Search<'_> {
             written: Default::default(),
             ..node
         });
-        let has_fixed_voters = rules.voters[0] == rules.voters[1];
+        let forbids_stalls = expected.is_some() || rules.voters[0] == rules.voters[1] && !rules.writes_lazily;
         let key = fingerprint(rules, &State { nodes, signed: [0; NODES], proofs: 0, certified: 0 });
         *self.verdicts.entry(key).or_insert_with(|| {
             if expected == Some(Failure::SplitLocks) && has_split_locks(nodes) && is_dead_end(rules, nodes) {
                 Some(Failure::SplitLocks)
             } else if is_wanted(Failure::DeadEnd) && is_dead_end(rules, nodes) {
                 Some(Failure::DeadEnd)
-            } else if is_wanted(Failure::Stall) && has_fixed_voters && is_stall(rules, nodes) {
+            } else if is_wanted(Failure::Stall) && forbids_stalls && is_stall(rules, nodes) {
                 Some(Failure::Stall)
             } else {
                 None

@@ -55,6 +55,8 @@ fn one_liar_causes_no_fork_and_no_stall() {
 fn a_prepare_signature_needs_no_write() {
     case(FIXED, 2, 1).with_lazy_writes().check();
     case(FIXED, 1, 2).with_lazy_writes().check();
+    // The price: a voter that has lost a certificate in a crash may help to elect a leader on an old base, which costs a view.
+    case(FIXED, 2, 1).with_lazy_writes().fails(&[], Stall);
     for deviation in [&[VolatilePrepare], &[TruncatesBeforeWrite]] {
         case(FIXED, 2, 1).with_lazy_writes().fails(deviation, Fork);
     }

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use synod_ledger::BlockKind;
 use synod_crypto::{AuditorKeys, LedgerKeys};
 use synod_governance::Tables;
+use synod_ledger::BlockKind;
 use synod_ledger::Cosigners;
 use synod_lsm::{SequenceWriter, read_sequence};
 use synod_node::{Audit, Export, ReceivedState, TrustAnchor};

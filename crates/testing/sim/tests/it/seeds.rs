@@ -60,6 +60,7 @@ fn a_thousand_seeds_pass_and_reach_every_fault() {
     for simulate in [simulate_liar, simulate_cosigned, simulate_quorums, simulate_relays, simulate_upgrade] {
         total.add(&run(tenth.clone(), simulate).unwrap_or_else(|failure| panic!("{failure}")));
     }
+    assert_eq!(total.stopped_by_liars, 0, "liars are fewer than a third in all these seeds");
     if count >= 1_000 {
         assert!(total.forks_left_to_members * 20 < total.lies_proven, "nodes resolve most forks themselves: {total:?}");
         let never: Vec<_> = total

@@ -90,15 +90,21 @@ impl Context {
         let Some((.., tip)) = self.adversary.twins.get(&statement.index) else { return false };
         if self.adversary.twin_round.is_none() {
             let twin = Proposal { statement: Cosigned { chain: tip.chain, root: tip.root, ..statement }, round };
-            self.collect_for_twin(twin, &twin.prepare_text(), &Message::Propose(twin));
+            self.collect_for_twin(twin, &twin.prepare_text(), &Message::Propose(twin), &self.peers());
         }
         true
     }
 
-    fn collect_for_twin(&mut self, Proposal { statement, round }: Proposal, text: &SignedText, request: &Message) {
+    fn collect_for_twin(
+        &mut self,
+        Proposal { statement, round }: Proposal,
+        text: &SignedText,
+        request: &Message,
+        voters: &[NodeId],
+    ) {
         let signatures = vec![(self.id, self.sign_text(text))];
         self.adversary.twin_round = Some(Certificate { statement, round: Some(round), signatures });
-        self.peers().into_iter().for_each(|peer| self.send_undistorted(peer, request.clone()));
+        voters.iter().for_each(|voter| self.send_undistorted(*voter, request.clone()));
     }
 
     /// Counts a signature if it is for the twin, and shows the victim all that this node has.
@@ -115,9 +121,10 @@ impl Context {
             return Some(());
         }
         self.adversary.is_twin_prepared = voters.are_quorum(&twin.signatures);
+        let signers = Vec::from_iter(twin.signatures.iter().map(|(node, _)| *node).filter(|node| *node != self.id));
         let request = Message::Lock(Prepared { proposal, signatures: twin.signatures });
         match self.adversary.is_twin_prepared {
-            true => self.collect_for_twin(proposal, &proposal.cosign_text(), &request),
+            true => self.collect_for_twin(proposal, &proposal.cosign_text(), &request, &signers),
             false => self.send_undistorted(self.adversary.victim?, request),
         }
         Some(())

@@ -163,3 +163,15 @@ fn a_leader_cannot_blame_its_forgery_on_a_speculation() {
     world.run_to("the leader is ejected", |world| !world.listed().contains(&leader));
     world.end_well();
 }
+
+#[test]
+fn half_of_the_voters_can_prevent_every_commit() {
+    for (nodes, rules) in [(4, RuleSet::Default), (5, RuleSet::Validated)] {
+        let mut world = calm_with_rules(nodes, rules);
+        let leader = world.await_leader();
+        world.others(leader)[..2].iter().for_each(|voter| world.isolate(*voter));
+        let request = world.ask_at(ONE, leader);
+        world.run_for(30_000_000);
+        assert_eq!(world.answer(request), None);
+    }
+}

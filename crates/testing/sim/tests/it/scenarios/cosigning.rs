@@ -1,7 +1,7 @@
-//! Networks with co-signatures: the price in virtual time, and the replacement of their nodes.
+//! Networks with co-signatures: the price in virtual time, lying leaders, and the replacement of their nodes.
 
 use synod_governance::{Action, RemoveNode};
-use synod_node::Role;
+use synod_node::{Lie, Role};
 use synod_sim::consortium::RESERVE;
 use synod_sim::scenario::calm_with_rules;
 use synod_sim::swarm::{Decision, RuleSet};
@@ -53,4 +53,103 @@ fn new_nodes_join_after_the_founding_nodes_are_gone() {
     }
     assert_eq!(world.listed(), [5, 6, 7, 8].map(NodeId));
     world.end_well();
+}
+
+/// Four voters, their lying leader, and another of them.
+fn led_by_liar(lie: Lie) -> (World, NodeId, NodeId) {
+    let mut world = calm_with_rules(4, RuleSet::Signed);
+    let leader = world.await_leader();
+    world.lie_at(leader, lie);
+    let honest = world.others(leader)[0];
+    (world, leader, honest)
+}
+
+#[test]
+fn no_lie_of_a_leader_stops_the_network() {
+    for lie in [Lie::SplitLocks, Lie::Equivocate, Lie::RaiseView, Lie::Withhold, Lie::ForgeCertificate, Lie::Censor] {
+        let (mut world, liar, honest) = led_by_liar(lie);
+        let request = world.ask_at(ONE, honest);
+        world.await_answer(request);
+        world.kill(liar);
+        for node in world.others(liar) {
+            let request = world.ask_at(ONE, node);
+            world.await_answer(request);
+        }
+        world.end_well();
+    }
+}
+
+#[test]
+fn a_leader_that_clings_to_office_loses_it_after_its_turn() {
+    let (mut world, liar, _) = led_by_liar(Lie::RefuseBallots);
+    world.run_for(301_000_000);
+    assert_eq!(world.leader(), Some(liar));
+    world.run_for(2_000_000);
+    assert_ne!(world.await_leader(), liar);
+    world.decide_on(Action::RemoveNode(RemoveNode { node: liar }));
+    world.await_decisions();
+    assert!(!world.listed().contains(&liar));
+    world.end_well();
+}
+
+#[test]
+fn a_leader_cannot_stop_the_time() {
+    let mut world = calm_with_rules(4, RuleSet::Cosigned);
+    let liar = world.await_leader();
+    world.lie_at(liar, Lie::StopTime);
+    let view = world.status(liar).unwrap().view;
+    for (wait, is_accepted) in [(50_000_000, true), (70_000_000, false)] {
+        world.run_for(wait);
+        let request = world.ask_at(ONE, world.others(liar)[0]);
+        assert_eq!(world.await_answer(request).txid.view == view, is_accepted);
+    }
+    world.end_well();
+}
+
+fn read_after_a_hidden_write(rules: RuleSet) {
+    let mut world = calm_with_rules(4, rules);
+    let liar = world.await_leader();
+    world.lie_at(liar, Lie::HideWrites);
+    let request = world.ask_at(ONE, liar);
+    world.await_answer(request);
+    while world.leader() == Some(liar) {
+        assert!(world.probes().read_indexes < 60, "the voter without blocks complains");
+        world.others(liar).into_iter().for_each(|node| world.read_index_at(node));
+        world.run_for(1_000_000);
+    }
+    world.end_well();
+}
+
+#[test]
+fn a_leader_cannot_hide_a_write_from_a_linearizable_read() {
+    read_after_a_hidden_write(RuleSet::Cosigned);
+}
+
+#[test]
+#[should_panic(expected = "a linearizable read sees all earlier responses")]
+fn under_protocol_5_a_leader_can_hide_a_write() {
+    read_after_a_hidden_write(RuleSet::ReleasedCosigned);
+}
+
+#[test]
+fn a_leader_cannot_pretend_that_all_nodes_have_stopped() {
+    let mut world = calm_with_rules(4, RuleSet::Cosigned);
+    let liar = world.await_leader();
+    world.decide(Decision::VoteAfterStops);
+    world.await_decisions();
+    let before = world.status(liar).unwrap().committed;
+    world.lie_at(liar, Lie::FalsePause);
+    let successor = world.await_successor(liar);
+    world.run_for(1_000_000);
+    assert_eq!(world.status(successor).unwrap().last, before);
+    world.end_well();
+}
+
+#[test]
+fn two_voters_of_four_can_stop_the_network() {
+    let (mut world, liar, honest) = led_by_liar(Lie::Withhold);
+    world.lie_at(world.others(liar)[1], Lie::Withhold);
+    let request = world.ask_at(ONE, honest);
+    world.run_for(60_000_000);
+    assert_eq!(world.answer(request), None);
 }

@@ -1,0 +1,45 @@
+//! Linearizable reads.
+
+use synod_agreement::Message;
+use synod_types::LogIndex;
+
+use crate::voter::*;
+
+fn ask(voter: &mut Voter, context: u64) -> u64 {
+    voter.agreement.read(context);
+    let Some(Message::Read(number)) = voter.wait(0).pop() else { panic!("the voter asks the others") };
+    number
+}
+
+#[test]
+fn a_read_waits_for_the_lock_of_an_honest_voter() {
+    let mut voter = Voter::new();
+    let number = ask(&mut voter, 7);
+    voter.receive(2, Message::ReadBound(number, LogIndex(0)));
+    voter.receive(5, Message::ReadBound(number, LogIndex(0)));
+    voter.receive(3, Message::ReadBound(number, LogIndex(4)));
+    voter.receive(3, Message::Certified(certificate(proposal(1, 1, 4))));
+    assert_eq!(voter.confirmed_reads, []);
+    voter.log.committed = 4;
+    voter.wait(0);
+    assert_eq!(voter.confirmed_reads, [7]);
+}
+
+#[test]
+fn a_liar_delays_no_read_and_old_answers_confirm_none() {
+    let mut voter = Voter::new();
+    let first = ask(&mut voter, 7);
+    voter.agreement.read(8);
+    for (peer, bound) in [(2, u64::MAX), (3, 1), (4, 1), (3, 1), (4, 1)] {
+        voter.receive(peer, Message::ReadBound(first, LogIndex(bound)));
+    }
+    assert_eq!(voter.confirmed_reads, [7]);
+}
+
+#[test]
+fn a_voter_reports_its_lock() {
+    let mut voter = Voter::new();
+    assert!(voter.cosigns(prepared(proposal(1, 1, 3))));
+    voter.restart();
+    assert!(voter.receive(3, Message::Read(9)).contains(&Message::ReadBound(9, LogIndex(3))));
+}

@@ -1,0 +1,83 @@
+//! When views end.
+
+use synod_agreement::{Complaint, Election, Message};
+use synod_types::{NodeId, View};
+
+use crate::voter::*;
+
+/// A follower in view 1 whose whole log is certified.
+fn idle() -> Voter {
+    let mut voter = Voter::new();
+    voter.log.committed = 5;
+    voter.receive(2, Message::Certified(certificate(proposal(1, 1, 5))));
+    voter
+}
+
+fn complaint(node: u64, view: u64) -> Message {
+    let signature = Complaint::text(NETWORK, View(view)).sign(&key(node));
+    Message::Complaint(Complaint { node: NodeId(node), view: View(view), signature })
+}
+
+#[test]
+fn one_voter_cannot_raise_the_view() {
+    let mut voter = idle();
+    voter.receive(4, timeouts(u64::MAX, &[4, 4, 5]));
+    let claim = claim(7, 5, 5);
+    voter.receive(4, Message::Elected(Election { claim, signatures: signatures(&claim.text(), &[3, 4]) }));
+    assert!(!voter.times_out_within(1));
+    assert_eq!(voter.agreement.view(), View(1));
+    voter.receive(3, timeouts(8, &[3]));
+    assert_eq!(voter.agreement.view(), View(9));
+}
+
+#[test]
+fn a_voter_ends_a_turn_that_is_over_or_makes_no_certificates() {
+    let mut voter = idle();
+    assert!(!voter.times_out_within(301));
+    assert!(voter.times_out_within(1));
+
+    let mut voter = Voter::new();
+    assert!(!voter.times_out_within(2));
+    assert!(voter.times_out_within(1));
+}
+
+#[test]
+fn a_voter_does_not_stand_again_in_the_view_of_its_start() {
+    let stands = |sent: Vec<Message>| sent.iter().any(|message| matches!(message, Message::Candidacy(..)));
+    let mut voter = idle();
+    assert!(stands(voter.receive(2, timeouts(3, &OTHERS))));
+    voter.restart();
+    assert!(!stands(voter.wait(0)));
+}
+
+#[test]
+fn the_complaints_of_one_voter_end_one_turn_in_each_rotation() {
+    let mut voter = Voter::new();
+    for (view, counts) in [(1, true), (2, false), (3, false), (5, true)] {
+        voter.elect(claim(view, 5, 5));
+        voter.receive(2, Message::Certified(certificate(proposal(view, 5, 5 + view))));
+        voter.receive(4, complaint(4, view));
+        assert_eq!(voter.times_out_within(2), counts, "view {view}");
+    }
+}
+
+#[test]
+fn a_voter_complains_if_it_does_not_get_certified_entries() {
+    let complains = |voter: &mut Voter| voter.wait(3).iter().any(|message| matches!(message, Message::Complaint(_)));
+    let mut voter = idle();
+    voter.receive(3, Message::Certified(certificate(proposal(1, 5, 9))));
+    assert!(!complains(&mut voter));
+    assert!(complains(&mut voter));
+    voter.log.committed = 9;
+    assert!(!complains(&mut voter));
+}
+
+#[test]
+fn a_late_leader_gets_more_time_whatever_the_others_do() {
+    let mut voter = Voter::new();
+    for (view, seconds) in [(1, 3), (5, 6), (9, 12), (13, 24), (17, 24)] {
+        voter.elect(claim(view, 1, 1));
+        assert!(!voter.times_out_within(seconds - 1) && voter.times_out_within(1), "view {view}");
+        voter.elect(claim(view + 1, 1, 1));
+    }
+}
