@@ -33,8 +33,9 @@ pub trait Executions {
 /// How far the time of a new block may be behind a voter's clock. Otherwise, a leader could keep deadlines from passing.
 const BLOCK_TIME_BEHIND_MAX: Duration = Duration::from_secs(60);
 
-/// The most views after the committed entry that count as used when turns begin. A higher view of the engine is taken for a lie.
-const UNPROVEN_VIEWS_MAX: u64 = 16;
+/// The most views after the committed entry that count as used when turns begin. The other voters may have to time out in each
+/// of them, so a higher view of the engine is taken for a lie.
+const UNPROVEN_VIEWS_MAX: u64 = 4;
 
 /// The most bytes of blocks in a proposal that followers have not stored yet, unless one block is larger. On a slow link, more would
 /// delay the certificate of the blocks before them.
@@ -120,7 +121,9 @@ impl Replica for LocalReplica<'_> {
     }
 
     fn last_unproven_view(&self) -> View {
-        self.consensus().view().min(View(self.chain().committed().tip.entry_view.0 + UNPROVEN_VIEWS_MAX))
+        let committed = self.chain().committed().tip.entry_view;
+        let current = self.consensus().view();
+        if current.0 <= committed.0 + UNPROVEN_VIEWS_MAX { current } else { committed }
     }
 
     fn has_lost_leader(&self, view: View) -> bool {
