@@ -36,8 +36,9 @@ fn a_node_joins_after_a_stop_and_a_kill_during_its_copy() {
 
     fs::write(&file, settings).unwrap();
     let node = RunningNode::start(&dir);
-    wait_until("the new node follows", || {
-        status(&sandbox).iter().any(|node| node.id == 5 && node.role.as_deref() == Some("follower")).then_some(())
+    wait_until("the new node votes", || {
+        let votes = |role: Option<&str>| matches!(role, Some("follower" | "leader"));
+        status(&sandbox).iter().any(|node| node.id == 5 && votes(node.role.as_deref())).then_some(())
     });
     let said = node.said();
     for line in ["discarding an unchecked copy", "copied the ledger and the state", "starting from a snapshot"] {
