@@ -85,7 +85,7 @@ const FIRST_LIFETIME_PROBE: &str = "decisions_refused";
 fn seeds_with_all_adapters_use_every_feature() {
     let mut total = run(0..14, simulate_product).unwrap_or_else(|failure| panic!("{failure}"));
     // Few seeds have a liar among the holders of the vault's key.
-    total.add(&simulate_product(28, false).unwrap_or_else(|failure| panic!("{failure}")).probes);
+    total.add(&simulate_product(26, false).unwrap_or_else(|failure| panic!("{failure}")).probes);
     let of_features = total.named().skip_while(|(name, _)| *name != FIRST_PRODUCT_PROBE);
     let of_features = of_features.take_while(|(name, _)| *name != FIRST_LIFETIME_PROBE);
     // A conviction of the one node with a bond takes more seeds.
