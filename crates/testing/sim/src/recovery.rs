@@ -38,7 +38,8 @@ impl World {
         let began = self.now;
         self.settle()?;
         let recovery = self.now.since(began);
-        if self.swarm.new_nodes > 0 {
+        let has_ejected = self.liars.keys().any(|liar| !self.truth.listed().contains(liar));
+        if self.swarm.new_nodes > 0 || has_ejected {
             // The configuration changes between transactions. It counts as committed after the next transaction.
             self.write_and_settle()?;
         }

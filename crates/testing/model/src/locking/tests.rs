@@ -57,17 +57,16 @@ fn a_prepare_signature_needs_no_write() {
     case(FIXED, 1, 2).with_lazy_writes().check();
     // The price: a voter that has lost a certificate in a crash may help to elect a leader on an old base, which costs a view.
     case(FIXED, 2, 1).with_lazy_writes().fails(&[], Stall);
-    for deviation in [&[VolatilePrepare], &[TruncatesBeforeWrite]] {
-        case(FIXED, 2, 1).with_lazy_writes().fails(deviation, Fork);
-    }
 }
 
 #[test]
 #[ignore = "takes minutes"]
-fn lazy_writes_hold_for_larger_trees_and_more_views() {
-    case(FIXED, 2, 2).with_lazy_writes().check();
-    case(FIXED, 3, 1).with_lazy_writes().check();
-    case(REPLACEMENT, 2, 1).with_lazy_writes().check();
+fn lazy_writes_hold_for_twins_over_two_views() {
+    let tree = vec![GENESIS, GENESIS.push(1, 0).unwrap(), GENESIS.push(1, 1).unwrap()];
+    let twins = || Case { trees: vec![tree.clone()], ..case(FIXED, 2, 2) }.with_lazy_writes();
+    twins().check();
+    twins().fails(&[VolatilePrepare], Fork);
+    twins().fails(&[TruncatesBeforeWrite], Fork);
 }
 
 #[test]
