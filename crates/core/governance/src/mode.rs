@@ -96,7 +96,7 @@ impl Mode {
         self.is_cosigned() && self.protocol >= LIFETIMES
     }
 
-    /// Whether leaders take turns of [`Tables::turn_seconds`]. Otherwise, a leader stays until it fails or hands over.
+    /// Whether leaders take turns of [`crate::Tables::turn_seconds`]. Otherwise, a leader stays until it fails or hands over.
     pub const fn takes_turns(self) -> bool {
         self.is_cosigned && self.protocol >= LIFETIMES
     }
