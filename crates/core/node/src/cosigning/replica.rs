@@ -34,8 +34,9 @@ pub trait Executions {
 const BLOCK_TIME_BEHIND_MAX: Duration = Duration::from_secs(60);
 
 /// The most views after the committed entry that count as used when turns begin. The other voters may have to time out in each
-/// of them, so a higher view of the engine is taken for a lie.
-const UNPROVEN_VIEWS_MAX: u64 = 4;
+/// of them, so a higher view of the engine is taken for a lie. If it is true, a view without commits gets a second leader, and
+/// followers discard the twins.
+const UNPROVEN_VIEWS_MAX: u64 = 16;
 
 /// The most bytes of blocks in a proposal that followers have not stored yet, unless one block is larger. On a slow link, more would
 /// delay the certificate of the blocks before them.

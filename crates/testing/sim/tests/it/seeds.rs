@@ -109,6 +109,12 @@ fn a_seed_with_custody_gives_the_same_event_log() {
     assert!(first.probes.deposits_minted > 0);
 }
 
+/// A liar delays the certificate that raises the protocol, while the engine passes through five views.
+#[test]
+fn turns_begin_after_the_views_of_protocol_5() {
+    assert_eq!(simulate_cosigned(10_899, false).err(), None);
+}
+
 /// Otherwise the seeds with fewer liars would show nothing.
 #[test]
 fn two_liars_of_four_get_two_histories_certified() {
