@@ -107,7 +107,8 @@ impl Cosigning {
     /// As leader, asks for the co-signatures of the newest entry that can have a certificate. As follower, asks for a missing certificate.
     pub fn ask(&mut self, now: Time, cx: &mut Context) {
         let Some(consensus) = cx.consensus() else { return };
-        let (replicated, leader) = (consensus.replicated(), consensus.leader());
+        let replicated = consensus.replicated();
+        let leader = consensus.leader();
         let patience = REPEAT_DELAY.max(consensus.election_timeout().0 / 2);
         if consensus.role() != Role::Leader {
             let is_missing = replicated > consensus.committed().max(self.certified());
@@ -118,7 +119,8 @@ impl Cosigning {
             self.single_phase.ask_at.get_or_insert(now.after(patience));
             return;
         }
-        let (chain, certified) = (&cx.log().chain, self.certified());
+        let chain = &cx.log().chain;
+        let certified = self.certified();
         // After a restart, a handover may be committed here without its certificate in memory.
         let open = chain.last().certification.open_handover().map(|(statement, _)| statement.index);
         let is_wanted = |index: LogIndex| index > certified && (index > consensus.committed() || Some(index) == open);
@@ -203,7 +205,8 @@ impl Cosigning {
                 signatures: Vec::from_iter(std::mem::take(signatures)),
             };
             let message = PeerMessage::Cosign(Box::new(Cosign::Certificate(certificate.clone())));
-            (self.latest, self.single_phase.round) = (Some(certificate), None);
+            self.latest = Some(certificate);
+            self.single_phase.round = None;
             cx.peers().into_iter().for_each(|peer| cx.send(peer, &message));
         }
     }
