@@ -109,6 +109,11 @@ pub enum Warning {
     /// The rule requires a flag that only other platforms have.
     #[error("on {0}, no node can meet {1}, which only other platforms have; remove the flag from tcb_min")]
     FlagOfOtherPlatform(Tee, &'static str),
+    /// This many voters cannot seal their keys, and the other voters cannot spare them.
+    #[error(
+        "leases never restart {0} of the voters: they cannot seal their keys, and too few others would remain; add voters, up to seven with co-signatures"
+    )]
+    LeasesOutlived(usize),
 }
 
 impl Constitution {
@@ -116,6 +121,7 @@ impl Constitution {
     pub fn warnings(&self) -> BTreeSet<Warning> {
         let mut warnings = BTreeSet::from_iter(self.quorum_warnings());
         warnings.extend(self.cosigning_warnings());
+        warnings.extend(self.outlived_leases());
         warnings.extend(self.lease_seconds.filter(|seconds| *seconds < LEASE_SECONDS_MIN).map(Warning::LeaseTooShort));
         let allowed = || self.tee_rules().into_iter().filter(|(_, rule)| rule.allowed).map(|(platform, _)| platform);
         let missing = missing_shares(&self.nodes, |owner| self.share_keys.contains_key(owner));
@@ -160,6 +166,13 @@ impl Constitution {
             warnings.push(Warning::GroupsLapsed);
         }
         warnings
+    }
+
+    fn outlived_leases(&self) -> Option<Warning> {
+        let gate = Gate::of_constitution(self);
+        let unsealed = self.nodes.iter().filter(|(_, node)| node.is_active_voter() && !node.seals_keys());
+        let needed = unsealed.filter(|(slot, _)| !gate.can_renew_key(**slot, &gate.active())).count();
+        (self.lease_seconds.is_some() && needed > 0).then_some(Warning::LeasesOutlived(needed))
     }
 
     fn cosigning_warnings(&self) -> impl Iterator<Item = Warning> {

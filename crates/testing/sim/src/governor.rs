@@ -48,8 +48,8 @@ pub struct Governor {
 enum Motion {
     /// Its actions depend on the state when its turn comes.
     Drawn(Decision),
-    /// An application needs this action.
-    Fixed(Box<Action>),
+    /// An application or a test needs these actions.
+    Fixed(Vec<Action>),
 }
 
 /// A proposal in progress.
@@ -133,7 +133,13 @@ impl World {
 
     /// Queues a decision on this action.
     pub fn decide_on(&mut self, action: Action) {
-        self.queue_motion(Motion::Fixed(Box::new(action)));
+        self.queue_motion(Motion::Fixed(vec![action]));
+    }
+
+    /// Queues one decision that both removes `node` and adds another voter.
+    pub fn decide_to_replace(&mut self, node: NodeId) {
+        let addition = self.add_node(0).expect("the swarm has a new node");
+        self.queue_motion(Motion::Fixed(vec![Action::RemoveNode(RemoveNode { node }), addition]));
     }
 
     fn queue_motion(&mut self, motion: Motion) {
@@ -165,9 +171,10 @@ impl World {
             let mut actions = match self.governor.queue.pop_front() {
                 Some(Motion::Drawn(decision)) => {
                     self.trace.remark(self.now, NodeId(0), || format!("{decision:?}"));
-                    self.actions_of(decision)
+                    let actions = self.actions_of(decision);
+                    self.postpone_removals(actions)
                 }
-                Some(Motion::Fixed(action)) => vec![*action],
+                Some(Motion::Fixed(actions)) => actions,
                 None => return,
             };
             self.accept_losses(&mut actions);
@@ -337,6 +344,17 @@ impl World {
         if removals > 0 && self.truth.listed().len() <= removals + 3 && quorums.is_some_and(|it| it.two_owners) {
             actions.insert(0, Action::SetQuorums(SetQuorums { value: None }));
         }
+    }
+
+    /// With co-signatures, members replace nodes in two proposals. Returns the actions of the first.
+    fn postpone_removals(&mut self, actions: Vec<Action>) -> Vec<Action> {
+        let takes_turns = Tables::new(self.truth.tables()).mode().expect(READABLE).takes_turns();
+        if !takes_turns || !actions.iter().any(|action| matches!(action, Action::AddNode(_))) {
+            return actions;
+        }
+        let (removals, others) = actions.into_iter().partition(|action| matches!(action, Action::RemoveNode(_)));
+        self.governor.queue.push_front(Motion::Fixed(removals));
+        others
     }
 
     /// Members who change nodes at random accept every loss. Otherwise, they could wait for ever for a node that starts at the end.

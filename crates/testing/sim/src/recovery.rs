@@ -58,7 +58,7 @@ impl World {
 
     fn settle(&mut self) -> Checked {
         // A leader may serve each client just before another node would complain, and that node may have to wait for a minute.
-        let patience = if self.liars.is_empty() { RECOVERY_MAX } else { 4 * RECOVERY_MAX };
+        let patience = if self.liars.is_empty() { RECOVERY_MAX } else { 2 * RECOVERY_MAX };
         // A client pauses before each of its writes, of which each added node gets one more.
         let added = (self.participants().len() as u64).saturating_sub(self.swarm.nodes);
         if self.run_while_not(patience + added * self.swarm.workload.think.max, Self::is_settled)? {

@@ -1,7 +1,7 @@
 //! How the base advances: by certificates, also through changes of the voters and of the rule.
 
 use synod_ledger::{Certificate, Cosigners};
-use synod_types::NodeId;
+use synod_types::{NodeId, View};
 
 use super::{Agreement, Output, includes_honest};
 use crate::replica::Replica;
@@ -30,6 +30,16 @@ impl Agreement {
             let record = self.record_to_write();
             record.base.takes_turns = true;
             record.closed = record.closed.max(record.view).max(replica.last_unproven_view());
+        }
+    }
+
+    /// Notes the `view` of a final entry. No leader can continue the log in an earlier view, so the voters skip them all at once.
+    ///
+    /// Before turns begin, a leader can put entries into any view, and no round of a certificate shows which.
+    pub fn skip_views_before(&mut self, view: View) {
+        let last_skipped = View(view.0.saturating_sub(1));
+        if self.base().takes_turns && last_skipped > self.view().max(self.record.closed) {
+            self.record_to_write().closed = last_skipped;
         }
     }
 

@@ -54,6 +54,8 @@ pub enum Shortfall {
     CosignerNeeded { node: NodeId },
     #[error("node {node} is needed until the admitted nodes have joined")]
     Needed { node: NodeId },
+    #[error("without node {node}, the network would tolerate fewer liars until the new voters have joined")]
+    RemovedTooEarly { node: NodeId },
     #[error("node {node} has not yet reported which payloads it has")]
     Uncounted { node: NodeId },
     #[error("node {node} may have payloads of which no remaining node that runs has a copy")]
@@ -80,6 +82,7 @@ impl Shortfall {
             | Self::Group
             | Self::Cosigners
             | Self::CosignerNeeded { .. }
+            | Self::RemovedTooEarly { .. }
             | Self::Needed { .. } => "TooFewNodesAnswer",
             Self::Uncounted { .. } => Self::UNCOUNTED,
             Self::Payloads { .. } | Self::Records | Self::Shares { .. } | Self::Vault => "LossNotAccepted",
@@ -97,6 +100,10 @@ impl Shortfall {
                 "add voters until four organisations have one, and replace one key at a time; if the key is stolen, remove the node"
             }
             Self::Needed { .. } => "start the admitted nodes, or remove them",
+            Self::RemovedTooEarly { .. } => {
+                "add the new voters in one proposal, and remove this node in another once they have joined; \
+                 if it must go now, also remove the voters that have not joined, and first end automatic votes that add more"
+            }
             Self::Uncounted { .. } => {
                 "send the ballot again in a few seconds, or when current uploads have finished; \
                  if that does not help, restart the node"
@@ -210,7 +217,7 @@ impl Transition<'_> {
         if self.must_keep(Loss::Shares) {
             losses.extend(self.lost_shares());
         }
-        if self.must_keep(Loss::Vault) && self.locks_vault() {
+        if self.loses_vault() {
             losses.push(Shortfall::Vault);
         }
         losses
@@ -228,6 +235,11 @@ impl Transition<'_> {
             Some(node) => Err(Shortfall::Needed { node }),
             None => Ok(()),
         }
+    }
+
+    /// Whether a vote locks the vault, and its proposal does not accept that.
+    pub fn loses_vault(&self) -> bool {
+        self.must_keep(Loss::Vault) && self.locks_vault()
     }
 
     /// Whether a funded key could no longer sign.
@@ -345,6 +357,7 @@ pub fn dry_run(
     let transition =
         Transition { before: &before, after: &after, actions, reachable: &joined, joined: &joined, inventory };
     let mut shortfalls = Vec::from_iter(transition.check_quorums().err());
+    shortfalls.extend(transition.check_tolerance().err());
     shortfalls.extend(transition.check_adapters(&Tables::new(state).adapter_names()?).err());
     shortfalls.extend(transition.losses());
     Ok(shortfalls)

@@ -61,7 +61,7 @@ fn shortfalls(network: &Constitution, running: &[u64], inventory: &Inventory, ac
     let after = Gate::of_constitution(&network.after(actions, START)).among(&running);
     let transition =
         Transition { before: &before, after: &after, actions, reachable: &running, joined: &running, inventory };
-    transition.check_quorums().err().into_iter().chain(transition.losses()).collect()
+    transition.check_quorums().and(transition.check_tolerance()).err().into_iter().chain(transition.losses()).collect()
 }
 
 #[test]
@@ -108,6 +108,34 @@ fn a_lease_leaves_cosigners_that_tolerate_a_liar() {
         let network =
             Constitution { protocol: Some(protocol), lease_seconds: Some(LEASE.as_secs()), ..cosigned(owners) };
         assert_eq!(end_lease(&mut World::of(&network), 2).is_ok(), is_suspended, "{owners} under {protocol}");
+    }
+}
+
+#[test]
+fn two_liars_of_seven_cannot_reach_a_third_by_ending_a_lease() {
+    let mut network = cosigned("abcdef");
+    network.nodes.insert(NodeId(7), node("vn7", Org::new("Golf").id()));
+    for (lease, turn, is_spare) in [(4_079, None, false), (4_080, None, true), (600, Some(10), true)] {
+        let network = Constitution { lease_seconds: Some(lease), turn_seconds: turn, ..network.clone() };
+        assert_eq!(Gate::of_constitution(&network).can_spare(NodeId(2)), is_spare, "{lease}");
+    }
+}
+
+#[test]
+fn a_replacement_never_tolerates_fewer_liars_on_its_way() {
+    let too_early = vec![Shortfall::RemovedTooEarly { node: NodeId(2) }];
+    let released = Constitution { protocol: Some(SHARED_WORK), ..cosigned("abcdb") };
+    let rows = [
+        (cosigned("abcdb"), 4, vec![removal(2)], too_early),
+        (cosigned("abcdb"), 5, vec![removal(2)], vec![]),
+        (cosigned("abcdb"), 4, vec![removal(2), removal(5)], vec![]),
+        (cosigned("abcdeb"), 5, vec![removal(2)], vec![]),
+        (network("abcdb"), 4, vec![removal(2)], vec![]),
+        (released, 4, vec![removal(2)], vec![]),
+    ];
+    for (row, (network, joined, actions, expected)) in rows.into_iter().enumerate() {
+        let joined = Vec::from_iter(1..=joined);
+        assert_eq!(shortfalls(&network, &joined, &Inventory::default(), &actions), expected, "row {row}");
     }
 }
 

@@ -63,7 +63,8 @@ impl Accountability {
     pub fn acknowledge(&mut self, cx: &mut Context, reads: &mut Reads, index: LogIndex) -> Option<Box<Acknowledged>> {
         let entry = cx.entry_at(index)?;
         self.statements.note_own(entry);
-        let view = cx.log().vote_record.vote().view.max(entry.view);
+        // With a lower view, an earlier vote in an abandoned view would seem to deny this entry.
+        let view = cx.log().vote_record.highest_view().max(entry.view);
         Some(Box::new(Acknowledged {
             signed: cx.sign(Acknowledgement { view, entry }),
             block: self.headers.header_at(cx, reads, index),

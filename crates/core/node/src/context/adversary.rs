@@ -49,6 +49,11 @@ impl Context {
         self.adversary.lie.is_some()
     }
 
+    /// Whether this leader orders decisions whatever remains.
+    pub fn skips_gate(&self) -> bool {
+        self.adversary.lie == Some(Lie::SkipGate)
+    }
+
     /// Whether this leader pauses the network now.
     pub fn pauses_falsely(&mut self) -> bool {
         self.adversary.lie.take_if(|lie| *lie == Lie::FalsePause).is_some()

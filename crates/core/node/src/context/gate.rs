@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use synod_consensus::PeerProgress;
 use synod_governance::gate::{Copies, Gate, Holding, Inventory};
 use synod_governance::{NodeEntry, Tables};
 use synod_kv::State;
@@ -31,10 +32,10 @@ impl Context {
     /// Whether the other `running` nodes are enough while `node` restarts.
     pub fn survives_restart(&self, gate: &Gate, node: NodeId, entry: &NodeEntry, running: &BTreeSet<NodeId>) -> bool {
         let restarting = BTreeSet::from([node]);
-        if !gate.continues(&(running - &restarting)) {
-            return false;
+        if entry.seals_keys() {
+            return gate.continues(&(running - &restarting));
         }
-        entry.seals_keys() || !self.inventory.locks_vault(gate, &restarting, running)
+        gate.can_renew_key(node, running) && !self.inventory.locks_vault(gate, &restarting, running)
     }
 
     /// Whether a restart of `node` would do harm even if all other nodes ran.
@@ -49,6 +50,18 @@ impl Context {
     pub fn reachable(&self, now: Time) -> BTreeSet<NodeId> {
         let peers = self.peer_liveness(now).into_iter().filter(|(_, peer)| peer.is_reachable);
         peers.map(|(node, _)| node).chain([self.id]).collect()
+    }
+
+    /// As leader since `began`: from when on a silent peer counts as down. Before that, the gate would refuse sound ballots after
+    /// each planned change of leader.
+    pub fn knows_who_responds_at(&self, began: Time) -> Time {
+        let Some(consensus) = self.consensus().filter(|_| self.governance.mode().takes_turns()) else { return Time(0) };
+        let is_awaited = |peer: &PeerProgress| peer.matched == LogIndex(0) && self.channels.is_open(peer.node);
+        if !consensus.peers().iter().any(is_awaited) {
+            return Time(0);
+        }
+        // A liar that never responds must leave most of the turn for ballots.
+        began.after(consensus.election_timeout().0.min(self.governance.turn_length() / 4))
     }
 
     /// As leader: the voters of consensus, and the other participants that have acknowledged an entry in this view.

@@ -37,6 +37,11 @@ impl Context {
                 requests.answer(origin, Ok(Answer { txid: self.log.history.committed(), replies }));
                 (None, None)
             }
+            Some(Lie::OmitDueWork)
+                if !is_forwarded && request.signed.is_none() && request.adapter != AdapterId::GOVERNANCE =>
+            {
+                (None, None)
+            }
             _ if is_spared => (Some(request), None),
             Some(Lie::ForgeAnswer) if is_forwarded => {
                 let replies = vec![Reply::text(200, "forged"); request.calls.len()];

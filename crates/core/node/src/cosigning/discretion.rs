@@ -6,7 +6,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use synod_governance::{Event, NodeEntry, Refused, Request, Tables};
+use synod_governance::gate::{Gate, Transition};
+use synod_governance::{Event, NodeEntry, ProposalId, Refused, Request, Status, Tables};
+use synod_kv::State;
 use synod_types::boundary::EntryKind;
 use synod_types::{ConfigurationChange, ConfigurationStep, Decode, LogIndex, NodeId, Time};
 
@@ -17,6 +19,8 @@ use crate::resume::PeerPromises;
 
 /// How many entries a new voter may lag, by its announcements. These come later than the acknowledgements that a leader sees.
 const PROMOTION_LAG_MAX: u64 = 256;
+
+const READABLE: &str = "governance has read and written the tables";
 
 /// Whether this voter accepts the entry `position` after `parent`. `is_continuous` says that it knows of no stop of all nodes.
 pub fn endorses(
@@ -31,11 +35,15 @@ pub fn endorses(
         return change.step != ConfigurationStep::Promote || may_promote(cx, change.node, stored, parent.tip.index);
     }
     let Some(events) = &position.events else { return true };
-    let gate = || cx.gate(&parent.tables);
+    let gate = || gate_among_voters(parent, &parent.tables);
     let is_harmful = |event: &Event| match *event {
         Event::Paused { .. } => is_continuous,
         Event::LeaseEnded { node } | Event::BondMissing { node, .. } => {
-            cx.inventory().locks_vault(&gate(), &[node].into(), &gate().active())
+            // Governance also counts on admitted voters that have not joined.
+            !gate().can_spare(node) || cx.inventory().locks_vault(&gate(), &[node].into(), &gate().active())
+        }
+        Event::Closed { id, ref decision } if decision.status == Status::Accepted => {
+            leaves_too_little(cx, id, parent, position)
         }
         _ => false,
     };
@@ -45,6 +53,28 @@ pub fn endorses(
         earlier.contains_key(node) || earlier.is_empty() && !cx.must_keep_running(&gate(), *node, entry)
     };
     !events.iter().any(is_harmful) && challenged(position).iter().all(may_be_challenged)
+}
+
+/// The gate for `tables`, among the voters that have joined up to `position`.
+fn gate_among_voters(position: &Position, tables: &State) -> Gate {
+    Tables::new(tables).gate().expect(READABLE).among(position.certification.voters())
+}
+
+/// Whether the `accepted` proposal removes a voter too early, or locks the vault. A leader could order a ballot that the gate refuses.
+fn leaves_too_little(cx: &Context, accepted: ProposalId, parent: &Position, position: &Position) -> bool {
+    let before = gate_among_voters(parent, &parent.tables);
+    let active = before.active();
+    let open = Tables::new(&parent.tables).proposal(accepted).expect(READABLE);
+    let transition = Transition {
+        before: &before,
+        after: &gate_among_voters(parent, &position.tables),
+        actions: open.as_ref().map_or(&[], |proposal| &proposal.actions),
+        reachable: &active,
+        joined: &active,
+        inventory: cx.inventory(),
+    };
+    // If standing rules accept a proposal at once, no table shows which losses it accepts.
+    transition.check_tolerance().is_err() || open.is_some() && transition.loses_vault()
 }
 
 /// Whether `node`, which has `stored` the log up to an entry, could vote after the entry `last`.
@@ -60,7 +90,6 @@ fn may_promote(cx: &Context, node: NodeId, stored: LogIndex, last: LogIndex) -> 
 
 /// The nodes whose leases have an open challenge.
 fn challenged(position: &Position) -> BTreeMap<NodeId, NodeEntry> {
-    const READABLE: &str = "governance has read and written the tables";
     let tables = Tables::new(&position.tables);
     let mut nodes = tables.nodes().expect(READABLE);
     nodes.retain(|node, entry| {

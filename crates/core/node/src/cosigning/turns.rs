@@ -98,9 +98,11 @@ impl Turns {
         {
             self.agreement.learn(replica, certified_base(latest.clone(), position));
         }
-        if position_of(chain, self.agreement.base().entry).is_some_and(|base| base.mode.takes_turns()) {
+        let base = position_of(chain, self.agreement.base().entry);
+        if base.is_some_and(|base| base.mode.takes_turns()) {
             self.agreement.begin_turns(replica);
         }
+        self.agreement.skip_views_before(base.unwrap_or(chain.committed()).tip.entry_view);
     }
 
     /// Stores the agreement's record, and performs its outputs. Returns the confirmed reads.

@@ -56,6 +56,8 @@ pub struct VoteRecord {
     abandoned: View,
     /// The views after that of the committed block which the node has led. The engine may return to an earlier one, and reach them again.
     led: Vec<View>,
+    /// The highest view from which the engine has ever returned. The node may have signed votes up to there.
+    highest_abandoned: View,
 }
 
 /// An unsigned entry.
@@ -138,12 +140,19 @@ impl VoteRecord {
         self.synced = synced;
     }
 
-    /// Lets the engine return to `view`, if it is in a later one.
+    /// Lets the engine return to `view`, if it is in a later one. The [lock](Self::lock) stays: any vote without it could deny
+    /// an acknowledgement of those views.
     pub fn abandon_views_after(&mut self, view: View) {
         if self.vote.view > view {
             self.abandoned = self.abandoned.max(self.vote.view);
+            self.highest_abandoned = self.highest_abandoned.max(self.vote.view);
             self.vote.view = view;
         }
+    }
+
+    /// The highest view that the engine has ever reached.
+    pub fn highest_view(&self) -> View {
+        self.vote.view.max(self.highest_abandoned)
     }
 
     /// Notes that this node leads `view`.
@@ -321,6 +330,7 @@ impl Encode for VoteRecord {
                 agreement.encode(out);
                 self.abandoned.encode(out);
                 out.list(&self.led);
+                self.highest_abandoned.encode(out);
             }
             None => self.cosigned.iter().for_each(|lock| lock.encode(out)),
         }
@@ -348,22 +358,26 @@ impl Decode for VoteRecord {
             Ok(EngineEntry { index, view, payload })
         };
         let engine_entries = (0..count).map(entry).collect::<Result<_, _>>()?;
-        Ok(Self {
+        let mut record = Self {
             vote,
             synced,
             committed,
             engine_entries,
             lock: EntryRef::decode(input.reading("lock"))?,
             dropped: Option::decode(input)?,
-            cosigned: match format {
-                AGREEMENT_FORMAT => Option::decode(input)?,
-                COSIGNED_FORMAT => Some(CosignLock::decode(input)?),
-                _ => None,
-            },
-            agreement: (format == AGREEMENT_FORMAT).then(|| Record::decode(input)).transpose()?,
-            abandoned: if format == AGREEMENT_FORMAT { View::decode(input)? } else { View(0) },
-            led: if format == AGREEMENT_FORMAT { input.list(usize::MAX)? } else { Vec::new() },
-        })
+            ..Self::default()
+        };
+        if format == COSIGNED_FORMAT {
+            record.cosigned = Some(CosignLock::decode(input)?);
+        }
+        if format == AGREEMENT_FORMAT {
+            record.cosigned = Option::decode(input)?;
+            record.agreement = Some(Record::decode(input)?);
+            record.abandoned = View::decode(input)?;
+            record.led = input.list(usize::MAX)?;
+            record.highest_abandoned = View::decode(input)?;
+        }
+        Ok(record)
     }
 }
 
@@ -476,6 +490,7 @@ mod tests {
             agreement: None,
             abandoned: View(0),
             led: Vec::new(),
+            highest_abandoned: View(0),
             vote: Vote { view: View(7), voted_for: Some(NodeId(3)) },
             synced: (LogIndex(9), View(6)),
             committed: LogIndex(4),
@@ -494,6 +509,7 @@ mod tests {
             agreement: Some(Record::default()),
             abandoned: View(12),
             led: vec![View(9)],
+            highest_abandoned: View(14),
             ..cosigned.clone()
         };
         for record in [VoteRecord::default(), cosigned, with_turns, full] {

@@ -37,6 +37,10 @@ pub fn check(
     events: &[Event],
     after: &State,
 ) -> Result<(), Postponed> {
+    #[cfg(feature = "adversary")]
+    if cx.skips_gate() {
+        return Ok(());
+    }
     let before = cx.governance().state();
     let accepted = events.iter().find_map(accepted_proposal);
     if accepted.is_none() && UnchangedTables::between(before, after).nodes() {
@@ -65,6 +69,7 @@ pub fn check(
     if accepted.is_none() {
         return Ok(check_automatic_step(&transition, events)?);
     }
+    transition.check_tolerance()?;
     let departure = Tables::new(before).departure().expect("governance can decode its own tables");
     check_announced(&transition, &departure)?;
     transition.check_counts(cx.id(), departure.seqno)?;

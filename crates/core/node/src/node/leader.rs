@@ -79,6 +79,7 @@ impl Leader {
 #[derive(Debug)]
 struct Leadership {
     view: View,
+    began: Time,
     /// The block at the worker.
     executing: Option<Executing>,
     unsealed: Option<Unsealed>,
@@ -170,7 +171,10 @@ impl Node {
         let rules = self.cx.governance().rules();
         let is_full = self.requests.inbox.queued_calls() >= rules.block_calls_max as usize;
         // A governance transaction has a block of its own and does not wait for others.
-        if self.leader.layers.count() == 0 || is_full || self.is_governance_next() {
+        if self.is_governance_next() {
+            return Some(self.cx.knows_who_responds_at(self.leader.term.as_ref()?.began));
+        }
+        if self.leader.layers.count() == 0 || is_full {
             return Some(Time(0));
         }
         let paced = self.leader.term.as_ref()?.pacing.next_block_at(rules.blocks_uncommitted_max);
@@ -238,6 +242,7 @@ impl Node {
         self.cx.propose(block);
         self.leader.term = Some(Leadership {
             view,
+            began: now,
             executing: None,
             unsealed: None,
             alone: 0,

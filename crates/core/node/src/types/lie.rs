@@ -43,6 +43,10 @@ pub enum Lie {
     HideWrites,
     /// As leader, pauses the network once, as after a stop of all nodes.
     FalsePause,
+    /// As leader, orders the members' decisions without a check that enough nodes remain.
+    SkipGate,
+    /// As leader, drops the unsigned calls of its own machine. With signed requests, these are the scheduled work.
+    OmitDueWork,
 }
 
 impl Lie {
@@ -69,6 +73,8 @@ impl Lie {
             "stop-time" => Self::StopTime,
             "hide-writes" => Self::HideWrites,
             "false-pause" => Self::FalsePause,
+            "skip-gate" => Self::SkipGate,
+            "omit-due-work" => Self::OmitDueWork,
             _ => return None,
         })
     }

@@ -84,6 +84,10 @@ pub struct Cluster {
     pub drops_shares: bool,
     /// Whether the answers to starting nodes are lost.
     pub drops_confirmations: bool,
+    /// Whether the messages with certificates of protocol 5 are lost.
+    pub drops_certificates: bool,
+    /// The last announcement of each node's log, which begins with its acknowledgement.
+    pub acknowledgements: BTreeMap<NodeId, Bytes>,
     /// Why nodes have stopped.
     stops: BTreeMap<NodeId, StopReason>,
     /// The node that crashes in its next append, and the number of entries on its disk then.
@@ -217,6 +221,8 @@ impl Cluster {
             refused_entries: Vec::new(),
             drops_shares: false,
             drops_confirmations: false,
+            drops_certificates: false,
+            acknowledgements: BTreeMap::new(),
             stops: BTreeMap::new(),
             crash: None,
             now,

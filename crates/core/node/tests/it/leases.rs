@@ -2,22 +2,29 @@
 
 use std::time::Duration;
 
-use synod_governance::Tables;
+use synod_crypto::NodeKey;
+use synod_governance::protocol::LIFETIMES;
+use synod_governance::{Constitution, Tables, Warning};
 use synod_types::NodeId;
 
 use crate::harness::{Cluster, put};
-use crate::membership::others;
+use crate::membership::{others, public};
 
 const LEASE: Duration = Duration::from_secs(20);
 
 /// A cluster with leases and one node on each of these platforms, and its leader. Nodes on TDX cannot seal their keys.
 fn leased(platforms: &[&str]) -> (Cluster, NodeId) {
+    leased_with(platforms, |_| {})
+}
+
+fn leased_with(platforms: &[&str], change: impl FnOnce(&mut Constitution)) -> (Cluster, NodeId) {
     let mut cluster = Cluster::with_constitution(platforms.len() as u64, |constitution| {
         constitution.lease_seconds = Some(LEASE.as_secs());
         for (node, platform) in constitution.nodes.values_mut().zip(platforms) {
             let claims = serde_json::json!({"platform": platform, "code": "07".repeat(48)});
             node.claims = Some(serde_json::from_value(claims).unwrap());
         }
+        change(constitution);
     });
     let leader = cluster.run_until_leader();
     (cluster, leader)
@@ -75,4 +82,23 @@ fn a_needed_voter_restarts_if_it_seals_its_key() {
     let (mut cluster, _) = leased(&["tdx", "sev_snp"]);
     cluster.run_until_down(NodeId(2));
     assert_eq!(Vec::from_iter(cluster.nodes()), [NodeId(1)]);
+}
+
+#[test]
+fn a_cosigner_without_sealing_restarts_only_if_no_single_liar_can_keep_it_out() {
+    for (voters, restarts) in [(4, false), (6, false), (7, true)] {
+        let (mut cluster, leader) = leased_with(&vec!["tdx"; voters], |constitution| {
+            constitution.protocol = Some(LIFETIMES);
+            constitution.cosigning = Some(true);
+            for (seed, node) in (200..).zip(constitution.nodes.values()) {
+                constitution.share_keys.insert(node.owner, public(NodeKey::from_seed(&[seed; 32]).verifying_key()));
+            }
+            assert_eq!(constitution.warnings().contains(&Warning::LeasesOutlived(voters)), !restarts);
+        });
+        if restarts {
+            cluster.run_until_down(NodeId(1));
+        } else {
+            assert_undisturbed(&mut cluster, leader);
+        }
+    }
 }

@@ -2,16 +2,20 @@
 
 use std::time::Duration;
 
+use synod_crypto::NodeKey;
+use synod_governance::gate::{Holding, VaultKey};
 use synod_governance::protocol::LIFETIMES;
-use synod_governance::{Action, Request, SetCosigning, Tables};
+use synod_governance::{AcceptLoss, Action, Loss, Request, SetCosigning, SetProtocol, Tables};
 use synod_ledger::RootProof;
-use synod_node::{Query, QueryAnswer, Role};
+use synod_misbehaviour::{Acknowledgement, EntryRef, VoteStatement};
+use synod_node::{Event, Query, QueryAnswer, Role, Status};
 use synod_types::boundary::EntryKind;
-use synod_types::{Decode, Encode, Encoder, NodeId, View};
+use synod_types::{Decode, Decoder, Encode, Encoder, NodeId, View};
 
 use crate::cosigning::{founded, founded_under, raise_protocol};
 use crate::harness::{Cluster, put};
-use crate::membership::{check, decided, new_node, others, run_until_voter};
+use crate::membership::{check, decided, new_node, other_key, others, removal, run_until_voter};
+use crate::organisation::{body, decide, founder_of, propose};
 use crate::unlisted_peers::{append, heartbeat};
 
 /// Waits for an idle leader, and returns it with the followers.
@@ -101,6 +105,40 @@ fn a_voter_with_a_long_log_and_a_far_view_returns_under_protocol_6() {
         assert!(cosigners.have_certified(&certificate));
         assert_eq!(certificate.round.is_some(), has_round);
     }
+
+    let acknowledgement = Acknowledgement::decode(&mut Decoder::new(&cluster.acknowledgements[&victim])).unwrap();
+    let far_vote = VoteStatement { view: View(1 << 39), last: EntryRef::default(), dropped: None };
+    assert!(acknowledgement.entry.view < View(100));
+    assert!(!far_vote.denies(&acknowledgement), "the liar could have the victim convicted");
+}
+
+#[test]
+fn turns_begin_although_the_protocol_was_raised_in_a_far_view() {
+    let mut cluster = founded();
+    let (leader, followers) = settled(&mut cluster);
+    let nodes = Vec::from_iter(cluster.nodes());
+    for &node in &nodes {
+        for peer in others(&cluster, &[node]) {
+            cluster.event(node, Event::PeerProtocol { peer, protocol: LIFETIMES });
+        }
+    }
+    propose(&mut cluster, leader, 1, vec![Action::SetProtocol(SetProtocol { number: LIFETIMES })]);
+    let founder = founder_of(&cluster);
+    let ballot = founder.accept_last(&cluster, leader);
+    cluster.run_for(Duration::from_secs(1));
+
+    // The followers commit nothing of the far view before the decision.
+    cluster.drops_certificates = true;
+    cluster.deliver_message(leader, followers[0], heartbeat(View(1 << 31), 0));
+    let liar = cluster.run_until(|cluster| {
+        let leads = |status: Status| status.role == Role::Leader && status.view > View(1 << 31);
+        cluster.nodes().find(|node| leads(cluster.status(*node)))
+    });
+    assert!(body(&cluster.govern(liar, founder.id(), 2, ballot)).1.contains("Accepted"));
+    cluster.drops_certificates = false;
+    cluster.run_for(Duration::from_secs(1));
+    cluster.stop(liar);
+    check_running(&mut cluster, 3);
 }
 
 #[test]
@@ -163,4 +201,63 @@ fn no_node_can_restart_several_voters_at_once() {
     assert!(refused.replies[0].status >= 400);
     assert_eq!(cluster.status(leader).role, Role::Follower);
     assert_eq!(cluster.nodes().count(), 4);
+}
+
+#[test]
+fn one_of_four_voters_stays_until_its_successor_has_joined() {
+    let mut cluster = founded_under(LIFETIMES);
+    let (leader, followers) = settled(&mut cluster);
+    let adding = new_node(&mut cluster, 5);
+    decided(&mut cluster, leader, 1, vec![adding]);
+    let (leader, _) = settled(&mut cluster);
+    let (status, text) = body(&decide(&mut cluster, leader, (1, 2), vec![removal(followers[2])]));
+    assert!(status == 503 && text.contains("until the new voters have joined"), "{text}");
+    cluster.start(NodeId(5));
+    run_until_voter(&mut cluster, NodeId(5));
+    let (leader, _) = settled(&mut cluster);
+    decided(&mut cluster, leader, 2, vec![removal(followers[2])]);
+}
+
+#[test]
+fn a_voter_returns_with_a_replaced_key_although_the_leader_falls_silent() {
+    let mut cluster = founded_under(LIFETIMES);
+    let (leader, followers) = settled(&mut cluster);
+    cluster.stop(followers[2]);
+    let replacing = other_key(&mut cluster, followers[2]);
+    decided(&mut cluster, leader, 1, vec![replacing]);
+    cluster.stop(leader);
+    cluster.start(followers[2]);
+    check_running(&mut cluster, 1);
+}
+
+/// Tells `nodes` that the vault needs the shares of all five voters. A leader that is not told acts like a liar.
+fn report_vault(cluster: &mut Cluster, nodes: &[NodeId]) {
+    let holders = (1..=5).map(|seed| *NodeKey::from_seed(&[seed; 32]).verifying_key().point()).collect();
+    let key = VaultKey { holders, threshold: 5 };
+    for node in nodes {
+        cluster.event(*node, Event::Holding(Holding::VaultKeys(vec![key.clone()])));
+    }
+}
+
+#[test]
+fn a_leader_cannot_lock_the_vault_with_a_refused_ballot() {
+    let mut cluster = leased(300);
+    let (leader, followers) = settled(&mut cluster);
+    report_vault(&mut cluster, &followers);
+    let (_, text) = body(&decide(&mut cluster, leader, (1, 2), vec![removal(followers[3])]));
+    // The next leader gets the ballot at once, and must not take the voters that it has not heard yet for down.
+    assert!(text.contains("LossNotAccepted"), "{text}");
+    assert_eq!(cluster.status(leader).role, Role::Follower);
+    decided(&mut cluster, leader, 1, vec![removal(followers[3]), Action::AcceptLoss(AcceptLoss { loss: Loss::Vault })]);
+}
+
+#[test]
+fn a_leader_cannot_lock_the_vault_by_ending_a_lease() {
+    let mut cluster = leased(300);
+    let (leader, followers) = settled(&mut cluster);
+    report_vault(&mut cluster, &followers);
+    cluster.run_until_down(NodeId(1));
+    cluster.run_until(|cluster| (cluster.status(leader).role == Role::Follower).then_some(()));
+    cluster.run_for(Duration::from_secs(20));
+    assert!(!Tables::new(&cluster.tables(leader)).node(NodeId(1)).unwrap().unwrap().is_suspended());
 }

@@ -115,9 +115,7 @@ impl Swarm {
         }
         if prng.chance(150_000) {
             (self.new_nodes, self.new_nodes_start_ppm) = (RESERVE, 700_000);
-            // A replacement removes a voter first. The liars must then still be fewer than a third.
-            let replaces = prng.chance(700_000) && self.liars_max > 1;
-            self.liars_max -= usize::from(replaces);
+            let replaces = prng.chance(700_000);
             let change = if replaces { Decision::ReplaceNode { target: Target::Anyone } } else { Decision::AddNode };
             self.decisions.push((prng.between(500_000, self.faults_last), change));
         }

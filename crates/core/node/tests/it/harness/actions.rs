@@ -18,7 +18,13 @@ impl Cluster {
                 Action::Send { bytes, .. } if self.drops_shares && bytes.first() == Some(&10) => {}
                 // The format is that of `PeerMessage::Remembered`.
                 Action::Send { bytes, .. } if self.drops_confirmations && bytes.first() == Some(&4) => {}
+                // The format is that of `Cosign::Certificate`.
+                Action::Send { bytes, .. } if self.drops_certificates && bytes.starts_with(&[22, 2]) => {}
                 Action::Send { to, bytes, .. } => {
+                    // The format is that of `PeerMessage::Synced`.
+                    if bytes.first() == Some(&5) {
+                        self.acknowledgements.insert(id, bytes.slice(1..));
+                    }
                     // The format is that of `PeerMessage::Keys`.
                     if bytes.first() == Some(&8) {
                         self.keys_sent_to.insert(to);

@@ -2,10 +2,11 @@
 
 use synod_governance::{Action, RemoveNode};
 use synod_node::{Lie, Role};
+use synod_sim::adapters::Adapters;
 use synod_sim::consortium::RESERVE;
 use synod_sim::scenario::calm_with_rules;
-use synod_sim::swarm::{Decision, RuleSet};
-use synod_sim::{Swarm, World};
+use synod_sim::swarm::{Decision, Fault, RuleSet};
+use synod_sim::{Swarm, World, simulate_swarm};
 use synod_types::NodeId;
 
 use super::ONE;
@@ -143,6 +144,33 @@ fn a_leader_cannot_pretend_that_all_nodes_have_stopped() {
     world.run_for(1_000_000);
     assert_eq!(world.status(successor).unwrap().last, before);
     world.end_well();
+}
+
+#[test]
+fn a_liar_cannot_stop_the_network_during_a_replacement() {
+    for (voters, is_replaced) in [(4, false), (5, true)] {
+        let swarm = Swarm { rules: RuleSet::Cosigned, new_nodes: 1, ..Swarm::calm(voters) };
+        let mut world = World::new(4, swarm, false);
+        let liar = world.await_leader();
+        let [old, honest, ..] = world.others(liar)[..] else { panic!("too few nodes") };
+        world.lie_at(liar, Lie::SkipGate);
+        world.decide_to_replace(old);
+        world.await_successor(liar);
+        world.kill(liar);
+        let request = world.ask_at(ONE, honest);
+        world.await_answer(request);
+        assert_eq!(!world.listed().contains(&old), is_replaced);
+    }
+}
+
+#[test]
+fn the_next_leader_does_the_work_that_a_liar_has_omitted() {
+    let honest = Swarm { rules: RuleSet::Signed, adapters: Adapters::All, faults_last: 6_000_000, ..Swarm::calm(4) };
+    let lying = Swarm { faults: vec![(500_000, Fault::Lie(Lie::OmitDueWork))], ..honest.clone() };
+    for (swarm, views) in [(honest, 1), (lying, 2)] {
+        let probes = simulate_swarm(1, swarm, false).unwrap().probes;
+        assert_eq!((probes.views, probes.withdrawals_paid), (views, 1));
+    }
 }
 
 #[test]

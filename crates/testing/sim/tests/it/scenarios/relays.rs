@@ -1,8 +1,8 @@
 //! Broadcast trees and proxies. The simulator's blocks contain each message twice.
 
 use synod_sim::World;
-use synod_sim::scenario::{calm, calm_with_new_nodes, wide};
-use synod_sim::swarm::Decision;
+use synod_sim::scenario::{calm, calm_with_new_nodes, calm_with_rules, wide};
+use synod_sim::swarm::{Decision, RuleSet};
 use synod_types::NodeId;
 
 use super::ONE;
@@ -139,4 +139,19 @@ fn a_followers_statements_do_not_grow_with_the_network() {
     };
     let (few, many) = (sent_to_followers(5), sent_to_followers(25));
     assert!(many < few * 3 / 2, "{few} bytes, then {many}");
+}
+
+#[test]
+fn a_relay_that_passes_nothing_on_does_not_stop_certificates() {
+    let (mut world, leader) = settled(calm_with_rules(13, RuleSet::Cosigned));
+    let sent = copies(&mut world, leader);
+    let (relay, _) = sent.into_iter().find(|(node, copies)| *node != leader && *copies > 0).expect("a relay");
+    let mut followers = world.others(leader);
+    followers.retain(|node| *node != relay);
+    world.set_partition(&[relay], &followers, true);
+    let request = world.ask_at(ONE, leader);
+    let txid = world.await_answer(request).txid;
+    world.run_for(2 * SECOND);
+    assert!(followers.iter().all(|node| world.status(*node).unwrap().committed >= txid));
+    assert_eq!(world.leader(), Some(leader));
 }
