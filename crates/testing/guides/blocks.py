@@ -52,7 +52,7 @@ def accounted_blocks() -> set[tuple[str, str]]:
         if not line or line.startswith("#"):
             continue
         page, place, text = line.split(maxsplit=2)
-        if place not in ("cloud", "hardware", "untested") and not (ROOT / place).exists():
+        if place not in ("cloud", "hardware") and not (ROOT / place).exists():
             sys.exit(f"error: elsewhere.txt names {place}, which does not exist")
         names.append((page, text))
     return {(page, find(page, text)) for page, text in names}
