@@ -101,8 +101,8 @@ impl Shortfall {
             }
             Self::Needed { .. } => "start the admitted nodes, or remove them",
             Self::RemovedTooEarly { .. } => {
-                "add the new voters in one proposal, and remove this node in another once they have joined; \
-                 if it must go now, also remove the voters that have not joined, and first end automatic votes that add more"
+                "start the new voters, and vote again once they are followers; if this proposal adds them, withdraw it, \
+                 and propose the addition alone; if they will never join, remove them too"
             }
             Self::Uncounted { .. } => {
                 "send the ballot again in a few seconds, or when current uploads have finished; \

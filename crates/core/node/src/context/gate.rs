@@ -60,7 +60,7 @@ impl Context {
         if !consensus.peers().iter().any(is_awaited) {
             return Time(0);
         }
-        // A liar that never responds must leave most of the turn for ballots.
+        // Writes wait behind a held ballot. A liar that never responds must leave most of the turn for both.
         began.after(consensus.election_timeout().0.min(self.governance.turn_length() / 4))
     }
 

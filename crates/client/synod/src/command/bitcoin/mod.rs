@@ -12,15 +12,17 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use synod_bitcoin::api::{Debt, Deposit, DepositAddress, Reserves, Settlement, Status, VaultAddress, Withdrawal, btc};
+use synod_client::governance::Governance;
 use synod_client::{Client, ClientError, Request};
 use synod_files::SMALL_FILE_BYTES_MAX;
 use synod_governance::protocol::LIFETIMES;
 use synod_governance::{Action, Constitution};
 use synod_ledger::adapter_claims;
 
+use super::constitution_text::parse_constitution;
 use super::receipt::Statement;
 use crate::cli::{BitcoinAddressArgs, BitcoinCommand, BitcoinListArgs, BitcoinScriptArgs, NetworkArgs};
-use crate::failure::{Failure, Hint};
+use crate::failure::{Failure, Hint, SAME_VERSION};
 use crate::output;
 
 /// Runs a command for bitcoin.
@@ -30,7 +32,15 @@ use crate::output;
 pub async fn bitcoin(command: BitcoinCommand, json: bool) -> Result<(), Failure> {
     match command {
         BitcoinCommand::Status(network) => {
-            let status: Status = get(&network, "status").await?;
+            let mut status: Status = get(&network, "status").await?;
+            // The IDs also serve, so the status must not fail for lack of names.
+            if !json
+                && (status.key_awaits.is_some() || status.repair_awaits.is_some())
+                && let Ok(answer) = Governance::new(&network.client()?).constitution().await
+                && let Ok(constitution) = parse_constitution(&answer.view.toml, SAME_VERSION)
+            {
+                name_awaited_owners(&mut status, &constitution);
+            }
             output::json_or_text(json, &status, || describe(&status))
         }
         BitcoinCommand::Address(args) => address(&args, json).await,
@@ -228,6 +238,16 @@ fn print_list<T: Serialize>(all: &[T], what: &str, json: bool, line: impl Fn(&T)
     output::json_or_text(json, &json!({what: all}), || all.iter().map(line).collect())
 }
 
+/// Replaces the IDs of the awaited organisations by their names.
+fn name_awaited_owners(status: &mut Status, constitution: &Constitution) {
+    for awaited in status.key_awaits.iter_mut().chain(&mut status.repair_awaits).flatten() {
+        let node = constitution.nodes.values().find(|node| node.owner.to_hex() == *awaited);
+        if let Some(name) = node.and_then(|node| constitution.name_of(&node.owner)) {
+            *awaited = format!("{name:?}");
+        }
+    }
+}
+
 fn describe(status: &Status) -> String {
     let mut text = String::new();
     let mut row = |name: &str, value: String| writeln!(text, "{name:12} {value}").expect("a string has room");
@@ -247,7 +267,8 @@ fn describe(status: &Status) -> String {
     let mut keys = status.keys.clone();
     keys.dedup_by(|key, before| key.descriptor == before.descriptor);
     for (number, key) in keys.iter().enumerate().rev() {
-        row(&format!("key {number}"), format!("{} of {} organisations sign", key.threshold, key.holders));
+        let mark = if number + 1 == keys.len() { " (the newest key)" } else { "" };
+        row(&format!("key {number}"), format!("{} of {} organisations sign{mark}", key.threshold, key.holders));
         let has_vault = status.vault.as_ref().is_some_and(|vault| vault.address == key.vault_address);
         row(
             "  address",
