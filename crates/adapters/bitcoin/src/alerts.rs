@@ -127,8 +127,13 @@ impl<L: Lookup> Check<'_, L> {
                 "Too few voters have a share of the vault's key. Unless its former nodes run, only the council can move the vault.",
             );
         }
+        if keys::key(view, key).has_lost_its_margin(view) {
+            self.alert("The vault's key has no spare share. Change no other voter until a repair or a new key ends this alert.");
+        }
         if key > 0 && !rotation::is_announced(view, key) {
-            self.alert("The vault's key is not announced on Bitcoin yet. Give its descriptor to the council.");
+            self.alert(format!(
+                "The vault's key is not announced on Bitcoin yet. Give the descriptor of key {key} to the council."
+            ));
         }
         let age = vault.age(view, self.now);
         if age >= AGE_ALERT.as_secs() {

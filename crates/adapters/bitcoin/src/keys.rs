@@ -27,8 +27,17 @@ pub struct Key {
 impl Key {
     /// Whether enough of its holders still vote. After a recovery, none do.
     pub fn is_held(&self, view: &impl Lookup) -> bool {
-        let left = voters(view).0.into_iter().filter(|(_, key)| self.ceremony.holders().contains(key));
-        left.count() >= self.ceremony.threshold().into()
+        self.voting_holders(view) >= self.ceremony.threshold().into()
+    }
+
+    /// Whether it has lost shares, and could not sign after the loss of another one.
+    pub fn has_lost_its_margin(&self, view: &impl Lookup) -> bool {
+        let left = self.voting_holders(view);
+        left == usize::from(self.ceremony.threshold()) && left < self.ceremony.holders().len()
+    }
+
+    fn voting_holders(&self, view: &impl Lookup) -> usize {
+        voters(view).0.iter().filter(|(_, key)| self.ceremony.holders().contains(key)).count()
     }
 
     pub fn public_key(&self) -> [u8; 32] {

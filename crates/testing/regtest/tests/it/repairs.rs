@@ -25,7 +25,7 @@ fn all_nodes_get_new_keys_before_the_vault_moves() {
     for old in 1..=4 {
         renew(&mut world, &mut voters, old);
         world.advance();
-        assert!(world.status().repair_awaits.is_some());
+        assert!(world.status().repair_awaits.is_some() && has_alert(&mut world, "no spare share"));
         world.run();
         assert_eq!(world.status().repair_awaits, None);
     }

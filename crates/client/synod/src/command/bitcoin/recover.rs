@@ -44,7 +44,7 @@ pub fn recover(args: &BitcoinRecoverArgs, json: bool) -> Result<(), Failure> {
     let psbt = psbt(&outputs, args.range, &coins, recipient, args.fee_rate).map_err(|error| {
         let hint = match error {
             NoPsbt::NoCoins => "scan a larger range, and the descriptors of the other keys",
-            NoPsbt::CoinUnknown(_) => "use the descriptor of the scan, and a --range as large as its own",
+            NoPsbt::CoinUnknown(_) => "use the descriptor of the scan, and a --range that is larger than the scan's",
             NoPsbt::FeeTooHigh => "lower --fee-rate",
         };
         Failure::new(error, hint)
