@@ -92,9 +92,10 @@ impl LinkError {
             ("NodeRemoved", _) => Self::Removed(summary),
             ("StateOutdated", _) => Self::Outdated(summary),
             // These may last until members act, and only the node knows the remedy. Other hints describe the client's retries.
-            ("LossNotAccepted" | "NodeLacksAdapter" | "PayloadsNotCounted" | "TooFewNodesAnswer", Some(hint)) => {
-                Self::Busy(format!("{summary}; {hint}"))
-            }
+            (
+                "LossNotAccepted" | "NodeLacksAdapter" | "PayloadsNotCounted" | "TooFewNodesAnswer" | "VotersDisagree",
+                Some(hint),
+            ) => Self::Busy(format!("{summary}; {hint}")),
             _ => Self::Busy(summary),
         }
     }

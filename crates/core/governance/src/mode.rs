@@ -101,6 +101,11 @@ impl Mode {
         self.is_cosigned && self.protocol >= LIFETIMES
     }
 
+    /// Whether the protocol knows turns, so that leaders may have taken them earlier.
+    pub const fn knows_turns(self) -> bool {
+        self.protocol >= LIFETIMES
+    }
+
     /// Whether all nodes can decode the announcement of a node's [copies](crate::gate::Copies).
     pub const fn announces_copies(self) -> bool {
         self.protocol >= LIFETIMES

@@ -111,7 +111,7 @@ pub enum Warning {
     FlagOfOtherPlatform(Tee, &'static str),
     /// This many voters cannot seal their keys, and the other voters cannot spare them.
     #[error(
-        "leases never restart {0} of the voters: they cannot seal their keys, and too few others would remain; add voters, up to seven with co-signatures"
+        "leases never restart {0} of the voters: they cannot seal their keys, and the network could stop while one of them lacks its key; add voters, or with co-signatures use a platform that seals keys"
     )]
     LeasesOutlived(usize),
 }

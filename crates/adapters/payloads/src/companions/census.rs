@@ -149,10 +149,11 @@ impl Census {
     }
 
     fn report_duties(&mut self, tables: Tables<'_>, of_owners: &[Groups]) {
-        let mut duties = PayloadDuties { departure: self.departure, groups: BTreeMap::new() };
+        let mut duties = PayloadDuties { departure: self.departure, ..PayloadDuties::default() };
         for (node, entry) in tables.nodes().expect(READABLE) {
             if let Some(duty) = of_owners.iter().find(|duty| duty.holder == entry.owner) {
                 duties.groups.insert(node, duty.groups.clone());
+                duties.owners.insert(node, entry.owner);
             }
         }
         if self.reported_duties != duties {

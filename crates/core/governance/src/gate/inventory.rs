@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod_crypto::VerifyingKey;
 use synod_types::codec::field::List;
 use synod_types::limits::NODES_MAX;
-use synod_types::{Digest, NodeId, encode_fields};
+use synod_types::{ActorId, Digest, NodeId, encode_fields};
 
 use super::Gate;
 use crate::format::bounded::Name;
@@ -71,6 +71,8 @@ pub struct PayloadDuties {
     pub departure: u64,
     /// The groups that each node would report if it had all its payloads.
     pub groups: BTreeMap<NodeId, Vec<PayloadGroup>>,
+    /// The owners that the nodes had then. With another owner, a node has other duties.
+    pub owners: BTreeMap<NodeId, ActorId>,
 }
 
 /// All payloads with the same holders, as one node has them. Its size does not depend on their number.
@@ -165,14 +167,26 @@ impl Inventory {
         self.copies.get(&node)?.payloads.as_ref()
     }
 
-    /// Whether the `keepers` have every payload that `node` has. Without a count, it may have all that it must store.
-    pub(super) fn has_other_copies(&self, node: NodeId, keepers: &BTreeSet<NodeId>) -> bool {
-        let counted = self.payloads(node).map(|count| &count.groups);
-        let assigned = self.duties.as_ref().and_then(|duties| duties.groups.get(&node));
-        let Some(groups) = counted.or(assigned) else { return true };
-        let counts = keepers.iter().filter_map(|keeper| self.payloads(*keeper));
-        let kept: Vec<&PayloadGroup> = counts.flat_map(|count| &count.groups).collect();
-        groups.iter().all(|group| kept.iter().any(|other| other.covers(group)))
+    /// The groups that these `nodes` have counted.
+    pub(super) fn groups_on(&self, nodes: &BTreeSet<NodeId>) -> impl Iterator<Item = (NodeId, &PayloadGroup)> {
+        let counts = nodes.iter().filter_map(|node| Some((*node, self.payloads(*node)?)));
+        counts.flat_map(|(node, count)| count.groups.iter().map(move |group| (node, group)))
+    }
+
+    /// The payloads on `node`. Without a count, it may have all that it must store.
+    pub(super) fn possible_groups(&self, node: NodeId) -> &[PayloadGroup] {
+        self.payloads(node).map_or_else(|| self.duties_of(node), |count| &count.groups)
+    }
+
+    /// Whether the owner of `node` is among the holders of `group`, according to the ledger.
+    pub(super) fn must_store(&self, gate: &Gate, node: NodeId, group: &PayloadGroup) -> bool {
+        let counted_owner = self.duties.as_ref().and_then(|duties| duties.owners.get(&node));
+        counted_owner == gate.nodes.get(&node).map(|entry| &entry.owner)
+            && self.duties_of(node).iter().any(|duty| duty.holders == group.holders)
+    }
+
+    fn duties_of(&self, node: NodeId) -> &[PayloadGroup] {
+        self.duties.as_ref().and_then(|duties| duties.groups.get(&node)).map_or(&[], Vec::as_slice)
     }
 
     /// Whether `node` has the older records, provided that it has joined.
@@ -183,7 +197,7 @@ impl Inventory {
 
 impl PayloadGroup {
     /// Whether this has every payload of `other`. An author may never send a content, so equal gaps must be enough.
-    fn covers(&self, other: &Self) -> bool {
+    pub(super) fn covers(&self, other: &Self) -> bool {
         self.holders == other.holders && (self.gaps.is_none() || self.gaps == other.gaps)
     }
 }

@@ -5,8 +5,7 @@
 //!
 //! | caller | asks |
 //! |---|---|
-//! | the leader, before it orders a change of the nodes; dry runs | [`Transition`], with the [`Inventory`] that companions report |
-//! | co-signers, before they sign that change | [`Transition::check_tolerance`], [`Transition::loses_vault`] |
+//! | the leader, before it orders a change of the nodes; co-signers; dry runs | [`Transition`], with the [`Inventory`] that companions report |
 //! | convictions | [`Tables::may_suspend`], [`Tables::may_remove`] |
 //! | leases, bonds | [`Gate::can_spare`]; the leader also [`Gate::joined_can_spare`] and [`Gate::can_renew_key`] |
 //! | the reserve of disk space | [`Gate::commits`] |
@@ -57,8 +56,6 @@ pub struct Gate {
     suspended: BTreeSet<NodeId>,
     rule: QuorumRule,
     is_cosigned: bool,
-    /// How many whole turns of leaders pass before a challenged node loses its lease.
-    turns_to_respond: u64,
     share_threshold: Option<u32>,
     /// The owners of nodes that have a share key.
     share_keys: BTreeSet<ActorId>,
@@ -71,7 +68,6 @@ impl Gate {
     /// If another version of the code wrote the tables.
     pub fn of(tables: Tables<'_>) -> Read<Self> {
         let nodes = tables.nodes()?;
-        let settings = tables.settings()?;
         let mut share_keys = BTreeSet::new();
         for node in nodes.values() {
             if tables.share_key(&node.owner)?.is_some() {
@@ -84,8 +80,7 @@ impl Gate {
             suspended: suspended(&nodes),
             rule: tables.quorum_rule()?,
             is_cosigned: tables.is_cosigned()?,
-            turns_to_respond: liars::turns_to_respond(settings.lease_seconds, tables.turn_seconds()?),
-            share_threshold: settings.share_threshold,
+            share_threshold: tables.settings()?.share_threshold,
             share_keys,
             nodes,
         })
@@ -100,7 +95,6 @@ impl Gate {
             suspended: suspended(&nodes),
             rule: constitution.quorums.clone().unwrap_or_default().rule(&nodes),
             is_cosigned: constitution.cosigning == Some(true),
-            turns_to_respond: liars::turns_to_respond(constitution.lease_seconds, constitution.turn_seconds),
             share_threshold: constitution.share_threshold,
             share_keys: constitution.share_keys.keys().copied().collect(),
             nodes,
@@ -161,8 +155,8 @@ impl Gate {
 
     /// Whether a lease or a missing bond may suspend `node`, which has not lied.
     ///
-    /// A suspended node stops being a co-signer, which lowers the number of liars that do no harm. That number must not reach zero.
-    /// It must not fall at all if the liars could have caused the suspension, by holding back the node's response in their turns.
+    /// A suspended node stops being a co-signer. The network must then tolerate a liar, and as many as before: liars could have
+    /// caused the suspension, by holding back the node's response in their turns.
     pub fn can_spare(&self, node: NodeId) -> bool {
         let after = self.with_suspension(node);
         if !after.is_viable() {
@@ -174,9 +168,7 @@ impl Gate {
         if self.protocol < LIFETIMES {
             return after.cosigners().count() >= Threshold::PARTIES_TO_TOLERATE_A_LIAR;
         }
-        let liars = self.liars_tolerated();
-        let had_honest_turn = self.turns_to_respond > liars as u64;
-        after.liars_tolerated() >= if had_honest_turn { 1 } else { liars.max(1) }
+        after.liars_tolerated() >= self.liars_tolerated().max(1)
     }
 
     /// Whether the nodes that have `joined` can spare `node`. An admitted node may never join, which the tables do not show.

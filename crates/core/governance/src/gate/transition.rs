@@ -1,8 +1,8 @@
 //! Whether enough remains after a governance transaction.
 //!
 //! The tables show which nodes are listed, but neither which run nor what they hold. The leader knows that, and refuses to order a
-//! transaction after which too little remains. Followers do not repeat this check: it affects when a decision is executed, not its
-//! result. The last voter can send its ballot again.
+//! transaction after which too little remains. That affects when a decision is executed, not its result, so audits do not repeat
+//! the check. The last voter can send its ballot again. Co-signers that take turns do repeat it, because their leader may lie.
 //!
 //! Members can accept each [`Loss`], so that no node can prevent its own removal. They cannot accept the loss of a quorum: nothing
 //! would commit afterwards, not even a correction.
@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use synod_kv::{State, Tx};
 use synod_types::NodeId;
 
-use super::{Gate, Inventory, Need};
+use super::{Gate, Inventory, Need, PayloadGroup};
 use crate::actions::{AcceptLoss, Action, Loss};
 use crate::context::Env;
 use crate::entries::{shares_needed, voters};
@@ -56,11 +56,17 @@ pub enum Shortfall {
     Needed { node: NodeId },
     #[error("without node {node}, the network would tolerate fewer liars until the new voters have joined")]
     RemovedTooEarly { node: NodeId },
+    #[error(
+        "the proposal removes node {node} before its successor can join, so the network would tolerate fewer liars"
+    )]
+    ReplacedAtOnce { node: NodeId },
+    #[error("the voters have just failed to certify a decision, so they may disagree about what the nodes hold")]
+    Disputed,
     #[error("node {node} has not yet reported which payloads it has")]
     Uncounted { node: NodeId },
     #[error("node {node} may have payloads of which no remaining node that runs has a copy")]
     Payloads { node: NodeId },
-    #[error("no remaining node that runs has the older records of the ledger")]
+    #[error("too few remaining nodes that run have the older records of the ledger")]
     Records,
     #[error("a restart of all nodes would need {needed} organisations, but the nodes of only {joined} have joined")]
     Shares { needed: usize, joined: usize },
@@ -84,6 +90,8 @@ impl Shortfall {
             | Self::CosignerNeeded { .. }
             | Self::RemovedTooEarly { .. }
             | Self::Needed { .. } => "TooFewNodesAnswer",
+            Self::ReplacedAtOnce { .. } => "SuccessorMustJoinFirst",
+            Self::Disputed => "VotersDisagree",
             Self::Uncounted { .. } => Self::UNCOUNTED,
             Self::Payloads { .. } | Self::Records | Self::Shares { .. } | Self::Vault => "LossNotAccepted",
             Self::Adapter { .. } => "NodeLacksAdapter",
@@ -101,8 +109,14 @@ impl Shortfall {
             }
             Self::Needed { .. } => "start the admitted nodes, or remove them",
             Self::RemovedTooEarly { .. } => {
-                "start the new voters, and vote again once they are followers; if this proposal adds them, withdraw it, \
-                 and propose the addition alone; if they will never join, remove them too"
+                "start the new voters, and vote again once they are followers; if they will never join, remove them too"
+            }
+            Self::ReplacedAtOnce { .. } => {
+                "withdraw the proposal and propose the addition alone; propose the removal once the new node is a follower"
+            }
+            Self::Disputed => {
+                "check that each voter reaches each node, and send the ballot again; \
+                 a removal with accept_loss for \"payloads\" and \"records\" skips this pause"
             }
             Self::Uncounted { .. } => {
                 "send the ballot again in a few seconds, or when current uploads have finished; \
@@ -113,7 +127,7 @@ impl Shortfall {
                  or add the action accept_loss with loss = \"payloads\""
             }
             Self::Records => {
-                "wait until a remaining node has fetched them, or add the action accept_loss with loss = \"records\""
+                "wait until the remaining nodes have fetched them, or add the action accept_loss with loss = \"records\""
             }
             Self::Shares { .. } => {
                 "start the admitted nodes first and admit fewer at once, or add the action accept_loss with loss = \"shares\""
@@ -156,18 +170,26 @@ impl Transition<'_> {
     /// # Errors
     /// If a node that stays has not reported such an adapter.
     pub fn check_adapters(&self, before: &[String]) -> Result<(), Shortfall> {
-        for action in self.actions {
-            let Action::SetAdapter(set) = action else { continue };
-            if before.iter().any(|name| name == set.name.as_str()) {
-                continue;
-            }
+        for name in self.added_adapters(before) {
             for &node in self.before.active().intersection(&self.after.active()) {
-                if self.inventory.has_adapter(node, set.name.as_str()) != Some(true) {
+                if self.inventory.has_adapter(node, name) != Some(true) {
                     return Err(Shortfall::Adapter { node });
                 }
             }
         }
         Ok(())
+    }
+
+    /// Whether liars could make other voters refuse this transaction, by telling them something else about their copies or programs.
+    /// `adapters` are those before it.
+    pub fn relies_on_reports(&self, adapters: &[String]) -> bool {
+        let may_lose_records = self.must_keep(Loss::Records)
+            && !self.removed().is_empty()
+            && self.voters_keeping_records() <= 2 * self.before.liars_tolerated();
+        may_lose_records
+            || self.after.protocol > self.before.protocol
+            || !self.departing().is_empty()
+            || self.added_adapters(adapters).next().is_some()
     }
 
     /// The nodes that a [departure](crate::departure) must name first. There are none in a network without payloads.
@@ -205,6 +227,22 @@ impl Transition<'_> {
         Ok(())
     }
 
+    /// Checks that enough voters for a certificate have counted their payloads since that departure. The others would not sign yet.
+    ///
+    /// # Errors
+    /// If the leader must wait for another count.
+    pub fn check_cosigners_counted(&self, departure: u64) -> Result<(), Shortfall> {
+        let mut counted = self.before.voters.clone();
+        counted.retain(|node| self.inventory.payloads(*node).is_some_and(|count| count.departure >= departure));
+        if self.departing().is_empty() || self.before.is_met(Need::Certificates, &counted) {
+            return Ok(());
+        }
+        match self.before.cosigners().find(|(node, _)| !counted.contains(node)) {
+            Some((node, _)) => Err(Shortfall::Uncounted { node }),
+            None => Ok(()),
+        }
+    }
+
     /// The losses of a vote that its proposal does not accept.
     pub fn losses(&self) -> Vec<Shortfall> {
         let mut losses = Vec::new();
@@ -217,7 +255,7 @@ impl Transition<'_> {
         if self.must_keep(Loss::Shares) {
             losses.extend(self.lost_shares());
         }
-        if self.loses_vault() {
+        if self.must_keep(Loss::Vault) && self.locks_vault() {
             losses.push(Shortfall::Vault);
         }
         losses
@@ -235,11 +273,6 @@ impl Transition<'_> {
             Some(node) => Err(Shortfall::Needed { node }),
             None => Ok(()),
         }
-    }
-
-    /// Whether a vote locks the vault, and its proposal does not accept that.
-    pub fn loses_vault(&self) -> bool {
-        self.must_keep(Loss::Vault) && self.locks_vault()
     }
 
     /// Whether a funded key could no longer sign.
@@ -263,6 +296,13 @@ impl Transition<'_> {
         }
         let reachable = after.voters.intersection(running).count();
         Err(Shortfall::Voters { remaining: after.voters.len(), reachable })
+    }
+
+    fn added_adapters(&self, before: &[String]) -> impl Iterator<Item = &str> {
+        self.actions.iter().filter_map(move |action| match action {
+            Action::SetAdapter(set) if before.iter().all(|name| name != set.name.as_str()) => Some(set.name.as_str()),
+            _ => None,
+        })
     }
 
     /// Earlier protocols lack the action that accepts a loss. A refusal could there keep a stolen key in the network.
@@ -297,9 +337,17 @@ impl Transition<'_> {
     }
 
     fn lost_payloads(&self) -> Vec<Shortfall> {
-        let losing = self.losing_payloads();
+        // A liar could claim to have payloads in a network without any, or to have those of other organisations.
+        let expects_lies = self.before.liars_tolerated() > 0;
+        let losing = if expects_lies { self.departing() } else { self.losing_payloads() };
         let keepers = self.reachable - &losing;
-        let with_last_copy = losing.into_iter().filter(|node| !self.inventory.has_other_copies(*node, &keepers));
+        let mut kept = Vec::from_iter(self.inventory.groups_on(&keepers));
+        if expects_lies {
+            kept.retain(|(keeper, group)| self.inventory.must_store(self.before, *keeper, group));
+        }
+        let is_kept = |group: &PayloadGroup| kept.iter().any(|(_, copy)| copy.covers(group));
+        let with_last_copy =
+            losing.into_iter().filter(|node| !self.inventory.possible_groups(*node).iter().all(is_kept));
         with_last_copy.map(|node| Shortfall::Payloads { node }).collect()
     }
 
@@ -307,7 +355,16 @@ impl Transition<'_> {
         let removed = self.removed();
         let joined = self.before.joined_or_leaving(self.joined, &removed);
         let has_records = |node: &NodeId| joined.contains(node) && self.inventory.has_records(*node);
-        removed.iter().any(has_records) && !self.reachable.difference(&removed).any(has_records)
+        let are_kept = match self.before.liars_tolerated() {
+            0 => self.reachable.difference(&removed).any(has_records),
+            liars => self.voters_keeping_records() > liars,
+        };
+        removed.iter().any(has_records) && !are_kept
+    }
+
+    /// How many of the remaining voters respond, and claim to have the older records.
+    fn voters_keeping_records(&self) -> usize {
+        self.after.voters.intersection(self.reachable).filter(|node| self.inventory.has_records(**node)).count()
     }
 
     /// A new organisation raises the threshold at once, but its node can open the share only after it has joined.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use synod_governance::bounded::{Blob, List};
 use synod_governance::entries::{QuorumSettings, suspended_key};
 use synod_governance::gate::{
-    Gate, Holding, Inventory, Need, PayloadCopies, PayloadGroup, Shortfall, Transition, VaultKey,
+    Gate, Holding, Inventory, Need, PayloadCopies, PayloadDuties, PayloadGroup, Shortfall, Transition, VaultKey,
 };
 use synod_governance::protocol::{LIFETIMES, SHARED_WORK};
 use synod_governance::*;
@@ -115,17 +115,19 @@ fn a_lease_leaves_cosigners_that_tolerate_a_liar() {
 fn two_liars_of_seven_cannot_reach_a_third_by_ending_a_lease() {
     let mut network = cosigned("abcdef");
     network.nodes.insert(NodeId(7), node("vn7", Org::new("Golf").id()));
-    for (lease, turn, is_spare) in [(4_079, None, false), (4_080, None, true), (600, Some(10), true)] {
-        let network = Constitution { lease_seconds: Some(lease), turn_seconds: turn, ..network.clone() };
-        assert_eq!(Gate::of_constitution(&network).can_spare(NodeId(2)), is_spare, "{lease}");
-    }
+    assert!(!Gate::of_constitution(&network).can_spare(NodeId(2)));
+    network.nodes.insert(NodeId(8), node("vn8", Org::new("Hotel").id()));
+    assert!(Gate::of_constitution(&network).can_spare(NodeId(2)));
 }
 
 #[test]
 fn a_replacement_never_tolerates_fewer_liars_on_its_way() {
     let too_early = vec![Shortfall::RemovedTooEarly { node: NodeId(2) }];
     let released = Constitution { protocol: Some(SHARED_WORK), ..cosigned("abcdb") };
+    let both_steps = vec![Action::AddNode(new_node("new", org(b'b').id())), removal(2)];
     let rows = [
+        (cosigned("abcd"), 4, both_steps.clone(), vec![Shortfall::ReplacedAtOnce { node: NodeId(2) }]),
+        (cosigned("abcde"), 5, both_steps, vec![]),
         (cosigned("abcdb"), 4, vec![removal(2)], too_early),
         (cosigned("abcdb"), 5, vec![removal(2)], vec![]),
         (cosigned("abcdb"), 4, vec![removal(2), removal(5)], vec![]),
@@ -233,6 +235,41 @@ fn the_last_copy_of_a_payload_goes_only_if_members_accept_that() {
     assert!(shortfalls(&current, &all, &copying, &[replace]).is_empty());
     let earlier = Constitution { protocol: Some(SHARED_WORK), ..current };
     assert!(shortfalls(&earlier, &all, &copying, &[removal(3)]).is_empty());
+}
+
+/// Nodes 4 and 5 of Delta have a payload, and have counted it after the departure 1.
+fn counted_by_delta() -> Inventory {
+    let groups = vec![PayloadGroup { holders: Digest([1; 32]), gaps: None }];
+    let mut inventory = Inventory::default();
+    let mut duties = PayloadDuties::default();
+    for node in slots(&[4, 5]) {
+        inventory.note(node, Holding::Payloads(PayloadCopies { departure: 1, groups: groups.clone() }));
+        duties.groups.insert(node, groups.clone());
+        duties.owners.insert(node, org(b'd').id());
+    }
+    Inventory { duties: Some(duties), ..inventory }
+}
+
+#[test]
+fn a_copy_does_not_count_once_its_node_has_another_owner() {
+    let check = |owners| shortfalls(&cosigned(owners), &[1, 2, 3, 4, 5], &counted_by_delta(), &[removal(4)]);
+    assert!(check("abcdd").is_empty());
+    assert_eq!(check("abcde"), [Shortfall::Payloads { node: NodeId(4) }]);
+}
+
+#[test]
+fn a_removal_waits_for_the_counts_of_enough_cosigners() {
+    let network = cosigned("abcdd");
+    let actions = &[removal(4)];
+    let before = &Gate::of_constitution(&network);
+    let after = &Gate::of_constitution(&network.after(actions, START));
+    let joined = before.voters();
+    let mut inventory = counted_by_delta();
+    for (slot, expected) in [(1, Err(Shortfall::Uncounted { node: NodeId(2) })), (2, Ok(()))] {
+        inventory.note(NodeId(slot), Holding::Payloads(PayloadCopies { departure: 1, groups: Vec::new() }));
+        let transition = Transition { before, after, actions, reachable: joined, joined, inventory: &inventory };
+        assert_eq!(transition.check_cosigners_counted(1), expected);
+    }
 }
 
 #[test]

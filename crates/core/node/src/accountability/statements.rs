@@ -10,6 +10,11 @@
 //! an older view first, and a crash can interrupt the replacement. The node then stays *locked* on the highest entry that it
 //! has acknowledged. Until its log ranks as high again, it states that entry in its votes, votes for no lower candidate, and is
 //! no candidate itself. The quorum that elected the new leader can still elect one.
+//!
+//! When co-signers begin to take turns, they [abandon](crate::cosigning::turns) the views that a liar has made up. No log may ever
+//! rank as high as a lock from there, so it would prevent elections once co-signatures are off. A node still states such a lock,
+//! which keeps its votes from being a proof. But it votes by its log alone, which is all that Raft's safety needs. In such a
+//! network, a candidate therefore also counts votes that state more than its own log.
 
 use std::collections::BTreeMap;
 
@@ -99,7 +104,7 @@ impl Accountability {
                 false
             }
             Summary::Accepted { index } => differs(index).is_none(),
-            Summary::VoteRequest { last, .. } if lock(cx).is_some_and(|lock| last < lock.rank()) => false,
+            Summary::VoteRequest { last, .. } if binding_lock(cx).is_some_and(|lock| last < lock.rank()) => false,
             Summary::VoteRequest { view: Some(view), last } => self.accepts_vote(now, cx, from, message, view, last),
             Summary::Vote { view } => {
                 self.accepts_vote(now, cx, from, message, view, EntryRef::of_tip(&cx.log().chain.last().tip).rank())
@@ -137,7 +142,8 @@ impl Accountability {
         }
         self.forks.note_vote(from, vote);
         let conflict = cx.entry_at(vote.last.index).filter(|own| own.conflicts_with(&vote.last));
-        conflict.inspect(|own| compare_logs(cx, from, own)).is_none() && vote.last.rank() <= candidate
+        conflict.inspect(|own| compare_logs(cx, from, own)).is_none()
+            && (vote.last.rank() <= candidate || may_have_abandoned_views(cx))
     }
 
     /// Compares a peer's acknowledgement with this log. Returns whether it tells more about where the logs fork.
@@ -190,7 +196,7 @@ pub fn consensus_message(cx: &Context, bytes: Bytes) -> Option<PeerMessage> {
         Summary::Append { after: index, .. } | Summary::Accepted { index } => {
             (cx.entry_at(index).map(|entry| entry.chain), None)
         }
-        Summary::VoteRequest { .. } if lock(cx).is_some() => return None,
+        Summary::VoteRequest { .. } if binding_lock(cx).is_some() => return None,
         Summary::VoteRequest { view: Some(view), .. } | Summary::Vote { view } => {
             (None, Some(vote_statement(cx, view)))
         }
@@ -209,4 +215,15 @@ fn vote_statement(cx: &Context, view: View) -> Box<Signed<VoteStatement>> {
 fn lock(cx: &Context) -> Option<EntryRef> {
     let lock = cx.log().vote_record.lock();
     (lock.rank() > EntryRef::of_tip(&cx.log().chain.last().tip).rank()).then_some(lock)
+}
+
+/// That entry, unless its view may have been abandoned. After a far view, that is so for all later locks too.
+fn binding_lock(cx: &Context) -> Option<EntryRef> {
+    lock(cx).filter(|lock| lock.view > cx.log().vote_record.highest_abandoned())
+}
+
+/// Whether a correct peer may state a lock that does not bind it.
+fn may_have_abandoned_views(cx: &Context) -> bool {
+    let last = cx.log().chain.last();
+    last.mode.knows_turns() && last.certification.has_ever_needed_certificate()
 }

@@ -6,14 +6,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use synod_governance::gate::{Gate, Transition};
 use synod_governance::{Event, NodeEntry, ProposalId, Refused, Request, Status, Tables};
-use synod_kv::State;
 use synod_types::boundary::EntryKind;
 use synod_types::{ConfigurationChange, ConfigurationStep, Decode, LogIndex, NodeId, Time};
 
 use crate::context::Context;
 use crate::log::chain::Position;
+use crate::membership::{protocol, remainder};
 use crate::requests::inbox::{Origin, Waiting};
 use crate::resume::PeerPromises;
 
@@ -35,7 +34,7 @@ pub fn endorses(
         return change.step != ConfigurationStep::Promote || may_promote(cx, change.node, stored, parent.tip.index);
     }
     let Some(events) = &position.events else { return true };
-    let gate = || gate_among_voters(parent, &parent.tables);
+    let gate = || Tables::new(&parent.tables).gate().expect(READABLE).among(parent.certification.voters());
     let is_harmful = |event: &Event| match *event {
         Event::Paused { .. } => is_continuous,
         Event::LeaseEnded { node } | Event::BondMissing { node, .. } => {
@@ -43,7 +42,8 @@ pub fn endorses(
             !gate().can_spare(node) || cx.inventory().locks_vault(&gate(), &[node].into(), &gate().active())
         }
         Event::Closed { id, ref decision } if decision.status == Status::Accepted => {
-            leaves_too_little(cx, id, parent, position)
+            let supported = protocol::reported_by_all(cx).max(parent.mode.protocol());
+            position.mode.protocol() > supported || leaves_too_little(cx, id, parent, position)
         }
         _ => false,
     };
@@ -55,26 +55,13 @@ pub fn endorses(
     !events.iter().any(is_harmful) && challenged(position).iter().all(may_be_challenged)
 }
 
-/// The gate for `tables`, among the voters that have joined up to `position`.
-fn gate_among_voters(position: &Position, tables: &State) -> Gate {
-    Tables::new(tables).gate().expect(READABLE).among(position.certification.voters())
-}
-
-/// Whether the `accepted` proposal removes a voter too early, or locks the vault. A leader could order a ballot that the gate refuses.
+/// Whether the gate refuses the `accepted` proposal. A lying leader would order the ballot all the same.
 fn leaves_too_little(cx: &Context, accepted: ProposalId, parent: &Position, position: &Position) -> bool {
-    let before = gate_among_voters(parent, &parent.tables);
-    let active = before.active();
-    let open = Tables::new(&parent.tables).proposal(accepted).expect(READABLE);
-    let transition = Transition {
-        before: &before,
-        after: &gate_among_voters(parent, &position.tables),
-        actions: open.as_ref().map_or(&[], |proposal| &proposal.actions),
-        reachable: &active,
-        joined: &active,
-        inventory: cx.inventory(),
-    };
-    // If standing rules accept a proposal at once, no table shows which losses it accepts.
-    transition.check_tolerance().is_err() || open.is_some() && transition.loses_vault()
+    // A node keeps no content of its own blocks, for which it has asked the gate already.
+    let Some(readable) = &position.content else { return false };
+    let calls = readable.content.requests.iter().flat_map(|request| &request.calls);
+    let actions = remainder::actions_of(&parent.tables, accepted, calls.map(|call| &call.input));
+    remainder::check_as_cosigner(cx, parent, &position.tables, &actions).is_err()
 }
 
 /// Whether `node`, which has `stored` the log up to an entry, could vote after the entry `last`.
@@ -106,34 +93,68 @@ pub fn check_origin(cx: &Context, Waiting { origin, request, .. }: &Waiting) -> 
     if is_refused { Err(Refused::NotDue) } else { Ok(()) }
 }
 
-/// How often each node's promotion was discarded, and when the next may follow. A new node could show its log only to the leader.
+/// The pauses after discarded entries. A liar can tell the leader something else than the other voters, and would otherwise end each
+/// turn as soon as it begins.
 #[derive(Debug, Default)]
-pub struct FailedPromotions(BTreeMap<NodeId, (u32, Time)>);
+pub struct Discarded {
+    /// A new node could show its log only to the leader.
+    promotions: BTreeMap<NodeId, Backoff>,
+    /// Any node could report its copies and adapters only to the leader.
+    decisions: Backoff,
+}
 
-/// The pause after a discarded promotion begins with a second, and doubles this often: to about four minutes.
-const PAUSE_DOUBLINGS_MAX: u32 = 8;
+/// A pause that begins with a second, and doubles after each failure.
+#[derive(Debug, Default)]
+struct Backoff {
+    pause: Duration,
+    retry_at: Time,
+}
 
-impl FailedPromotions {
+/// The longest pause after a discarded entry: a repaired node then gets its next chance within a turn of the default length.
+const PAUSE_MAX: Duration = Duration::from_secs(256);
+
+/// After how long without a failure the pause begins with a second again.
+const FAILURES_FORGOTTEN_AFTER: Duration = Duration::from_secs(3_600);
+
+impl Backoff {
+    fn note_failure(&mut self, now: Time, limit: Duration) {
+        if now.since(self.retry_at) >= FAILURES_FORGOTTEN_AFTER {
+            self.pause = Duration::ZERO;
+        }
+        self.pause = (self.pause * 2).max(Duration::from_secs(1)).min(limit);
+        self.retry_at = now.after(self.pause);
+    }
+}
+
+impl Discarded {
     /// Notes that the entries from `from` on are about to leave the log.
     pub fn note_truncation(&mut self, now: Time, cx: &Context, from: LogIndex) {
-        let records = cx.log().chain.uncommitted().map(|position| &position.record);
-        for record in records.filter(|record| record.index >= from && record.kind == EntryKind::Configuration) {
-            let change = ConfigurationChange::from_bytes(&record.payload).expect("the entry was checked");
-            if change.step == ConfigurationStep::Promote {
-                let (failures, retry_at) = self.0.entry(change.node).or_default();
-                *retry_at = now.after(Duration::from_secs(1 << *failures));
-                *failures = (*failures + 1).min(PAUSE_DOUBLINGS_MAX);
+        for Position { record, events, .. } in cx.log().chain.uncommitted().filter(|it| it.record.index >= from) {
+            if record.kind == EntryKind::Configuration {
+                let change = ConfigurationChange::from_bytes(&record.payload).expect("the entry was checked");
+                if change.step == ConfigurationStep::Promote {
+                    self.promotions.entry(change.node).or_default().note_failure(now, PAUSE_MAX);
+                }
+            }
+            if events.as_deref().and_then(remainder::accepted_proposal).is_some() {
+                // A liar can have a decision discarded in each of its turns, so the pause must end within the next one.
+                self.decisions.note_failure(now, PAUSE_MAX.min(cx.governance().turn_length() / 2));
             }
         }
     }
 
+    /// As leader: whether decisions that rely on the reports of nodes must wait.
+    pub fn is_disputed(&self, now: Time) -> bool {
+        now < self.decisions.retry_at
+    }
+
     /// As leader: whether voters are likely to prepare the promotion of `node` now.
-    pub fn allow(&self, now: Time, cx: &Context, node: NodeId) -> bool {
+    pub fn allows_promotion(&self, now: Time, cx: &Context, node: NodeId) -> bool {
         if !cx.governance().mode().takes_turns() {
             return true;
         }
         let committed = cx.log().chain.committed().tip.index;
-        self.0.get(&node).is_none_or(|(_, retry_at)| *retry_at <= now)
+        self.promotions.get(&node).is_none_or(|backoff| backoff.retry_at <= now)
             && cx.peer_liveness(now).get(&node).is_some_and(|peer| may_promote(cx, node, peer.matched, committed))
     }
 }

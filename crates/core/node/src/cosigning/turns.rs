@@ -21,7 +21,7 @@ use synod_ledger::{BlockKind, Certificate};
 use synod_types::boundary::Ticket;
 use synod_types::{Decode, LogIndex, NodeId, Time, View};
 
-use super::discretion::FailedPromotions;
+use super::discretion::Discarded;
 use super::replica::{LocalReplica, may_lead, position_of};
 use super::{Cosigning, Signatures};
 use crate::context::Context;
@@ -33,7 +33,7 @@ use crate::peer::PeerMessage;
 #[derive(Debug)]
 pub struct Turns {
     pub agreement: Agreement,
-    pub failed_promotions: FailedPromotions,
+    pub discarded: Discarded,
     /// The last write of its record, until that is on disk.
     writing: Option<Ticket>,
     /// The last entry that the node has begun to execute for a signature, and when.
@@ -55,7 +55,7 @@ impl Turns {
         let agreement = Agreement::new(id, record.unwrap_or_default(), last, random);
         Self {
             agreement,
-            failed_promotions: FailedPromotions::default(),
+            discarded: Discarded::default(),
             writing: None,
             executing: Default::default(),
             truncations: Default::default(),
@@ -232,7 +232,7 @@ impl Turns {
 
     /// Notes that the entries from `from` on are about to leave the log.
     pub fn note_truncation(&mut self, now: Time, cx: &Context, from: LogIndex) {
-        self.failed_promotions.note_truncation(now, cx, from);
+        self.discarded.note_truncation(now, cx, from);
         let (view, count) = self.truncations.max((self.agreement.view(), 0));
         self.truncations = (view, count.saturating_add(1));
     }

@@ -1,8 +1,8 @@
 //! Keeps the network's [protocol number](synod_governance::protocol) at what all nodes know.
 //!
 //! Each peer's channel reports the highest protocol that both ends know. The leader orders neither a proposal to raise the
-//! number, nor the decision, unless all listed nodes are connected and know it. Followers do not repeat this check: it affects
-//! when a decision is executed, not its result.
+//! number, nor the decision, unless all listed nodes are connected and know it. That affects when a decision is executed, not its
+//! result. So only co-signers that take turns repeat the check, because their leader may lie.
 
 use synod_governance::protocol::{FIRST, LATEST};
 use synod_governance::statement::proposed;
@@ -15,10 +15,14 @@ use crate::types::ClientRequest;
 
 /// The highest protocol that all listed nodes are known to support.
 pub fn protocol_of_all(cx: &Context) -> u32 {
+    reported_by_all(cx).max(cx.governance().mode().protocol())
+}
+
+/// The highest protocol that this node supports, and that all other listed nodes report.
+pub fn reported_by_all(cx: &Context) -> u32 {
     let listed = cx.log().chain.last().tip.signers.keys().nodes.keys();
     let reported = |node: &NodeId| cx.channels().protocol(*node).unwrap_or(FIRST);
-    let lowest = listed.filter(|node| **node != cx.id()).map(reported).fold(LATEST, u32::min);
-    lowest.max(cx.governance().mode().protocol())
+    listed.filter(|node| **node != cx.id()).map(reported).fold(LATEST, u32::min)
 }
 
 /// Checks that all nodes can follow `request`, which leads to the tables `after`.
@@ -26,6 +30,10 @@ pub fn protocol_of_all(cx: &Context) -> u32 {
 /// # Errors
 /// If it proposes or decides a protocol that a node may not know, or a node on a platform of a later protocol.
 pub fn check_protocol(cx: &Context, request: &ClientRequest, after: &State) -> Result<(), Refused> {
+    #[cfg(feature = "adversary")]
+    if cx.skips_gate() {
+        return Ok(());
+    }
     let proposals: Vec<_> = request.calls.iter().filter_map(|call| proposed(call)).collect();
     let in_force = cx.governance().mode().protocol();
     proposals.iter().try_for_each(|body| check_platforms(&body.actions, in_force))?;

@@ -1,17 +1,24 @@
-//! The leader asks the [gate](synod_governance::gate) whether enough remains, before it orders a governance transaction.
+//! The leader asks the [gate](synod_governance::gate) whether enough remains, before it orders a governance transaction. Co-signers
+//! ask it again before they prepare a decision.
 
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
 use synod_governance::bounded::List;
 use synod_governance::departure::Departure;
 use synod_governance::gate::{Shortfall, Transition};
 use synod_governance::statement::proposed;
-use synod_governance::{Event, ProposalId, Request, Status, Tables, UnchangedTables};
+use synod_governance::{Action, Event, ProposalId, Request, Status, Tables, UnchangedTables};
 use synod_kv::State;
 use synod_types::Time;
 use synod_worker::Reply;
 
 use crate::context::Context;
 use crate::governance::error;
+use crate::log::chain::Position;
 use crate::types::ClientRequest;
+
+const READABLE: &str = "governance can decode its own tables";
 
 /// Why the leader does not order a request yet.
 pub struct Postponed {
@@ -26,7 +33,8 @@ impl From<Shortfall> for Postponed {
     }
 }
 
-/// Checks `request`, which has these `events` and leads to the tables `after`.
+/// Checks `request`, which has these `events` and leads to the tables `after`. `is_disputed` says that voters have just failed to
+/// certify a decision.
 ///
 /// # Errors
 /// If too little would remain.
@@ -36,22 +44,18 @@ pub fn check(
     request: &ClientRequest,
     events: &[Event],
     after: &State,
+    is_disputed: bool,
 ) -> Result<(), Postponed> {
     #[cfg(feature = "adversary")]
     if cx.skips_gate() {
         return Ok(());
     }
     let before = cx.governance().state();
-    let accepted = events.iter().find_map(accepted_proposal);
+    let accepted = accepted_proposal(events);
     if accepted.is_none() && UnchangedTables::between(before, after).nodes() {
         return Ok(());
     }
-    let open = accepted.and_then(|id| Tables::new(before).proposal(id).expect("governance can decode its own tables"));
-    let actions = match &open {
-        Some(proposal) => proposal.actions.clone(),
-        // Standing rules accept a proposal in the transaction that submits it.
-        None => request.calls.iter().find_map(|call| proposed(call)).map(|body| body.actions).unwrap_or_default(),
-    };
+    let actions = accepted.map(|id| actions_of(before, id, &request.calls)).unwrap_or_default();
     let reachable = cx.reachable(now);
     // The departure of an abandoned removal stays in force, so a count that began after it may be months old. Running nodes
     // repeat their counts. For a stopped node, the records decide, as they would after a new departure.
@@ -64,17 +68,64 @@ pub fn check(
         joined: &cx.joined(now),
         inventory: &inventory,
     };
-    transition.check_quorums()?;
-    transition.check_adapters(cx.governance().adapters())?;
     if accepted.is_none() {
+        transition.check_quorums()?;
         return Ok(check_automatic_step(&transition, events)?);
     }
+    check_decision(cx, before, &transition)?;
+    if !cx.governance().mode().takes_turns() {
+        return Ok(());
+    }
+    check_as_cosigner(cx, cx.log().chain.last(), after, &actions)?;
+    transition.check_cosigners_counted(Tables::new(before).departure().expect(READABLE).seqno)?;
+    if is_disputed && transition.relies_on_reports(cx.governance().adapters()) {
+        return Err(Shortfall::Disputed.into());
+    }
+    Ok(())
+}
+
+/// Checks the decision for these `actions`, which follows `parent` and leads to the tables `after`.
+///
+/// All remaining nodes that may have joined count as running. Otherwise, a liar could respond to the leader alone, and so make
+/// voters refuse any change of the nodes.
+///
+/// # Errors
+/// If too little would remain.
+pub fn check_as_cosigner(cx: &Context, parent: &Position, after: &State, actions: &[Action]) -> Result<(), Postponed> {
+    let voters = parent.certification.voters();
+    let before = Tables::new(&parent.tables).gate().expect(READABLE);
+    let after = Tables::new(after).gate().expect(READABLE);
+    let joined = &before.possibly_joined(voters) | voters;
+    let connected: BTreeSet<_> = cx.channels().connected().chain([cx.id()]).collect();
+    let transition = Transition {
+        reachable: &(&joined & &after.active()),
+        joined: &joined,
+        before: &before.among(voters),
+        after: &after.among(voters),
+        actions,
+        inventory: &cx.inventory().counted_by(&connected),
+    };
+    check_decision(cx, &parent.tables, &transition)
+}
+
+/// The actions of the proposal `id`, which a request with these `calls` accepts after the tables `before`.
+pub fn actions_of<'c>(before: &State, id: ProposalId, calls: impl IntoIterator<Item = &'c Bytes>) -> Vec<Action> {
+    match Tables::new(before).proposal(id).expect(READABLE) {
+        Some(open) => open.actions.to_vec(),
+        // Standing rules accept a proposal in the transaction that submits it.
+        None => calls.into_iter().find_map(|call| proposed(call)).map(|body| body.actions.to_vec()).unwrap_or_default(),
+    }
+}
+
+fn check_decision(cx: &Context, before: &State, transition: &Transition<'_>) -> Result<(), Postponed> {
+    transition.check_quorums()?;
+    transition.check_adapters(&Tables::new(before).adapter_names().expect(READABLE))?;
     transition.check_tolerance()?;
-    let departure = Tables::new(before).departure().expect("governance can decode its own tables");
-    check_announced(&transition, &departure)?;
+    let departure = Tables::new(before).departure().expect(READABLE);
+    check_announced(transition, &departure)?;
     transition.check_counts(cx.id(), departure.seqno)?;
-    let recent = inventory.counted_since(departure.seqno);
-    let with_recent_counts = Transition { inventory: &recent, ..transition };
+    let recent = transition.inventory.counted_since(departure.seqno);
+    let with_recent_counts = Transition { inventory: &recent, ..*transition };
     match with_recent_counts.losses().first() {
         Some(loss) => Err((*loss).into()),
         None => Ok(()),
@@ -94,16 +145,19 @@ fn check_announced(transition: &Transition<'_>, departure: &Departure) -> Result
     })
 }
 
-/// The response to a refused request. Not 409: the same ballot succeeds once nodes have started, or have made their copies.
+/// The response to a refused request. Clients retry after 503: the same ballot succeeds once nodes have started, or have made
+/// their copies.
 pub fn refusal(shortfall: Shortfall) -> Reply {
-    error(503, shortfall.code(), &shortfall.to_string(), shortfall.hint())
+    let status = if matches!(shortfall, Shortfall::ReplacedAtOnce { .. }) { 409 } else { 503 };
+    error(status, shortfall.code(), &shortfall.to_string(), shortfall.hint())
 }
 
-fn accepted_proposal(event: &Event) -> Option<ProposalId> {
-    match event {
+/// The proposal that a transaction with these `events` accepts.
+pub fn accepted_proposal(events: &[Event]) -> Option<ProposalId> {
+    events.iter().find_map(|event| match event {
         Event::Closed { id, decision } if decision.status == Status::Accepted => Some(*id),
         _ => None,
-    }
+    })
 }
 
 /// A suspension must not take the last margin. Convictions and key renewals may: the node's share is stolen or lost already.

@@ -63,8 +63,9 @@ impl Node {
         }
         let service = rotates(before, &tables).then(|| self.cx.log().seals.next_service(parent, &parent.tip.salt));
         let mut change = public_change(before, &tables, service.as_deref());
-        if let Err(Postponed { shortfall, first }) = remainder::check(now, &self.cx, request, &outcome.events, &tables)
-        {
+        let is_disputed = self.turns.discarded.is_disputed(now);
+        let remains = remainder::check(now, &self.cx, request, &outcome.events, &tables, is_disputed);
+        if let Err(Postponed { shortfall, first }) = remains {
             if let Some(first) = first {
                 self.request_one_of(now, &[*first]);
             }

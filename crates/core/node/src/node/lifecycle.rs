@@ -80,7 +80,7 @@ impl Node {
         if self.leader.is_sealing() {
             return;
         }
-        let may_promote = |node| self.turns.failed_promotions.allow(now, &self.cx, node);
+        let may_promote = |node| self.turns.discarded.allows_promotion(now, &self.cx, node);
         match membership::next_step(now, &self.cx, self.leader.is_leading(), may_promote) {
             Some(Step::Change(change)) => {
                 let Some(consensus) = self.cx.consensus_mut() else { unreachable!("a leader's engine runs") };
@@ -111,7 +111,12 @@ impl Node {
 
     /// Stops a program that is older than the network's protocol, before it misjudges a block.
     pub(super) fn stop_if_outdated(&mut self) {
-        let in_force = self.cx.governance().mode().protocol();
+        if self.cx.governance().mode().protocol() <= LATEST {
+            return;
+        }
+        // Co-signers refuse a protocol that a lying leader orders too early, and must keep running to discard its block.
+        let committed = self.cx.log().chain.committed().mode;
+        let in_force = if committed.takes_turns() { committed } else { self.cx.governance().mode() }.protocol();
         if in_force > LATEST {
             self.stop(StopReason::ProtocolUnknown { in_force, known: LATEST });
         }

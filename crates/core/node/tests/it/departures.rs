@@ -69,7 +69,11 @@ impl Removal {
 
     /// The leader learns from the records that the old node may have payloads.
     fn count_duties(&mut self) {
-        let duties = PayloadDuties { departure: self.departure(), groups: [(self.old, vec![GROUP])].into() };
+        let duties = PayloadDuties {
+            departure: self.departure(),
+            groups: [(self.old, vec![GROUP])].into(),
+            ..PayloadDuties::default()
+        };
         self.send(self.leader, Event::Holding(Holding::Duties(duties)));
     }
 }
@@ -99,7 +103,11 @@ fn an_old_count_does_not_hide_later_payloads() {
 fn an_old_count_does_not_protect_deleted_payloads() {
     let mut removal = Removal::begin();
     removal.count_and_stop(&[GROUP]);
-    let duties = PayloadDuties { departure: removal.departure(), groups: [(removal.old, Vec::new())].into() };
+    let duties = PayloadDuties {
+        departure: removal.departure(),
+        groups: [(removal.old, Vec::new())].into(),
+        ..PayloadDuties::default()
+    };
     removal.send(removal.leader, Event::Holding(Holding::Duties(duties)));
     removal.vote("\"Accepted\"");
 }

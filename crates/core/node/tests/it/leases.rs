@@ -85,20 +85,16 @@ fn a_needed_voter_restarts_if_it_seals_its_key() {
 }
 
 #[test]
-fn a_cosigner_without_sealing_restarts_only_if_no_single_liar_can_keep_it_out() {
-    for (voters, restarts) in [(4, false), (6, false), (7, true)] {
+fn a_cosigner_without_sealing_keeps_running_because_liars_could_keep_it_out() {
+    for voters in [4, 6, 7] {
         let (mut cluster, leader) = leased_with(&vec!["tdx"; voters], |constitution| {
             constitution.protocol = Some(LIFETIMES);
             constitution.cosigning = Some(true);
             for (seed, node) in (200..).zip(constitution.nodes.values()) {
                 constitution.share_keys.insert(node.owner, public(NodeKey::from_seed(&[seed; 32]).verifying_key()));
             }
-            assert_eq!(constitution.warnings().contains(&Warning::LeasesOutlived(voters)), !restarts);
+            assert!(constitution.warnings().contains(&Warning::LeasesOutlived(voters)));
         });
-        if restarts {
-            cluster.run_until_down(NodeId(1));
-        } else {
-            assert_undisturbed(&mut cluster, leader);
-        }
+        assert_undisturbed(&mut cluster, leader);
     }
 }

@@ -41,6 +41,7 @@ mod snapshots;
 mod turns;
 mod unlisted_peers;
 mod unusable;
+mod vetoes;
 mod write_ahead;
 
 use synod_node::{Query, QueryAnswer, Refusal, Role, TxStatus};

@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
+use synod_crypto::SALT_SIZE;
 use synod_governance::entries::{Pause, Restart};
+use synod_governance::protocol::LIFETIMES;
 use synod_governance::{Action, Request, ResumeNetwork, SetRestart};
 use synod_node::{Availability, Refusal};
 use synod_types::{Encode, NodeId};
 
+use crate::cosigning::founded_under;
 use crate::harness::{Cluster, put};
 use crate::membership::{decided, others};
 use crate::organisation::{body, founder_of, propose};
@@ -192,5 +195,26 @@ fn clients_cannot_pause_the_network() {
     let (mut cluster, leader) = cluster(3);
     let founder = founder_of(&cluster).id();
     assert_eq!(body(&cluster.govern(leader, founder, 60, Request::Pause.to_bytes().into())).0, 400);
+    check_serves(&mut cluster, 2);
+}
+
+#[test]
+fn a_false_prefix_does_not_keep_a_cosigner_from_serving() {
+    let mut cluster = founded_under(LIFETIMES);
+    let leader = cluster.run_until_leader();
+    decided(&mut cluster, leader, 0, vec![Action::SetRestart(SetRestart { value: Some(Restart::Vote) })]);
+    cluster.run_for(Duration::from_secs(3));
+    let [victim, liar, _] = others(&cluster, &[leader])[..] else { panic!("four nodes") };
+    // The format is that of `PeerMessage::Synced`, which ends with the seqno and the salt of the prefix.
+    let mut announcement = [&[5], &cluster.acknowledgements[&liar][..]].concat();
+    let highest_byte_of_seqno = announcement.len() - SALT_SIZE - 1;
+    announcement[highest_byte_of_seqno] = 1;
+
+    cluster.restart(victim);
+    for _ in 0..100 {
+        cluster.deliver_message(victim, liar, announcement.clone());
+        cluster.step();
+    }
+    cluster.run_for(Duration::from_secs(3));
     check_serves(&mut cluster, 2);
 }

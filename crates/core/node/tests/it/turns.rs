@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use synod_crypto::NodeKey;
-use synod_governance::gate::{Holding, VaultKey};
 use synod_governance::protocol::LIFETIMES;
-use synod_governance::{AcceptLoss, Action, Loss, Request, SetCosigning, SetProtocol, Tables};
+use synod_governance::{Action, Request, SetCosigning, SetProtocol, Tables};
 use synod_ledger::RootProof;
 use synod_misbehaviour::{Acknowledgement, EntryRef, VoteStatement};
 use synod_node::{Event, Query, QueryAnswer, Role, Status};
@@ -19,14 +17,14 @@ use crate::organisation::{body, decide, founder_of, propose};
 use crate::unlisted_peers::{append, heartbeat};
 
 /// Waits for an idle leader, and returns it with the followers.
-fn settled(cluster: &mut Cluster) -> (NodeId, Vec<NodeId>) {
+pub fn settled(cluster: &mut Cluster) -> (NodeId, Vec<NodeId>) {
     cluster.run_until_leader();
     cluster.run_idle();
     let leader = cluster.run_until_leader();
     (leader, others(cluster, &[leader]))
 }
 
-fn check_running(cluster: &mut Cluster, id: u8) {
+pub fn check_running(cluster: &mut Cluster, id: u8) {
     let running = Vec::from_iter(cluster.nodes().map(|node| node.0));
     check(cluster, &running, id);
 }
@@ -39,7 +37,7 @@ fn append_views(cluster: &mut Cluster, node: NodeId, liar: NodeId, views: std::o
     cluster.deliver_message(node, liar, append(View(views.end), cluster.disk_end(node), 0, &entries.finish()));
 }
 
-fn leased(turn_seconds: u32) -> Cluster {
+pub fn leased(turn_seconds: u32) -> Cluster {
     Cluster::with_constitution(5, |constitution| {
         constitution.protocol = Some(LIFETIMES);
         constitution.cosigning = Some(true);
@@ -110,6 +108,57 @@ fn a_voter_with_a_long_log_and_a_far_view_returns_under_protocol_6() {
     let far_vote = VoteStatement { view: View(1 << 39), last: EntryRef::default(), dropped: None };
     assert!(acknowledgement.entry.view < View(100));
     assert!(!far_vote.denies(&acknowledgement), "the liar could have the victim convicted");
+}
+
+#[test]
+fn a_voter_with_a_far_view_helps_to_elect_after_cosignatures_end() {
+    let mut cluster = founded();
+    let (leader, followers) = settled(&mut cluster);
+    let [victim, liar, _] = followers[..] else { panic!("four nodes") };
+    cluster.partition(&[victim], &others(&cluster, &[victim, liar]));
+    cluster.silence(victim, liar);
+    append_views(&mut cluster, victim, liar, 1 << 39..(1 << 39) + 10);
+    cluster.run_for(Duration::from_secs(3));
+    let far = cluster.acknowledgements[&victim].clone();
+    assert!(Acknowledgement::decode(&mut Decoder::new(&far)).unwrap().entry.view > View(1 << 39));
+    raise_protocol(&mut cluster, leader);
+    cluster.run_idle();
+    cluster.stop(liar);
+    cluster.reconnect();
+    check_running(&mut cluster, 1);
+
+    let (leader, _) = settled(&mut cluster);
+    decided(&mut cluster, leader, 1, vec![Action::SetCosigning(SetCosigning { value: Some(false) })]);
+    // Each election needs all three honest voters.
+    for id in 2..6 {
+        let (leader, _) = settled(&mut cluster);
+        cluster.restart(leader);
+        check_running(&mut cluster, id);
+    }
+    cluster.restart(victim);
+    check_running(&mut cluster, 6);
+}
+
+#[test]
+fn a_leader_cannot_stop_the_network_by_filling_the_logs() {
+    let mut cluster = founded_under(LIFETIMES);
+    let (liar, followers) = settled(&mut cluster);
+    let view = cluster.status(liar).view;
+    let before = cluster.entries(liar);
+    for &node in &followers {
+        cluster.silence(node, liar);
+        for batch in 0..17 {
+            let mut entries = Encoder::default();
+            entries.count(1_024);
+            (0..1_024).for_each(|_| (EntryKind::Engine, view).encode(&mut entries));
+            cluster.deliver_message(node, liar, append(view, (before + batch * 1_024, view), 0, &entries.finish()));
+        }
+    }
+    cluster.run_for(Duration::from_millis(100));
+    cluster.stop(liar);
+    assert!(followers.iter().all(|node| cluster.entries(*node) <= before + (1 << 14)));
+    check_running(&mut cluster, 1);
+    assert!(followers.iter().all(|node| cluster.entries(*node) < before + 10));
 }
 
 #[test]
@@ -208,6 +257,8 @@ fn one_of_four_voters_stays_until_its_successor_has_joined() {
     let mut cluster = founded_under(LIFETIMES);
     let (leader, followers) = settled(&mut cluster);
     let adding = new_node(&mut cluster, 5);
+    let (status, text) = body(&decide(&mut cluster, leader, (3, 4), vec![adding.clone(), removal(followers[2])]));
+    assert!(status == 409 && text.contains("SuccessorMustJoinFirst"), "{text}");
     decided(&mut cluster, leader, 1, vec![adding]);
     let (leader, _) = settled(&mut cluster);
     let (status, text) = body(&decide(&mut cluster, leader, (1, 2), vec![removal(followers[2])]));
@@ -228,36 +279,4 @@ fn a_voter_returns_with_a_replaced_key_although_the_leader_falls_silent() {
     cluster.stop(leader);
     cluster.start(followers[2]);
     check_running(&mut cluster, 1);
-}
-
-/// Tells `nodes` that the vault needs the shares of all five voters. A leader that is not told acts like a liar.
-fn report_vault(cluster: &mut Cluster, nodes: &[NodeId]) {
-    let holders = (1..=5).map(|seed| *NodeKey::from_seed(&[seed; 32]).verifying_key().point()).collect();
-    let key = VaultKey { holders, threshold: 5 };
-    for node in nodes {
-        cluster.event(*node, Event::Holding(Holding::VaultKeys(vec![key.clone()])));
-    }
-}
-
-#[test]
-fn a_leader_cannot_lock_the_vault_with_a_refused_ballot() {
-    let mut cluster = leased(300);
-    let (leader, followers) = settled(&mut cluster);
-    report_vault(&mut cluster, &followers);
-    let (_, text) = body(&decide(&mut cluster, leader, (1, 2), vec![removal(followers[3])]));
-    // The next leader gets the ballot at once, and must not take the voters that it has not heard yet for down.
-    assert!(text.contains("LossNotAccepted"), "{text}");
-    assert_eq!(cluster.status(leader).role, Role::Follower);
-    decided(&mut cluster, leader, 1, vec![removal(followers[3]), Action::AcceptLoss(AcceptLoss { loss: Loss::Vault })]);
-}
-
-#[test]
-fn a_leader_cannot_lock_the_vault_by_ending_a_lease() {
-    let mut cluster = leased(300);
-    let (leader, followers) = settled(&mut cluster);
-    report_vault(&mut cluster, &followers);
-    cluster.run_until_down(NodeId(1));
-    cluster.run_until(|cluster| (cluster.status(leader).role == Role::Follower).then_some(()));
-    cluster.run_for(Duration::from_secs(20));
-    assert!(!Tables::new(&cluster.tables(leader)).node(NodeId(1)).unwrap().unwrap().is_suspended());
 }

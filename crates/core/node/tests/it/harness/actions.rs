@@ -12,6 +12,12 @@ impl Cluster {
     pub(super) fn work_off_actions(&mut self, id: NodeId) {
         let machine = self.machines.get_mut(&id).unwrap();
         while let Some(action) = machine.node.as_mut().and_then(Node::poll_action) {
+            // The format is that of `PeerMessage::Synced`.
+            if let Action::Send { bytes, .. } = &action
+                && bytes.first() == Some(&5)
+            {
+                self.acknowledgements.insert(id, bytes.slice(1..));
+            }
             match action {
                 Action::Send { to, .. } if self.blocked.contains(&(id, to)) => {}
                 // The format is that of `PeerMessage::Share`.
@@ -21,10 +27,6 @@ impl Cluster {
                 // The format is that of `Cosign::Certificate`.
                 Action::Send { bytes, .. } if self.drops_certificates && bytes.starts_with(&[22, 2]) => {}
                 Action::Send { to, bytes, .. } => {
-                    // The format is that of `PeerMessage::Synced`.
-                    if bytes.first() == Some(&5) {
-                        self.acknowledgements.insert(id, bytes.slice(1..));
-                    }
                     // The format is that of `PeerMessage::Keys`.
                     if bytes.first() == Some(&8) {
                         self.keys_sent_to.insert(to);
