@@ -1,6 +1,7 @@
 //! How the base advances: by certificates, also through changes of the voters and of the rule.
 
 use synod_ledger::{Certificate, Cosigners};
+use synod_types::limits::NODES_MAX;
 use synod_types::{NodeId, View};
 
 use super::{Agreement, Output, includes_honest};
@@ -114,12 +115,20 @@ impl Agreement {
 
     /// This node has missed that members have switched co-signatures on, which no certificate shows. The other voters may need its vote
     /// before a leader can give it the log.
+    ///
+    /// It may also have missed a change of the voters. So a voter that only `base` names can second one that this node knows.
     fn on_unproven_base(&mut self, replica: &impl Replica, from: NodeId, base: Base) {
         let Some(voters) = base.voters().filter(|_| base.entry.index > replica.committed()) else { return };
-        let Some(needed) = replica.witnesses_needed(from, &base) else { return };
+        let needed = replica.witnesses_needed(from, &base);
+        let is_named = voters.key(from).is_some_and(|key| replica.has_key(from, key));
+        let may_second = is_named && self.witnesses.len() < NODES_MAX;
+        if needed.is_none() && !may_second {
+            return;
+        }
         let claim = (base.entry, voters.digest());
         self.witnesses.insert(from, claim);
-        if self.witnesses.values().filter(|other| **other == claim).count() >= needed {
+        let witnesses = self.witnesses.values().filter(|other| **other == claim).count();
+        if needed.is_some_and(|needed| witnesses >= needed) {
             self.learn(replica, Base { certificate: None, ..base });
         }
     }

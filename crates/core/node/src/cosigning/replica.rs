@@ -107,7 +107,8 @@ impl Replica for LocalReplica<'_> {
                 && own.certification.recorded().index == own.tip.index
                 && own.certification.cosigners() == base.cosigners.as_ref()
         });
-        // With two witnesses, no single node can cut this one off. But with small commit quorums, only one may be left.
+        // Two witnesses guard against one faulty voter. They do not stop a liar that poses as a new node too, which could as well
+        // lead this node to another history. But with small commit quorums, only one may be left.
         let tolerated = voters.len() - Threshold::Certificate.of(voters.len());
         let may_be_alone = quorums::rule_at(self.chain().committed()).sizes(voters.len()).commits(tolerated + 1);
         Some(if is_own_decision || may_be_alone { 1 } else { 2 })

@@ -115,6 +115,12 @@ fn turns_begin_after_the_views_of_protocol_5() {
     assert_eq!(simulate_cosigned(10_899, false).err(), None);
 }
 
+/// A voter misses a replacement and the switch to co-signatures. Of the voters that it knows, only one remains and is honest.
+#[test]
+fn a_new_voter_helps_to_convince_one_that_has_missed_the_switch() {
+    assert_eq!(simulate_cosigned(12_110, false).unwrap().probes.stopped_by_liars, 0);
+}
+
 /// Otherwise the seeds with fewer liars would show nothing.
 #[test]
 fn two_liars_of_four_get_two_histories_certified() {
