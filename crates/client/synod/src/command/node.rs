@@ -146,6 +146,17 @@ impl NodeLine {
     }
 }
 
+/// Names the voters that the network file lacks. After a replacement, operators easily forget the new node.
+fn warn_of_omitted_voters(shown: &Nodes, constitution: &Constitution) {
+    for (slot, entry) in &constitution.nodes {
+        if entry.role.is_voter() && shown.nodes.iter().all(|node| node.id != slot.0) {
+            eprintln!(
+                "hint: the network file lacks the voter {slot}; if it is new, add it there, and under [peers] in each node.toml"
+            );
+        }
+    }
+}
+
 /// Shows the status of every node. Exit status 1 if one does not respond.
 ///
 /// # Errors
@@ -192,6 +203,7 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
         nodes.keys.iter().try_for_each(|keys| output::text(&keys.text()))?;
     }
     if let Some(constitution) = &constitution {
+        warn_of_omitted_voters(&nodes, constitution);
         warn_of_culprits(&client, constitution).await;
         warn_of_refused_settings(&client).await;
     }

@@ -112,7 +112,7 @@ impl Shortfall {
                 "start the new voters, and vote again once they are followers; if they will never join, remove them too"
             }
             Self::ReplacedAtOnce { .. } => {
-                "withdraw the proposal and propose the addition alone; propose the removal once the new node is a follower"
+                "propose the addition alone, and the removal once the new node is a follower"
             }
             Self::Disputed => {
                 "check that each voter reaches each node, and send the ballot again; \
@@ -134,7 +134,8 @@ impl Shortfall {
             }
             Self::Adapter { .. } => "start that node with a program that contains the adapter, or remove the node",
             Self::Vault => {
-                "change one node at a time and wait until the funds have moved, or add the action accept_loss with loss = \"vault\""
+                "change one node at a time and wait until synod bitcoin status lists no repair and no alert, \
+                 or add the action accept_loss with loss = \"vault\""
             }
         }
     }

@@ -90,6 +90,8 @@ fn a_leader_that_refuses_ballots_is_removed_by_vote() {
         run([arguments, &["--json", "--nodes", &path("honest.json"), "--identity", &member]].concat())
     };
 
+    assert!(as_member(1, &["node", "status"]).stderr.contains("the network file lacks the voter 2"));
+
     let id = as_member(1, &["proposal", "submit", &path("removal.toml")]).succeeded().json()["proposal"].to_string();
     sandbox.lie(liar, "refuse-ballots");
     let vote = |number| as_member(number, &["ballot", "submit", &id, "accept"]);
