@@ -113,7 +113,8 @@ fn a_leader_cannot_stop_a_voter_by_adding_an_adapter() {
 fn different_reports_neither_end_the_next_turn_nor_delay_the_removal_of_their_sender() {
     let mut cluster = founded_under(LIFETIMES);
     let (first, _) = settled(&mut cluster);
-    let [second, liar] = [0, 1].map(|later| NodeId((first.0 + later) % 4 + 1));
+    let second = NodeId(first.0 % 4 + 1);
+    let liar = NodeId(second.0 % 4 + 1);
     let with_adapter = propose_adapter(&mut cluster, liar);
     for leader in [first, second] {
         announce(&mut cluster, leader, liar, with_adapter.clone());
