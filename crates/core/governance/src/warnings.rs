@@ -71,6 +71,12 @@ pub enum Warning {
         "with co-signatures and voters of only {0} organisations, one that fails or lies stops the network; add voters of at least four"
     )]
     FewCosigners(usize),
+    /// The other organisations cannot make a certificate without the owner of this node.
+    #[error(
+        "the owner of node {0} has a third of the voters or more, so it can stop the network alone; \
+         remove one of its voters, or add voters of other organisations"
+    )]
+    OwnerIndispensable(NodeId),
     /// Voters cannot check who has sent a request.
     #[error(
         "blocks are co-signed, but a leader can still invent calls that carry no Ethereum signature; set signed_requests"
@@ -181,7 +187,8 @@ impl Constitution {
         // Founders check a constitution before it has nodes.
         let few = (1..Threshold::PARTIES_TO_TOLERATE_A_LIAR).contains(&owners).then_some(Warning::FewCosigners(owners));
         let unsigned = (self.signed_requests != Some(true)).then_some(Warning::RequestsUnsigned);
-        few.into_iter().chain(unsigned).filter(|_| self.cosigning == Some(true))
+        let dominant = Gate::of_constitution(self).voter_of_indispensable_owner().map(Warning::OwnerIndispensable);
+        few.or(dominant).into_iter().chain(unsigned).filter(|_| self.cosigning == Some(true))
     }
 
     fn platform_warnings(&self, policy: &Policy, platform: Tee, family: Option<&Name>) -> Vec<Warning> {

@@ -4,11 +4,39 @@
 
 use std::collections::BTreeSet;
 
-use synod_types::NodeId;
+use synod_types::{ActorId, NodeId, Threshold};
 
 use super::{Gate, Need, Shortfall, Transition};
 use crate::entries::voters;
 use crate::protocol::LIFETIMES;
+
+/// Which co-signers may lie without stopping the network, while all others run.
+///
+/// One number does not say that. Seven voters of five organisations tolerate any one liar, and so do six. But only the seven
+/// tolerate an organisation whose two voters lie.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Tolerance {
+    /// This many, regardless of their owners.
+    any_voters: usize,
+    /// This many, if they belong to at most `owners` organisations.
+    voters: usize,
+    owners: usize,
+}
+
+impl Tolerance {
+    /// The liars that both tolerate.
+    fn shared_with(self, other: Self) -> Self {
+        Self {
+            any_voters: self.any_voters.min(other.any_voters),
+            voters: self.voters.min(other.voters),
+            owners: self.owners.min(other.owners),
+        }
+    }
+
+    pub(super) fn covers(self, other: Self) -> bool {
+        self.shared_with(other) == other
+    }
+}
 
 impl Gate {
     /// How many co-signers may lie without stopping the network, while all others run.
@@ -19,6 +47,42 @@ impl Gate {
         self.margin(Need::Certificates, &self.active()).unwrap_or(0)
     }
 
+    pub(super) fn tolerance(&self) -> Tolerance {
+        let any_voters = self.liars_tolerated();
+        if any_voters == 0 {
+            return Tolerance::default();
+        }
+        let spare = |count: usize| count - Threshold::Certificate.of(count);
+        let owners: BTreeSet<ActorId> = self.cosigners().map(|(_, owner)| owner).collect();
+        Tolerance { any_voters, voters: spare(self.cosigners().count()), owners: spare(owners.len()) }
+    }
+
+    /// Whether the admitted voter `node` must let another one join the `joined` voters first. Its owner would otherwise reach a
+    /// third on the way to a network in which it has less. All listed voters must count in this gate.
+    pub fn must_join_later(&self, node: NodeId, joined: &BTreeSet<NodeId>) -> bool {
+        let current = self.clone().among(joined);
+        let reaches_a_third = |(new, owner): (NodeId, ActorId)| {
+            let next = self.clone().among(&(joined | &BTreeSet::from([new])));
+            current.certifies_without(owner) && !next.certifies_without(owner)
+        };
+        let mut admitted = self.cosigners().filter(|(new, _)| !joined.contains(new));
+        self.nodes.get(&node).is_some_and(|entry| {
+            reaches_a_third((node, entry.owner))
+                && self.certifies_without(entry.owner)
+                && admitted.any(|other| !reaches_a_third(other))
+        })
+    }
+
+    /// The first co-signer whose organisation can prevent every certificate.
+    pub(crate) fn voter_of_indispensable_owner(&self) -> Option<NodeId> {
+        self.cosigners().find(|(_, owner)| !self.certifies_without(*owner)).map(|(node, _)| node)
+    }
+
+    fn certifies_without(&self, organisation: ActorId) -> bool {
+        let others = self.cosigners().filter(|(_, owner)| *owner != organisation);
+        self.is_met(Need::Certificates, &others.map(|(node, _)| node).collect())
+    }
+
     /// Whether the other `running` nodes are sure to commit the next key of `node`, which loses its key in a restart. That is never
     /// so where the network tolerates liars: together with the missing node, they would reach a third.
     pub fn can_renew_key(&self, node: NodeId, running: &BTreeSet<NodeId>) -> bool {
@@ -27,22 +91,27 @@ impl Gate {
 }
 
 impl Transition<'_> {
-    /// Checks that a replacement of voters tolerates as many liars on its way as at its start, or at its end. Members may still
-    /// choose to have fewer voters.
+    /// Checks that a replacement of voters tolerates on its way all liars that it tolerates at both its start and its end. Members
+    /// may still choose to have fewer voters. Likewise, co-signatures begin only once they tolerate what the listed voters would.
     ///
     /// The result does not depend on which nodes respond, so all voters agree on it.
     ///
     /// # Errors
-    /// If a co-signer must stay until the admitted voters have joined.
+    /// If the decision must wait until the admitted voters have joined.
     pub fn check_tolerance(&self) -> Result<(), Shortfall> {
         let Self { before, after, .. } = *self;
-        let Some((node, _)) = before.cosigners().find(|(node, _)| !after.lists(*node)) else { return Ok(()) };
         let completed = Gate { voters: voters(&after.nodes), ..after.clone() };
-        let needed = before.liars_tolerated().min(completed.liars_tolerated());
-        if after.liars_tolerated() >= needed {
+        if !before.is_cosigned && !after.tolerance().covers(completed.tolerance()) {
+            return Err(Shortfall::SwitchedTooEarly);
+        }
+        let Some((node, _)) = before.cosigners().find(|(node, _)| !after.lists(*node)) else { return Ok(()) };
+        // The same proposal may raise the protocol.
+        let start = Gate { protocol: after.protocol, ..before.clone() };
+        let needed = start.tolerance().shared_with(completed.tolerance());
+        if after.tolerance().covers(needed) {
             return Ok(());
         }
-        let is_worth_waiting = completed.among(&voters(&before.nodes)).liars_tolerated() >= needed;
+        let is_worth_waiting = completed.among(&voters(&before.nodes)).tolerance().covers(needed);
         Err(if is_worth_waiting { Shortfall::RemovedTooEarly { node } } else { Shortfall::ReplacedAtOnce { node } })
     }
 }

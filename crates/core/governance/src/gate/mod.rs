@@ -8,6 +8,7 @@
 //! | the leader, before it orders a change of the nodes; co-signers; dry runs | [`Transition`], with the [`Inventory`] that companions report |
 //! | convictions | [`Tables::may_suspend`], [`Tables::may_remove`] |
 //! | leases, bonds | [`Gate::can_spare`]; the leader also [`Gate::joined_can_spare`] and [`Gate::can_renew_key`] |
+//! | the leader and co-signers, before a new voter joins | [`Gate::must_join_later`] |
 //! | the reserve of disk space | [`Gate::commits`] |
 //! | the key manager | [`Gate::majorities_have_shares`] |
 //! | `synod node status`, the console, warnings | [`Gate::margin`] |
@@ -168,7 +169,7 @@ impl Gate {
         if self.protocol < LIFETIMES {
             return after.cosigners().count() >= Threshold::PARTIES_TO_TOLERATE_A_LIAR;
         }
-        after.liars_tolerated() >= self.liars_tolerated().max(1)
+        after.liars_tolerated() > 0 && after.tolerance().covers(self.tolerance())
     }
 
     /// Whether the nodes that have `joined` can spare `node`. An admitted node may never join, which the tables do not show.

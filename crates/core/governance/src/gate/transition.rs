@@ -60,6 +60,8 @@ pub enum Shortfall {
         "the proposal removes node {node} before its successor can join, so the network would tolerate fewer liars"
     )]
     ReplacedAtOnce { node: NodeId },
+    #[error("co-signatures would begin before the new voters have joined, so the network would tolerate fewer liars")]
+    SwitchedTooEarly,
     #[error("the voters have just failed to certify a decision, so they may disagree about what the nodes hold")]
     Disputed,
     #[error("node {node} has not yet reported which payloads it has")]
@@ -91,6 +93,7 @@ impl Shortfall {
             | Self::RemovedTooEarly { .. }
             | Self::Needed { .. } => "TooFewNodesAnswer",
             Self::ReplacedAtOnce { .. } => "SuccessorMustJoinFirst",
+            Self::SwitchedTooEarly => "VotersMustJoinFirst",
             Self::Disputed => "VotersDisagree",
             Self::Uncounted { .. } => Self::UNCOUNTED,
             Self::Payloads { .. } | Self::Records | Self::Shares { .. } | Self::Vault => "LossNotAccepted",
@@ -113,6 +116,10 @@ impl Shortfall {
             }
             Self::ReplacedAtOnce { .. } => {
                 "propose the addition alone, and the removal once the new node is a follower"
+            }
+            Self::SwitchedTooEarly => {
+                "add voters in an earlier proposal, start them, and vote again once they are followers; \
+                 if they will never join, remove them"
             }
             Self::Disputed => {
                 "check that each voter reaches each node, and send the ballot again; \

@@ -125,10 +125,15 @@ fn a_replacement_never_tolerates_fewer_liars_on_its_way() {
     let too_early = vec![Shortfall::RemovedTooEarly { node: NodeId(2) }];
     let released = Constitution { protocol: Some(SHARED_WORK), ..cosigned("abcdb") };
     let both_steps = vec![Action::AddNode(new_node("new", org(b'b').id())), removal(2)];
+    let with_upgrade = [vec![Action::SetProtocol(SetProtocol { number: LIFETIMES })], both_steps.clone()].concat();
+    let before_upgrade = Constitution { protocol: Some(SHARED_WORK), ..cosigned("abcd") };
     let rows = [
+        (before_upgrade, 4, with_upgrade, vec![Shortfall::ReplacedAtOnce { node: NodeId(2) }]),
         (cosigned("abcd"), 4, both_steps.clone(), vec![Shortfall::ReplacedAtOnce { node: NodeId(2) }]),
         (cosigned("abcde"), 5, both_steps, vec![]),
-        (cosigned("abcdb"), 4, vec![removal(2)], too_early),
+        (cosigned("abcdb"), 4, vec![removal(2)], too_early.clone()),
+        (cosigned("abcdeabb"), 7, vec![removal(2)], too_early),
+        (cosigned("abcdeabb"), 8, vec![removal(2)], vec![]),
         (cosigned("abcdb"), 5, vec![removal(2)], vec![]),
         (cosigned("abcdb"), 4, vec![removal(2), removal(5)], vec![]),
         (cosigned("abcdeb"), 5, vec![removal(2)], vec![]),
@@ -138,6 +143,85 @@ fn a_replacement_never_tolerates_fewer_liars_on_its_way() {
     for (row, (network, joined, actions, expected)) in rows.into_iter().enumerate() {
         let joined = Vec::from_iter(1..=joined);
         assert_eq!(shortfalls(&network, &joined, &Inventory::default(), &actions), expected, "row {row}");
+    }
+}
+
+#[test]
+fn an_owner_of_two_voters_cannot_reach_a_third_by_ending_a_lease() {
+    assert!(!Gate::of_constitution(&cosigned("abcdeab")).can_spare(NodeId(2)));
+    assert!(Gate::of_constitution(&cosigned("abcdeabc")).can_spare(NodeId(2)));
+}
+
+/// The last voter of each network has not joined yet.
+#[test]
+fn no_organisation_reaches_a_third_through_an_early_removal() {
+    let mut cases = 0;
+    for owners in ["abcdb", "abcdeb", "abcdabe", "abcdabce", "abcdeabc", "abcdeabcf", "aaabbbcdefb"] {
+        let network = cosigned(owners);
+        let joined = Vec::from_iter(1..owners.len() as u64);
+        let start = Gate::of_constitution(&network).among(&slots(&joined));
+        for &removed in &joined {
+            if !shortfalls(&network, &joined, &Inventory::default(), &[removal(removed)]).is_empty() {
+                continue;
+            }
+            let end = Gate::of_constitution(&network.after(&[removal(removed)], START));
+            let between = end.clone().among(&slots(&joined));
+            for liar in owners.chars() {
+                let honest = (1..).zip(owners.chars()).filter(|(_, owner)| *owner != liar);
+                let honest = honest.map(|(slot, _)| NodeId(slot)).collect();
+                if start.commits(&honest) && end.commits(&honest) {
+                    assert!(between.commits(&honest), "{liar} stops {owners} without node {removed}");
+                    cases += 1;
+                }
+            }
+        }
+    }
+    assert!(cases > 50, "{cases}");
+}
+
+#[test]
+fn new_voters_join_in_an_order_that_keeps_each_owner_below_a_third() {
+    let rows: [(&str, &[u64], &[u64]); 5] = [
+        ("abcdaef", &[1, 2, 3, 4], &[5]),
+        ("abcdaef", &[1, 2, 3, 4, 7], &[5]),
+        ("abcdaef", &[1, 2, 3, 4, 6, 7], &[]),
+        // Members have chosen that a has a third.
+        ("abcdae", &[1, 2, 3, 4], &[]),
+        // No order avoids it.
+        ("abcdabc", &[1, 2, 3, 4], &[]),
+    ];
+    for (owners, joined, expected) in rows {
+        let gate = Gate::of_constitution(&cosigned(owners));
+        let mut waiting = gate.voters() - &slots(joined);
+        waiting.retain(|node| gate.must_join_later(*node, &slots(joined)));
+        assert_eq!(waiting, slots(expected), "{owners} with {joined:?}");
+    }
+}
+
+#[test]
+fn members_are_warned_of_an_owner_with_a_third_of_the_cosigners() {
+    let warns = |network: Constitution| network.warnings().contains(&Warning::OwnerIndispensable(NodeId(2)));
+    assert!(warns(cosigned("abcdb")));
+    assert!(warns(cosigned("abcdeabb")));
+    assert!(!warns(cosigned("abcdeab")));
+    assert!(!warns(network("abcdb")));
+}
+
+#[test]
+fn cosignatures_wait_for_the_admitted_voters_that_outweigh_a_liar() {
+    let released = Constitution { protocol: Some(SHARED_WORK), ..network("abcd") };
+    let rows = [
+        (network("abcd"), 3, vec![Shortfall::SwitchedTooEarly]),
+        (network("abcdeab"), 6, vec![Shortfall::SwitchedTooEarly]),
+        (network("abcd"), 4, vec![]),
+        (network("abcde"), 4, vec![]),
+        (network("abc"), 2, vec![]),
+        (released, 3, vec![]),
+    ];
+    let switch = [Action::SetCosigning(SetCosigning { value: Some(true) })];
+    for (row, (network, joined, expected)) in rows.into_iter().enumerate() {
+        let joined = Vec::from_iter(1..=joined);
+        assert_eq!(shortfalls(&network, &joined, &Inventory::default(), &switch), expected, "row {row}");
     }
 }
 

@@ -31,7 +31,7 @@ pub fn endorses(
 ) -> bool {
     if let Some(change) = cx.consensus().and_then(|consensus| consensus.change_at(position.tip.index)) {
         let stored = peers.of(change.node).index;
-        return change.step != ConfigurationStep::Promote || may_promote(cx, change.node, stored, parent.tip.index);
+        return change.step != ConfigurationStep::Promote || may_promote(cx, change.node, stored, parent);
     }
     let Some(events) = &position.events else { return true };
     let gate = || Tables::new(&parent.tables).gate().expect(READABLE).among(parent.certification.voters());
@@ -64,15 +64,17 @@ fn leaves_too_little(cx: &Context, accepted: ProposalId, parent: &Position, posi
     remainder::check_as_cosigner(cx, parent, &position.tables, &actions).is_err()
 }
 
-/// Whether `node`, which has `stored` the log up to an entry, could vote after the entry `last`.
+/// Whether `node`, which has `stored` the log up to an entry, could vote after the entry `parent`.
 ///
 /// A promotion enlarges the quorum, and ends the view. The new voter can verify the next election only if its log has passed all
 /// recoveries, so it must have all changes of the configuration.
-fn may_promote(cx: &Context, node: NodeId, stored: LogIndex, last: LogIndex) -> bool {
+fn may_promote(cx: &Context, node: NodeId, stored: LogIndex, parent: &Position) -> bool {
     let Some(consensus) = cx.consensus() else { return false };
+    let last = parent.tip.index;
     cx.channels().is_open(node)
         && last.0.saturating_sub(stored.0) <= PROMOTION_LAG_MAX
         && (stored.0..last.0).all(|index| consensus.change_at(LogIndex(index).next()).is_none())
+        && !Tables::new(&parent.tables).gate().expect(READABLE).must_join_later(node, parent.certification.voters())
 }
 
 /// The nodes whose leases have an open challenge.
@@ -153,8 +155,26 @@ impl Discarded {
         if !cx.governance().mode().takes_turns() {
             return true;
         }
-        let committed = cx.log().chain.committed().tip.index;
+        let committed = cx.log().chain.committed();
         self.promotions.get(&node).is_none_or(|backoff| backoff.retry_at <= now)
             && cx.peer_liveness(now).get(&node).is_some_and(|peer| may_promote(cx, node, peer.matched, committed))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pause_doubles_up_to_its_limit_and_is_forgotten_after_a_quiet_hour() {
+        let mut backoff = Backoff::default();
+        let mut pause_after = |quiet: Duration| {
+            let now = backoff.retry_at.after(quiet);
+            backoff.note_failure(now, Duration::from_secs(5));
+            backoff.retry_at.since(now).as_secs()
+        };
+        assert_eq!([Duration::ZERO; 5].map(&mut pause_after), [1, 2, 4, 5, 5]);
+        assert_eq!(pause_after(Duration::from_secs(3_599)), 5);
+        assert_eq!(pause_after(Duration::from_secs(3_600)), 1);
     }
 }

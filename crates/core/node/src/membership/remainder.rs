@@ -148,7 +148,8 @@ fn check_announced(transition: &Transition<'_>, departure: &Departure) -> Result
 /// The response to a refused request. Clients retry after 503: the same ballot succeeds once nodes have started, or have made
 /// their copies.
 pub fn refusal(shortfall: Shortfall) -> Reply {
-    let status = if matches!(shortfall, Shortfall::ReplacedAtOnce { .. }) { 409 } else { 503 };
+    let status =
+        if matches!(shortfall, Shortfall::ReplacedAtOnce { .. } | Shortfall::SwitchedTooEarly) { 409 } else { 503 };
     error(status, shortfall.code(), &shortfall.to_string(), shortfall.hint())
 }
 

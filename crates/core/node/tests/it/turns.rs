@@ -156,7 +156,10 @@ fn a_leader_cannot_stop_the_network_by_filling_the_logs() {
     }
     cluster.run_for(Duration::from_millis(100));
     cluster.stop(liar);
-    assert!(followers.iter().all(|node| cluster.entries(*node) <= before + (1 << 14)));
+    for &node in &followers {
+        let stored = cluster.entries(node) - before;
+        assert!((15 * 1_024..=16 * 1_024).contains(&stored), "node {node} has stored {stored} entries");
+    }
     check_running(&mut cluster, 1);
     assert!(followers.iter().all(|node| cluster.entries(*node) < before + 10));
 }
