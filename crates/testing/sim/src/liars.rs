@@ -1,5 +1,4 @@
-//! Nodes that lie while voters co-sign. The checks of honest runs hold for them too, so this module only decides who lies, and when the
-//! network may stop.
+//! Nodes that lie while voters co-sign. The checks of honest runs hold for them too, so this module only decides who lies.
 
 use std::collections::BTreeSet;
 
@@ -27,7 +26,7 @@ impl World {
         let follower = self.consortium.voters().into_iter().find(|it| *it != leader && !self.liars.contains_key(it));
         let wanted = follower.filter(|_| is_of_follower).unwrap_or(leader);
         // Two of seven voters are too many if they keep two of five owners from counting.
-        let is_tolerated = |node: &NodeId| self.swarm.nodes < 7 || !self.are_liars_needed(Some(*node));
+        let is_tolerated = |node: &NodeId| self.swarm.nodes < 7 || !self.are_liars_needed(*node);
         let honest = self.consortium.voters().into_iter().filter(|node| !self.liars.contains_key(node));
         let tolerated = std::iter::once(wanted).chain(honest).find(is_tolerated);
         let wanted = tolerated.or(self.liars.keys().next().copied()).unwrap_or(wanted);
@@ -71,17 +70,13 @@ impl World {
         }
     }
 
-    /// Whether liars can stop the network: the others are too few for a certificate.
-    pub(crate) fn may_be_stopped_by_liars(&self) -> bool {
-        self.are_liars_needed(None)
-    }
-
-    fn are_liars_needed(&self, further: Option<NodeId>) -> bool {
+    /// Whether the others are too few for a certificate, if the `further` node lies too.
+    fn are_liars_needed(&self, further: NodeId) -> bool {
         let voters = &self.truth.configuration().voters;
         let tables = Tables::new(self.truth.tables());
         let cosigners = cosigners_among(self.consortium.network, tables, |node| voters.contains(&node))
             .expect("nodes have read these tables");
-        cosigners.is_some_and(|it| !it.suffice(|node| !self.liars.contains_key(&node) && Some(node) != further))
+        cosigners.is_some_and(|it| !it.suffice(|node| !self.liars.contains_key(&node) && node != further))
     }
 
     /// Checks that no node has committed one of two histories while another has committed the other.

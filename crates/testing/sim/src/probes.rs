@@ -141,8 +141,6 @@ probes! {
     forks_left_to_members,
     /// Lies while voters co-sign.
     lies_beside_certificates,
-    /// Runs in which the honest voters were too few, or locked on two histories.
-    stopped_by_liars,
     /// Certificates for receipts.
     certified_receipts,
     /// Transactions that nodes executed again with the same result.

@@ -272,20 +272,6 @@ impl World {
         Ok(())
     }
 
-    /// The part of the audit that holds in a network that has stopped: one honest disk has all that was promised.
-    ///
-    /// # Errors
-    /// The first violation.
-    pub fn audit_stopped(&self) -> Checked {
-        let Self { consortium, node_keys, truth, history, governor, .. } = self;
-        let (audit, last) = (Audit { consortium, node_keys, truth, history, governor }, truth.committed().last());
-        let is_whole = |machine: &&Machine| last.is_some_and(|last| machine.disk.durable_at(last.index) == Some(last));
-        let Some(machine) = self.machines.values().filter(|machine| self.is_reliable(machine)).find(is_whole) else {
-            return violated("an honest node has every certified entry", self.summary());
-        };
-        audit.replay(&audit.verify(machine.id, &machine.disk)?)
-    }
-
     /// The event counters, including those that are computed at the end.
     pub fn final_probes(&self) -> Probes {
         let again = self.history.asked().iter().filter(|asked| asked.times > 1 && asked.answer.is_some()).count();

@@ -12,7 +12,6 @@ use crate::clock::Instant;
 use crate::probes::Probes;
 use crate::recovery::SERVES_EVERYONE;
 use crate::swarm::{Fault, Swarm};
-use crate::users::USERS_FINISH;
 use crate::world::World;
 
 /// The result of a seed.
@@ -137,22 +136,10 @@ pub fn simulate_swarm(seed: u64, swarm: Swarm, prints: bool) -> Result<Report, F
 
 /// Ends the faults, and audits the run. `served` is its result so far. Returns how long the recovery took.
 fn end(world: &mut World, seed: u64, served: Checked, outlasts_timeouts: bool) -> Checked<u64> {
-    let recovered = match served {
-        Ok(()) => world.recover(),
-        // Only a network that has stopped as a whole may excuse that.
-        Err(unfinished) if unfinished.claim == USERS_FINISH && world.may_be_stopped_by_liars() => {
-            world.recover().and(Err(unfinished))
-        }
-        Err(violation) => Err(violation),
-    };
-    let recovery = match recovered {
+    let recovery = match served.and_then(|()| world.recover()) {
         Err(violation) if violation.claim == SERVES_EVERYONE && world.may_wait_for_members() => {
             world.probes.forks_left_to_members += 1;
             return Ok(0);
-        }
-        Err(violation) if violation.claim == SERVES_EVERYONE && world.may_be_stopped_by_liars() => {
-            world.probes.stopped_by_liars += 1;
-            return world.audit_stopped().map(|()| 0);
         }
         recovery => recovery?,
     };

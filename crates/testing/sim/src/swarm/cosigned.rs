@@ -107,6 +107,13 @@ impl Swarm {
             }
         }
         self.add_lies(prng, &LIES_ABOUT_CERTIFICATES);
+        // Protocol 5 lets members remove a voter before its successor has joined, which makes one liar of four a third.
+        if let [(raised_at, Decision::RaiseProtocol), (at, Decision::ReplaceNode { target })] = self.decisions[..]
+            && at < raised_at
+        {
+            self.decisions[1] = (at, Decision::AddNode);
+            self.decisions.push((raised_at + 1, Decision::RemoveNode { target }));
+        }
     }
 
     fn add_lies(&mut self, prng: &mut Prng, lies: &[Lie]) {

@@ -45,7 +45,7 @@ pub struct User<'t> {
 }
 
 /// The property that a run violates if a story does not end.
-pub const USERS_FINISH: &str = "without faults, each user finishes its work";
+const USERS_FINISH: &str = "without faults, each user finishes its work";
 
 /// The work of a task.
 pub type Story<'t> = Pin<Box<dyn Future<Output = Checked> + 't>>;

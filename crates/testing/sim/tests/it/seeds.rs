@@ -60,15 +60,13 @@ fn a_thousand_seeds_pass_and_reach_every_fault() {
     for simulate in [simulate_liar, simulate_cosigned, simulate_quorums, simulate_relays, simulate_upgrade] {
         total.add(&run(tenth.clone(), simulate).unwrap_or_else(|failure| panic!("{failure}")));
     }
-    assert_eq!(total.stopped_by_liars, 0, "liars are fewer than a third in all these seeds");
     if count >= 1_000 {
         assert!(total.forks_left_to_members * 20 < total.lies_proven, "nodes resolve most forks themselves: {total:?}");
         let never: Vec<_> = total
             .named()
             .take_while(|(name, _)| *name != FIRST_PRODUCT_PROBE)
             .filter(|(name, count)| {
-                *count == 0
-                    && !["given_up", "lease_restarts", "forks_left_to_members", "stopped_by_liars"].contains(name)
+                *count == 0 && !["given_up", "lease_restarts", "forks_left_to_members"].contains(name)
             })
             .collect();
         assert!(never.is_empty(), "a simulation in which this never happens does not test it: {never:?}");
@@ -91,7 +89,6 @@ fn seeds_with_all_adapters_use_every_feature() {
     // A conviction of the one node with a bond takes more seeds.
     let never: Vec<_> = of_features.filter(|(name, count)| *count == 0 && *name != "bonds_forfeited").collect();
     assert!(never.is_empty(), "a simulation in which this never happens does not test it: {never:?}");
-    assert_eq!(total.stopped_by_liars, 0, "a stopped run skips the last checks of its applications");
 }
 
 /// A liar executes a retry again, and answers its own client with a later transaction.
@@ -118,7 +115,19 @@ fn turns_begin_after_the_views_of_protocol_5() {
 /// A voter misses a replacement and the switch to co-signatures. Of the voters that it knows, only one remains and is honest.
 #[test]
 fn a_new_voter_helps_to_convince_one_that_has_missed_the_switch() {
-    assert_eq!(simulate_cosigned(12_110, false).unwrap().probes.stopped_by_liars, 0);
+    assert_eq!(simulate_cosigned(12_110, false).err(), None);
+}
+
+/// Members switch co-signatures on while only three of four voters have joined.
+#[test]
+fn a_liar_does_not_reach_a_third_when_cosignatures_begin() {
+    assert_eq!(simulate_cosigned(10_260, false).err(), None);
+}
+
+/// Two of seven voters lie, and have the same owner.
+#[test]
+fn a_lying_organisation_does_not_reach_a_third_during_a_replacement() {
+    assert_eq!(simulate_cosigned(18_976, false).err(), None);
 }
 
 /// Otherwise the seeds with fewer liars would show nothing.

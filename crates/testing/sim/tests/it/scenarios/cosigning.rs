@@ -163,6 +163,25 @@ fn a_liar_cannot_stop_the_network_during_a_replacement() {
     }
 }
 
+/// Nodes 1 and 6 have the same owner, and node 5 has a new one.
+#[test]
+fn a_second_voter_of_an_owner_lets_another_organisation_join_first() {
+    let swarm = Swarm { rules: RuleSet::Cosigned, new_nodes: 3, ..Swarm::calm(4) };
+    let mut world = World::new(4, swarm, false);
+    let votes = |world: &World, slot| {
+        world.status(NodeId(slot)).is_some_and(|status| matches!(status.role, Role::Follower | Role::Leader))
+    };
+    world.await_leader();
+    (0..3).for_each(|_| world.decide(Decision::AddNode));
+    world.run_to("seven voters are listed", |world| world.listed().len() == 7);
+    world.start(NodeId(6));
+    world.run_for(20_000_000);
+    assert!(!votes(&world, 6));
+    world.start(NodeId(5));
+    world.run_to("both vote", |world| votes(world, 5) && votes(world, 6));
+    world.end_well();
+}
+
 #[test]
 fn the_next_leader_does_the_work_that_a_liar_has_omitted() {
     let honest = Swarm { rules: RuleSet::Signed, adapters: Adapters::All, faults_last: 6_000_000, ..Swarm::calm(4) };
