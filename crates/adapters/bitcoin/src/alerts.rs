@@ -64,7 +64,9 @@ impl<L: Lookup> Check<'_, L> {
                 accused.to_hex()
             ));
         }
-        if repairs::repairs(view).is_some_and(|repairs| repairs.running.is_some() && repairs.failures > 0) {
+        if repairs::repairs(view)
+            .is_some_and(|repairs| repairs.running.is_some() && repairs.failures >= REPAIR_ALERT_FAILURES)
+        {
             self.alert("The repair of a share does not end. Keep all voters running, and give no other one a new key.");
         }
     }
@@ -191,6 +193,9 @@ const AGE_ALERT: Duration = Duration::from_secs(48 * 3_600);
 
 /// How long a mint may wait: its own actor has a minute, and then other organisations step in.
 const MINT_ALERT_AFTER: Duration = Duration::from_secs(120);
+
+/// The failed attempts after which a repair is late. The first ones fail in an ordinary replacement, until the new node runs.
+const REPAIR_ALERT_FAILURES: u32 = 3;
 
 /// The blocks after which three replacements have not helped.
 const UNMINED_ALERT_BLOCKS: u32 = 12;
