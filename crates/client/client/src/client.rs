@@ -65,6 +65,8 @@ pub struct Client {
     inner: Arc<Inner>,
     /// See [`Self::on_lane`].
     pub(crate) lane: Option<usize>,
+    /// See [`Self::reporting_refusals`].
+    report_refusal: Option<fn(NodeId, &str)>,
 }
 
 #[derive(Debug)]
@@ -137,14 +139,21 @@ impl Client {
             sign_for: SignFor::default(),
             learning: tokio::sync::Mutex::default(),
         };
-        Self { inner: Arc::new(inner), lane: None }
+        Self { inner: Arc::new(inner), lane: None, report_refusal: None }
     }
 
     /// This client, with one connection to each node that only requests on the same `lane` use. Responses on a connection arrive
     /// in order, so a slow request delays no other lane. All lanes share the nodes, the identity and the high-water mark.
     #[must_use]
     pub fn on_lane(&self, lane: usize) -> Self {
-        Self { inner: Arc::clone(&self.inner), lane: Some(lane) }
+        Self { lane: Some(lane), ..self.clone() }
+    }
+
+    /// This client, which calls `report` once for each request that a node still refuses after two seconds of retries. For
+    /// interactive programs. The reason is the node's own text, so escape it for a terminal.
+    #[must_use]
+    pub fn reporting_refusals(self, report: fn(NodeId, &str)) -> Self {
+        Self { report_refusal: Some(report), ..self }
     }
 
     /// A client for the governance of the same network, with its own connections. It sees the writes of this one.
@@ -166,7 +175,7 @@ impl Client {
         if let Some(mark) = self.mark() {
             governance.raise_mark(mark);
         }
-        governance
+        Self { report_refusal: self.report_refusal, ..governance }
     }
 
     /// Takes over the nodes, the identity and the requirement of `other`, where they differ. For the result of

@@ -9,6 +9,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 use synod_client::ClientOptions;
 use synod_daemon::terminal::{printable, printable_json};
+use synod_types::NodeId;
 use zeroize::Zeroizing;
 
 use crate::failure::{Failure, Hint};
@@ -106,6 +107,11 @@ pub fn client_options() -> ClientOptions {
         );
     };
     ClientOptions { still_waiting: Some(still_waiting), ..ClientOptions::default() }
+}
+
+/// Tells a waiting user why `node` refuses the request.
+pub fn report_refusal(node: NodeId, reason: &str) {
+    eprintln!("node {node} refuses for now: {}", printable(reason));
 }
 
 /// A number of days as text.

@@ -52,6 +52,7 @@ impl Client {
         let (mut pause, mut refusing) = (PAUSE_FIRST, BTreeSet::new());
         // The reason of a node that takes part explains more than the silence of another.
         let mut reason = None;
+        let mut report_refusal = self.report_refusal;
         let began_at = Instant::now();
         let named = request.at_least;
         // A caller that names a transaction accepts any state that has it. The mark must not have that effect.
@@ -69,6 +70,12 @@ impl Client {
                     Err(failed) => failed,
                 };
             self.switch_node(place);
+            if let LinkError::Busy(reason) = &error
+                && began_at.elapsed() >= NOTICE_AFTER
+                && let Some(report) = report_refusal.take()
+            {
+                report(node, reason);
+            }
             let is_cut_off = matches!(error, LinkError::Outdated(_)) && began_at.elapsed() >= OUTDATED_TIME_MAX;
             if is_cut_off || error.is_lasting() {
                 refusing.insert(node);

@@ -109,6 +109,19 @@ async fn the_program_is_notified_of_waiting_requests() {
     assert_eq!(*HEARD.lock().unwrap(), [retry_for]);
 }
 
+#[tokio::test]
+async fn the_program_hears_once_why_a_node_keeps_refusing() {
+    static HEARD: std::sync::Mutex<Vec<String>> = std::sync::Mutex::new(Vec::new());
+    virtual_time::start();
+    let world = World::new();
+    let body = br#"{"error":{"code":"LossNotAccepted","message":"no","hint":"add accept_loss"}}"#;
+    let server = Server::start(&world, |_| Reaction::Answer(503, "", body.to_vec())).await;
+    let client = Client::new(world.network(&[&server])).unwrap();
+    let client = client.reporting_refusals(|_, reason| HEARD.lock().unwrap().push(reason.to_owned()));
+    assert!(client.send(Request::post("/x", "ballot")).await.is_err());
+    assert_eq!(*HEARD.lock().unwrap(), ["no (LossNotAccepted, status 503); add accept_loss"]);
+}
+
 #[tokio::test(start_paused = true)]
 async fn connections_close_after_the_last_caller_cancels() {
     let (near, mut far) = tokio::io::duplex(1 << 16);

@@ -41,5 +41,10 @@ pub fn reseal(args: &NodeResealArgs) -> Result<(), Failure> {
         ),
         false => eprintln!("the keys in {dir} are already sealed for this version"),
     }
+    if super::node::is_running(&args.dir) {
+        eprintln!(
+            "warning: the node is still running; start it with this version next time, because no other can read its keys"
+        );
+    }
     Ok(())
 }

@@ -122,6 +122,9 @@ fn three_organisations_found_a_network_and_a_fourth_joins() {
         all.at("north", "synod node status | grep -E '^ *4 +follower'").status.eq(&0).then_some(())
     });
     assert_eq!(all.at("west", "synod log get --key 1").succeeded().stdout, "moored\n");
+    // East has not accepted the new invitation.
+    all.retry("east", "synod doctor | grep 'node.toml lacks the voter 4'");
+    assert!(!all.doctor("north", "warning").contains(&"peers".to_owned()));
 
     let root = all.0.path().display().to_string();
     for file in ["west/west.application.toml", "north/harbours.invitation.toml", &invitation[3..]] {

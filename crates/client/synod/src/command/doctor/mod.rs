@@ -86,7 +86,8 @@ pub async fn doctor(args: DoctorArgs, json: bool) -> Result<ExitCode, Failure> {
     findings.extend(network::ports(&config, is_running).await);
     findings.extend(network::peers(&dir, &config).await);
     findings.extend(
-        network::running_nodes(Some(&dir), network_file.as_deref(), args.identity.as_deref(), is_running).await,
+        network::running_nodes(Some((&dir, &config)), network_file.as_deref(), args.identity.as_deref(), is_running)
+            .await,
     );
     report(&findings, is_running, json)
 }

@@ -74,7 +74,7 @@ pub(super) async fn peers(dir: &NodeDir, config: &NodeConfig) -> Vec<Finding> {
 
 /// The identity, the clock, and the node's own status. `identity` replaces that of the network file.
 pub(super) async fn running_nodes(
-    dir: Option<&NodeDir>,
+    node: Option<(&NodeDir, &NodeConfig)>,
     network_file: Option<&Path>,
     identity: Option<&Path>,
     is_running: bool,
@@ -102,11 +102,14 @@ pub(super) async fn running_nodes(
         &chain,
         "issue a new one with synod identity new --issuer; for the CA, see synod identity renew",
     )];
-    let own = dir.and_then(own_slot);
+    let own = node.and_then(|(dir, _)| own_slot(dir));
     findings.push(clock(&client, own).await);
-    if dir.is_none() {
+    let Some((_, config)) = node else {
         findings.push(access(&client).await);
         return findings;
+    };
+    if let Some(own) = own {
+        findings.extend(omitted_peers(&client, config, own).await);
     }
     let Some(own) = own.filter(|_| is_running) else {
         findings.push(Finding::new(
@@ -127,6 +130,18 @@ pub(super) async fn running_nodes(
         ),
     });
     findings
+}
+
+/// The voters that `node.toml` lacks. A running node has their addresses from the ledger, so only a full restart would show that.
+async fn omitted_peers(client: &Client, config: &NodeConfig, own: NodeId) -> Vec<Finding> {
+    let statuses = client.statuses().await.into_iter().filter_map(|(_, status)| status.ok());
+    let latest = statuses.filter(|status| status.role == "leader").max_by_key(|status| status.view);
+    let voters = latest.into_iter().flat_map(|status| status.voters).map(NodeId);
+    let omitted = voters.filter(|voter| *voter != own && !config.peers.contains_key(voter));
+    let hint = "add its address under [peers]: this node needs it after a restart of all nodes";
+    omitted
+        .map(|voter| Finding::new("peers", Outcome::Warning, format!("node.toml lacks the voter {voter}"), hint))
+        .collect()
 }
 
 /// Whether a node serves this identity.

@@ -36,7 +36,8 @@ impl Session {
     pub fn open(args: &NetworkArgs) -> Result<Self, Failure> {
         let network = args.load()?;
         let identity = network.identity.clone();
-        let client = Client::with_options(network, output::client_options())?;
+        let client =
+            Client::with_options(network, output::client_options())?.reporting_refusals(output::report_refusal);
         Ok(Self { governance: Governance::new(&client), client, identity })
     }
 
