@@ -3,6 +3,15 @@
 
 Those are counts of x86-64 with two cores. Builds a benchmark with cargo.
 Needs valgrind, and perf with the right to read tracepoints.
+
+For each transaction, the formats make a follower hash this many SHA-256 blocks:
+
+| input | needed for | ERC-20 transfer | message of 100 bytes |
+|---|---|---|---|
+| write set | receipts | 7 | 3 |
+| evidence, leaf and Merkle tree | receipts in the format of CCF | 8 | 8 |
+| claims | the derived reply | 2 | |
+| ciphertext | audits without keys | 6 | 3 |
 """
 
 import argparse

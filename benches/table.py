@@ -2,6 +2,13 @@
 """Writes the figures in results.json, which race.py prints, into the manual and the README: table.py [--check]
 
 With --check, writes nothing, and fails if a document differs from the data.
+
+To measure again, install the packages that race.py and etcd.py name. For the replay, put the mainnet blocks that
+crates/testing/data.toml lists into the folder SYNOD_DATA.
+
+    cargo build --profile archive
+    benches/race.py target/archive/synod docs/src/images > benches/results.json
+    benches/table.py
 """
 
 import json
