@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# An organisation's own CA issues and revokes certificates, and a key stays in an HSM.
+# An organisation's own CA issues and revokes certificates, and a key stays in an HSM. Members replace a key, and pin leaves.
 # shellcheck source=reader.bash
 source "$(dirname "$0")/reader.bash"
 
@@ -28,3 +28,24 @@ openssl ca -config ca.cnf -cert bank.crt -keyfile bank.key -gencrl -crldays 30 -
 follow operate/pki 'synod revoke' echo-desk gateway
 synod log get --key 1 --identity desk 2>refusal.txt && exit 1
 grep -i revoked refusal.txt
+
+synod identity new --name member-3 --ca --out delta-new
+block govern/members 'replace_member' Delta member-3 >replacement.toml
+decide replacement.toml
+synod proposal list --identity delta-new
+synod proposal list --identity net/members/member-3 && exit 1
+
+# Echo's CA issues a leaf with the pinned DNS name to this organisational unit.
+issue_for_unit() {
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -subj "/OU=$1/CN=desk" \
+        -addext basicConstraints=CA:false -addext subjectAltName=DNS:gov.echo.example \
+        -CA echo-ca.crt -CAkey echo-ca.key -keyout "$1.key" -out "$1.crt"
+    cat echo-ca.crt >>"$1.crt"
+}
+synod identity new --name Echo --ca --out echo-ca
+issue_for_unit Treasury
+issue_for_unit Sales
+block operate/pki 'pins =' >pins.toml
+decide pins.toml
+synod proposal list --identity Sales && exit 1
+synod proposal list --identity Treasury

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A network of block format 1 continues as a new one.
+# A network of block format 1 continues as a new one, and a network of protocol 5 raises its protocol number.
 # shellcheck source=reader.bash
 source "$(dirname "$0")/reader.bash"
 
@@ -8,3 +8,19 @@ follow_in_background operate/upgrade 'synod migrate' '--dir new' '--dir new --rp
 enter_sandbox
 prints '^kept 1$' synod log get --key 1
 prints '^[0-9]+\.[0-9]+$' synod log put --key 1 --message continued
+stop_all
+
+mkdir protocol-5
+cd protocol-5
+synod identity new --name north --ca --out north
+cat >constitution.toml <<'TOML'
+network = { name = "harbours", protocol = 5 }
+adapter = [{ name = "log", settings = "" }]
+member = [{ name = "north", certificate_file = "north.crt" }]
+TOML
+start_sandbox --constitution constitution.toml --identity north
+eventually prints '^protocol 5 is in force; .* members can raise it' synod node status
+block operate/upgrade 'set_protocol' >protocol.toml
+synod proposal submit protocol.toml --identity north
+accept 1 north
+eventually prints '^protocol 6 is in force' synod node status
