@@ -14,6 +14,9 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
 MANUAL = ROOT / "docs/src"
 GUIDES = ["start", "concepts", "develop", "govern", "operate"]
+SHELLS = ("sh", "bash", "console")
+# Scripts can print blocks in these languages too, but `check` does not require it.
+FILE_LANGUAGES = ("nginx", "solidity")
 
 # The module `documents` of the end-to-end tests runs these, and compares the indented output that follows them.
 MARKED = re.compile(r"<!-- run in a sandbox: begin -->.*?<!-- run in a sandbox: end -->(\n+    [^\n]*)*", re.DOTALL)
@@ -24,21 +27,21 @@ TOML = re.compile(r"\[|\w+ = ")
 CALL = re.compile(r"^[^#\n]*\b(?:follow|follow_in_background) (\w+/[\w-]+) '([^']*)'", re.MULTILINE)
 
 
-def blocks_of(page: str) -> list[str]:
-    """The indented blocks, the shell blocks and the transcripts of a page."""
+def blocks_of(page: str, languages: tuple[str, ...]) -> list[str]:
+    """The indented blocks, the transcripts, and the blocks in these languages."""
     blocks = []
     source = (MANUAL / f"{page}.md").read_text()
     if f"{page}.md" in (ROOT / "crates/testing/e2e/tests/it/documents.rs").read_text():
         source = MARKED.sub("", source)
     for match in BLOCK.finditer(source):
         text = textwrap.dedent(match["indented"] or match["fenced"]).strip()
-        if match["indented"] or match["language"] in ("sh", "bash", "console") or text.startswith("$ "):
+        if match["indented"] or match["language"] in languages or text.startswith("$ "):
             blocks.append(text)
     return blocks
 
 
 def find(page: str, text: str) -> str:
-    blocks = [block for block in blocks_of(page) if text in block]
+    blocks = [block for block in blocks_of(page, SHELLS + FILE_LANGUAGES) if text in block]
     if text in blocks:
         return text
     if len(blocks) != 1:
@@ -64,7 +67,7 @@ def check() -> None:
     errors = [
         f"error: no test runs this block of {page}.md: {block.splitlines()[0]}"
         for page in pages
-        for block in blocks_of(page)
+        for block in blocks_of(page, SHELLS)
         if (page, block) not in accounted and not TOML.match(block)
     ]
     if errors:

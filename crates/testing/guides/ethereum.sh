@@ -44,6 +44,12 @@ follow develop/import 'evm import' --instance '--identity net/members/member-1 -
 decide continue.toml
 eventually prints "$(jq -r .head chain.json)" cast block 3 --field hash --rpc-url "$SYNOD_RPC_URL/old"
 
+mkdir -p contracts node_modules/@synod
+ln -s "$REPOSITORY/contracts" node_modules/@synod/contracts
+block develop/sources 'contract Dollar' >contracts/Dollar.sol
+node "$SYNOD_NPM/compile.mjs"
+prints '^0x.' jq -r .Dollar.bytecode contracts.json >/dev/null
+
 # No contract asks this source, so the nodes never connect to it.
 cat >proposal.toml <<'TOML'
 [[action]]
