@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Logins, auditors and party keys in a confidential network, whose members get notified and switch on co-signatures.
+# Logins, auditors, party keys and access rules in a confidential network.
+# Its members get notified and switch on co-signatures.
 # shellcheck source=reader.bash
 source "$(dirname "$0")/reader.bash"
 
@@ -25,6 +26,20 @@ follow develop/confidential-contracts '.auditors' 'cast logs' 'eventually cast l
 follow develop/privacy-groups '.parties'
 prints BULeR8Jy synod constitution show --adapter evm
 eventually grep accepted events.txt
+
+issuer=$(cast wallet address "$KEY")
+bytecode=$(jq -r .Token.bytecode "$SYNOD_NPM/contracts.json")
+contract=$(cast send --json --rpc-url "$SYNOD_RPC_URL" --private-key "$KEY" --create "$bytecode" | jq -r .contractAddress)
+read_as_rival() {
+    cast call --rpc-url "http://127.0.0.1:$gateway_port" "$contract" 'balanceOf(address)(uint256)' "$issuer"
+}
+rival_is_refused() {
+    { read_as_rival 2>&1 || true; } | grep 'access rules:'
+}
+eventually prints '^[1-9]' read_as_rival
+follow develop/access-rules 'contract protect' ADDRESS "$contract" ISSUER "$issuer"
+eventually rival_is_refused
+prints '^A rival sees' synod contract show "$contract"
 
 # The block is a transcript: drop its prompts, and compare its output.
 shown='co-signed by 3 of 3 voters'
