@@ -4,6 +4,15 @@
 Those are counts of x86-64 with two cores. Builds a benchmark with cargo.
 Needs valgrind, and perf with the right to read tracepoints.
 
+One thread of each worker, the executor, handles transactions in order. Other threads decode and index them.
+The counted transfer is a confidential ERC-20 transfer, in blocks of 200, without the recovery of its sender.
+A follower takes a slower path for blocks with imports, private transactions, mints or callbacks.
+`benches/threads.py SYNOD WORKLOAD` measures the CPU time of all threads.
+
+Besides its wake-ups and system calls, a lone write on three nodes waits for two signatures and their two checks.
+In full blocks, a write shares these costs with hundreds of others. With 1,000 signed requests in flight, about 100
+share one verification.
+
 For each transaction, the formats make a follower hash this many SHA-256 blocks:
 
 | input | needed for | ERC-20 transfer | message of 100 bytes |
