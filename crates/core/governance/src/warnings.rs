@@ -181,14 +181,21 @@ impl Constitution {
         (self.lease_seconds.is_some() && needed > 0).then_some(Warning::LeasesOutlived(needed))
     }
 
-    fn cosigning_warnings(&self) -> impl Iterator<Item = Warning> {
+    fn cosigning_warnings(&self) -> Vec<Warning> {
+        if self.cosigning != Some(true) {
+            return Vec::new();
+        }
+        let mut warnings = Vec::from_iter((self.signed_requests != Some(true)).then_some(Warning::RequestsUnsigned));
         let voters = self.nodes.values().filter(|node| node.is_active_voter());
         let owners = voters.map(|node| node.owner).collect::<BTreeSet<_>>().len();
         // Founders check a constitution before it has nodes.
-        let few = (1..Threshold::PARTIES_TO_TOLERATE_A_LIAR).contains(&owners).then_some(Warning::FewCosigners(owners));
-        let unsigned = (self.signed_requests != Some(true)).then_some(Warning::RequestsUnsigned);
-        let dominant = Gate::of_constitution(self).voter_of_indispensable_owner().map(Warning::OwnerIndispensable);
-        few.or(dominant).into_iter().chain(unsigned).filter(|_| self.cosigning == Some(true))
+        if (1..Threshold::PARTIES_TO_TOLERATE_A_LIAR).contains(&owners) {
+            warnings.push(Warning::FewCosigners(owners));
+        } else {
+            let needed = Gate::of_constitution(self).voters_of_indispensable_owners();
+            warnings.extend(needed.into_iter().map(Warning::OwnerIndispensable));
+        }
+        warnings
     }
 
     fn platform_warnings(&self, policy: &Policy, platform: Tee, family: Option<&Name>) -> Vec<Warning> {

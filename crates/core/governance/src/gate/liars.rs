@@ -21,6 +21,8 @@ pub(super) struct Tolerance {
     /// This many, if they belong to at most `owners` organisations.
     voters: usize,
     owners: usize,
+    /// How many of those may also fail to replicate. The quorums of Raft count suspended voters, and can have groups.
+    silent_voters: usize,
 }
 
 impl Tolerance {
@@ -30,6 +32,7 @@ impl Tolerance {
             any_voters: self.any_voters.min(other.any_voters),
             voters: self.voters.min(other.voters),
             owners: self.owners.min(other.owners),
+            silent_voters: self.silent_voters.min(other.silent_voters),
         }
     }
 
@@ -54,7 +57,10 @@ impl Gate {
         }
         let spare = |count: usize| count - Threshold::Certificate.of(count);
         let owners: BTreeSet<ActorId> = self.cosigners().map(|(_, owner)| owner).collect();
-        Tolerance { any_voters, voters: spare(self.cosigners().count()), owners: spare(owners.len()) }
+        let voters = spare(self.cosigners().count());
+        let margin = |need| self.margin(need, &self.active()).unwrap_or(0);
+        let silent_voters = voters.min(margin(Need::Commits)).min(margin(Need::Elections));
+        Tolerance { any_voters, voters, owners: spare(owners.len()), silent_voters }
     }
 
     /// Whether the admitted voter `node` must let another one join the `joined` voters first. Its owner would otherwise reach a
@@ -73,9 +79,11 @@ impl Gate {
         })
     }
 
-    /// The first co-signer whose organisation can prevent every certificate.
-    pub(crate) fn voter_of_indispensable_owner(&self) -> Option<NodeId> {
-        self.cosigners().find(|(_, owner)| !self.certifies_without(*owner)).map(|(node, _)| node)
+    /// The first co-signer of each organisation that can prevent every certificate.
+    pub(crate) fn voters_of_indispensable_owners(&self) -> Vec<NodeId> {
+        let mut owners = BTreeSet::new();
+        let first_voters = self.cosigners().filter(|(_, owner)| owners.insert(*owner));
+        first_voters.filter(|(_, owner)| !self.certifies_without(*owner)).map(|(node, _)| node).collect()
     }
 
     fn certifies_without(&self, organisation: ActorId) -> bool {
@@ -104,7 +112,9 @@ impl Transition<'_> {
         if !before.is_cosigned && !after.tolerance().covers(completed.tolerance()) {
             return Err(Shortfall::SwitchedTooEarly);
         }
-        let Some((node, _)) = before.cosigners().find(|(node, _)| !after.lists(*node)) else { return Ok(()) };
+        let leaves_owner =
+            |(node, owner): &(NodeId, ActorId)| after.nodes.get(node).is_none_or(|entry| entry.owner != *owner);
+        let Some((node, _)) = before.cosigners().find(leaves_owner) else { return Ok(()) };
         // The same proposal may raise the protocol.
         let start = Gate { protocol: after.protocol, ..before.clone() };
         let needed = start.tolerance().shared_with(completed.tolerance());

@@ -152,6 +152,29 @@ fn an_owner_of_two_voters_cannot_reach_a_third_by_ending_a_lease() {
     assert!(Gate::of_constitution(&cosigned("abcdeabc")).can_spare(NodeId(2)));
 }
 
+#[test]
+fn a_lease_leaves_quorums_that_work_without_a_liar() {
+    let mut world = World::of(&Constitution { lease_seconds: Some(LEASE.as_secs()), ..cosigned("abcdef") });
+    assert!(end_lease(&mut world, 6).is_ok());
+    assert!(end_lease(&mut world, 5).is_err(), "a majority of six would need all four others");
+
+    let quorums = Some(QuorumSettings { commit: Some(2), ..QuorumSettings::default() });
+    assert!(!Gate::of_constitution(&Constitution { quorums, ..cosigned("abcde") }).can_spare(NodeId(5)));
+}
+
+#[test]
+fn a_voter_changes_its_owner_only_once_another_organisation_has_joined() {
+    let check = |joined: &[u64]| {
+        let joined = &slots(joined);
+        let before = &Gate::of_constitution(&cosigned("abcde")).among(joined);
+        let after = &Gate::of_constitution(&cosigned("abcae")).among(joined);
+        Transition { before, after, actions: &[], reachable: joined, joined, inventory: &Inventory::default() }
+            .check_tolerance()
+    };
+    assert_eq!(check(&[1, 2, 3, 4]), Err(Shortfall::RemovedTooEarly { node: NodeId(4) }));
+    assert_eq!(check(&[1, 2, 3, 4, 5]), Ok(()));
+}
+
 /// The last voter of each network has not joined yet.
 #[test]
 fn no_organisation_reaches_a_third_through_an_early_removal() {
@@ -202,6 +225,7 @@ fn new_voters_join_in_an_order_that_keeps_each_owner_below_a_third() {
 fn members_are_warned_of_an_owner_with_a_third_of_the_cosigners() {
     let warns = |network: Constitution| network.warnings().contains(&Warning::OwnerIndispensable(NodeId(2)));
     assert!(warns(cosigned("abcdb")));
+    assert!(warns(cosigned("abcdab")));
     assert!(warns(cosigned("abcdeabb")));
     assert!(!warns(cosigned("abcdeab")));
     assert!(!warns(network("abcdb")));
