@@ -373,6 +373,12 @@ impl EvmAdapter {
     fn close_empty(&mut self, tx: &mut Tx<'_>, name: &str) -> Result<Reply, StateError> {
         let nothing = Reply::text(200, "");
         let Some(trailing) = Trailing::of(tx, name)? else { return Ok(nothing) };
+        // A transaction that the worker has dropped opens no block on the nodes that execute this call again.
+        if let Some(chain) = self.chain(tx, name)?
+            && self.live.get_mut(name).is_some_and(|live| !live.resync(&chain, tx))
+        {
+            self.live.remove(name);
+        }
         if self.live.contains_key(name) || self.empty.contains(name) {
             return Ok(nothing);
         }

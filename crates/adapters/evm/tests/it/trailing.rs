@@ -112,6 +112,24 @@ fn empty_blocks_come_though_their_payer_is_at_its_quota() {
     assert_eq!(wait(&mut network, 3), 4);
 }
 
+/// Nodes that check the block skip the refused transaction, and must get the same result.
+#[test]
+fn a_transaction_above_the_quota_does_not_replace_an_empty_block() {
+    let mut network = network(&json!({}));
+    send(&mut network, 0);
+    network.state_quota = 0;
+    let raw = Wallet::new(2).send(0, Address::ZERO, 0, Bytes::new());
+    let body = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_sendRawTransaction", "params": [raw]}).to_string();
+    let synod_worker::Plan::Execute { mut calls, .. } =
+        network.plan(synod_worker::Method::Post, "main", body.as_bytes())
+    else {
+        panic!("a transaction is executed")
+    };
+    calls.push(due(&network).remove(0).call);
+    let replies = network.execute(calls);
+    assert_eq!([replies[0].writes, replies[1].writes], [false, true]);
+}
+
 #[test]
 fn empty_blocks_take_little_state() {
     let mut network = network(&json!({}));
