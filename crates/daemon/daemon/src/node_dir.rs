@@ -18,6 +18,7 @@ use synod_host::{HostError, NodeConfig, begin_ledger};
 use synod_ledger::SealedBlock;
 use synod_tee::Platform;
 use synod_types::boundary::LogRecord;
+use synod_types::limits::NODES_MAX;
 use synod_types::{Decode, Digest, NodeId};
 
 use crate::failure::{Failure, Hint};
@@ -119,6 +120,15 @@ impl NodeDir {
         };
         let is_complete = NodeConfig::parse(&extended).is_ok_and(|found| found.peers == config.peers);
         write(&file, if is_complete { extended } else { config.to_toml() }.as_bytes(), Access::Public)
+    }
+
+    /// Like [`Self::add_peers`], for those that another node has reported. It cannot make the file invalid, or too large.
+    pub(crate) fn add_reported_peers(&self, peers: impl Iterator<Item = (NodeId, String)>) -> Result<(), Failure> {
+        let known = self.written_config()?.peers;
+        let is_usable = |(slot, address): &(NodeId, String)| {
+            slot.0 > 0 && !known.contains_key(slot) && address.bytes().all(|byte| byte.is_ascii_graphic())
+        };
+        self.add_peers(peers.filter(is_usable).take((2 * NODES_MAX).saturating_sub(known.len())))
     }
 
     /// Whether the node in this directory creates its own keys: it is from `synod node init --keys-at-start`, and not admitted yet.

@@ -279,6 +279,15 @@ mod tests {
         }
     }
 
+    #[test]
+    fn keys_under_the_number_of_another_epoch_are_refused() {
+        for (epoch, is_accepted) in [(1, true), (2, false)] {
+            let keys = NetworkKeys { service: ServiceKey::generate(), session: SessionKeys::generate(Epoch(epoch)) };
+            let unlocked = KeyRecords::default().unlock(Digest([1; 32]), keys, &HistoryKey::generate());
+            assert_eq!(unlocked.is_ok(), is_accepted);
+        }
+    }
+
     /// A node with an old disk still lists the removed one, and the recovery record is public.
     #[test]
     fn removed_nodes_get_no_shares_of_later_keys() {

@@ -222,8 +222,12 @@ impl KeyRecords {
         last: NetworkKeys,
         history: &HistoryKey,
     ) -> Result<LedgerKeys, SecretRefused> {
-        // Growth would leave copies of the keys in memory.
         let count = self.previous.len();
+        // The encryption of the previous keys does not cover this number.
+        if last.session.epoch.0 as usize != count + 1 {
+            return Err(SecretRefused);
+        }
+        // Growth would leave copies of the keys in memory.
         let (mut links, mut session) = (Vec::with_capacity(count), Vec::with_capacity(count + 1));
         links.extend(std::iter::successors(Some(history.link(Epoch(1))), |link| Some(link.next())).take(count));
         let mut keys = last;

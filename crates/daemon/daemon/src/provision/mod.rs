@@ -4,6 +4,7 @@
 //! gets the genesis block.
 
 pub mod approvals;
+mod claims;
 mod older_records;
 mod renewal;
 mod repair;
@@ -75,7 +76,7 @@ pub fn unlock(
     };
     install(dir, &slots[slot], &provision, platform)?;
     // Only now, because a copy must come from a peer that the operator has configured.
-    dir.add_peers(provision.peers.iter().filter(|(peer, _)| *peer != provision.slot).cloned())?;
+    dir.add_reported_peers(provision.peers.iter().filter(|(peer, _)| *peer != provision.slot).cloned())?;
     tracing::info!(target: log::PROVISION, slot = %provision.slot, "got the network's keys");
     Ok(Some(provision.keys))
 }
@@ -179,6 +180,17 @@ mod tests {
     use super::*;
     use crate::node_dir::SLOT_KEY_FILE;
     use crate::testing::made_for_test;
+
+    #[test]
+    fn reported_peers_leave_the_settings_usable() {
+        let net = made_for_test(1);
+        let dir = NodeDir::new(net.path().join("node-1"));
+        for start in 0..3 {
+            let slots = [u64::MAX].into_iter().chain(start * 100..start * 100 + 100);
+            dir.add_reported_peers(slots.map(|slot| (synod_types::NodeId(slot), "\"\\".repeat(130)))).unwrap();
+        }
+        assert_eq!(dir.config().unwrap().peers.len(), 128);
+    }
 
     #[test]
     fn a_crash_while_the_next_key_is_installed_loses_no_key() {

@@ -17,6 +17,7 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep_until};
 
 use super::approvals::AwaitedApprovals;
+use super::claims::{Acceptances, confirm_removal};
 use super::slot_key::SlotKey;
 use super::{key_replaced_hint, stored_ledger};
 use crate::failure::{Failure, Hint, REMOVED};
@@ -37,6 +38,7 @@ pub struct KeyRequests<'a> {
     errors: BTreeMap<NodeId, ProvisionError>,
     /// The missing shares that the log reports.
     missing: Option<MissingShares>,
+    acceptances: Acceptances,
     rounds: u32,
 }
 
@@ -68,6 +70,7 @@ impl<'a> KeyRequests<'a> {
             pending: BTreeSet::new(),
             errors: BTreeMap::new(),
             missing: None,
+            acceptances: Acceptances::default(),
             rounds: 0,
         };
         requests.read_ledger(host)?;
@@ -104,6 +107,9 @@ impl<'a> KeyRequests<'a> {
                 }
                 Some((peer, slot, answer)) = answered.recv() => match self.receive(peer, answer)? {
                     Some(Answer::Provision(provision)) => {
+                        if !self.is_confirmed(peer, slot, &provision) {
+                            continue;
+                        }
                         host.begin(&provision.genesis).hint("check the ledger's directory")?;
                         if !host.may_copy().hint("check the ledger's directory")? {
                             return Ok((slot, *provision));
@@ -286,22 +292,41 @@ impl<'a> KeyRequests<'a> {
         let error = match answer {
             Ok(answer) => {
                 self.errors.remove(&peer);
+                self.acceptances.forget(peer);
                 return Ok(answer);
             }
             Err(error) => error,
         };
+        let is_own = self.slots[0].replaces == Some(peer);
+        match error {
+            ProvisionError::NotListed | ProvisionError::Removed if !is_own => self.acceptances.note_refusal(peer),
+            _ => self.acceptances.forget(peer),
+        }
         let (reason, hint) = (error.to_string(), hint(&error, self.dir));
         let earlier = self.errors.insert(peer, error);
         if earlier.is_none_or(|earlier| earlier.to_string() != reason) {
             tracing::info!(target: log::KEY_REQUESTS, %peer, reason, hint, "no keys from this node yet; waiting");
         }
         // One peer may lie. A node without a ledger was never accepted, and may know only one address.
-        let removed = self.errors.values().filter(|error| matches!(error, ProvisionError::Removed)).count();
-        let is_confirmed = Threshold::Removal.is_met(removed, self.config.peers.len());
-        if is_confirmed && self.nodes.iter().any(|node| node.has_ledger()) {
+        let removals = self.errors.iter().filter(|(_, error)| matches!(error, ProvisionError::Removed));
+        let claimants = removals.map(|(peer, _)| *peer).collect();
+        let configured = self.config.peers.keys().copied().collect();
+        if confirm_removal(&claimants, &configured, &self.listed().listed_nodes()) {
             return Err(Failure::new(ProvisionError::Removed, key_replaced_hint(self.dir)).with_exit(REMOVED));
         }
         Ok(None)
+    }
+
+    /// Whether the node may start with the key at this place, for which `peer` has sent `provision`.
+    fn is_confirmed(&mut self, peer: NodeId, place: usize, provision: &Provision) -> bool {
+        let known = if self.slots[0].is_next {
+            self.listed().listed_nodes()
+        } else if self.nodes[place].is_listed() {
+            return true;
+        } else {
+            self.config.peers.keys().copied().collect()
+        };
+        self.acceptances.confirm(Instant::now(), &known, peer, (place, provision.slot))
     }
 
     /// The node with the key that its ledger lists.

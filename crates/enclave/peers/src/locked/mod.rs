@@ -10,7 +10,7 @@ mod lost_records;
 pub mod older_records;
 pub mod recover;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
 use std::io;
 use std::sync::Arc;
@@ -138,6 +138,12 @@ impl LockedNode {
     /// Whether its ledger lists the node with this key.
     pub fn is_listed(&self) -> bool {
         self.ledger.as_ref().is_some_and(|ledger| self.listed_slot(&ledger.tables).is_some())
+    }
+
+    /// The slots that its ledger lists.
+    pub fn listed_nodes(&self) -> BTreeSet<NodeId> {
+        let nodes = |ledger: &PublicLedger| Tables::new(&ledger.tables).nodes().expect("these tables were read before");
+        self.ledger.iter().flat_map(nodes).map(|(slot, _)| slot).collect()
     }
 
     /// What the node needs to start, if it has enough shares.
