@@ -15,7 +15,7 @@ use crate::context::Work;
 use crate::entries::{Consequence, Conviction, EncodedProof, NodeEntry};
 use crate::event::Event;
 use crate::proposals::propose::propose_for;
-use crate::protocol::SHARED_WORK;
+use crate::protocol::{LIFETIMES, SHARED_WORK};
 use crate::refused::Refused;
 use crate::tables::{CONVICTIONS, Mark, NODES, ProposalId, ROTATION_DUE, Read, Tables};
 
@@ -92,7 +92,11 @@ pub(crate) fn convict(
         Consequence::Propose => {
             // All versions must write the same text.
             let note = format!("node {node} is convicted: {}, proof {digest}", offence.name());
-            proposal = Some(propose_for(work, reporter, Action::RemoveNode(RemoveNode { node }), &note, digest)?);
+            let removal = Action::RemoveNode(RemoveNode { node });
+            proposal = match earlier_proposal(work.tables(), &removal)? {
+                Some(open) => Some(open),
+                None => Some(propose_for(work, reporter, removal, &note, digest)?),
+            };
         }
     }
     if proposal.is_none() {
@@ -107,6 +111,24 @@ pub(crate) fn convict(
     work.events.push(Event::Convicted { node, offence, consequence, proof: digest });
     work.events.extend(frozen);
     Ok(proposal)
+}
+
+/// The open proposal of an earlier conviction for this `removal`. A culprit can commit any number of offences, whose proposals would
+/// otherwise use up the members' quota.
+fn earlier_proposal(tables: Tables<'_>, removal: &Action) -> Read<Option<ProposalId>> {
+    if tables.protocol()? < LIFETIMES {
+        return Ok(None);
+    }
+    for id in tables.open_proposals(0, usize::MAX)? {
+        if let Some(open) = tables.proposal(id)?
+            && open.expires.is_none()
+            && open.actions[..] == *std::slice::from_ref(removal)
+            && tables.actor(&open.proposer)?.is_some()
+        {
+            return Ok(Some(id));
+        }
+    }
+    Ok(None)
 }
 
 /// The entry of the culprit, if `proof` convicts it.

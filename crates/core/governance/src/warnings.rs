@@ -77,6 +77,11 @@ pub enum Warning {
          remove one of its voters, or add voters of other organisations"
     )]
     OwnerIndispensable(NodeId),
+    /// The voters tolerate a liar, but the share threshold does not.
+    #[error(
+        "a restart of all nodes needs the share of every organisation, so one liar can prevent it; lower share_threshold"
+    )]
+    EveryShareNeeded,
     /// Voters cannot check who has sent a request.
     #[error(
         "blocks are co-signed, but a leader can still invent calls that carry no Ethereum signature; set signed_requests"
@@ -192,8 +197,11 @@ impl Constitution {
         if (1..Threshold::PARTIES_TO_TOLERATE_A_LIAR).contains(&owners) {
             warnings.push(Warning::FewCosigners(owners));
         } else {
-            let needed = Gate::of_constitution(self).voters_of_indispensable_owners();
-            warnings.extend(needed.into_iter().map(Warning::OwnerIndispensable));
+            let gate = Gate::of_constitution(self);
+            warnings.extend(gate.voters_of_indispensable_owners().into_iter().map(Warning::OwnerIndispensable));
+            if owners > 0 && gate.margin(Need::Shares, &gate.active()) == Some(0) {
+                warnings.push(Warning::EveryShareNeeded);
+            }
         }
         warnings
     }

@@ -23,6 +23,8 @@ pub(super) struct Tolerance {
     owners: usize,
     /// How many of those may also fail to replicate. The quorums of Raft count suspended voters, and can have groups.
     silent_voters: usize,
+    /// How many of their owners may also withhold their shares after a restart of all nodes.
+    silent_owners: usize,
 }
 
 impl Tolerance {
@@ -33,6 +35,7 @@ impl Tolerance {
             voters: self.voters.min(other.voters),
             owners: self.owners.min(other.owners),
             silent_voters: self.silent_voters.min(other.silent_voters),
+            silent_owners: self.silent_owners.min(other.silent_owners),
         }
     }
 
@@ -60,7 +63,8 @@ impl Gate {
         let voters = spare(self.cosigners().count());
         let margin = |need| self.margin(need, &self.active()).unwrap_or(0);
         let silent_voters = voters.min(margin(Need::Commits)).min(margin(Need::Elections));
-        Tolerance { any_voters, voters, owners: spare(owners.len()), silent_voters }
+        let owners = spare(owners.len());
+        Tolerance { any_voters, voters, owners, silent_voters, silent_owners: owners.min(margin(Need::Shares)) }
     }
 
     /// Whether the admitted voter `node` must let another one join the `joined` voters first. Its owner would otherwise reach a

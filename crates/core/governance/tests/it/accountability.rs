@@ -110,6 +110,22 @@ fn the_constitution_decides_while_a_quorum_remains() {
 }
 
 #[test]
+fn further_offences_open_no_further_proposal() {
+    let org = Org::new("Alpha");
+    let consequences = Consequences { contradiction: Consequence::Propose, ..Consequences::default() };
+    for (number, expected) in [(protocol::SHARED_WORK, 2), (protocol::LIFETIMES, 1)] {
+        let mut network = constitution(&[&org]);
+        network.nodes = (1..=4).map(|slot| (NodeId(slot), node(&format!("vn{slot}"), org.id()))).collect();
+        let mut world =
+            World::of(&Constitution { protocol: Some(number), consequences: Some(consequences), ..network });
+        for proof in [equivocation(), invalid_block(&[1, 3, 4])] {
+            assert!(world.request(&org, &convict(&proof)).unwrap().proposal.is_some());
+        }
+        assert_eq!(world.tables().open_proposals(0, 10).unwrap().len(), expected);
+    }
+}
+
+#[test]
 fn an_invalid_block_needs_the_findings_of_most_voters() {
     let org = Org::new("Alpha");
     let mut world = network(&org, 4, None);

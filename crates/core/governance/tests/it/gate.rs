@@ -163,6 +163,15 @@ fn a_lease_leaves_quorums_that_work_without_a_liar() {
 }
 
 #[test]
+fn a_restart_does_not_come_to_need_the_share_of_a_liar() {
+    let with_threshold = |holders| Constitution { share_threshold: Some(holders), ..cosigned("abcde") };
+    assert!(Gate::of_constitution(&with_threshold(3)).can_spare(NodeId(5)));
+    assert!(!Gate::of_constitution(&with_threshold(4)).can_spare(NodeId(5)));
+    assert!(!with_threshold(4).warnings().contains(&Warning::EveryShareNeeded));
+    assert!(with_threshold(5).warnings().contains(&Warning::EveryShareNeeded));
+}
+
+#[test]
 fn a_voter_changes_its_owner_only_once_another_organisation_has_joined() {
     let check = |joined: &[u64]| {
         let joined = &slots(joined);
