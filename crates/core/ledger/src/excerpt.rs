@@ -95,7 +95,9 @@ impl Excerpt {
             EntryKind::Engine | EntryKind::Configuration => self.chain_after_unsigned(&record)?,
         };
         if record.index == self.anchor.index {
-            if record != self.anchor {
+            // A leader may have given each node other signatures.
+            let anchor = SealedBlock::from_shared(&self.anchor.payload)?;
+            if chain != chain_next(anchor.header.chain, anchor.entry_digest()) {
                 return Err(ExcerptRefused::OtherAnchor);
             }
             return Ok(Some(std::mem::take(&mut self.records)));
