@@ -82,7 +82,7 @@ fn a_lying_helper_is_left_out() {
     let liar = helpers(&mut world)[0];
     let mut attempts = 0;
     while world.status().repair_awaits.is_some() {
-        assert!(attempts < 100 && has_alert(&mut world, "repair of a share") == (attempts > 0));
+        assert!(attempts < 100 && has_alert(&mut world, "repair of a share") == (attempts >= 3));
         for node in [voters; 3].concat() {
             for mut it in world.messages(node, &world.duties(&world.state)) {
                 if node == liar && it.step == Step::Sigma {
