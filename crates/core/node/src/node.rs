@@ -38,6 +38,7 @@ use crate::clocks::HostClocks;
 use crate::context::{Context, Engine};
 use crate::continuity::Continuity;
 use crate::cosigning::Cosigning;
+use crate::cosigning::reserve::LeaderShares;
 use crate::cosigning::turns::Turns;
 use crate::event::{Action, Event};
 use crate::governance::tables::GovernanceTables;
@@ -81,6 +82,7 @@ pub struct Node {
     validation: Validation,
     cosigning: Cosigning,
     turns: Turns,
+    leader_shares: LeaderShares,
     health: Health,
     ignored_leader: IgnoredLeader,
     host_clocks: HostClocks,

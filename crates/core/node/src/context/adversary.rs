@@ -54,6 +54,11 @@ impl Context {
         self.adversary.lie == Some(Lie::SkipGate)
     }
 
+    /// Whether this leader begins an epoch after each block.
+    pub fn hurries_epochs(&self) -> bool {
+        self.adversary.lie == Some(Lie::HurryEpochs)
+    }
+
     /// Whether this leader pauses the network now.
     pub fn pauses_falsely(&mut self) -> bool {
         self.adversary.lie.take_if(|lie| *lie == Lie::FalsePause).is_some()

@@ -4,6 +4,7 @@
 //! way, and both then use that proxy until they have a channel again.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use synod_crypto::{HmacKey, sha256};
@@ -14,7 +15,14 @@ use synod_types::{Digest, Encode, NodeId, Time};
 use crate::context::{Context, Engine};
 use crate::event::Action;
 use crate::peer::PeerMessage;
-use crate::peer::relayed::{Hop, Relayed, branches};
+use crate::peer::relayed::{FANOUT, Hop, Relayed, branches};
+
+/// How many bytes a second a co-signer passes on for a follower, in the control lane and in the others together. That carries the
+/// acknowledgements and signatures of several hundred blocks.
+const RELAYED_BYTES_PER_SECOND_MAX: u64 = 512 << 10;
+
+/// How much of that budget a follower may use in advance.
+const RELAY_BURST: Duration = Duration::from_secs(1);
 
 /// What a node needs for relayed messages.
 #[derive(Default)]
@@ -25,6 +33,8 @@ pub struct Routes {
     proxies: BTreeMap<NodeId, NodeId>,
     /// How many proxies were tried for each such peer.
     tried: BTreeMap<NodeId, usize>,
+    /// Until when each sender has used its budget: for the control lane (`true`), and for the others.
+    spent_until: BTreeMap<(NodeId, bool), Time>,
 }
 
 impl Routes {
@@ -86,6 +96,37 @@ impl Context {
         let tried = self.routes.tried.entry(peer).or_default();
         *tried += 1;
         Some(open[tried.checked_rem(open.len())?])
+    }
+
+    /// Whether this node passes on a message that has arrived from `sender`, which is then counted. A liar could otherwise fill the
+    /// links between honest voters, also outside its own turn.
+    pub fn admits_relay(
+        &mut self,
+        now: Time,
+        sender: NodeId,
+        Relayed { origin, lane, hops, message }: &Relayed,
+    ) -> bool {
+        let leader = self.consensus().and_then(|consensus| consensus.leader());
+        if hops.len() < 2 || !self.governance().mode().takes_turns() || leader == Some(sender) {
+            return true;
+        }
+        // Only the trees of large networks have relays below relays.
+        let is_deep = self.log.chain.last().tip.signers.keys().nodes.len() > 1 + FANOUT + FANOUT * FANOUT;
+        if is_deep && !self.leads() && leader == Some(*origin) && *lane == Lane::Bulk {
+            return true;
+        }
+        // A proxy is a single hop. Over two, a liar could use up the budget of the first.
+        if *origin != sender {
+            return false;
+        }
+        let spent_until = self.routes.spent_until.entry((sender, *lane == Lane::Control)).or_default();
+        if *spent_until > now.after(RELAY_BURST) {
+            return false;
+        }
+        let bytes = branches(&hops[1..]).count() * message.len() + size_of_val(&hops[..]);
+        *spent_until =
+            now.max(*spent_until).after(Duration::from_micros(bytes as u64 * 1_000_000 / RELAYED_BYTES_PER_SECOND_MAX));
+        true
     }
 
     /// Sends a message of `origin` to the first node of each tree in `hops`.

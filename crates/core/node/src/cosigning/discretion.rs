@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_governance::{Event, NodeEntry, ProposalId, Refused, Request, Status, Tables};
+use synod_ledger::BlockKind;
 use synod_types::boundary::EntryKind;
 use synod_types::{ConfigurationChange, ConfigurationStep, Decode, LogIndex, NodeId, Time};
 
@@ -32,6 +33,11 @@ pub fn endorses(
     if let Some(change) = cx.consensus().and_then(|consensus| consensus.change_at(position.tip.index)) {
         let stored = peers.of(change.node).index;
         return change.step != ConfigurationStep::Promote || may_promote(cx, change.node, stored, parent);
+    }
+    if position.kind() == Some(BlockKind::EpochStart) {
+        // Nodes keep a record of each epoch for ever, and open all of them when they start.
+        let length = Duration::from_secs(Tables::new(&parent.tables).settings().expect(READABLE).epochs.length_seconds);
+        return parent.epoch.ends_at(&parent.tip, length).is_some_and(|end| end <= position.tip.time);
     }
     let Some(events) = &position.events else { return true };
     let gate = || Tables::new(&parent.tables).gate().expect(READABLE).among(parent.certification.voters());

@@ -17,6 +17,7 @@ pub mod discretion;
 mod oversight;
 mod progress;
 pub mod replica;
+pub mod reserve;
 mod single_phase;
 pub mod turns;
 pub mod witnesses;

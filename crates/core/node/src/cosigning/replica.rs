@@ -10,8 +10,10 @@ use synod_types::{LogIndex, NodeId, Threshold, Time, View};
 
 use super::discretion;
 use crate::context::Context;
+use crate::cosigning::reserve::LeaderShares;
 use crate::log::chain::{Chain, Position};
 use crate::log::quorums;
+use crate::requests::disk_space::DiskSpace;
 use crate::resume::Promises;
 
 /// A running node at one moment.
@@ -22,6 +24,8 @@ pub struct LocalReplica<'a> {
     /// Whether the log continues that of a running network.
     pub is_continuous: bool,
     pub executions: &'a dyn Executions,
+    pub disk_space: &'a DiskSpace,
+    pub leader_shares: &'a LeaderShares,
 }
 
 /// Knows which blocks a node has executed.
@@ -165,6 +169,10 @@ impl Replica for LocalReplica<'_> {
 
     fn endorses(&self, Proposal { statement, round }: &Proposal) -> bool {
         let added = round.base.next()..=statement.index;
+        let positions = self.chain().uncommitted().filter(|position| added.contains(&position.tip.index));
+        if !self.leader_shares.endorses(self.cx, self.disk_space, positions) {
+            return false;
+        }
         let pairs = self.chain().positions().zip(self.chain().uncommitted());
         pairs.filter(|(_, position)| added.contains(&position.tip.index)).all(|(parent, position)| {
             discretion::endorses(self.cx, &self.promises.of_peers, self.is_continuous, parent, position)

@@ -131,7 +131,13 @@ impl Reexecution {
                         result.confirmed += u64::from(record.count);
                         result.valid.push((record.index, EntryRef::of_block(&block.header).chain));
                     }
-                    Ok(Some(difference)) => result.invalid.push((block, difference.computed)),
+                    Ok(Some(difference)) => {
+                        result.invalid.push((block, difference.computed));
+                        // Forged writes could lift the limits of later calls, which would then occupy the workers of all voters.
+                        if required.as_ref().is_some_and(|required| required.mode.takes_turns()) {
+                            return;
+                        }
+                    }
                     Err(_) => {}
                 }
             }

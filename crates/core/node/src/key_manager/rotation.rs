@@ -43,6 +43,10 @@ pub fn is_epoch_over(now: Time, cx: &Context) -> bool {
 
 fn epoch_ends_at(cx: &Context) -> Option<Time> {
     let last = cx.log().chain.last();
+    #[cfg(feature = "adversary")]
+    if cx.hurries_epochs() {
+        return last.epoch.ends_at(&last.tip, std::time::Duration::ZERO);
+    }
     last.epoch.ends_at(&last.tip, cx.governance().epoch_length())
 }
 

@@ -56,16 +56,19 @@ impl Node {
     }
 
     /// Passes on a message that has arrived from `relay`, and handles it if it is for this node too.
-    pub(super) fn on_relayed(&mut self, now: Time, relay: NodeId, Relayed { origin, lane, hops, message }: Relayed) {
+    pub(super) fn on_relayed(&mut self, now: Time, relay: NodeId, relayed: Relayed) {
+        let Relayed { origin, lane, ref hops, ref message } = relayed;
         let Some((own, below)) = hops.split_first().filter(|(own, _)| own.node == self.cx.id()) else { return };
         if self.cx.is_unlisted(relay) || self.accountability.ignores(&self.cx, relay) {
             return;
         }
-        self.cx.relay(origin, lane, below, &message);
-        if !own.tag.is_some_and(|tag| self.cx.is_tagged(origin, &message, &tag)) {
+        if self.cx.admits_relay(now, relay, &relayed) {
+            self.cx.relay(origin, lane, below, message);
+        }
+        if !own.tag.is_some_and(|tag| self.cx.is_tagged(origin, message, &tag)) {
             return;
         }
-        let Some(message) = PeerMessage::from_bytes(&message).ok().filter(PeerMessage::may_be_relayed) else { return };
+        let Some(message) = PeerMessage::from_bytes(message).ok().filter(PeerMessage::may_be_relayed) else { return };
         // Only appends travel down a tree. A former proxy must not repeat anything else.
         let is_append = matches!(message, PeerMessage::Consensus(_)) && message.lane() == Lane::Bulk;
         if self.cx.channels().is_open(origin) && !is_append {

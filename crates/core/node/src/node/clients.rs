@@ -45,6 +45,7 @@ impl Node {
             // A leader of an earlier release would drop all requests that are forwarded with this one.
             Some(Refusal::SignatureInvalid)
         } else {
+            self.requests.inbox.distrusts_peers = self.cx.governance().mode().takes_turns();
             self.requests.inbox.admit(now, origin, request, signed).err()
         };
         if let Some(refusal) = refused {

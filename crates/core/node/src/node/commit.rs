@@ -61,7 +61,15 @@ impl Node {
         let is_continuous = self.continuity.is_continuous();
         step(
             &mut self.turns,
-            &LocalReplica { now, cx: &self.cx, promises: &self.promises, is_continuous, executions: &self.validation },
+            &LocalReplica {
+                now,
+                cx: &self.cx,
+                promises: &self.promises,
+                is_continuous,
+                executions: &self.validation,
+                disk_space: &self.requests.disk_space,
+                leader_shares: &self.leader_shares,
+            },
         )
     }
 
@@ -92,6 +100,8 @@ impl Node {
                 promises: &self.promises,
                 is_continuous,
                 executions: &self.validation,
+                disk_space: &self.requests.disk_space,
+                leader_shares: &self.leader_shares,
             };
             self.turns.follow_log(&replica, self.cosigning.latest());
             self.perform_agreement();
@@ -176,6 +186,7 @@ impl Node {
             self.on_changed(&position.record);
         }
         self.cx.commit_keys(&position);
+        self.leader_shares.note_commit(&self.cx, &self.requests.disk_space, &position);
         if position.record.count > 0 {
             self.commit_block(&position);
             // The worker could not expand the adapter's writes, so this state must reach no snapshot.

@@ -144,7 +144,7 @@ impl Node {
         if is_unlisted && !admitted.entries().records.is_empty() {
             self.unlisted_peers.block_accepted();
         }
-        if is_known {
+        if is_known && !self.may_be_invented(from) {
             self.promises.of_peers.note(from, admitted.promise());
         }
         self.cosigning.limit_commits_for(&mut self.cx, &admitted);

@@ -90,7 +90,7 @@ impl Node {
         };
         let txid = TxId::new(view, env.seqno);
         self.requests.table.push(block.age, [(key, known(txid))]);
-        self.requests.disk_space.charge(request.actor, block.record.payload.len());
+        self.requests.disk_space.charge(&waiting, block.record.payload.len());
         let index = self.cx.propose_governance(block);
         let apply = Apply::one(env.seqno, &WriteSet::default());
         self.cx.emit(Action::Worker(ToWorker::Apply(apply)));

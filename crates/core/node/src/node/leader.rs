@@ -18,10 +18,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use synod_ledger::{Cosigners, SignedRequest, Speculated};
 use synod_types::{AdapterId, Time, TxId, View};
-use synod_worker::{ActorFacts, BlockEnv, Call, DecidedSettings, Execute, Executed, Speculations, ToWorker};
+use synod_worker::{ActorFacts, ActorKind, BlockEnv, Call, DecidedSettings, Execute, Executed, Speculations, ToWorker};
 
 use self::sealing::Unsealed;
 use self::signatures::{Verdict, check_signature, provenance, verify_signatures};
+use crate::cosigning::reserve::are_cosigners_low;
 use crate::event::Action;
 use crate::key_manager::rotation;
 use crate::node::layers::{Done, Layer, Layers, in_order};
@@ -31,7 +32,7 @@ use crate::node::{Node, speculation};
 use crate::requests::digest::RequestDigest;
 use crate::requests::inbox::{GOVERNANCE_RUN_MAX, Lane, REQUEST_TIMEOUT, Waiting};
 use crate::requests::table::{Known, RequestKey};
-use crate::types::{ClientRequest, Refusal, answer_of};
+use crate::types::{Refusal, answer_of};
 
 /// The blocks at the worker, and the state of a leader.
 #[derive(Default)]
@@ -412,10 +413,14 @@ impl Node {
         if is_alone { (1, 0) } else { (self.cx.governance().rules().block_calls_max as usize, bytes_max) }
     }
 
-    /// Whether `request` may use the reserve of disk space. A deletion is counted at once.
-    fn admit_to_reserve(&mut self, request: &ClientRequest) -> bool {
+    /// Whether this request of `actor` may use the reserve of disk space. A deletion is counted at once.
+    fn admit_to_reserve(&mut self, waiting: &Waiting, actor: ActorFacts) -> bool {
         let space = &mut self.requests.disk_space;
-        space.may_use_reserve(request) || space.deletions.admit(request, self.cx.governance().adapters())
+        if self.leader_shares.is_kept_for_members(self.cx.id()) {
+            return actor.kind == ActorKind::Member && space.may_use_reserve(waiting);
+        }
+        space.may_use_reserve(waiting)
+            || space.deletions.admit(waiting.account().forwarder, &waiting.request, self.cx.governance().adapters())
     }
 
     /// Decides whether a request is executed. Returns `None` if it was answered or has joined its first attempt.
@@ -443,7 +448,7 @@ impl Node {
             (None, None) if adapter != AdapterId::GOVERNANCE && self.cx.governance().is_paused() => {
                 self.refuse(waiting, Refusal::NetworkPaused);
             }
-            (None, None) if executing.uses_reserve && !self.admit_to_reserve(&waiting.request) => {
+            (None, None) if executing.uses_reserve && !self.admit_to_reserve(&waiting, actor) => {
                 self.refuse(waiting, Refusal::DiskSpaceLow);
             }
             (None, None) => match check_signature(&self.cx, &waiting.request, verdict) {
@@ -466,6 +471,10 @@ impl Node {
         // This runs for each block, so avoid allocations when no voter is low.
         if low.is_disjoint(self.cx.voters()) {
             return false;
+        }
+        // Voters apply that rule also to a new leader, which has not heard its peers yet.
+        if are_cosigners_low(&self.cx, &self.requests.disk_space) {
+            return true;
         }
         let gate = self.cx.gate(self.cx.governance().committed());
         let reachable = self.cx.reachable(now);

@@ -83,6 +83,12 @@ impl Node {
         }
     }
 
+    /// Whether a lying co-signer may pose as `peer`, a slot that members have yet to assign. If this node remembered promises in
+    /// that name, the true node would take its empty disk for a rolled back one.
+    pub(super) fn may_be_invented(&self, peer: NodeId) -> bool {
+        self.turns.are_in_force(&self.cx) && !self.cx.log().is_listed(peer)
+    }
+
     /// Handles a message that `from` has written.
     pub(super) fn dispatch(&mut self, now: Time, from: NodeId, message: PeerMessage) {
         if membership::notify_if_removed(&mut self.cx, from) || self.accountability.ignores(&self.cx, from) {
@@ -104,6 +110,7 @@ impl Node {
             | PeerMessage::Removed
             | PeerMessage::Synced { .. }
                 if self.cx.has_unlisted_key(from) => {}
+            PeerMessage::Synced { .. } if self.may_be_invented(from) => {}
             PeerMessage::Consensus(message) => self.receive_consensus(now, from, message),
             PeerMessage::Forward(requests) => self.admit_forwarded(now, from, Priority::Heavy, requests),
             PeerMessage::ForwardLight(requests) => self.admit_forwarded(now, from, Priority::Light, requests),

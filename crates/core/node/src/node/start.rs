@@ -243,6 +243,7 @@ impl Start {
             probe: Box::new(NoProbe),
             write_ahead: WriteAhead::default(),
             expiry_at: None,
+            leader_shares: Default::default(),
             routes_reviewed_at: Time(0),
             stopping: None,
             stopped: false,

@@ -5,8 +5,9 @@
 use std::collections::BTreeMap;
 
 use synod_companion::payloads::{Call, NAME};
-use synod_types::ActorId;
+use synod_types::NodeId;
 
+use crate::requests::quota::Account;
 use crate::types::ClientRequest;
 
 /// What the deletions of each actor may count while disk space is low, in bytes: a thousand of them.
@@ -19,14 +20,14 @@ const DELETION_BYTES: usize = 8 << 10;
 #[derive(Debug, Default)]
 pub struct Deletions {
     /// What they count for each actor, in bytes.
-    used: BTreeMap<ActorId, usize>,
+    used: BTreeMap<Account, usize>,
 }
 
 impl Deletions {
     /// Counts `request`, if it is a deletion within its actor's share. Returns whether it is. `adapters` has the names by ID.
     ///
     /// A deletion counts before its execution, so that a full block of them cannot exceed the share.
-    pub fn admit(&mut self, request: &ClientRequest, adapters: &[String]) -> bool {
+    pub fn admit(&mut self, forwarder: Option<NodeId>, request: &ClientRequest, adapters: &[String]) -> bool {
         if adapters.get(usize::from(request.adapter.0)).is_none_or(|name| name != NAME) {
             return false;
         }
@@ -36,7 +37,7 @@ impl Deletions {
         }
         // The block contains the body of a signed request, even if the adapter ignores it.
         let size = DELETION_BYTES + request.size();
-        let used = self.used.entry(request.actor).or_default();
+        let used = self.used.entry(Account { actor: request.actor, forwarder }).or_default();
         if *used + size > DELETIONS_BYTES_PER_ACTOR_MAX {
             return false;
         }
@@ -49,7 +50,7 @@ impl Deletions {
 mod tests {
     use bytes::Bytes;
     use synod_companion::payloads::Content;
-    use synod_types::{AdapterId, Digest, Encode, RequestId};
+    use synod_types::{ActorId, AdapterId, Digest, Encode, RequestId};
 
     use super::*;
     use crate::types::SessionValidity;
@@ -66,7 +67,7 @@ mod tests {
             speculations: Vec::new(),
             signed: None,
         };
-        deletions.admit(&request, &["log".to_owned(), NAME.to_owned()])
+        deletions.admit(None, &request, &["log".to_owned(), NAME.to_owned()])
     }
 
     #[test]

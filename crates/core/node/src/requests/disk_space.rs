@@ -13,12 +13,29 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod_types::{ActorId, NodeId};
 
 use crate::requests::deletions::Deletions;
-use crate::requests::inbox::Lane;
-use crate::types::ClientRequest;
+use crate::requests::inbox::{Lane, Waiting};
+use crate::types::SessionValidity;
 
 /// The most bytes of governance blocks for each actor while disk space is low: some thousand ballots, or the largest
 /// proposal. The default reserve is enough for more than a hundred actors.
 pub const RESERVE_BYTES_PER_ACTOR_MAX: usize = 8 << 20;
+
+/// Whose share of the reserve a governance request uses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Payer {
+    Actor(ActorId),
+    /// The requests of nodes have no signature of the actor that they name.
+    Node(NodeId),
+}
+
+impl Payer {
+    fn of(waiting: &Waiting) -> Self {
+        match waiting.account().forwarder {
+            Some(node) if waiting.request.validity == SessionValidity::OF_NODE => Self::Node(node),
+            _ => Self::Actor(waiting.request.actor),
+        }
+    }
+}
 
 /// The nodes that are low on disk space or memory, and the use of the reserve.
 #[derive(Debug, Default)]
@@ -27,7 +44,7 @@ pub struct DiskSpace {
     low: BTreeSet<NodeId>,
     /// The bytes of governance blocks that this node has written as leader for each actor, since space was last
     /// sufficient.
-    used: BTreeMap<ActorId, usize>,
+    used: BTreeMap<Payer, usize>,
     /// The other use of the reserve.
     pub deletions: Deletions,
 }
@@ -58,46 +75,67 @@ impl DiskSpace {
         self.deletions = Deletions::default();
     }
 
-    /// Counts a governance block of `size` bytes against the share of `actor`.
-    pub fn charge(&mut self, actor: ActorId, size: usize) {
-        *self.used.entry(actor).or_default() += size;
+    /// Counts the governance block of a request, which has `size` bytes.
+    pub fn charge(&mut self, waiting: &Waiting, size: usize) {
+        *self.used.entry(Payer::of(waiting)).or_default() += size;
     }
 
-    /// Whether `request` may use the reserve.
-    pub fn may_use_reserve(&self, request: &ClientRequest) -> bool {
-        let used = || self.used.get(&request.actor).copied().unwrap_or_default();
-        Lane::of(request) == Lane::Governance && used() < RESERVE_BYTES_PER_ACTOR_MAX
+    /// Whether this request may use the reserve.
+    pub fn may_use_reserve(&self, waiting: &Waiting) -> bool {
+        let used = || self.used.get(&Payer::of(waiting)).copied().unwrap_or_default();
+        Lane::of(&waiting.request) == Lane::Governance && used() < RESERVE_BYTES_PER_ACTOR_MAX
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use synod_types::{AdapterId, RequestId};
+    use bytes::Bytes;
+    use synod_types::{AdapterId, RequestId, Time};
 
     use super::*;
-    use crate::types::SessionValidity;
+    use crate::requests::inbox::{Inbox, Origin};
+    use crate::requests::priority::Priority;
+    use crate::types::ClientRequest;
 
-    #[test]
-    fn each_actor_has_a_share_of_the_reserve_for_governance() {
-        let request = |actor, adapter| ClientRequest {
+    fn forwarded(actor: u8, adapter: AdapterId, validity: SessionValidity) -> Waiting {
+        let request = ClientRequest {
             token: 1,
             connection: 0,
             actor: ActorId([actor; 32]),
-            validity: SessionValidity::default(),
+            validity,
             request_id: RequestId::default(),
             adapter,
-            calls: Vec::new(),
+            calls: vec![Bytes::new()],
             speculations: Vec::new(),
             signed: None,
         };
+        let mut inbox = Inbox::default();
+        inbox.distrusts_peers = true;
+        inbox.admit(Time(0), Origin::Peer(NodeId(2), 1, Priority::Heavy), request, None).unwrap();
+        inbox.drain().remove(0)
+    }
+
+    #[test]
+    fn each_actor_has_a_share_of_the_reserve_for_governance() {
+        let request = |actor, adapter| forwarded(actor, adapter, SessionValidity::default());
+        let ballot = request(1, AdapterId::GOVERNANCE);
         let mut space = DiskSpace::default();
         assert!(!space.may_use_reserve(&request(1, AdapterId(0))));
-        space.charge(ActorId([1; 32]), RESERVE_BYTES_PER_ACTOR_MAX - 1);
-        assert!(space.may_use_reserve(&request(1, AdapterId::GOVERNANCE)));
-        space.charge(ActorId([1; 32]), 1);
-        assert!(!space.may_use_reserve(&request(1, AdapterId::GOVERNANCE)));
+        space.charge(&ballot, RESERVE_BYTES_PER_ACTOR_MAX - 1);
+        assert!(space.may_use_reserve(&ballot));
+        space.charge(&ballot, 1);
+        assert!(!space.may_use_reserve(&ballot));
         assert!(space.may_use_reserve(&request(2, AdapterId::GOVERNANCE)));
         space.is_sufficient();
-        assert!(space.may_use_reserve(&request(1, AdapterId::GOVERNANCE)));
+        assert!(space.may_use_reserve(&ballot));
+    }
+
+    #[test]
+    fn a_node_cannot_spend_the_share_of_a_member_that_it_names() {
+        let of_node = |actor| forwarded(actor, AdapterId::GOVERNANCE, SessionValidity::OF_NODE);
+        let mut space = DiskSpace::default();
+        space.charge(&of_node(1), RESERVE_BYTES_PER_ACTOR_MAX);
+        assert!(!space.may_use_reserve(&of_node(2)));
+        assert!(space.may_use_reserve(&forwarded(1, AdapterId::GOVERNANCE, SessionValidity::default())));
     }
 }

@@ -12,12 +12,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use synod_types::{ActorId, Time, limits};
+use synod_types::{Time, limits};
 use synod_worker::{CALL_GAS, CALL_GAS_MAX, REQUEST_GAS_FULL};
 
 use crate::requests::inbox::{Origin, Waiting, take_matching};
 use crate::requests::priority::{LIGHT_BYTES_MAX, Priority, weight};
-use crate::requests::quota::Quota;
+use crate::requests::quota::{Account, Quota};
 use crate::types::ClientRequest;
 
 /// The most waiting application requests at one node. At 60,000 requests per second this is half a second of work, more
@@ -49,9 +49,9 @@ const FORGIVEN_GAS: i64 = 250_000_000;
 /// Application requests outside blocks.
 #[derive(Debug)]
 pub struct FairQueue {
-    queues: BTreeMap<ActorId, ActorQueue>,
+    queues: BTreeMap<Account, ActorQueue>,
     /// The actors with waiting requests, in order of their turns.
-    turns: VecDeque<ActorId>,
+    turns: VecDeque<Account>,
     /// The number of calls in all queues.
     calls: usize,
     /// The quota of all requests without a response, wherever they wait.
@@ -92,7 +92,7 @@ const fn quota() -> Quota {
 impl FairQueue {
     /// Reserves quota for a request of `size` bytes, if the actor may use more.
     #[must_use]
-    pub fn reserve(&mut self, actor: &ActorId, size: usize) -> Option<()> {
+    pub fn reserve(&mut self, actor: &Account, size: usize) -> Option<()> {
         let queue = self.queues.entry(*actor).or_default();
         if !self.quota.allows_share(&queue.quota, size) {
             return None;
@@ -105,7 +105,7 @@ impl FairQueue {
     ///
     /// # Panics
     /// If the actor has no quota in use.
-    pub fn release(&mut self, actor: &ActorId, size: usize) {
+    pub fn release(&mut self, actor: &Account, size: usize) {
         self.quota.release(size);
         self.queues.get_mut(actor).expect("the actor's queue exists since the admission").quota.release(size);
     }
@@ -124,11 +124,11 @@ impl FairQueue {
     }
 
     /// The queue for `waiting`. `enter` adds its actor to the turns if the queue was empty.
-    fn queue_for(&mut self, waiting: &Waiting, enter: fn(&mut VecDeque<ActorId>, ActorId)) -> &mut ActorQueue {
+    fn queue_for(&mut self, waiting: &Waiting, enter: fn(&mut VecDeque<Account>, Account)) -> &mut ActorQueue {
         let request = &waiting.request;
-        let queue = self.queues.entry(request.actor).or_default();
+        let queue = self.queues.entry(waiting.account()).or_default();
         if queue.is_empty() {
-            enter(&mut self.turns, request.actor);
+            enter(&mut self.turns, waiting.account());
         }
         self.calls += request.calls.len();
         queue.bytes += request.size();
@@ -160,7 +160,7 @@ impl FairQueue {
     }
 
     /// Charges an actor for the gas of its request, beyond the minimum that each request costs.
-    pub fn charge(&mut self, actor: &ActorId, gas: u64) {
+    pub fn charge(&mut self, actor: &Account, gas: u64) {
         if let Some(queue) = self.queues.get_mut(actor) {
             let gas = i64::try_from(gas).unwrap_or(i64::MAX);
             queue.credit = queue.credit.saturating_sub(gas).max(-DEBT_GAS_MAX);
@@ -214,6 +214,11 @@ impl FairQueue {
     pub fn first_deadline(&self) -> Option<Time> {
         let firsts = self.queues.values().flat_map(|queue| [queue.light.front(), queue.heavy.front()]);
         firsts.flatten().map(|waiting| waiting.deadline).min()
+    }
+
+    /// The quota of all actors.
+    pub const fn quota(&self) -> &Quota {
+        &self.quota
     }
 
     /// The number of calls in the queue.

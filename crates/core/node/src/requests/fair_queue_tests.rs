@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use synod_types::{AdapterId, NodeId, RequestId};
+use synod_types::{ActorId, AdapterId, NodeId, RequestId};
 
 use super::*;
 use crate::requests::inbox::{Inbox, Lane};
@@ -75,13 +75,13 @@ fn heavy_users_wait_for_others() {
     let mut inbox = Inbox::default();
     (0..10).for_each(|token| admit(&mut inbox, FLOODING, token, 100).unwrap());
     let taken = take(&mut inbox, 1);
-    inbox.charge(&taken[0].request.actor, 30_000_000);
+    inbox.charge(&taken[0].account(), 30_000_000);
     // Each costs some 2,100 gas.
     (0..16_000).for_each(|token| admit(&mut inbox, MODEST, token, 100).unwrap());
     assert_eq!(count(&take(&mut inbox, 14_000), MODEST), 14_000);
     assert_eq!(count(&take(&mut inbox, 1_000), FLOODING), 9);
     // An actor without competitors does not wait, whatever its debt.
-    inbox.charge(&taken[0].request.actor, u64::MAX);
+    inbox.charge(&taken[0].account(), u64::MAX);
     take(&mut inbox, 2_000);
     admit(&mut inbox, FLOODING, 10, 100).unwrap();
     assert_eq!(take(&mut inbox, 2).len(), 1);
@@ -94,7 +94,7 @@ fn debts_are_paid_or_forgiven_over_time() {
         let mut inbox = Inbox::default();
         admit(&mut inbox, FLOODING, 0, 100).unwrap();
         let taken = take(&mut inbox, 1);
-        inbox.charge(&taken[0].request.actor, 1_000_000_000);
+        inbox.charge(&taken[0].account(), 1_000_000_000);
         inbox.answered(&taken[0]);
         (0..absences).for_each(|_| assert!(inbox.expired(Time(0)).is_empty()));
         assert_eq!(inbox.is_idle(), absences == 4, "the node looks again until the debt is gone");
@@ -102,7 +102,7 @@ fn debts_are_paid_or_forgiven_over_time() {
         admit(&mut inbox, FLOODING, 1, 100).unwrap();
         let before = (0..20).take_while(|_| {
             let taken = take(&mut inbox, 1);
-            inbox.charge(&taken[0].request.actor, 100_000_000);
+            inbox.charge(&taken[0].account(), 100_000_000);
             count(&taken, MODEST) == 1
         });
         assert_eq!(before.count(), first, "after {absences} absences");

@@ -15,6 +15,9 @@
 //! already has, and each response finds its request. A deposed leader, or one whose response was lost, may still have
 //! executed an abandoned copy. Such a request is in doubt: the follower does not pass on a refusal that claims that
 //! nothing was executed.
+//!
+//! Where co-signers take turns, a follower may lie about the actor. Its requests then use [shares of their own](Account), never
+//! fill a quota, and take turns with the governance requests of other nodes.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::time::Duration;
@@ -26,7 +29,7 @@ use synod_types::{ActorId, AdapterId, NodeId, Time, View, limits};
 
 use crate::requests::fair_queue::FairQueue;
 use crate::requests::priority::{Connections, Priority};
-use crate::requests::quota::Quota;
+use crate::requests::quota::{Account, Quota};
 use crate::types::{ClientRequest, Refusal};
 
 /// The most waiting governance requests at one node: as many ballots as proposals can be open.
@@ -101,7 +104,7 @@ impl Lane {
 }
 
 /// Which quota a governance request uses.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Kind {
     Governance,
     Revocation,
@@ -159,12 +162,19 @@ pub struct Waiting {
     pub signed: Option<Box<SignedBy>>,
     /// The number of a forwarded request.
     number: Option<u64>,
+    /// See [`Account::forwarder`].
+    forwarder: Option<NodeId>,
 }
 
 /// A signature, and the key that has made it.
 pub type SignedBy = (Signature, [u8; PUBLIC_KEY_SIZE]);
 
 impl Waiting {
+    /// Whose share of the quota it uses.
+    pub const fn account(&self) -> Account {
+        Account { actor: self.request.actor, forwarder: self.forwarder }
+    }
+
     /// Marks the request as in doubt after a copy was abandoned.
     #[must_use]
     pub fn into_doubt(self) -> Self {
@@ -199,7 +209,13 @@ pub struct Inbox {
     governance_quota: Quota,
     revocation_quota: Quota,
     /// The quotas of actors with governance requests.
-    shares: HashMap<(ActorId, Kind), Quota>,
+    shares: HashMap<(Account, Kind), Quota>,
+    /// Whether other nodes may lie about the actors of the requests that they forward.
+    pub distrusts_peers: bool,
+    /// What each such node uses of each quota.
+    forwarders: BTreeMap<(NodeId, Option<Kind>), Quota>,
+    /// The one whose governance request was taken last.
+    last_forwarder: Option<NodeId>,
 }
 
 impl Default for Inbox {
@@ -217,6 +233,9 @@ impl Default for Inbox {
             governance_quota: Quota::new(WAITING_GOVERNANCE_REQUESTS_MAX, WAITING_GOVERNANCE_BYTES_MAX),
             revocation_quota: Quota::new(WAITING_REVOCATIONS_MAX, WAITING_REVOCATIONS_BYTES_MAX),
             shares: HashMap::new(),
+            distrusts_peers: false,
+            forwarders: BTreeMap::new(),
+            last_forwarder: None,
         }
     }
 }
@@ -248,7 +267,14 @@ impl Inbox {
         {
             return Ok(());
         }
-        self.reserve(&request)?;
+        let forwarder = match origin {
+            Origin::Peer(node, ..) if self.distrusts_peers => Some(node),
+            _ => None,
+        };
+        match forwarder {
+            Some(node) => self.reserve_forwarded(node, &request)?,
+            None => self.reserve(Account { actor: request.actor, forwarder }, &request)?,
+        }
         let priority = match origin {
             Origin::Client(_) => self.connections.admit(request.connection, request.size()),
             Origin::Peer(node, number, priority) => {
@@ -258,7 +284,8 @@ impl Inbox {
         };
         self.arrivals += 1;
         let (deadline, arrival) = (now.after(REQUEST_TIMEOUT), self.arrivals);
-        let waiting = Waiting { request, origin, deadline, in_doubt: false, priority, arrival, signed, number: None };
+        let waiting =
+            Waiting { request, origin, deadline, in_doubt: false, priority, arrival, signed, number: None, forwarder };
         match Lane::of(&waiting.request) {
             Lane::Governance => self.governance.push_back(waiting),
             Lane::Applications => self.applications.push(waiting),
@@ -266,10 +293,25 @@ impl Inbox {
         Ok(())
     }
 
-    fn reserve(&mut self, request: &ClientRequest) -> Result<(), Refusal> {
+    fn reserve_forwarded(&mut self, node: NodeId, request: &ClientRequest) -> Result<(), Refusal> {
+        let kind = Kind::of(request);
+        let quota = match kind {
+            None => self.applications.quota(),
+            Some(Kind::Governance) => &self.governance_quota,
+            Some(Kind::Revocation) => &self.revocation_quota,
+        };
+        if self.forwarders.get(&(node, kind)).is_some_and(|used| !quota.allows_forwarder(used, request.size())) {
+            return Err(Refusal::TooManyPending);
+        }
+        self.reserve(Account { actor: request.actor, forwarder: Some(node) }, request)?;
+        let used = self.forwarders.entry((node, kind)).or_insert(Quota::new(usize::MAX, usize::MAX));
+        used.reserve(request.size()).ok_or(Refusal::TooManyPending)
+    }
+
+    fn reserve(&mut self, account: Account, request: &ClientRequest) -> Result<(), Refusal> {
         let size = request.size();
         let Some(kind) = Kind::of(request) else {
-            return self.applications.reserve(&request.actor, size).ok_or(Refusal::TooManyPending);
+            return self.applications.reserve(&account, size).ok_or(Refusal::TooManyPending);
         };
         if size > kind.bytes_max() {
             return Err(Refusal::TooLarge);
@@ -277,16 +319,19 @@ impl Inbox {
         if !self.quota(kind).fits(size) {
             return Err(Refusal::TooManyPending);
         }
-        let share = self.shares.entry((request.actor, kind)).or_insert_with(|| kind.share());
+        let share = self.shares.entry((account, kind)).or_insert_with(|| kind.share());
         share.reserve(size).ok_or(Refusal::TooManyPending)?;
         self.quota(kind).reserve(size).ok_or(Refusal::TooManyPending)
     }
 
-    fn release(&mut self, request: &ClientRequest) {
+    fn release(&mut self, account: Account, request: &ClientRequest) {
         let size = request.size();
-        let Some(kind) = Kind::of(request) else { return self.applications.release(&request.actor, size) };
+        if let Some(node) = account.forwarder {
+            self.forwarders.get_mut(&(node, Kind::of(request))).expect("the admission has counted it").release(size);
+        }
+        let Some(kind) = Kind::of(request) else { return self.applications.release(&account, size) };
         self.quota(kind).release(size);
-        let key = (request.actor, kind);
+        let key = (account, kind);
         let share = self.shares.get_mut(&key).expect("the quota was reserved at the admission");
         share.release(size);
         if share.is_unused() {
@@ -304,7 +349,7 @@ impl Inbox {
 
     /// Releases the quota of a request that was answered.
     pub fn answered(&mut self, waiting: &Waiting) {
-        self.release(&waiting.request);
+        self.release(waiting.account(), &waiting.request);
         let Waiting { request, priority, .. } = waiting;
         match waiting.origin {
             Origin::Client(_) => self.connections.answered(request.connection, request.size(), *priority),
@@ -329,9 +374,12 @@ impl Inbox {
         }
     }
 
-    /// Removes the oldest governance request from the queue. It keeps its quota until it is answered.
+    /// Removes the oldest governance request of the next forwarder from the queue. It keeps its quota until it is answered.
     pub fn pop_governance(&mut self) -> Option<Waiting> {
-        let waiting = self.governance.pop_front()?;
+        let turn = |waiting: &Waiting| (waiting.forwarder <= self.last_forwarder, waiting.forwarder);
+        let (place, _) = self.governance.iter().enumerate().min_by_key(|(_, waiting)| turn(waiting))?;
+        let waiting = self.governance.remove(place)?;
+        self.last_forwarder = waiting.forwarder;
         self.run += 1;
         Some(waiting)
     }
@@ -349,8 +397,8 @@ impl Inbox {
     }
 
     /// Charges an actor for the gas of its request, beyond the minimum that each request costs.
-    pub fn charge(&mut self, actor: &ActorId, gas: u64) {
-        self.applications.charge(actor, gas);
+    pub fn charge(&mut self, account: &Account, gas: u64) {
+        self.applications.charge(account, gas);
     }
 
     /// Removes the governance requests for which `which` returns a value, and returns both.

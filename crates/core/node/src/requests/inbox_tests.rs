@@ -213,3 +213,17 @@ fn requeued_and_expired_requests_use_the_queue_of_their_kind() {
     assert_eq!(inbox.expired(Time(0).after(REQUEST_TIMEOUT)).len(), 2);
     assert_eq!((inbox.next_lane(), inbox.queued_calls()), (None, 0));
 }
+
+#[test]
+fn a_lying_node_fills_no_quota_with_invented_actors() {
+    for adapter in [AdapterId::GOVERNANCE, AdapterId(0)] {
+        let mut inbox = Inbox { distrusts_peers: true, ..Inbox::default() };
+        let mut forward = |node, number: u64| {
+            let actor = ActorId(synod_crypto::sha256(&[&number.to_le_bytes()]).0);
+            let origin = Origin::Peer(NodeId(node), number, Priority::Heavy);
+            inbox.admit(Time(0), origin, ClientRequest { adapter, actor, ..request(number, 1) }, None)
+        };
+        assert!((0..WAITING_REQUESTS_MAX as u64).any(|number| forward(2, number).is_err()));
+        assert_eq!(forward(3, 0), Ok(()));
+    }
+}

@@ -1,5 +1,18 @@
 //! Quotas for waiting requests: by number and by bytes.
 
+use synod_types::{ActorId, NodeId};
+
+/// Whose share of a quota a request uses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Account {
+    pub actor: ActorId,
+    /// The node that has forwarded the request, if nodes may lie. Otherwise, it could use up the share of any actor that it names.
+    pub forwarder: Option<NodeId>,
+}
+
+/// How many times the free part of a quota one forwarding node may use: as much as four busy actors.
+const FORWARDER_WEIGHT: usize = 4;
+
 /// A limit on the number and the bytes of requests, and the part in use.
 #[derive(Debug)]
 pub struct Quota {
@@ -23,6 +36,12 @@ impl Quota {
     /// Whether `share`, a part of this quota, stays within the free part after one more request of `size` bytes.
     pub const fn allows_share(&self, share: &Self, size: usize) -> bool {
         share.requests < self.requests_max - self.requests && share.bytes + size <= self.bytes_max - self.bytes
+    }
+
+    /// Like [`Self::allows_share`], for all requests that one node has forwarded.
+    pub const fn allows_forwarder(&self, share: &Self, size: usize) -> bool {
+        share.requests < FORWARDER_WEIGHT * (self.requests_max - self.requests)
+            && share.bytes + size <= FORWARDER_WEIGHT * (self.bytes_max - self.bytes)
     }
 
     /// The bytes in use.

@@ -26,6 +26,9 @@ pub struct Schedule {
 /// A start applies some 10 MB of the smallest blocks a second. With this growth, it needs a fortieth of a lease for them.
 const BYTES_PER_SECOND_OF_LEASE: u64 = 256 << 10;
 
+/// How far an announced state may exceed twice this node's last one, in bytes. A lying leader can delay a snapshot by that much.
+const UNEXPLAINED_BYTES_MAX: u64 = 1 << 30;
+
 impl Schedule {
     /// Sets the minimum growth between snapshots, in bytes.
     pub const fn set_interval(&mut self, interval: Option<u64>) {
@@ -78,6 +81,15 @@ impl Schedule {
     /// The state in the last snapshot, if it is newer than the last checkpoint in the log: as leader, this node announces it.
     pub fn newer_than(&self, announced: Option<Checkpoint>) -> Option<Checkpoint> {
         self.own.filter(|own| announced.is_none_or(|announced| announced.index < own.index))
+    }
+
+    /// What a leader of co-signers announces in place of a checkpoint that would prevent further ones: with a size by which the log
+    /// never grows, or an entry after its `last` one. Voters cannot refuse such a size, because they may have no recent snapshot.
+    pub fn correction_of(&self, announced: Option<Checkpoint>, last: LogIndex) -> Option<Checkpoint> {
+        let announced = announced.filter(|_| self.interval.is_some())?;
+        let size = self.own.map_or(0, |own| own.size);
+        let is_false = announced.index > last || announced.size > 2 * size + UNEXPLAINED_BYTES_MAX;
+        is_false.then_some(Checkpoint { index: announced.index.min(last), size, ..announced })
     }
 
     /// Whether the state in the last snapshot equals the announced one, and its entry. `None` if they are of different entries, or were
@@ -149,6 +161,16 @@ mod tests {
         schedule.ended(checkpoint(8, 1, 0));
         assert_eq!(schedule.compare(checkpoint(8, 2, 0)), Some((LogIndex(8), false)));
         assert!(!schedule.is_confirmed());
+    }
+
+    #[test]
+    fn the_next_leader_corrects_a_checkpoint_that_would_end_all_snapshots() {
+        let mut schedule = Schedule::default();
+        schedule.set_interval(Some(1_000));
+        assert_eq!(schedule.correction_of(checkpoint(8, 2, u64::MAX), LogIndex(9)), checkpoint(8, 2, 0));
+        schedule.ended(checkpoint(7, 1, 5 << 30));
+        assert_eq!(schedule.correction_of(checkpoint(8, 2, 10 << 30), LogIndex(9)), None);
+        assert_eq!(schedule.correction_of(checkpoint(u64::MAX, 2, 1), LogIndex(9)), checkpoint(9, 2, 5 << 30));
     }
 
     #[test]

@@ -45,6 +45,8 @@ pub enum Lie {
     FalsePause,
     /// As leader, orders the members' decisions without a check that enough nodes remain.
     SkipGate,
+    /// As leader, it begins an epoch after each block.
+    HurryEpochs,
     /// As leader, drops the unsigned calls of its own machine. With signed requests, these are the scheduled work.
     OmitDueWork,
 }
@@ -53,6 +55,7 @@ impl Lie {
     /// The lie with this name, such as `equivocate`.
     pub fn named(name: &str) -> Option<Self> {
         Some(match name {
+            "hurry-epochs" => Self::HurryEpochs,
             "forge-write-set" => Self::ForgeWriteSet,
             "forge-admission" => Self::ForgeAdmission,
             "forge-speculation" => Self::ForgeSpeculation,

@@ -88,6 +88,12 @@ pub struct Cluster {
     pub drops_certificates: bool,
     /// The last announcement of each node's log, which begins with its acknowledgement.
     pub acknowledgements: BTreeMap<NodeId, Bytes>,
+    /// The node that learns neither the ends of its peers' logs nor their free space.
+    pub hides_announcements_from: Option<NodeId>,
+    /// For each repeated execution, how many transactions gave the recorded results.
+    pub confirmed: Vec<u64>,
+    /// How many bytes each node has sent.
+    pub sent_bytes: BTreeMap<NodeId, usize>,
     /// Why nodes have stopped.
     stops: BTreeMap<NodeId, StopReason>,
     /// The node that crashes in its next append, and the number of entries on its disk then.
@@ -222,6 +228,9 @@ impl Cluster {
             drops_shares: false,
             drops_confirmations: false,
             drops_certificates: false,
+            hides_announcements_from: None,
+            confirmed: Vec::new(),
+            sent_bytes: BTreeMap::new(),
             acknowledgements: BTreeMap::new(),
             stops: BTreeMap::new(),
             crash: None,

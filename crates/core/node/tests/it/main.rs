@@ -11,6 +11,7 @@ mod departures;
 mod disk_space;
 mod drift;
 mod epochs;
+mod floods;
 mod forgetting;
 mod forwarding;
 mod gas;

@@ -34,7 +34,9 @@ fn append_views(cluster: &mut Cluster, node: NodeId, liar: NodeId, views: std::o
     let mut entries = Encoder::default();
     entries.count(views.clone().count());
     views.clone().for_each(|view| (EntryKind::Engine, View(view)).encode(&mut entries));
-    cluster.deliver_message(node, liar, append(View(views.end), cluster.disk_end(node), 0, &entries.finish()));
+    // Several appends share a view, because a follower ignores a leader that begins many.
+    let view = View(views.end.max(1 << 20));
+    cluster.deliver_message(node, liar, append(view, cluster.disk_end(node), 0, &entries.finish()));
 }
 
 pub fn leased(turn_seconds: u32) -> Cluster {
@@ -139,29 +141,30 @@ fn a_voter_with_a_far_view_helps_to_elect_after_cosignatures_end() {
     check_running(&mut cluster, 6);
 }
 
+/// Under turns, a leader has only its own view. So the liar fills the log just before they begin.
 #[test]
-fn a_leader_cannot_stop_the_network_by_filling_the_logs() {
-    let mut cluster = founded_under(LIFETIMES);
-    let (liar, followers) = settled(&mut cluster);
-    let view = cluster.status(liar).view;
-    let before = cluster.entries(liar);
-    for &node in &followers {
-        cluster.silence(node, liar);
-        for batch in 0..17 {
-            let mut entries = Encoder::default();
-            entries.count(1_024);
-            (0..1_024).for_each(|_| (EntryKind::Engine, view).encode(&mut entries));
-            cluster.deliver_message(node, liar, append(view, (before + batch * 1_024, view), 0, &entries.finish()));
-        }
+fn a_needed_voter_with_a_full_log_does_not_stop_the_network() {
+    let mut cluster = founded();
+    let (leader, followers) = settled(&mut cluster);
+    let [victim, liar, _] = followers[..] else { panic!("four nodes") };
+    cluster.partition(&[victim], &others(&cluster, &[victim, liar]));
+    cluster.silence(victim, liar);
+    let before = cluster.entries(victim);
+    let mut view = 100;
+    for count in [1_024; 16].into_iter().chain([512, 256, 128, 64, 32, 16, 8, 4, 2, 1]) {
+        append_views(&mut cluster, victim, liar, view..view + count);
+        cluster.run_for(Duration::from_millis(1));
+        view += count;
     }
-    cluster.run_for(Duration::from_millis(100));
+    let stored = cluster.entries(victim) - before;
+    assert!((16_376..=16_384).contains(&stored), "{stored}");
+    raise_protocol(&mut cluster, leader);
+    cluster.run_idle();
+
     cluster.stop(liar);
-    for &node in &followers {
-        let stored = cluster.entries(node) - before;
-        assert!((15 * 1_024..=16 * 1_024).contains(&stored), "node {node} has stored {stored} entries");
-    }
+    cluster.reconnect();
     check_running(&mut cluster, 1);
-    assert!(followers.iter().all(|node| cluster.entries(*node) < before + 10));
+    assert!(cluster.entries(victim) < before + 100);
 }
 
 #[test]

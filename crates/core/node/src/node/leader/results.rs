@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_ledger::{Content, Speculated, application_size};
+use synod_ledger::{Checkpoint, Content, Speculated, application_size};
 use synod_types::TxId;
 use synod_worker::{Executed, Outcome, ToWorker};
 
@@ -63,13 +63,21 @@ impl Node {
         }
     }
 
+    /// What the next block announces about the state.
+    fn next_checkpoint(&self) -> Option<Checkpoint> {
+        let last = self.cx.log().chain.last();
+        let correction =
+            self.snapshots.correction_of(last.announced, last.tip.index).filter(|_| last.mode.takes_turns());
+        self.snapshots.newer_than(last.announced).or(correction)
+    }
+
     /// Charges actors for the gas that their requests have used.
     fn charge(&mut self, requests: &[Batched], outcomes: &[Outcome]) {
         let mut gas = outcomes.iter().map(|outcome| outcome.reply.gas);
-        for Batched { waiting: Waiting { request, .. }, .. } in requests {
-            let gas = gas.by_ref().take(request.calls.len()).fold(0, u64::saturating_add);
+        for Batched { waiting, .. } in requests {
+            let gas = gas.by_ref().take(waiting.request.calls.len()).fold(0, u64::saturating_add);
             if gas > 0 {
-                self.requests.inbox.charge(&request.actor, gas);
+                self.requests.inbox.charge(&waiting.account(), gas);
             }
         }
     }
@@ -161,7 +169,7 @@ impl Node {
                 readers.extend(waiting.map(|waiting| (waiting, Ok(answer.clone()))));
             }
         }
-        let checkpoint = self.snapshots.newer_than(self.cx.log().chain.last().announced);
+        let checkpoint = self.next_checkpoint();
         let (seed, is_packed) = (executing.env.seed, executing.is_packed);
         let content = Content { seed, requests: records, setup: None, checkpoint, speculated, is_packed, signed };
         #[cfg(feature = "adversary")]

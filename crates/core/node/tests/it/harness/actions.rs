@@ -12,6 +12,9 @@ impl Cluster {
     pub(super) fn work_off_actions(&mut self, id: NodeId) {
         let machine = self.machines.get_mut(&id).unwrap();
         while let Some(action) = machine.node.as_mut().and_then(Node::poll_action) {
+            if let Action::Send { bytes, .. } = &action {
+                *self.sent_bytes.entry(id).or_default() += bytes.len();
+            }
             // The format is that of `PeerMessage::Synced`.
             if let Action::Send { bytes, .. } = &action
                 && bytes.first() == Some(&5)
@@ -20,6 +23,8 @@ impl Cluster {
             }
             match action {
                 Action::Send { to, .. } if self.blocked.contains(&(id, to)) => {}
+                // The format is that of `PeerMessage::Synced`.
+                Action::Send { to, bytes, .. } if self.hides_announcements_from == Some(to) && bytes[0] == 5 => {}
                 // The format is that of `PeerMessage::Share`.
                 Action::Send { bytes, .. } if self.drops_shares && bytes.first() == Some(&10) => {}
                 // The format is that of `PeerMessage::Remembered`.
@@ -72,7 +77,11 @@ impl Cluster {
                 Action::Report(_) => {}
                 Action::Reexecute(blocks) => {
                     let base = machine.worker.snapshot_at(blocks.base());
-                    self.events.push_back((id, blocks.run(&mut Reexecutor::new(&self.kits), base)));
+                    let event = blocks.run(&mut Reexecutor::new(&self.kits), base);
+                    if let Event::Reexecuted(result) = &event {
+                        self.confirmed.push(result.confirmed);
+                    }
+                    self.events.push_back((id, event));
                 }
                 Action::Conflict(_) | Action::Attest(_) | Action::RemoveSnapshots { .. } => {
                     unreachable!("these networks have no speculation, renewed lease or fork: the simulation has")
