@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use synod_client::now;
 use synod_crypto::Certificate;
-use synod_daemon::node_dir::{DISK, NodeDir, OPERATOR_KEY};
+use synod_daemon::node_dir::{DISK, NEXT_SLOT_KEY_FILE, NodeDir, OPERATOR_KEY};
 use synod_daemon::platform;
 use synod_host::{NodeConfig, free_and_reserved_mib};
 
@@ -20,7 +20,12 @@ pub(super) fn key(dir: &NodeDir) -> Finding {
         return Finding::new("key", Outcome::Skipped, "the node keeps its key in its VM", "see synod image doctor");
     }
     if let Err(failure) = platform::check_key(dir) {
-        return Finding::new("key", Outcome::Failed, failure.message(), failure.hint());
+        let hint = if dir.join(NEXT_SLOT_KEY_FILE.0).exists() {
+            "the node has a next key: let members accept its proposal, and run the version that has created that key"
+        } else {
+            failure.hint()
+        };
+        return Finding::new("key", Outcome::Failed, failure.message(), hint);
     }
     let is_exposed =
         |path: &std::path::PathBuf| path.metadata().is_ok_and(|file| file.permissions().mode() & 0o007 != 0);

@@ -132,7 +132,7 @@ pub(super) async fn running_nodes(
     findings
 }
 
-/// The voters that `node.toml` lacks. A running node has their addresses from the ledger, so only a full restart would show that.
+/// The voters that `node.toml` lacks. A new voter dials the older ones, so only a full restart would show that.
 async fn omitted_peers(client: &Client, config: &NodeConfig, own: NodeId) -> Vec<Finding> {
     let statuses = client.statuses().await.into_iter().filter_map(|(_, status)| status.ok());
     let latest = statuses.filter(|status| status.role == "leader").max_by_key(|status| status.view);

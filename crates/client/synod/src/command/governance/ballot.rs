@@ -106,9 +106,13 @@ async fn check_settings(session: &Session, actions: &[Action]) -> Result<(), Fai
     Ok(())
 }
 
-/// Warns if too little would remain after `actions` that take nodes out. It is no error: that may change before the decision.
+/// Warns if too little would remain after `actions` that take nodes out, or begin co-signatures. It is no error: that may change
+/// before the decision.
 pub async fn warn_of_shortfalls(session: &Session, actions: &[Action]) {
-    if !actions.iter().any(|action| matches!(action, Action::RemoveNode(_) | Action::ReplaceNode(_))) {
+    if !actions
+        .iter()
+        .any(|action| matches!(action, Action::RemoveNode(_) | Action::ReplaceNode(_) | Action::SetCosigning(_)))
+    {
         return;
     }
     let Err(GovernanceError::Refused(refusal)) = session.governance.dry_run(actions).await else { return };
