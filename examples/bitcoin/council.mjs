@@ -1,26 +1,28 @@
 // The council's recovery. All nodes are off and their ledgers are gone: this has only the first descriptor, the council's keys, and bitcoind.
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
-import { core, derive, mine, synod, unspent } from "./programs.mjs";
+import { core, derive, followGuide, mine, synod, unspent } from "./programs.mjs";
 
 /** @type {{secret: string, known: string}[]} */
 const council = JSON.parse(readFileSync("council.json", "utf8"));
 const recipient = derive(`wpkh(${council[0].known}/1/*)`, 0);
 
 console.log("\n== The network has stopped. The council finds the vault's last key on the chain");
-/** @type {{txid: string, blockhash: string}[]} */
-const marks = core("scantxoutset", "start", [synod("bitcoin", "beacon", "--descriptor", "vault.txt").trim()]).unspents;
-writeFileSync("announcements.txt", marks.map(({ txid, blockhash }) => core("getrawtransaction", txid, 0, blockhash)).join("\n"));
-const { keys } = JSON.parse(synod("bitcoin", "keys", "--json", "--descriptor", "vault.txt", "--transactions", "announcements.txt"));
-const { descriptor, wallet_policy } = keys.at(-1);
+const descriptors = followGuide("bitcoin beacon").trim().split("\n");
+assert.equal(descriptors.length, 2);
+const descriptor = descriptors[1];
 writeFileSync("key.txt", descriptor);
-console.log(`${keys.length} keys, for the wallet policy ${wallet_policy.template}`);
+const { keys } = JSON.parse(synod("bitcoin", "keys", "--json", "--descriptor", "vault.txt"));
+console.log(`${descriptors.length} keys, for the wallet policy ${keys[0].wallet_policy.template}`);
 
 console.log("\n== Two members of the council sign for all its coins");
-writeFileSync("coins.json", JSON.stringify(core("scantxoutset", "start", [{ desc: descriptor, range: 999 }])));
-const written = JSON.parse(synod("bitcoin", "recover", "--json", "--descriptor", "key.txt", "--coins", "coins.json", "--to", recipient, "--fee-rate", "10"));
+followGuide("bitcoin recover", { ADDRESS: recipient });
+const psbt = readFileSync("council.psbt", "utf8").trim();
+const options = ["--descriptor", "key.txt", "--coins", "coins.json", "--to", recipient, "--fee-rate", "10"];
+const written = JSON.parse(synod("bitcoin", "recover", "--json", "--range", "20000", ...options));
+assert.equal(written.psbt, psbt);
 const signed = council.slice(1).map(({ secret, known }) =>
-  core("descriptorprocesspsbt", written.psbt, [descriptor.split("#")[0].replace(known, secret)]).psbt);
+  core("descriptorprocesspsbt", psbt, [descriptor.split("#")[0].replace(known, secret)]).psbt);
 assert.equal(core("finalizepsbt", signed[0]).complete, false);
 const { hex } = core("finalizepsbt", core("combinepsbt", signed));
 

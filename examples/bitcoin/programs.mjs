@@ -1,6 +1,7 @@
 // The programs that both parts of the example use. ./run starts them in a directory that has bitcoind's data.
 import { execFileSync } from "node:child_process";
 import { resolve } from "node:path";
+import { fileURLToPath } from "node:url";
 
 /**
  * @param {string[]} args
@@ -8,6 +9,22 @@ import { resolve } from "node:path";
  */
 export function synod(...args) {
   return execFileSync("synod", args, { encoding: "utf8", stdio: "pipe" });
+}
+
+/**
+ * Shows and runs a block of commands from docs/src/develop/bitcoin.md.
+ * @param {string} text Only that block contains it.
+ * @param {Record<string, string>} values What to write in place of the guide's placeholders.
+ * @returns {string} The standard output.
+ */
+export function followGuide(text, values = {}) {
+  const blocks = fileURLToPath(new URL("../../crates/testing/guides/blocks.py", import.meta.url));
+  let commands = execFileSync(blocks, ["print", "develop/bitcoin", text], { encoding: "utf8" });
+  for (const [placeholder, value] of Object.entries(values)) commands = commands.replaceAll(placeholder, value);
+  process.stdout.write(commands.replace(/^\b/gm, "$ "));
+  // Without this option, the commands would reach the user's own Bitcoin Core.
+  commands = commands.replaceAll("bitcoin-cli", 'bitcoin-cli -datadir="$PWD/bitcoind"');
+  return execFileSync("bash", ["-euo", "pipefail", "-c", commands], { encoding: "utf8", stdio: "pipe" });
 }
 
 /**

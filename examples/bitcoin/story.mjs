@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { setTimeout } from "node:timers/promises";
 import { login } from "../../contracts/index.js";
-import { core, derive, mine, synod, unspent } from "./programs.mjs";
+import { core, derive, followGuide, mine, synod, unspent } from "./programs.mjs";
 
 // Unlike `import`, this searches NODE_PATH, where ./run installs the packages.
 const load = createRequire(import.meta.url);
@@ -35,6 +35,7 @@ const council = [newKey(), newKey(), newKey()];
 writeFileSync("council.json", JSON.stringify(council));
 const settings = {
   network: "regtest",
+  checkpoint: { height: 0, header: core("getblockheader", core("getblockhash", 0), false) },
   token: { instance: "main", address: token.target },
   council: { threshold: 2, keys: council.map((key) => `${key.known}/<0;1>/*`) },
 };
@@ -45,7 +46,9 @@ process.on("exit", () => relay.kill());
 relay.unref();
 const first = await until("a key", () => bitcoin("status").keys[0]);
 console.log(`${first.threshold} of ${first.holders} organisations sign for ${first.vault_address}`);
-writeFileSync("vault.txt", bitcoin("vault").descriptor);
+followGuide("bitcoin vault");
+writeFileSync("settings.json", JSON.stringify(settings));
+assert.deepEqual(bitcoin("beacon", "--settings", "settings.json"), bitcoin("beacon", "--descriptor", "vault.txt"));
 
 console.log("\n== Members pay 0.01 BTC for fees. That is the first vault");
 pay(first.vault_address, 0.01);
@@ -70,7 +73,7 @@ console.log("Alice cannot read Bob's balance");
 
 console.log("\n== Bob withdraws. Miners ignore the transaction for three blocks, so the network raises its fee");
 const recipient = derive(outside, 1);
-await (await token.connect(bob).withdraw(bitcoin("script", recipient).script, 20_000_000, 10_000)).wait();
+await (await token.connect(bob).withdraw(synod("bitcoin", "script", recipient).trim(), 20_000_000, 10_000)).wait();
 const slow = await inMempool();
 for (let block = 0; block < 3; block++) core("generateblock", "raw(51)", []);
 await until("the replacement", () => !core("getrawmempool").includes(slow));
@@ -89,10 +92,11 @@ await confirm();
 console.log(`${second.threshold} of ${second.holders} organisations sign for ${second.vault_address}`);
 
 console.log("\n== A receipt states the reserves, and bitcoind agrees");
-const reserves = bitcoin("reserves");
-writeFileSync("reserves.json", JSON.stringify(reserves));
-synod("receipt", "get", reserves.txid, "--certified", "--out", "reserves.receipt");
-process.stdout.write(synod("receipt", "verify", "reserves.receipt", "--bitcoin", "reserves.json", "--genesis", `${SYNOD_DIR}/node-1/ledger`));
+process.stdout.write(followGuide("bitcoin reserves", { LEDGER_DIR: '"$SYNOD_DIR/node-1/ledger"' }));
+const reserves = JSON.parse(readFileSync("reserves.json", "utf8"));
+const output = core("gettxout", ...bitcoin("status").vault.outpoint.split(":"), false);
+assert.equal(Math.round(output.value * 1e8), reserves.value);
+assert.deepEqual(bitcoin("debts").debts, []);
 assert.deepEqual([unspent(first.vault_address), unspent(second.vault_address)], [0, reserves.value]);
 
 /** @returns {{secret: string, known: string}} A master key of BIP 32 for regtest, and its public half. */
