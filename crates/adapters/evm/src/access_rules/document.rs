@@ -225,7 +225,7 @@ fn compile_entry(section: Section, key: &str, entry: &Entry) -> Result<(Subject,
         }
         let accounts = parse_principals(addresses)?;
         if let Some(actor) = accounts.iter().find(|listed| listed.account().is_none()) {
-            return Err(format!("`only` lists addresses, but {actor} is an actor"));
+            return Err(format!("`only` lists addresses, but {:.8}… is an actor", actor.to_string()));
         }
         rule.limits.push(Limit { place: place_of(&parameters, name)?, accounts });
     }

@@ -100,6 +100,9 @@ impl Principal {
 }
 
 fn parse_address(text: &str, digits: &str) -> Result<Address, String> {
+    if digits.len() == 64 {
+        return Err("an address has 40 digits after 0x, but this value has 64, like a private key".into());
+    }
     let address = crate::formats::hex::array(text).map(Address::new);
     let address = address.ok_or_else(|| format!("\"{text:.80}\" is not an address, which has 40 digits after 0x"))?;
     let has_checksum = digits != digits.to_ascii_lowercase() && digits != digits.to_ascii_uppercase();

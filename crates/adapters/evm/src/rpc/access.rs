@@ -89,6 +89,7 @@ fn prepare_rules(reader: &Reader<'_>, contract: Address, rules: &RawValue) -> Re
     advice::open_transfer_from(reader, contract, &mut rules)?;
     let rules = rules.expanded()?;
     let mut warnings = advice::standard_mismatches(reader, contract, &rules)?;
+    warnings.extend(advice::conflicting_events(&rules)?);
     warnings.extend(advice::warnings(reader, &options, contract, Some(&rules))?);
     Ok(json!({"rules": rules, "missing": missing, "warnings": warnings}))
 }

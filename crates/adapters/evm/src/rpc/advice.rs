@@ -2,7 +2,7 @@
 //!
 //! Any actor can ask for this advice, so its calls obey the tables like the actor's own.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::{Address, B256, Bytes, U256, address, fixed_bytes};
 use revm::Inspector;
@@ -48,9 +48,11 @@ pub(super) fn has_event_rule(reader: &Reader<'_>, contract: Address) -> Result<b
 
 /// The signatures in `rules` whose selector or topic is not in the code of `contract`, nor in code to which it forwards calls.
 ///
-/// Most of these are misspelt. Entries of the preset are not checked, because standards have optional parts.
+/// Most of these are misspelt. What the preset lists is not checked, even if `rules` repeat it: standards have optional parts.
 pub(super) fn missing_entries(reader: &Reader<'_>, contract: Address, rules: &Rules) -> Result<Vec<String>, RpcError> {
-    let entries = rules.own_subjects()?;
+    let preset = Rules { preset: rules.preset.clone(), ..Rules::default() }.compile()?;
+    let mut entries = rules.own_subjects()?;
+    entries.retain(|(_, subject)| !preset.rules.contains_key(subject));
     let mut forwarded = Forwarded::default();
     let selectors = entries.iter().map(|(_, subject)| subject.selector()).collect::<BTreeSet<_>>();
     for selector in selectors {
@@ -124,6 +126,24 @@ pub(super) fn standard_mismatches(
                 .push(format!("the contract has no function {function}, so the preset {preset} may be the wrong one"));
         } else if is_in_code && !is_listed {
             warnings.push(format!("only readers can then call {function}; the preset {preset} would keep it open"));
+        }
+    }
+    Ok(warnings)
+}
+
+/// Warns of events that the expanded `rules` list with different numbers of topics. Usually, an entry that should replace the
+/// preset's lacks an `indexed`, so the preset's entry stays in force.
+pub(super) fn conflicting_events(rules: &Rules) -> Result<Vec<String>, RpcError> {
+    let mut signatures = BTreeMap::new();
+    let mut warnings = Vec::new();
+    for (signature, subject) in rules.own_subjects()? {
+        if let Subject::Event(hash, _) = subject
+            && let Some(other) = signatures.insert(hash, signature)
+        {
+            warnings.push(format!(
+                "{other} and {signature} have different numbers of topics, so both stay in force; \
+                 mark the topics with `indexed`, exactly as the contract's source does"
+            ));
         }
     }
     Ok(warnings)

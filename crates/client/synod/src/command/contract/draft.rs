@@ -140,6 +140,9 @@ impl Draft {
 
     fn check(&self, rules: &Rules) -> Result<(), Failure> {
         let expanded = rules.expanded().map_err(|error| match &error.entry {
+            Some(entry) if is_misplaced(rules, entry) => {
+                self.refuse(entry, "this key must come before [functions] and [events]", FORM_HINT)
+            }
             Some(entry) => self.refuse(entry, &error.reason, FORM_HINT),
             None => Failure::new(error, FORM_HINT),
         })?;
@@ -153,6 +156,11 @@ impl Draft {
     fn origin(&self, entry: &str) -> &str {
         self.origins.get(entry).map_or("the rules", String::as_str)
     }
+}
+
+/// Whether TOML has put the list of readers into a table, because it follows that table's heading.
+fn is_misplaced(rules: &Rules, key: &str) -> bool {
+    key == "readers" && (rules.functions.contains_key(key) || rules.events.contains_key(key))
 }
 
 /// Whether two valid signatures have one selector. The names of their parameters may differ.
@@ -189,10 +197,27 @@ mod tests {
             ("[functions]\n\n'f(address a)' = ['b']".to_owned(), "line 3: f(address a): no parameter is named \"b\""),
             (format!("[events]\n'E()' = ['{unknown}']"), "line 2: E(): \"0808"),
             ("[functions]\n'f()' = 'everyone'".to_owned(), "line 2: expected a list"),
+            ("[functions]\nreaders = ['north']".to_owned(), "line 2: readers: this key must come before"),
             ("\n\n[function]".to_owned(), "line 3: unknown field `function`"),
         ] {
             let error = resolve(&text).err().unwrap().to_string();
             assert!(error.contains(&format!("rules.toml, {message}")), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_private_key_is_not_repeated() {
+        let key = "ab".repeat(32);
+        for text in [
+            format!("readers = ['0x{key}']"),
+            format!("readers = ['{key}']"),
+            format!("[functions]\n'f()' = ['0x{key}']"),
+            format!("[functions]\n'f()' = ['{key}']"),
+            format!("[functions]\n'f(address a)' = {{ allow = [], only = {{ a = ['0x{key}'] }} }}"),
+            format!("[functions]\n'f(address a)' = {{ allow = [], only = {{ a = ['{key}'] }} }}"),
+        ] {
+            let error = resolve(&text).err().unwrap().to_string();
+            assert!(error.contains("address") && !error.contains(&key[..10]), "{error}");
         }
     }
 

@@ -124,6 +124,8 @@ impl Actors {
         match self.0.iter().find(|(known, name)| Some(**known) == id || *name == text) {
             Some((id, _)) => Ok(id.to_hex()),
             None if text.starts_with("0x") => Ok(text.to_owned()),
+            // A private key looks like an ID, so the message repeats only its start.
+            None if id.is_some() => Err(format!("\"{text:.8}…\" is neither an address nor an actor of this network")),
             None => Err(format!("{text:.80?} is neither an address nor an actor of this network")),
         }
     }
