@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use synod_attest::{Claims, EvidenceRefused, Platform, Reason, Release, Tee};
+use synod_crypto::chain::ChainRefused;
 use synod_governance::document::build;
 use synod_governance::entries::{CodeVerdict, FirmwareEntry, Measurement};
 use synod_governance::gate::Gate;
@@ -141,10 +142,13 @@ fn text(
         Ok(appraised) => appraised,
         // The message may quote the evidence.
         Err(refused) => {
-            return line(
-                "evidence",
-                &format!("proves nothing: {}", refused.to_string().escape_debug().to_string().replace("\\'", "'")),
-            );
+            let reason = refused.to_string().escape_debug().to_string().replace("\\'", "'");
+            let mut text = line("evidence", &format!("proves nothing: {reason}"));
+            if refused == EvidenceRefused::Operator(ChainRefused::OtherAuthority) {
+                let hint = "if the owner's CA has changed, it runs synod node vouch, and writes the proposal again";
+                text += &line("hint", hint);
+            }
+            return text;
         }
     };
     let policy = after.node_policy();
@@ -370,6 +374,13 @@ mod tests {
         let refused = Err(EvidenceRefused::Quote { why: "a\u{202e}\n".into() });
         let shown = text(refused, &constitution(), &constitution());
         assert_eq!(shown, "evidence   proves nothing: the quote is not valid: a\\u{202e}\\n\n");
+    }
+
+    #[test]
+    fn evidence_from_a_replaced_authority_names_the_remedy() {
+        let refused = Err(EvidenceRefused::Operator(ChainRefused::OtherAuthority));
+        let shown = text(refused, &constitution(), &constitution());
+        assert!(shown.contains("synod node vouch"), "{shown}");
     }
 
     #[test]

@@ -93,6 +93,9 @@ pub struct NodeLine {
     /// Whether the node responds, but refuses this client.
     #[serde(skip)]
     is_refusal: bool,
+    /// Whether the node responds with a certificate that the service has not issued.
+    #[serde(skip)]
+    has_unknown_issuer: bool,
     /// The whole response.
     #[serde(skip)]
     status: Option<NodeStatus>,
@@ -124,6 +127,7 @@ impl NodeLine {
                 None => error.to_string(),
             }),
             is_refusal: matches!(status, Err(LinkError::Refused { .. })),
+            has_unknown_issuer: status.as_ref().is_err_and(is_unknown_issuer),
             status: answer.cloned(),
         }
     }
@@ -144,6 +148,12 @@ impl NodeLine {
             self.url
         )
     }
+}
+
+fn is_unknown_issuer(error: &LinkError) -> bool {
+    let LinkError::NotConnected { source, .. } = error else { return false };
+    let cause = source.get_ref().and_then(|cause| cause.downcast_ref());
+    matches!(cause, Some(rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer)))
 }
 
 /// Names the voters that the network file lacks. After a replacement, operators easily forget the new node.
@@ -238,6 +248,13 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
         }
         if let Some(problem) = &node.problem {
             eprintln!("node {}: {problem}", node.id);
+        }
+        if node.has_unknown_issuer {
+            eprintln!(
+                "hint: node {} may still be waiting for a vote or for the network's keys, so read its log; \
+                 otherwise, check the service certificate in the network file",
+                node.id
+            );
         }
     }
     if let Some(pause) = nodes.pause {

@@ -172,7 +172,10 @@ fn mistakes_are_named_and_change_nothing() {
     );
     all.refuses("north", "synod network found --name harbours ../south/node/node.toml", "is not an application");
     all.refuses("north", "synod network invite ../east/east.application.toml", "in no network yet");
-    all.at("north", "synod network found --name harbours ../south/*.application.toml").succeeded();
+    let repeated = "*.application.toml ../south/*.application.toml ../south/*.application.toml";
+    let warnings = all.at("north", &format!("synod network found --name harbours {repeated}")).succeeded().stderr;
+    assert!(warnings.contains("repeats the application of \"south\""), "{warnings}");
+    assert!(!warnings.contains("repeats the application of \"north\""), "{warnings}");
     all.refuses("north", "synod network found --name docks", "already belongs to the network");
     all.refuses("east", &format!("synod network accept --yes {INVITATION}"), "does not list the node");
     all.refuses("south", "synod network accept --yes south.application.toml", "is not an invitation");

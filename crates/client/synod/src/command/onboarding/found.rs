@@ -85,7 +85,12 @@ fn founders(own: Application, files: &[std::path::PathBuf]) -> Result<Vec<Applic
     let mut founders = vec![own];
     for file in files {
         let new = Application::read(file)?;
-        if founders.iter().any(|known| known.actor() == new.actor() && known.key() == new.key()) {
+        let repeated = founders.iter().position(|known| known.actor() == new.actor() && known.key() == new.key());
+        if let Some(position) = repeated {
+            if position > 0 {
+                eprintln!("warning: {} repeats the application of {:?}", file.display(), new.name());
+                eprintln!("hint: if a founder is missing, admit it with synod network invite");
+            }
             continue;
         }
         let clash = founders.iter().find_map(|known| match known.name() == new.name() {
