@@ -12,6 +12,7 @@ from typing import Any
 from host import Host, output, refusal, request, temporary_host, wait_until
 from pods import CHART, NEW_IMAGE
 
+GUIDE = Path(__file__).resolve().parents[2] / "docs/src/operate/kubernetes.md"
 VALUES = Path(__file__).with_name("everything.yaml")
 INSTALL = ["helm", "upgrade", "--install", "north", str(CHART), f"--values={VALUES}"]
 
@@ -105,6 +106,20 @@ def install(*settings: str) -> None:
     print(f"revision {json.loads(output('helm', 'list', '--output=json'))[0]['revision']} admitted:", *names)
 
 
+def create_secrets(folder: Path) -> None:
+    """Runs the guide's commands that create Secrets. No pod reads them, so the files' contents do not matter."""
+    for name in ["network.json", "service.crt", "desk.crt", "desk.key", "monitor.crt", "monitor.key"]:
+        (folder / name).write_text(name)
+    for line in GUIDE.read_text().splitlines():
+        if line.startswith("    ") and "kubectl create secret" in line:
+            output("bash", "-eo", "pipefail", "-c", line, cwd=folder)
+    assert {secret["metadata"]["name"]: sorted(secret["data"]) for secret in get("secrets")} == {
+        "north-monitor": ["monitor.crt", "monitor.key", "service.crt"],
+        "north-network": ["desk.crt", "desk.key", "network.json", "service.crt"],
+        "north-token": ["token"],
+    }
+
+
 def main() -> None:
     with temporary_host() as host:
         start_api_server(host)
@@ -112,6 +127,7 @@ def main() -> None:
         assert "violates PodSecurity" in refusal("kubectl", "run", "plain", "--image=plain", "--dry-run=server")
         print("the namespace refuses a pod without restrictions")
 
+        create_secrets(host.directory("secrets"))
         install("node.maintenance=true")
         install()
         [claim] = get("persistentvolumeclaims")

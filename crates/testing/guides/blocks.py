@@ -16,7 +16,7 @@ MANUAL = ROOT / "docs/src"
 GUIDES = ["start", "concepts", "develop", "govern", "operate"]
 SHELLS = ("sh", "bash", "console")
 # Scripts can print blocks in these languages too, but `check` does not require it.
-FILE_LANGUAGES = ("nginx", "solidity")
+FILE_LANGUAGES = ("js", "nginx", "solidity")
 
 # The module `documents` of the end-to-end tests runs these, and compares the indented output that follows them.
 MARKED = re.compile(r"<!-- run in a sandbox: begin -->.*?<!-- run in a sandbox: end -->(\n+    [^\n]*)*", re.DOTALL)

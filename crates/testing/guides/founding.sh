@@ -13,7 +13,7 @@ done
 on_host north
 cp ../{south,east,west}/*.application.toml .
 cp -r . ../production
-follow operate/found 'network found'
+follow operate/found 'network found' --name '--chain-id 4242 --name'
 for name in south east north; do
     on_host $name
     follow_in_background operate/found 'network accept' harbours '--yes ../north/harbours'
@@ -21,6 +21,7 @@ done
 eventually test -f network.json
 SYNOD_NODES=network.json await_voters 3
 follow operate/found 'synod doctor' 'synod doctor' 'eventually synod doctor'
+eventually synod doctor --dir node
 
 follow operate/found 'network invite'
 synod network accept --dir ../west --join --yes west-1.invitation.toml &
@@ -28,9 +29,10 @@ accept 1 desk ../south/desk
 synod network accept --yes --no-run west-1.invitation.toml
 await_voters 4
 
-follow_in_background operate/gateway 'synod gateway' 8545 0 >gateway.log 2>&1
+synod constitution show >trusted.toml
+follow_in_background operate/gateway 'synod gateway' 8545 '0 --constitution trusted.toml' >gateway.log 2>&1
 url=$(eventually grep -om1 'http://127.0.0.1:[0-9]*' gateway.log)
-prints '"result":"0x' curl --silent --json '{"jsonrpc": "2.0", "id": 1, "method": "eth_chainId"}' "$url"
+prints '"result":"0x1092"' curl --silent --json '{"jsonrpc": "2.0", "id": 1, "method": "eth_chainId"}' "$url"
 follow_in_background develop/console 'synod gateway' --console '--console --rpc-port 0' >console.log 2>&1
 eventually grep --quiet 'http://.*/console/' console.log
 

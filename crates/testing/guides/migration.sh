@@ -7,6 +7,7 @@ tar --extract --file "$REPOSITORY/crates/client/synod/tests/releases/30008c7.tar
 follow_in_background operate/upgrade 'synod migrate' '--dir new' '--dir new --rpc-port 0' >sandbox.log
 enter_sandbox
 prints '^kept 1$' synod log get --key 1
+synod receipt verify receipt.cose --service new/old-service.crt
 prints '^[0-9]+\.[0-9]+$' synod log put --key 1 --message continued
 stop_all
 

@@ -34,10 +34,15 @@ follow operate/found-by-hand 'constitution diff'
 synod log put --key 1 --message moored
 
 on_host west
-follow operate/nodes 'node vouch' network.json "$SYNOD_NODES" '> add' '--peer 3=east.example.org:7001 > add'
-accept 1 "${members[@]}"
+sed -n '/^    new=/,/pubout/p' "$REPOSITORY/docs/src/internals/releases.md" | sh -e
+synod release sign "$(synod measure)" --svn 1 --key signer.key --certificates signer.crt --out release.cose
+follow operate/nodes 'node vouch' network.json "$SYNOD_NODES" \
+    '> add' '--peer 3=east.example.org:7001 --release release.cose > add'
+cmp release.cose node/release.cose
 jq ".nodes += [{id: 4, url: \"https://127.0.0.1:${client_port[west]}\"}]" "$SYNOD_NODES" >network.json
 mv network.json "$SYNOD_NODES"
+eventually fails_with 'node 4 may still be waiting for a vote' synod node status
+accept 1 "${members[@]}"
 for name in north south east; do echo "4 = \"127.0.0.1:${peer_port[west]}\"" >>"../$name/node/node.toml"; done
 await_voters 4
 

@@ -6,7 +6,7 @@ source "$(dirname "$0")/reader.bash"
 
 follow_in_background develop/confidential-contracts 'synod sandbox' --policy '--rpc-port 0 --policy' >sandbox.log
 enter_sandbox
-declare gateway_port webhook_port
+declare gateway_port webhook_port token
 take_port gateway_port
 replacements+=(8546 "$gateway_port")
 follow_in_background develop/confidential-contracts 'synod gateway'
@@ -21,10 +21,13 @@ follow_in_background govern/vote 'gov watch' 9000 "$webhook_port" --json '--json
 export KEY=0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80
 follow develop/confidential-contracts 'synod_login' >balance.txt
 grep -xE '[1-9][0-9]+' balance.txt
+cast rpc synod_revoke --rpc-url "$ETH_RPC_URL/t/$token"
+eventually fails_with 'was revoked' cast balance "$(cast wallet address "$KEY")" --rpc-url "$ETH_RPC_URL/t/$token"
 cast logs --from-block 0 --rpc-url "http://127.0.0.1:$gateway_port/main/audit" && exit 1
 follow develop/confidential-contracts '.auditors' 'cast logs' 'eventually cast logs'
-follow develop/privacy-groups '.parties'
-prints BULeR8Jy synod constitution show --adapter evm
+party=$(openssl rand -base64 32)
+follow develop/privacy-groups '.parties' 'BULeR8JyUWhiuuCMU/HLA0Q5pzkYT+cHII3ZKBey3Bo=' "$party"
+synod constitution show --adapter evm | grep --fixed-strings "$party"
 eventually grep accepted events.txt
 
 issuer=$(cast wallet address "$KEY")
@@ -33,13 +36,15 @@ contract=$(cast send --json --rpc-url "$SYNOD_RPC_URL" --private-key "$KEY" --cr
 read_as_rival() {
     cast call --rpc-url "http://127.0.0.1:$gateway_port" "$contract" 'balanceOf(address)(uint256)' "$issuer"
 }
-rival_is_refused() {
-    { read_as_rival 2>&1 || true; } | grep 'access rules:'
-}
 eventually prints '^[1-9]' read_as_rival
 follow develop/access-rules 'contract protect' ADDRESS "$contract" ISSUER "$issuer"
-eventually rival_is_refused
+eventually fails_with 'access rules:' read_as_rival
 prints '^A rival sees' synod contract show "$contract"
+# The printed rules include optional functions of the preset, which this token lacks.
+synod contract show "$contract" --rules >printed.toml
+synod contract protect "$contract" --rules printed.toml
+printf 'preset = "erc20"\n[events]\n"Transfer(address, address, uint256)" = []\n' >unindexed.toml
+prints 'mark the topics with' synod contract protect "$contract" --rules unindexed.toml --dry-run --json
 
 # The block is a transcript: drop its prompts, and compare its output.
 shown='co-signed by 3 of 3 voters'

@@ -73,6 +73,12 @@ prints() {
     output=$("${@:2}") && grep -E -- "$1" <<<"$output"
 }
 
+# Whether a command fails, and prints a line that matches: fails_with PATTERN COMMAND...
+fails_with() {
+    local output
+    ! output=$("${@:2}" 2>&1) && grep -E -- "$1" <<<"$output"
+}
+
 # Sets the variable with this name to a free port.
 take_port() {
     printf -v "$1" %s "${free_ports[0]}"

@@ -23,6 +23,7 @@ cp net/service.crt .
 follow concepts/ledger 'receipt get' 2.14 "$txid"
 follow operate/backup 'constitution show'
 follow concepts/attestation 'synod verify node'
+synod verify node "$(jq -r '.nodes[0].url' "$SYNOD_NODES")"
 follow concepts/attestation 'verify bundle' trusted.toml constitution-saved.toml \
     2030-01-01T12:00:00Z "$(date --utc --date tomorrow +%FT%TZ)"
 
@@ -33,6 +34,14 @@ eventually backup_has_message
 stop_all
 follow operate/backup 'synod backup' '--node node' '--node net/node-1'
 follow operate/backup 'share backup'
+
+# A torn write that ends in a zero byte looks like tampering, until the operator follows operate/troubleshooting.md.
+chunks=(net/node-1/ledger/*.chunk)
+truncate -s -1 "${chunks[-1]}"
+truncate -s +1 "${chunks[-1]}"
+fails_with damaged synod ledger verify net/node-1/ledger
+truncate -s -1 "${chunks[-1]}"
+synod ledger verify net/node-1/ledger 2>&1 | grep 'torn write'
 rm -r net/node-*
 
 follow govern/audit 'ledger verify'

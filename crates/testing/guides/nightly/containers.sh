@@ -39,7 +39,7 @@ in_container() {
 in_container network apply --name north --host 192.0.2.1
 in_container network found --name harbours
 in_container network accept --yes --no-run harbours.invitation.toml
-follow operate/run 'podman run' /srv/synod "$PWD/data"
+follow operate/run 'podman run' /srv/synod "$PWD/data" --detach '--detach --restart on-failure:5'
 eventually prints leader env -C data synod node status --nodes network.json
 podman stop synod
 prints '^0$' podman wait synod
@@ -71,3 +71,7 @@ founded=$(eventually first_block)
 docker-compose down
 follow operate/kubernetes 'docker compose' 'docker compose' docker-compose
 [ "$(eventually first_block)" = "$founded" ]
+prints north podman volume ls --quiet
+docker-compose down --volumes
+volumes=$(podman volume ls --quiet)
+[[ $volumes != *north* ]]

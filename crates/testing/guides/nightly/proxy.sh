@@ -47,3 +47,7 @@ await_voters 1
 synod log put --key 1 --message proxied
 prints '^proxied$' synod log get --key 1
 grep -m1 '"POST /node-1/.*" 200 ' prefix/access.log
+
+# develop/sources.md finds the root of a server in this way.
+openssl s_client -connect "127.0.0.1:$proxy_port" </dev/null >chain.txt
+grep '^ *i:' chain.txt | tail -n 1 | grep 'CN *= *root'

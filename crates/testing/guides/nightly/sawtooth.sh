@@ -16,3 +16,4 @@ eventually curl --silent --fail "127.0.0.1:$rest_port/state"
 
 sed -n "s/:8008/:$rest_port/; /^import hashlib/,/^print/p" "$REPOSITORY/docs/src/develop/sawtooth.md" >set.py
 prints COMMITTED venv/bin/python set.py
+follow develop/sawtooth '--batch' :8008 ":$rest_port"
