@@ -343,15 +343,25 @@ function word(number) {
   return BigInt(number).toString(16).padStart(64, "0");
 }
 
+/**
+ * A refused value, for an error. One that is as long as a private key is cut off.
+ * @param {unknown} value
+ * @returns {string}
+ */
+function quoted(value) {
+  const text = String(value);
+  return text.length < 64 ? text : `${text.slice(0, 10)}…`;
+}
+
 function addressWord(address) {
-  if (!/^0x[0-9a-fA-F]{40}$/.test(address)) throw new TypeError(`${address} is not an address, which has 40 digits after 0x`);
+  if (!/^0x[0-9a-fA-F]{40}$/.test(address)) throw new TypeError(`${quoted(address)} is not an address, which has 40 digits after 0x`);
   return word(address);
 }
 
 /** The word of an account or an organisation. Zero is refused, because as a manager it would renounce the contract. */
 function principalWord(principal) {
   if (!/^(0x[0-9a-fA-F]{40}|[0-9a-fA-F]{64})$/.test(principal)) {
-    throw new TypeError(`${principal} is neither an address nor the ID of an actor, which has 64 digits without 0x`);
+    throw new TypeError(`${quoted(principal)} is neither an address nor the ID of an actor, which has 64 digits without 0x`);
   }
   const number = BigInt(principal.startsWith("0x") ? principal : `0x${principal}`);
   if (number === 0n) throw new TypeError("the zero address matches no caller");
