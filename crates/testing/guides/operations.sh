@@ -38,7 +38,7 @@ sed -n '/^    new=/,/pubout/p' "$REPOSITORY/docs/src/internals/releases.md" | sh
 synod release sign "$(synod measure)" --svn 1 --key signer.key --certificates signer.crt --out release.cose
 follow operate/nodes 'node vouch' network.json "$SYNOD_NODES" \
     '> add' '--peer 3=east.example.org:7001 --release release.cose > add'
-cmp release.cose node/release.cose
+grep --quiet "$(od -An -v -tx1 release.cose | tr -d " \n")" add-node.toml
 jq ".nodes += [{id: 4, url: \"https://127.0.0.1:${client_port[west]}\"}]" "$SYNOD_NODES" >network.json
 mv network.json "$SYNOD_NODES"
 eventually fails_with 'node 4 may still be waiting for a vote' synod node status

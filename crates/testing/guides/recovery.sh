@@ -39,7 +39,7 @@ follow operate/backup 'share backup'
 chunks=(net/node-1/ledger/*.chunk)
 truncate -s -1 "${chunks[-1]}"
 truncate -s +1 "${chunks[-1]}"
-fails_with damaged synod ledger verify net/node-1/ledger
+fails_with 'end mark changed' synod ledger verify net/node-1/ledger
 truncate -s -1 "${chunks[-1]}"
 synod ledger verify net/node-1/ledger 2>&1 | grep 'torn write'
 rm -r net/node-*
