@@ -11,6 +11,7 @@ work=$PWD
 read -r -a free_ports <<<"$SYNOD_PORTS"
 # Pairs of a text in the manual and its replacement, for all later blocks.
 replacements=()
+wait_seconds_max=120
 declare -A client_port peer_port
 
 trap 'echo "error: ${BASH_SOURCE[0]}:$LINENO failed: $BASH_COMMAND" >&2' ERR
@@ -60,7 +61,7 @@ stop_all() {
 
 # Repeats a command until it succeeds.
 eventually() {
-    local deadline=$((SECONDS + 120))
+    local deadline=$((SECONDS + wait_seconds_max))
     until "$@"; do
         [ $SECONDS -lt $deadline ] || return 1
         sleep 0.5

@@ -3,6 +3,8 @@
 # shellcheck source=../reader.bash
 source "$(dirname "$0")/../reader.bash"
 
+# Without KVM, three machines take minutes to boot.
+wait_seconds_max=900
 follow operate/machines 'image run' --exec '--rpc-port 0 --exec' 'synod log get' 'eventually synod log get' >output.txt
 grep -x hello output.txt
 network=$(synod constitution show --json --nodes net | jq -r .network)
