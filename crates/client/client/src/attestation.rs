@@ -113,7 +113,8 @@ impl Requirement {
         let evidence = NodeEvidence { evidence: presented.evidence, binding };
         let nodes = &self.constitution.nodes;
         let node = nodes.iter().find(|(_, node)| sha256(&[&node.public_key]) == evidence.binding.key);
-        let (node, _) = node.ok_or_else(|| refused("the server is not in the node list".into()))?;
+        let (node, _) =
+            node.ok_or_else(|| refused("the server is not in the node list that this client knows".into()))?;
         let (claims, reasons) =
             appraise(&self.constitution, *node, &evidence, now()).map_err(|error| refused(error.to_string()))?;
         if let Some(reason) = reasons.first() {

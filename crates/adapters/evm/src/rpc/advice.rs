@@ -169,7 +169,11 @@ pub(super) fn warnings(
     }
     let is_safe = rules.preset.as_deref() == Some("safe");
     if rules.readers.is_empty() && !is_safe {
-        warnings.push("the contract has no reader, so no account can call the functions that are not listed".into());
+        warnings.push(
+            "the contract has no reader, so no account can call the functions that are not listed; \
+             make the accounts that mint or administer readers"
+                .into(),
+        );
     }
     let transfer_from = rules.functions.get(TRANSFER_FROM);
     if transfer_from.is_some_and(|entry| !is_open(entry)) {

@@ -150,7 +150,8 @@ impl NodeLine {
     }
 }
 
-fn is_unknown_issuer(error: &LinkError) -> bool {
+/// Whether the service has not issued the certificate of the node. That is normal until the node has the network's keys.
+pub(super) fn is_unknown_issuer(error: &LinkError) -> bool {
     let LinkError::NotConnected { source, .. } = error else { return false };
     let cause = source.get_ref().and_then(|cause| cause.downcast_ref());
     matches!(cause, Some(rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer)))

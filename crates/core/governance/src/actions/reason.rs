@@ -340,7 +340,8 @@ coded! {
             name: Name,
             /// The reason.
             why: EvidenceRefused,
-        } => "let a member vouch for the node's machine with `synod node vouch`, then create the node there again with `synod node join`",
+        } => "let a member vouch for the node's machine with `synod node vouch`, then write a new proposal there: \
+              run `synod node renew` again for a listed node, and create a new node again",
         /// The evidence takes too long to verify.
         #[error("the proposal contains evidence about {count} nodes, but at most {max} are allowed")]
         TooMuchEvidence {

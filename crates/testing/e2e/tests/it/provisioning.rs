@@ -432,5 +432,8 @@ fn signed_releases_replace_the_approval_of_each_build() {
     };
     let refused = renew("old.cose");
     assert!(refused.status == 1 && refused.stderr.contains("security version"), "{refused:?}");
+    let findings =
+        Finished::from(Command::new(&next).args(["doctor", "--dir"]).arg(&founders[0].dir).output().unwrap());
+    assert!(findings.stdout.contains("can read only the node's next key"), "{findings:?}");
     assert_eq!(renew("new.cose").succeeded().json()["status"], "Accepted", "without a ballot");
 }

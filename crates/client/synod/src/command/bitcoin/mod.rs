@@ -3,6 +3,7 @@
 mod keys;
 mod recover;
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::Path;
 
@@ -18,6 +19,7 @@ use synod_files::SMALL_FILE_BYTES_MAX;
 use synod_governance::protocol::LIFETIMES;
 use synod_governance::{Action, Constitution};
 use synod_ledger::adapter_claims;
+use synod_types::Threshold;
 
 use super::constitution_text::parse_constitution;
 use super::receipt::Statement;
@@ -90,12 +92,25 @@ pub async fn bitcoin(command: BitcoinCommand, json: bool) -> Result<(), Failure>
     }
 }
 
-/// Warns if `actions` take away the key of a node while a repair needs it. It is no error, because that key may be stolen.
-pub async fn warn_of_repair(client: &Client, constitution: &Constitution, actions: &[Action]) {
-    if constitution.adapters.iter().any(|adapter| adapter.name.as_str() == synod_bitcoin::NAME)
-        && actions.iter().any(|action| matches!(action, Action::ReplaceNode(_) | Action::RemoveNode(_)))
-        && let Ok((Status { repair_awaits: Some(_), .. }, _)) =
-            client.send_json(Request { linearizable: true, ..Request::get("/app/bitcoin/status") }).await
+/// Warns if `actions` leave the vault without a spare share, or take away the key of a node while a repair needs it. It is no
+/// error, because that key may be stolen.
+pub async fn warn_of_vault(client: &Client, constitution: &Constitution, actions: &[Action]) {
+    let has_custody = constitution.adapters.iter().any(|adapter| adapter.name.as_str() == synod_bitcoin::NAME);
+    if !has_custody || !actions.iter().any(|action| matches!(action, Action::ReplaceNode(_) | Action::RemoveNode(_))) {
+        return;
+    }
+    let after = constitution.after(actions, synod_client::now());
+    let owners: BTreeSet<_> = after.nodes.values().filter(|node| node.role.is_voter()).map(|node| node.owner).collect();
+    if owners.len() < Threshold::PARTIES_TO_TOLERATE_A_LIAR {
+        eprintln!(
+            "warning: with voters of only {} organisations, the key for bitcoin has no spare share, \
+             so one more lost node can lock the vault",
+            owners.len()
+        );
+        eprintln!("hint: first add a voter, and wait until it is a follower");
+    }
+    if let Ok((Status { repair_awaits: Some(_), .. }, _)) =
+        client.send_json(Request { linearizable: true, ..Request::get("/app/bitcoin/status") }).await
     {
         eprintln!(
             "warning: a node still lacks its share of the key for bitcoin; if another loses its own, the vault may be locked"

@@ -122,6 +122,12 @@ pub(super) async fn running_nodes(
     };
     findings.push(match client.status(own).await {
         Ok(status) => role(own, &status),
+        Err(error) if crate::command::node::is_unknown_issuer(&error) => Finding::new(
+            "node",
+            Outcome::Failed,
+            format!("node {own} runs, but has no certificate of this network"),
+            "its log says whether it is waiting for a vote; otherwise, check the service certificate in the network file",
+        ),
         Err(error) => Finding::new(
             "node",
             Outcome::Failed,

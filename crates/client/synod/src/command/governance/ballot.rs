@@ -6,7 +6,7 @@ use synod_governance::view::ProposalView;
 use synod_governance::{Action, BallotBody, Choice, Request};
 
 use crate::cli::{self, BallotCommand, BallotPrepareArgs, BallotSubmitArgs};
-use crate::command::bitcoin::warn_of_repair;
+use crate::command::bitcoin::warn_of_vault;
 use crate::failure::{Failure, Hint};
 use crate::output;
 
@@ -84,7 +84,7 @@ async fn body(
     let choice = match choice {
         cli::Choice::Accept => {
             check_settings(session, &proposal.actions).await?;
-            warn_of_repair(&session.client, &signer.constitution, &proposal.actions).await;
+            warn_of_vault(&session.client, &signer.constitution, &proposal.actions).await;
             warn_of_shortfalls(session, &proposal.actions).await;
             Choice::Accept
         }

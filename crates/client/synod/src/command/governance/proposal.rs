@@ -14,7 +14,7 @@ use synod_types::Digest;
 use crate::cli::{
     ProposalCommand, ProposalIdArgs, ProposalListArgs, ProposalPrepareArgs, ProposalSubmitArgs, ProposalTerms,
 };
-use crate::command::bitcoin::warn_of_repair;
+use crate::command::bitcoin::warn_of_vault;
 use crate::command::constitution_text::parse_constitution;
 use crate::failure::{Failure, Hint};
 use crate::output;
@@ -49,7 +49,7 @@ async fn submit(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
             let signer = session.signer(None).await?;
             let body = body(&file, &args.terms, &signer)?;
             check_protocol(&session, &body.actions).await?;
-            warn_of_repair(&session.client, &signer.constitution, &body.actions).await;
+            warn_of_vault(&session.client, &signer.constitution, &body.actions).await;
             warn_of_shortfalls(&session, &body.actions).await;
             session.sign(&body, &signer)?
         }
@@ -102,7 +102,7 @@ async fn dry_run(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
     let signer = session.signer(None).await?;
     let body = body(path, &args.terms, &signer)?;
     check_protocol(&session, &body.actions).await?;
-    warn_of_repair(&session.client, &signer.constitution, &body.actions).await;
+    warn_of_vault(&session.client, &signer.constitution, &body.actions).await;
     // The signature shows that the key works and that the proposal fits. It does not leave this process.
     let size = session.sign(&body, &signer)?.len();
     let answer = match session.governance.dry_run_proposal(&body, size).await {

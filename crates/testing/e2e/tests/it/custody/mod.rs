@@ -176,6 +176,8 @@ fn a_deposit_is_minted_and_withdrawn_under_two_keys() {
     assert_eq!(it.paid_to(&recipient(2)), [300_000 - 5 * 142]);
     assert_eq!(it.bitcoin(&["settlements"]), json!({"settlements": []}), "a participant reads none");
 
+    let warns_of_removal = || it.dry_run("action = 'remove_node'\nnode = 3").contains("has no spare share");
+    assert!(!warns_of_removal(), "four organisations would remain");
     sandbox.decide(&format!("action = 'remove_node'\nnode = {}", if leader(sandbox).id == 5 { 4 } else { 5 }));
     let second = it.wait_for("status", "/keys/1");
     it.confirm();
@@ -183,6 +185,7 @@ fn a_deposit_is_minted_and_withdrawn_under_two_keys() {
         (&second["holders"], &it.bitcoin(&["status"])["vault"]["address"]),
         (&json!(4), &second["vault_address"])
     );
+    assert!(warns_of_removal());
 
     fs::write(sandbox.dir.join("address.json"), address.to_string()).unwrap();
     let told = sandbox.shell(
