@@ -341,7 +341,7 @@ coded! {
             /// The reason.
             why: EvidenceRefused,
         } => "let a member vouch for the node's machine with `synod node vouch`, then write a new proposal there: \
-              run `synod node renew` again for a listed node, and create a new node again",
+              for a listed node, run `synod node renew` again; if the node is new, create it again",
         /// The evidence takes too long to verify.
         #[error("the proposal contains evidence about {count} nodes, but at most {max} are allowed")]
         TooMuchEvidence {

@@ -100,14 +100,15 @@ pub async fn warn_of_vault(client: &Client, constitution: &Constitution, actions
         return;
     }
     let after = constitution.after(actions, synod_client::now());
-    let owners: BTreeSet<_> = after.nodes.values().filter(|node| node.role.is_voter()).map(|node| node.owner).collect();
+    let owners: BTreeSet<_> =
+        after.nodes.values().filter(|node| node.is_active_voter()).map(|node| node.owner).collect();
     if owners.len() < Threshold::PARTIES_TO_TOLERATE_A_LIAR {
         eprintln!(
             "warning: with voters of only {} organisations, the key for bitcoin has no spare share, \
-             so one more lost node can lock the vault",
+             so this vote or the next lost node can lock the vault",
             owners.len()
         );
-        eprintln!("hint: first add a voter, and wait until it is a follower");
+        eprintln!("hint: first add voters so that four organisations remain, and wait until they have their shares");
     }
     if let Ok((Status { repair_awaits: Some(_), .. }, _)) =
         client.send_json(Request { linearizable: true, ..Request::get("/app/bitcoin/status") }).await

@@ -125,8 +125,8 @@ pub(super) async fn running_nodes(
         Err(error) if crate::command::node::is_unknown_issuer(&error) => Finding::new(
             "node",
             Outcome::Failed,
-            format!("node {own} runs, but has no certificate of this network"),
-            "its log says whether it is waiting for a vote; otherwise, check the service certificate in the network file",
+            format!("node {own} presents a certificate that the network file does not trust"),
+            "its log says whether it is waiting for a vote; otherwise, check the file's URL and service certificate",
         ),
         Err(error) => Finding::new(
             "node",
