@@ -29,7 +29,7 @@ pub use self::software::{
 };
 use crate::failure::Failure;
 use crate::log;
-use crate::node_dir::{IN_VM, LEDGER, REQUEST, SLOT_KEY_FILE};
+use crate::node_dir::{IN_VM, LEDGER, NEXT_SLOT_KEY_FILE, REQUEST, SLOT_KEY_FILE};
 
 /// The directory and the platform of the node that owns this process.
 static RUNNING: OnceLock<(PathBuf, Platform)> = OnceLock::new();
@@ -164,6 +164,11 @@ pub fn for_new_node(node: &Path, operator: Option<(&ActorKey, &str)>) -> Result<
 /// If it cannot, with the reason.
 pub fn check_key(node: &Path) -> Result<(), Failure> {
     unsealed(node, &of_node(node)?, SLOT_KEY_FILE).map(drop)
+}
+
+/// Whether the node in the directory `node` has a next key that this build can read.
+pub fn can_read_next_key(node: &Path) -> bool {
+    of_node(node).is_ok_and(|platform| unsealed(node, &platform, NEXT_SLOT_KEY_FILE).is_ok())
 }
 
 /// Like [`for_new_node`], for a node that may run on a confidential machine, for which no organisation needs to vouch.

@@ -6,7 +6,7 @@ source "$(dirname "$0")/../reader.bash"
 export CARGO_TARGET_DIR=$SYNOD_BUILDS
 manifest=$REPOSITORY/Cargo.toml
 # The build takes longer than a sandbox may take to start.
-cargo build --manifest-path "$manifest" --features synod-enclave/adversary
+cargo build --manifest-path "$manifest" --features synod-daemon/adversary
 follow_in_background govern/accountability 'SYNOD_TEST_ADVERSARY' \
     'cargo run' "cargo run --manifest-path ${manifest@Q}" --dir '--rpc-port 0 --dir' >sandbox.log
 enter_sandbox

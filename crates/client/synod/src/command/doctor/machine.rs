@@ -20,7 +20,7 @@ pub(super) fn key(dir: &NodeDir) -> Finding {
         return Finding::new("key", Outcome::Skipped, "the node keeps its key in its VM", "see synod image doctor");
     }
     if let Err(failure) = platform::check_key(dir) {
-        if platform::of_node(dir).is_ok_and(|platform| platform::unsealed(dir, &platform, NEXT_SLOT_KEY_FILE).is_ok()) {
+        if platform::can_read_next_key(dir) {
             let hint = "submit the proposal of synod node renew; the node waits until members accept it";
             return Finding::new("key", Outcome::Failed, "this build can read only the node's next key", hint);
         }
