@@ -50,7 +50,8 @@ async fn protect(args: &ContractProtectArgs, json: bool) -> Result<(), Failure> 
         return Err(draft.refuse(missing, "the contract's code has no such function or event", hint));
     }
     if !args.add && before.rules.as_ref().is_some_and(|before| *before != prepared.rules) {
-        prepared.warnings.insert(0, "these rules replace the earlier ones; --add would keep those".into());
+        let remedy = if args.rules.is_some() { "a file from synod contract show --rules" } else { "--add" };
+        prepared.warnings.insert(0, format!("these rules replace the earlier ones; {remedy} would keep those"));
     }
     let txid = if args.dry_run {
         None
