@@ -57,7 +57,7 @@ def lints_and_refuses_unsafe_values() -> None:
     output("helm", "lint", "--strict", CHART, "--values", Path(__file__).with_name("everything.yaml"))
     refused: list[tuple[dict[str, object], str]] = [
         ({"image": ""}, "/image"),
-        ({"image": "localhost/synod:0.2.0"}, "/image"),
+        ({"image": "localhost/synod:0.3.0"}, "/image"),
         ({"node": {"replicas": 2}}, "replicas"),
         ({"gateway": {"enabled": True, "tokenSecret": "token"}}, "networkSecret"),
         ({"gateway": {"enabled": True, "networkSecret": "network"}}, "gateway.tokenSecret or gateway.users"),
