@@ -28,5 +28,8 @@ pub const ACCESS_RULES: u32 = 6;
 /// The rules that let a network outlive its machines, keys and founders. They share their number with [`ACCESS_RULES`].
 pub const LIFETIMES: u32 = 6;
 
+/// Digests of private data depend on a secret, so that a receipt confirms no guess. Also revision 4 of the adapter `evm`.
+pub const SALTED_DIGESTS: u32 = 7;
+
 /// The highest protocol that this program knows. New networks begin with it.
-pub const LATEST: u32 = ACCESS_RULES;
+pub const LATEST: u32 = SALTED_DIGESTS;

@@ -9,7 +9,7 @@ use std::ops::Bound;
 use synod_kv::{Entries, EntryRefused, KeyCodec, Lookup, Map, Order, State};
 use synod_types::{ActorId, AdapterId, Decode, Decoder, Digest, NodeId, QuorumRule, Seqno, Time};
 
-use crate::actions::{ActionKind, PolicyKey, SettleBitcoin};
+use crate::actions::{ActionKind, PolicyKey, SetProtocol, SettleBitcoin};
 use crate::entries::{
     ActorEntry, AdapterEntry, AuditorEntry, AutoVote, BallotRecord, Bond, BondRule, ChipList, CodeEntry, Consequences,
     Conviction, CrlEntry, Decision, Deposit, Epochs, FirmwareEntry, KeyRenewals, Lease, Measurement, NetworkEntry,
@@ -23,6 +23,7 @@ use crate::mode::Mode;
 use crate::policy::Policy;
 use crate::proposals::facts::Facts;
 use crate::proposals::tally::Tally;
+use crate::protocol::LIFETIMES;
 
 /// A proposal's id, ascending from 1. A recovery leaves a gap.
 pub type ProposalId = u64;
@@ -233,10 +234,29 @@ impl<'s> Tables<'s> {
         Ok(PROTOCOL.get(self.0, &())?.unwrap_or(crate::protocol::FIRST))
     }
 
-    /// Whether protocol 6 was in force for the transaction `seqno`. These tables must be committed ones.
+    /// Whether protocol 6 or a later one was in force for the transaction `seqno`. These tables must be committed ones.
+    ///
+    /// The tables keep only the last number, and the outlines of decisions. So this assumes that a network has not skipped protocol 6.
     pub fn had_protocol_6_at(&self, seqno: Seqno) -> Read<bool> {
-        const { assert!(crate::protocol::LATEST == 6, "the step to protocol 7 must record when protocol 6 began") };
-        Ok(self.protocol()? == 6 && self.0.state().version(PROTOCOL.name(), &[]) <= Some(seqno))
+        let is_unchanged = self.0.state().version(PROTOCOL.name(), &[]) <= Some(seqno);
+        match self.protocol()? {
+            ..LIFETIMES => Ok(false),
+            LIFETIMES => Ok(is_unchanged),
+            _ => Ok(is_unchanged || !self.has_voted_for_protocol_6_since(seqno)?),
+        }
+    }
+
+    /// Whether a transaction from `seqno` on has accepted a proposal that raises the protocol to 6.
+    fn has_voted_for_protocol_6_since(&self, seqno: Seqno) -> Read<bool> {
+        for entry in self.decided(seqno.0) {
+            let ((_, id), _) = entry?;
+            let is_accepted = self.decision(id)?.is_some_and(|decision| decision.status == Status::Accepted);
+            let outline = self.proposal(id)?.and_then(|proposal| proposal.outline);
+            if is_accepted && outline.is_some_and(|outline| SetProtocol { number: LIFETIMES }.is_in(&outline)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Whether a transaction from `seqno` on has closed a proposal.

@@ -175,8 +175,15 @@ pub fn dial_name() -> ServerName<'static> {
 ///
 /// A handshake thus chooses the highest protocol that both nodes know. Nodes refuse peers that offer none of these names, so
 /// clients and peers cannot use each other's listener.
-const PEER_PROTOCOLS: [&[u8]; LATEST as usize] =
-    [b"synod-peer/5+6", b"synod-peer/5+5", b"synod-peer/5+4", b"synod-peer/5+3", b"synod-peer/5+2", b"synod-peer/5"];
+const PEER_PROTOCOLS: [&[u8]; LATEST as usize] = [
+    b"synod-peer/5+7",
+    b"synod-peer/5+6",
+    b"synod-peer/5+5",
+    b"synod-peer/5+4",
+    b"synod-peer/5+3",
+    b"synod-peer/5+2",
+    b"synod-peer/5",
+];
 
 /// The highest protocol that both ends of this connection know.
 pub fn common_protocol(connection: &rustls::CommonState) -> u32 {

@@ -5,6 +5,7 @@ use synod_kv::Tx;
 use super::{Action, ActionContext, ActionHandler, ActionKind};
 use crate::actions::reason::Reason;
 use crate::context::Env;
+use crate::entries::Outline;
 use crate::format::macros::record;
 use crate::tables::{PROTOCOL, Read};
 
@@ -25,6 +26,18 @@ impl SetProtocol {
         };
         actions.iter().filter_map(number).max()
     }
+
+    /// Whether a closed proposal had this action. Even the shortest line of an outline has room for the number.
+    pub(crate) fn is_in(&self, outline: &Outline) -> bool {
+        let heading = self.heading();
+        let mut actions = outline.kinds.iter().zip(outline.lines.iter());
+        actions.any(|(kind, line)| *kind == ActionKind::SetProtocol && line.as_str().contains(&heading))
+    }
+
+    /// The beginning of the summary. Outlines in the tables of all releases have these words.
+    fn heading(&self) -> String {
+        format!("raise the protocol to {}:", self.number)
+    }
 }
 
 impl ActionHandler for SetProtocol {
@@ -43,6 +56,6 @@ impl ActionHandler for SetProtocol {
     }
 
     fn summary(&self, _kind: ActionKind) -> String {
-        format!("raise the protocol to {}: releases that do not know it can no longer run a node", self.number)
+        format!("{} releases that do not know it can no longer run a node", self.heading())
     }
 }
