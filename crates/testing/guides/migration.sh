@@ -4,7 +4,7 @@
 source "$(dirname "$0")/reader.bash"
 
 tar --extract --file "$REPOSITORY/crates/client/synod/tests/releases/30008c7.tar.xz"
-follow_in_background operate/upgrade 'synod migrate' '--dir new' '--dir new --rpc-port 0' >sandbox.log
+follow_in_background operate/older-networks 'synod migrate' '--dir new' '--dir new --rpc-port 0' >sandbox.log
 enter_sandbox
 prints '^kept 1$' synod log get --key 1
 synod receipt verify receipt.cose --service new/old-service.crt
@@ -24,4 +24,4 @@ eventually prints '^protocol 5 is in force; .* members can raise it' synod node 
 block operate/upgrade 'set_protocol' >protocol.toml
 synod proposal submit protocol.toml --identity north
 accept 1 north
-eventually prints '^protocol 6 is in force' synod node status
+eventually prints '^protocol 7 is in force' synod node status
