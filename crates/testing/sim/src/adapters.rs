@@ -79,7 +79,11 @@ pub fn settings(name: &str, protocol: u32, operators: &[ActorId]) -> String {
         synod_evm::NAME => {
             // Each empty block costs a commit, and one suffices to run the due calls.
             let instance = json!({"name": INSTANCE, "chain_id": CHAIN_ID, "empty_blocks": 1, "predeploys": false});
-            let revision = if protocol < ACCESS_RULES { 2 } else { synod_evm::REVISION };
+            let revision = match protocol {
+                ..ACCESS_RULES => 2,
+                ACCESS_RULES => 3,
+                _ => synod_evm::REVISION,
+            };
             json!({"policy": "confidential", "revision": revision, "instances": [instance]})
         }
         synod_payloads::NAME if protocol < LIFETIMES => json!({"quota_mib": 16}),

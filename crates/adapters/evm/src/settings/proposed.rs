@@ -80,8 +80,9 @@ impl NormalizedSettings {
 
 /// The settings that the first release lacks: the key, its default in new settings, and the first protocol whose nodes all know it.
 /// The latest default of a key comes first.
-const LATER_SETTINGS: [(&str, &str, u32); 3] = [
+const LATER_SETTINGS: [(&str, &str, u32); 4] = [
     ("cap_gas", "true", CAP_GAS_PROTOCOL),
+    ("revision", "4", REVISION_4_PROTOCOL),
     ("revision", "3", REVISION_3_PROTOCOL),
     ("revision", "2", REVISION_KEY_PROTOCOL),
 ];
@@ -95,12 +96,19 @@ const REVISION_KEY_PROTOCOL: u32 = 5;
 /// The first protocol whose nodes all know revision 3.
 const REVISION_3_PROTOCOL: u32 = 6;
 
+/// The first protocol whose nodes all know revision 4.
+const REVISION_4_PROTOCOL: u32 = 7;
+
 /// The lowest protocol whose nodes all know these settings.
 ///
 /// A revision that does not exist needs only the protocol of its key. [`Settings::parse`] refuses it, and names the valid ones.
 pub(crate) fn protocol_needed(settings: &[u8]) -> u32 {
     if has_key(settings, "revision") == Some(true) {
-        return if named_revision(settings) == Some(3) { REVISION_3_PROTOCOL } else { REVISION_KEY_PROTOCOL };
+        return match named_revision(settings) {
+            Some(4) => REVISION_4_PROTOCOL,
+            Some(3) => REVISION_3_PROTOCOL,
+            _ => REVISION_KEY_PROTOCOL,
+        };
     }
     if has_key(settings, "cap_gas") == Some(true) {
         return CAP_GAS_PROTOCOL;

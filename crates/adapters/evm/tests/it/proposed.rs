@@ -142,18 +142,20 @@ fn new_settings_get_the_latest_revision_of_their_protocol() {
         assert!(text.matches("revision").count() <= 1, "{text}");
         serde_json::from_str::<Value>(&text).unwrap()["revision"].as_u64()
     };
-    assert_eq!([4, 5, 6].map(|protocol| revision(r#"{"instances": []}"#, protocol)), [None, Some(2), Some(3)]);
+    let defaults = [4, 5, 6, 7].map(|protocol| revision(r#"{"instances": []}"#, protocol));
+    assert_eq!(defaults, [None, Some(2), Some(3), Some(4)]);
     assert_eq!(revision(r#"{"instances": [], "revision": 2}"#, 6), Some(2));
 }
 
 #[test]
-fn only_revision_3_needs_protocol_6() {
+fn each_revision_needs_its_protocol() {
     let adapter = (synod_evm::kit().adapter)();
     for (members, needed) in [
         (r#""revision": null"#, 5),
         (r#""revision": 1"#, 5),
         (r#""revision": 2, "cap_gas": true"#, 5),
         (r#""revision": 3"#, 6),
+        (r#""revision": 4"#, 7),
         (r#""cap_gas": true, "revision":3"#, 6),
         (r#""revisio\u006e": 3"#, 6),
     ] {
