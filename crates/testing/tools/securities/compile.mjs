@@ -1,11 +1,22 @@
 // Writes contracts.json: {Name: {functions, bytecode}}, where `functions` lists signatures.
-// It compiles Contracts.sol with the pinned solc. T-REX, ONCHAINID and Safe keep the bytecode that their makers publish.
+// It compiles the SOURCES with the pinned solc. T-REX, ONCHAINID, Safe, WETH9 and ERC-4337's contracts keep the bytecode that their makers publish.
 import { readFileSync, writeFileSync } from "node:fs";
 import { basename } from "node:path";
 import solc from "solc";
 
 /** @typedef {{type: string, components?: Parameter[]}} Parameter */
 /** @typedef {{type: string, name: string, inputs: Parameter[]}} AbiEntry */
+
+const SOURCES = ["Contracts.sol", "Libraries.sol"];
+
+/** The files of published artifacts whose names would be ambiguous, or whose folders have another layout. */
+const RENAMED = {
+  EntryPoint6: "entry-point-6/artifacts/EntryPoint.json",
+  EntryPoint7: "entry-point-7/artifacts/EntryPoint.json",
+  EntryPoint8: "entry-point-8/artifacts/EntryPoint.json",
+  SimpleAccountFactory7: "entry-point-7/artifacts/SimpleAccountFactory.json",
+  WETH9: "canonical-weth/build/contracts/WETH9.json",
+};
 
 /** The paths of the published artifacts, without their extensions, by their folder in node_modules. */
 const PUBLISHED = {
@@ -48,11 +59,11 @@ function describe(abi, bytecode) {
 
 const input = {
   language: "Solidity",
-  sources: { "Contracts.sol": { content: readFileSync("Contracts.sol", "utf8") } },
+  sources: Object.fromEntries(SOURCES.map((file) => [file, { content: readFileSync(file, "utf8") }])),
   settings: {
     optimizer: { enabled: true, runs: 200 },
     evmVersion: "cancun",
-    outputSelection: { "Contracts.sol": { "*": ["abi", "evm.bytecode.object"] } },
+    outputSelection: Object.fromEntries(SOURCES.map((file) => [file, { "*": ["abi", "evm.bytecode.object"] }])),
   },
 };
 /** @param {string} path */
@@ -67,7 +78,7 @@ if (errors.length > 0) {
 
 /** @type {Record<string, {functions: string[], bytecode: string}>} */
 const contracts = {};
-for (const [name, { abi, evm }] of Object.entries(output.contracts["Contracts.sol"])) {
+for (const [name, { abi, evm }] of SOURCES.flatMap((file) => Object.entries(output.contracts[file]))) {
   contracts[name] = describe(abi, `0x${evm.bytecode.object}`);
 }
 for (const [folder, paths] of Object.entries(PUBLISHED)) {
@@ -76,5 +87,9 @@ for (const [folder, paths] of Object.entries(PUBLISHED)) {
     const { abi, bytecode } = JSON.parse(readFileSync(`node_modules/${folder}/${path}.sol/${name}.json`, "utf8"));
     contracts[name] = describe(abi, bytecode);
   }
+}
+for (const [name, file] of Object.entries(RENAMED)) {
+  const { abi, bytecode } = JSON.parse(readFileSync(`node_modules/${file}`, "utf8"));
+  contracts[name] = describe(abi, bytecode);
 }
 writeFileSync("contracts.json", JSON.stringify(contracts));

@@ -85,7 +85,8 @@ pub fn quorum() -> &'static Path {
 /// # Panics
 /// If npm is missing or cannot install them.
 pub fn securities() -> PathBuf {
-    install("securities", &["npm"], &["package.json", "package-lock.json", "compile.mjs", "Contracts.sol"], |folder| {
+    let inputs = ["package.json", "package-lock.json", "compile.mjs", "Contracts.sol", "Libraries.sol"];
+    install("securities", &["npm"], &inputs, |folder| {
         let mut compile = command("node");
         compile.arg("compile.mjs").current_dir(folder);
         vec![npm_ci(folder), compile]
