@@ -13,6 +13,7 @@ use synod_types::{ActorId, encode_variants};
 
 use crate::access_rules::gate::{Effects, Gate};
 use crate::access_rules::records::{ChangeRefused, Editor, Management};
+use crate::access_rules::revision::Revision;
 use crate::access_rules::table::Principal;
 use crate::access_rules::{RULES_BYTES_MAX, Rules, RulesError, SAFE_CODE_HASHES};
 use crate::error::StateError;
@@ -60,14 +61,14 @@ impl ManagerCall {
     /// Makes the change, if `actor` manages the contract.
     pub(crate) fn execute(&self, editor: &mut Editor<'_, '_>, actor: ActorId) -> Result<(), ManagerRefused> {
         let (Self::SetRules(contract, _) | Self::SetManager(contract, _)) = *self;
-        editor.records().options()?.ok_or(ManagerRefused::RevisionTooOld)?;
+        let options = editor.records().options()?.ok_or(ManagerRefused::RevisionTooOld)?;
         let management = editor.records().management(contract)?;
         management.check_manager(actor.into())?;
         match self {
             Self::SetRules(_, rules) => {
                 management.check_unpinned()?;
                 editor.meter.spend(COMPILATION_GAS + COMPILATION_BYTE_GAS * rules.len() as u64);
-                editor.set_table(contract, registry::compile(rules)?.as_ref());
+                editor.set_table(contract, registry::compile(rules, options.revision)?.as_ref());
             }
             Self::SetManager(_, manager) => editor.set_manager(contract, *manager)?,
         }
@@ -80,13 +81,19 @@ pub(crate) struct AccessChanges {
     /// `None` for a transaction of the nodes.
     submitter: Option<ActorId>,
     starts_closed: bool,
+    revision: Revision,
     effects: Effects,
 }
 
 impl AccessChanges {
     /// Takes them from the gate of a finished run.
     pub(crate) fn of(gate: Gate<'_>) -> Self {
-        Self { submitter: gate.organisation(), starts_closed: gate.options.starts_closed, effects: gate.effects }
+        Self {
+            submitter: gate.organisation(),
+            starts_closed: gate.options.starts_closed,
+            revision: gate.options.revision,
+            effects: gate.effects,
+        }
     }
 
     /// Writes the changes of a transaction that has succeeded. What a constructor has told the registry comes last, so it prevails.
@@ -95,7 +102,7 @@ impl AccessChanges {
             self.assign_managers(editor, submitter.into(), outcome)?;
         }
         if self.effects.has_changes {
-            registry::apply(editor, outcome.result.logs())?;
+            registry::apply(editor, outcome.result.logs(), self.revision)?;
         }
         Ok(())
     }
@@ -132,7 +139,7 @@ impl AccessChanges {
             }
             editor.set_management(contract, Management { manager, is_pinned: false });
             if self.starts_closed {
-                let closed = Rules::closed(manager).compile().expect("an actor is a valid reader");
+                let closed = Rules::closed(manager).compile_in(self.revision).expect("an actor is a valid reader");
                 editor.set_table(contract, Some(&closed));
             }
         }

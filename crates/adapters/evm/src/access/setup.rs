@@ -3,6 +3,7 @@
 use synod_kv::Tx;
 
 use crate::access_rules::records::{Editor, Management};
+use crate::access_rules::revision::Revision;
 use crate::access_rules::settings::{AccessSettings, Situation};
 use crate::access_rules::table::Principal;
 use crate::error::StateError;
@@ -24,23 +25,21 @@ pub(crate) fn configure(
     settings: &AccessSettings,
     before: Option<&AccessSettings>,
 ) -> Result<(), String> {
-    if store::revision(tx) < ACCESS_RULES_REVISION {
-        return Ok(());
-    }
+    let Some(revision) = Revision::of(store::revision(tx)) else { return Ok(()) };
     let unreadable = || format!("the records of instance {name} cannot be read");
     let instance = store::instance(&*tx, name).ok().flatten().ok_or_else(unreadable)?;
     let maps = Maps::of(name, &instance);
-    install_registry(tx, &maps).map_err(|_| unreadable())?;
+    install_registry(tx, &maps, revision).map_err(|_| unreadable())?;
 
     let is_new = before.is_none() && instance.imported.is_none();
-    let situation = Situation { is_confidential: instance.is_confidential(), is_new };
+    let situation = Situation { revision, is_confidential: instance.is_confidential(), is_new };
     let mut editor = Editor { tx, map: &maps.access, meter: &Meter::default() };
     let applied = settings.apply(&mut editor, before.unwrap_or(&AccessSettings::default()), situation);
     applied.map_err(|reason| format!("instance {name}: access: {reason}"))
 }
 
 /// Also takes the manager from the predeployed contracts. Multicall3 makes any call for any caller, so a rival could freeze it otherwise.
-fn install_registry(tx: &mut Tx<'_>, maps: &Maps) -> Result<(), StateError> {
+fn install_registry(tx: &mut Tx<'_>, maps: &Maps, revision: Revision) -> Result<(), StateError> {
     let mut editor = Editor { tx, map: &maps.access, meter: &Meter::default() };
     if editor.records().options()?.is_some() {
         return Ok(());
@@ -49,7 +48,8 @@ fn install_registry(tx: &mut Tx<'_>, maps: &Maps) -> Result<(), StateError> {
         editor.set_management(contract, Management { manager: Principal::NONE, is_pinned: false });
     }
     if predeploys::install_code(editor.tx, maps, REGISTRY, registry::CODE)? {
-        let table = registry::compile(registry::OWN_RULES).expect("each test of revision 3 compiles these rules");
+        let table =
+            registry::compile(registry::OWN_RULES, revision).expect("each test of access rules compiles these rules");
         editor.set_table(REGISTRY, table.as_ref());
     }
     Ok(())

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::presets;
+use super::revision::Revision;
 use super::signature::{Parameter, Signature};
 use super::table::{Limit, PLACES_MAX, PRINCIPALS_MAX, Place, Principal, Readers, Rule, Subject, Table};
 use crate::formats::json_keys::distinct;
@@ -34,6 +35,24 @@ pub struct Rules {
     /// Entries by signature, in which `indexed` marks the topics.
     #[serde(default, deserialize_with = "distinct")]
     pub events: BTreeMap<String, Entry>,
+    /// The functions and events whose findings `synod contract check` only lists, each with the manager's reason. It needs revision 4,
+    /// and changes no decision of the nodes.
+    #[serde(default, deserialize_with = "distinct", skip_serializing_if = "BTreeMap::is_empty")]
+    pub accept: BTreeMap<String, String>,
+}
+
+/// The keys of [`Rules`] under revision 3. The error for an unknown key lists them, and [its text must not change](RulesError).
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RulesOfRevision3 {
+    #[serde(default)]
+    preset: Option<String>,
+    #[serde(default)]
+    readers: Vec<String>,
+    #[serde(default, deserialize_with = "distinct")]
+    functions: BTreeMap<String, Entry>,
+    #[serde(default, deserialize_with = "distinct")]
+    events: BTreeMap<String, Entry>,
 }
 
 /// Who may call one function or read one event: [`EVERYONE`], [`TRANSACTION_SENDER`], names of parameters, addresses, and IDs of actors.
@@ -100,11 +119,16 @@ impl Rules {
     /// # Errors
     /// The first entry that is invalid.
     pub fn expanded(&self) -> Result<Self, RulesError> {
-        self.expand().map(|(rules, ..)| rules)
+        self.expand(Revision::Fourth).map(|(rules, ..)| rules)
     }
 
-    /// Reads rules from JSON.
+    /// Reads rules from JSON, in the latest revision.
     pub(crate) fn from_json(json: &str) -> Result<Self, RulesError> {
+        Self::from_json_in(json, Revision::Fourth)
+    }
+
+    /// Reads rules from JSON, as the nodes do under `revision`.
+    pub(crate) fn from_json_in(json: &str, revision: Revision) -> Result<Self, RulesError> {
         if json.len() > RULES_BYTES_MAX {
             return Err(RulesError { entry: None, reason: format!("rules have at most {RULES_BYTES_MAX} bytes") });
         }
@@ -112,8 +136,16 @@ impl Rules {
         if !json.trim_ascii_start().starts_with('{') {
             return Err(RulesError { entry: None, reason: "rules are a JSON object".into() });
         }
-        serde_json::from_str(json)
-            .map_err(|error| RulesError { entry: None, reason: format!("{:.300}", error.to_string()) })
+        let parsed = match revision {
+            Revision::Third => serde_json::from_str::<RulesOfRevision3>(json).map(Self::from),
+            Revision::Fourth => serde_json::from_str(json),
+        };
+        parsed.map_err(|error| RulesError { entry: None, reason: format!("{:.300}", error.to_string()) })
+    }
+
+    /// The rules that consist of the preset `name`.
+    pub(crate) fn of_preset(name: &str) -> Self {
+        Self { preset: Some(name.into()), ..Self::default() }
     }
 
     /// The rules of a contract that only `reader` may use.
@@ -121,9 +153,14 @@ impl Rules {
         Self { readers: vec![reader.to_string()], ..Self::default() }
     }
 
-    /// The table of these rules.
+    /// The table of these rules, with the preset of the latest revision. What the ledger records needs [`Self::compile_in`].
     pub(crate) fn compile(&self) -> Result<Table, RulesError> {
-        let (expanded, readers, rules) = self.expand()?;
+        self.compile_in(Revision::Fourth)
+    }
+
+    /// The table of these rules under `revision`.
+    pub(crate) fn compile_in(&self, revision: Revision) -> Result<Table, RulesError> {
+        let (expanded, readers, rules) = self.expand(revision)?;
         let document = serde_json::to_string(&expanded).expect("maps with text as keys are JSON");
         Ok(Table { document, readers, rules })
     }
@@ -134,10 +171,36 @@ impl Rules {
         self.entries().map(subject).collect()
     }
 
-    fn expand(&self) -> Result<(Self, Readers, BTreeMap<Subject, Rule>), RulesError> {
+    /// The subjects that [`Self::accept`] names, each with its reason. A signature does not say whether it is that of a function or of
+    /// an event, unless it has `indexed`. So a key can name both.
+    pub(crate) fn accepted_subjects(&self) -> Result<Vec<(Subject, &str)>, RulesError> {
+        if self.accept.len() > ENTRIES_MAX {
+            return Err(too_many_entries());
+        }
+        let mut accepted = Vec::new();
+        for (key, reason) in &self.accept {
+            if reason.trim_ascii().is_empty() {
+                return Err(at(key)("`accept` needs the reason why its finding does no harm".into()));
+            }
+            if key == RECEIVE {
+                accepted.push((Subject::Receive, reason.as_str()));
+                continue;
+            }
+            let signature = Signature::parse(key).map_err(|error| at(key)(error.to_string()))?;
+            let sections = [Section::Functions, Section::Events];
+            let subjects = sections.map(|section| subject_of(section, &signature));
+            if let [Err(_), Err(cause)] = subjects {
+                return Err(at(key)(cause));
+            }
+            accepted.extend(subjects.into_iter().flatten().map(|subject| (subject, reason.as_str())));
+        }
+        Ok(accepted)
+    }
+
+    fn expand(&self, revision: Revision) -> Result<(Self, Readers, BTreeMap<Subject, Rule>), RulesError> {
         let mut compiled = match &self.preset {
             Some(name) => {
-                let json = presets::named(name).map_err(at("preset"))?;
+                let json = presets::named(name, revision).map_err(at("preset"))?;
                 let preset: Self = serde_json::from_str(json).expect("a test reads each preset");
                 preset.compile_entries()?
             }
@@ -149,7 +212,9 @@ impl Rules {
         }
         let principals = parse_principals(&self.readers).map_err(at("readers"))?;
         let readers = principals.iter().map(Principal::to_string).collect();
-        let mut expanded = Self { preset: self.preset.clone(), readers, ..Self::default() };
+        self.accepted_subjects()?;
+        let mut expanded =
+            Self { preset: self.preset.clone(), readers, accept: self.accept.clone(), ..Self::default() };
         let mut rules = BTreeMap::new();
         for (subject, Compiled { signature, entry, rule }) in compiled {
             match subject {
@@ -178,6 +243,12 @@ impl Rules {
     fn entries(&self) -> impl Iterator<Item = (Section, &str, &Entry)> {
         let functions = self.functions.iter().map(|(key, entry)| (Section::Functions, key.as_str(), entry));
         functions.chain(self.events.iter().map(|(key, entry)| (Section::Events, key.as_str(), entry)))
+    }
+}
+
+impl From<RulesOfRevision3> for Rules {
+    fn from(RulesOfRevision3 { preset, readers, functions, events }: RulesOfRevision3) -> Self {
+        Self { preset, readers, functions, events, accept: BTreeMap::new() }
     }
 }
 
@@ -322,11 +393,31 @@ mod tests {
     }
 
     #[test]
+    fn revision_3_keeps_its_errors() {
+        for (json, message) in [
+            (
+                r#"{"accept":{}}"#,
+                "unknown field `accept`, expected one of `preset`, `readers`, `functions`, `events` at line 1 column 9",
+            ),
+            (
+                r#"{"preset":"entry_point"}"#,
+                "preset: there is no preset \"entry_point\"; choose erc20, erc721, erc1155, erc3643, safe",
+            ),
+        ] {
+            let table = Rules::from_json_in(json, Revision::Third).and_then(|rules| rules.compile_in(Revision::Third));
+            assert_eq!(table.unwrap_err().to_string(), message);
+            assert!(Rules::from_json(json).unwrap().compile().is_ok());
+        }
+    }
+
+    #[test]
     fn faulty_rules_are_refused_with_entry_and_cause() {
         let function = |key: &str, entry: Value| json!({"functions": {key: entry}});
         let actor = "07".repeat(32);
         for (rules, message) in [
             (json!({"preset": "erc-20"}), "preset: there is no preset \"erc-20\""),
+            (json!({"accept": {"f": "harmless"}}), "f: expected an opening parenthesis"),
+            (json!({"accept": {"f()": " "}}), "f(): `accept` needs the reason"),
             (json!([]), "a JSON object"),
             (json!({"reader": []}), "unknown field `reader`"),
             (json!({"readers": ["north"]}), "readers: \"north\" is neither an address nor"),

@@ -18,6 +18,7 @@ mod document;
 pub(crate) mod gate;
 mod presets;
 pub(crate) mod records;
+pub(crate) mod revision;
 pub(crate) mod settings;
 pub(crate) mod signature;
 pub(crate) mod table;

@@ -1,17 +1,30 @@
 //! Access rules for the contracts of common standards. `presets/` has their documents.
 //!
-//! The preset `erc20` opens `transferFrom` only to the holder and its named readers. Some tokens check the balance before the allowance,
-//! so their error shows whether a guess of the balance is too high. `access_prepareRules` opens the function if the token is not one of them.
+//! A preset assumes no library. A function that some token answers differently for a right and a wrong guess is therefore closed to rivals.
+//! For example, `transferFrom` is only for the holder and its named readers, because some tokens check the balance before the allowance.
+//! `access_prepareRules` opens such a function if a trial of the real contract shows that it is safe (`rpc::trial`).
 
 use alloy_primitives::{B256, b256};
 
+use super::revision::Revision;
+
 /// The names of the presets.
-pub const PRESETS: [&str; 5] = ["erc20", "erc721", "erc1155", "erc3643", "safe"];
+pub const PRESETS: [&str; 6] = ["erc20", "erc721", "erc1155", "erc3643", "safe", "entry_point"];
 
 const DOCUMENTS: [&str; PRESETS.len()] = [
     include_str!("presets/erc20.json"),
     include_str!("presets/erc721.json"),
     include_str!("presets/erc1155.json"),
+    include_str!("presets/erc3643.json"),
+    include_str!("presets/safe.json"),
+    include_str!("presets/entry_point.json"),
+];
+
+/// The documents of the first five presets under revision 3. They open the transfers and approvals of ERC-721 and ERC-1155 without a trial.
+const DOCUMENTS_OF_REVISION_3: [&str; 5] = [
+    include_str!("presets/erc20.json"),
+    include_str!("presets/revision_3/erc721.json"),
+    include_str!("presets/revision_3/erc1155.json"),
     include_str!("presets/erc3643.json"),
     include_str!("presets/safe.json"),
 ];
@@ -33,10 +46,16 @@ pub(crate) const SAFE_CODE_HASHES: [B256; 9] = [
 ];
 
 /// The document of the preset `name`, as JSON. The error is the reason.
-pub(super) fn named(name: &str) -> Result<&'static str, String> {
-    let place = PRESETS.iter().position(|known| *known == name);
-    let place = place.ok_or_else(|| format!("there is no preset \"{name:.40}\"; choose {}", PRESETS.join(", ")))?;
-    Ok(DOCUMENTS[place])
+pub(super) fn named(name: &str, revision: Revision) -> Result<&'static str, String> {
+    let documents: &[&str] = match revision {
+        Revision::Third => &DOCUMENTS_OF_REVISION_3,
+        Revision::Fourth => &DOCUMENTS,
+    };
+    let names = &PRESETS[..documents.len()];
+    match names.iter().position(|known| *known == name) {
+        Some(place) => Ok(documents[place]),
+        None => Err(format!("there is no preset \"{name:.40}\"; choose {}", names.join(", "))),
+    }
 }
 
 #[cfg(test)]
@@ -44,11 +63,16 @@ mod tests {
     use super::*;
     use crate::access_rules::Rules;
 
-    /// Validators and audits expand presets again. To change one, add a preset with another name, in a new revision.
+    /// Validators and audits expand presets again, so a preset changes only with a new revision.
     #[test]
     fn the_presets_are_unchanged() {
-        let document = |name: &str| Rules { preset: Some(name.into()), ..Rules::default() }.compile().unwrap().document;
-        let digest = synod_crypto::sha256(&[PRESETS.map(document).concat().as_bytes()]);
-        assert_eq!(digest.to_hex(), "3d69a3f740e9cae268cf660132b71c74aa11c98f26af9288fd4bd311b0068707");
+        for (revision, names, expected) in [
+            (Revision::Third, &PRESETS[..5], "3d69a3f740e9cae268cf660132b71c74aa11c98f26af9288fd4bd311b0068707"),
+            (Revision::Fourth, &PRESETS[..], "64e13e3a433daa07ee161e31a9d34bf0a8c46ac95f6917399d897ec905b15bd3"),
+        ] {
+            let document = |name: &&str| Rules::of_preset(name).compile_in(revision).unwrap().document;
+            let documents: String = names.iter().map(document).collect();
+            assert_eq!(synod_crypto::sha256(&[documents.as_bytes()]).to_hex(), expected);
+        }
     }
 }

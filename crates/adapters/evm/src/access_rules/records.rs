@@ -17,9 +17,11 @@
 
 use alloy_primitives::{Address, B256};
 use synod_kv::{Lookup, MapName, Tx, Value};
-use synod_types::codec::field::{List, Optional};
-use synod_types::{ActorId, Decode, Digest, Encode, encode_fields};
+use synod_types::codec::DecodeReason;
+use synod_types::codec::field::{FieldCodec as _, List, Optional};
+use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, encode_fields};
 
+use super::revision::Revision;
 use super::table::{Principal, Readers, Rule, Subject, Table};
 use crate::error::StateError;
 use crate::meter::{self, Meter};
@@ -39,10 +41,13 @@ pub(crate) struct Records<'a> {
 /// What members have decided for an instance. Live instances have this record from revision 3 on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Options {
+    /// The settings have it too, but they keep no earlier values, and a trace needs the revision of its time.
+    pub(crate) revision: Revision,
     /// Whether the policy is confidential. Otherwise, nodes keep tables and managers, but check no call.
     pub(crate) is_enforced: bool,
     pub(crate) has_constant_gas: bool,
     pub(crate) protects_safes: bool,
+    pub(crate) protects_entry_points: bool,
     pub(crate) starts_closed: bool,
     /// The actors that may create contracts; `None` for all.
     pub(crate) deployers: Option<Vec<ActorId>>,
@@ -291,19 +296,51 @@ pub(super) const LISTED_ACTORS_MAX: usize = 256;
 /// The most contracts in the scope of a regulator. Each of its reads searches the list.
 pub(super) const SCOPE_CONTRACTS_MAX: usize = 1_024;
 
-/// The version of these records.
+/// The version of these records. The format of the options also gives their revision.
 const FORMAT: u8 = 1;
+const FORMAT_OF_REVISION_4: u8 = 2;
+
+impl Encode for Options {
+    fn encode(&self, out: &mut Encoder) {
+        match self.revision {
+            Revision::Third => FORMAT.encode(out),
+            Revision::Fourth => FORMAT_OF_REVISION_4.encode(out),
+        }
+        self.is_enforced.encode(out);
+        self.has_constant_gas.encode(out);
+        self.protects_safes.encode(out);
+        self.starts_closed.encode(out);
+        Optional(List(LISTED_ACTORS_MAX)).encode(&self.deployers, out);
+        out.list(&self.regulators);
+        match self.revision {
+            Revision::Third => assert!(!self.protects_entry_points, "the settings refuse that key under revision 3"),
+            Revision::Fourth => self.protects_entry_points.encode(out),
+        }
+    }
+}
+
+impl Decode for Options {
+    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let start = input.clone();
+        let revision = match u8::decode(input)? {
+            FORMAT => Revision::Third,
+            FORMAT_OF_REVISION_4 => Revision::Fourth,
+            _ => return Err(start.error(DecodeReason::ValueNotAllowed)),
+        };
+        Ok(Self {
+            revision,
+            is_enforced: bool::decode(input)?,
+            has_constant_gas: bool::decode(input)?,
+            protects_safes: bool::decode(input)?,
+            starts_closed: bool::decode(input)?,
+            deployers: Optional(List(LISTED_ACTORS_MAX)).decode(input)?,
+            regulators: input.list(LISTED_ACTORS_MAX)?,
+            protects_entry_points: revision >= Revision::Fourth && bool::decode(input)?,
+        })
+    }
+}
 
 encode_fields! {
-    #[format(FORMAT)]
-    Options {
-        is_enforced,
-        has_constant_gas,
-        protects_safes,
-        starts_closed,
-        deployers: Optional(List(LISTED_ACTORS_MAX)),
-        regulators: List(LISTED_ACTORS_MAX),
-    }
     Management { manager, is_pinned }
     Scope { until, contracts: List(SCOPE_CONTRACTS_MAX) }
 }
@@ -333,6 +370,8 @@ mod tests {
         let word = &"07".repeat(32);
         let list = &format!("01000000{word}");
         let options = Options {
+            revision: Revision::Third,
+            protects_entry_points: false,
             is_enforced: true,
             has_constant_gas: false,
             protects_safes: true,
@@ -341,6 +380,8 @@ mod tests {
             regulators: vec![actor],
         };
         check(&options, &["01", "01000100", "0100000000", list]);
+        let options = Options { revision: Revision::Fourth, protects_entry_points: true, ..options };
+        check(&options, &["02", "01000100", "0100000000", list, "01"]);
         check(&Management { manager: principal, is_pinned: true }, &[word, "01"]);
         check(&Scope { until: 9, contracts: vec![principal] }, &["0900000000000000", list]);
         check(&Readers { principals: vec![principal] }, &[list]);

@@ -8,13 +8,14 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use synod_types::{ActorId, Digest};
 
-use super::document::Rules;
+use super::document::{Rules, RulesError};
 use super::presets::SAFE_CODE_HASHES;
 use super::records::{Editor, Key, LISTED_ACTORS_MAX, Management, Options, SCOPE_CONTRACTS_MAX, Scope};
+use super::revision::Revision;
 use super::table::{Principal, Table};
 use crate::error::StateError;
 use crate::formats::hex;
-use crate::formats::json_keys::distinct;
+use crate::formats::json_keys::{distinct, not_null};
 
 /// The setting. Members can leave out every key.
 #[derive(Debug, Default, Deserialize)]
@@ -24,6 +25,9 @@ pub(crate) struct AccessSettings {
     constant_gas: Option<bool>,
     /// Whether Safe's published builds have the preset `safe`. Without the key, nothing changes.
     protect_safes: Option<bool>,
+    /// Whether the published builds of ERC-4337's EntryPoint have the preset `entry_point`. Without the key, nothing changes.
+    #[serde(deserialize_with = "not_null")]
+    protect_entry_points: Option<bool>,
     /// Whether a new contract is only for the organisation that manages it, until it gets rules.
     start_closed: bool,
     /// The actors that may create contracts. Without the key, all may.
@@ -33,7 +37,7 @@ pub(crate) struct AccessSettings {
     regulators: BTreeMap<Actor, Regulator>,
     /// Rules by code hash, for accounts without rules of their own.
     #[serde(deserialize_with = "distinct")]
-    code: BTreeMap<CodeHash, CodeRules>,
+    code: BTreeMap<CodeHash, DecidedRules>,
     /// Decisions that override the managers of single contracts.
     #[serde(deserialize_with = "distinct")]
     contracts: BTreeMap<Contract, Override>,
@@ -42,6 +46,7 @@ pub(crate) struct AccessSettings {
 /// What an instance has where the setting is silent.
 #[derive(Clone, Copy)]
 pub(crate) struct Situation {
+    pub(crate) revision: Revision,
     pub(crate) is_confidential: bool,
     /// Whether the instance begins without users' contracts. Otherwise, new prices or tables could break some, so they need a vote.
     pub(crate) is_new: bool,
@@ -65,12 +70,16 @@ struct Override {
 }
 
 /// Rules that are read like those of a manager, with the same limits.
-#[derive(Debug)]
-struct CodeRules(Rules);
+#[derive(Debug, PartialEq)]
+struct DecidedRules {
+    rules: Rules,
+    /// Whether they have a key that revision 3 lacks.
+    needs_revision_4: bool,
+}
 
 #[derive(Debug, PartialEq)]
 enum RulesOrNone {
-    Rules(Rules),
+    Rules(DecidedRules),
     None,
 }
 
@@ -96,24 +105,31 @@ impl AccessSettings {
     /// Writes what has changed since the setting was `before`. The error is the reason.
     pub(crate) fn apply(&self, editor: &mut Editor<'_, '_>, before: &Self, situation: Situation) -> Result<(), String> {
         self.check_sizes()?;
+        let revision = situation.revision;
+        if self.protect_entry_points.is_some() && revision < Revision::Fourth {
+            return Err(r#"protect_entry_points needs "revision": 4"#.into());
+        }
         let earlier = editor.records().options().map_err(unreadable)?.unwrap_or(Options {
             has_constant_gas: situation.is_new && situation.is_confidential,
             protects_safes: situation.is_new,
+            protects_entry_points: situation.is_new && revision >= Revision::Fourth,
             ..Options::default()
         });
         let ids = |actors: &Vec<Actor>| actors.iter().map(|Actor(id)| *id).collect();
         let options = Options {
+            revision,
             is_enforced: situation.is_confidential,
             has_constant_gas: self.constant_gas.unwrap_or(earlier.has_constant_gas),
             protects_safes: self.protect_safes.unwrap_or(earlier.protects_safes),
+            protects_entry_points: self.protect_entry_points.unwrap_or(earlier.protects_entry_points),
             starts_closed: self.start_closed,
             deployers: self.deployers.as_ref().map(ids),
             regulators: self.regulators.keys().map(|Actor(id)| *id).collect(),
         };
         editor.set(Key::Options, Some(&options));
         self.apply_regulators(editor, &earlier.regulators)?;
-        self.apply_code(editor, options.protects_safes)?;
-        self.apply_contracts(editor, before)
+        self.apply_code(editor, &options)?;
+        self.apply_contracts(editor, before, revision)
     }
 
     fn check_sizes(&self) -> Result<(), String> {
@@ -137,15 +153,18 @@ impl AccessSettings {
         Ok(())
     }
 
-    fn apply_code(&self, editor: &mut Editor<'_, '_>, protects_safes: bool) -> Result<(), String> {
+    fn apply_code(&self, editor: &mut Editor<'_, '_>, options: &Options) -> Result<(), String> {
+        let mut store_preset = |name| {
+            let table = Rules::of_preset(name).compile_in(options.revision);
+            editor.store_table(&table.expect("a test compiles each preset"))
+        };
         let mut wanted = BTreeMap::new();
-        if protects_safes {
-            let safe = Rules { preset: Some("safe".into()), ..Rules::default() };
-            let table = editor.store_table(&safe.compile().expect("a test compiles each preset"));
+        if options.protects_safes {
+            let table = store_preset("safe");
             wanted.extend(SAFE_CODE_HASHES.map(|hash| (hash, table)));
         }
-        for (CodeHash(hash), CodeRules(rules)) in &self.code {
-            let table = rules.compile().map_err(|error| format!("code {hash}: {error}"))?;
+        for (CodeHash(hash), rules) in &self.code {
+            let table = rules.compile(options.revision).map_err(|error| format!("code {hash}: {error}"))?;
             wanted.insert(*hash, editor.store_table(&table));
         }
         for removed in editor.code_hashes().into_iter().filter(|hash| !wanted.contains_key(hash)) {
@@ -158,7 +177,7 @@ impl AccessSettings {
     }
 
     /// A contract that is no longer listed keeps its table, so that tidying the settings discloses nothing.
-    fn apply_contracts(&self, editor: &mut Editor<'_, '_>, before: &Self) -> Result<(), String> {
+    fn apply_contracts(&self, editor: &mut Editor<'_, '_>, before: &Self, revision: Revision) -> Result<(), String> {
         for Contract(released) in before.contracts.keys().filter(|contract| !self.contracts.contains_key(contract)) {
             let management = editor.records().management(*released).map_err(unreadable)?;
             editor.set_management(*released, Management { is_pinned: false, ..management });
@@ -167,7 +186,9 @@ impl AccessSettings {
             let earlier = before.contracts.get(contract);
             if earlier != Some(decided) {
                 let Contract(address) = *contract;
-                decided.apply(editor, address, earlier).map_err(|reason| format!("contract {address}: {reason}"))?;
+                decided
+                    .apply(editor, address, earlier, revision)
+                    .map_err(|reason| format!("contract {address}: {reason}"))?;
             }
         }
         Ok(())
@@ -187,7 +208,13 @@ impl Regulator {
 }
 
 impl Override {
-    fn apply(&self, editor: &mut Editor<'_, '_>, contract: Address, earlier: Option<&Self>) -> Result<(), String> {
+    fn apply(
+        &self,
+        editor: &mut Editor<'_, '_>,
+        contract: Address,
+        earlier: Option<&Self>,
+        revision: Revision,
+    ) -> Result<(), String> {
         let mut management = editor.records().management(contract).map_err(unreadable)?;
         if let Some(manager) = &self.manager
             && earlier.is_none_or(|earlier| earlier.manager != self.manager)
@@ -197,7 +224,7 @@ impl Override {
         management.is_pinned = self.rules.is_some();
         editor.set_management(contract, management);
         let table: Option<Table> = match &self.rules {
-            Some(RulesOrNone::Rules(rules)) => Some(rules.compile().map_err(|error| error.to_string())?),
+            Some(RulesOrNone::Rules(rules)) => Some(rules.compile(revision)?),
             Some(RulesOrNone::None) => None,
             None => return Ok(()),
         };
@@ -206,15 +233,30 @@ impl Override {
     }
 }
 
+impl DecidedRules {
+    fn from_json(json: &str) -> Result<Self, RulesError> {
+        let rules = Rules::from_json(json)?;
+        Ok(Self { rules, needs_revision_4: Rules::from_json_in(json, Revision::Third).is_err() })
+    }
+
+    /// The error is the reason.
+    fn compile(&self, revision: Revision) -> Result<Table, String> {
+        if self.needs_revision_4 && revision < Revision::Fourth {
+            return Err(r#"the key accept needs "revision": 4"#.into());
+        }
+        self.rules.compile_in(revision).map_err(|error| error.to_string())
+    }
+}
+
 /// Reads an address, the ID of an actor, or [`NONE`]. The error is the reason.
 pub(crate) fn parse_manager(text: &str) -> Result<Principal, String> {
     if text == NONE { Ok(Principal::NONE) } else { Principal::parse(text) }
 }
 
-impl<'de> Deserialize<'de> for CodeRules {
+impl<'de> Deserialize<'de> for DecidedRules {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let json = <Box<RawValue>>::deserialize(deserializer)?;
-        Rules::from_json(json.get()).map(Self).map_err(serde::de::Error::custom)
+        Self::from_json(json.get()).map_err(serde::de::Error::custom)
     }
 }
 
@@ -225,7 +267,7 @@ impl<'de> Deserialize<'de> for RulesOrNone {
         if serde_json::from_str::<String>(json.get()).is_ok_and(|word| word == NONE) {
             return Ok(Self::None);
         }
-        Rules::from_json(json.get()).map(Self::Rules).map_err(serde::de::Error::custom)
+        DecidedRules::from_json(json.get()).map(Self::Rules).map_err(serde::de::Error::custom)
     }
 }
 
@@ -275,7 +317,7 @@ mod tests {
             let mut editor = Editor { tx: &mut Tx::new(&state), map: &map, meter: &Meter::default() };
             for (json, expected) in votes {
                 let settings: AccessSettings = serde_json::from_str(json).unwrap();
-                let situation = Situation { is_confidential: true, is_new };
+                let situation = Situation { revision: Revision::Fourth, is_confidential: true, is_new };
                 settings.apply(&mut editor, &AccessSettings::default(), situation).unwrap();
                 let has_table = |hash| editor.records().code_table(hash).unwrap().is_some();
                 assert_eq!(SAFE_CODE_HASHES.map(has_table), [expected; 9], "{json}");

@@ -12,6 +12,7 @@ use revm::interpreter::{CallInputs, Gas, InstructionResult, InterpreterResult};
 
 use super::marks::Marks;
 use crate::access_rules::records::{ChangeRefused, Editor, Records};
+use crate::access_rules::revision::Revision;
 use crate::access_rules::table::{Principal, Table};
 use crate::access_rules::{Rules, RulesError};
 use crate::error::StateError;
@@ -128,7 +129,7 @@ fn execute<'m>(context: &mut impl ContextTr<Chain = Marks<'m>>, inputs: &CallInp
     }
     context.chain_mut().has_seen_sender |= inputs.caller == origin;
     let gate = context.chain_mut().gate.as_mut().expect(HAS_GATE);
-    change.check(gate.records, inputs.caller)?;
+    change.check(gate.records, inputs.caller, gate.options.revision)?;
     gate.effects.has_changes = true;
     context.journal_mut().log(change.log(inputs.caller));
     Ok(Bytes::new())
@@ -152,7 +153,7 @@ impl<'i> Request<'i> {
 
 impl<'i> Change<'i> {
     /// Checks that `caller` may make this change. A new contract gets its manager after the transaction, so a constructor may set rules.
-    fn check(&self, records: Records<'_>, caller: Address) -> Result<(), Refused> {
+    fn check(&self, records: Records<'_>, caller: Address, revision: Revision) -> Result<(), Refused> {
         let target = match *self {
             Self::Rules(target, _) | Self::Manager(target, _) => target,
             // Multicall3 has no manager. Any caller could make itself its reader, and read the events that name it.
@@ -165,7 +166,7 @@ impl<'i> Change<'i> {
         management.check_manager(caller.into())?;
         if let Self::Rules(_, rules) = self {
             management.check_unpinned()?;
-            compile(rules).map_err(|_| Refused::RulesInvalid)?;
+            compile(rules, revision).map_err(|_| Refused::RulesInvalid)?;
         }
         Ok(())
     }
@@ -198,12 +199,12 @@ impl<'i> Change<'i> {
 }
 
 /// Writes the changes that the registry has accepted during a transaction with these logs.
-pub(crate) fn apply(editor: &mut Editor<'_, '_>, logs: &[Log]) -> Result<(), StateError> {
+pub(crate) fn apply(editor: &mut Editor<'_, '_>, logs: &[Log], revision: Revision) -> Result<(), StateError> {
     const DAMAGED: StateError = StateError::Damaged("log of the registry");
     for log in logs.iter().filter(|log| log.address == REGISTRY) {
         match Change::from_log(log).ok_or(DAMAGED)? {
             (_, Change::Rules(target, rules)) => {
-                editor.set_table(target, compile(rules).map_err(|_| DAMAGED)?.as_ref());
+                editor.set_table(target, compile(rules, revision).map_err(|_| DAMAGED)?.as_ref());
             }
             (_, Change::Manager(target, manager)) => editor.set_manager(target, Principal(manager.0))?,
             (account, Change::Reader(reader, until)) => editor.name_reader(account, Principal(reader.0), until),
@@ -213,11 +214,11 @@ pub(crate) fn apply(editor: &mut Editor<'_, '_>, logs: &[Log]) -> Result<(), Sta
 }
 
 /// The table of rules in JSON; `None` for an empty text.
-pub(crate) fn compile(rules: &str) -> Result<Option<Table>, RulesError> {
+pub(crate) fn compile(rules: &str, revision: Revision) -> Result<Option<Table>, RulesError> {
     if rules.is_empty() {
         return Ok(None);
     }
-    Rules::from_json(rules)?.compile().map(Some)
+    Rules::from_json_in(rules, revision)?.compile_in(revision).map(Some)
 }
 
 fn text(data: &[u8], index: usize) -> Option<&str> {

@@ -26,6 +26,7 @@ use crate::formats::fork::{self, Forks};
 use crate::formats::group_names::PartyKey;
 use crate::formats::hex::{Number, Word};
 use crate::formats::instance::{CODE_SIZE_MAX, Instance, Kind, Limits, NAME_SIZE_MAX, Policy, is_name};
+use crate::formats::json_keys::not_null;
 use crate::formats::live_header::live_header;
 use crate::import::continuation::continued;
 use crate::live::sources;
@@ -119,11 +120,6 @@ pub(crate) struct LiveInstance {
 /// The fork that the current Solidity compiler targets.
 fn osaka() -> String {
     "osaka".into()
-}
-
-/// Earlier releases refuse the key `access` with any value. So `null` must not pass for a missing key.
-fn not_null<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<AccessSettings>, D::Error> {
-    AccessSettings::deserialize(deserializer).map(Some)
 }
 
 const fn default_true() -> bool {

@@ -35,6 +35,8 @@ struct RulesFile {
     functions: BTreeMap<Spanned<String>, Entry>,
     #[serde(default)]
     events: BTreeMap<Spanned<String>, Entry>,
+    #[serde(default)]
+    accept: BTreeMap<Spanned<String>, String>,
 }
 
 impl Draft {
@@ -51,7 +53,7 @@ impl Draft {
 
     fn parse(text: &str, file: &str) -> Result<Self, Failure> {
         let line = |offset: usize| 1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
-        let RulesFile { preset, readers, functions, events } = toml::from_str(text).map_err(|error| {
+        let RulesFile { preset, readers, functions, events, accept } = toml::from_str(text).map_err(|error| {
             let line = line(error.span().map_or(0, |span| span.start));
             let reason = synod_types::text::explain(error.message().trim_end(), text, line);
             Failure::new(format!("{file}, line {line}: {reason}"), FORM_HINT)
@@ -63,6 +65,8 @@ impl Draft {
             written.into_inner()
         };
         let rules = Rules {
+            // This comes first, so that a signature in two tables keeps the line of its entry.
+            accept: accept.into_iter().map(|(key, reason)| (note(None, key), reason)).collect(),
             preset: preset.map(|preset| note(Some("preset"), preset)),
             readers: readers.into_iter().map(|reader| note(None, reader)).collect(),
             functions: functions.into_iter().map(|(key, entry)| (note(None, key), entry)).collect(),
