@@ -7,6 +7,7 @@ use synod_types::{ActorId, Digest};
 
 use super::caller::Caller;
 use super::records::{Options, Records};
+use super::revision::Revision;
 use super::table::Subject;
 use crate::error::StateError;
 
@@ -32,7 +33,22 @@ pub(crate) struct Gate<'a> {
     initiator: Initiator,
     /// The time for expiries, in seconds since 1970.
     now: u64,
+    /// The number of running frames, from the outermost one on, that are [direct](Link).
+    direct_depth: usize,
     pub(crate) effects: Effects,
+}
+
+/// How a frame is linked to the frame that has started it.
+///
+/// A frame is *direct* if it is the outermost one, or if it continues a direct frame. Only direct frames have the rights of the
+/// organisation. The caller's address cannot show that: with EIP-7702, the sender's own code makes inner calls, and a rival's token may
+/// ask it to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Link {
+    /// The frame keeps the caller of its parent: a DELEGATECALL, or a call in a batch of Multicall3 within `eth_call`.
+    Continuation,
+    /// Any other call, or a creation.
+    Inner,
 }
 
 /// What a run may have changed about managers and rules. It includes frames that have reverted.
@@ -66,7 +82,14 @@ pub(crate) enum Refusal {
 impl<'a> Gate<'a> {
     /// The gate of a run at the time `now`; `None` if the instance has no access rules.
     pub(crate) fn new(records: Records<'a>, initiator: Initiator, now: u64) -> Result<Option<Self>, StateError> {
-        Ok(records.options()?.map(|options| Self { records, options, initiator, now, effects: Effects::default() }))
+        Ok(records.options()?.map(|options| Self {
+            records,
+            options,
+            initiator,
+            now,
+            direct_depth: 0,
+            effects: Effects::default(),
+        }))
     }
 
     /// The organisation whose rights the sender of the run has.
@@ -99,14 +122,23 @@ impl<'a> Gate<'a> {
         self.organisation().is_some_and(|organisation| self.options.regulators.contains(&organisation))
     }
 
-    /// The caller with the address `account`, in a run whose sender is `origin`.
+    /// Notes that a frame begins at `depth`, which is 1 for the outermost one. All frames from that depth on have ended.
+    pub(crate) fn enter(&mut self, depth: usize, link: Link) {
+        assert!(depth >= 1, "the journal counts a frame before it runs");
+        let parent_depth = depth - 1;
+        let is_direct = depth == 1 || link == Link::Continuation && self.direct_depth >= parent_depth;
+        self.direct_depth = if is_direct { depth } else { self.direct_depth.min(parent_depth) };
+    }
+
+    /// The caller `account` of the running frame at `depth`, in a run whose sender is `origin`.
     ///
-    /// Only the sender itself has the rights of the organisation. Otherwise, a rival's token would have them while a reader calls it.
-    pub(crate) fn caller(&self, account: Address, origin: Address) -> Caller {
+    /// Only the sender's direct call has the rights of the organisation. Otherwise, a rival's token would have them while a reader calls it.
+    pub(crate) fn caller(&self, account: Address, origin: Address, depth: usize) -> Caller {
         let caller = Caller::new(Some(account), self.now);
+        let is_direct = depth <= self.direct_depth || self.options.revision == Revision::Third;
         match self.organisation() {
             // Under the transparent policy, receipts do not record the submitter, so a trace could not repeat its rights.
-            Some(organisation) if account == origin && self.options.is_enforced => {
+            Some(organisation) if account == origin && is_direct && self.options.is_enforced => {
                 caller.of(organisation, &self.options.regulators)
             }
             _ => caller,

@@ -3,18 +3,21 @@
 //! revm asks its provider of precompiled contracts before each call frame, including the outermost one, and undoes the transfer of
 //! value if that returns a revert. Creations bypass the provider, so the instructions CREATE and CREATE2 are wrapped.
 
-use alloy_primitives::{Bytes, U256};
+use alloy_primitives::{Bytes, TxKind, U256};
 use revm::Database;
 use revm::context::{ContextTr, JournalTr as _, Transaction as _};
 use revm::interpreter::instructions::contract;
 use revm::interpreter::interpreter_types::{LoopControl as _, ReturnData as _, RuntimeFlag as _};
-use revm::interpreter::{CallInputs, FrameInput, Gas, InstructionResult, InterpreterAction, InterpreterResult};
+use revm::interpreter::{
+    CallInputs, CallScheme, FrameInput, Gas, InstructionResult, InterpreterAction, InterpreterResult,
+};
 
 use super::marks::{Marks, Step};
 use super::registry;
-use crate::access_rules::gate::{Frame, Refusal};
+use crate::access_rules::gate::{Frame, Link, Refusal};
 use crate::error::StateError;
 use crate::formats::abi;
+use crate::state::predeploys::MULTICALL3;
 
 /// Why a transaction or a contract may not create a contract.
 pub(crate) const NOT_A_DEPLOYER: &str = "access rules: members have not listed this organisation as a deployer";
@@ -24,7 +27,14 @@ pub(crate) fn intercept<'m>(
     context: &mut impl ContextTr<Chain = Marks<'m>>,
     inputs: &CallInputs,
 ) -> Result<Option<InterpreterResult>, StateError> {
-    let Some(gate) = &context.chain().gate else { return Ok(None) };
+    if context.chain().gate.is_none() {
+        return Ok(None);
+    }
+    // The journal has already counted this frame.
+    let depth = context.journal().depth();
+    let link = link_of(context, inputs, depth);
+    context.chain_mut().gate.as_mut().expect(HAS_GATE).enter(depth, link);
+    let gate = context.chain().gate.as_ref().expect(HAS_GATE);
     if registry::is_called(inputs) && gate.is_public_state() {
         return registry::call(context, inputs).map(Some);
     }
@@ -33,8 +43,7 @@ pub(crate) fn intercept<'m>(
     }
     let input = inputs.input.as_bytes(context);
     let frame = Frame {
-        // The journal has already counted this frame.
-        is_outermost: context.journal().depth() == 1,
+        is_outermost: depth == 1,
         contract: inputs.target_address,
         code_hash: inputs.known_bytecode.0,
         input: &input,
@@ -45,7 +54,7 @@ pub(crate) fn intercept<'m>(
         return Ok(Some(InterpreterResult::new(InstructionResult::OutOfGas, Bytes::new(), gas)));
     }
     let origin = context.tx().caller();
-    let mut caller = gate.caller(inputs.caller, origin);
+    let mut caller = gate.caller(inputs.caller, origin, depth);
     let refusal = gate.check(&mut caller, table, &frame)?;
     drop(input);
     let marks = context.chain_mut();
@@ -63,6 +72,16 @@ pub(crate) fn intercept<'m>(
         }
     };
     Ok(Some(InterpreterResult::new(InstructionResult::Revert, abi::revert_data(&reason), Gas::new(inputs.gas_limit))))
+}
+
+const HAS_GATE: &str = "a run without a gate has returned above";
+
+fn link_of(context: &impl ContextTr, inputs: &CallInputs, depth: usize) -> Link {
+    // Multicall3 has no key. So its calls have the sender as their caller only where `eth_call` has made them so.
+    let transaction = context.tx();
+    let is_in_batch =
+        depth == 2 && inputs.caller == transaction.caller() && transaction.kind() == TxKind::Call(MULTICALL3);
+    if is_in_batch || inputs.scheme == CallScheme::DelegateCall { Link::Continuation } else { Link::Inner }
 }
 
 /// Whether a frame enters a contract: it runs the code of the account whose storage it uses.
@@ -91,11 +110,13 @@ pub(crate) fn create<const IS_CREATE2: bool, D: Database>(context: Step<'_, '_, 
         interpreter.return_data.set_buffer(abi::revert_data(NOT_A_DEPLOYER));
         return Ok(());
     }
+    let depth = host.journaled_state.depth();
     let outcome = contract::create::<IS_CREATE2, _, _>(Step { interpreter: &mut *interpreter, host: &mut *host });
     if let Some(InterpreterAction::NewFrame(FrameInput::Create(inputs))) = interpreter.bytecode.action()
         && let Some(creator) = host.journaled_state.evm_state().get(&inputs.caller())
         && let Some(gate) = &mut host.chain.gate
     {
+        gate.enter(depth + 1, Link::Inner);
         gate.effects.creations.push((inputs.caller(), inputs.created_address(creator.info.nonce)));
     }
     outcome

@@ -118,7 +118,9 @@ fn execute<'m>(context: &mut impl ContextTr<Chain = Marks<'m>>, inputs: &CallInp
         Request::Change(change) => change,
         Request::MayReadFor(account) => {
             let gate = context.chain().gate.as_ref().expect(HAS_GATE);
-            let mut sender = gate.caller(origin, origin);
+            // The organisation counts if the contract that asks runs in a direct frame.
+            let asking_depth = context.journal().depth() - 1;
+            let mut sender = gate.caller(origin, origin, asking_depth);
             let may_read = sender.regulates(gate.records, inputs.caller)? || sender.reads_for(gate.records, account)?;
             context.chain_mut().note_decision(&sender, true);
             return Ok(B256::with_last_byte(may_read.into()).into());
