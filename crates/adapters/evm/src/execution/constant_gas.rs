@@ -3,29 +3,78 @@
 //! With Ethereum's prices, a payment to an empty balance costs 17,100 gas more than another, and a slot that a transaction has
 //! touched costs 2,000 less (EIP-2200, EIP-2929). Callers see their gas, so they would learn which accounts hold a token. These prices are
 //! those of Istanbul, but each SSTORE costs the same, and has no refund. Gas is free, and quotas bound the state.
+//!
+//! Solidity's `transfer` gives its recipient a stipend of 2,300 gas. On Ethereum, that suffices for a proxy whose slots are warm, and which
+//! logs the payment. So from revision 4 on, a read costs Ethereum's warm price and a *surcharge*, which never takes from the last 2,300 gas
+//! of a frame. That depends on no state, and a frame that starts with more gas never has less after a read, so estimates stay right.
 
 use std::sync::OnceLock;
 
+use revm::Database;
 use revm::bytecode::opcode::{
     BALANCE, CALL, CALLCODE, DELEGATECALL, EXTCODECOPY, EXTCODEHASH, EXTCODESIZE, SLOAD, STATICCALL,
 };
 use revm::context_interface::cfg::{GasId, GasParams};
+use revm::interpreter::instructions::{contract, host};
+use revm::interpreter::interpreter::EthInterpreter;
+use revm::interpreter::{Instruction, InstructionResult};
 use revm::primitives::hardfork::SpecId;
 
-/// The prices of the instructions that read a slot or an account.
+use super::marks::{MarkedContext, Step};
+
+/// The prices of the instructions that read a slot or an account, with their surcharge.
 pub(crate) const INSTRUCTION_PRICES: [(u8, u16); 9] = [
-    (SLOAD, 800),
-    (BALANCE, 700),
-    (EXTCODESIZE, 700),
-    (EXTCODECOPY, 700),
-    (EXTCODEHASH, 700),
-    (CALL, 700),
-    (CALLCODE, 700),
-    (DELEGATECALL, 700),
-    (STATICCALL, 700),
+    (SLOAD, SLOT_PRICE),
+    (BALANCE, ACCOUNT_PRICE),
+    (EXTCODESIZE, ACCOUNT_PRICE),
+    (EXTCODECOPY, ACCOUNT_PRICE),
+    (EXTCODEHASH, ACCOUNT_PRICE),
+    (CALL, ACCOUNT_PRICE),
+    (CALLCODE, ACCOUNT_PRICE),
+    (DELEGATECALL, ACCOUNT_PRICE),
+    (STATICCALL, ACCOUNT_PRICE),
 ];
 
+const SLOT_PRICE: u16 = 800;
+const ACCOUNT_PRICE: u16 = 700;
 const SSTORE_PRICE: u64 = 5_000;
+
+/// Ethereum's price for a slot or an account that a transaction has already read (EIP-2929).
+pub(crate) const WARM_PRICE: u16 = 100;
+
+/// The gas that `transfer` and `send` give to their recipient (yellow paper, appendix G).
+const STIPEND: u64 = 2_300;
+
+/// The same instructions from revision 4 on. The interpreter charges [`WARM_PRICE`], and each takes its surcharge itself.
+pub(crate) fn surcharged_instructions<'m, D: Database>() -> [(u8, Instruction<EthInterpreter, MarkedContext<'m, D>>); 9]
+{
+    [
+        (SLOAD, Instruction::new(|step| host::sload(surcharge(step, SLOT_PRICE)?))),
+        (BALANCE, Instruction::new(|step| host::balance(surcharge(step, ACCOUNT_PRICE)?))),
+        (EXTCODESIZE, Instruction::new(|step| host::extcodesize(surcharge(step, ACCOUNT_PRICE)?))),
+        (EXTCODECOPY, Instruction::new(|step| host::extcodecopy(surcharge(step, ACCOUNT_PRICE)?))),
+        (EXTCODEHASH, Instruction::new(|step| host::extcodehash(surcharge(step, ACCOUNT_PRICE)?))),
+        (CALL, Instruction::new(call::<CALL, _>)),
+        (CALLCODE, Instruction::new(call::<CALLCODE, _>)),
+        (DELEGATECALL, Instruction::new(call::<DELEGATECALL, _>)),
+        (STATICCALL, Instruction::new(call::<STATICCALL, _>)),
+    ]
+}
+
+fn call<const OPCODE: u8, D: Database>(step: Step<'_, '_, D>) -> Result<(), InstructionResult> {
+    contract::call::<OPCODE, _, _>(surcharge(step, ACCOUNT_PRICE)?)
+}
+
+/// Takes the rest of `price`, but spares the stipend. What it waives still counts as work, and each run has a limit for that.
+fn surcharge<'a, 'm, D: Database>(step: Step<'a, 'm, D>, price: u16) -> Result<Step<'a, 'm, D>, InstructionResult> {
+    let surcharge = u64::from(price - WARM_PRICE);
+    let above_stipend = step.interpreter.gas.remaining().saturating_sub(STIPEND);
+    let waived = step.host.chain.waive(surcharge.saturating_sub(above_stipend));
+    if !step.interpreter.gas.record_regular_cost(surcharge - waived) {
+        return Err(InstructionResult::OutOfGas);
+    }
+    Ok(step)
+}
 
 /// The other prices of `fork`. `None` for a fork that no live instance has: its blocks are imported, and keep their prices.
 pub(crate) fn parameters(fork: SpecId) -> Option<GasParams> {

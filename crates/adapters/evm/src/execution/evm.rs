@@ -26,6 +26,7 @@ use super::marks::{MarkedContext, Marks, Step};
 use super::precompiles::Precompiles;
 use super::protocol::SystemCall;
 use super::{constant_gas, frames, guarded, public_calls};
+use crate::access_rules::revision::Revision;
 use crate::error::{RunError, StateError};
 use crate::formats::fork::blob_fraction;
 use crate::formats::instance::Instance;
@@ -274,8 +275,14 @@ fn install_gate<D: Database<Error = StateError>, I>(evm: &mut MeteredEvm<'_, D, 
         && let Some(parameters) = constant_gas::parameters(evm.ctx.cfg.spec)
     {
         evm.ctx.cfg.set_gas_params(parameters);
-        for (opcode, price) in constant_gas::INSTRUCTION_PRICES {
-            evm.instruction.insert_gas(opcode, price);
+        if gate.options.revision == Revision::Third {
+            for (opcode, price) in constant_gas::INSTRUCTION_PRICES {
+                evm.instruction.insert_gas(opcode, price);
+            }
+        } else {
+            for (opcode, instruction) in constant_gas::surcharged_instructions() {
+                evm.instruction.insert_instruction(opcode, instruction, constant_gas::WARM_PRICE);
+            }
         }
     }
 }

@@ -26,6 +26,10 @@ pub(crate) const CHECK_GAS: u64 = 1_200;
 /// A check counts once more for each of this many principals in the lists that it reads.
 const LISTED_PER_CHECK: usize = 64;
 
+/// The most gas that [constant prices](super::constant_gas) waive in one run; further reads pay in full. That is enough for 5,000
+/// payments to Safes, which would cost about 50 million gas.
+pub(crate) const WAIVED_GAS_MAX: u64 = 7_000_000;
+
 /// The marks of one run. They include calls that have reverted.
 #[derive(Debug)]
 pub(crate) struct Marks<'m> {
@@ -34,6 +38,8 @@ pub(crate) struct Marks<'m> {
     pub(crate) permutations_left: u64,
     /// The calls of protected contracts that the run may still make.
     pub(crate) checks_left: u64,
+    /// The gas that constant prices may still waive.
+    pub(crate) waivable_gas_left: u64,
     /// Whether a contract has read the sender of the run, with CALLER or ORIGIN.
     pub(crate) has_seen_sender: bool,
     /// Whether a contract has executed PREVRANDAO.
@@ -61,6 +67,7 @@ impl<'m> Marks<'m> {
             meter,
             permutations_left: permutations_max,
             checks_left: CHECKS_MAX,
+            waivable_gas_left: WAIVED_GAS_MAX,
             has_seen_sender: false,
             has_seen_randomness: false,
             randomness: None,
@@ -78,6 +85,14 @@ impl<'m> Marks<'m> {
         let count = self.checks_left.min(1 + (caller.listed_count / LISTED_PER_CHECK) as u64);
         self.checks_left -= count;
         self.meter.spend(count * CHECK_GAS);
+    }
+
+    /// Waives up to `gas`, and returns how much that is.
+    pub(crate) fn waive(&mut self, gas: u64) -> u64 {
+        let waived = gas.min(self.waivable_gas_left);
+        self.waivable_gas_left -= waived;
+        self.meter.spend(waived);
+        waived
     }
 
     /// Notes what a decision of the gate has depended on. `is_sender` says whether `caller` is the sender of the run.

@@ -98,10 +98,15 @@ impl PublicState<'_> {
         let records = Records { source: self.access_rules };
         let gate = Gate::new(records, Initiator::Group, block.timestamp.saturating_to());
         let gate = gate.map_err(|error| error.to_string())?;
-        let marks = Marks { checks_left: outer.checks_left, ..Marks::new(&meter, outer.permutations_left, gate) };
+        let marks = Marks {
+            checks_left: outer.checks_left,
+            waivable_gas_left: outer.waivable_gas_left,
+            ..Marks::new(&meter, outer.permutations_left, gate)
+        };
         let (outcome, marks) = evm::run(WrapDatabaseRef(self.database), cfg, block, precompiles, tx, marks);
         outer.permutations_left = marks.permutations_left;
         outer.checks_left = marks.checks_left;
+        outer.waivable_gas_left = marks.waivable_gas_left;
         let outcome = outcome.map_err(|error| error.to_string())?;
 
         let (spent, mut gas) = (outcome.result.gas().total_gas_spent(), Gas::new(inputs.gas_limit));

@@ -18,7 +18,7 @@ use crate::access::setup::{self, ACCESS_RULES_REVISION};
 use crate::access_rules::settings::AccessSettings;
 use crate::chain::Chain;
 use crate::execution::evm::HASHING_GAS_MAX;
-use crate::execution::marks::{CHECK_GAS, CHECKS_MAX};
+use crate::execution::marks::{CHECK_GAS, CHECKS_MAX, WAIVED_GAS_MAX};
 use crate::execution::precompiles::EXTRA_GAS_MAX;
 use crate::formats::block::Block;
 use crate::formats::block_extras::BlockExtras;
@@ -130,7 +130,12 @@ const fn default_true() -> bool {
 const GAS_LIMIT_MAX: u64 = 2_000_000_000;
 
 const _: () = assert!(
-    GAS_LIMIT_MAX + EXTRA_GAS_MAX + HASHING_GAS_MAX + CHECKS_MAX * CHECK_GAS + REQUEST_BODY_BYTES_MAX as u64 * BYTE_GAS
+    GAS_LIMIT_MAX
+        + EXTRA_GAS_MAX
+        + HASHING_GAS_MAX
+        + CHECKS_MAX * CHECK_GAS
+        + WAIVED_GAS_MAX
+        + REQUEST_BODY_BYTES_MAX as u64 * BYTE_GAS
         <= CALL_GAS_MAX,
     "an actor owes all that its transaction takes"
 );
