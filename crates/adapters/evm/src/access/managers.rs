@@ -8,11 +8,13 @@ use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
 use revm::context::result::ResultAndState;
+use revm::state::{AccountInfo, Bytecode};
 use synod_types::codec::field::{Array, Text};
 use synod_types::{ActorId, encode_variants};
 
+use crate::access_rules::entry_point::is_entry_point;
 use crate::access_rules::gate::{Effects, Gate};
-use crate::access_rules::records::{ChangeRefused, Editor, Management};
+use crate::access_rules::records::{ChangeRefused, Editor, Management, Records};
 use crate::access_rules::revision::Revision;
 use crate::access_rules::table::Principal;
 use crate::access_rules::{RULES_BYTES_MAX, Rules, RulesError, SAFE_CODE_HASHES};
@@ -81,6 +83,7 @@ pub(crate) struct AccessChanges {
     /// `None` for a transaction of the nodes.
     submitter: Option<ActorId>,
     starts_closed: bool,
+    protects_entry_points: bool,
     revision: Revision,
     effects: Effects,
 }
@@ -91,6 +94,7 @@ impl AccessChanges {
         Self {
             submitter: gate.organisation(),
             starts_closed: gate.options.starts_closed,
+            protects_entry_points: gate.options.protects_entry_points,
             revision: gate.options.revision,
             effects: gate.effects,
         }
@@ -127,9 +131,7 @@ impl AccessChanges {
             };
             // A vote may have decided about the address in advance.
             let is_decided = records.recorded_management(contract)?.is_some();
-            // A Safe belongs to its owners, even before members give it the preset.
-            let code_hash = account.info.code_hash;
-            let manages_itself = SAFE_CODE_HASHES.contains(&code_hash) || records.code_table(code_hash)?.is_some();
+            let manages_itself = self.manages_itself(records, &account.info)?;
             if !is_inherited || is_decided || manages_itself {
                 continue;
             }
@@ -144,5 +146,15 @@ impl AccessChanges {
             }
         }
         Ok(())
+    }
+
+    /// Whether a new contract has rules through its code. A manager could replace them, and read through the contract.
+    fn manages_itself(&self, records: Records<'_>, contract: &AccountInfo) -> Result<bool, StateError> {
+        // A Safe belongs to its owners, even before members give it the preset.
+        if SAFE_CODE_HASHES.contains(&contract.code_hash) || records.code_table(contract.code_hash)?.is_some() {
+            return Ok(true);
+        }
+        let code = contract.code.as_ref().map(Bytecode::original_byte_slice).unwrap_or_default();
+        Ok(self.protects_entry_points && is_entry_point(code))
     }
 }

@@ -1,11 +1,14 @@
 //! The access rules in one run of the EVM.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fmt;
 
 use alloy_primitives::{Address, B256, Selector};
 use synod_types::{ActorId, Digest};
 
 use super::caller::Caller;
+use super::entry_point::is_entry_point;
 use super::records::{Options, Records};
 use super::revision::Revision;
 use super::table::Subject;
@@ -35,6 +38,8 @@ pub(crate) struct Gate<'a> {
     now: u64,
     /// The number of running frames, from the outermost one on, that are [direct](Link).
     direct_depth: usize,
+    /// Whether the code with this hash is an EntryPoint, so that a run searches each code once.
+    entry_points: RefCell<BTreeMap<B256, bool>>,
     pub(crate) effects: Effects,
 }
 
@@ -67,6 +72,8 @@ pub(crate) struct Frame<'f> {
     pub(crate) contract: Address,
     /// For an account that has delegated (EIP-7702), that of its delegate.
     pub(crate) code_hash: B256,
+    /// The code with that hash.
+    pub(crate) code: &'f [u8],
     pub(crate) input: &'f [u8],
 }
 
@@ -88,6 +95,7 @@ impl<'a> Gate<'a> {
             initiator,
             now,
             direct_depth: 0,
+            entry_points: RefCell::default(),
             effects: Effects::default(),
         }))
     }
@@ -151,7 +159,17 @@ impl<'a> Gate<'a> {
         if !self.options.is_enforced || !self.is_public_state() || is_exempt {
             return Ok(None);
         }
-        self.records.table(frame.contract, frame.code_hash)
+        if let Some(table) = self.records.table(frame.contract, frame.code_hash)? {
+            return Ok(Some(table));
+        }
+        if self.options.protects_entry_points && self.runs_entry_point(frame) {
+            return self.records.entry_point_table();
+        }
+        Ok(None)
+    }
+
+    fn runs_entry_point(&self, frame: &Frame<'_>) -> bool {
+        *self.entry_points.borrow_mut().entry(frame.code_hash).or_insert_with(|| is_entry_point(frame.code))
     }
 
     /// Decides a frame by its `table`. The result is `None` if the call may run.

@@ -15,6 +15,7 @@
 
 pub(crate) mod caller;
 mod document;
+pub(crate) mod entry_point;
 pub(crate) mod gate;
 mod presets;
 pub(crate) mod records;

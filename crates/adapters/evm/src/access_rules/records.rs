@@ -5,6 +5,7 @@
 //! o                         Options
 //! a  address                the ID of the account's table
 //! c  code hash              the ID of the table for accounts that have this code and no table
+//! e                         the ID of the table for EntryPoints (ERC-4337) that have no other table
 //! m  address                Management
 //! n  address, principal     until when the account has named that reader, in seconds since 1970
 //! g  actor                  Scope of a regulator
@@ -88,6 +89,7 @@ pub(super) enum Key {
     Options,
     AccountTable(Address),
     CodeTable(B256),
+    EntryPointTable,
     Management(Address),
     NamedReader(Address, Principal),
     Scope(ActorId),
@@ -118,6 +120,11 @@ impl Records<'_> {
     /// The table that members have attached to the code with this hash.
     pub(crate) fn code_table(self, code_hash: B256) -> Result<Option<Digest>, StateError> {
         self.get(Key::CodeTable(code_hash))
+    }
+
+    /// The table of [EntryPoints](super::entry_point), if members protect them.
+    pub(crate) fn entry_point_table(self) -> Result<Option<Digest>, StateError> {
+        self.get(Key::EntryPointTable)
     }
 
     /// The rule of `table` for `subject`. What is not listed has a rule that admits no caller.
@@ -269,6 +276,7 @@ impl Key {
             Self::Options => [b"o", &[], &[], &[]],
             Self::AccountTable(account) => [b"a", account.as_slice(), &[], &[]],
             Self::CodeTable(hash) => [b"c", hash.as_slice(), &[], &[]],
+            Self::EntryPointTable => [b"e", &[], &[], &[]],
             Self::Management(contract) => [b"m", contract.as_slice(), &[], &[]],
             Self::NamedReader(account, reader) => [b"n", account.as_slice(), &reader.0, &[]],
             Self::Scope(actor) => [b"g", &actor.0, &[], &[]],
@@ -404,6 +412,7 @@ mod tests {
             (Key::Options, "o".to_owned()),
             (Key::AccountTable(account), format!("a{address}")),
             (Key::CodeTable(B256::repeat_byte(b'W')), format!("c{word}")),
+            (Key::EntryPointTable, "e".to_owned()),
             (Key::Management(account), format!("m{address}")),
             (Key::NamedReader(account, Principal([b'W'; 32])), format!("n{address}{word}")),
             (Key::Scope(ActorId([b'W'; 32])), format!("g{word}")),

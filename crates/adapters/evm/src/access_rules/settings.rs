@@ -25,7 +25,7 @@ pub(crate) struct AccessSettings {
     constant_gas: Option<bool>,
     /// Whether Safe's published builds have the preset `safe`. Without the key, nothing changes.
     protect_safes: Option<bool>,
-    /// Whether the published builds of ERC-4337's EntryPoint have the preset `entry_point`. Without the key, nothing changes.
+    /// Whether ERC-4337's EntryPoints have the preset `entry_point`. Without the key, nothing changes.
     #[serde(deserialize_with = "not_null")]
     protect_entry_points: Option<bool>,
     /// Whether a new contract is only for the organisation that manages it, until it gets rules.
@@ -163,6 +163,8 @@ impl AccessSettings {
             let table = store_preset("safe");
             wanted.extend(SAFE_CODE_HASHES.map(|hash| (hash, table)));
         }
+        let entry_point_table = options.protects_entry_points.then(|| store_preset("entry_point"));
+        editor.set(Key::EntryPointTable, entry_point_table.as_ref());
         for (CodeHash(hash), rules) in &self.code {
             let table = rules.compile(options.revision).map_err(|error| format!("code {hash}: {error}"))?;
             wanted.insert(*hash, editor.store_table(&table));

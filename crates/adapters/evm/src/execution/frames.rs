@@ -46,6 +46,7 @@ pub(crate) fn intercept<'m>(
         is_outermost: depth == 1,
         contract: inputs.target_address,
         code_hash: inputs.known_bytecode.0,
+        code: inputs.known_bytecode.1.original_byte_slice(),
         input: &input,
     };
     let Some(table) = gate.table_for(&frame)? else { return Ok(None) };

@@ -11,6 +11,7 @@ use synod_types::{Decode, Digest, Encode, Seqno};
 
 use super::code_cache::CodeCache;
 use super::maps::{INSTANCES, Maps, SETTINGS};
+use crate::access_rules::entry_point::is_entry_point;
 use crate::access_rules::records::{RecordSource, Records};
 use crate::error::StateError;
 use crate::formats::account::{self, Account};
@@ -161,7 +162,20 @@ impl<'a, L: Lookup> Store<'a, L> {
 
     /// The table of access rules that applies to `address`.
     pub(crate) fn table_of(&self, address: Address) -> Result<Option<Digest>, StateError> {
-        self.records().table(address, self.running_code_hash(address)?.unwrap_or(KECCAK256_EMPTY))
+        match self.records().own_table(address)? {
+            Some(table) => Ok(Some(table)),
+            None => self.table_of_code(self.running_code_hash(address)?),
+        }
+    }
+
+    /// The table of the accounts that run the code with this hash, and have no table of their own.
+    pub(crate) fn table_of_code(&self, hash: Option<B256>) -> Result<Option<Digest>, StateError> {
+        let hash = hash.unwrap_or(KECCAK256_EMPTY);
+        if let Some(table) = self.records().code_table(hash)? {
+            return Ok(Some(table));
+        }
+        let Some(table) = self.records().entry_point_table()? else { return Ok(None) };
+        Ok(is_entry_point(self.code(hash)?.original_byte_slice()).then_some(table))
     }
 
     /// The number of the latest closed block.

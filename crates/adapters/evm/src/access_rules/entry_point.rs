@@ -1,0 +1,36 @@
+//! Recognises ERC-4337's EntryPoint by its code.
+//!
+//! Smart accounts obey their EntryPoint, and it lets anybody preview a call in its name: `simulateHandleOp` in version 0.6, and
+//! `delegateAndRevert` later. Without rules, every actor could therefore read whatever such an account may read.
+//!
+//! A list of code hashes would not do. The code contains addresses and the chain ID, and teams compile it themselves. Nor may the
+//! recognition wait for the end of the creating transaction: many accounts trust a fixed address, at which a rival could deploy the
+//! EntryPoint within a simulation.
+
+use std::ops::RangeInclusive;
+use std::sync::LazyLock;
+
+use alloy_primitives::keccak256;
+use memchr::memmem::Finder;
+
+use crate::formats::abi::selector;
+
+/// Whether `code` handles user operations and reports them. Validators repeat this, so it changes only with a revision.
+pub(crate) fn is_entry_point(code: &[u8]) -> bool {
+    static EVENT: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(&keccak256(OPERATION_EVENT)).into_owned());
+    if !CODE_BYTES.contains(&code.len()) || EVENT.find(code).is_none() {
+        return false;
+    }
+    HANDLE_OPERATIONS.iter().any(|function| memchr::memmem::find(code, selector(function).as_slice()).is_some())
+}
+
+const OPERATION_EVENT: &str = "UserOperationEvent(bytes32,address,address,uint256,bool,uint256,uint256)";
+
+/// The function of version 0.6, and that of later versions.
+const HANDLE_OPERATIONS: [&str; 2] = [
+    "handleOps((address,uint256,bytes,bytes,uint256,uint256,uint256,uint256,uint256,bytes,bytes)[],address)",
+    "handleOps((address,uint256,bytes,bytes,bytes32,uint256,bytes32,bytes,bytes)[],address)",
+];
+
+/// Published builds have 16 to 24 KB. With these bounds, an ordinary token needs no search, and no search takes long.
+const CODE_BYTES: RangeInclusive<usize> = (8 << 10)..=(48 << 10);
