@@ -46,6 +46,7 @@ interface ISynodRegistry {
     /// @notice Whether `account` has named `tx.origin` or the asking organisation as its reader, or that organisation is
     /// a regulator whose scope includes the calling contract. An account is not its own named reader.
     /// @dev Trust the result only if `msg.sender == tx.origin`. Otherwise, each contract that a reader calls would have
-    /// the reader's rights. The price is the same for both results.
+    /// the reader's rights. From revision 4 on, the organisation counts only if the transaction calls the asking contract
+    /// directly. The price is the same for both results.
     function mayReadFor(address account) external view returns (bool);
 }

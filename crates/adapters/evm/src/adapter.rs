@@ -18,13 +18,14 @@ use synod_worker::{
 
 use crate::abridged::{self, Transacted};
 use crate::access::audit;
-use crate::access::contract_login::ContractLogin;
+use crate::access::contract_login::{self, ContractLogin};
 use crate::access::event_tree::Peaks;
-use crate::access::login::Login;
+use crate::access::login::{Consent, Login};
 use crate::access::managers::{ManagerCall, ManagerRefused};
 use crate::access::siwe::MessageRefused;
 use crate::access::submitter::READ_ONLY;
 use crate::access_rules::records::Editor;
+use crate::access_rules::revision::Revision;
 use crate::call::{Action, Call, Step};
 use crate::chain::{AcceptedTransaction, Chain, Runtime};
 use crate::error::{HttpError, StateError};
@@ -248,7 +249,7 @@ impl EvmAdapter {
                 Ok(self.close_empty(tx, &instance).unwrap_or_else(|damaged| HttpError::from(damaged).reply()))
             }
             Action::Mint(number) => self.mint(tx, context, &instance, number),
-            Action::Login(login) => self.login(tx, context, &instance, &login),
+            Action::Login(login) => self.login(tx, context, &instance, &login, None),
             Action::ContractLogin(login) => self.contract_login(tx, context, &instance, &login),
             Action::AttestEvents => self.attest_events(tx, &instance),
             Action::Revoke(token) => match token.revoke(tx, context, &instance) {
@@ -399,10 +400,12 @@ impl EvmAdapter {
         context: &CallContext<'_>,
         name: &str,
         login: &Login,
+        consent: Option<Consent<'_>>,
     ) -> Result<Reply, RpcError> {
         // An actor chooses the chain id of an import, and members may give its name to a live instance.
         let chain = self.live_chain(tx, name)?;
-        let token = login.begin(tx, context, name, chain.instance.chain_id).map_err(RpcError::login_refused)?;
+        let token =
+            login.begin(tx, context, name, chain.instance.chain_id, consent).map_err(RpcError::login_refused)?;
         Ok(render::call_result(&format!("\"{}\"", token.expose_secret())).with_writes().private())
     }
 
@@ -414,10 +417,13 @@ impl EvmAdapter {
         login: &ContractLogin,
     ) -> Result<Reply, RpcError> {
         let chain = self.live_chain(tx, name)?;
-        if !login.is_accepted(&chain.instance, chain.store(&*tx, self.runtime()), context.block.time)? {
+        let store = chain.store(&*tx, self.runtime());
+        let consent = login.consent();
+        if !contract_login::is_accepted(login.login.account, consent, &chain.instance, store, context.block.time)? {
             return Err(RpcError::login_refused(MessageRefused::SignatureInvalid));
         }
-        self.login(tx, context, name, &login.login)
+        let asks_again = Revision::of(store::revision(tx)) >= Some(Revision::Fourth);
+        self.login(tx, context, name, &login.login, asks_again.then_some(consent))
     }
 
     /// The transaction exists so that its actor gets a receipt with these claims.

@@ -5,7 +5,8 @@
 //! ```text
 //! token   key, secret 16 B
 //! key     expiry in seconds u64 big-endian, the first 16 B of the message's digest
-//! value   account 20 B, SHA-256 of secret, actor and instance; empty after a revocation
+//! value   account 20 B, SHA-256 of secret, actor and instance, consent; empty after a revocation
+//! consent for a contract from revision 4 on: the message's digest 32 B, and the signature; otherwise nothing
 //! ```
 //! An entry stays until it expires, so that its message cannot be used again.
 
@@ -13,9 +14,9 @@ use std::fmt;
 
 use alloy_primitives::{Address, B256, hex};
 use synod_crypto::sha256;
-use synod_kv::{Lookup, MapName, Tx};
+use synod_kv::{Lookup, MapName, State, Tx};
 use synod_types::codec::field::Array;
-use synod_types::{ActorId, Decode, Digest, Encode, Time, encode_fields};
+use synod_types::{ActorId, Decode, Digest, Encode, Seqno, Time, encode_fields};
 use synod_worker::CallContext;
 
 /// A message whose signature and nonce were checked.
@@ -51,6 +52,20 @@ pub(crate) struct Token {
     secret: [u8; 16],
 }
 
+/// The login of a valid token.
+pub(crate) struct Session<'v> {
+    pub(crate) account: Address,
+    /// What a contract has accepted at the login, and must still accept.
+    pub(crate) consent: Option<Consent<'v>>,
+}
+
+/// The arguments of ERC-1271's `isValidSignature`.
+#[derive(Clone, Copy)]
+pub(crate) struct Consent<'s> {
+    pub(crate) digest: B256,
+    pub(crate) signature: &'s [u8],
+}
+
 impl Login {
     /// Stores the login for the instance with this name and chain id, and returns its token.
     pub(crate) fn begin(
@@ -59,6 +74,7 @@ impl Login {
         context: &CallContext<'_>,
         instance: &str,
         chain_id: u64,
+        consent: Option<Consent<'_>>,
     ) -> Result<Token, LoginRefused> {
         let now = context.block.time.seconds();
         if self.chain_id != chain_id {
@@ -77,7 +93,12 @@ impl Login {
             return Err(LoginRefused::AlreadyUsed);
         }
         remove_expired(tx, now);
-        tx.put(&LOGINS, token.key, [self.account.as_slice(), &token.digest(context.actor.id, instance).0].concat());
+        let mut value = [self.account.as_slice(), &token.digest(context.actor.id, instance).0].concat();
+        if let Some(Consent { digest, signature }) = consent {
+            value.extend_from_slice(digest.as_slice());
+            value.extend_from_slice(signature);
+        }
+        tx.put(&LOGINS, token.key, value);
         Ok(token)
     }
 }
@@ -93,17 +114,33 @@ impl Token {
         hex::encode(self.to_bytes())
     }
 
-    /// The account that the token proves at `now`, if `actor` presents it to `instance`.
-    pub(crate) fn account(&self, view: &impl Lookup, now: Time, actor: ActorId, instance: &str) -> Option<Address> {
-        let (account, digest) = view.get(&LOGINS, &self.key)?.as_slice().split_first_chunk()?;
+    /// The login of the token at `now`, if `actor` presents it to `instance`. The account may have [ended](super::sessions) it since.
+    pub(crate) fn session<'v>(
+        &self,
+        view: &'v impl Lookup,
+        now: Time,
+        actor: ActorId,
+        instance: &str,
+    ) -> Option<Session<'v>> {
+        let (account, rest) = view.get(&LOGINS, &self.key)?.as_slice().split_first_chunk()?;
+        let (digest, consent) = rest.split_first_chunk()?;
         // Comparing digests keeps the timing independent of the secret.
-        let is_valid = digest == self.digest(actor, instance).0 && !is_expired(&self.key, now.seconds());
-        is_valid.then_some(Address::new(*account))
+        if *digest != self.digest(actor, instance).0 || is_expired(&self.key, now.seconds()) {
+            return None;
+        }
+        let consent =
+            consent.split_first_chunk().map(|(digest, signature)| Consent { digest: B256::new(*digest), signature });
+        Some(Session { account: Address::new(*account), consent })
+    }
+
+    /// The transaction that has begun the token's login, in a committed state.
+    pub(crate) fn begun_at(&self, state: &State) -> Option<Seqno> {
+        state.version(&LOGINS, &self.key)
     }
 
     /// Ends the login. Returns whether the token was valid.
     pub(crate) fn revoke(&self, tx: &mut Tx<'_>, context: &CallContext<'_>, instance: &str) -> bool {
-        let is_valid = self.account(tx, context.block.time, context.actor.id, instance).is_some();
+        let is_valid = self.session(&*tx, context.block.time, context.actor.id, instance).is_some();
         if is_valid {
             tx.put(&LOGINS, self.key, Vec::new());
         }

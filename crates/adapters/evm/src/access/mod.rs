@@ -13,6 +13,7 @@ pub(crate) mod contract_login;
 pub(crate) mod event_tree;
 pub(crate) mod login;
 pub(crate) mod managers;
+pub(crate) mod sessions;
 pub(crate) mod setup;
 pub(crate) mod siwe;
 pub(crate) mod submitter;

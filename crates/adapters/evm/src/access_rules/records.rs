@@ -8,6 +8,7 @@
 //! e                         the ID of the table for EntryPoints (ERC-4337) that have no other table
 //! m  address                Management
 //! n  address, principal     until when the account has named that reader, in seconds since 1970
+//! l  address                how often the account has ended its logins
 //! g  actor                  Scope of a regulator
 //! d  table ID               the document
 //! r  table ID               Readers
@@ -17,10 +18,10 @@
 //! function, so the size of a table does not slow it down.
 
 use alloy_primitives::{Address, B256};
-use synod_kv::{Lookup, MapName, Tx, Value};
+use synod_kv::{Lookup, MapName, State, Tx, Value};
 use synod_types::codec::DecodeReason;
 use synod_types::codec::field::{FieldCodec as _, List, Optional};
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, encode_fields};
+use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Seqno, encode_fields};
 
 use super::revision::Revision;
 use super::table::{Principal, Readers, Rule, Subject, Table};
@@ -92,6 +93,7 @@ pub(super) enum Key {
     EntryPointTable,
     Management(Address),
     NamedReader(Address, Principal),
+    EndedLogins(Address),
     Scope(ActorId),
     Document(Digest),
     Readers(Digest),
@@ -173,6 +175,11 @@ impl Records<'_> {
     }
 }
 
+/// The last transaction in which `account` has ended its logins. `map` has the records of an instance, and `state` is committed.
+pub(crate) fn logins_ended_at(state: &State, map: &MapName, account: Address) -> Option<Seqno> {
+    Key::EndedLogins(account).with_bytes(|key| state.version(map, key))
+}
+
 impl Management {
     /// Checks that `principal` may hand the contract over.
     pub(crate) fn check_manager(self, principal: Principal) -> Result<(), ChangeRefused> {
@@ -233,6 +240,13 @@ impl Editor<'_, '_> {
         self.set(Key::NamedReader(account, reader), (until != 0).then_some(&until));
     }
 
+    /// Ends the present logins of `account`. The count changes the record, so that [its version](logins_ended_at) is this transaction.
+    pub(crate) fn end_logins(&mut self, account: Address) -> Result<(), StateError> {
+        let count: u64 = self.records().get(Key::EndedLogins(account))?.unwrap_or_default();
+        self.set(Key::EndedLogins(account), Some(&(count + 1)));
+        Ok(())
+    }
+
     /// Stores a table unless it is there, and returns its ID.
     pub(super) fn store_table(&mut self, table: &Table) -> Digest {
         let id = synod_crypto::sha256(&[table.document.as_bytes()]);
@@ -279,6 +293,7 @@ impl Key {
             Self::EntryPointTable => [b"e", &[], &[], &[]],
             Self::Management(contract) => [b"m", contract.as_slice(), &[], &[]],
             Self::NamedReader(account, reader) => [b"n", account.as_slice(), &reader.0, &[]],
+            Self::EndedLogins(account) => [b"l", account.as_slice(), &[], &[]],
             Self::Scope(actor) => [b"g", &actor.0, &[], &[]],
             Self::Document(table) => [b"d", &table.0, &[], &[]],
             Self::Readers(table) => [b"r", &table.0, &[], &[]],
@@ -415,6 +430,7 @@ mod tests {
             (Key::EntryPointTable, "e".to_owned()),
             (Key::Management(account), format!("m{address}")),
             (Key::NamedReader(account, Principal([b'W'; 32])), format!("n{address}{word}")),
+            (Key::EndedLogins(account), format!("l{address}")),
             (Key::Scope(ActorId([b'W'; 32])), format!("g{word}")),
             (Key::Document(table), format!("d{id}")),
             (Key::Readers(table), format!("r{id}")),

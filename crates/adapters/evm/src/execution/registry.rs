@@ -1,4 +1,4 @@
-//! The registry: the contract through which accounts set access rules, hand contracts over, and name their readers.
+//! The registry: the contract through which accounts set access rules, hand contracts over, name their readers, and end their logins.
 //!
 //! The node implements it, and `contracts/ISynodRegistry.sol` has its interface. A call only checks its caller and emits a log. After
 //! the transaction, [`apply`] writes what the logs say. So a frame that reverts changes nothing, a simulated change grants nothing, and
@@ -32,11 +32,13 @@ pub(crate) const OWN_RULES: &str = r#"{"events": {
 static SET_RULES: LazyLock<Selector> = LazyLock::new(|| abi::selector("setRules(address,string)"));
 static SET_MANAGER: LazyLock<Selector> = LazyLock::new(|| abi::selector("setManager(address,bytes32)"));
 static SET_READER: LazyLock<Selector> = LazyLock::new(|| abi::selector("setReader(bytes32,uint64)"));
+static END_LOGINS: LazyLock<Selector> = LazyLock::new(|| abi::selector("endLogins()"));
 static MAY_READ_FOR: LazyLock<Selector> = LazyLock::new(|| abi::selector("mayReadFor(address)"));
 
 static RULES_SET: LazyLock<B256> = LazyLock::new(|| keccak256("RulesSet(address,string)"));
 static MANAGER_SET: LazyLock<B256> = LazyLock::new(|| keccak256("ManagerSet(address,bytes32)"));
 static READER_SET: LazyLock<B256> = LazyLock::new(|| keccak256("ReaderSet(address,bytes32,uint64)"));
+static LOGINS_ENDED: LazyLock<B256> = LazyLock::new(|| keccak256("LoginsEnded(address)"));
 
 /// The price of `setRules`, which may expand a preset, and of each byte of its input.
 const SET_RULES_GAS: u64 = 300_000;
@@ -59,6 +61,8 @@ enum Change<'i> {
     Manager(Address, B256),
     /// A reader of the caller, and its expiry in seconds since 1970.
     Reader(B256, u64),
+    /// The end of the caller's present logins.
+    EndOfLogins,
 }
 
 /// Why the registry reverts.
@@ -114,7 +118,8 @@ fn execute<'m>(context: &mut impl ContextTr<Chain = Marks<'m>>, inputs: &CallInp
     }
     let input = inputs.input.bytes(context);
     let origin = context.tx().caller();
-    let change = match Request::decode(&input).ok_or(Refused::Malformed)? {
+    let revision = context.chain().gate.as_ref().expect(HAS_GATE).options.revision;
+    let change = match Request::decode(&input, revision).ok_or(Refused::Malformed)? {
         Request::Change(change) => change,
         Request::MayReadFor(account) => {
             let gate = context.chain().gate.as_ref().expect(HAS_GATE);
@@ -131,7 +136,7 @@ fn execute<'m>(context: &mut impl ContextTr<Chain = Marks<'m>>, inputs: &CallInp
     }
     context.chain_mut().has_seen_sender |= inputs.caller == origin;
     let gate = context.chain_mut().gate.as_mut().expect(HAS_GATE);
-    change.check(gate.records, inputs.caller, gate.options.revision)?;
+    change.check(gate.records, inputs.caller, revision)?;
     gate.effects.has_changes = true;
     context.journal_mut().log(change.log(inputs.caller));
     Ok(Bytes::new())
@@ -140,13 +145,14 @@ fn execute<'m>(context: &mut impl ContextTr<Chain = Marks<'m>>, inputs: &CallInp
 const HAS_GATE: &str = "only a run with a gate calls the registry";
 
 impl<'i> Request<'i> {
-    fn decode(input: &'i [u8]) -> Option<Self> {
+    fn decode(input: &'i [u8], revision: Revision) -> Option<Self> {
         let (selector, data) = input.split_first_chunk::<4>()?;
         let change = match Selector::new(*selector) {
             selector if selector == *MAY_READ_FOR => return abi::address(data, 0).map(Self::MayReadFor),
             selector if selector == *SET_RULES => Change::Rules(abi::address(data, 0)?, text(data, 1)?),
             selector if selector == *SET_MANAGER => Change::Manager(abi::address(data, 0)?, abi::word(data, 1)?),
             selector if selector == *SET_READER => Change::Reader(abi::word(data, 0)?, seconds(data, 1)?),
+            selector if selector == *END_LOGINS && revision >= Revision::Fourth => Change::EndOfLogins,
             _ => return None,
         };
         Some(Self::Change(change))
@@ -162,7 +168,7 @@ impl<'i> Change<'i> {
             Self::Reader(_, until) if until != 0 && records.management(caller)?.manager == Principal::NONE => {
                 return Err(Refused::Unmanaged);
             }
-            Self::Reader(..) => return Ok(()),
+            Self::Reader(..) | Self::EndOfLogins => return Ok(()),
         };
         let management = records.management(target)?;
         management.check_manager(caller.into())?;
@@ -182,6 +188,7 @@ impl<'i> Change<'i> {
             Self::Reader(reader, until) => {
                 (vec![*READER_SET, caller.into_word(), reader], U256::from(until).to_be_bytes_vec())
             }
+            Self::EndOfLogins => (vec![*LOGINS_ENDED, caller.into_word()], Vec::new()),
         };
         Log::new_unchecked(REGISTRY, topics, data.into())
     }
@@ -194,6 +201,7 @@ impl<'i> Change<'i> {
             [event, _] if event == *RULES_SET => Self::Rules(account, text(data, 0)?),
             [event, _] if event == *MANAGER_SET => Self::Manager(account, abi::word(data, 0)?),
             [event, _, reader] if event == *READER_SET => Self::Reader(reader, seconds(data, 0)?),
+            [event, _] if event == *LOGINS_ENDED => Self::EndOfLogins,
             _ => return None,
         };
         Some((account, change))
@@ -210,6 +218,7 @@ pub(crate) fn apply(editor: &mut Editor<'_, '_>, logs: &[Log], revision: Revisio
             }
             (_, Change::Manager(target, manager)) => editor.set_manager(target, Principal(manager.0))?,
             (account, Change::Reader(reader, until)) => editor.name_reader(account, Principal(reader.0), until),
+            (account, Change::EndOfLogins) => editor.end_logins(account)?,
         }
     }
     Ok(())

@@ -79,8 +79,10 @@ pub(crate) fn finish(
     replies: Vec<Reply>,
 ) -> Reply {
     let mut replies = replies.into_iter();
-    let viewer = Viewer::new(instance, actor.id).authenticate(store.view, batch, &mut replies);
+    let viewer = Viewer::new(instance, actor.id).authenticate(instance, store, batch, &mut replies);
     let reader = Reader::new((&batch.instance, instance), store, batch.now, actor, viewer);
+    // A contract may have judged its login again.
+    reader.spend_gas(store.meter.take());
     let mut out = String::with_capacity(batch.items.len() * 120);
     for item in &batch.items {
         // Notifications have no response, so their reads can be skipped.

@@ -9,7 +9,7 @@ use synod_worker::Reply;
 
 use super::batch::Batch;
 use super::error::{RpcError, not_executed, refused_by_worker};
-use crate::access::{Credential, audit};
+use crate::access::{Credential, audit, sessions};
 use crate::error::StateError;
 use crate::formats::instance::Instance;
 use crate::state::store::Store;
@@ -34,19 +34,21 @@ impl Viewer {
     /// Adds what the batch's credential proves. For an audit, this takes the first of `replies`.
     pub(crate) fn authenticate(
         self,
-        view: &State,
+        instance: &Instance,
+        store: Store<'_, State>,
         batch: &Batch,
         replies: &mut impl Iterator<Item = Reply>,
     ) -> Result<Self, RpcError> {
         match &batch.credential {
             Credential::None => Ok(self),
             Credential::Token(token) => {
-                let account = token.account(view, batch.now, self.actor, &batch.instance);
+                let account =
+                    sessions::proven_account(token, (&batch.instance, instance), store, self.actor, batch.now)?;
                 Ok(Self { account: Some(account.ok_or_else(RpcError::token_invalid)?), ..self })
             }
             Credential::Audit(digest) => match replies.next() {
                 // A retry gets the reply of the first attempt, but members may have removed the auditor since.
-                _ if !audit::auditors().contains(view, self.actor) => Err(RpcError::unauthorized(
+                _ if !audit::auditors().contains(store.view, self.actor) => Err(RpcError::unauthorized(
                     "this actor is not an auditor; members list auditors in the settings of the adapter evm",
                 )),
                 Some(reply) if audit::is_recorded(&reply, digest, batch.now) => Ok(Self { sees_all: true, ..self }),

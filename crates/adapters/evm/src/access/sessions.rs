@@ -1,0 +1,38 @@
+//! Decides whether a [login](super::login) still holds when its token is used.
+//!
+//! A wallet that replaces an owner must be able to shut that owner out (ERC-4361, "Security Considerations"). There are two ways:
+//!
+//! - Each request asks a contract again whether it accepts the signature of the login. So a login ends when its signer leaves the wallet.
+//! - An account calls `endLogins` of the [registry](crate::execution::registry). That also ends the logins that a contract has approved in
+//!   its own storage, and those whose tokens were stolen.
+
+use alloy_primitives::Address;
+use synod_kv::State;
+use synod_types::{ActorId, Time};
+
+use super::contract_login;
+use super::login::{Session, Token};
+use crate::access_rules::records::logins_ended_at;
+use crate::error::StateError;
+use crate::formats::instance::Instance;
+use crate::state::store::Store;
+
+/// The account that `token` proves at `now`, if `actor` presents it to the instance with this name.
+pub(crate) fn proven_account(
+    token: &Token,
+    (name, instance): (&str, &Instance),
+    store: Store<'_, State>,
+    actor: ActorId,
+    now: Time,
+) -> Result<Option<Address>, StateError> {
+    let Some(Session { account, consent }) = token.session(store.view, now, actor, name) else { return Ok(None) };
+    if logins_ended_at(store.view, &store.maps.access, account) > token.begun_at(store.view) {
+        return Ok(None);
+    }
+    if let Some(consent) = consent
+        && !contract_login::is_accepted(account, consent, instance, store, now)?
+    {
+        return Ok(None);
+    }
+    Ok(Some(account))
+}
