@@ -12,7 +12,7 @@
 //! | methods | `access`, `advice`, `config`, `event_proofs`, `feed`, `fees`, `logs`, `next`, `privacy`, `private_contracts`, `raw`, `simulate`, `record_date`, `simulate_blocks`, `trace`, and `pending` for gateways |
 //! | parts of responses | `render`, `trie`, `outer_call`, `transfers` |
 //! | unsigned calls | `multicall`, `simulation`, `call_object`, `authorizations`, `signed_query`, `overrides` |
-//! | one snapshot, as one viewer sees it | `visible`, `rules`, `scratch`, `reader`, `viewer` |
+//! | one snapshot, as one viewer sees it | `visible`, `rules`, `scratch`, `reader`, `emitters`, `viewer` |
 //! | messages | `batch`, `params`, `error`, `json` |
 
 mod access;
@@ -21,6 +21,7 @@ mod authorizations;
 pub(crate) mod batch;
 mod call_object;
 mod config;
+mod emitters;
 pub(crate) mod error;
 mod event_proofs;
 pub(crate) mod feed;

@@ -1,7 +1,6 @@
 //! Reads of one instance in one committed snapshot.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use alloy_primitives::Address;
@@ -9,6 +8,7 @@ use synod_kv::State;
 use synod_types::Time;
 use synod_worker::ActorFacts;
 
+use super::emitters::Emitters;
 use super::error::{RpcError, too_large, too_much};
 use super::json::{ANSWER_BYTES_MAX, Json, is_too_large};
 use super::params::BlockId;
@@ -63,8 +63,8 @@ pub(crate) struct Reader<'a> {
     pub(crate) reads_left: Cell<u64>,
     /// The size of all JSON written for the batch, including discarded responses.
     pub(crate) written: Cell<usize>,
-    /// Whether the events of a contract are public, for the contracts that the current lookup has met.
-    pub(super) public_contracts: RefCell<BTreeMap<Address, bool>>,
+    /// The emitters of the logs that the current lookup has met.
+    pub(super) emitters: RefCell<Emitters>,
     /// Set within a privacy group that may call public contracts.
     pub(super) public: Option<PublicAccess<'a>>,
     /// The last block that was read, because lists of logs and receipts use the same one repeatedly.
@@ -84,7 +84,7 @@ pub(super) struct PublicAccess<'a> {
 
 impl<'a> Reader<'a> {
     /// A reader for one batch.
-    pub(crate) const fn new(
+    pub(crate) fn new(
         (name, instance): (&'a str, &'a Instance),
         store: Store<'a, State>,
         now: Time,
@@ -101,7 +101,7 @@ impl<'a> Reader<'a> {
             gas_left: Cell::new(BATCH_GAS_MAX),
             reads_left: Cell::new(BATCH_READS_MAX),
             written: Cell::new(0),
-            public_contracts: RefCell::new(BTreeMap::new()),
+            emitters: RefCell::default(),
             public: None,
             latest_block: RefCell::new(None),
         }
@@ -171,7 +171,7 @@ impl<'a> Reader<'a> {
             left.update(|left| withheld + if is_complete(&found) { left } else { left - left % unit });
         }
         // What a hidden record has left in these caches would make later requests cheaper.
-        self.public_contracts.take();
+        self.emitters.take();
         self.latest_block.take();
         found
     }

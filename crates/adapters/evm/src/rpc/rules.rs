@@ -4,12 +4,18 @@
 //! `canReadEvent` does not bind the parties of a transaction, and neither binds a regulator.
 //!
 //! Rules run on the latest committed state, so a revocation also covers earlier records. A rule allows a read by
-//! returning its own selector, as in ERC-1271. Every other outcome denies it.
+//! returning its own selector, as in ERC-1271. Every other outcome denies it. A change of code alone
+//! [opens no earlier event](super::emitters).
+
+use std::rc::Rc;
 
 use alloy_primitives::{Address, B256, Log, Selector, TxKind, U256, fixed_bytes};
 use revm::context::TxEnv;
 use revm::context::result::{ExecutionResult, ResultAndState};
+use synod_kv::State;
+use synod_types::{Digest, Seqno};
 
+use super::emitters::{self, Probe};
 use super::error::{RpcError, too_much};
 use super::reader::Reader;
 use super::scratch::Scratch;
@@ -26,17 +32,18 @@ use crate::formats::block::block_env;
 use crate::formats::live_header::next_header;
 use crate::formats::parties::Parties;
 use crate::meter;
+use crate::state::store::Store;
 
 /// Asks the recipient of a transaction whether `viewer` may read it.
 ///
 /// A contract without this rule denies. Inputs often pass through such contracts, for example wallets and routers, on
 /// their way to one that has rules.
 pub(super) fn can_read_tx(reader: &Reader<'_>, viewer: Viewer, parties: &Parties) -> Result<bool, RpcError> {
-    if code_hash(reader, parties.recipient)?.is_none() {
+    if code_hash(&reader.store, parties.recipient)?.is_none() {
         return Ok(false);
     }
     let arguments = [account(viewer), word(parties.selector), parties.sender.into_word(), viewer.actor.0.into()];
-    let outcome = call(reader, viewer, parties.recipient, *CAN_READ_TX, &arguments)?;
+    let outcome = call(reader, reader.store, viewer, parties.recipient, *CAN_READ_TX, &arguments)?;
     Ok(returns(&outcome, word(*CAN_READ_TX)))
 }
 
@@ -52,50 +59,81 @@ pub(super) enum Relation {
     Foreign,
 }
 
+/// How a log was emitted.
+#[derive(Clone, Copy)]
+pub(super) struct Emission {
+    /// See [`guarded`].
+    pub(super) is_guarded: bool,
+    /// The ledger transaction; `None` in a simulation.
+    pub(super) seqno: Option<Seqno>,
+}
+
 /// Whether `viewer` may read `log`.
 pub(super) fn can_read_log(
     reader: &Reader<'_>,
     viewer: Viewer,
     relation: Relation,
     log: &Log,
-    is_guarded: bool,
+    emission: Emission,
 ) -> Result<bool, RpcError> {
     let records = reader.store.records();
     let Some(options) = records.options()? else {
-        return Ok(matches!(relation, Relation::Own { .. }) || can_read_event(reader, viewer, log, is_guarded)?);
+        return Ok(matches!(relation, Relation::Own { .. }) || can_read_event(reader, viewer, log, emission)?);
     };
     let mut caller = Caller::new(viewer.account, reader.now.seconds()).of(viewer.actor, &options.regulators);
     if caller.regulates(records, log.address)? {
         return Ok(true);
     }
-    if !is_admitted_by_table(reader, &mut caller, relation, log)? {
-        return Ok(false);
+    for table in tables_of(reader, log.address, emission)?.into_iter().flatten() {
+        if !is_admitted_by_table(reader, table, &mut caller, relation, log)? {
+            return Ok(false);
+        }
     }
-    if matches!(relation, Relation::Own { .. }) || can_read_event(reader, viewer, log, is_guarded)? {
+    if matches!(relation, Relation::Own { .. }) || can_read_event(reader, viewer, log, emission)? {
         return Ok(true);
     }
     // A named reader stands in for the account in a topic.
     let words = Words { topics: log.topics(), data: &[] };
     for holder in (1..=3).filter_map(|index| words.account(Place::Topic(index))) {
         let as_holder = Viewer { account: Some(holder), ..viewer };
-        if caller.reads_for(records, holder)? && can_read_event(reader, as_holder, log, is_guarded)? {
+        if caller.reads_for(records, holder)? && can_read_event(reader, as_holder, log, emission)? {
             return Ok(true);
         }
     }
     Ok(false)
 }
 
-/// Whether the emitter of `log` has no table, or one that admits `caller`.
+/// The tables that must all admit the reader of a log: the emitter's own one, or else those of its present code and of the code that it ran.
+fn tables_of(reader: &Reader<'_>, emitter: Address, emission: Emission) -> Result<[Option<Digest>; 2], StateError> {
+    let store = &reader.store;
+    if let Some(table) = store.records().own_table(emitter)? {
+        return Ok([Some(table), None]);
+    }
+    let present_code = store.running_code_hash(emitter)?;
+    let earlier_code = code_at(reader, emitter, emission)?;
+    let earlier_table = if earlier_code == present_code { None } else { store.table_of_code(earlier_code)? };
+    Ok([store.table_of_code(present_code)?, earlier_table])
+}
+
+/// The hash of the code that `emitter` ran at the end of the log's transaction.
+fn code_at(reader: &Reader<'_>, emitter: Address, emission: Emission) -> Result<Option<B256>, StateError> {
+    match emission.seqno {
+        Some(seqno) => reader.emitters.borrow_mut().code_after(&reader.store, emitter, seqno),
+        None => reader.store.running_code_hash(emitter),
+    }
+}
+
+/// Whether `table` admits `caller` as a reader of `log`.
 ///
 /// A table also binds the sender. Otherwise, a rival could pay one unit of a token that logs the recipient's new total. The submitter has seen the signed
 /// transaction, so it reads what the sender may. Tools thus get the logs of their own receipts without a login.
 fn is_admitted_by_table(
     reader: &Reader<'_>,
+    table: Digest,
     caller: &mut Caller,
     relation: Relation,
     log: &Log,
 ) -> Result<bool, RpcError> {
-    let Some(table) = reader.store.table_of(log.address)? else { return Ok(true) };
     if matches!(relation, Relation::Own { .. }) {
         // With gas, a callee could emit so many logs that the sender cannot read its receipt.
         reader.count_read(0)?;
@@ -116,60 +154,95 @@ fn is_admitted_by_table(
     })
 }
 
-/// Asks the contract that has emitted `log` whether `viewer` may read it. A contract without this rule allows it,
-/// unless the log [`is_guarded`](guarded).
-fn can_read_event(reader: &Reader<'_>, viewer: Viewer, log: &Log, is_guarded: bool) -> Result<bool, RpcError> {
-    if !is_guarded {
-        let known = reader.public_contracts.borrow().get(&log.address).copied();
-        let is_public = known.map_or_else(|| has_public_events(reader, viewer, log.address), Ok)?;
-        reader.public_contracts.borrow_mut().insert(log.address, is_public);
-        if is_public {
-            return Ok(true);
-        }
+/// Asks the contract that has emitted `log` whether `viewer` may read it. A contract that neither has nor had this rule allows it.
+fn can_read_event(reader: &Reader<'_>, viewer: Viewer, log: &Log, emission: Emission) -> Result<bool, RpcError> {
+    if !emission.is_guarded && is_public(reader, viewer, log.address, emission)? {
+        return Ok(true);
     }
-    let outcome = call(reader, viewer, log.address, *CAN_READ_EVENT, &event_arguments(viewer, log.topics()))?;
+    // A proxy keeps its code in an upgrade, and its new rule counts. But other code at the same address is another contract.
+    if code_at(reader, log.address, emission)? != reader.store.running_code_hash(log.address)? {
+        return Ok(false);
+    }
+    let arguments = event_arguments(viewer, log.topics());
+    let outcome = call(reader, reader.store, viewer, log.address, *CAN_READ_EVENT, &arguments)?;
     Ok(returns(&outcome, word(*CAN_READ_EVENT)))
 }
 
+/// Whether `emitter` has no `canReadEvent`, and had none at the end of the log's transaction.
+fn is_public(reader: &Reader<'_>, viewer: Viewer, emitter: Address, emission: Emission) -> Result<bool, RpcError> {
+    let known = reader.emitters.borrow().latest_probes.get(&emitter).cloned();
+    let latest = match known {
+        Some(latest) => latest,
+        None => Rc::new(probe(reader, reader.store, viewer, emitter)?),
+    };
+    reader.emitters.borrow_mut().latest_probes.insert(emitter, Rc::clone(&latest));
+    let Some(seqno) = emission.seqno.filter(|_| latest.is_public) else { return Ok(latest.is_public) };
+
+    let last_used = reader.emitters.borrow().earlier_probes.get(&emitter).cloned();
+    for known in last_used.into_iter().chain([latest]) {
+        check_gas(reader)?;
+        reader.spend_gas(known.slot_count() as u64 * EARLIER_SLOT_GAS);
+        if reader.emitters.borrow_mut().held_after(&reader.store, &known, seqno)? {
+            return Ok(known.is_public);
+        }
+    }
+    let earlier = Rc::new(probe(reader, emitters::after(&reader.store, seqno), viewer, emitter)?);
+    reader.emitters.borrow_mut().earlier_probes.insert(emitter, Rc::clone(&earlier));
+    Ok(earlier.is_public)
+}
+
 /// Whether `contract` has no `canReadEvent`.
+pub(super) fn has_public_events(reader: &Reader<'_>, viewer: Viewer, contract: Address) -> Result<bool, RpcError> {
+    Ok(probe(reader, reader.store, viewer, contract)?.is_public)
+}
+
+/// Finds out whether `contract` lacks `canReadEvent` in the state `store`.
 ///
 /// The result of a call cannot show that: a missing function reverts like a failing one. ERC-165 alone would publish the
 /// events of a developer who has forgotten it. So this also searches for the selector in all code that a call reaches,
 /// which covers proxies.
-pub(super) fn has_public_events(reader: &Reader<'_>, viewer: Viewer, contract: Address) -> Result<bool, RpcError> {
+fn probe(reader: &Reader<'_>, store: Store<'_, State>, viewer: Viewer, contract: Address) -> Result<Probe, RpcError> {
+    let mut probe = Probe::default();
+    let own_code = code_hash(&store, contract)?;
+    probe.note_code(contract, own_code);
     // Code that no longer exists may have had rules.
-    if code_hash(reader, contract)?.is_none() || contains_rule(reader, contract)? {
-        return Ok(false);
+    if own_code.is_none() || contains_rule(reader, &store, contract)? {
+        return Ok(probe);
     }
     let viewer = Viewer { account: None, ..viewer };
-    let probe = call(reader, viewer, contract, *CAN_READ_EVENT, &event_arguments(viewer, &[]))?;
-    for reached in probe.state.into_keys().filter(|reached| *reached != contract) {
-        if contains_rule(reader, reached)? {
-            return Ok(false);
+    let outcome = call(reader, store, viewer, contract, *CAN_READ_EVENT, &event_arguments(viewer, &[]))?;
+    probe.note_call(&outcome.state);
+    for reached in outcome.state.into_keys().filter(|reached| *reached != contract) {
+        if contains_rule(reader, &store, reached)? {
+            return Ok(probe);
         }
     }
-    let supports = |interface| -> Result<bool, RpcError> {
-        let outcome = call(reader, viewer, contract, SUPPORTS_INTERFACE, &[word(interface)])?;
+    let mut supports = |interface| -> Result<bool, RpcError> {
+        let outcome = call(reader, store, viewer, contract, SUPPORTS_INTERFACE, &[word(interface)])?;
+        probe.note_call(&outcome.state);
         Ok(returns(&outcome, U256::ONE.into()))
     };
-    Ok(!supports(*CAN_READ_EVENT ^ *CAN_READ_TX)? || supports(INVALID_INTERFACE)?)
+    let declares_rule = supports(*CAN_READ_EVENT ^ *CAN_READ_TX)? && !supports(INVALID_INTERFACE)?;
+    probe.is_public = !declares_rule;
+    Ok(probe)
 }
 
-fn contains_rule(reader: &Reader<'_>, contract: Address) -> Result<bool, RpcError> {
-    let Some(hash) = code_hash(reader, contract)? else { return Ok(false) };
+fn contains_rule(reader: &Reader<'_>, store: &Store<'_, State>, contract: Address) -> Result<bool, RpcError> {
+    let Some(hash) = code_hash(store, contract)? else { return Ok(false) };
     check_gas(reader)?;
-    let code = reader.store.code(hash)?;
+    let code = store.code(hash)?;
     reader.spend_gas(code.len() as u64);
     Ok(guarded::contains_rule(&code))
 }
 
-fn code_hash(reader: &Reader<'_>, address: Address) -> Result<Option<B256>, StateError> {
-    Ok(reader.store.account(address)?.and_then(|account| account.code_hash))
+fn code_hash(store: &Store<'_, State>, address: Address) -> Result<Option<B256>, StateError> {
+    Ok(store.account(address)?.and_then(|account| account.code_hash))
 }
 
-/// Calls a view, and drops what it writes.
+/// Calls a view on the accounts and the storage of `state`, and drops what it writes.
 fn call(
     reader: &Reader<'_>,
+    state: Store<'_, State>,
     viewer: Viewer,
     contract: Address,
     selector: Selector,
@@ -187,7 +260,7 @@ fn call(
         chain_id: Some(instance.chain_id),
         ..TxEnv::default()
     };
-    let scratch = Scratch::new(*store, viewer);
+    let scratch = Scratch::new(state, viewer);
     let cfg = evm::rules(instance, &header, Purpose::Question);
     let meter = store.meter;
     meter.take();
@@ -232,6 +305,9 @@ const INVALID_INTERFACE: Selector = fixed_bytes!("ffffffff");
 
 /// The gas for the lookups of one log in a table of access rules. It is constant, because their number depends on hidden topics.
 const TABLE_GAS: u64 = 4_000;
+
+/// The gas for finding the earlier value of a slot. A proxy has one or two slots that decide whether its events are public.
+const EARLIER_SLOT_GAS: u64 = 500;
 
 /// The gas of a contract's rule, including its input: some forty reads of storage, or 0.1 ms.
 const RULE_GAS_MAX: u64 = 100_000;

@@ -24,7 +24,7 @@ use synod_worker::{Readers, may_read};
 use super::error::RpcError;
 use super::params::{Params, Quantity64};
 use super::reader::Reader;
-use super::rules::{self, Relation};
+use super::rules::{self, Emission, Relation};
 use super::viewer::Viewer;
 use crate::execution::evm::{KECCAK_BLOCK_BYTES, KECCAK_BLOCK_WORK};
 use crate::formats::block::{Block, Position};
@@ -221,8 +221,8 @@ impl<'a> Visible<'a> {
             if emitter.replace(log.address) != Some(log.address) {
                 next_index = place;
             }
-            let is_guarded = receipt.guarded.contains(&log.address);
-            let check = |relation| rules::can_read_log(self.reader, self.viewer, relation, &log, is_guarded);
+            let emission = Emission { is_guarded: receipt.guarded.contains(&log.address), seqno: receipt.seqno };
+            let check = |relation| rules::can_read_log(self.reader, self.viewer, relation, &log, emission);
             let is_visible = match parties {
                 _ if !contracts.is_empty() && contracts.binary_search(&log.address).is_err() => false,
                 None => true,
@@ -244,8 +244,8 @@ impl<'a> Visible<'a> {
     /// Those of the logs of a simulated call that the viewer may read. It has not sent a transaction, so only rules count.
     pub(super) fn simulated_logs(&self, logs: &[Log], guarded: &BTreeSet<Address>) -> Result<Vec<Log>, RpcError> {
         let visible = |log: &Log| {
-            let is_guarded = guarded.contains(&log.address);
-            let is_visible = rules::can_read_log(self.reader, self.viewer, Relation::Simulated, log, is_guarded);
+            let emission = Emission { is_guarded: guarded.contains(&log.address), seqno: None };
+            let is_visible = rules::can_read_log(self.reader, self.viewer, Relation::Simulated, log, emission);
             is_visible.map(|is_visible| is_visible.then(|| log.clone())).transpose()
         };
         self.padded(|| logs.iter().filter_map(visible).collect())
