@@ -10,6 +10,7 @@ use super::json::Json;
 use super::params::{AddressParam, Params};
 use super::reader::Reader;
 use super::simulation::check_gas;
+use super::trial;
 use crate::access::managers::{COMPILATION_BYTE_GAS, COMPILATION_GAS, ManagerCall, NO_ACCESS_RULES};
 use crate::access_rules::records::Options;
 use crate::access_rules::settings::{NONE, parse_manager};
@@ -81,12 +82,14 @@ fn prepare_rules(reader: &Reader<'_>, contract: Address, rules: &RawValue) -> Re
     let options = options(reader)?;
     check_gas(reader)?;
     reader.spend_gas(COMPILATION_GAS + COMPILATION_BYTE_GAS * rules.get().len() as u64);
-    let mut rules = Rules::from_json(rules.get())?;
+    let mut rules = Rules::from_json_in(rules.get(), options.revision)?;
+    // The answer lists every entry, so it has the cautious presets under each revision. But the nodes must know the preset's name.
+    Rules { preset: rules.preset.clone(), ..Rules::default() }.compile_in(options.revision)?;
     if reader.store.running_code_hash(contract)?.is_none() {
         return Err(RpcError::invalid_params(format!("{contract} is not a contract: it has no code")));
     }
     let missing = advice::missing_entries(reader, contract, &rules)?;
-    advice::open_transfer_from(reader, contract, &mut rules)?;
+    trial::open_safe_functions(reader, contract, &mut rules)?;
     let rules = rules.expanded()?;
     let mut warnings = advice::standard_mismatches(reader, contract, &rules)?;
     warnings.extend(advice::conflicting_events(&rules)?);

@@ -4,33 +4,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use alloy_primitives::{Address, B256, Bytes, U256, address, fixed_bytes};
+use alloy_primitives::{Address, B256, Bytes};
 use revm::Inspector;
 use revm::context::result::ExecutionResult;
 use revm::context::{ContextTr, JournalTr as _};
 use revm::interpreter::{CallInputs, CallOutcome};
 
-use super::call_object::CallObject;
 use super::error::RpcError;
-use super::overrides::Overrides;
-use super::params::BlockId;
 use super::reader::Reader;
 use super::rules;
 use super::simulation::{Simulation, check_gas};
+use super::trial;
 use super::visible::Visible;
 use crate::access::managers::COMPILATION_GAS;
-use crate::access_rules::gate::Initiator;
 use crate::access_rules::records::Options;
 use crate::access_rules::table::{Principal, Subject};
 use crate::access_rules::{EVERYONE, Entry, Rules};
 use crate::error::StateError;
 use crate::formats::abi;
-
-/// The most gas of one call with which a node examines a contract for its manager. It need only get through proxies.
-const PROBE_GAS_MAX: u64 = 500_000;
-
-/// The entry of the preset `erc20` that [`open_transfer_from`] replaces.
-const TRANSFER_FROM: &str = "transferFrom(address from, address, uint256)";
 
 /// The rules in force for `contract`.
 pub(super) fn rules_of(reader: &Reader<'_>, contract: Address) -> Result<Option<Rules>, RpcError> {
@@ -78,26 +69,6 @@ pub(super) fn missing_entries(reader: &Reader<'_>, contract: Address, rules: &Ru
         }
     }
     Ok(missing)
-}
-
-/// With the preset `erc20`, opens `transferFrom` to everyone if the token checks the allowance before the balance.
-pub(super) fn open_transfer_from(reader: &Reader<'_>, token: Address, rules: &mut Rules) -> Result<(), RpcError> {
-    const EMPTY_ACCOUNT: Address = address!("0x000000000000000000000000000000000000c0c1");
-    let selector = fixed_bytes!("23b872dd");
-    let is_decided = rules.own_subjects()?.iter().any(|(_, subject)| *subject == Subject::Function(selector.0));
-    if rules.preset.as_deref() != Some("erc20") || is_decided {
-        return Ok(());
-    }
-    let arguments = [EMPTY_ACCOUNT.into_word(), EMPTY_ACCOUNT.into_word(), U256::ONE.into()];
-    let input = selector.into_iter().chain(arguments.iter().flat_map(|word| word.0)).collect();
-    // These are the errors of OpenZeppelin from 4.5 on.
-    if let ExecutionResult::Revert { output, .. } = probe(reader, token, input, None)?
-        && (output.starts_with(abi::selector("ERC20InsufficientAllowance(address,uint256,uint256)").as_slice())
-            || output == abi::revert_data("ERC20: insufficient allowance"))
-    {
-        rules.functions.insert(TRANSFER_FROM.into(), Entry::Allow(vec![EVERYONE.into()]));
-    }
-    Ok(())
 }
 
 /// Warns if the preset is for another standard than the contract, or if the expanded `rules` would stop a token's transfers.
@@ -175,14 +146,7 @@ pub(super) fn warnings(
                 .into(),
         );
     }
-    let transfer_from = rules.functions.get(TRANSFER_FROM);
-    if transfer_from.is_some_and(|entry| !is_open(entry)) {
-        warnings.push(
-            "transferFrom could show balances through its errors, so a spender must be a reader of the token, \
-             or a named reader of the holder"
-                .into(),
-        );
-    }
+    warnings.extend(trial::warnings(rules));
     let readers = rules.readers.iter().filter_map(|text| Principal::parse(text).ok()?.account());
     for account in readers {
         warnings.extend(lent_rights(reader, account)?);
@@ -259,22 +223,14 @@ fn is_open(entry: &Entry) -> bool {
     entry.allowed().iter().any(|word| word == EVERYONE)
 }
 
-/// Calls `contract`. If the viewer manages it, its table does not apply: the viewer could remove that anyway.
+/// Calls `contract` in an [examination](Simulation::examination).
 fn probe(
     reader: &Reader<'_>,
     contract: Address,
     input: Vec<u8>,
     forwarded: Option<&mut Forwarded>,
 ) -> Result<ExecutionResult, RpcError> {
-    let object = CallObject::of(contract, input.into());
-    let mut simulation = Simulation::new(reader, object, BlockId::Latest, Overrides::default(), PROBE_GAS_MAX)?;
-    let management = reader.store.records().management(contract)?;
-    let is_manager = management.check_manager(reader.actor.id.into()).is_ok() && !management.is_pinned;
-    if let Some(source) = &mut simulation.gate_source
-        && is_manager
-    {
-        source.initiator = Initiator::Privileged(reader.actor.id);
-    }
+    let simulation = Simulation::examination(reader, contract, input.into())?;
     match forwarded {
         Some(forwarded) => simulation.view(Some(forwarded)),
         None => simulation.view(None),

@@ -9,7 +9,7 @@
 //! | layer | files |
 //! |---|---|
 //! | planning and dispatch | `plan`, `quorum`, `methods` |
-//! | methods | `access`, `advice`, `config`, `event_proofs`, `feed`, `fees`, `logs`, `next`, `privacy`, `private_contracts`, `raw`, `simulate`, `record_date`, `simulate_blocks`, `trace`, and `pending` for gateways |
+//! | methods | `access`, `advice`, `config`, `event_proofs`, `feed`, `fees`, `logs`, `next`, `privacy`, `private_contracts`, `raw`, `simulate`, `record_date`, `simulate_blocks`, `trace`, `trial`, and `pending` for gateways |
 //! | parts of responses | `render`, `trie`, `outer_call`, `transfers` |
 //! | unsigned calls | `multicall`, `simulation`, `call_object`, `authorizations`, `signed_query`, `overrides` |
 //! | one snapshot, as one viewer sees it | `visible`, `rules`, `scratch`, `reader`, `emitters`, `viewer` |
@@ -51,6 +51,7 @@ mod simulate_blocks;
 mod simulation;
 mod trace;
 mod transfers;
+mod trial;
 mod trie;
 mod viewer;
 mod visible;

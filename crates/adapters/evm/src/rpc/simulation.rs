@@ -34,6 +34,9 @@ use crate::state::store::Store;
 /// hash can use all its gas.
 const VIEW_PERMUTATIONS_MAX: u64 = BATCH_GAS_MAX / KECCAK_BLOCK_WORK;
 
+/// The most gas of one call with which a node examines a contract for its manager. It need only get through proxies.
+const EXAMINATION_GAS_MAX: u64 = 500_000;
+
 /// A plain transfer takes exactly this.
 pub(super) const TRANSFER_GAS: u64 = 21_000;
 
@@ -162,6 +165,20 @@ impl<'a> Simulation<'a> {
         let precompiles = state.precompiles(fork)?;
         state.apply(&mut scratch)?;
         Ok(Self { reader, scratch, block, cfg, precompiles, tx, unproven, public, gate_source: GateSource::of(reader) })
+    }
+
+    /// A call with which a node examines `contract`. If the viewer manages it, its table does not apply: the viewer could remove that anyway.
+    pub(super) fn examination(reader: &'a Reader<'a>, contract: Address, input: Bytes) -> Result<Self, RpcError> {
+        let object = CallObject::of(contract, input);
+        let mut simulation = Self::new(reader, object, BlockId::Latest, Overrides::default(), EXAMINATION_GAS_MAX)?;
+        let management = reader.store.records().management(contract)?;
+        let is_manager = management.check_manager(reader.actor.id.into()).is_ok() && !management.is_pinned;
+        if let Some(source) = &mut simulation.gate_source
+            && is_manager
+        {
+            source.initiator = Initiator::Privileged(reader.actor.id);
+        }
+        Ok(simulation)
     }
 
     /// A simulation in the block with this header. The caller sets the transaction.

@@ -50,13 +50,15 @@ fn misspelt_entries_are_found_behind_a_proxy_too() {
 }
 
 #[test]
-fn transfer_from_opens_only_after_an_allowance_error() {
+fn transfer_from_opens_by_behaviour_and_not_by_its_error() {
     let mut world = new_world();
     let selector = hex::encode(input("ERC20InsufficientAllowance(address,uint256,uint256)", &[]));
-    let known = world.install(&format!("63{selector}60e01b5f5260645ffda9059cbb"));
-    let unknown = world.deploy(token::creation_code());
+    // It always reverts as OpenZeppelin's token does without an allowance.
+    let imitation = world.install(&format!("63{selector}60e01b5f5260645ffda9059cbb"));
+    // It checks the allowance first, and has errors of its own.
+    let safe = world.deploy(token::creation_code());
     let preset = json!({"preset": "erc20", "readers": [actor(READER)]});
-    for (token, callers, warnings) in [(known, "everyone", 0), (unknown, "from", 1)] {
+    for (token, callers, warnings) in [(imitation, "from", 1), (safe, "everyone", 0)] {
         let prepared = world.prepare(ADMIN, token, preset.clone());
         assert_eq!(prepared["rules"]["functions"][TRANSFER_FROM], json!([callers]));
         assert_eq!(prepared["warnings"].as_array().unwrap().len(), warnings, "{prepared}");
@@ -64,7 +66,7 @@ fn transfer_from_opens_only_after_an_allowance_error() {
         assert_eq!(world.rules(token)["rules"], prepared["rules"]);
     }
     let decided = json!({"preset": "erc20", "functions": {TRANSFER_FROM: []}});
-    assert_eq!(world.prepare(ADMIN, known, decided)["rules"]["functions"][TRANSFER_FROM], json!([]));
+    assert_eq!(world.prepare(ADMIN, safe, decided)["rules"]["functions"][TRANSFER_FROM], json!([]));
 }
 
 #[test]
