@@ -65,6 +65,46 @@ fn a_first_access_costs_as_much_as_a_second() {
     }
 }
 
+/// A contract that calls `callee` with this gas, and returns 1 if that succeeds.
+fn limited_call(world: &mut World, callee: Address, gas: u16) -> Address {
+    world.install(&format!("5f5f5f5f5f73{callee:x}61{gas:04x}f15f5260205ff3"))
+}
+
+#[test]
+fn the_stipend_pays_for_as_many_reads_as_on_ethereum() {
+    // Each reads a slot or an account, and drops the result. That costs 104 gas if it is warm, so the stipend pays for 22.
+    for read in ["5f5450", "303150", "303b50", "303f50"] {
+        let mut world = world_of_revision_3();
+        let callees = [22, 23].map(|count| world.install(&read.repeat(count)));
+        let callers = callees.map(|callee| limited_call(&mut world, callee, 2_300));
+        assert_eq!(callers.map(|caller| world.call(&org(RIVAL), caller, Bytes::new())), [Ok(0), Ok(0)], "{read}");
+        world.vote(json!({}));
+        assert_eq!(callers.map(|caller| world.call(&org(RIVAL), caller, Bytes::new())), [Ok(1), Ok(0)], "{read}");
+    }
+}
+
+#[test]
+fn more_gas_never_makes_reads_fail_and_the_stipend_cannot_write() {
+    let mut world = new_world();
+    let reader = world.install(&"5f5450".repeat(22));
+    for gas in (2_300..20_000).step_by(590) {
+        let caller = limited_call(&mut world, reader, gas);
+        assert_eq!(world.call(&org(RIVAL), caller, Bytes::new()), Ok(1), "{gas}");
+    }
+    let writer = world.install("5f5f55");
+    let caller = limited_call(&mut world, writer, 2_300);
+    assert_eq!(world.call(&org(RIVAL), caller, Bytes::new()), Ok(0));
+}
+
+#[test]
+fn a_run_gets_a_limited_number_of_cheap_reads() {
+    let mut world = new_world();
+    let reader = world.install(&"5f5450".repeat(20));
+    // Calls the reader with the stipend until that fails, and returns the number of calls.
+    let counter = world.install(&format!("5f5b6001015f5f5f5f5f73{reader:x}6108fcf16001575f5260205ff3"));
+    assert_eq!(world.call(&org(RIVAL), counter, Bytes::new()), Ok(7_000_000 / (20 * 700) + 1));
+}
+
 #[test]
 fn a_vote_changes_prices_but_not_earlier_traces() {
     let mut world = World::with(&with_access(json!({"constant_gas": false})));

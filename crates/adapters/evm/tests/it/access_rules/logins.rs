@@ -12,6 +12,23 @@ impl World {
     fn contract_message(&mut self, contract: Address) -> String {
         self.message(HOLDER, HOLDER).replace(&address(HOLDER).to_string(), &contract.to_string())
     }
+
+    /// Logs `wallet` in with the holder's signature.
+    fn log_in_contract(&mut self, wallet: Address) -> Client {
+        let message = self.contract_message(wallet);
+        let token = self.result(&org(HOLDER), "synod_login", signed(HOLDER, &message));
+        Client { path: format!("main/t/{}", token.as_str().unwrap()), ..org(HOLDER) }
+    }
+
+    /// Whether the login of `client` still proves `account`.
+    #[track_caller]
+    fn is_logged_in(&mut self, client: &Client, account: Address, desk: Address) -> bool {
+        let result = self.call(client, desk, position_of(account));
+        if let Err(message) = &result {
+            assert_contains(message, "log in again");
+        }
+        result.is_ok()
+    }
 }
 
 #[test]
@@ -28,6 +45,41 @@ fn a_contract_judges_the_signature_of_its_login() {
     assert!(world.is_admitted(&client, desk, position_of(wallet)));
     assert!(!world.is_admitted(&client, desk, holders_position()), "the login is not that of the signer");
     assert_contains(&world.error(&org(HOLDER), "synod_login", signed(HOLDER, &message)), "used already");
+}
+
+#[test]
+fn a_login_ends_when_its_signer_leaves_the_wallet() {
+    let mut world = new_world();
+    let desk = world.protected_desk(&owner_rules());
+    let wallet = world.desk();
+    let client = world.log_in_contract(wallet);
+    assert!(world.is_logged_in(&client, wallet, desk));
+    world.transact(ADMIN, wallet, set_position(address(HOLDER), 0));
+    assert!(!world.is_logged_in(&client, wallet, desk));
+}
+
+#[test]
+fn an_account_ends_its_own_present_logins() {
+    let end_logins = input("endLogins()", &[]);
+    let mut world = world_of_revision_3();
+    let desk = world.protected_desk(&owner_rules());
+    let wallet = world.desk();
+    let of_wallet = world.log_in_contract(wallet);
+    let of_holder = world.log_in(HOLDER, HOLDER);
+    assert!(!world.succeeds(HOLDER, REGISTRY, end_logins.clone()), "revision 3 lacks the function");
+
+    world.vote(json!({}));
+    world.transact(ADMIN, wallet, forward(Scheme::Call, REGISTRY, &end_logins));
+    assert!(!world.is_logged_in(&of_wallet, wallet, desk));
+    assert!(world.is_logged_in(&of_holder, address(HOLDER), desk));
+
+    for _ in 0..2 {
+        world.wait(1);
+        let later = world.log_in(RIVAL, HOLDER);
+        assert!(world.is_logged_in(&later, address(HOLDER), desk));
+        world.transact(HOLDER, REGISTRY, end_logins.clone());
+        assert!(!world.is_logged_in(&later, address(HOLDER), desk));
+    }
 }
 
 #[test]

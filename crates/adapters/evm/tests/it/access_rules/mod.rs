@@ -1,6 +1,8 @@
 //! Access rules beside contracts that check no caller themselves. An organisation and its account have the same number.
 
+mod code_changes;
 mod constant_gas;
+mod delegated_senders;
 mod deployers;
 mod event_proofs;
 mod events;
@@ -51,10 +53,10 @@ enum Scheme {
     Delegate,
 }
 
-/// The settings of a confidential network of revision 3, with an auditor. `null` omits the setting `access`.
+/// The settings of a confidential network of revision 4, with an auditor. `null` omits the setting `access`.
 fn with_access(access: Value) -> Value {
     let mut settings = crate::confidential::settings("confidential");
-    settings["revision"] = 3.into();
+    settings["revision"] = 4.into();
     settings["auditors"] = json!([actor(AUDITOR)]);
     if !access.is_null() {
         settings["instances"][0]["access"] = access;
@@ -64,6 +66,13 @@ fn with_access(access: Value) -> Value {
 
 fn new_world() -> World {
     World::with(&with_access(json!({})))
+}
+
+/// Like [`new_world`], before members have voted for revision 4. [`World::vote`] raises the revision.
+fn world_of_revision_3() -> World {
+    let mut settings = with_access(json!({}));
+    settings["revision"] = 3.into();
+    World::with(&settings)
 }
 
 /// The ID of an organisation.

@@ -51,6 +51,43 @@ fn an_upgrade_changes_no_contract_and_no_price() {
     assert_contains(&world.network.configure(&of_revision_2()).unwrap_err(), "cannot be lowered");
 }
 
+/// Nodes of release 0.2.0 refuse these too, and must agree with newer ones until the vote.
+#[test]
+fn revision_3_refuses_what_revision_4_adds() {
+    let mut world = world_of_revision_3();
+    let desk = world.desk();
+    for rules in [json!({"accept": {}}), json!({"preset": "entry_point"})] {
+        for method in ["access_setRules", "access_prepareRules"] {
+            assert_eq!(world.rpc(&org(ADMIN), method, json!([desk, rules]))["error"]["code"], -32602, "{rules}");
+        }
+    }
+    for access in [
+        json!({"protect_entry_points": false}),
+        json!({"protect_entry_points": null}),
+        json!({"code": {desk_code_hash(): {"accept": {}}}}),
+        json!({"contracts": {desk.to_string(): {"rules": {"preset": "entry_point"}}}}),
+    ] {
+        let mut settings = with_access(access);
+        settings["revision"] = 3.into();
+        assert!(world.network.configure(&settings).is_err(), "{settings}");
+    }
+}
+
+#[test]
+fn a_preset_is_cautious_from_revision_4_on() {
+    let mut world = world_of_revision_3();
+    let desk = world.desk();
+    let preset = json!({"preset": "erc721"});
+    let callers_of_approve = |answer: Value| answer["rules"]["functions"]["approve(address, uint256)"].clone();
+    let prepared = world.result(&org(ADMIN), "access_prepareRules", json!([desk, preset]));
+    assert_eq!(callers_of_approve(prepared), json!([]), "prepared rules need no vote");
+    world.protect(desk, &preset);
+    assert_eq!(callers_of_approve(world.rules(desk)), json!(["everyone"]));
+    world.vote(json!({}));
+    world.protect(desk, &preset);
+    assert_eq!(callers_of_approve(world.rules(desk)), json!([]));
+}
+
 #[test]
 fn bad_settings_are_refused_and_change_nothing() {
     let mut world = new_world();
