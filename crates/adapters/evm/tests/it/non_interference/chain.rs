@@ -42,8 +42,14 @@ const TRANSACTION_GAS: u64 = 8_000_000;
 
 impl Chain {
     pub fn new() -> Self {
-        let instance = json!({"name": "main", "chain_id": CHAIN_ID});
-        let network = Network::new(&json!({"policy": "confidential", "revision": 3, "instances": [instance]}));
+        Self::with_access(&json!({}))
+    }
+
+    /// A network with this setting `access`.
+    pub fn with_access(access: &Value) -> Self {
+        let instance = json!({"name": "main", "chain_id": CHAIN_ID, "access": access});
+        let network =
+            Network::new(&json!({"policy": "confidential", "revision": synod_evm::REVISION, "instances": [instance]}));
         Self { network, nonces: BTreeMap::new(), logins: BTreeMap::new(), transactions: Vec::new() }
     }
 

@@ -34,6 +34,27 @@ pub enum Preset {
     Safe,
 }
 
+/// The library on which the asset is built. ERC-3643 has only T-REX.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Library {
+    OpenZeppelin5,
+    OpenZeppelin4,
+    Solady,
+    Solmate,
+}
+
+impl Library {
+    /// The names of its artifacts for ERC-20, ERC-721 and ERC-1155.
+    pub const fn tokens(self) -> [&'static str; 3] {
+        match self {
+            Self::OpenZeppelin5 => ["Share", "Deed", "Fund"],
+            Self::OpenZeppelin4 => ["OpenZeppelin4Share", "OpenZeppelin4Deed", "OpenZeppelin4Fund"],
+            Self::Solady => ["SoladyShare", "SoladyDeed", "SoladyFund"],
+            Self::Solmate => ["SolmateShare", "SolmateDeed", "SolmateFund"],
+        }
+    }
+}
+
 pub struct Market {
     pub preset: Preset,
     /// The token that has the preset.
@@ -54,11 +75,12 @@ pub struct Market {
 }
 
 impl Market {
-    pub fn deploy(chain: &mut Chain, preset: Preset) -> Self {
+    pub fn deploy(chain: &mut Chain, preset: Preset, library: Library) -> Self {
+        let [share, deed, fund] = library.tokens();
         let (asset_name, asset_preset) = match preset {
-            Preset::Erc20 | Preset::Safe => ("Share", "erc20"),
-            Preset::Erc721 => ("Deed", "erc721"),
-            Preset::Erc1155 => ("Fund", "erc1155"),
+            Preset::Erc20 | Preset::Safe => (share, "erc20"),
+            Preset::Erc721 => (deed, "erc721"),
+            Preset::Erc1155 => (fund, "erc1155"),
             Preset::Erc3643 => ("Token", "erc3643"),
         };
         let safes = SafeFactory::deploy(chain, ISSUER);

@@ -8,11 +8,13 @@
 
 mod abi;
 mod chain;
+mod entry_point;
 mod history;
 mod market;
 mod questions;
 mod random;
 mod safe;
+mod trials;
 mod twins;
 
 use alloy_primitives::Address;
@@ -21,41 +23,56 @@ use serde_json::json;
 use self::abi::arguments;
 use self::chain::Chain;
 use self::history::Side;
-use self::market::{INVESTORS, ISSUER, Market, Preset, TREASURER};
+use self::market::{INVESTORS, ISSUER, Library, Market, Preset, TREASURER};
 use self::questions::{Generator, Route, call};
 use self::twins::{Twins, call_object, quantity};
 
-#[test]
-fn erc20_hides_amounts() {
-    check(Preset::Erc20);
+/// Declares the tests of the three token presets for a library.
+macro_rules! token_tests {
+    ($module:ident, $library:expr) => {
+        mod $module {
+            use super::{Library, Preset, check};
+
+            #[test]
+            fn erc20_hides_amounts() {
+                check(Preset::Erc20, $library);
+            }
+
+            #[test]
+            fn erc721_hides_owners() {
+                check(Preset::Erc721, $library);
+            }
+
+            #[test]
+            fn erc1155_hides_amounts() {
+                check(Preset::Erc1155, $library);
+            }
+        }
+    };
 }
 
-#[test]
-fn erc721_hides_owners() {
-    check(Preset::Erc721);
-}
-
-#[test]
-fn erc1155_hides_amounts() {
-    check(Preset::Erc1155);
-}
+token_tests!(open_zeppelin_5, Library::OpenZeppelin5);
+token_tests!(open_zeppelin_4, Library::OpenZeppelin4);
+token_tests!(solady, Library::Solady);
+token_tests!(solmate, Library::Solmate);
 
 #[test]
 fn erc3643_hides_amounts_in_the_whole_suite() {
-    check(Preset::Erc3643);
+    check(Preset::Erc3643, Library::OpenZeppelin5);
 }
 
 #[test]
 fn safe_hides_its_payments_and_what_it_may_read() {
-    check(Preset::Safe);
+    check(Preset::Safe, Library::OpenZeppelin5);
 }
 
 /// Runs the experiment. `SYNOD_SEED` chooses other amounts and questions.
-fn check(preset: Preset) {
-    let seed = format!("{preset:?} with the seed {}", std::env::var("SYNOD_SEED").unwrap_or_else(|_| "1".into()));
+fn check(preset: Preset, library: Library) {
+    let number = std::env::var("SYNOD_SEED").unwrap_or_else(|_| "1".into());
+    let seed = format!("{preset:?} of {library:?} with the seed {number}");
     let mut chains = [Chain::new(), Chain::new()];
     // The addresses are the same in both networks.
-    let [market, _] = chains.each_mut().map(|chain| Market::deploy(chain, preset));
+    let [market, _] = chains.each_mut().map(|chain| Market::deploy(chain, preset, library));
     let first_block = latest_block(&mut chains[0]) + 1;
     let histories =
         [Side::Left, Side::Right].map(|side| history::write(&mut chains[side as usize], &market, side, &seed));

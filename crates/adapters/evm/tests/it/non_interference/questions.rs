@@ -191,6 +191,7 @@ impl<'a> Generator<'a> {
         // Several guesses make it likely that one names the owner in just one network.
         for _ in 0..3 {
             calls.push(call(deed, transfer_from, &arguments![self.investor(), own, self.deed()]));
+            calls.push(call(deed, "approve(address,uint256)", &arguments![self.investor(), self.deed()]));
         }
         calls
     }
