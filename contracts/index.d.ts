@@ -78,7 +78,7 @@ export type Expiry = Date | number | bigint;
 
 /** Who may call the functions of a contract, and read its events. What is not listed is only for the readers. */
 export interface Rules {
-  /** `erc20`, `erc721`, `erc1155`, `erc3643` or `safe`. An entry below replaces the preset's entry for the same function or event. */
+  /** `erc20`, `erc721`, `erc1155`, `erc3643`, `safe` or `entry_point`. An entry below replaces the preset's entry for the same function or event. */
   preset?: string;
   /** They may call every function and read every event. */
   readers?: Principal[];

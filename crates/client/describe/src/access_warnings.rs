@@ -158,9 +158,10 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// The protections that `false` switches off, each with the consequence. Without its key, a protection stays as it is.
-const SWITCHES: [(&str, &str); 2] = [
+const SWITCHES: [(&str, &str); 3] = [
     ("constant_gas", "gas can reveal hidden data, such as whether a balance is zero"),
     ("protect_safes", "other actors can read what a Safe without its own rules may read"),
+    ("protect_entry_points", "other actors can read what an account of ERC-4337 may read"),
 ];
 
 #[cfg(test)]
@@ -239,6 +240,7 @@ mod tests {
 
         let switches = |is_on: bool| json!({"constant_gas": is_on, "protect_safes": is_on});
         check(&Value::Null, &switches(false), &["constant_gas is switched off", "protect_safes is switched off"]);
+        check(&Value::Null, &json!({"protect_entry_points": false}), &["protect_entry_points is switched off"]);
         check(&switches(false), &switches(true), &[]);
         check(&switches(true), &json!({}), &[]);
     }

@@ -138,8 +138,8 @@ pub(super) fn warnings(
                 .into(),
         );
     }
-    let is_safe = rules.preset.as_deref() == Some("safe");
-    if rules.readers.is_empty() && !is_safe {
+    let needs_readers = !matches!(rules.preset.as_deref(), Some("safe" | "entry_point"));
+    if rules.readers.is_empty() && needs_readers {
         warnings.push(
             "the contract has no reader, so no account can call the functions that are not listed; \
              make the accounts that mint or administer readers"
