@@ -60,6 +60,8 @@ node status
 node service
 node proofs
 node bonds
+feed --only log
+contract show 0xcA11bde05977b3631167028862bE2a173976CA11
 identity new --monitor --name Prometheus --issuer {member} --out monitor
 source credential --origin https://localhost --header authorization file
 verify node --save evidence
@@ -116,6 +118,7 @@ POST /app/evm/old/blocks/close
 POST /app/evm/old/steps
 POST /app/evm/old/root
 POST /app/evm/old/complete
+POST /app/evm/old/reopen
 POST /app/payloads
 GET /app/payloads?after=0
 GET /app/payloads/{payload}
@@ -233,6 +236,7 @@ eth_getBlockByNumber ["0x1",true]
 eth_getBlockReceipts ["0x1"]
 eth_feeHistory ["0x1","0x1",[50]]
 eth_config []
+access_getRules ["0xcA11bde05977b3631167028862bE2a173976CA11"]
 txpool_status []"""
 
 _TRACERS = ("callTracer", "prestateTracer", "4byteTracer", "noopTracer")
