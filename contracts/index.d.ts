@@ -70,7 +70,12 @@ export type Gateway = string | { send(method: string, params: any[]): Promise<un
 /** An ethers 6 signer with a provider, a viem wallet client, or an EIP-1193 wallet. */
 export type Sender = { sendTransaction(transaction: any): Promise<unknown> } | { request(request: any): Promise<unknown> };
 
-/** The address of an account, or the ID of an organisation's actor: 64 hexadecimal digits without `0x`. */
+/**
+ * The address of an account, or the ID of an organisation's actor: 64 hexadecimal digits without `0x`.
+ *
+ * A private key looks like an ID. So each function with a gateway or a signer refuses an ID that the network has not published,
+ * before it sends anything. The encoders have no connection: pass their arguments through `checkPrincipals`.
+ */
 export type Principal = string;
 
 /** A `Date`, or whole seconds since 1970. A number that can only be milliseconds is refused. */
@@ -214,6 +219,12 @@ export function renounce(gateway: Gateway, contract: string): Promise<void>;
  * receipt, and returns its hash. The signer needs no login.
  */
 export function nameReader(signer: Sender, reader: Principal, until: Expiry): Promise<Hex>;
+
+/**
+ * Returns `value`, a principal or rules, unless it contains what may be a private key. It compares IDs with the gateway's list, and sends
+ * none. For example: `encodeSetManager(token, await checkPrincipals(gateway, manager))`.
+ */
+export function checkPrincipals<Value extends Principal | Rules>(gateway: Gateway, value: Value): Promise<Value>;
 
 /** The call with which the managing account replaces the rules of `contract`, or removes them. Take them from `prepareRules`. */
 export function encodeSetRules(contract: string, rules: Rules | "none"): RegistryCall;

@@ -29,6 +29,13 @@ const RECEIPT_POLL_MS = 100;
 /** The selectors of ISynodRegistry.sol. They are written out because browsers lack Keccak. */
 const SELECTORS = { setRules: "0xc85ee6c2", setManager: "0x1c29b2a7", setReader: "0xb2b5d9a6" };
 
+/** The forms of private keys: a long hexadecimal number, PEM, a mnemonic, and the two forms of Bitcoin. An actor's ID matches too. */
+const KEY_FORMS = [/[0-9a-f]{48}/i, /PRIVATE KEY-----/, /^\s*([a-z]{3,8}\s+){11,}[a-z]{3,8}\s*$/i, /\b([59KLc]\w{50,51}|\wprv\w{107})\b/];
+
+const POSSIBLE_KEY = "a value in place of an actor or an account looks like a private key, so it was not sent";
+
+const METHOD_UNKNOWN = -32601;
+
 const TYPES = {
   EIP712Domain: fields("string name,string version,uint256 chainId,address verifyingContract"),
   Leash: fields("uint64 nonce,uint64 blockNumber,bytes32 blockHash,uint64 blockRange"),
@@ -63,6 +70,7 @@ export async function login(url, signer, options) {
 }
 
 export async function loginSafe(url, safe, owners, options) {
+  refuseKeys(safe);
   const accounts = await Promise.all(owners.map(accountOf));
   // A Safe accepts signatures only in the ascending order of their owners.
   accounts.sort((first, second) => (BigInt(first.address) < BigInt(second.address) ? -1 : 1));
@@ -81,6 +89,7 @@ export async function loginSafe(url, safe, owners, options) {
 }
 
 export async function loginContract(url, account, sign, { lifetimeSeconds = LIFETIME_SECONDS, origin } = {}) {
+  refuseKeys(account);
   const [address, chainId, nonce] = await Promise.all([
     checksummed(url, account),
     request(url, "eth_chainId"),
@@ -112,6 +121,7 @@ export async function revoke(session) {
 }
 
 export async function signCall(url, signer, { to, data = "0x", value = 0, gas = 0, gasPrice = 0 }, options) {
+  refuseKeys(to);
   const amounts = { gas: BigInt(gas), gasPrice: BigInt(gasPrice), value: BigInt(value) };
   const { gas: gasLimit, ...payment } = amounts;
   const proof = await signQuery(url, signer, "Call", { to: to ?? ZERO_ADDRESS, gasLimit, ...payment, data }, options);
@@ -121,6 +131,7 @@ export async function signCall(url, signer, { to, data = "0x", value = 0, gas = 
 }
 
 export async function signLogQuery(url, signer, { address, topics = [], fromBlock = 0, toBlock }, options) {
+  refuseKeys(address);
   const range = { fromBlock: BigInt(fromBlock), toBlock: BigInt(toBlock ?? (await request(url, "eth_blockNumber"))) };
   const list = (oneOrMany) => [oneOrMany ?? []].flat();
   const query = { addresses: list(address), topics: topics.map(list), ...range };
@@ -129,6 +140,7 @@ export async function signLogQuery(url, signer, { address, topics = [], fromBloc
 }
 
 export async function signReadProof(url, signer, contract, { lifetimeSeconds = LIFETIME_SECONDS } = {}) {
+  refuseKeys(contract);
   const account = await accountOf(signer);
   const chainId = BigInt(await request(url, "eth_chainId"));
   const message = { reader: account.address, expiry: BigInt(Math.floor(Date.now() / 1000 + lifetimeSeconds)) };
@@ -143,12 +155,12 @@ export async function signReadProof(url, signer, contract, { lifetimeSeconds = L
 
 export async function protect(gateway, contract, rules, options) {
   const prepared = await prepareRules(gateway, contract, rules, options);
-  await send(gateway, "access_setRules", [contract, prepared.rules]);
+  await sendChecked(gateway, "access_setRules", [contract, prepared.rules]);
   return prepared;
 }
 
 export async function prepareRules(gateway, contract, rules, { allowMissing = false } = {}) {
-  const prepared = await send(gateway, "access_prepareRules", [contract, rules]);
+  const prepared = await sendChecked(gateway, "access_prepareRules", [contract, rules]);
   if (prepared.missing.length > 0 && !allowMissing) {
     const entries = prepared.missing.join("; ");
     throw new Error(`the code of ${contract} lacks these entries: ${entries}\nhint: correct them, or set the option allowMissing`);
@@ -157,19 +169,19 @@ export async function prepareRules(gateway, contract, rules, { allowMissing = fa
 }
 
 export async function getRules(gateway, contract) {
-  return send(gateway, "access_getRules", [contract]);
+  return sendChecked(gateway, "access_getRules", [contract]);
 }
 
 export async function unprotect(gateway, contract) {
-  await send(gateway, "access_setRules", [contract, NONE]);
+  await sendChecked(gateway, "access_setRules", [contract, NONE]);
 }
 
 export async function handOver(gateway, contract, manager) {
-  await send(gateway, "access_setManager", [contract, manager]);
+  await sendChecked(gateway, "access_setManager", [contract, manager]);
 }
 
 export async function renounce(gateway, contract) {
-  await send(gateway, "access_setManager", [contract, NONE]);
+  await sendChecked(gateway, "access_setManager", [contract, NONE]);
 }
 
 export async function nameReader(signer, reader, until) {
@@ -179,6 +191,7 @@ export async function nameReader(signer, reader, until) {
   if (seconds !== 0n && seconds < BigInt(Math.floor(Date.now() / 1000)) - 86_400n) {
     throw new RangeError("the expiry lies more than a day in the past; pass a Date, or 0 to remove the reader");
   }
+  await checkPrincipals(signer.getAddress ? signer.provider : signer, reader);
   const hash = await sendTransaction(signer, call, SET_READER_GAS);
   const receipt = await waitForReceipt(signer.getAddress ? signer.provider : signer, hash);
   if (BigInt(receipt.status) !== 1n) throw new Error(`naming the reader failed: transaction ${hash} has reverted`);
@@ -189,9 +202,24 @@ export async function nameReader(signer, reader, until) {
   return hash;
 }
 
+export async function checkPrincipals(gateway, value) {
+  const ids = actorIdsIn(value);
+  if (ids.length === 0) return value;
+  // A key without 0x looks like an ID, so the comparison must happen here.
+  const published = await send(gateway, "synod_publishedIds", []).catch((error) => {
+    if (error.code !== METHOD_UNKNOWN) throw error;
+    throw new Error("the gateway cannot list the IDs of actors\nhint: upgrade it to release 0.3.0 or later", { cause: error });
+  });
+  if (!ids.every((id) => published.includes(id))) {
+    throw new TypeError("the network knows no actor with this ID; the value may be a private key, so it was not sent");
+  }
+  return value;
+}
+
 export function encodeSetRules(contract, rules) {
   // A mistake such as an unset variable must not remove the rules.
   if (rules !== NONE && (typeof rules !== "object" || rules === null)) throw new TypeError('the rules must be an object, or "none"');
+  actorIdsIn(rules);
   const digits = hex(rules === NONE ? "" : JSON.stringify(rules)).slice(2);
   const padded = digits.padEnd(Math.ceil(digits.length / 64) * 64, "0");
   // The text follows the two words of the head, and begins with its length in bytes.
@@ -234,6 +262,32 @@ async function send(gateway, method, params) {
     if (!Number.isInteger(inner.code)) throw error;
     throw new RpcError(method, { code: inner.code, message: inner.details ?? inner.message, data: inner.data });
   }
+}
+
+/** Like `send`, for a method whose parameters name contracts, accounts and actors. */
+async function sendChecked(gateway, method, params) {
+  return send(gateway, method, await checkPrincipals(gateway, params));
+}
+
+/**
+ * The texts in `value` that have the form of an actor's ID. Throws if another one looks like a private key.
+ * @param {unknown} value
+ * @returns {string[]}
+ */
+function actorIdsIn(value) {
+  if (typeof value === "object" && value !== null) return Object.values(value).flatMap(actorIdsIn);
+  if (typeof value !== "string" || !KEY_FORMS.some((form) => form.test(value))) return [];
+  if (!/^[0-9a-f]{64}$/i.test(value)) throw new TypeError(POSSIBLE_KEY);
+  return [value.toLowerCase()];
+}
+
+/**
+ * Throws if an address, or one in a list, looks like a private key.
+ * @param {unknown} addresses
+ */
+function refuseKeys(addresses) {
+  const texts = [addresses].flat().filter((address) => typeof address === "string");
+  if (actorIdsIn(texts).length > 0) throw new TypeError(POSSIBLE_KEY);
 }
 
 /** Sends a transaction from the signer's account, and returns its hash. */
@@ -344,13 +398,13 @@ function word(number) {
 }
 
 /**
- * A refused value, for an error. One that is as long as a private key is cut off.
+ * A refused value, for an error. One that looks like a private key is left out.
  * @param {unknown} value
  * @returns {string}
  */
 function quoted(value) {
   const text = String(value);
-  return text.length < 64 ? text : `${text.slice(0, 10)}…`;
+  return KEY_FORMS.some((form) => form.test(text)) ? "<redacted>" : text;
 }
 
 function addressWord(address) {
@@ -373,7 +427,7 @@ function expirySeconds(until) {
   const seconds = until instanceof Date ? Math.floor(until.getTime() / 1000) : until;
   const isInteger = typeof seconds === "bigint" || Number.isInteger(seconds);
   if (!isInteger || seconds < 0 || seconds > EXPIRY_SECONDS_MAX) {
-    throw new RangeError(`the expiry must be a Date, or whole seconds since 1970, but is ${until}`);
+    throw new RangeError(`the expiry must be a Date, or whole seconds since 1970, but is ${quoted(until)}`);
   }
   return seconds;
 }

@@ -45,8 +45,8 @@ test("the encoders refuse what a script passes by mistake", () => {
     assert.throws(() => encodeSetManager(bob.address, manager), /neither an address nor/);
   }
   const privateKey = `0x${"ab".repeat(32)}`;
-  assert.throws(() => encodeSetRules(privateKey, erc20), /: 0xabababab… is not/);
-  assert.throws(() => encodeSetManager(bob.address, privateKey), /: 0xabababab… is neither/);
+  assert.throws(() => encodeSetRules(privateKey, erc20), /: <redacted> is not/);
+  assert.throws(() => encodeSetManager(bob.address, privateKey), /: <redacted> is neither/);
   for (const expiry of [undefined, Date.now(), -1, 1.5, new Date(Number.NaN)]) {
     assert.throws(() => encodeSetReader(bob.address, expiry), /the expiry must be/);
   }

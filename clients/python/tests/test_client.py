@@ -91,6 +91,48 @@ class Case(unittest.TestCase):
         return caught.exception
 
 
+class PastedKeys(Case):
+    def test_a_key_is_neither_sent_nor_repeated(self) -> None:
+        sent = []
+
+        def record(request: BaseHTTPRequestHandler, body: bytes, forward: typing.Any) -> tuple[int, bytes]:
+            sent.append(request.path + body.decode())
+            return forward(body)
+
+        digits = os.urandom(32).hex()
+        pem = (FIXTURES / "EdDSA.key").read_text()
+        with proxy(record) as url, Client(url) as client:
+            for key in (digits, digits.upper(), f"0x{digits}", f" {digits}\n", pem, "zebra walrus " * 6):
+                settings = json.dumps({"instances": [{"access": {"regulators": {key: {}}}}]})
+                removal = [{"action": "remove_member", "id": key}]
+                for function, arguments, options in (
+                    (client.put_private_message, (1, "text", [key]), {}),
+                    (client.get_private_message, (1,), {"author": key}),
+                    (client.put_group, ("banks", [key]), {}),
+                    (client.put_group, ("banks", key), {}),
+                    (client.create_payload, ("text", [key]), {}),
+                    (client.create_bitcoin_address, (key,), {}),
+                    (client.list_rules, (), {"member": key}),
+                    (client.read_changes, (), {"only": [f"evm/main/{key}"]}),
+                    (client.dry_run, ([{"action": "set_adapter", "name": "evm", "settings": settings}],), {}),
+                    (client.propose, (removal,), {}),
+                    (client.propose, (removal,), {"signer": member}),
+                    (client.set_rule, ({"condition": {"is": {"proposer_is": [key]}}},), {"signer": member}),
+                ):
+                    error = self.refuses("RequestNotValid", function, *arguments, **options)
+                    for trace in (digits[:8], pem.splitlines()[1][-12:], "walrus"):
+                        self.assertNotIn(trace.lower(), f"{error}{sent}".lower(), function)
+            self.assertEqual(len({request for request in sent if "synod_publishedIds" not in request}), 0)
+            client.put_group("banks", [author])
+            self.assertIn(author, sent[-1])
+
+    def test_an_earlier_gateway_confirms_ids_with_its_constitution(self) -> None:
+        unknown = (200, b'{"error": {"code": -32601, "message": "no such method"}}')
+        with proxy(lambda request, body, forward: unknown if request.path == "/" else forward(body)) as url:
+            Client(url).put_group("banks", [author])
+            self.refuses("RequestNotValid", Client(url).put_group, "banks", ["07" * 32])
+
+
 class Package(Case):
     def test_is_installed_with_types(self):
         self.assertIn("site-packages", synod.__file__)

@@ -3,6 +3,7 @@
 import { type Bytes, type Content, concat, digestBytes, fromBase64, type Key, toBase64, toHex, u64 } from "./bytes.js";
 import { SynodError } from "./error.js";
 import { Http, type HttpOptions } from "./http.js";
+import { KeyGuard, refuseKeys } from "./pasted-keys.js";
 import type { Schemas } from "./schemas.js";
 import type { Signer } from "./signer.js";
 import { check, type NewBallot, type NewStatement, type PreparedStatement } from "./statement.js";
@@ -31,14 +32,18 @@ export interface Message {
  *
  * The client repeats a request after a broken connection, and after the statuses 502 to 504. Each write carries a
  * request ID, so it is executed once.
+ *
+ * A private key looks like an actor's ID, so the client sends only IDs that the network has published.
  */
 export class Client {
   readonly #http: Http;
+  readonly #guard: KeyGuard;
   readonly #network: Bytes | undefined;
 
   /** `url` may end with the gateway's token. */
   constructor(url: string | URL, options: ClientOptions = {}) {
     this.#http = new Http(url, options);
+    this.#guard = new KeyGuard(this.#http);
     this.#network = options.network === undefined ? undefined : digestBytes(options.network);
   }
 
@@ -56,17 +61,20 @@ export class Client {
 
   /** Writes a message for `readers`: names or IDs of actors, `group:NAME` or `everyone`. Each author has its own keys. */
   async putPrivateMessage(key: Key, message: Content, readers: string[], options: WriteOptions = {}): Promise<string> {
+    await this.#guard.checkActors(readers);
     const body = { ...encoded(message), readers };
     return (await this.#http.call<"put_private_message">("PUT", `private-log/${u64(key)}`, once(options), body)).txid;
   }
 
   /** Reads a private message, by default of the gateway's actor. */
   async getPrivateMessage(key: Key, query: { author?: string } = {}): Promise<Message> {
+    await this.#guard.checkActors(query.author);
     return decoded(await this.#http.call<"get_private_message">("GET", `private-log/${u64(key)}`, query));
   }
 
   /** Replaces a group of readers. */
   async putGroup(name: string, actors: string[], options: WriteOptions = {}): Promise<string> {
+    await this.#guard.checkActors(actors);
     const path = `groups/${encodeURIComponent(name)}`;
     return (await this.#http.call<"put_group">("PUT", path, once(options), { actors })).txid;
   }
@@ -80,6 +88,7 @@ export class Client {
 
   /** The deposit address of an Ethereum account. Ask again before each deposit. */
   async createBitcoinAddress(account: string, options: WriteOptions = {}): Promise<Schemas["StatedBitcoinDepositAddress"]> {
+    refuseKeys(account);
     return this.#http.call<"create_bitcoin_address">("POST", "bitcoin/addresses", once(options), { account });
   }
 
@@ -120,6 +129,7 @@ export class Client {
    * request ID, so do not keep that.
    */
   async createPayload(content: Content, holders: string[], options: WriteOptions = {}): Promise<Schemas["StoredPayload"]> {
+    await this.#guard.checkActors(holders);
     const body = { content: toBase64(content), holders, ...once(options) };
     return this.#http.call<"create_payload">("POST", "payloads", undefined, body);
   }
@@ -241,6 +251,7 @@ export class Client {
 
   /** The standing rules of a member, by default of the gateway's actor. */
   async listRules(query: { member?: string } = {}): Promise<Schemas["StandingRule"][]> {
+    await this.#guard.checkActors(query.member);
     return (await this.#http.call<"list_rules">("GET", "rules", query)).rules;
   }
 
@@ -256,18 +267,21 @@ export class Client {
   async readChanges(
     query: { after?: string; only?: string[]; limit?: number; wait?: number } = {},
   ): Promise<Schemas["FeedPage"]> {
+    refuseKeys(query.only);
     const only = query.only?.length ? String(query.only) : undefined;
     return this.#http.call<"read_changes">("GET", "changes", { ...query, only });
   }
 
   /** The changes that a proposal would make now. Writes nothing. */
   async dryRun(proposal: Schemas["NewProposal"]): Promise<Schemas["Change"][]> {
+    await this.#guard.checkGovernance(proposal);
     return (await this.#http.call<"dry_run">("POST", "dry-run", undefined, proposal)).changes;
   }
 
   /** Submits a proposal. Without a `signer`, the gateway signs. */
   async propose(proposal: Schemas["NewProposal"], signer?: Signer, options: WriteOptions = {}): Promise<Schemas["Submitted"]> {
     if (signer) return this.#sign(signer, { proposal }, options);
+    await this.#guard.checkGovernance(proposal);
     return this.#http.call<"propose">("POST", "proposals", once(options), proposal);
   }
 
@@ -298,6 +312,7 @@ export class Client {
     if (certificates.includes("PRIVATE KEY")) {
       throw new SynodError("SignerNotValid", "the certificates include a private key, so they were not sent");
     }
+    await this.#guard.checkGovernance(statement);
     const body = { ...statement, certificates };
     const prepared = await this.#http.call<"prepare_statement">("POST", "statements/prepare", undefined, body);
     return check(bytesOf(prepared.statement), statement, this.#network);

@@ -43,12 +43,22 @@ export class Http {
    * Any request may be repeated, so a write must have a `request_id`, in its query or its body.
    */
   async call<O extends Operation>(method: string, path: string, query?: Query<O>, body?: Body<O>): Promise<Result<O>> {
+    return (await this.#send(method, `v1/${path}`, query, body)) as Result<O>;
+  }
+
+  /** The result of a method of JSON-RPC that only reads. It is undefined if the gateway refuses the method. */
+  async rpc(method: string, params: unknown[]): Promise<unknown> {
+    const response = await this.#send("POST", "", undefined, { jsonrpc: "2.0", id: 1, method, params });
+    return (response as { result?: unknown }).result;
+  }
+
+  async #send(method: string, path: string, query: object | undefined, body: unknown): Promise<object> {
     const given = Object.entries(query ?? {}).filter(([, value]) => value !== undefined && value !== null);
     const parameters = new URLSearchParams(given.map(([name, value]) => [name, `${exact(name, value)}`]));
     const token = await this.#token();
     const headers = new Headers(token ? { authorization: `Bearer ${token}` } : {});
     if (body) headers.set("content-type", "application/json");
-    const url = `${this.#url}/v1/${path}?${parameters}`.replace(/\?$/, "");
+    const url = `${this.#url}/${path}?${parameters}`.replace(/\?$/, "");
     const inUrl = this.#url.split("/").slice(3).filter((part) => part.length >= TOKEN_SIZE_MIN);
     const secrets = [token, parameters.get("login") ?? "", ...inUrl];
     const waitSeconds = Math.min(Math.max(Number(parameters.get("wait")) || 0, 0), WAIT_SECONDS_MAX);
@@ -62,7 +72,7 @@ export class Http {
     let isUncertain = false;
     for (;;) {
       const outcome = await this.#attempt(url, request, secrets);
-      if (!(outcome instanceof SynodError)) return outcome as Result<O>;
+      if (!(outcome instanceof SynodError)) return outcome;
       const status = outcome.status ?? 0;
       // The refusal of a retry says nothing about an earlier attempt.
       isUncertain ||= status < 300 || status >= 500 || outcome.code === "RequestIdReused";

@@ -257,6 +257,45 @@ test("private keys stay here", async () => {
   await refuses("SignerNotValid", pemSigner(member.certificates, read(`${FIXTURES}/ES256.key`)));
 });
 
+test("a key in place of an actor is neither sent nor repeated", async (t) => {
+  let sent = "";
+  const client = new Client(await proxy(t, (request, body, forward) => {
+    sent += request.url + body;
+    return forward(body);
+  }));
+  const digits = randomBytes(32).toString("hex");
+  const pem = read(`${FIXTURES}/EdDSA.key`);
+  const traces = [digits.slice(0, 8), pem.split("\n")[1].slice(-12), "walrus"];
+  for (const key of [digits, digits.toUpperCase(), `0x${digits}`, ` ${digits}\n`, pem, "zebra walrus ".repeat(6)]) {
+    const settings = JSON.stringify({ instances: [{ access: { regulators: { [key]: {} } } }] });
+    for (const call of [
+      () => client.putPrivateMessage(1, "text", [key]),
+      () => client.getPrivateMessage(1, { author: key }),
+      () => client.putGroup("banks", [key]),
+      () => client.createPayload("text", [key]),
+      () => client.createBitcoinAddress(key),
+      () => client.listRules({ member: key }),
+      () => client.readChanges({ only: [`evm/main/${key}`] }),
+      () => client.dryRun({ actions: [{ action: "set_adapter", name: "evm", settings }] }),
+      () => client.propose({ actions: [{ action: "remove_member", id: key }] }),
+      () => client.propose({ actions: [{ action: "remove_member", id: key }] }, member),
+      () => client.setRule({ kinds: ["add_node"], condition: { is: { proposer_is: [key] } } }, member),
+    ]) {
+      const seen = inspect(await refuses("RequestNotValid", call())) + sent;
+      for (const trace of traces) assert.ok(!seen.toLowerCase().includes(trace.toLowerCase()), `${call}`);
+    }
+  }
+  await client.putGroup("banks", [author]);
+  assert.ok(sent.includes(author));
+});
+
+test("an earlier gateway confirms IDs with its constitution", async (t) => {
+  const unknown = [200, JSON.stringify({ error: { code: -32601, message: "no such method" } })];
+  const client = new Client(await proxy(t, (request, body, forward) => (request.url === "/" ? unknown : forward(body))));
+  await client.putGroup("banks", [author]);
+  await refuses("RequestNotValid", client.putGroup("banks", ["07".repeat(32)]));
+});
+
 test("another statement is not signed", async (t) => {
   const [ballot, other] = [await propose(), await propose()];
   const unused = { certificates: member.certificates, sign: assert.fail };

@@ -14,6 +14,7 @@ from urllib.parse import quote
 from . import _login, _statement, models
 from ._error import SynodError
 from ._http import Http
+from ._pasted_keys import KeyGuard, refuse_keys
 from ._signer import Signer
 from ._values import digest_bytes, to_base64, to_bytes, u64
 
@@ -30,6 +31,8 @@ class Client:
     The client repeats a request after a broken connection, and after the statuses 502 to 504. Each write carries a
     `request_id`, so it is executed once. To repeat one yourself within 30 s, pass the same 32 random hexadecimal
     digits.
+
+    A private key looks like an actor's ID, so the client sends only IDs that the network has published.
     """
 
     def __init__(
@@ -43,6 +46,7 @@ class Client:
     ) -> None:
         self._network = None if network is None else digest_bytes(network)
         self._http = Http(url, token, timeout, tls)
+        self._guard = KeyGuard(self._http)
 
     def close(self) -> None:
         """Closes the idle connections."""
@@ -72,15 +76,19 @@ class Client:
         Each author has its own keys.
         """
         body = {"message": to_base64(message), "encoding": "base64", "readers": list(readers)}
+        self._guard.check_actors(body["readers"])
         return self._write(f"private-log/{u64(key)}", body, request_id)
 
     def get_private_message(self, key: int, *, author: str | None = None) -> models.Message:
         """Reads a private message, by default of the gateway's actor."""
+        self._guard.check_actors(author)
         return self._http.call(_EncodedMessage, "GET", f"private-log/{u64(key)}", author=author).decode()
 
     def put_group(self, name: str, actors: Iterable[str], *, request_id: str | None = None) -> str:
         """Replaces a group of readers."""
-        return self._write(f"groups/{_segment(name)}", {"actors": list(actors)}, request_id)
+        body = {"actors": list(actors)}
+        self._guard.check_actors(body["actors"])
+        return self._write(f"groups/{_segment(name)}", body, request_id)
 
     # Bitcoin
 
@@ -92,6 +100,7 @@ class Client:
         self, account: str, *, request_id: str | None = None
     ) -> models.StatedBitcoinDepositAddress:
         """The deposit address of an Ethereum account. Ask again before each deposit."""
+        refuse_keys(account)
         return self._http.call(
             models.StatedBitcoinDepositAddress,
             "POST",
@@ -138,6 +147,7 @@ class Client:
         The salt follows from `request_id`, so do not keep that.
         """
         body = {"content": to_base64(content), "holders": list(holders), "request_id": _once(request_id)}
+        self._guard.check_actors(body["holders"])
         return self._http.call(models.StoredPayload, "POST", "payloads", body)
 
     def list_payloads(self, *, after: int | None = None) -> list[models.Payload]:
@@ -170,6 +180,7 @@ class Client:
         `only` lists some of `log`, `payloads`, `governance`, `evm`, `evm/INSTANCE` and `evm/INSTANCE/ADDRESS`.
         """
         paths = only if isinstance(only, str) else ",".join(only)
+        refuse_keys(paths)
         return self._http.call(
             models.FeedPage, "GET", "changes", after=after, only=paths or None, limit=limit, wait=wait
         )
@@ -258,6 +269,7 @@ class Client:
 
     def list_rules(self, *, member: str | None = None) -> list[models.StandingRule]:
         """The standing rules of a member, by default of the gateway's actor."""
+        self._guard.check_actors(member)
         return self._http.call(list[models.StandingRule], "GET", "rules", field="rules", member=member)
 
     def list_events(self, *, after: str | None = None, wait: int | None = None) -> models.EventList:
@@ -267,6 +279,7 @@ class Client:
     def dry_run(self, actions: Iterable[Mapping[str, Any]]) -> list[models.Change]:
         """The changes that a proposal would make now. Writes nothing."""
         body = {"actions": [dict(action) for action in actions]}
+        self._guard.check_governance(body)
         return self._http.call(list[models.Change], "POST", "dry-run", body, field="changes")
 
     def propose(
@@ -281,6 +294,7 @@ class Client:
         """Submits a proposal. Without a `signer`, the gateway signs. `expires` is in microseconds since 1970."""
         proposal = models.NewProposal(actions=[dict(action) for action in actions], note=note, expires=expires)
         if signer is None:
+            self._guard.check_governance(proposal)
             return self._http.call(models.Submitted, "POST", "proposals", proposal, request_id=_once(request_id))
         return self._sign(signer, {"proposal": proposal}, request_id)
 
@@ -315,6 +329,7 @@ class Client:
         """Returns a checked statement, for a signature that is made elsewhere. Writes nothing."""
         if "PRIVATE KEY" in certificates:
             raise SynodError("SignerNotValid", "the certificates include a private key, so they were not sent")
+        self._guard.check_governance(statement)
         body = {**statement, "certificates": certificates}
         prepared = self._http.call(bytes, "POST", "statements/prepare", body, field="statement")
         return _statement.check(prepared, statement, self._network)

@@ -2,12 +2,15 @@
 //!
 //! Members decide by these texts, and proposers control parts of them. So different actions always have different texts, and no
 //! text of a proposer can imitate another line.
+//!
+//! [`pasted_keys`] keeps private keys out of requests and messages, for the command line and the gateway.
 
 mod access_warnings;
 pub mod action;
 pub mod events;
 pub mod evidence;
 pub mod margins;
+pub mod pasted_keys;
 mod printable;
 pub mod proposal;
 pub mod settings_diff;

@@ -64,6 +64,7 @@ use std::time::Duration;
 use synod_client::attestation::Requirement;
 use synod_client::governance::Governance;
 use synod_client::{Client, ClientError, ClientOptions, Network};
+use synod_describe::pasted_keys::PublishedIds;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
@@ -320,7 +321,9 @@ struct GatewayState {
     turns: turns::Turns,
     /// The connections for the governance part of the JSON API.
     governance: Governance,
-    /// The enabled parts of that API.
+    /// The IDs that requests may name as actors.
+    published_ids: PublishedIds,
+    /// The enabled parts of the JSON API.
     api: Vec<ApiPart>,
     /// Held while the API asks for evidence.
     evidence: tokio::sync::Mutex<()>,
@@ -345,11 +348,18 @@ struct GatewayState {
 }
 
 impl GatewayState {
+    /// The connections for governance, with the current nodes and identity.
+    fn current_governance(&self) -> &Governance {
+        self.governance.client().adopt(&self.client);
+        &self.governance
+    }
+
     fn new(client: Client, access: Access) -> Self {
         Self {
             sawtooth: Arc::new(sawtooth::Sawtooth::new(client.clone())),
             turns: turns::Turns::new(client.clone()),
             governance: Governance::new(&client),
+            published_ids: PublishedIds::default(),
             api: Vec::new(),
             evidence: tokio::sync::Mutex::default(),
             probes: probes::Probes::new(&client),

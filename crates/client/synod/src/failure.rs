@@ -1,10 +1,13 @@
 //! The errors of commands, each with a hint.
 
 use std::error::Error;
+use std::ffi::OsString;
 use std::process::ExitCode;
 use std::{fmt, io};
 
 use synod_daemon::failure;
+
+use crate::pasted_keys::without_pasted_keys;
 
 pub use synod_daemon::failure::{already_exists, cannot_read, unreadable, unwritable};
 
@@ -34,9 +37,10 @@ impl Failure {
         self.0.hint()
     }
 
-    /// Prints the error, its causes and the hint to standard error.
-    pub fn report(&self) -> ExitCode {
-        self.0.report().into()
+    /// Prints the error, its causes and the hint to standard error, without the private keys among the `arguments` of the program.
+    pub fn report_without_keys(&self, arguments: &[OsString]) -> ExitCode {
+        eprint!("{}", without_pasted_keys(&self.to_string(), arguments));
+        self.0.exit_status().into()
     }
 }
 

@@ -7,6 +7,7 @@ use std::path::Path;
 use synod_client::{Identity, now};
 use synod_crypto::{Certificate, NodeKey, chain};
 use synod_daemon::platform;
+use synod_describe::pasted_keys::{LooksLikeKey, NamedIds, redact};
 use synod_governance::bounded::{Blob, Name};
 use synod_governance::document::{Document, FoundingFiles, Problem};
 use synod_governance::entries::{AdapterEntry, Address, CertificateDer};
@@ -226,6 +227,11 @@ fn checked(document: &mut Document, nodes: Nodes, kits: &[AdapterKit]) -> Result
         let reason = "there is no [[adapter]]: the network could not serve applications";
         problems.push(document.adapter_problem("", reason.into()));
     }
+    for adapter in &genesis.constitution.adapters {
+        if let Err(reason) = check_named_actors(adapter, &genesis.constitution) {
+            return Err(vec![document.adapter_problem(adapter.name.as_str(), reason.into())]);
+        }
+    }
     match prepare_adapters(&mut genesis, kits) {
         Err(GenesisRefused::Settings(refused)) => {
             problems.push(document.adapter_problem(refused.adapter, refused.reason));
@@ -239,6 +245,16 @@ fn checked(document: &mut Document, nodes: Nodes, kits: &[AdapterKit]) -> Result
         Ok(()) => {}
     }
     if problems.is_empty() { Ok(genesis) } else { Err(problems) }
+}
+
+/// Checks that the settings name only actors of the constitution. Other digits may be a private key, which genesis would publish.
+fn check_named_actors(adapter: &AdapterEntry, constitution: &Constitution) -> Result<(), &'static str> {
+    let mut named = NamedIds::default();
+    named.add_settings(adapter.name.as_str(), &adapter.settings).map_err(|LooksLikeKey| LooksLikeKey::MESSAGE)?;
+    if named.0.iter().any(|id| constitution.name_of(&constitution.resolve_actor(id)).is_none()) {
+        return Err("the settings name an ID that is no actor of this constitution, and may be a private key");
+    }
+    Ok(())
 }
 
 /// Treats the adapters' settings like those of a proposal.
@@ -261,8 +277,9 @@ impl Refused {
             Self::Unreadable(failure) => return failure,
             Self::Problems(problems) => problems,
         };
-        let line =
-            |problem: &Problem| format!("{}:{}:{}: {}", path.display(), problem.line, problem.column, problem.reason);
+        let line = |problem: &Problem| {
+            format!("{}:{}:{}: {}", path.display(), problem.line, problem.column, redact(&problem.reason))
+        };
         let lines: Vec<_> = problems.iter().map(line).collect();
         let what = format!("the constitution is invalid\n{}", lines.join("\n"));
         Failure::new(what, "correct these lines, and run the command again; see examples/governance/constitution.toml")

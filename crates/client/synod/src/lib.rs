@@ -31,6 +31,7 @@ mod image;
 mod local_network;
 mod output;
 mod overwrite;
+mod pasted_keys;
 mod runtime;
 mod sandbox;
 mod signals;
@@ -78,7 +79,7 @@ pub fn main(kits: &[AdapterKit]) -> ExitCode {
     // Many commands read or create private keys.
     let hidden = synod_tee::hide_memory().hint("synod needs Linux");
     let status = hidden.and_then(|()| run(command.unwrap_or_else(Command::sandbox), kits, json));
-    status.unwrap_or_else(|failure| failure.report())
+    status.unwrap_or_else(|failure| failure.report_without_keys(&arguments))
 }
 
 /// Runs a node, and ends the process without the exit handlers of C libraries.

@@ -59,6 +59,11 @@ impl Failure {
         &self.hint
     }
 
+    /// The status with which the program ends.
+    pub const fn exit_status(&self) -> u8 {
+        self.exit
+    }
+
     /// Prints the error, its causes and the hint to standard error. Returns the exit status.
     pub fn report(&self) -> u8 {
         eprint!("{self}");

@@ -204,6 +204,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-bitcoin",
             "synod-files",
             "synod-client",
+            "synod-describe",
             "synod-console",
         ],
     ),

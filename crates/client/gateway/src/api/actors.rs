@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::Deserialize;
+use synod_describe::pasted_keys::{NO_SUCH_ACTOR, NO_SUCH_ACTOR_HINT, redact};
 use synod_governance::Constitution;
 use synod_governance::document::Document;
 use synod_types::ActorId;
@@ -76,6 +77,7 @@ impl<'a> Directory<'a> {
 
     async fn find(&mut self, text: &str) -> Result<ActorId, ApiError> {
         if let Some(id) = ActorId::from_hex(&text.to_ascii_lowercase()) {
+            check_published(self.cx, id).await?;
             return Ok(id);
         }
         let constitution = match &self.constitution {
@@ -83,11 +85,19 @@ impl<'a> Directory<'a> {
             None => self.constitution.insert(agreed_constitution(self.cx).await?),
         };
         constitution.actor_named(text).ok_or_else(|| {
-            let start: String = text.chars().take(QUOTED_CHARS_MAX).collect();
+            let start: String = redact(text).chars().take(QUOTED_CHARS_MAX).collect();
             let hint = "use an ID or a name that synod constitution show lists";
             ApiError::new(400, "RequestNotValid", format!("there is no actor {start:?}"), hint)
         })
     }
+}
+
+/// Checks that `id` is no private key, before a node gets it.
+pub(super) async fn check_published(cx: Context<'_>, id: ActorId) -> Result<(), ApiError> {
+    if !cx.state.published_ids.contain(cx.governance(), &[id]).await? {
+        return Err(ApiError::new(400, "RequestNotValid", NO_SUCH_ACTOR, NO_SUCH_ACTOR_HINT));
+    }
+    Ok(())
 }
 
 /// Asks all nodes. Otherwise, one node could give a name the ID of a rival, which would then read the message.

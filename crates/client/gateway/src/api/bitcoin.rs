@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use synod_bitcoin::api::{Debt, Deposit, DepositAddress, Reserves, Settlement, Status, VaultAddress, Withdrawal};
 use synod_client::Request;
+use synod_describe::pasted_keys::{LooksLikeKey, looks_like_key};
 
 use super::route::{Json, NoParameters, Route, routes};
 use super::values::{TransactionId, Write, with_id};
@@ -64,6 +65,9 @@ async fn create_bitcoin_address(
     write: Write,
     Json(new): Json<NewBitcoinAddress>,
 ) -> Result<Stated<DepositAddress>, ApiError> {
+    if looks_like_key(&new.account) {
+        return Err(ApiError::invalid(LooksLikeKey::MESSAGE));
+    }
     if !synod_bitcoin::api::has_valid_checksum(&new.account) {
         return Err(ApiError::invalid("the checksum of the account is wrong"));
     }

@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use synod_client::governance::{GovernanceError, Refusal};
 use synod_client::{ClientError, Response};
+use synod_describe::pasted_keys::redact;
 
 use crate::answer::{Answer, json};
 use crate::users::Refused;
@@ -73,8 +74,9 @@ impl ApiError {
         if matches!(self.status, 502..=504) { self.with_first_hint("the write may have run") } else { self }
     }
 
+    /// Parsers quote the value that they refuse, which may be a private key.
     pub fn invalid(message: impl Display) -> Self {
-        Self::new(400, "RequestNotValid", message, "compare the request with /openapi.json")
+        Self::new(400, "RequestNotValid", redact(&message.to_string()), "compare the request with /openapi.json")
     }
 
     /// The error for a body that the server has refused with this status.

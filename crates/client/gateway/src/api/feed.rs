@@ -5,6 +5,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use synod_client::FeedQuery;
+use synod_describe::pasted_keys::{LooksLikeKey, looks_like_key};
 use tokio::time::{Instant, sleep};
 
 use super::governance::WAIT_SECONDS_MAX;
@@ -62,6 +63,9 @@ async fn read_changes(
 ) -> Result<FeedPage, ApiError> {
     if wait > Some(WAIT_SECONDS_MAX) {
         return Err(ApiError::invalid(format!("wait must be at most {WAIT_SECONDS_MAX}")));
+    }
+    if only.as_deref().is_some_and(looks_like_key) {
+        return Err(ApiError::invalid(LooksLikeKey::MESSAGE));
     }
     let deadline = Instant::now() + Duration::from_secs(wait.unwrap_or(0));
     let mut query = FeedQuery { after, only, limit };

@@ -5,8 +5,10 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use synod_client::governance::Signer;
+use synod_types::ActorId;
 use tokio::time::timeout;
 
+use super::actors::check_published;
 use super::route::{NoParameters, Route, routes};
 use super::values::{Digest, EventId, Object};
 use super::{ApiError, ApiPart, Context, parse};
@@ -219,6 +221,9 @@ async fn get_proposal(cx: Context<'_>, by: ById, (): ()) -> Result<Proposal, Api
 }
 
 async fn list_rules(cx: Context<'_>, of: OfMember, (): ()) -> Result<RuleList, ApiError> {
+    if let Some(member) = of.member.as_ref().and_then(|member| ActorId::from_hex(&member.0)) {
+        check_published(cx, member).await?;
+    }
     let member = of.member.map(|member| format!("?member={}", member.0.to_lowercase())).unwrap_or_default();
     cx.read_governance(format!("/gov/rules{member}")).await
 }

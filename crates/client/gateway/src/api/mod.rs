@@ -152,9 +152,7 @@ impl<'a> Context<'a> {
 
     /// The connections for governance.
     fn governance(self) -> &'a Governance {
-        let governance = &self.state.governance;
-        governance.client().adopt(&self.state.client);
-        governance
+        self.state.current_governance()
     }
 
     /// Reads a document of governance, with all that was committed before.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use synod_client::governance::{GovernanceError, Signer, check_proposal, finish, statement};
 use synod_crypto::statement::{SignedStatement, Unsigned};
 use synod_crypto::{Algorithm, random_bytes};
+use synod_describe::pasted_keys::{check_actions, check_rule, redact};
 use synod_governance::bounded::{Blob, List, Note, TextBlob};
 use synod_governance::limits::CHAIN_CERTIFICATES_MAX;
 use synod_governance::statement::{Body, proposal_digest};
@@ -119,13 +120,13 @@ struct Change {
 }
 
 async fn dry_run(cx: Context<'_>, _: NoParameters, Json(new): Json<NewProposal>) -> Result<ChangeList, ApiError> {
-    parse(&cx.governance().dry_run(&proposal(new, &own_signer(cx).await?)?.actions).await?.body)
+    parse(&cx.governance().dry_run(&checked_proposal(cx, new, &own_signer(cx).await?).await?.actions).await?.body)
 }
 
 /// Each attempt has another signature, so the ledger's request IDs cannot join them. The proposal's nonce does.
 async fn propose(cx: Context<'_>, write: Write, Json(new): Json<NewProposal>) -> Result<Submitted, ApiError> {
     let signer = own_signer(cx).await?;
-    let mut body = proposal(new, &signer)?;
+    let mut body = checked_proposal(cx, new, &signer).await?;
     if let Some(id) = write.request_id {
         body.nonce = Blob::new(id.derive("proposal")[..16].to_vec()).expect("sixteen bytes");
     }
@@ -171,7 +172,7 @@ async fn prepare_statement(
     let own = own_signer(cx).await?;
     let signer = signer_with(&new.certificates, own)?;
     let unsigned = match (new.proposal, new.ballot, new.withdrawal, new.rule, new.rule_removal) {
-        (Some(new), None, None, None, None) => signer.unsigned(&proposal(new, &signer)?)?,
+        (Some(new), None, None, None, None) => signer.unsigned(&checked_proposal(cx, new, &signer).await?)?,
         (None, Some(new), None, None, None) => signer.unsigned(&ballot(cx, &new, &signer).await?)?,
         (None, None, Some(id), None, None) => {
             let body =
@@ -181,6 +182,7 @@ async fn prepare_statement(
         (None, None, None, Some(rule), None) => {
             let rule = serde_json::from_value(rule.into())
                 .map_err(|error| refused(format!("the rule is invalid: {error}")))?;
+            check_rule(&cx.state.published_ids, cx.governance(), &rule).await?;
             signer.unsigned(&RuleBody { rule, counter: next_rule_counter(cx).await? })?
         }
         (None, None, None, None, Some(rule)) => {
@@ -266,6 +268,13 @@ fn signer_with(pem: &str, own: Signer) -> Result<Signer, ApiError> {
     Ok(signer)
 }
 
+/// The proposal, unless it may have a private key in place of an actor or an account.
+async fn checked_proposal(cx: Context<'_>, new: NewProposal, signer: &Signer) -> Result<ProposalBody, ApiError> {
+    let body = proposal(new, signer)?;
+    check_actions(&cx.state.published_ids, cx.governance(), &body.actions).await?;
+    Ok(body)
+}
+
 fn proposal(new: NewProposal, signer: &Signer) -> Result<ProposalBody, ApiError> {
     let read = |(place, fields): (usize, Object)| {
         action(fields, signer).map_err(|reason| refused(format!("action {place}: {reason}")))
@@ -341,7 +350,7 @@ fn refused(message: impl std::fmt::Display) -> ApiError {
     ApiError::new(
         422,
         "StatementNotValid",
-        message,
+        redact(&message.to_string()),
         "synod proposal submit --help describes the actions, and synod rule set --help the rules",
     )
 }

@@ -10,6 +10,7 @@ use regex_lite::Regex;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use synod_client::{Request, Response};
+use synod_describe::pasted_keys::redact;
 
 use super::ApiError;
 
@@ -24,7 +25,7 @@ macro_rules! texts {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
                 static PATTERN: LazyLock<Regex> = LazyLock::new(|| Regex::new($pattern).expect("the patterns are valid"));
                 let text = String::deserialize(deserializer)?;
-                let refused = || de::Error::custom(format_args!("{:?} does not match {}", text.chars().take(80).collect::<String>(), $pattern));
+                let refused = || de::Error::custom(format_args!("{:?} does not match {}", redact(&text).chars().take(80).collect::<String>(), $pattern));
                 if PATTERN.is_match(&text) { Ok(Self(text)) } else { Err(refused()) }
             }
         }

@@ -1,18 +1,21 @@
-//! Bodies with requests that the gateway answers itself: those of filters, and `eth_syncing` while no node is ready. The nodes answer
-//! all others.
+//! Bodies with requests that the gateway answers itself: those of filters, `synod_publishedIds`, and `eth_syncing` while no node is ready.
+//! The nodes answer all others.
 
 use bytes::Bytes;
 use serde_json::value::RawValue;
+use synod_describe::pasted_keys::PUBLISHED_IDS;
 use synod_evm::jsonrpc::{Body, Request, mentions};
 
 use crate::GatewayState;
 use crate::ethereum::filters::{self, RpcError, Upstream};
 use crate::ethereum::forward::{ForwardedResponse, LIMIT_EXCEEDED, with_error, with_request_id};
+use crate::ethereum::principals::published_ids;
 use crate::ethereum::syncing;
 
 /// The response to `body`.
 pub(crate) async fn answer(state: &GatewayState, upstream: Upstream<'_>, body: Bytes) -> ForwardedResponse {
     let mut own_methods = filters::METHODS.to_vec();
+    own_methods.push(PUBLISHED_IDS);
     if mentions(&body, &[syncing::METHOD]) && !state.probes.is_ready().await {
         own_methods.push(syncing::METHOD);
     }
@@ -51,6 +54,8 @@ async fn answer_parts(
                     Err(too_large())
                 } else if method == syncing::METHOD {
                     syncing::progress(upstream).await
+                } else if method == PUBLISHED_IDS {
+                    published_ids(state, params).await
                 } else {
                     filters::answer(&state.filters, upstream, &method, params).await
                 };

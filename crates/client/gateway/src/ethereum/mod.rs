@@ -1,13 +1,14 @@
 //! Ethereum's front: JSON-RPC over HTTP and WebSocket, with the state that tools expect and nodes do not keep.
 //!
-//! A body passes the user's rules, then [`tessera`] for private payloads, [`batch`] for filters, and the [`pool`] for early
-//! transactions. [`forward`] sends the rest to the nodes.
+//! A body passes the user's rules, then [`principals`] for pasted keys, [`tessera`] for private payloads, [`batch`] for filters, and the
+//! [`pool`] for early transactions. [`forward`] sends the rest to the nodes.
 
 mod batch;
 pub(crate) mod endpoint;
 pub(crate) mod filters;
 pub(crate) mod forward;
 pub(crate) mod pool;
+mod principals;
 pub(crate) mod refusals;
 mod retry;
 mod settled;
@@ -45,6 +46,9 @@ pub(crate) async fn json_rpc(
         }
         Some(user) => user.check(endpoint, &body)?,
         None => {}
+    }
+    if let Some(refusal) = principals::refusal(state, &body).await {
+        return Ok(json(StatusCode::OK, refusal));
     }
     let Some(body) = state.payloads.attach(body) else { return Ok(too_large()) };
     state.requests.fetch_add(1, Ordering::Relaxed);

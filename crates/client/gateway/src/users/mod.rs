@@ -19,6 +19,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use hyper::header::HeaderMap;
 use serde::Deserialize;
+use synod_describe::pasted_keys::redact;
 use synod_files::FileError;
 
 use self::provider::Provider;
@@ -134,7 +135,7 @@ impl Settings {
     fn parse(text: &str) -> Result<Self, String> {
         toml::from_str(text).map_err(|error| {
             let line = synod_types::text::line_of(text, error.span().map_or(0, |span| span.start));
-            synod_types::text::explain(error.to_string().trim_end(), text, line)
+            synod_types::text::explain(&redact(error.to_string().trim_end()), text, line)
         })
     }
 

@@ -7,6 +7,7 @@ use alloy_primitives::Address;
 use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
+use synod_describe::pasted_keys::PUBLISHED_IDS;
 use synod_evm::Sender;
 use synod_evm::jsonrpc::{Body, Request, SET_MANAGER, SET_RULES};
 use synod_types::limits::REQUEST_CALLS_MAX;
@@ -136,6 +137,10 @@ impl User {
     }
 
     fn check_call(&self, method: &str, params: Option<&RawValue>, is_audit: bool) -> Result<(), Refused> {
+        // Client packages call it before they send an ID, so rules from before this method would refuse those requests.
+        if method == PUBLISHED_IDS {
+            return Ok(());
+        }
         let rules = self.rules_for(method, is_audit)?;
         // A manager can disclose and freeze all holdings of a token, so a wildcard among the methods must not suffice.
         if [SET_RULES, SET_MANAGER].contains(&method) && !rules.iter().any(|rule| rule.manage) {

@@ -5,17 +5,35 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use synod_describe::pasted_keys::redact;
 
 use super::Cli;
+use crate::pasted_keys::{variable_with_key, without_pasted_keys};
 
 /// Prints the error or the requested help, followed by a hint if there is one.
 pub fn report(error: &clap::Error, arguments: &[OsString]) -> ExitCode {
-    // If the pipe is closed, there is nowhere to report the error.
-    let _ = error.print();
+    // Help shows the values of variables.
+    if let Some(variable) = variable_with_key() {
+        eprintln!("error: the value of {variable} looks like a private key\nhint: set it to the path of a file");
+        return ExitCode::from(2);
+    }
+    print(error, arguments);
     if let Some(hint) = hint(error, arguments) {
-        eprintln!("hint: {hint}");
+        eprintln!("hint: {}", without_pasted_keys(&hint, arguments));
     }
     ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2))
+}
+
+/// Clap repeats a refused value, or a part of it, which may be a private key.
+fn print(error: &clap::Error, arguments: &[OsString]) {
+    let text = error.to_string();
+    let redacted = redact(&without_pasted_keys(&text, arguments));
+    if error.use_stderr() && redacted != text {
+        eprint!("{redacted}");
+    } else {
+        // If the pipe is closed, there is nowhere to report the error.
+        let _ = error.print();
+    }
 }
 
 fn hint(error: &clap::Error, arguments: &[OsString]) -> Option<String> {

@@ -6,12 +6,14 @@ use tokio::time::sleep;
 use crate::cli::FeedArgs;
 use crate::failure::Failure;
 use crate::output;
+use crate::pasted_keys::check_feed_filter;
 
 /// Prints the change feed.
 ///
 /// # Errors
 /// If no node responds, or the cursor is lost.
 pub async fn feed(FeedArgs { network, after, only, follow }: FeedArgs, json: bool) -> Result<(), Failure> {
+    only.as_deref().map(check_feed_filter).transpose()?;
     let client = network.client()?;
     let mut query = FeedQuery { after: after.map(|cursor| cursor.trim().to_owned()), only, limit: None };
     let mut page = client.changes(&query).await?;

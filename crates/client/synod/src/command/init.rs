@@ -9,6 +9,7 @@ use crate::cli::NodeInitArgs;
 use crate::failure::{Failure, already_exists};
 use crate::output;
 use crate::overwrite::{is_vacant, make};
+use crate::pasted_keys::check_owner;
 
 /// Creates the directory, and prints the proposal.
 ///
@@ -20,6 +21,7 @@ pub fn init(args: &NodeInitArgs, json: bool) -> Result<(), Failure> {
             already_exists(&args.dir, "choose a new directory with --dir; an existing node keeps its own").into()
         );
     }
+    check_owner(&args.node.owner, None)?;
     let mut slots = std::collections::BTreeSet::new();
     if let Some((slot, _)) = args.peers.iter().find(|(slot, _)| !slots.insert(*slot)) {
         return Err(Failure::new(format!("peer {slot} is listed twice"), "name one address for each peer"));

@@ -23,6 +23,7 @@ use crate::cli::NodeJoinArgs;
 use crate::failure::{Failure, Hint, already_exists, cannot_read};
 use crate::output;
 use crate::overwrite::{is_vacant, make};
+use crate::pasted_keys::check_owner;
 
 /// The output with `--json`. Programs rely on the field names.
 #[derive(Serialize)]
@@ -44,6 +45,7 @@ pub fn join(args: &NodeJoinArgs, json: bool) -> Result<(), Failure> {
             already_exists(&args.dir, "choose a new directory with --dir; an existing node must keep its own").into()
         );
     }
+    check_owner(&args.node.owner, args.add_to.as_deref())?;
     let like = TemplateNode::read(&args.like)?;
     let id = NodeId(args.id);
     let names = [host_of(&args.node.client_address)?];

@@ -18,6 +18,7 @@ use crate::cli::{ShareCommand, ShareNewArgs, ShareShowArgs};
 use crate::failure::{Failure, Hint};
 use crate::hsm::{self, DeviceKey};
 use crate::output;
+use crate::pasted_keys::check_owner;
 
 /// Creates, shows, backs up or restores a share key.
 ///
@@ -87,6 +88,7 @@ pub fn read(file: &str) -> Result<NodeKey, Failure> {
 }
 
 fn new(args: &ShareNewArgs, json: bool) -> Result<(), Failure> {
+    check_owner(&args.owner, None)?;
     let id = owner(&args.owner)?;
     let public_key = match hsm::is_uri(&args.out) {
         true => ShareKey::Device(DeviceKey::create(&args.out)?).spki(),

@@ -38,6 +38,7 @@ mod monitoring;
 mod old_chains;
 mod older_records;
 mod onboarding;
+mod pasted_keys;
 mod pause;
 mod payloads;
 mod privacy_groups;

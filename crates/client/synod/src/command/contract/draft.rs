@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::Deserialize;
+use serde_json::json;
+use synod_describe::pasted_keys::{LooksLikeKey, NamedIds, redact};
 use synod_evm::access_rules::{EVERYONE, Entry, RULES_BYTES_MAX, Rules};
-use synod_types::ActorId;
 use toml::Spanned;
 
-use super::node::Actors;
+use super::node::{Actors, POSSIBLE_KEY};
 use crate::cli::ContractProtectArgs;
 use crate::failure::{Failure, Hint};
 
@@ -55,7 +56,7 @@ impl Draft {
         let line = |offset: usize| 1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
         let RulesFile { preset, readers, functions, events, accept } = toml::from_str(text).map_err(|error| {
             let line = line(error.span().map_or(0, |span| span.start));
-            let reason = synod_types::text::explain(error.message().trim_end(), text, line);
+            let reason = synod_types::text::explain(&redact(error.message().trim_end()), text, line);
             Failure::new(format!("{file}, line {line}: {reason}"), FORM_HINT)
         })?;
         let mut origins = BTreeMap::new();
@@ -129,8 +130,10 @@ impl Draft {
             rules.readers.push(resolved);
         }
         for (key, entry) in rules.functions.iter().chain(&rules.events).filter(|(key, _)| self.is_new(key)) {
-            for id in entry.allowed().iter().filter(|word| ActorId::from_hex(word).is_some()) {
-                actors.resolve(id).map_err(|reason| self.refuse(key, &reason, ACTORS_HINT))?;
+            let mut named = NamedIds::default();
+            named.add(&json!(entry)).map_err(|LooksLikeKey| self.refuse(key, POSSIBLE_KEY, ACTORS_HINT))?;
+            for id in named.0 {
+                actors.resolve(&id.to_hex()).map_err(|reason| self.refuse(key, &reason, ACTORS_HINT))?;
             }
         }
         self.check(&rules)?;
@@ -139,7 +142,8 @@ impl Draft {
 
     /// An error about `entry`, with the place where it was written.
     pub fn refuse(&self, entry: &str, reason: &str, hint: &str) -> Failure {
-        Failure::new(format!("{}: {:.200}: {reason}", self.origin(entry), entry.escape_debug().to_string()), hint)
+        let quoted = redact(entry).escape_debug().to_string();
+        Failure::new(format!("{}: {quoted:.200}: {}", self.origin(entry), redact(reason)), hint)
     }
 
     fn check(&self, rules: &Rules) -> Result<(), Failure> {
@@ -176,6 +180,8 @@ fn is_same_function(one: &str, other: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use synod_types::ActorId;
+
     use super::*;
 
     fn resolve(text: &str) -> Result<Rules, Failure> {
@@ -195,11 +201,11 @@ mod tests {
         for (text, message) in [
             ("\npreset = 'erc-20'".to_owned(), "line 2: preset: there is no preset"),
             ("readers = [\n'north',\n'nort']".to_owned(), "line 3: \"nort\" is neither an address nor an actor"),
-            (format!("readers = ['{unknown}']"), "line 1: \"0808"),
+            (format!("readers = ['{unknown}']"), "line 1: the value is neither"),
             ("readers = [\n'0x12']".to_owned(), "line 2: \"0x12\" is not an address"),
             ("[functions]\n'f()' = []\n'g(adress)' = []".to_owned(), "line 3: g(adress): \"adress\" is not a type"),
             ("[functions]\n\n'f(address a)' = ['b']".to_owned(), "line 3: f(address a): no parameter is named \"b\""),
-            (format!("[events]\n'E()' = ['{unknown}']"), "line 2: E(): \"0808"),
+            (format!("[events]\n'E()' = ['{unknown}']"), "line 2: E(): the value is neither"),
             ("[functions]\n'f()' = 'everyone'".to_owned(), "line 2: expected a list"),
             ("[functions]\nreaders = ['north']".to_owned(), "line 2: readers: this key must come before"),
             ("\n\n[function]".to_owned(), "line 3: unknown field `function`"),

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use synod_client::Client;
 use synod_client::governance::Governance;
+use synod_describe::pasted_keys::looks_like_key;
 use synod_evm::access_rules::Rules;
 use synod_types::ActorId;
 
@@ -18,6 +19,9 @@ use crate::failure::{Failure, SAME_VERSION};
 
 /// The word for no manager, and for no rules.
 pub const NONE: &str = "none";
+
+/// Why a value is refused. An unknown ID looks like a private key too, so the message does not repeat it.
+pub const POSSIBLE_KEY: &str = "the value is neither an address nor an actor of this network, and may be a private key";
 
 /// A contract, and the network that has it.
 pub struct Contract {
@@ -123,9 +127,8 @@ impl Actors {
         let id = ActorId::from_hex(text);
         match self.0.iter().find(|(known, name)| Some(**known) == id || *name == text) {
             Some((id, _)) => Ok(id.to_hex()),
+            None if looks_like_key(text) => Err(POSSIBLE_KEY.to_owned()),
             None if text.starts_with("0x") => Ok(text.to_owned()),
-            // A private key looks like an ID, so the message repeats only its start.
-            None if id.is_some() => Err(format!("\"{text:.8}…\" is neither an address nor an actor of this network")),
             None => Err(format!("{text:.80?} is neither an address nor an actor of this network")),
         }
     }

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use synod_describe::pasted_keys::redact;
 use synod_files::FileError;
 use synod_governance::limits::{ADAPTER_SETTINGS_BYTES_MAX, PROPOSAL_BYTES_MAX};
 use synod_governance::{Action, ActionKind, Constitution, StandingRule};
@@ -163,7 +164,7 @@ fn id(name: &str, constitution: &Constitution) -> Result<String, String> {
         return Ok(constitution.resolve_actor(&id_or_key).to_hex());
     }
     let found = constitution.actor_named(name).map(|id| id.to_hex());
-    found.ok_or_else(|| format!("there is no actor {name:?}, and it is not an id of 64 hexadecimal digits"))
+    found.ok_or_else(|| format!("there is no actor {:?}, and it is not an id of 64 hexadecimal digits", redact(name)))
 }
 
 /// A file, and the hint for errors in it.
@@ -187,7 +188,7 @@ impl<'a> Source<'a> {
 
     fn refuse(&self, span: Option<std::ops::Range<usize>>, reason: &str) -> Failure {
         let line = span.map(|span| format!(", line {}", line_of(&self.text, span.start))).unwrap_or_default();
-        Failure::new(format!("{}{line}: {}", self.path.display(), reason.trim_end()), self.hint)
+        Failure::new(format!("{}{line}: {}", self.path.display(), redact(reason.trim_end())), self.hint)
     }
 }
 

@@ -6,6 +6,7 @@ use serde_json::Value;
 use synod_client::governance::{Signer, Which, check_proposal, statement};
 use synod_client::now;
 use synod_crypto::random_bytes;
+use synod_describe::pasted_keys::{PublishedIds, check_actions};
 use synod_describe::{evidence, proposal as show, settings_diff, succession};
 use synod_governance::bounded::{Blob, List, Note};
 use synod_governance::{Action, ProposalBody, Refused, Request, SetProtocol, WithdrawalBody};
@@ -47,7 +48,7 @@ async fn submit(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
         }
         (Some(file), ..) => {
             let signer = session.signer(None).await?;
-            let body = body(&file, &args.terms, &signer)?;
+            let body = body(&session, &file, &args.terms, &signer).await?;
             check_protocol(&session, &body.actions).await?;
             warn_of_vault(&session.client, &signer.constitution, &body.actions).await;
             warn_of_shortfalls(&session, &body.actions).await;
@@ -61,11 +62,12 @@ async fn submit(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
 async fn prepare(args: ProposalPrepareArgs) -> Result<(), Failure> {
     let session = Session::open(&args.network)?;
     let signer = session.signer(args.out.signer.as_deref()).await?;
-    prepared::write(&args.out.out, &signer.unsigned(&body(&args.file, &args.terms, &signer)?)?)
+    prepared::write(&args.out.out, &signer.unsigned(&body(&session, &args.file, &args.terms, &signer).await?)?)
 }
 
-fn body(path: &Path, terms: &ProposalTerms, signer: &Signer) -> Result<ProposalBody, Failure> {
+async fn body(session: &Session, path: &Path, terms: &ProposalTerms, signer: &Signer) -> Result<ProposalBody, Failure> {
     let file = file::proposal(path, &signer.constitution)?;
+    check_actions(&PublishedIds::default(), &session.governance, &file.actions).await?;
     let note = terms.note.clone().unwrap_or(file.note);
     let protocol = signer.constitution.protocol_number();
     let actions: Vec<_> = file.actions.iter().map(|action| action.clone().for_protocol(protocol)).collect();
@@ -100,7 +102,7 @@ async fn dry_run(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
     let session = Session::open(&args.network)?;
     let path = args.file.as_deref().expect("the command line has a file if nothing is prepared");
     let signer = session.signer(None).await?;
-    let body = body(path, &args.terms, &signer)?;
+    let body = body(&session, path, &args.terms, &signer).await?;
     check_protocol(&session, &body.actions).await?;
     warn_of_vault(&session.client, &signer.constitution, &body.actions).await;
     // The signature shows that the key works and that the proposal fits. It does not leave this process.

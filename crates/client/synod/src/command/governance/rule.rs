@@ -1,6 +1,7 @@
 //! `synod rule set|list|remove`.
 
 use serde_json::json;
+use synod_describe::pasted_keys::{PublishedIds, check_rule};
 use synod_describe::proposal as show;
 use synod_governance::statement::rule_digest;
 use synod_governance::{Request, RuleBody, RuleRemovalBody};
@@ -29,6 +30,7 @@ async fn set(args: RuleSetArgs, json: bool) -> Result<(), Failure> {
     let session = Session::open(&args.network)?;
     let signer = session.signer(None).await?;
     let rule = file::rule(&args.file, &signer.constitution)?;
+    check_rule(&PublishedIds::default(), &session.governance, &rule).await?;
     let digest = rule_digest(&rule);
     let body = RuleBody { rule, counter: next_counter(&session).await? };
     let request = Request::SetStandingRule(session.sign(&body, &signer)?);

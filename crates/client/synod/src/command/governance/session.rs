@@ -8,6 +8,7 @@ use rustls_pki_types::CertificateDer;
 use serde_json::json;
 use synod_client::governance::{ApiResponse, Governance, GovernanceError, Refusal, Signer};
 use synod_client::{Client, Identity};
+use synod_describe::pasted_keys::{NO_SUCH_ACTOR, NO_SUCH_ACTOR_HINT, PublishedIds, redact};
 use synod_describe::proposal as show;
 use synod_governance::document::Document;
 use synod_governance::statement::Body;
@@ -122,8 +123,12 @@ fn name_actors(refusal: &mut Refusal, constitution: &Constitution) {
 /// The actors with these IDs, names or digests of keys. Asks all nodes for the constitution, unless all are IDs.
 ///
 /// # Errors
-/// If no node responds, or no actor has one of the names.
+/// If no node responds, no actor has one of the names, or the network has not published one of the IDs.
 pub async fn actor_ids(governance: &Governance, actors: &[String]) -> Result<Vec<ActorId>, Failure> {
+    let written_ids: Vec<_> = actors.iter().filter_map(|actor| ActorId::from_hex(actor)).collect();
+    if !PublishedIds::default().contain(governance, &written_ids).await? {
+        return Err(Failure::new(NO_SUCH_ACTOR, NO_SUCH_ACTOR_HINT));
+    }
     if let Some(ids) = actors.iter().map(|actor| ActorId::from_hex(actor)).collect::<Option<Vec<_>>>()
         && !has_heirs_key(governance, &ids).await
     {
@@ -132,8 +137,9 @@ pub async fn actor_ids(governance: &Governance, actors: &[String]) -> Result<Vec
     let in_force = governance.agreed_constitution().await?.view;
     let constitution = parse_constitution(&in_force.toml, MISMATCH)?;
     let id_of = |actor: &String| {
-        let unknown =
-            || Failure::new(format!("there is no actor {actor:?}"), "synod constitution show lists the actors");
+        let unknown = || {
+            Failure::new(format!("there is no actor {:?}", redact(actor)), "synod constitution show lists the actors")
+        };
         match ActorId::from_hex(actor) {
             Some(id_or_key) => Ok(constitution.resolve_actor(&id_or_key)),
             None => constitution.actor_named(actor).ok_or_else(unknown),
@@ -143,7 +149,7 @@ pub async fn actor_ids(governance: &Governance, actors: &[String]) -> Result<Vec
 }
 
 /// Whether one node says that one of `ids` is the digest of a key that has inherited another ID. False without an answer, because
-/// commands with IDs also work where governance cannot be read.
+/// commands with IDs also work without a leader.
 async fn has_heirs_key(governance: &Governance, ids: &[ActorId]) -> bool {
     if ids.is_empty() {
         return false;

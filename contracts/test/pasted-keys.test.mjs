@@ -1,0 +1,73 @@
+// A private key in place of an actor or an account reaches neither the gateway nor an error.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { inspect } from "node:util";
+import * as synod from "@synod/contracts";
+import { Wallet } from "ethers";
+import { actorId, deploy, identity, newUsers } from "./network.mjs";
+
+const [alice] = await newUsers();
+const { target: token } = await deploy("PlainToken", alice);
+const { privateKey, mnemonic } = Wallet.createRandom();
+const digits = privateKey.slice(2);
+const pem = `-----BEGIN PRIVATE KEY-----\n${btoa(digits)}\n-----END PRIVATE KEY-----\n`;
+const otherForms = [privateKey, ` ${digits}\n`, pem, mnemonic.phrase];
+const traces = [digits.slice(0, 8), btoa(digits).slice(0, 12), mnemonic.phrase.slice(0, 20)];
+
+// Each function below reaches the gateway through fetch.
+let sent = "";
+const { fetch } = globalThis;
+globalThis.fetch = (url, request) => {
+  sent += request.body;
+  return fetch(url, request);
+};
+const wallet = { request: ({ method, params }) => synod.request(alice.gateway, method, params) };
+
+/** @param {() => unknown} call */
+async function assertKeepsSecret(call) {
+  const error = await (async () => call())().then(() => assert.fail(`${call} has succeeded`), (error) => error);
+  assert.match(error.message, /private key|<redacted>/, `${call}`);
+  for (const trace of traces) assert.ok(!`${sent}${inspect(error)}`.toLowerCase().includes(trace.toLowerCase()), `${call}`);
+}
+
+test("no function sends or repeats a key", async () => {
+  const { gateway, wallet: signer } = alice;
+  for (const key of [digits, digits.toUpperCase(), ...otherForms]) {
+    for (const call of [
+      () => synod.handOver(gateway, token, key),
+      () => synod.handOver(wallet, key, alice.address),
+      () => synod.protect(gateway, token, { readers: [key] }),
+      () => synod.prepareRules(gateway, token, { functions: { "f(address a)": { allow: [], only: { a: [key] } } } }),
+      () => synod.getRules(gateway, key),
+      () => synod.unprotect(gateway, key),
+      () => synod.renounce(gateway, key),
+      () => synod.nameReader(wallet, key, 0),
+      () => synod.nameReader(wallet, alice.address, key),
+      () => synod.checkPrincipals(gateway, key),
+      () => synod.loginSafe(gateway, key, [signer]),
+      () => synod.loginContract(gateway, key, assert.fail),
+      () => synod.signCall(gateway, signer, { to: key }),
+      () => synod.signLogQuery(gateway, signer, { address: [key] }),
+      () => synod.signReadProof(gateway, signer, key),
+    ]) {
+      await assertKeepsSecret(call);
+    }
+  }
+});
+
+test("the encoders refuse each key that does not look like an ID", async () => {
+  for (const key of otherForms) {
+    await assertKeepsSecret(() => synod.encodeSetManager(token, key));
+    await assertKeepsSecret(() => synod.encodeSetReader(key, 0));
+    await assertKeepsSecret(() => synod.encodeSetRules(token, { readers: [key] }));
+  }
+});
+
+test("the ID of an actor is sent", async () => {
+  const actor = actorId(identity(2));
+  assert.equal(await synod.checkPrincipals(alice.gateway, actor), actor);
+  assert.ok(!sent.includes(actor));
+  await synod.handOver(alice.gateway, token, actor);
+  assert.ok(sent.includes(actor));
+  await synod.nameReader(alice.wallet, actor, 0);
+});
