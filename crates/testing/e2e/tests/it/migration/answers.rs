@@ -1,4 +1,4 @@
-//! `answers.json`: the output of some commands, which every later release must repeat.
+//! `answers.json` and `lasting-answers.json`: the output of some commands, which every later release must repeat.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,17 +10,28 @@ use synod_e2e::Sandbox;
 use super::network::script;
 
 pub fn record(sandbox: &Sandbox, release: &Path) {
-    let answers: BTreeMap<_, _> = QUESTIONS.lines().map(|command| (command, ask(sandbox, command))).collect();
-    fs::write(release.join("answers.json"), format!("{:#}\n", json!(answers))).unwrap();
+    for (file, questions) in [(ANSWERS, QUESTIONS), (LASTING_ANSWERS, LASTING_QUESTIONS)] {
+        let answers: BTreeMap<_, _> = questions.lines().map(|command| (command, ask(sandbox, command))).collect();
+        fs::write(release.join(file), format!("{:#}\n", json!(answers))).unwrap();
+    }
+}
+
+/// Compares the answers that hold until the network continues.
+pub fn check(sandbox: &Sandbox, release: &Path) {
+    compare(sandbox, &release.join(ANSWERS));
+}
+
+/// Compares the answers that also hold after further writes and upgrades.
+pub fn check_lasting(sandbox: &Sandbox, release: &Path) {
+    compare(sandbox, &release.join(LASTING_ANSWERS));
 }
 
 /// The commands come from the file, so later releases can record other ones.
-pub fn check(sandbox: &Sandbox, release: &Path) {
-    let answers: BTreeMap<String, Value> =
-        serde_json::from_slice(&fs::read(release.join("answers.json")).unwrap()).unwrap();
+fn compare(sandbox: &Sandbox, file: &Path) {
+    let answers: BTreeMap<String, Value> = serde_json::from_slice(&fs::read(file).unwrap()).unwrap();
     for (command, expected) in answers {
         let answer = ask(sandbox, &command);
-        assert!(contains(&answer, &expected), "{}: {command}\n{answer:#}", release.display());
+        assert!(contains(&answer, &expected), "{}: {command}\n{answer:#}", file.display());
     }
 }
 
@@ -43,16 +54,28 @@ fn contains(value: &Value, part: &Value) -> bool {
     }
 }
 
+const ANSWERS: &str = "answers.json";
+const LASTING_ANSWERS: &str = "lasting-answers.json";
+
 /// No answer may depend on the date.
 const QUESTIONS: &str = r#"synod log get --key 1
-member 2 log get --key 3 --author participant-1
 synod log get --key 2
-member 2 payload get "$(cat net/payload)"
 synod payload list --json
-synod receipt verify net/receipt.cose --key 1 --message public --json
-synod receipt verify net/certified.bin --key 1 --message public --genesis net/node-1/ledger --json
 synod proposal show 3 --json
 synod node bonds --json
+synod bitcoin status --json | jq '{vault: .vault | del(.age_seconds), keys: [.keys[] | {descriptor, vault_address, holders}]}'
+synod bitcoin deposits --json | jq 'del(.deposits[].detail)'
+synod contract show "$(jq -r .safe net/access-rules.json)" --json | jq 'del(.warnings)'"#;
+
+/// No check of a feature may change these answers. Warnings are text for people.
+const LASTING_QUESTIONS: &str = r#"member 2 log get --key 3 --author participant-1
+member 2 payload get "$(cat net/payload)"
+synod receipt verify net/receipt.cose --key 1 --message public --json
+synod receipt verify net/certified.bin --key 1 --message public --genesis net/node-1/ledger --json
+synod receipt verify net/event.json --json
 synod constitution show --adapter corda
+synod contract show "$(jq -r .token net/access-rules.json)" --json | jq 'del(.warnings)'
+synod contract show "$(jq -r .collection net/access-rules.json)" --json | jq 'del(.warnings)'
+rpc eth_getTransactionReceipt "$(jq .payment net/access-rules.json)"
 rpc eth_getBlockByNumber '"0x1", true'
 rpc eth_getBlockReceipts '"0x1"'"#;

@@ -5,9 +5,11 @@
 //!
 //! Each feature has a module. Its `record` runs once, with the released program. Its `check` shows that the feature still works.
 
+mod access_rules;
 mod answers;
 mod basics;
 mod bonds;
+mod history;
 mod network;
 mod privacy_group;
 mod receipts;
@@ -21,7 +23,7 @@ use std::{env, fs};
 use synod_e2e::{Finished, Sandbox, run, status, wait_until};
 
 use crate::custody::Custody;
-use crate::snapshots::{has_confirmed_state, write_until_copies_are_offered};
+use crate::snapshots::has_confirmed_state;
 
 #[test]
 fn the_network_of_3541c2ab_continues() {
@@ -42,7 +44,38 @@ fn the_network_of_46d60007_continues() {
     let sandbox = bonds::check(sandbox);
     let sandbox = source::check(sandbox);
     privacy_group::check(&sandbox);
-    let sandbox = vault::check_under_protocol_6(Custody { sandbox, chain });
+    sandbox.decide("action = 'set_protocol'\nnumber = 6");
+    let sandbox = vault::check_after_upgrade(Custody { sandbox, chain });
+    audit(&sandbox);
+}
+
+#[test]
+fn the_network_of_663bfb9e_continues() {
+    let folder = tempfile::tempdir().unwrap();
+    let release = releases().join("663bfb9e");
+    let mut sandbox = resume("663bfb9e", folder.path());
+    answers::check_lasting(&sandbox, &release);
+    history::check(&sandbox);
+    basics::check(&sandbox);
+    receipts::check(&sandbox);
+    network::write_accounts(&sandbox);
+    access_rules::check(&mut sandbox, 70);
+    let Custody { mut sandbox, chain } = vault::check(sandbox);
+
+    sandbox.decide("action = 'set_protocol'\nnumber = 7");
+    network::change_ethereum_settings(&sandbox, |settings| settings["revision"] = 4.into());
+    network::log_out(&mut sandbox);
+    answers::check_lasting(&sandbox, &release);
+    receipts::check(&sandbox);
+    access_rules::check(&mut sandbox, 71);
+    let mut sandbox = vault::check_after_upgrade(Custody { sandbox, chain });
+
+    // These features were recorded under the transparent policy, and their checks do not log in.
+    network::change_ethereum_settings(&sandbox, |settings| settings["policy"] = "transparent".into());
+    network::log_out(&mut sandbox);
+    let sandbox = bonds::check(sandbox);
+    let sandbox = source::check(sandbox);
+    privacy_group::check(&sandbox);
     audit(&sandbox);
 }
 
@@ -77,14 +110,15 @@ fn record_the_network_of_this_release() {
     network::write_accounts(&sandbox);
     privacy_group::record(&sandbox);
     let sandbox = source::record(sandbox);
-    let sandbox = bonds::record(sandbox);
+    let mut sandbox = bonds::record(sandbox);
+    access_rules::record(&mut sandbox);
     let sandbox = vault::record(sandbox);
     // From here on, the receipts and the source's secret are under earlier keys.
     sandbox.decide("action = 'begin_epoch'");
     sandbox.decide("action = 'rotate_service_identity'");
     // The snapshot comes late, so that it has the state of all features. Its writes are not signed.
     let sandbox = network::reconfigure(sandbox, "snapshot_interval_mib", 1.into());
-    write_until_copies_are_offered(&sandbox);
+    history::record(&sandbox);
     sandbox.decide("action = 'set_signed_requests'\nvalue = true");
     sandbox.put(2, "last");
 

@@ -11,7 +11,7 @@ use synod_e2e::{Finished, Options, Sandbox, shell};
 use synod_types::Time;
 
 use crate::confidential::quoted;
-use crate::stock_tools::cast;
+use crate::stock_tools::{account, cast};
 
 /// Starts a new network in `folder`, with co-signatures and all adapters.
 pub fn found(folder: &Path) -> Sandbox {
@@ -53,6 +53,30 @@ pub fn reconfigure(sandbox: Sandbox, setting: &str, value: toml::Value) -> Sandb
         node.configure([(setting, value.clone())]);
     }
     stopped.resume()
+}
+
+/// Has members change the settings of the adapter `evm`.
+pub fn change_ethereum_settings(sandbox: &Sandbox, change: impl FnOnce(&mut Value)) {
+    let mut settings = script(sandbox, "synod constitution show --adapter evm").succeeded().json();
+    change(&mut settings);
+    sandbox.decide(&format!("action = 'set_adapter'\nname = 'evm'\nsettings = '{settings}'"));
+}
+
+/// Makes the sandbox's URL that of a login of the first account, until the next restart.
+pub fn log_in(sandbox: &mut Sandbox) {
+    log_out(sandbox);
+    let package = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../contracts/index.js");
+    let mut node = synod_tools::command("node");
+    node.args(["--input-type=module", "--eval", LOG_IN]).arg(package).arg(&sandbox.rpc_url);
+    node.arg(account(sandbox, 0).key).current_dir(synod_tools::npm());
+    sandbox.rpc_url = Finished::from(node.output().unwrap()).succeeded().stdout.trim().to_owned();
+}
+
+/// Makes the sandbox's URL that of its organisation again.
+pub fn log_out(sandbox: &mut Sandbox) {
+    if let Some(start) = sandbox.rpc_url.find("/t/") {
+        sandbox.rpc_url.truncate(start);
+    }
 }
 
 /// Runs shell commands beside the network's directory, with the functions of [`PRELUDE`].
@@ -123,9 +147,17 @@ const PRELUDE: &str = r#"cd "$SYNOD_DIR/.."
 rpc() { curl -sf "$SYNOD_RPC_URL" -d "{\"jsonrpc\": \"2.0\", \"id\": 1, \"method\": \"$1\", \"params\": [$2]}"; }
 member() { number=$1; shift; synod "$@" --identity "net/members/member-$number"; }"#;
 
-/// Only node 1 keeps its snapshot. The proxy's port may belong to another program when the network continues.
+/// Prints the URL of a new login.
+const LOG_IN: &str = r#"
+import { Wallet } from "ethers";
+const [file, url, key] = process.argv.slice(1);
+const { login } = await import(file);
+console.log((await login(url, new Wallet(key))).url);"#;
+
+/// Only node 1 keeps its history and its newest snapshot. The proxy's port may belong to another program when the network continues.
 const PACK: &str = r#"
 (cd net && rm -rf auditor members participants platform.* accounts.json cookie proposal.toml node-*/log node-[!1]/ledger/*.sealed)
+ls net/node-1/ledger/snapshot_*.sealed | head -n -1 | xargs -r rm
 sed -i "s|$PWD/net/||" net/network.json
 sed -i /^source_proxy/d net/node-*/node.toml
 test -z "$(grep -rl -e 'PRIVATE KEY' -e private_key -e "$PWD" net)"

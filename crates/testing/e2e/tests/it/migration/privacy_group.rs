@@ -3,17 +3,17 @@
 use serde_json::{Value, json};
 use synod_e2e::{Sandbox, wait_until};
 
-use super::network::{read_notes, script, write_notes};
+use super::network::{change_ethereum_settings, read_notes, script, write_notes};
 use crate::gateway::Gateway;
 use crate::stock_tools::{account, cast};
 
 pub fn record(sandbox: &Sandbox) {
-    let mut settings = script(sandbox, "synod constitution show --adapter evm").succeeded().json();
-    for (participant, party) in [(1, FIRST_PARTY), (2, SECOND_PARTY)] {
-        let shown = script(sandbox, &format!("synod identity show --json net/participants/participant-{participant}"));
-        settings["parties"][party] = shown.succeeded().json()["certificates"][0]["id"].clone();
-    }
-    sandbox.decide(&format!("action = 'set_adapter'\nname = 'evm'\nsettings = '{settings}'"));
+    change_ethereum_settings(sandbox, |settings| {
+        for (participant, party) in [(1, FIRST_PARTY), (2, SECOND_PARTY)] {
+            let show = format!("synod identity show --json net/participants/participant-{participant}");
+            settings["parties"][party] = script(sandbox, &show).succeeded().json()["certificates"][0]["id"].clone();
+        }
+    });
 
     let group = rpc(sandbox, 1, "priv_createPrivacyGroup", json!([{"addresses": [FIRST_PARTY, SECOND_PARTY]}]));
     let contract = send(sandbox, &group, "0x", STORE)["contractAddress"].clone();

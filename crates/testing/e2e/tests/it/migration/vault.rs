@@ -55,11 +55,10 @@ pub fn check(sandbox: Sandbox) -> Custody {
     custody
 }
 
-/// They do the same under protocol 6, which also announces the old key.
-pub fn check_under_protocol_6(custody: Custody) -> Sandbox {
+/// They do the same after members have raised the protocol. From protocol 6 on, the old key is announced.
+pub fn check_after_upgrade(custody: Custody) -> Sandbox {
     let notes = read_notes(&custody.sandbox, "vault");
     let token = notes["token"].as_str().unwrap();
-    custody.sandbox.decide("action = 'set_protocol'\nnumber = 6");
     custody.wait_for("vault", "/vault_address");
     let _relay = custody.start_relay();
     let recipient = recipient(2);
