@@ -53,6 +53,30 @@ contract Fund is ERC1155 {
     }
 }
 
+/// A paymaster of ERC-4337 that takes its fee in a token. Its data are the token and the fee.
+contract TokenPaymaster {
+    struct Operation {
+        address sender;
+        uint256 nonce;
+        bytes initCode;
+        bytes callData;
+        bytes32 accountGasLimits;
+        uint256 preVerificationGas;
+        bytes32 gasFees;
+        bytes paymasterAndData;
+        bytes signature;
+    }
+
+    function validatePaymasterUserOp(Operation calldata operation, bytes32, uint256)
+        external
+        returns (bytes memory context, uint256 validationData)
+    {
+        (ERC20 token, uint256 fee) = abi.decode(operation.paymasterAndData[52:], (ERC20, uint256));
+        token.transferFrom(operation.sender, address(this), fee);
+        return ("", 0);
+    }
+}
+
 /// A rival's contract. It makes any call, and reports all that a caller can observe.
 contract Prober {
     event Probed(bool success, bytes output, uint256 gasUsed);

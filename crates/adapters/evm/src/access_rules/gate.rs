@@ -115,6 +115,11 @@ impl<'a> Gate<'a> {
         !matches!(self.initiator, Initiator::GroupMember(_))
     }
 
+    /// Whether the run must obey the tables.
+    pub(crate) const fn is_enforcing(&self) -> bool {
+        self.options.is_enforced && self.is_public_state()
+    }
+
     /// Whether the run may create contracts.
     pub(crate) fn may_create(&self) -> bool {
         match &self.options.deployers {
@@ -134,7 +139,8 @@ impl<'a> Gate<'a> {
     pub(crate) fn enter(&mut self, depth: usize, link: Link) {
         assert!(depth >= 1, "the journal counts a frame before it runs");
         let parent_depth = depth - 1;
-        let is_direct = depth == 1 || link == Link::Continuation && self.direct_depth >= parent_depth;
+        let continues_direct_frame = link == Link::Continuation && self.direct_depth >= parent_depth;
+        let is_direct = depth == 1 || continues_direct_frame;
         self.direct_depth = if is_direct { depth } else { self.direct_depth.min(parent_depth) };
     }
 
@@ -156,20 +162,21 @@ impl<'a> Gate<'a> {
     /// The table that decides a frame; `None` if the call needs no check.
     pub(crate) fn table_for(&self, frame: &Frame<'_>) -> Result<Option<Digest>, StateError> {
         let is_exempt = frame.is_outermost && matches!(self.initiator, Initiator::Privileged(_) | Initiator::Nodes);
-        if !self.options.is_enforced || !self.is_public_state() || is_exempt {
+        if !self.is_enforcing() || is_exempt {
             return Ok(None);
         }
         if let Some(table) = self.records.table(frame.contract, frame.code_hash)? {
             return Ok(Some(table));
         }
-        if self.options.protects_entry_points && self.runs_entry_point(frame) {
+        if self.options.protects_entry_points && self.is_entry_point(frame.code_hash, frame.code) {
             return self.records.entry_point_table();
         }
         Ok(None)
     }
 
-    fn runs_entry_point(&self, frame: &Frame<'_>) -> bool {
-        *self.entry_points.borrow_mut().entry(frame.code_hash).or_insert_with(|| is_entry_point(frame.code))
+    /// Whether `code`, which has this hash, is an [EntryPoint](super::entry_point).
+    pub(crate) fn is_entry_point(&self, hash: B256, code: &[u8]) -> bool {
+        *self.entry_points.borrow_mut().entry(hash).or_insert_with(|| is_entry_point(code))
     }
 
     /// Decides a frame by its `table`. The result is `None` if the call may run.

@@ -61,7 +61,8 @@ pub(crate) fn surcharged_instructions<'m, D: Database>() -> [(u8, Instruction<Et
     ]
 }
 
-fn call<const OPCODE: u8, D: Database>(step: Step<'_, '_, D>) -> Result<(), InstructionResult> {
+/// One of the four instructions that call, with its surcharge.
+pub(crate) fn call<const OPCODE: u8, D: Database>(step: Step<'_, '_, D>) -> Result<(), InstructionResult> {
     contract::call::<OPCODE, _, _>(surcharge(step, ACCOUNT_PRICE)?)
 }
 

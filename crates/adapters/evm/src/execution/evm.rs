@@ -8,7 +8,7 @@ use std::cell::Cell;
 use alloy_consensus::Header;
 use alloy_primitives::{Bytes, U256};
 use revm::bytecode::opcode::{
-    BLOCKHASH, CALLER, CREATE, CREATE2, DIFFICULTY, EXTCODESIZE, KECCAK256, LOG0, NUMBER, ORIGIN, TIMESTAMP,
+    BLOCKHASH, CALL, CALLER, CREATE, CREATE2, DIFFICULTY, EXTCODESIZE, KECCAK256, LOG0, NUMBER, ORIGIN, TIMESTAMP,
 };
 use revm::context::result::{ExecutionResult, ResultAndState};
 use revm::context::{BlockEnv, CfgEnv, Context, Evm, FrameStack, TxEnv};
@@ -25,7 +25,8 @@ use super::buffers::Buffers;
 use super::marks::{MarkedContext, Marks, Step};
 use super::precompiles::Precompiles;
 use super::protocol::SystemCall;
-use super::{constant_gas, frames, guarded, public_calls};
+use super::{constant_gas, frames, guarded, paymasters, public_calls};
+use crate::access_rules::records::Options;
 use crate::access_rules::revision::Revision;
 use crate::error::{RunError, StateError};
 use crate::formats::fork::blob_fraction;
@@ -270,18 +271,35 @@ fn install_gate<D: Database<Error = StateError>, I>(evm: &mut MeteredEvm<'_, D, 
         evm.instruction.insert_instruction(CREATE, Instruction::new(frames::create::<false, _>), 0);
         evm.instruction.insert_instruction(CREATE2, Instruction::new(frames::create::<true, _>), 0);
     }
-    if gate.options.has_constant_gas
-        && gate.is_public_state()
-        && let Some(parameters) = constant_gas::parameters(evm.ctx.cfg.spec)
-    {
+    if !gate.is_public_state() {
+        return;
+    }
+    let Options { revision, has_constant_gas, protects_entry_points, .. } = gate.options;
+    let constant_prices = if has_constant_gas { constant_gas::parameters(evm.ctx.cfg.spec) } else { None };
+    let call = if constant_prices.is_some() { paymasters::call::<true, _> } else { paymasters::call::<false, _> };
+    if let Some(parameters) = constant_prices {
         evm.ctx.cfg.set_gas_params(parameters);
-        if gate.options.revision == Revision::Third {
+        install_constant_prices(&mut evm.instruction, revision);
+    }
+    if protects_entry_points {
+        let price = evm.instruction.gas_table()[usize::from(CALL)];
+        evm.instruction.insert_instruction(CALL, Instruction::new(call), price);
+    }
+}
+
+fn install_constant_prices<D: Database<Error = StateError>>(
+    instructions: &mut Instructions<'_, D>,
+    revision: Revision,
+) {
+    match revision {
+        Revision::Third => {
             for (opcode, price) in constant_gas::INSTRUCTION_PRICES {
-                evm.instruction.insert_gas(opcode, price);
+                instructions.insert_gas(opcode, price);
             }
-        } else {
+        }
+        Revision::Fourth => {
             for (opcode, instruction) in constant_gas::surcharged_instructions() {
-                evm.instruction.insert_instruction(opcode, instruction, constant_gas::WARM_PRICE);
+                instructions.insert_instruction(opcode, instruction, constant_gas::WARM_PRICE);
             }
         }
     }

@@ -5,15 +5,16 @@
 
 use alloy_primitives::{Bytes, TxKind, U256};
 use revm::Database;
-use revm::context::{ContextTr, JournalTr as _, Transaction as _};
+use revm::context::{ContextTr, JournalTr, Transaction as _};
 use revm::interpreter::instructions::contract;
 use revm::interpreter::interpreter_types::{LoopControl as _, ReturnData as _, RuntimeFlag as _};
 use revm::interpreter::{
     CallInputs, CallScheme, FrameInput, Gas, InstructionResult, InterpreterAction, InterpreterResult,
 };
+use revm::state::EvmState;
 
 use super::marks::{Marks, Step};
-use super::registry;
+use super::{paymasters, registry};
 use crate::access_rules::gate::{Frame, Link, Refusal};
 use crate::error::StateError;
 use crate::formats::abi;
@@ -24,7 +25,7 @@ pub(crate) const NOT_A_DEPLOYER: &str = "access rules: members have not listed t
 
 /// The result of a call that the registry answers, or that the rules refuse. `None` if the callee may run.
 pub(crate) fn intercept<'m>(
-    context: &mut impl ContextTr<Chain = Marks<'m>>,
+    context: &mut impl ContextTr<Chain = Marks<'m>, Journal: JournalTr<State = EvmState>>,
     inputs: &CallInputs,
 ) -> Result<Option<InterpreterResult>, StateError> {
     if context.chain().gate.is_none() {
@@ -42,6 +43,9 @@ pub(crate) fn intercept<'m>(
         return Ok(None);
     }
     let input = inputs.input.as_bytes(context);
+    if paymasters::is_unsigned_charge(context, inputs, &input) {
+        return Ok(Some(reverted(inputs, paymasters::NOT_SIGNED)));
+    }
     let frame = Frame {
         is_outermost: depth == 1,
         contract: inputs.target_address,
@@ -72,7 +76,12 @@ pub(crate) fn intercept<'m>(
             )
         }
     };
-    Ok(Some(InterpreterResult::new(InstructionResult::Revert, abi::revert_data(&reason), Gas::new(inputs.gas_limit))))
+    Ok(Some(reverted(inputs, &reason)))
+}
+
+/// A refusal uses no gas.
+fn reverted(inputs: &CallInputs, reason: &str) -> InterpreterResult {
+    InterpreterResult::new(InstructionResult::Revert, abi::revert_data(reason), Gas::new(inputs.gas_limit))
 }
 
 const HAS_GATE: &str = "a run without a gate has returned above";

@@ -50,6 +50,8 @@ pub(crate) struct Marks<'m> {
     pub(crate) has_seen_number: bool,
     /// Whether one has executed TIMESTAMP.
     pub(crate) has_seen_time: bool,
+    /// Whether the answer before the latest CALL would be an account's acceptance of a signature: see [`super::paymasters`].
+    pub(crate) follows_acceptance: bool,
     /// The contracts that have emitted a [guarded](crate::execution::guarded) log. Only confidential runs note them.
     pub(crate) guarded: BTreeSet<Address>,
     /// Whether the code with this hash guards its logs, so that a run searches each code once.
@@ -73,6 +75,7 @@ impl<'m> Marks<'m> {
             randomness: None,
             has_seen_number: false,
             has_seen_time: false,
+            follows_acceptance: false,
             guarded: BTreeSet::new(),
             searched: BTreeMap::new(),
             public: None,

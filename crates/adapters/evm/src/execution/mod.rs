@@ -12,6 +12,7 @@ pub(crate) mod evm;
 pub(crate) mod frames;
 pub(crate) mod guarded;
 pub(crate) mod marks;
+mod paymasters;
 pub(crate) mod precompiles;
 pub(crate) mod protocol;
 pub(crate) mod public_calls;

@@ -7,12 +7,14 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::Address;
+use revm::context::JournalTr;
 use revm::context::{BlockEnv, Cfg, CfgEnv, ContextTr};
 use revm::handler::{EthPrecompiles, PrecompileProvider, precompile_output_to_interpreter_result};
 use revm::interpreter::{CallInputs, InterpreterResult};
 use revm::precompile::{PrecompileOutput, PrecompileStatus, modexp, u64_to_address};
 use revm::primitives::AddressSet;
 use revm::primitives::hardfork::SpecId;
+use revm::state::EvmState;
 
 use super::frames;
 use super::marks::Marks;
@@ -102,7 +104,7 @@ impl Precompiles {
 
 impl<'m, C> PrecompileProvider<C> for Precompiles
 where
-    C: ContextTr<Chain = Marks<'m>, Cfg = CfgEnv, Block = BlockEnv>,
+    C: ContextTr<Chain = Marks<'m>, Journal: JournalTr<State = EvmState>, Cfg = CfgEnv, Block = BlockEnv>,
 {
     type Output = InterpreterResult;
 

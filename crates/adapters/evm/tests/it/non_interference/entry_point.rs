@@ -3,8 +3,8 @@
 use alloy_primitives::{Address, B256, Bytes, U256, address, eip191_hash_message, keccak256};
 use serde_json::{Value, json};
 
-use super::abi::{Argument, Message, arguments, artifact};
-use super::chain::Chain;
+use super::abi::{Argument, Message, arguments, artifact, encode};
+use super::chain::{Chain, Party};
 use super::market::{BUYER, ISSUER, RIVAL};
 use super::twins::call_object;
 use crate::common::wallet::Wallet;
@@ -43,17 +43,26 @@ impl Customer {
 
     /// Lets the rival bundle a payment that the buyer has signed, and returns the rival's receipt.
     fn pay(&self, chain: &mut Chain, nonce: u64, amount: u64) -> Value {
-        let gas_limits = B256::from(U256::from(500_000) << 128 | U256::from(500_000));
+        let bundle = self.bundle(chain, BUYER, nonce, self.payment(amount), Bytes::new());
+        chain.send(RIVAL, bundle)
+    }
+
+    /// The call of `handleOps` with one operation that `signer` has signed.
+    fn bundle(&self, chain: &mut Chain, signer: Party, nonce: u64, message: Message, paymaster: Bytes) -> Message {
         let operation = |signature: Bytes| {
-            let input = self.payment(amount).input;
-            Argument::Tuple(arguments![self.account, nonce, "", input, gas_limits, 0, 0, "", signature].into())
+            let input = message.input.clone();
+            let fields = arguments![self.account, nonce, "", input, gas_limits(), 0, 0, paymaster.clone(), signature];
+            Argument::Tuple(fields.into())
         };
         let hashing =
             Message::new(self.entry_point, &format!("getUserOpHash({OPERATION})"), &[operation(Bytes::new())]);
-        let signature = Wallet::new(BUYER.0).sign(eip191_hash_message(word_of(chain, &hashing)));
+        let signature = Wallet::new(signer.0).sign(eip191_hash_message(word_of(chain, &hashing)));
         let operations = Argument::Array(vec![operation(signature.as_bytes().into())]);
-        let signature = format!("handleOps({OPERATION}[],address)");
-        chain.send(RIVAL, Message::new(self.entry_point, &signature, &[operations, RIVAL.address().into()]))
+        Message::new(
+            self.entry_point,
+            &format!("handleOps({OPERATION}[],address)"),
+            &[operations, RIVAL.address().into()],
+        )
     }
 
     /// The answer to the rival's preview of a payment that is too large.
@@ -65,6 +74,11 @@ impl Customer {
             Message::new(self.entry_point, "delegateAndRevert(address,bytes)", &arguments![prober, probe.input]);
         chain.rpc(RIVAL, "eth_call", &json!([call_object(Address::ZERO, &preview)]))
     }
+}
+
+/// Two ample limits in one word.
+fn gas_limits() -> B256 {
+    B256::from((U256::from(500_000) << 128) | U256::from(500_000))
 }
 
 fn word_of(chain: &mut Chain, message: &Message) -> B256 {
@@ -100,6 +114,29 @@ fn operations_run_and_their_bundler_reads_the_outcome() {
     // The rival has deployed the EntryPoint, and must not make itself its reader.
     let takeover = chain.rpc(RIVAL, "access_setRules", &json!([customer.entry_point, {"readers": [RIVAL.id()]}]));
     assert!(takeover["error"]["message"].as_str().unwrap().contains("manager"), "{takeover}");
+}
+
+#[test]
+fn a_paymaster_charges_only_for_a_signed_operation() {
+    for (is_protected, has_constant_gas) in [(true, true), (true, false), (false, true)] {
+        let access = json!({"protect_entry_points": is_protected, "constant_gas": has_constant_gas});
+        let mut chain = Chain::with_access(&access);
+        let customer = Customer::new(&mut chain);
+        let paymaster = chain.deploy(ISSUER, "TokenPaymaster", &[]);
+        let approval = Message::new(customer.token, "approve(address,uint256)", &arguments![paymaster, u64::MAX]);
+        let execute = "execute(address,uint256,bytes)";
+        chain.send(BUYER, Message::new(customer.account, execute, &arguments![customer.token, 0, approval.input]));
+        let charge = |fee: u64| [&paymaster[..], &gas_limits()[..], &encode(&arguments![customer.token, fee])].concat();
+
+        let forged = customer.bundle(&mut chain, RIVAL, 0, customer.payment(0), charge(BALANCE + 1).into());
+        let answer = chain.rpc(RIVAL, "eth_call", &json!([call_object(Address::ZERO, &forged)]));
+        assert_eq!(shows_balance(&answer), !is_protected, "{answer}");
+
+        let signed = customer.bundle(&mut chain, BUYER, 0, customer.payment(0), charge(5).into());
+        chain.send(RIVAL, signed);
+        let earned = Message::new(customer.token, "balanceOf(address)", &arguments![paymaster]);
+        assert_eq!(word_of(&mut chain, &earned), B256::with_last_byte(5));
+    }
 }
 
 #[test]
