@@ -83,7 +83,6 @@ pub(crate) struct AccessChanges {
     /// `None` for a transaction of the nodes.
     submitter: Option<ActorId>,
     starts_closed: bool,
-    protects_entry_points: bool,
     revision: Revision,
     effects: Effects,
 }
@@ -94,7 +93,6 @@ impl AccessChanges {
         Self {
             submitter: gate.organisation(),
             starts_closed: gate.options.starts_closed,
-            protects_entry_points: gate.options.protects_entry_points,
             revision: gate.options.revision,
             effects: gate.effects,
         }
@@ -132,6 +130,12 @@ impl AccessChanges {
             // A vote may have decided about the address in advance.
             let is_decided = records.recorded_management(contract)?.is_some();
             let manages_itself = self.manages_itself(records, &account.info)?;
+            // An EntryPoint creates a helper that makes any call for anybody. If it managed itself, a rival could freeze it.
+            let creator_account = creator.and_then(|creator| state.get(&creator));
+            if !is_decided && creator_account.is_some_and(|creator| self.is_entry_point(&creator.info)) {
+                editor.set_management(contract, Management { manager: Principal::NONE, is_pinned: false });
+                continue;
+            }
             if !is_inherited || is_decided || manages_itself {
                 continue;
             }
@@ -154,7 +158,12 @@ impl AccessChanges {
         if SAFE_CODE_HASHES.contains(&contract.code_hash) || records.code_table(contract.code_hash)?.is_some() {
             return Ok(true);
         }
+        Ok(self.is_entry_point(contract))
+    }
+
+    /// An EntryPoint belongs to all its accounts, even before members give it the preset.
+    fn is_entry_point(&self, contract: &AccountInfo) -> bool {
         let code = contract.code.as_ref().map(Bytecode::original_byte_slice).unwrap_or_default();
-        Ok(self.protects_entry_points && is_entry_point(code))
+        self.revision >= Revision::Fourth && is_entry_point(code)
     }
 }

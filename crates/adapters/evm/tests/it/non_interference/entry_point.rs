@@ -114,6 +114,8 @@ fn operations_run_and_their_bundler_reads_the_outcome() {
     // The rival has deployed the EntryPoint, and must not make itself its reader.
     let takeover = chain.rpc(RIVAL, "access_setRules", &json!([customer.entry_point, {"readers": [RIVAL.id()]}]));
     assert!(takeover["error"]["message"].as_str().unwrap().contains("manager"), "{takeover}");
+    let helper = chain.result(RIVAL, "access_getRules", &json!([customer.entry_point.create(1)]));
+    assert!(helper["codeHash"].is_string() && helper["manager"] == "none", "{helper}");
 }
 
 #[test]
