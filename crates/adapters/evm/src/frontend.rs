@@ -105,7 +105,9 @@ impl Frontend for EvmFrontend {
 
     fn only_reports(&self, token: &[u8]) -> bool {
         match token.split_first() {
-            Some((&RPC, token)) => Batch::from_bytes(token).is_ok_and(|batch| !batch.has_reads()),
+            Some((&RPC, token)) => {
+                Batch::from_bytes(token).is_ok_and(|batch| !batch.has_reads() && !batch.asks_contract())
+            }
             _ => true,
         }
     }

@@ -88,7 +88,10 @@ impl Login {
         }
         let secret = sha256(&[b"synod evm login secret", &context.block.seed, self.digest.as_slice()]);
         let token = [&self.expires.to_be_bytes(), &self.digest[..16], &secret.0[..16]].concat();
-        let token = Token::from_bytes(&token).expect("these are the fields of a token");
+        let mut token = Token::from_bytes(&token).expect("these are the fields of a token");
+        if consent.is_some() {
+            token.secret[0] = CONTRACT_MARK;
+        }
         if tx.has(&LOGINS, &token.key) {
             return Err(LoginRefused::AlreadyUsed);
         }
@@ -131,6 +134,11 @@ impl Token {
         let consent =
             consent.split_first_chunk().map(|(digest, signature)| Consent { digest: B256::new(*digest), signature });
         Some(Session { account: Address::new(*account), consent })
+    }
+
+    /// Whether checking the token may run a contract. A request is planned without the state, so the token itself says that.
+    pub(crate) const fn may_ask_contract(&self) -> bool {
+        self.secret[0] == CONTRACT_MARK
     }
 
     /// The transaction that has begun the token's login, in a committed state.
@@ -179,6 +187,9 @@ const LOGINS: MapName = MapName::from_static("evm.logins");
 
 /// The longest life of a login or a signed query: a day, and five minutes for clocks that are ahead.
 pub(crate) const LOGIN_SECONDS_MAX: u64 = 86_400 + 300;
+
+/// The first byte of the secret of each login with a consent. Another token has it only by chance, and a changed token is invalid.
+const CONTRACT_MARK: u8 = 0xc0;
 
 /// The expired logins that a new one removes: more than it adds, so they do not accumulate.
 const REMOVED_PER_LOGIN_MAX: usize = 4;

@@ -26,7 +26,8 @@ pub(crate) fn proven_account(
     now: Time,
 ) -> Result<Option<Address>, StateError> {
     let Some(Session { account, consent }) = token.session(store.view, now, actor, name) else { return Ok(None) };
-    if logins_ended_at(store.view, &store.maps.access, account) > token.begun_at(store.view) {
+    let begun_at = token.begun_at(store.view).expect("the token has a session, so its record exists");
+    if logins_ended_at(store.view, &store.maps.access, account).is_some_and(|ended_at| ended_at > begun_at) {
         return Ok(None);
     }
     if let Some(consent) = consent

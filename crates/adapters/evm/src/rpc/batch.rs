@@ -57,7 +57,12 @@ impl Batch {
             Work::CallReceipt(_) => true,
             Work::Call | Work::CallHash(_) | Work::Answer(_) => false,
         };
-        self.items.len() > QUICK_ITEMS_MAX || self.items.iter().any(is_long)
+        self.asks_contract() || self.items.len() > QUICK_ITEMS_MAX || self.items.iter().any(is_long)
+    }
+
+    /// Whether a contract must judge the batch's login again.
+    pub(crate) fn asks_contract(&self) -> bool {
+        matches!(&self.credential, Credential::Token(token) if token.may_ask_contract())
     }
 
     /// Whether any request reads, apart from the receipts of the batch's own transactions.

@@ -58,6 +58,21 @@ fn a_login_ends_when_its_signer_leaves_the_wallet() {
     assert!(!world.is_logged_in(&client, wallet, desk));
 }
 
+/// The contract runs for each request, so even a trivial one must wait for its actor's turn.
+#[test]
+fn requests_with_the_login_of_a_contract_count_as_long() {
+    let mut world = new_world();
+    let wallet = world.desk();
+    let body = json!({"id": 1, "method": "eth_blockNumber", "params": []}).to_string();
+    for (client, expected) in [(org(HOLDER), false), (world.log_in_contract(wallet), true)] {
+        let synod_worker::Plan::Read(query) = world.network.plan(Method::Post, &client.path, body.as_bytes()) else {
+            panic!("the request is no read")
+        };
+        let reader = world.network.worker.reader();
+        assert_eq!(reader.frontend(crate::common::EVM).unwrap().takes_long(&query), expected);
+    }
+}
+
 #[test]
 fn an_account_ends_its_own_present_logins() {
     let end_logins = input("endLogins()", &[]);
