@@ -5,6 +5,7 @@ pragma solidity ^0.8.24;
 
 import {ERC1155} from "@openzeppelin/contracts/token/ERC1155/ERC1155.sol";
 import {ERC20} from "@openzeppelin/contracts/token/ERC20/ERC20.sol";
+import {ERC20Pausable} from "@openzeppelin/contracts/token/ERC20/extensions/ERC20Pausable.sol";
 import {ERC20Permit} from "@openzeppelin/contracts/token/ERC20/extensions/ERC20Permit.sol";
 import {ERC721} from "@openzeppelin/contracts/token/ERC721/ERC721.sol";
 
@@ -32,6 +33,17 @@ contract Cash is ERC20 {
     function _update(address from, address to, uint256 amount) internal override {
         super._update(from, to, amount);
         emit Credited(to, balanceOf(to));
+    }
+}
+
+/// An ERC-20 that starts paused. It checks the allowance before the pause.
+contract PausedShare is ERC20Pausable {
+    constructor() ERC20("Share", "SHR") {
+        _pause();
+    }
+
+    function unpause() external {
+        _unpause();
     }
 }
 

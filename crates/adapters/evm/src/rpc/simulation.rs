@@ -220,7 +220,8 @@ impl<'a> Simulation<'a> {
         Ok(outcome.map_err(|error| self.refused(error))?.result)
     }
 
-    /// Runs the call with an inspector, which sees all data of contracts: the viewer must [see all](Reader::check_sees_all).
+    /// Runs the call with an inspector, which sees all data of contracts. So does the result: only a viewer that
+    /// [sees all](Reader::check_sees_all) may get either.
     pub(super) fn inspect<'s>(
         &'s self,
         inspector: &mut dyn Inspector<ScratchContext<'s>>,

@@ -5,7 +5,8 @@
 //!
 //! 1. It finds the storage that a closed view reads for an invented holding, and makes two states that differ only there.
 //! 2. A stranger calls the function in both, with right and wrong guesses. Result, output and gas must be equal.
-//! 3. The holder approves the stranger, which must change the outcome. Otherwise, something else has stopped the calls, such as a pause.
+//! 3. Each call must succeed, or fail for lack of an approval: the holder's approval must change its outcome. Otherwise, something else has
+//!    stopped it, such as a pause or a list of investors, and a later call for a real holder would reach code that the trial has not seen.
 //!
 //! The invented accounts have no keys, and the trial changes only the storage of the contract itself. So it shows nothing of real holders.
 
@@ -34,7 +35,7 @@ enum Standard {
 struct Candidate {
     /// The key of its entry in the preset.
     entry: &'static str,
-    /// The stranger's inputs. The first one is a call that an approval permits.
+    /// The stranger's inputs.
     inputs: Vec<Bytes>,
 }
 
@@ -106,17 +107,24 @@ impl<'a> Trial<'a> {
         let [one, other] = self.standard.holdings();
         let mut state = self.state_with(one)?;
         let mut other_state = self.state_with(other)?;
+        let mut approved_state = self.state_with(one)?;
+        let approval = run(&mut approved_state, HOLDER, &self.standard.approval())?;
+        approved_state.scratch.commit(approval.state);
         for input in &candidate.inputs {
-            if observe(&mut state, STRANGER, input)? != observe(&mut other_state, STRANGER, input)? {
+            let seen = observe(&mut state, STRANGER, input)?;
+            if seen != observe(&mut other_state, STRANGER, input)? {
+                return Ok(false);
+            }
+            if seen.is_success {
+                continue;
+            }
+            let seen_with_approval = observe(&mut approved_state, STRANGER, input)?;
+            let has_lacked_approval = seen_with_approval.is_success || seen_with_approval.output != seen.output;
+            if !has_lacked_approval {
                 return Ok(false);
             }
         }
-        let without_approval = observe(&mut state, STRANGER, &candidate.inputs[0])?;
-        let approval = run(&mut state, HOLDER, &self.standard.approval())?;
-        state.scratch.commit(approval.state);
-        let with_approval = observe(&mut state, STRANGER, &candidate.inputs[0])?;
-        let has_outcome_changed = with_approval.is_success || with_approval.output != without_approval.output;
-        Ok(!without_approval.is_success && has_outcome_changed)
+        Ok(true)
     }
 
     fn slots_read_for(&self, holder: Address, token_id: U256) -> Result<BTreeSet<U256>, RpcError> {

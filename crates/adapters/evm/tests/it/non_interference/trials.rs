@@ -3,6 +3,7 @@
 use alloy_primitives::Address;
 use serde_json::json;
 
+use super::abi::Message;
 use super::chain::{Chain, Party};
 use super::market::{ISSUER, Library, RIVAL};
 
@@ -44,6 +45,15 @@ fn a_token_that_checks_the_balance_first_stays_closed() {
     let mut chain = Chain::new();
     let token = chain.deploy(ISSUER, "WETH9", &[]);
     assert_eq!(prepare(&mut chain, ISSUER, token, "erc20").0, ["transferFrom"]);
+}
+
+#[test]
+fn a_pause_does_not_pass_for_safety() {
+    let mut chain = Chain::new();
+    let token = chain.deploy(ISSUER, "PausedShare", &[]);
+    assert_eq!(prepare(&mut chain, ISSUER, token, "erc20").0, ["transferFrom"]);
+    chain.send(ISSUER, Message::new(token, "unpause()", &[]));
+    assert_eq!(prepare(&mut chain, ISSUER, token, "erc20").0, [""; 0]);
 }
 
 #[test]
