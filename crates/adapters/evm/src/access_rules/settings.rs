@@ -110,6 +110,7 @@ impl AccessSettings {
             return Err(r#"protect_entry_points needs "revision": 4"#.into());
         }
         let earlier = editor.records().options().map_err(unreadable)?.unwrap_or(Options {
+            revision,
             has_constant_gas: situation.is_new && situation.is_confidential,
             protects_safes: situation.is_new,
             protects_entry_points: situation.is_new && revision >= Revision::Fourth,
@@ -129,7 +130,7 @@ impl AccessSettings {
         editor.set(Key::Options, Some(&options));
         self.apply_regulators(editor, &earlier.regulators)?;
         self.apply_code(editor, &options)?;
-        self.apply_contracts(editor, before, revision)
+        self.apply_contracts(editor, before, revision, revision != earlier.revision)
     }
 
     fn check_sizes(&self) -> Result<(), String> {
@@ -179,14 +180,21 @@ impl AccessSettings {
     }
 
     /// A contract that is no longer listed keeps its table, so that tidying the settings discloses nothing.
-    fn apply_contracts(&self, editor: &mut Editor<'_, '_>, before: &Self, revision: Revision) -> Result<(), String> {
+    fn apply_contracts(
+        &self,
+        editor: &mut Editor<'_, '_>,
+        before: &Self,
+        revision: Revision,
+        is_new_revision: bool,
+    ) -> Result<(), String> {
         for Contract(released) in before.contracts.keys().filter(|contract| !self.contracts.contains_key(contract)) {
             let management = editor.records().management(*released).map_err(unreadable)?;
             editor.set_management(*released, Management { is_pinned: false, ..management });
         }
         for (contract, decided) in &self.contracts {
             let earlier = before.contracts.get(contract);
-            if earlier != Some(decided) {
+            // A new revision may have other presets.
+            if earlier != Some(decided) || is_new_revision {
                 let Contract(address) = *contract;
                 decided
                     .apply(editor, address, earlier, revision)

@@ -89,6 +89,20 @@ fn a_preset_is_cautious_from_revision_4_on() {
 }
 
 #[test]
+fn the_vote_for_revision_4_renews_the_presets_that_members_have_set() {
+    let contract = address(HOLDER);
+    let access = json!({"contracts": {contract.to_string(): {"rules": {"preset": "erc721"}}}});
+    let mut settings = with_access(access.clone());
+    settings["revision"] = 3.into();
+    let mut world = World::with(&settings);
+    let callers_of_approve =
+        |world: &mut World| world.rules(contract)["rules"]["functions"]["approve(address, uint256)"].take();
+    assert_eq!(callers_of_approve(&mut world), json!(["everyone"]));
+    world.vote(access);
+    assert_eq!(callers_of_approve(&mut world), json!([]));
+}
+
+#[test]
 fn bad_settings_are_refused_and_change_nothing() {
     let mut world = new_world();
     let desk = world.protected_desk(&owner_rules());
