@@ -11,8 +11,8 @@ use revm::context::{ContextTr, JournalTr as _};
 use revm::interpreter::{CallInputs, CallOutcome};
 
 use super::error::RpcError;
+use super::public_events;
 use super::reader::Reader;
-use super::rules;
 use super::simulation::{Simulation, check_gas};
 use super::trial;
 use super::visible::Visible;
@@ -34,7 +34,7 @@ pub(super) fn rules_of(reader: &Reader<'_>, contract: Address) -> Result<Option<
 /// Whether `contract` decides about its events with `canReadEvent`.
 pub(super) fn has_event_rule(reader: &Reader<'_>, contract: Address) -> Result<bool, RpcError> {
     let visible = Visible::of(reader)?;
-    Ok(!visible.padded(|| rules::has_public_events(reader, visible.viewer, contract))?)
+    Ok(!visible.padded(|| public_events::has_public_events(reader, visible.viewer, contract))?)
 }
 
 /// The signatures in `rules` whose selector or topic is not in the code of `contract`, nor in code to which it forwards calls.

@@ -12,7 +12,7 @@
 //! | methods | `access`, `advice`, `config`, `event_proofs`, `feed`, `fees`, `logs`, `next`, `privacy`, `private_contracts`, `raw`, `simulate`, `record_date`, `simulate_blocks`, `trace`, `trial`, and `pending` for gateways |
 //! | parts of responses | `render`, `trie`, `outer_call`, `transfers` |
 //! | unsigned calls | `multicall`, `simulation`, `call_object`, `authorizations`, `signed_query`, `overrides` |
-//! | one snapshot, as one viewer sees it | `visible`, `rules`, `scratch`, `reader`, `emitters`, `viewer` |
+//! | one snapshot, as one viewer sees it | `visible`, `rules`, `public_events`, `rule_calls`, `scratch`, `reader`, `emitters`, `viewer` |
 //! | messages | `batch`, `params`, `error`, `json` |
 
 mod access;
@@ -38,11 +38,13 @@ pub(crate) mod pending;
 mod plan;
 mod privacy;
 mod private_contracts;
+mod public_events;
 mod quorum;
 mod raw;
 mod reader;
 mod record_date;
 pub(crate) mod render;
+mod rule_calls;
 mod rules;
 mod scratch;
 mod signed_query;

@@ -98,7 +98,7 @@ pub(super) fn has_partial_header(instance: &Instance, block: &Block) -> bool {
 /// The parts of a reader set that depend on the viewer's account.
 enum Rule<'a> {
     Account(Address),
-    CanReadTx(&'a Parties),
+    CanReadTx(&'a Parties, Option<Seqno>),
 }
 
 impl<'a> Visible<'a> {
@@ -383,14 +383,14 @@ impl<'a> Visible<'a> {
 
     fn may_read_transaction(&self, receipt: &Receipt) -> Result<bool, RpcError> {
         let Some(parties) = self.hidden_parties(receipt) else { return Ok(true) };
-        self.is_in([Rule::Account(parties.recipient), Rule::CanReadTx(parties)].map(Readers::Rule))
+        self.is_in([Rule::Account(parties.recipient), Rule::CanReadTx(parties, receipt.seqno)].map(Readers::Rule))
     }
 
     fn is_in<'p>(&self, reader_set: impl IntoIterator<Item = Readers<Rule<'p>>>) -> Result<bool, RpcError> {
         let Self { reader, viewer } = *self;
         may_read(reader.store.view, viewer.actor, reader_set, |rule| match rule {
             Rule::Account(account) => Ok(viewer.account == Some(account)),
-            Rule::CanReadTx(parties) => rules::can_read_tx(reader, viewer, parties),
+            Rule::CanReadTx(parties, seqno) => rules::can_read_tx(reader, viewer, parties, seqno),
         })
     }
 }

@@ -88,6 +88,32 @@ fn a_proxy_that_loses_its_rule_opens_no_earlier_event() {
 }
 
 #[test]
+fn a_beacon_that_loses_its_rule_opens_no_earlier_event() {
+    let mut world = new_world();
+    // With one word, it stores that. Otherwise, it returns the stored word.
+    let beacon = world.install("36602014600f575f545f5260205ff35b5f355f55");
+    // Without input, it emits a log. It passes other calls to the facet that the beacon names.
+    let proxy = world.install(&format!("366008575f5fa0005b60205f5f5f73{beacon:x}5afa505f5f365f5f515af4"));
+    let facet = world.notes;
+    for facet in [Address::ZERO, facet, Address::ZERO] {
+        world.transact(ADMIN, beacon, facet.into_word().into());
+        world.transact(ADMIN, proxy, Bytes::new());
+    }
+    assert_eq!(world.count_logs(&org(RIVAL), proxy), 2);
+}
+
+#[test]
+fn a_new_delegate_opens_no_earlier_transaction() {
+    let mut world = new_world();
+    let selector = hex::encode(input("canReadTx(address,bytes4,address,bytes32)", &[]));
+    let permissive = world.install(&format!("63{selector}60e01b5f5260205ff3"));
+    let earlier = world.transact(ADMIN, address(HOLDER), holders_position());
+    world.delegate(HOLDER, permissive);
+    let later = world.transact(ADMIN, address(HOLDER), holders_position());
+    assert_eq!([earlier, later].map(|hash| world.sees_transaction(&org(RIVAL), hash)), [false, true]);
+}
+
+#[test]
 fn a_new_contract_opens_no_event_of_a_destroyed_one() {
     let mut world = new_world();
     // For an odd block number, the constructor emits a log and destroys itself. Otherwise, it deploys STOP.
