@@ -76,7 +76,8 @@ fn main() {
 /// A network in which each account holds tokens, and the address of the token.
 fn funded_network(is_protected: bool) -> (Network, Address) {
     let instance = json!({"name": "main", "chain_id": CHAIN_ID});
-    let mut network = Network::new(&json!({"policy": "confidential", "revision": 3, "instances": [instance]}));
+    let mut network =
+        Network::new(&json!({"policy": "confidential", "revision": synod_evm::REVISION, "instances": [instance]}));
     let issuer = account(ACCOUNTS);
     let token = issuer.create(0);
     let creation = eip1559(0, TxKind::Create, 0, hex::decode(TOKEN.trim()).unwrap().into());

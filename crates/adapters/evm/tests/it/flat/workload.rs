@@ -69,8 +69,9 @@ impl Workload {
             BTreeMap::from(contracts.map(|(address, code)| (address, json!({"code": code, "balance": "0x0"}))));
         alloc.extend((0..SENDERS).map(|number| (sender(number), json!({"balance": "0x1000"}))));
         let instances = INSTANCES.map(|(name, chain_id)| json!({"name": name, "chain_id": chain_id, "alloc": alloc}));
-        let mut network =
-            Network::new(&json!({"policy": policy, "revision": 3, "cap_gas": true, "instances": instances}));
+        let mut network = Network::new(
+            &json!({"policy": policy, "revision": synod_evm::REVISION, "cap_gas": true, "instances": instances}),
+        );
 
         let issuer = Wallet::new(1);
         let token = token::deploy(&mut network, &issuer);
