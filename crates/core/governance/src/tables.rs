@@ -237,6 +237,7 @@ impl<'s> Tables<'s> {
     /// Whether protocol 6 or a later one was in force for the transaction `seqno`. These tables must be committed ones.
     ///
     /// The tables keep only the last number, and the outlines of decisions. So this assumes that a network has not skipped protocol 6.
+    /// Leaders refuse such a vote wherever a source allows writes.
     pub fn had_protocol_6_at(&self, seqno: Seqno) -> Read<bool> {
         let is_unchanged = self.0.state().version(PROTOCOL.name(), &[]) <= Some(seqno);
         match self.protocol()? {
@@ -244,6 +245,14 @@ impl<'s> Tables<'s> {
             LIFETIMES => Ok(is_unchanged),
             _ => Ok(is_unchanged || !self.has_voted_for_protocol_6_since(seqno)?),
         }
+    }
+
+    /// Whether [`Self::had_protocol_6_at`] may be wrong about `seqno`. A recovery can raise the protocol to 6 without a proposal, and
+    /// the next vote on the protocol removes the only trace of that.
+    pub fn may_have_lost_protocol_at(&self, seqno: Seqno) -> Read<bool> {
+        let is_changed = self.0.state().version(PROTOCOL.name(), &[]) > Some(seqno);
+        let has_recovered = RECOVERIES.range(self.0, seqno.next().0..).next().is_some();
+        Ok(is_changed && has_recovered && self.protocol()? > LIFETIMES)
     }
 
     /// Whether a transaction from `seqno` on has accepted a proposal that raises the protocol to 6.

@@ -28,6 +28,12 @@ pub fn idempotency_key(tables: Tables<'_>, place: (Digest, AdapterId), asked: &A
     Ok(if tables.had_protocol_6_at(asked.id.seqno)? { uuid(key) } else { format!("\"{}\"", key.to_hex()) })
 }
 
+/// Whether earlier copies of this write may have had another idempotency key than [`idempotency_key`] returns now.
+pub fn may_have_lost_key(tables: Tables<'_>, asked: &Asked) -> Read<bool> {
+    let has_derived_key = asked.question.is_write() && asked.question.key().is_none();
+    Ok(has_derived_key && tables.may_have_lost_protocol_at(asked.id.seqno)?)
+}
+
 /// The form of version 4 (RFC 9562), which is what payment services ask for.
 fn uuid(mut digest: Digest) -> String {
     digest.0[6] = digest.0[6] & 0x0f | 0x40;

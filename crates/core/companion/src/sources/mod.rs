@@ -285,6 +285,9 @@ impl Fetcher {
         {
             return self.begin_reporting(now, facts, ticket, Err(Failure::Interrupted).into());
         }
+        if copies::may_have_lost_key(facts.tables, &open.asked).expect("governance has written these tables") {
+            return self.begin_reporting(now, facts, ticket, Err(Failure::Interrupted).into());
+        }
         if open.attempts == 0 {
             open.repeats_until = now.after(Duration::from_millis(source.timeout_ms.into()));
         }

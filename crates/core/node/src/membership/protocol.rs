@@ -4,9 +4,10 @@
 //! number, nor the decision, unless all listed nodes are connected and know it. That affects when a decision is executed, not its
 //! result. So only co-signers that take turns repeat the check, because their leader may lie.
 
-use synod_governance::protocol::{FIRST, LATEST};
+use synod_governance::entries::HttpMethod;
+use synod_governance::protocol::{FIRST, LATEST, LIFETIMES};
 use synod_governance::statement::proposed;
-use synod_governance::{Refused, SetProtocol, Tables, check_platforms};
+use synod_governance::{Action, Refused, SetProtocol, Tables, check_platforms};
 use synod_kv::State;
 use synod_types::NodeId;
 
@@ -28,7 +29,8 @@ pub fn reported_by_all(cx: &Context) -> u32 {
 /// Checks that all nodes can follow `request`, which leads to the tables `after`.
 ///
 /// # Errors
-/// If it proposes or decides a protocol that a node may not know, or a node on a platform of a later protocol.
+/// If it proposes or decides a protocol that a node may not know, or a node on a platform of a later protocol. Also if it
+/// skips protocol 6 while a source allows writes.
 pub fn check_protocol(cx: &Context, request: &ClientRequest, after: &State) -> Result<(), Refused> {
     #[cfg(feature = "adversary")]
     if cx.skips_gate() {
@@ -37,7 +39,26 @@ pub fn check_protocol(cx: &Context, request: &ClientRequest, after: &State) -> R
     let proposals: Vec<_> = request.calls.iter().filter_map(|call| proposed(call)).collect();
     let in_force = cx.governance().mode().protocol();
     proposals.iter().try_for_each(|body| check_platforms(&body.actions, in_force))?;
+    if in_force < LIFETIMES {
+        let proposes_skip = proposals.iter().any(|body| skips_protocol_6(&body.actions));
+        // After a skip, the tables would give this wrong answer about the last transaction.
+        let decides_skip = Tables::new(after).had_protocol_6_at(cx.log().chain.last().tip.seqno)?;
+        if (proposes_skip || decides_skip) && has_source_with_writes(Tables::new(cx.governance().state()))? {
+            return Err(Refused::ProtocolSkipped);
+        }
+    }
     let requested = proposals.iter().filter_map(|body| SetProtocol::requested(&body.actions));
     let (number, known) = (requested.fold(Tables::new(after).protocol()?, u32::max), protocol_of_all(cx));
     if number <= known { Ok(()) } else { Err(Refused::ProtocolUnknown { number, known }) }
+}
+
+/// Whether `actions` ask for a protocol above 6, and not for 6 itself.
+fn skips_protocol_6(actions: &[Action]) -> bool {
+    let step = Action::SetProtocol(SetProtocol { number: LIFETIMES });
+    SetProtocol::requested(actions) > Some(LIFETIMES) && !actions.contains(&step)
+}
+
+fn has_source_with_writes(tables: Tables<'_>) -> Result<bool, Refused> {
+    let sources = tables.sources()?;
+    Ok(sources.iter().any(|source| source.methods.iter().any(|method| *method != HttpMethod::Get)))
 }

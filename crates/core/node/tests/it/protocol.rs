@@ -1,12 +1,14 @@
 //! Members raise the protocol number only as far as all nodes know it.
 
-use synod_governance::protocol::LATEST;
-use synod_governance::{Action, SetProtocol};
+use synod_governance::bounded::List;
+use synod_governance::entries::SourceEntry;
+use synod_governance::protocol::{LATEST, LIFETIMES, SHARED_WORK};
+use synod_governance::{Action, SetProtocol, Tables};
 use synod_node::{Event, Protocols};
 use synod_types::NodeId;
 
 use crate::harness::{Cluster, put};
-use crate::membership::others;
+use crate::membership::{decided, others};
 use crate::organisation::{body, founder_of, network};
 
 /// The status and the text of the response to a proposal of this number.
@@ -48,4 +50,36 @@ fn one_earlier_node_keeps_proposal_and_decision_out() {
     cluster.write(leader, 6, put(1, "afterwards")).unwrap();
     cluster.run_idle();
     assert!(cluster.nodes().all(|node| cluster.status(node).protocol.in_force == LATEST));
+}
+
+/// The approval of a source that allows this method.
+fn approve_source(cluster: &Cluster, leader: NodeId, method: &str) -> Action {
+    let source = serde_json::json!({
+        "name": method, "origin": "https://bank.example", "paths": ["/"], "askers": ["log"], "roots": [], "methods": [method],
+    });
+    let source: SourceEntry = serde_json::from_str(&source.to_string()).unwrap();
+    let founder = Tables::new(&cluster.tables(leader)).actor(&founder_of(cluster).id()).unwrap().unwrap();
+    Action::ApproveSource(SourceEntry { roots: List::new(vec![founder.certificate]).unwrap(), ..source })
+}
+
+#[test]
+fn a_source_with_writes_keeps_members_from_skipping_protocol_6() {
+    let mut cluster = Cluster::with_constitution(1, |constitution| constitution.protocol = Some(SHARED_WORK));
+    let leader = cluster.run_until_leader();
+    let assert_skipped =
+        |(status, text): (u16, String)| assert!(status == 422 && text.contains("ProtocolSkipped"), "{text}");
+    let only_reads = approve_source(&cluster, leader, "GET");
+    decided(&mut cluster, leader, 0, vec![only_reads]);
+    assert_eq!(propose(&mut cluster, leader, 1, LATEST).0, 200);
+    let founder = founder_of(&cluster);
+    let ballot = founder.accept_last(&cluster, leader);
+
+    let writes = approve_source(&cluster, leader, "POST");
+    decided(&mut cluster, leader, 1, vec![writes]);
+    assert_skipped(body(&cluster.govern(leader, founder.id(), 2, ballot)));
+    assert_skipped(propose(&mut cluster, leader, 3, LATEST));
+
+    let steps = [LIFETIMES, LATEST].map(|number| Action::SetProtocol(SetProtocol { number }));
+    decided(&mut cluster, leader, 2, steps.into());
+    assert_eq!(cluster.status(leader).protocol.in_force, LATEST);
 }

@@ -14,6 +14,7 @@ use synod_worker::sources::{Failure, Question, Report, Response, ask, record_tim
 use super::{Driver, SECOND, built_in, only};
 
 const SOURCES: Map<String, SourceEntry> = Map::from_static("gov.sources");
+const PROTOCOL: Map<(), u32> = Map::from_static("gov.protocol");
 
 const CURRENT: Event = Event::CaughtUp { is_current: true };
 
@@ -324,7 +325,6 @@ fn only_the_askers_key_joins_two_questions() {
 
 #[test]
 fn an_open_question_keeps_its_key_in_a_new_protocol() {
-    const PROTOCOL: Map<(), u32> = Map::from_static("gov.protocol");
     let mut driver = leader(600);
     driver.govern(|tx| PROTOCOL.put(tx, &(), &5));
     let (before, _) = send(&mut driver, Method::Post, "/", || response(201));
@@ -333,4 +333,44 @@ fn an_open_question_keeps_its_key_in_a_new_protocol() {
     let actions = driver.commit();
     assert_eq!(attempts(&mut driver, actions, || response(201)).0, before);
     assert_eq!(before[0].len(), 66);
+}
+
+/// Lets the node lose its office, and lead again after the protocol has become `number`. Returns what it then does about the open question.
+fn next_action_under(driver: &mut Driver, number: u32) -> Action {
+    driver.is_leader = false;
+    driver.govern(|tx| PROTOCOL.put(tx, &(), &number));
+    driver.commit();
+    driver.is_leader = true;
+    driver.wait(SECOND);
+    assert!(matches!(only(driver.commit()), Action::CatchUp));
+    only(driver.send(CURRENT))
+}
+
+/// A leader of this protocol that has sent a write, and the key of that write.
+fn with_open_write(protocol: u32) -> (Driver, String) {
+    let mut driver = leader(600);
+    driver.govern(|tx| PROTOCOL.put(tx, &(), &protocol));
+    let (mut keys, _) = send(&mut driver, Method::Post, "/", || response(201));
+    (driver, keys.remove(0))
+}
+
+#[test]
+fn an_open_question_keeps_its_key_in_protocol_7() {
+    let (mut driver, key) = with_open_write(6);
+    let Action::Fetch(_, fetch) = next_action_under(&mut driver, 7) else { panic!("another action") };
+    assert_eq!((key.len(), fetch.idempotency_key), (36, key));
+}
+
+#[test]
+fn a_write_whose_key_is_unknown_is_not_sent() {
+    const RECOVERIES: Map<u64, u64> = Map::from_static("gov.recoveries");
+    let (mut driver, key) = with_open_write(5);
+    // A recovery raises the protocol to 6 without a proposal.
+    let seqno = driver.seqno.next();
+    driver.govern(|tx| RECOVERIES.put(tx, &seqno.0, &1));
+    let Action::Fetch(_, fetch) = next_action_under(&mut driver, 6) else { panic!("another action") };
+    assert_eq!(fetch.idempotency_key, key);
+
+    let after_vote = next_action_under(&mut driver, 7);
+    assert_eq!(reported_failure(vec![after_vote]), Some(Failure::Interrupted));
 }
