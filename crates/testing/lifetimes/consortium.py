@@ -5,7 +5,7 @@ from pathlib import Path
 
 # From this protocol on, a new key inherits its actor's ID, votes cannot lose payloads unawares, and IDs are unique.
 PROTOCOL_LIFETIMES = 6
-PROTOCOL_LATEST = 6
+PROTOCOL_LATEST = 7
 
 # The length of leases. A node has a quarter of it for each restart.
 LEASE_SECONDS = 60

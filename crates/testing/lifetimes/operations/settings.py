@@ -47,10 +47,10 @@ def toggle_leases(world: World, _operation: Operation) -> bool:
     return True
 
 
-def try_latest_protocol(world: World) -> bool:
+def try_protocol(world: World, number: int) -> bool:
     """A new protocol needs every node, so members may be refused while a lease restarts one."""
     try:
-        world.votes.decide(action("set_protocol", number=PROTOCOL_LATEST))
+        world.votes.decide(action("set_protocol", number=number))
     except CommandFailed as refusal:
         may_be_restarting = world.consortium.is_leased or time.monotonic() < world.consortium.last_lease_ends
         if "ProtocolUnknown" not in refusal.stderr or not may_be_restarting:
@@ -60,13 +60,15 @@ def try_latest_protocol(world: World) -> bool:
     return True
 
 
-def raise_protocol(world: World, _operation: Operation) -> bool:
-    """The changelog asks members to vote for unique IDs of payloads afterwards."""
+def raise_protocol(world: World, operation: Operation) -> bool:
+    """With an odd pick, members stop at protocol 6. The changelog asks them to vote for unique IDs of payloads afterwards."""
     consortium = world.consortium
     if consortium.protocol == PROTOCOL_LATEST:
         return False
-    expect("valid decisions are accepted", "set_protocol", lambda: try_latest_protocol(world))
-    consortium.protocol = PROTOCOL_LATEST
+    stops_on_the_way = consortium.protocol < PROTOCOL_LIFETIMES and operation.pick % 2 == 1
+    target = PROTOCOL_LIFETIMES if stops_on_the_way else PROTOCOL_LATEST
+    expect("valid decisions are accepted", "set_protocol", lambda: try_protocol(world, target))
+    consortium.protocol = target
     if "payloads" in consortium.adapters:
         world.votes.decide(action("set_adapter", name="payloads", settings=adapters.settings("payloads", consortium)))
     return True

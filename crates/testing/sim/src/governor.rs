@@ -292,8 +292,9 @@ impl World {
                 let replaces = self.actions_of(Decision::ReplaceNode { target });
                 self.actions_of(Decision::RotateService).into_iter().chain(replaces).collect()
             }
-            Decision::RaiseProtocol => vec![Action::SetProtocol(SetProtocol { number: LATEST })],
-            Decision::ShortenTurns if tables.protocol().expect(READABLE) < LATEST => Vec::new(),
+            Decision::RaiseProtocol => protocol_steps(tables, LATEST),
+            Decision::RaiseProtocolTo6 => protocol_steps(tables, LIFETIMES),
+            Decision::ShortenTurns if tables.protocol().expect(READABLE) < LIFETIMES => Vec::new(),
             Decision::ShortenTurns => vec![Action::SetTurn(SetTurn { seconds: Some(TURN_SECONDS_MIN) })],
             Decision::ToggleCosigning => {
                 vec![Action::SetCosigning(SetCosigning { value: Some(!tables.is_cosigned().expect(READABLE)) })]
@@ -469,3 +470,9 @@ pub(crate) fn sign<const MAX: usize>(consortium: &Consortium, signer: &Organisat
 
 /// Why the tables can be decoded.
 pub const READABLE: &str = "a node has shown these tables";
+
+/// The actions that raise the protocol to `target`. They do not skip protocol 6, which leaders refuse if a source allows writes.
+pub(crate) fn protocol_steps(tables: Tables<'_>, target: u32) -> Vec<Action> {
+    let first = LIFETIMES.max(tables.protocol().expect(READABLE) + 1);
+    (first..=target).map(|number| Action::SetProtocol(SetProtocol { number })).collect()
+}

@@ -229,8 +229,21 @@ impl Swarm {
         // Such a node stays down, and all nodes must report their protocol.
         swarm.faults.retain(|(_, fault)| !matches!(fault, Fault::RollBack { .. } | Fault::Forge { .. }));
         swarm.decisions.push((Prng::new(seed, "upgrade").below(swarm.faults_last), Decision::RaiseProtocol));
+        swarm.split_upgrade(seed);
         swarm.decisions.sort_by_key(|(at, _)| *at);
         Self { rules: RuleSet::Earlier, reports_protocols: true, ..swarm }
+    }
+
+    /// In half of the swarms that raise the protocol, members first stop at 6, and decide on the latest one some time later.
+    fn split_upgrade(&mut self, seed: u64) {
+        let mut prng = Prng::new(seed, "second upgrade");
+        let upgrade = self.decisions.iter_mut().find(|(_, decision)| matches!(decision, Decision::RaiseProtocol));
+        let Some((at, decision)) = upgrade else { return };
+        if prng.chance(500_000) {
+            *decision = Decision::RaiseProtocolTo6;
+            let later = prng.between(*at, self.faults_last);
+            self.decisions.push((later, Decision::RaiseProtocol));
+        }
     }
 
     /// Whether a lie is the only reason for which a node may fail.

@@ -3,7 +3,7 @@
 use synod_governance::Action;
 use synod_governance::bounded::{Name, TextBlob};
 use synod_governance::entries::AdapterEntry;
-use synod_governance::protocol::{LATEST, LIFETIMES};
+use synod_governance::protocol::LIFETIMES;
 
 use super::operation::Operation;
 use super::operator::{Operator, Outcome};
@@ -35,7 +35,9 @@ impl Operator<'_> {
         for party in self.shared.parties().current.values() {
             operators.push(party.user(self.task)?.actor.id);
         }
-        let settings = TextBlob::new(settings(name, LATEST, &operators).into_bytes()).expect("they are short");
+        // Below protocol 6, the proposal must be refused for its adapter, and not for its settings.
+        let protocol = LIFETIMES.max(self.task.world().tables().protocol().expect(READABLE));
+        let settings = TextBlob::new(settings(name, protocol, &operators).into_bytes()).expect("they are short");
         Ok(Action::SetAdapter(AdapterEntry { name: Name::new(name).expect("a name"), settings }))
     }
 }

@@ -2,8 +2,8 @@
 
 use std::cell::{Cell, RefCell};
 
-use synod_governance::protocol::LATEST;
-use synod_governance::{Action, RotateServiceIdentity, SetCosigning, SetLease, SetProtocol, SetSignedRequests};
+use synod_governance::protocol::{LATEST, LIFETIMES};
+use synod_governance::{Action, RotateServiceIdentity, SetCosigning, SetLease, SetSignedRequests};
 use synod_types::NodeId;
 
 use super::operation::{Kind, Operation};
@@ -15,7 +15,7 @@ use super::{CLOSING, Coverage, MODES, OPERATIONS};
 use crate::check::{Checked, Violation, violated};
 use crate::clock::Instant;
 use crate::consortium::Consortium;
-use crate::governor::READABLE;
+use crate::governor::{READABLE, protocol_steps};
 use crate::swarm::Delay;
 use crate::users::Task;
 use crate::world::World;
@@ -173,7 +173,7 @@ impl<'t> Operator<'t> {
                 self.decide(vec![Action::SetLease(SetLease { seconds })]).await
             }
             Kind::RaiseProtocol if mode.protocol() == LATEST => Ok(Outcome::Skipped),
-            Kind::RaiseProtocol => self.raise_protocol().await,
+            Kind::RaiseProtocol => self.raise_protocol(operation).await,
             Kind::AddAdapter => self.add_adapter(operation).await,
             Kind::Backup => {
                 self.back_up().await;
@@ -210,9 +210,12 @@ impl<'t> Operator<'t> {
         result.map(Some)
     }
 
-    /// The changelog asks members to vote for `unique_ids` afterwards.
-    async fn raise_protocol(&self) -> Checked<Outcome> {
-        self.decide_or_fail(vec![Action::SetProtocol(SetProtocol { number: LATEST })]).await?;
+    /// With an odd pick, members stop at protocol 6 on their way. The changelog asks them to vote for `unique_ids` afterwards.
+    async fn raise_protocol(&self, operation: Operation) -> Checked<Outcome> {
+        let in_force = self.task.world().tables().protocol().expect(READABLE);
+        let target = if in_force < LIFETIMES && operation.pick % 2 == 1 { LIFETIMES } else { LATEST };
+        let steps = protocol_steps(self.task.world().tables(), target);
+        self.decide_or_fail(steps).await?;
         if has_adapter(&self.task.world(), synod_payloads::NAME) {
             self.decide_or_fail(vec![self.set_adapter(synod_payloads::NAME)?]).await?;
         }

@@ -64,6 +64,7 @@ impl Swarm {
             let at = if swarm.rules == RuleSet::ReleasedCosigned { faults_last / 2 } else { 0 };
             swarm.decisions.push((at, Decision::ShortenTurns));
         }
+        swarm.split_upgrade(seed);
         swarm.decisions.sort_by_key(|(at, _)| *at);
         swarm
     }

@@ -45,6 +45,8 @@ pub enum Decision {
     },
     /// Raise the protocol number to the latest one.
     RaiseProtocol,
+    /// Raise it only to 6, so that a later decision takes the network from there.
+    RaiseProtocolTo6,
     /// Switch co-signatures on, or off.
     ToggleCosigning,
     /// Lets the leaders of co-signers change as often as possible.
