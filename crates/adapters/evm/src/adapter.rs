@@ -114,6 +114,7 @@ impl Adapter for EvmAdapter {
                 &chain,
                 callback.contract,
                 callback.input(answer, store::revision(tx)),
+                crate::live::system::Salt::of(&*tx, context),
             );
             let taken = self.take_own(tx, context, &callback.instance, &chain, &transaction).ok()?;
             Some(accepted_reply(&callback.instance, Origin::Live, &taken))
@@ -338,7 +339,8 @@ impl EvmAdapter {
         let next = NextMint::of(tx).filter(|next| next.allows(name, number, context));
         let Some(next) = next else { return Ok(Reply::text(409, "no mint is due")) };
         let chain = self.live_chain(tx, name)?;
-        let taken = self.take_own(tx, context, name, &chain, &next.transaction(&chain))?;
+        let transaction = next.transaction(&chain, crate::live::system::Salt::of(&*tx, context));
+        let taken = self.take_own(tx, context, name, &chain, &transaction)?;
         next.record(tx, taken.success);
         Ok(accepted_reply(name, Origin::Live, &taken))
     }

@@ -36,9 +36,9 @@ impl NextMint {
             && (actor == self.mint.actor || self.is_late(context.block.time) && self.token.payers.contains(&actor))
     }
 
-    pub(crate) fn transaction(&self, chain: &Chain) -> SignedTransaction {
+    pub(crate) fn transaction(&self, chain: &Chain, salt: system::Salt) -> SignedTransaction {
         let input = input(self.mint.account.into(), self.mint.amount, self.number);
-        system::transaction(chain, self.token.address.into(), input)
+        system::transaction(chain, self.token.address.into(), input, salt)
     }
 
     pub(crate) fn record(&self, tx: &mut Tx<'_>, is_accepted: bool) {

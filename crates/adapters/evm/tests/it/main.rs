@@ -24,6 +24,7 @@ mod settings;
 mod simulation;
 mod speculation;
 mod steps;
+mod system_transactions;
 mod traces;
 mod trailing;
 mod transactions;
