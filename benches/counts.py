@@ -17,7 +17,7 @@ For each transaction, the formats make a follower hash this many SHA-256 blocks:
 
 | input | needed for | ERC-20 transfer | message of 100 bytes |
 |---|---|---|---|
-| write set | receipts | 7 | 3 |
+| write set, with 24 bytes of salt and seqno | receipts | 7 or 8 | 3 or 4 |
 | evidence, leaf and Merkle tree | receipts in the format of CCF | 8 | 8 |
 | claims | the derived reply | 2 | |
 | ciphertext | audits without keys | 6 | 3 |

@@ -30,6 +30,10 @@ impl Frontend for CordaFrontend {
             .and_then(|()| Decision::load(state, Digest(key))?.ok_or(Refusal::DecisionNotFound));
         decision.map_or_else(Refusal::reply, |decision| Reply::json(200, decision.json()))
     }
+
+    fn may_read_claims(&self, state: &State, actor: &ActorFacts, input: &[u8]) -> bool {
+        request::Request::decode(input).is_ok_and(|request| authorise(state, actor.id, request.notary).is_ok())
+    }
 }
 
 /// Checks that only read are ordered too: a node that lags must not report a decided transaction as unseen.

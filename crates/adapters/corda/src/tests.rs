@@ -172,6 +172,17 @@ fn only_the_actors_of_a_notary_use_it() {
 }
 
 #[test]
+fn only_the_actors_of_a_notary_may_read_its_claims() {
+    let world = World::new();
+    let may_read =
+        |id, input: &[u8]| CordaFrontend.may_read_claims(&world.0, &ActorFacts { id, kind: ActorKind::Member }, input);
+    let check = Sent::new("A:01", &[], 0).envelope();
+    assert!(may_read(BANK, &check));
+    assert!(!may_read(ActorId([2; 32]), &check));
+    assert!(!may_read(BANK, b"no request"));
+}
+
+#[test]
 fn notaries_and_their_actors_are_listed_once() {
     let notary =
         |group: &str, count: usize| json!({"name": NOTARY, "group": group, "actors": vec![BANK.to_hex(); count]});

@@ -7,6 +7,7 @@ use synod_worker::{ActorFacts, ContentType, Frontend, Method, Plan, Reply, Reque
 
 use crate::query::{self, Families, Query as _, ValueAt};
 use crate::refusal::Refusal;
+use crate::settings::check_reader;
 use crate::{EXECUTION_BYTES_MAX, Execution, Outcome};
 
 pub struct SawtoothFrontend;
@@ -31,6 +32,10 @@ impl Frontend for SawtoothFrontend {
         let (path, body) = split(query);
         let answer = query::answer(state, actor.id, path, body);
         answer.map_or_else(Refusal::reply, |answer| Reply::new(200, ContentType::Binary, answer.into()))
+    }
+
+    fn may_read_claims(&self, state: &State, actor: &ActorFacts, _input: &[u8]) -> bool {
+        check_reader(state, actor.id).is_ok()
     }
 
     fn takes_long(&self, query: &[u8]) -> bool {

@@ -233,6 +233,15 @@ fn pages_of_large_blocks_end_early() {
 }
 
 #[test]
+fn only_executors_and_readers_may_read_claims() {
+    let world = World::new();
+    let input = write(1, "a").to_bytes();
+    let may_read =
+        |id| SawtoothFrontend.may_read_claims(&world.state, &ActorFacts { id, kind: ActorKind::Member }, &input);
+    assert_eq!([EXECUTOR, READER, OTHER].map(may_read), [true, true, false]);
+}
+
+#[test]
 fn stored_blocks_and_claims_match_their_vectors() {
     let (mut world, execution) = (World::new(), write(1, "a"));
     let claims = world.post(EXECUTOR, Execution::PATH, &execution.to_bytes()).claims.unwrap();

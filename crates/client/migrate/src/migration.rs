@@ -76,7 +76,9 @@ impl<'o> Migration<'o> {
         let Some(block) = self.blocks.next_block()? else {
             return if self.blocks.end() == self.old.newest.end { Ok(None) } else { Err(changed(self.old)) };
         };
-        let content = Content { requests: self.requests(&block)?, ..Content::default() };
+        // The new network has the latest protocol, whose nodes refuse blocks without a salt.
+        let content =
+            Content { seed: random_bytes(), requests: self.requests(&block)?, is_salted: true, ..Content::default() };
         let moment = Moment { view: self.tip.open_view, time: self.tip.time, committed: self.tip.seqno };
         let sealed = self.sealer.application(&self.tip, moment, &content)?;
         self.tip = sealed.tip;

@@ -3,7 +3,7 @@
 //! Code that needs to know the mode asks a question that is named after its purpose, so that each rule is decided only here. The
 //! checks of governance's own requests compare the [protocol number](crate::protocol) themselves.
 
-use crate::protocol::{LIFETIMES, SHARED_WORK};
+use crate::protocol::{LIFETIMES, SALTED_DIGESTS, SHARED_WORK};
 
 /// The decisions that select formats and checks, at one position of the log.
 ///
@@ -26,6 +26,11 @@ impl Mode {
     /// Whether blocks may be packed, and have abridged write sets.
     pub const fn packs_blocks(self) -> bool {
         self.protocol >= SHARED_WORK
+    }
+
+    /// Whether application blocks must be salted, so that neither a receipt nor a proof of misbehaviour confirms a guess.
+    pub const fn salts_digests(self) -> bool {
+        self.protocol >= SALTED_DIGESTS
     }
 
     /// Whether all nodes can pass on the messages of other nodes.

@@ -70,7 +70,7 @@ fn content(count: usize, size: usize) -> Content {
             reply: Bytes::from(vec![3; 8]),
         }],
     };
-    Content { seed: [5; 32], requests: (0..count).map(request).collect(), ..Content::default() }
+    Content { seed: [5; 32], requests: (0..count).map(request).collect(), is_salted: true, ..Content::default() }
 }
 
 /// The median of several rounds, in microseconds.

@@ -3,7 +3,8 @@
 //! ```text
 //! application part   format u8, seed 32 B, requests, setup (bytes or none); in format 2 also a checkpoint;
 //!                    in format 3 packed requests, and at the end a checkpoint or none, and speculated requests;
-//!                    in format 4 also signed requests, and in format 5 those of signed batches
+//!                    in format 4 also signed requests, and in format 5 those of signed batches;
+//!                    in a salted block, the highest bit of the format is set
 //! speculated request place u32, node u64, its key 65 B, signature 64 B, a speculation or no bytes for each call
 //! request            adapter u8, actor 32 B, actor's kind u8, request id 16 B, calls
 //! call               input, write set (or none), claims (32 B or none), reply
@@ -13,14 +14,15 @@
 mod packed;
 
 use bytes::Bytes;
-use synod_crypto::{PUBLIC_KEY_SIZE, Signature};
+use synod_crypto::{PUBLIC_KEY_SIZE, Signature, sha256};
 use synod_types::codec::DecodeReason;
 use synod_types::codec::field::{FieldCodec, List, ListOf, Optional, SharedBlob};
 use synod_types::{
-    ActorId, AdapterId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, RequestId,
+    ActorId, AdapterId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, RequestId, Seqno,
     encode_fields, limits,
 };
 
+use crate::leaf::WriteSetSalt;
 use crate::signed_request::{self, SignedRequest};
 
 /// The application part: enough to apply the block, to answer retries, and to execute it again.
@@ -38,6 +40,8 @@ pub struct Content {
     pub speculated: Vec<Speculated>,
     /// Whether the requests are stored in fewer bytes. With speculated ones, they always are.
     pub is_packed: bool,
+    /// Whether the digests of the write sets depend on the seed, and speculated requests have a salt. From protocol 7 on.
+    pub is_salted: bool,
     /// What actors have signed, by the place of the request, ascending. Only in packed blocks.
     pub signed: Vec<(u32, SignedRequest)>,
 }
@@ -128,10 +132,25 @@ const SIGNED_FORMAT: u8 = 4;
 /// The format of packed blocks with requests of signed batches, from protocol 6 on.
 const BATCHES_FORMAT: u8 = 5;
 
+/// The bit that a salted block adds to any of these formats.
+const SALTED: u8 = 0x80;
+
 impl Content {
     /// The calls that wrote, in order: the transactions of an application block.
     pub fn writing_calls(&self) -> impl Iterator<Item = &CallRecord> {
         self.requests.iter().flat_map(|request| &request.calls).filter(|call| call.write_set.is_some())
+    }
+
+    /// The digest in the receipt of the block's transaction `seqno`, which has this stored write set.
+    pub fn write_set_digest(&self, seqno: Seqno, write_set: &[u8]) -> Digest {
+        match self.salt() {
+            Some(salt) => salt.digest(seqno, write_set),
+            None => sha256(&[write_set]),
+        }
+    }
+
+    pub(crate) fn salt(&self) -> Option<WriteSetSalt> {
+        self.is_salted.then(|| WriteSetSalt::new(&self.seed))
     }
 
     /// Whether an actor has signed one of the requests as part of a batch.
@@ -161,7 +180,9 @@ impl Content {
 impl Decode for Content {
     fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let at = input.reading("application part").clone();
-        let format = u8::decode(input)?;
+        let first_byte = u8::decode(input)?;
+        let format = first_byte & !SALTED;
+        let is_salted = first_byte & SALTED != 0;
         if !(CONTENT_FORMAT..=BATCHES_FORMAT).contains(&format) {
             return Err(at.error(DecodeReason::ValueNotAllowed));
         }
@@ -179,7 +200,7 @@ impl Decode for Content {
         } else {
             Vec::new()
         };
-        let content = Self { seed, requests, setup, checkpoint, speculated, is_packed, signed };
+        let content = Self { seed, requests, setup, checkpoint, speculated, is_packed, is_salted, signed };
         let is_consistent = content.has_speculated_requests() && content.format() == format;
         if is_consistent { Ok(content) } else { Err(at.error(DecodeReason::ValueNotAllowed)) }
     }
@@ -187,7 +208,8 @@ impl Decode for Content {
 
 impl Encode for Content {
     fn encode(&self, out: &mut Encoder) {
-        self.format().encode(out);
+        let salt_bit = if self.is_salted { SALTED } else { 0 };
+        (self.format() | salt_bit).encode(out);
         out.raw(&self.seed);
         let is_packed = self.format() >= PACKED_FORMAT;
         if is_packed {
@@ -300,6 +322,17 @@ mod tests {
         );
         let admin = AdminRecord { write_set: Bytes::from_static(b"ws"), detail: Bytes::from_static(b"d") };
         assert_eq!(hex(&admin.to_bytes()), "01020000007773".to_owned() + "0100000064");
+    }
+
+    #[test]
+    fn the_salt_sets_one_bit_in_every_format() {
+        for unsalted in [content(), Content { checkpoint: Some(CHECKPOINT), ..content() }, speculated()] {
+            let mut expected = unsalted.to_bytes();
+            expected[0] |= 0x80;
+            let salted = Content { is_salted: true, ..unsalted };
+            assert_eq!(salted.to_bytes(), expected);
+            assert_eq!(Content::from_bytes(&expected), Ok(salted));
+        }
     }
 
     fn speculated() -> Content {

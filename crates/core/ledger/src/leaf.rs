@@ -1,10 +1,19 @@
 //! The Merkle leaf of a transaction, as in CCF's receipt profile.
+//!
+//! ```text
+//! write set digest   SHA-256(write set)
+//! in a salted block  SHA-256(salt, 16 B || seqno, 8 B, big-endian || write set)
+//! salt               the first half of SHA-256("synod write set salt v1" || the block's seed, 32 B)
+//! ```
+//! A transaction writes values that its sender may not read, such as the balance of a payee. The seed leaves the enclave only
+//! encrypted, so the digest in the sender's receipt confirms no guess of them. The evidence could not serve as the salt, because
+//! the receipt contains it.
 
 use std::io::Write;
 
 use data_encoding::HEXLOWER;
 use synod_crypto::{HmacKey, sha256};
-use synod_types::{Digest, TxId};
+use synod_types::{Digest, Seqno, TxId};
 
 use crate::claims::NO_CLAIMS;
 
@@ -39,6 +48,27 @@ impl Leaf {
     /// The leaf's digest with this evidence.
     pub(crate) fn digest_with(&self, evidence: &[u8]) -> Digest {
         sha256(&[&self.write_set.0, &sha256(&[evidence]).0, &self.claims.0])
+    }
+}
+
+/// The secret in the digests of a block's write sets.
+///
+/// Its 16 bytes are too many to try. With more, most digests would need another round of SHA-256.
+#[derive(Clone, Copy)]
+pub(crate) struct WriteSetSalt([u8; 16]);
+
+impl WriteSetSalt {
+    /// The salt of the block with this seed.
+    pub(crate) fn new(seed: &[u8; 32]) -> Self {
+        let derived = sha256(&[b"synod write set salt v1", seed]);
+        Self(*derived.0.first_chunk().expect("a digest has 32 bytes"))
+    }
+
+    /// The digest of the write set of transaction `seqno`. Without the seqno, equal digests would reveal equal writes.
+    pub(crate) fn digest(&self, seqno: Seqno, write_set: &[u8]) -> Digest {
+        // Copying a transfer's write set is cheaper than an incremental digest.
+        let salted = [&self.0[..], &seqno.0.to_be_bytes(), write_set].concat();
+        sha256(&[&salted])
     }
 }
 
@@ -86,8 +116,8 @@ impl Evidence {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use synod_types::View;
     use synod_types::ids::NUMBER_MAX;
-    use synod_types::{Seqno, View};
 
     #[test]
     fn evidence_names_its_transaction_and_reads_back() {
@@ -109,6 +139,13 @@ mod tests {
         ] {
             assert_eq!(evidence_txid(&bad), None, "{bad}");
         }
+    }
+
+    /// The digest was computed from the module's description, with Python's `hashlib`.
+    #[test]
+    fn a_salted_digest_matches_its_vector() {
+        let digest = WriteSetSalt::new(&[9; 32]).digest(Seqno(14), b"writes");
+        assert_eq!(digest.to_hex(), "ae3d7d0e64fa8d3ee5f62fd0964c160be9d5c288e187f6db0c5286541d336535");
     }
 
     #[test]

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_crypto::HmacKey;
-use synod_types::{Digest, TxId};
+use synod_types::{Digest, Seqno, TxId};
 
-use crate::claims::governance_claims;
+use crate::claims::{NO_CLAIMS, governance_claims};
 use crate::content::{AdminRecord, Content};
 use crate::header::BlockKind;
-use crate::leaf::Leaf;
+use crate::leaf::{Leaf, WriteSetSalt};
 use crate::pool::JobPool;
 
 /// What the leaf of a transaction covers. It shares the memory of the block.
@@ -17,9 +17,22 @@ pub(crate) struct Transaction {
     application: Option<Bytes>,
     admin: Option<Bytes>,
     claims: Option<Digest>,
+    /// Only in a salted application block.
+    salt: Option<WriteSetSalt>,
+}
+
+impl Transaction {
+    fn leaf(&self, seqno: Seqno) -> Leaf {
+        if let (Some(salt), Some(write_set)) = (&self.salt, &self.application) {
+            return Leaf { write_set: salt.digest(seqno, write_set), claims: self.claims.unwrap_or(NO_CLAIMS) };
+        }
+        Leaf::new(self.application.as_deref(), self.admin.as_deref(), self.claims)
+    }
 }
 
 /// The transactions of a block. Those of governance claim the block's public part, `public`.
+///
+/// Genesis and governance need no salt: every actor may read the constitution and the tables.
 pub(crate) fn transactions(
     kind: BlockKind,
     content: Option<&Content>,
@@ -31,15 +44,19 @@ pub(crate) fn transactions(
         BlockKind::ViewStart | BlockKind::EpochStart | BlockKind::Certificate => return Vec::new(),
         BlockKind::Application => {
             let calls = content.into_iter().flat_map(Content::writing_calls);
+            let salt = content.and_then(Content::salt);
             return calls
-                .map(|call| Transaction { application: call.write_set.clone(), admin: None, claims: call.claims })
+                .map(|call| Transaction { application: call.write_set.clone(), admin: None, claims: call.claims, salt })
                 .collect();
         }
-        BlockKind::Genesis => {
-            Transaction { application: content.and_then(|content| content.setup.clone()), admin, claims: None }
-        }
+        BlockKind::Genesis => Transaction {
+            application: content.and_then(|content| content.setup.clone()),
+            admin,
+            claims: None,
+            salt: None,
+        },
         BlockKind::Governance | BlockKind::Recovery => {
-            Transaction { application: None, admin, claims: Some(governance_claims(public)) }
+            Transaction { application: None, admin, claims: Some(governance_claims(public)), salt: None }
         }
     };
     if only.application.is_some() || only.admin.is_some() { vec![only] } else { Vec::new() }
@@ -76,9 +93,10 @@ pub(crate) fn hash_subtrees<T: Send + 'static>(
 }
 
 fn hash_subtree(transactions: &[Transaction], first: TxId, evidence_key: &HmacKey) -> Subtree {
-    let hash = |(Transaction { application, admin, claims }, offset): (&Transaction, u64)| {
-        let leaf = Leaf::new(application.as_deref(), admin.as_deref(), *claims);
-        (leaf, leaf.digest(TxId::new(first.view, first.seqno.plus(offset)), evidence_key))
+    let hash = |(transaction, offset): (&Transaction, u64)| {
+        let id = TxId::new(first.view, first.seqno.plus(offset));
+        let leaf = transaction.leaf(id.seqno);
+        (leaf, leaf.digest(id, evidence_key))
     };
     let (leaves, digests) = transactions.iter().zip(0..).map(hash).unzip();
     Subtree { leaves, digests }
@@ -91,7 +109,7 @@ const _: () = assert!(SUBTREE_LEAVES.is_power_of_two(), "the tree over the subtr
 
 #[cfg(test)]
 mod tests {
-    use synod_types::{Seqno, View};
+    use synod_types::View;
 
     use super::*;
     use crate::merkle::tree;
@@ -102,8 +120,12 @@ mod tests {
         let key = HmacKey::new(b"key");
         let first = TxId::new(View(2), Seqno(7));
         for count in [1, 63, 64, 65, 128, 129, 193, 1_000] {
-            let numbered =
-                |number: u32| Transaction { application: Some(number.to_string().into()), admin: None, claims: None };
+            let numbered = |number: u32| Transaction {
+                application: Some(number.to_string().into()),
+                admin: None,
+                claims: None,
+                salt: Some(WriteSetSalt::new(&[9; 32])),
+            };
             let transactions: Vec<_> = (0..count).map(numbered).collect();
             let whole = hash_subtree(&transactions, first, &key);
             let roots = hash_subtrees(transactions, first, &key, &pool, |subtree| tree(&subtree.digests).unwrap());

@@ -15,6 +15,9 @@
 //! follow CCF's profile of RFC 9942, so existing verifiers accept them. The chained root is an extension: it appears as
 //! the last step of a receipt's path.
 //!
+//! From protocol 7 on, the digest of an application's write set depends on the block's secret seed. So not even the holder of the
+//! receipt can guess the write set.
+//!
 //! Digests exclude signatures, because signatures are randomized, and nodes with equal content must agree.
 
 mod block;

@@ -48,6 +48,7 @@ mod tests {
                 checkpoint: None,
                 speculated: Vec::new(),
                 is_packed: false,
+                is_salted: false,
             }),
             admin: Some(AdminRecord { write_set: content(), detail: content() }),
             leaves: Vec::new(),

@@ -95,6 +95,6 @@ pub use snapshot::{
 #[cfg(feature = "adversary")]
 pub use types::Lie;
 pub use types::{
-    Answer, Availability, ClientRequest, CommitPoint, CosignerDigests, Protocols, Query, QueryAnswer, Refusal,
-    Response, Role, SessionValidity, Status, StopReason, TxStatus,
+    Answer, Availability, ClaimedCall, ClientRequest, CommitPoint, CosignerDigests, Protocols, Query, QueryAnswer,
+    Refusal, Response, Role, SessionValidity, Status, StopReason, TxStatus,
 };

@@ -37,7 +37,7 @@ impl fmt::Debug for QueryAnswer {
             Self::Status(status) => f.debug_tuple("Status").field(status).finish(),
             Self::Transaction(status) => f.debug_tuple("Transaction").field(status).finish(),
             Self::TransactionAt(txid) => f.debug_tuple("TransactionAt").field(txid).finish(),
-            Self::Receipt(receipt) => f.debug_tuple("Receipt").field(&ByteCount::of(receipt)).finish(),
+            Self::Receipt(receipt, _) => f.debug_tuple("Receipt").field(&ByteCount::of(receipt)).finish(),
             Self::Certificate(proof) => f.debug_tuple("Certificate").field(&ByteCount::of(proof)).finish(),
             Self::Private => f.write_str("Private"),
             Self::Archived(txid) => f.debug_tuple("Archived").field(txid).finish(),
@@ -89,7 +89,7 @@ impl fmt::Debug for Action {
 impl fmt::Debug for Found {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Receipt(receipt) => f.debug_tuple("Receipt").field(&ByteCount::of(receipt)).finish(),
+            Self::Receipt(receipt, _) => f.debug_tuple("Receipt").field(&ByteCount::of(receipt)).finish(),
             Self::Private => f.write_str("Private"),
             Self::Answer(answer) => f.debug_tuple("Answer").field(answer).finish(),
         }
@@ -205,7 +205,8 @@ mod tests {
         check(&Event::PeerMessage { from: NodeId(1), bytes: Untrusted::new(content()) });
         check(&Action::Send { to: NodeId(1), lane: synod_link::Lane::Bulk, bytes: content() });
         check(&Action::Respond(vec![response.clone()]));
-        check(&Action::Answer { token: 1, result: Ok(QueryAnswer::Receipt(content())) });
+        let call = crate::ClaimedCall { adapter: synod_types::AdapterId(0), input: content() };
+        check(&Action::Answer { token: 1, result: Ok(QueryAnswer::Receipt(content(), Some(call))) });
         check(&PeerMessage::Consensus(crate::peer::ConsensusMessage::bare(content())));
         check(&PeerMessage::Forward(vec![request]));
         check(&PeerMessage::ForwardReply(vec![response]));

@@ -205,6 +205,14 @@ pub trait Frontend: Send + Sync {
         if subscriber.only.is_empty() { Ok(()) } else { Err(feed::filter_refused("one of these adapters has no feed")) }
     }
 
+    /// Whether `actor` may read what the [claims](Reply::with_claims) of another actor's call cover. If not, nodes refuse it the
+    /// receipt, because claims have no salt and would confirm a guess. Must be quick.
+    ///
+    /// Nodes ask about transactions from protocol 7 on, unless the reply is [private](Reply::private).
+    fn may_read_claims(&self, _state: &State, _actor: &ActorFacts, _input: &[u8]) -> bool {
+        true
+    }
+
     /// Whether [`Frontend::speculate`] is worth a try for this call, if only results with at least `gas_min` are used. Must be quick.
     fn may_speculate(&self, _input: &[u8], _gas_min: u64) -> bool {
         false

@@ -113,6 +113,10 @@ impl Frontend for Pending {
     fn read(&self, _state: &State, _actor: &ActorFacts, _query: &[u8]) -> Reply {
         Reply::json(503, NOT_READY)
     }
+
+    fn may_read_claims(&self, _state: &State, _actor: &ActorFacts, _input: &[u8]) -> bool {
+        false
+    }
 }
 
 pub const NOT_READY: &str = r#"{"error":{"code":"AdapterNotReady","message":"members have added this adapter, but it has not accepted settings yet","hint":"try again; if the adapter has refused its settings, `synod node status` shows why"}}"#;

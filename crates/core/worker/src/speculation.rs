@@ -25,6 +25,20 @@ impl Speculation {
     pub fn gas_of(encoded: &[u8]) -> Option<u64> {
         encoded.last_chunk().copied().map(u64::from_le_bytes)
     }
+
+    /// Puts a salt in front of an encoded speculation, as followers do from protocol 7 on. A proof of misbehaviour shows the digest of
+    /// a request's speculations to all actors, and the reads in them could otherwise be guessed.
+    #[doc(hidden)]
+    pub fn with_salt(encoded: &[u8], salt: &[u8; SALT_SIZE]) -> Bytes {
+        [&[SALTED_FORMAT][..], salt, encoded].concat().into()
+    }
+
+    /// The encoded speculation behind the salt; `None` if `stored` has no salt. The worker executes only speculations without one.
+    #[doc(hidden)]
+    pub fn without_salt(stored: &Bytes) -> Option<Bytes> {
+        let has_salt = stored.first() == Some(&SALTED_FORMAT) && stored.len() > SALT_SIZE;
+        has_salt.then(|| stored.slice(1 + SALT_SIZE..))
+    }
 }
 
 impl SpeculationContext {
@@ -52,6 +66,12 @@ impl SpeculationContext {
 
 /// The version of the encoding, which the ledger stores.
 const FORMAT: u8 = 1;
+
+/// The first byte of a salt, which is followed by a whole speculation.
+const SALTED_FORMAT: u8 = 2;
+
+/// Too many values to try.
+const SALT_SIZE: usize = 16;
 
 encode_fields! {
     #[format(FORMAT)]
@@ -92,5 +112,12 @@ mod tests {
         let expected = [&[1][..], &reads.concat(), writes, stored_reply].concat();
         assert_eq!(Speculation::new(tx, reply).unwrap().to_bytes(), expected);
         assert_eq!(Speculation::gas_of(&expected), Some(9));
+
+        let salted = Speculation::with_salt(&expected, &[5; 16]);
+        assert_eq!(salted, [&[2][..], &[5; 16], &expected].concat());
+        assert_eq!(Speculation::gas_of(&salted), Some(9));
+        assert_eq!(Speculation::without_salt(&salted).unwrap(), expected);
+        assert_eq!(Speculation::without_salt(&salted.slice(..16)), None);
+        assert_eq!(Speculation::without_salt(&expected.into()), None);
     }
 }

@@ -17,7 +17,7 @@ pub const fn is_denial(answer: &Result<QueryAnswer, Refusal>) -> bool {
     matches!(answer, Err(Refusal::NotCommitted) | Ok(QueryAnswer::Transaction(TxStatus::Unknown | TxStatus::Pending)))
 }
 
-/// Converts the node's answer into a response.
+/// Converts the node's answer into a response. A receipt that still needs the consent of its adapter is refused.
 pub async fn response(service: &Service, caller: ActorId, query: Query, answer: QueryAnswer) -> Response {
     let txid = match query {
         Query::Transaction(txid) | Query::Receipt(txid, _) | Query::Certificate(txid) => Some(txid),
@@ -27,7 +27,7 @@ pub async fn response(service: &Service, caller: ActorId, query: Query, answer: 
         QueryAnswer::Status(status) => Response { reply: status_reply(service, caller, &status).await, txid: None },
         QueryAnswer::Transaction(status) => transaction(txid, status),
         QueryAnswer::TransactionAt(txid) => transaction(Some(txid), TxStatus::Committed),
-        QueryAnswer::Receipt(bytes) | QueryAnswer::Certificate(bytes) => {
+        QueryAnswer::Receipt(bytes, None) | QueryAnswer::Certificate(bytes) => {
             Response { reply: Reply::new(200, ContentType::Binary, bytes), txid }
         }
         QueryAnswer::Archived(upto) => {
@@ -36,6 +36,11 @@ pub async fn response(service: &Service, caller: ActorId, query: Query, answer: 
             );
             let hint = "retry at another node, or ask the operator for the archive";
             Response { reply: Failure::new(410, "Archived", message, hint).reply(), txid: None }
+        }
+        QueryAnswer::Receipt(_, Some(_)) => {
+            let message = "only the actors that may read this transaction get its receipt";
+            let hint = "use the identity of such an actor, or ask it for the receipt";
+            Response { reply: Failure::new(403, "ReceiptPrivate", message, hint).reply(), txid: None }
         }
         QueryAnswer::Private => {
             let message = "only the actor that has sent this transaction gets its receipt";

@@ -306,7 +306,7 @@ impl World {
                 }
                 self.history.statuses.push((node, txid, status));
             }
-            (Session::Receipt(txid), Ok(QueryAnswer::Receipt(bytes))) => {
+            (Session::Receipt(txid), Ok(QueryAnswer::Receipt(bytes, _))) => {
                 self.probes.receipts += 1;
                 self.truth.must_be_committed(node, txid)?;
                 self.history.receipts.push((txid, bytes));

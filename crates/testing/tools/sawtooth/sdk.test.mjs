@@ -127,9 +127,15 @@ test("pages cover each list once, in both directions", async () => {
 test("a batch has a receipt of the ledger", async () => {
   const [{ header_signature: id }, other] = (await bank.get("/batches")).data;
   const file = `${folder}/batch.cose`;
-  synod("receipt", "get", (await fetch(`${bank.url}/batches/${id}`)).headers.get("synod-txid"), "--out", file);
+  const txid = (await fetch(`${bank.url}/batches/${id}`)).headers.get("synod-txid");
+  synod("receipt", "get", txid, "--out", file);
   assert.match(synod("receipt", "verify", file, "--batch", id), /proves that the batch/);
   assert.throws(() => synod("receipt", "verify", file, "--batch", other.header_signature), /does not prove/);
+
+  // The claims would confirm a guess of the ID. One of the two executors is not the sender.
+  const fetchAs = (number) => synod("receipt", "get", txid, "--identity", `${process.env.SYNOD_DIR}/participants/participant-${number}`);
+  assert.equal(fetchAs(1), fetchAs(2));
+  assert.throws(() => fetchAs(3), /ReceiptPrivate/);
 });
 
 test("errors have Sawtooth's codes", async () => {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use synod_crypto::{NodeKey, SessionKeys, VerifyingKey, sha256};
+use synod_crypto::{NodeKey, SessionKeys, VerifyingKey};
 use synod_daemon::disclosure;
 use synod_daemon::file::{Access, write_new};
 use synod_daemon::node_dir::{NODE_CONFIG, read_certificate};
@@ -18,7 +18,7 @@ use synod_kv::WriteSet;
 use synod_ledger::{CallRecord, RequestRecord, SealedBlock, open_admin, open_application};
 use synod_node::{GrantedKeys, KeyRecords, RecoveryRecord, open_grant};
 use synod_threshold::{PrivateKey, SealedSessionShares};
-use synod_types::{ActorId, Decode, Encode, Epoch, TxId};
+use synod_types::{ActorId, Decode, Digest, Encode, Epoch, TxId};
 use synod_worker::{AdapterKit, Apply, Reply};
 
 use super::audit::request_name;
@@ -235,6 +235,8 @@ struct Transaction {
     request: Option<&'static str>,
     call: CallRecord,
     writes: WriteSet,
+    /// The digest of the write set in the receipt; `None` for governance.
+    write_set_digest: Option<Digest>,
 }
 
 /// The transactions of a block, as far as these keys open them.
@@ -255,10 +257,18 @@ fn transactions(block: &SealedBlock, keys: &GrantedKeys, kits: &[AdapterKit]) ->
         let request = Request::from_bytes(&call.input).map_or("genesis", |request| request_name(&request));
         let (actor, writes) = (record.map(|record| record.actor.id), WriteSet::from_bytes(&admin.write_set));
         let writes = writes.hint(SAME_VERSION)?;
-        return Ok(vec![Transaction { txid: txid(0), actor, request: Some(request), call, writes }]);
+        return Ok(vec![Transaction {
+            txid: txid(0),
+            actor,
+            request: Some(request),
+            call,
+            writes,
+            write_set_digest: None,
+        }]);
     }
-    let requests = content.into_iter().flat_map(|content| content.requests);
-    let calls = requests.flat_map(|request| request.calls.into_iter().map(move |call| (request.actor.id, call)));
+    let content = content.unwrap_or_default();
+    let requests = content.requests.iter();
+    let calls = requests.flat_map(|request| request.calls.iter().map(move |call| (request.actor.id, call.clone())));
     let mut calls: Vec<_> = calls.filter(|(_, call)| call.write_set.is_some()).collect();
     let stored = calls.iter().filter_map(|(actor, call)| Some((*actor, call.write_set.as_ref()?)));
     let apply = Apply::from_encoded(block.header.first_seqno, stored).hint(SAME_VERSION)?;
@@ -272,7 +282,8 @@ fn transactions(block: &SealedBlock, keys: &GrantedKeys, kits: &[AdapterKit]) ->
     }
     let writes = apply.expanded(kits, &mut replies);
     calls.iter_mut().zip(replies).for_each(|((_, call), reply)| call.reply = reply.to_bytes().into());
-    let transaction = |(place, ((actor, call), writes))| Transaction {
+    let transaction = |(place, ((actor, call), writes)): (u64, ((ActorId, CallRecord), WriteSet))| Transaction {
+        write_set_digest: call.write_set.as_ref().map(|stored| content.write_set_digest(txid(place).seqno, stored)),
         txid: txid(place),
         actor: Some(actor),
         request: None,
@@ -297,7 +308,7 @@ impl Transaction {
             "input": hex(&self.call.input),
             "reply": hex(&self.call.reply),
             "writes": writes.collect::<Vec<_>>(),
-            "write_set": self.call.write_set.as_deref().filter(|_| self.request.is_none()).map(|stored| sha256(&[stored]).to_hex()),
+            "write_set": self.write_set_digest.map(|digest| digest.to_hex()),
         })
     }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use synod_companion::reports::ReportCheck;
 use synod_crypto::VerifyingKey;
 use synod_governance::{Mode, Tables};
@@ -13,7 +14,7 @@ use synod_misbehaviour::{Computation, Signed};
 use synod_types::{Decode, Encode, NodeId, TxId};
 use synod_worker::{
     ActorFacts, ActorKind, Apply, BlockEnv, Call, Configure, Execute, Inconclusive, Outcome, Provenance, Reexecutor,
-    Reply, Source, Speculations,
+    Reply, Source, Speculation, Speculations,
 };
 
 use crate::governance::settings;
@@ -257,9 +258,19 @@ fn speculations_of_transactions(content: &Content, speculated: &[Speculated]) ->
     for (place, request) in (0..).zip(&content.requests) {
         let own = speculated.next_if(|speculated| speculated.request == place);
         let writing = request.calls.iter().enumerate().filter(|(_, call)| call.write_set.is_some());
-        all.extend(writing.map(|(call, _)| own.map(|own| own.speculations[call].clone()).unwrap_or_default()));
+        all.extend(
+            writing.map(|(call, _)| own.map(|own| as_executed(content, &own.speculations[call])).unwrap_or_default()),
+        );
     }
     Speculations(all)
+}
+
+/// A speculation of `content` as the leader's worker has got it. Before protocol 7, what looks like a salt is a malformed speculation.
+fn as_executed(content: &Content, stored: &Bytes) -> Bytes {
+    match Speculation::without_salt(stored) {
+        Some(encoded) if content.is_salted => encoded,
+        _ => stored.clone(),
+    }
 }
 
 /// The first difference of an execution with these speculations.

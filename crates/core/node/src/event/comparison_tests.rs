@@ -103,3 +103,14 @@ fn a_forgery_without_a_signature_convicts_the_leader() {
     content.speculated[1].signature = content.speculated[0].signature;
     assert_eq!(culprit(&content), Some(1));
 }
+
+#[test]
+fn a_salted_forgery_convicts_its_follower_only_in_a_salted_block() {
+    let mut content = block(&[(put(1), Some(put(9)))]);
+    let speculated = &mut content.speculated[0];
+    speculated.speculations[0] = Speculation::with_salt(&speculated.speculations[0], &[5; 16]);
+    let statement = Computation::of(LOG, ACTOR.id, [put(1)].iter().zip(&speculated.speculations));
+    speculated.signature = Signed::new(statement, header().network, &NodeKey::from_seed(&[1; 32])).signature;
+    assert_eq!(culprit(&content), Some(1), "an honest leader of protocol 6 cannot have used it");
+    assert_eq!(culprit(&Content { is_salted: true, ..content }), Some(10));
+}

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_crypto::SessionKeys;
-use synod_ledger::{KeyHistory, MaySign, Opened, Receipt, SealedBlock};
+use synod_ledger::{CallRecord, KeyHistory, MaySign, Opened, Receipt, RequestRecord, SealedBlock};
 use synod_types::boundary::{LogRecord, Ticket};
 use synod_types::{ActorId, Decode, Digest, RequestId, Seqno, TxId, Untrusted};
 use synod_worker::Reply;
@@ -17,7 +17,7 @@ use crate::event::Event;
 use crate::governance;
 use crate::keys::epochs::KeyRing;
 use crate::log::sealing::{Seals, decode};
-use crate::types::{Answer, answer_of};
+use crate::types::{Answer, ClaimedCall, answer_of};
 
 /// A block from the ledger, the keys to open it, and the data to find.
 pub struct Opening {
@@ -39,8 +39,8 @@ pub(crate) enum Wanted {
 
 /// The data found in a block.
 pub enum Found {
-    /// A COSE receipt.
-    Receipt(Bytes),
+    /// A COSE receipt, and the call about which the adapter must be asked first.
+    Receipt(Bytes, Option<ClaimedCall>),
     /// The receipt is private to another actor.
     Private,
     /// The response to an earlier request.
@@ -61,22 +61,41 @@ impl Opening {
         // The host may have returned any data.
         let covering = record.check(|record| keys.covering(&record, txid).ok_or(())).ok();
         let found = covering.and_then(|(block, opened, session)| match wanted {
-            Wanted::Receipt(actor) if is_private_to_another(&block, &opened, txid.seqno, actor) => Some(Found::Private),
-            Wanted::Receipt(_) => keys.receipt(&block, &opened, session, txid.seqno).map(Found::Receipt),
+            Wanted::Receipt(actor) => {
+                let receipt = || keys.receipt(&block, &opened, session, txid.seqno);
+                for_reader(&block, &opened, txid.seqno, actor, receipt)
+            }
             Wanted::Answer(actor, id) => answer(opened, actor, id, txid).map(Found::Answer),
         });
         Event::Opened { ticket, found }
     }
 }
 
-/// Whether another actor than `reader` has sent the transaction `seqno`, and its adapter has marked it as private.
-fn is_private_to_another(block: &SealedBlock, opened: &Opened, seqno: Seqno, reader: ActorId) -> bool {
+/// The request and the call of the application's transaction `seqno`.
+fn find_call<'o>(block: &SealedBlock, opened: &'o Opened, seqno: Seqno) -> Option<(&'o RequestRecord, &'o CallRecord)> {
     let requests = opened.content.iter().flat_map(|content| &content.requests);
-    let calls = requests.flat_map(|request| request.calls.iter().map(|call| (request.actor.id, call)));
+    let calls = requests.flat_map(|request| request.calls.iter().map(move |call| (request, call)));
     let mut transactions = (block.header.first_seqno.0..).zip(calls.filter(|(_, call)| call.write_set.is_some()));
-    transactions.find(|(at, _)| *at == seqno.0).is_some_and(|(_, (actor, call))| {
-        actor != reader && Reply::from_bytes(&call.reply).map_or(true, |reply| reply.is_private)
-    })
+    transactions.find(|(at, _)| *at == seqno.0).map(|(_, found)| found)
+}
+
+/// What `reader` gets of the transaction `seqno`. `receipt` builds its receipt.
+fn for_reader(
+    block: &SealedBlock,
+    opened: &Opened,
+    seqno: Seqno,
+    reader: ActorId,
+    receipt: impl FnOnce() -> Option<Bytes>,
+) -> Option<Found> {
+    let of_another = find_call(block, opened, seqno).filter(|(request, _)| request.actor.id != reader);
+    let Some((request, call)) = of_another else { return Some(Found::Receipt(receipt()?, None)) };
+    if Reply::from_bytes(&call.reply).map_or(true, |reply| reply.is_private) {
+        return Some(Found::Private);
+    }
+    // Receipts from before protocol 7 keep their readers.
+    let needs_consent = call.claims.is_some() && opened.content.as_ref().is_some_and(|content| content.is_salted);
+    let claimed = needs_consent.then(|| ClaimedCall { adapter: request.adapter, input: call.input.clone() });
+    Some(Found::Receipt(receipt()?, claimed))
 }
 
 fn answer(opened: Opened, actor: ActorId, id: RequestId, txid: TxId) -> Option<Answer> {

@@ -363,7 +363,7 @@ impl Node {
             let (adapter, actor) = (request.adapter, batched.actor);
             if let Some(speculated) = &batched.speculated {
                 speculations.resize(calls.len(), Bytes::new());
-                speculations.extend_from_slice(&speculated.speculations);
+                speculations.extend(speculation::for_worker(speculated));
             }
             calls.extend(request.calls.iter().map(|input| Call { adapter, actor, input: input.clone() }));
             requests.push(request.calls.len());

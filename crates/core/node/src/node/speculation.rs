@@ -20,6 +20,8 @@ pub fn forward(cx: &mut Context, leader: NodeId, priority: Priority, mut request
     let speculations = std::mem::take(&mut request.speculations);
     #[cfg(feature = "adversary")]
     let speculations = cx.forge_speculation(speculations);
+    let speculations =
+        if cx.governance().mode().salts_digests() { salted(speculations, &cx.random()) } else { speculations };
     let signature = cx.sign(computation(&request, &speculations)).signature;
     let speculated = SpeculatedRequest { is_light: priority == Priority::Light, request, speculations, signature };
     cx.send(leader, &PeerMessage::ForwardSpeculated(Box::new(speculated)));
@@ -54,7 +56,11 @@ pub fn verify(
 pub fn record(cx: &Context, waiting: &Waiting) -> Option<Speculated> {
     let (Origin::Peer(node, ..), &(signature, key)) = (waiting.origin, waiting.signed.as_deref()?) else { return None };
     let listed = cx.log().chain.last().tip.signers.keys().node(node)?;
-    let is_accepted = cx.governance().mode().speculation_gas_min().is_some() && *listed.point() == key;
+    let mode = cx.governance().mode();
+    // The follower may have computed them before the vote for protocol 7.
+    let has_salt = waiting.request.speculations.iter().any(|stored| Speculation::without_salt(stored).is_some());
+    let is_accepted =
+        mode.speculation_gas_min().is_some() && *listed.point() == key && has_salt == mode.salts_digests();
     is_accepted.then(|| Speculated {
         request: 0,
         node,
@@ -76,6 +82,19 @@ pub fn judge(
         cx.send(speculated.node, &PeerMessage::Conflict(request.actor));
     }
     (completed > 0).then_some(speculated)
+}
+
+/// Salts the first speculation. That is enough, because the follower signs one digest of them all.
+fn salted(mut speculations: Vec<Bytes>, salt: &[u8; 16]) -> Vec<Bytes> {
+    if let Some(first) = speculations.iter_mut().find(|encoded| !encoded.is_empty()) {
+        *first = Speculation::with_salt(first, salt);
+    }
+    speculations
+}
+
+/// What the worker gets of the speculations in an accepted [`record`].
+pub fn for_worker(speculated: &Speculated) -> impl Iterator<Item = Bytes> + '_ {
+    speculated.speculations.iter().map(|stored| Speculation::without_salt(stored).unwrap_or_else(|| stored.clone()))
 }
 
 fn computation(request: &ClientRequest, speculations: &[Bytes]) -> Computation {

@@ -157,8 +157,8 @@ impl Reads {
     /// Answers a client with the data from a block, and begins the next read.
     pub fn on_opened(&mut self, cx: &mut Context, requests: &mut Requests, ticket: Ticket, found: Option<Found>) {
         match (self.ledger.end(ticket), found) {
-            (Some(Purpose::Receipt { token }), Some(Found::Receipt(receipt))) => {
-                cx.emit(Action::Answer { token, result: Ok(QueryAnswer::Receipt(receipt)) });
+            (Some(Purpose::Receipt { token }), Some(Found::Receipt(receipt, call))) => {
+                cx.emit(Action::Answer { token, result: Ok(QueryAnswer::Receipt(receipt, call)) });
             }
             (Some(Purpose::Receipt { token }), Some(Found::Private)) => {
                 cx.emit(Action::Answer { token, result: Ok(QueryAnswer::Private) });

@@ -9,7 +9,7 @@ mod stop_reason;
 
 #[cfg(feature = "adversary")]
 pub use self::lie::Lie;
-pub use self::query::{Query, QueryAnswer, TxStatus};
+pub use self::query::{ClaimedCall, Query, QueryAnswer, TxStatus};
 pub use self::request::{Answer, ClientRequest, Refusal, Response, SessionValidity, answer_of};
 pub use self::status::{Availability, CommitPoint, CosignerDigests, Protocols, Role, Status};
 pub use self::stop_reason::StopReason;

@@ -1,7 +1,7 @@
 //! The queries that a node answers without a transaction, and their answers.
 
 use bytes::Bytes;
-use synod_types::{ActorId, Seqno, TxId};
+use synod_types::{ActorId, AdapterId, Seqno, TxId};
 
 use super::Status;
 
@@ -31,8 +31,8 @@ pub enum QueryAnswer {
     Transaction(TxStatus),
     /// To [`Query::TransactionAt`].
     TransactionAt(TxId),
-    /// To [`Query::Receipt`]: a COSE receipt.
-    Receipt(Bytes),
+    /// To [`Query::Receipt`]: a COSE receipt. If there is a call too, the actor gets the receipt only if the call's adapter allows it.
+    Receipt(Bytes, Option<ClaimedCall>),
     /// To [`Query::Receipt`]: transactions up to this one are archived, and this node cannot read the archive.
     Archived(TxId),
     /// Only the actor that has sent the transaction gets its receipt.
@@ -41,6 +41,16 @@ pub enum QueryAnswer {
     ReadIndex(TxId),
     /// To [`Query::Certificate`]: an encoded [`synod_ledger::RootProof`].
     Certificate(Bytes),
+}
+
+/// Another actor's call, whose claims are in a receipt. Claims have no salt, so that the holder of a receipt can check them. Only the
+/// adapter knows who may read what they cover.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ClaimedCall {
+    /// The adapter.
+    pub adapter: AdapterId,
+    /// The input.
+    pub input: Bytes,
 }
 
 /// The status of a transaction ID. `Committed` and `Invalid` are final.

@@ -51,7 +51,7 @@ fn the_ledger_stays_readable_across_epochs_and_restarts() {
         assert_eq!(&cluster.write(leader, number, put(u64::from(number), "kept")).unwrap(), before, "it is known");
         for node in cluster.nodes() {
             let found = cluster.query(node, Query::Receipt(before.txid, ActorId::default()));
-            let Ok(QueryAnswer::Receipt(receipt)) = found else { panic!("{found:?}") };
+            let Ok(QueryAnswer::Receipt(receipt, _)) = found else { panic!("{found:?}") };
             cluster.verify_receipt(&receipt, before.txid);
         }
     }
@@ -155,7 +155,7 @@ fn epochs_need_a_majority() {
     let answer = cluster.write(leader, 2, put(2, "in the second")).unwrap();
     assert_eq!(epochs(&cluster, leader).len(), 1);
     let receipt = cluster.query(leader, Query::Receipt(first, ActorId::default()));
-    assert!(matches!(receipt, Ok(QueryAnswer::Receipt(_))), "earlier epochs stay readable: {receipt:?}");
+    assert!(matches!(receipt, Ok(QueryAnswer::Receipt(..))), "earlier epochs stay readable: {receipt:?}");
 
     propose(&mut cluster, leader, 60, vec![Action::BeginEpoch(BeginEpoch {})]);
     let founder = founder_of(&cluster);

@@ -46,7 +46,7 @@ fn run_until_forgotten(cluster: &mut Cluster) {
 
 fn receipt(cluster: &mut Cluster, node: NodeId, txid: TxId) -> Result<(), Refusal> {
     let answer = cluster.query(node, Query::Receipt(txid, ActorId::default()))?;
-    let QueryAnswer::Receipt(receipt) = answer else { panic!("{answer:?}") };
+    let QueryAnswer::Receipt(receipt, _) = answer else { panic!("{answer:?}") };
     cluster.verify_receipt(&receipt, txid);
     Ok(())
 }

@@ -35,6 +35,7 @@ mod relayed;
 mod reports;
 mod restarts;
 mod rotation;
+mod salts;
 mod session_validity;
 mod settings;
 mod signed_batches;
@@ -136,7 +137,7 @@ fn only_committed_transactions_have_receipts() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.run_until_leader();
     let answer = cluster.write(leader, 1, put(7, "proved")).unwrap();
-    let Ok(QueryAnswer::Receipt(receipt)) = cluster.query(leader, Query::Receipt(answer.txid, ActorId::default()))
+    let Ok(QueryAnswer::Receipt(receipt, _)) = cluster.query(leader, Query::Receipt(answer.txid, ActorId::default()))
     else {
         panic!("no receipt")
     };

@@ -18,7 +18,7 @@ fn receipt_reads_are_bounded() {
     let refused = answers.iter().filter(|answer| **answer == Err(Refusal::TooManyPending)).count();
     assert_eq!(refused, 100);
     for (txid, answer) in asked.into_iter().zip(answers).take(most) {
-        let Ok(QueryAnswer::Receipt(receipt)) = answer else { panic!("no receipt") };
+        let Ok(QueryAnswer::Receipt(receipt, _)) = answer else { panic!("no receipt") };
         cluster.verify_receipt(&receipt, txid);
     }
 }
@@ -63,6 +63,6 @@ fn writes_commit_while_a_block_is_opened_for_a_receipt() {
     cluster.write(leader, 2, put(8, "written meanwhile")).unwrap();
     cluster.open_held_blocks();
     let answer = cluster.next_query_answer();
-    let Ok(QueryAnswer::Receipt(receipt)) = answer else { panic!("no receipt: {answer:?}") };
+    let Ok(QueryAnswer::Receipt(receipt, _)) = answer else { panic!("no receipt: {answer:?}") };
     cluster.verify_receipt(&receipt, first.txid);
 }

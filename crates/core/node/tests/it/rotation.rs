@@ -17,7 +17,7 @@ fn rotation() -> Vec<Action> {
 
 fn receipt(cluster: &mut Cluster, node: NodeId, txid: TxId) -> Vec<u8> {
     match cluster.query(node, Query::Receipt(txid, ActorId::default())) {
-        Ok(QueryAnswer::Receipt(receipt)) => receipt.to_vec(),
+        Ok(QueryAnswer::Receipt(receipt, _)) => receipt.to_vec(),
         other => panic!("no receipt of {txid}: {other:?}"),
     }
 }

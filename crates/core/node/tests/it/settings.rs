@@ -75,7 +75,7 @@ fn decided_settings_are_applied_once_and_first() {
     // It is an ordinary transaction.
     let txid = TxId::new(third.as_ref().unwrap().txid.view, third.unwrap().txid.seqno.next());
     match cluster.query(leader, Query::Receipt(txid, ActorId::default())) {
-        Ok(QueryAnswer::Receipt(receipt)) => cluster.verify_receipt(&receipt, txid),
+        Ok(QueryAnswer::Receipt(receipt, _)) => cluster.verify_receipt(&receipt, txid),
         other => panic!("no receipt: {other:?}"),
     }
 }

@@ -9,7 +9,7 @@ use synod_companion::payloads::{PayloadQuery, Refusal as PayloadRefusal, read_re
 use synod_governance::gate::Shortfall;
 use synod_governance::statement::may_propose;
 use synod_ledger::{CertifiedReceipt, RootProof};
-use synod_node::{Query, QueryAnswer, Refusal};
+use synod_node::{ClaimedCall, Query, QueryAnswer, Refusal};
 use synod_transport::Permit;
 use synod_types::{AdapterId, Decode, Digest, Encode, Time, TxId};
 use synod_worker::{ContentType, Reply};
@@ -155,7 +155,26 @@ impl Exchange {
             service.committed.reached(committed.seqno).await.map_err(|Expired| not_yet_applied(service))?;
             answer = service.node.query(query, self.kept.clone()).await;
         }
-        Ok(queries::response(service, self.actor.id, query, answer?).await)
+        let answer = match (query, answer?) {
+            (Query::Receipt(txid, _), QueryAnswer::Receipt(receipt, Some(call)))
+                if self.may_read_claims(txid, &call).await? =>
+            {
+                QueryAnswer::Receipt(receipt, None)
+            }
+            (_, answer) => answer,
+        };
+        Ok(queries::response(service, self.actor.id, query, answer).await)
+    }
+
+    /// Asks the adapter whether this actor may read what the claims of another actor's transaction cover.
+    async fn may_read_claims(&self, txid: TxId, call: &ClaimedCall) -> Result<bool, Failed> {
+        let Connection { service, plans, .. } = &*self.connection;
+        // In an earlier state, the adapter may not exist yet.
+        service.committed.reached(txid.seqno).await.map_err(|Expired| not_yet_applied(service))?;
+        let _turn = self.turn(plans).await;
+        let worker = &service.committed.worker;
+        let consent = worker.may_read_claims(call.adapter, self.actor, call.input.clone(), self.kept.clone()).await;
+        Ok(consent.map_err(|failed| unanswered(failed, None))?.value)
     }
 
     /// Reads a receipt, and the certificate of its root.

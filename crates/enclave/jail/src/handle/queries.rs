@@ -100,6 +100,17 @@ impl WorkerHandle {
         self.ask(&Query::Changes { subscriber, page }, kept, |Replied(reply)| reply).await
     }
 
+    /// Whether `actor` may have the receipt of another actor's call: see [`synod_worker::Frontend::may_read_claims`].
+    pub async fn may_read_claims(
+        &self,
+        adapter: AdapterId,
+        actor: ActorFacts,
+        input: Bytes,
+        kept: Kept,
+    ) -> Answer<bool> {
+        self.ask(&Query::MayReadClaims { adapter, actor, input }, kept, Some).await
+    }
+
     /// Sends a query to the kit of a companion. If `read` refuses the answer, the worker is replaced.
     pub async fn inquire<T>(
         &self,

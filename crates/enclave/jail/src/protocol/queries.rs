@@ -34,6 +34,8 @@ pub enum Query {
     Finish { adapter: AdapterId, actor: ActorFacts, token: Bytes, replies: Vec<Reply>, effort: Effort },
     /// [`Replied`], with the filled page if the status is 200.
     Changes { subscriber: Subscriber, page: Page },
+    /// A `bool`.
+    MayReadClaims { adapter: AdapterId, actor: ActorFacts, input: Bytes },
     /// [`Objection`].
     TrySettings { name: String, settings: Bytes, protocol: u32 },
     /// [`Usage`].
@@ -212,6 +214,7 @@ encode_variants! {
         6 => Health,
         7 => Speculate { adapter, context, calls: ListOf(ANY, BYTES) },
         8 => Changes { subscriber, page },
+        9 => MayReadClaims { adapter, actor, input: BYTES },
     }
     Planned as "plan" {
         0 => Answer(reply: ForClient),

@@ -54,6 +54,9 @@ impl Sources {
                 Replied(read(state, effort, finish)).encode(out);
             }
             Query::Changes { subscriber, page } => Replied(Some(self.changes(state, &subscriber, page))).encode(out),
+            Query::MayReadClaims { adapter, actor, input } => {
+                self.reader.frontend_in(state, adapter).may_read_claims(state, &actor, &input).encode(out);
+            }
             Query::TrySettings { name, settings, protocol } => self.objection(&name, &settings, protocol).encode(out),
             Query::Usage { reader, quota } => usage(state, &reader, quota).encode(out),
             Query::Health => self.health(state).encode(out),

@@ -127,6 +127,7 @@ impl Dispatcher {
                 Effort::Write => to(&self.reads, Lane::Reads, actor.id),
                 Effort::Read | Effort::Brief => to_readers(actor.id),
             },
+            Query::MayReadClaims { actor, .. } => to_readers(actor.id),
             Query::Changes { subscriber, .. } => to_readers(subscriber.actor.id),
             Query::TrySettings { .. } => to(&self.settings, Lane::Plans, ActorId::default()),
             // The pool is fair among actors, and gives none its last thread. Each kit counts as one.

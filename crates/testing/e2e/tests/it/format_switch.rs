@@ -15,8 +15,8 @@ fn receipts_audits_replay_backup_and_recovery_span_the_switch() {
     // Only its constitution and its members are needed.
     let template = Sandbox::with_arguments(&["--validators", "1"]);
     let constitution = template.synod(&["constitution", "show"]).succeeded().stdout;
-    // These settings of the sandbox need protocol 6.
-    let constitution = constitution.replace(r#","revision":3"#, "").replace(r#", "unique_ids": true"#, "");
+    // These settings of the sandbox need protocol 6 or 7.
+    let constitution = constitution.replace(r#","revision":4"#, "").replace(r#", "unique_ids": true"#, "");
     let template = template.stop();
     let folder = template.dir.parent().unwrap();
     let lines = constitution.lines().filter(|line| !line.starts_with("public_key") && !line.starts_with("claims"));
@@ -49,9 +49,11 @@ fn receipts_audits_replay_backup_and_recovery_span_the_switch() {
     compare_history(all_clients(&sandbox));
     assert_eq!(sandbox.synod(&["node", "proofs", "--json"]).json(), json!({"proofs": []}));
     adopt_revision_3(&sandbox);
+    sandbox.decide("action = 'set_protocol'\nnumber = 7");
+    let salted = sandbox.put(7, "salted");
 
     let path = |name: &str| folder.join(name).display().to_string();
-    for (txid, message) in [(&before, "before"), (&after, "after")] {
+    for (txid, message) in [(&before, "before"), (&after, "after"), (&salted, "salted")] {
         sandbox.synod(&["receipt", "get", txid, "--out", &path(message)]).succeeded();
         independent(&path(message), &path("switching/service.crt"), message).succeeded();
     }
@@ -74,6 +76,11 @@ fn receipts_audits_replay_backup_and_recovery_span_the_switch() {
     assert_eq!(replayed["confirmed"], replayed["transactions"]);
     let decrypted = run("synod audit decrypt --json copy --key eve.key").stdout;
     let transactions = decrypted.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+    for (txid, message) in [(&after, "after"), (&salted, "salted")] {
+        let receipt = run(&format!("synod receipt verify --json {message} --service switching/service.crt")).json();
+        let audited = transactions.clone().find(|transaction| transaction["txid"] == *txid).unwrap();
+        assert_eq!(audited["write_set"], receipt["write_set"], "an auditor can match the receipt of {txid}");
+    }
     let has_receipt = |it: &Value| it["writes"].as_array().unwrap().iter().any(|it| it["map"] == "evm.main._receipts");
     assert!(transactions.filter(has_receipt).count() > 2_000 && !decrypted.contains("worker.abridged"));
 

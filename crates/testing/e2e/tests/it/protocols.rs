@@ -57,11 +57,22 @@ fn run_corda(sandbox: &Sandbox, schemas: &Path) {
     let decision = sandbox.shell(&format!("curl -s {url}/decision -d '{lookup}'")).json();
     let receipt = sandbox.dir.join("notarised.cose").display().to_string();
     sandbox.synod(&["receipt", "get", decision["txid"].as_str().unwrap(), "--out", &receipt]).succeeded();
+    assert_only_listed_actors_get_the_receipt(sandbox, decision["txid"].as_str().unwrap());
     let verify = |group| {
         let content = ["--corda-transaction", transaction, "--notary", LONDON, "--group", group];
         sandbox.synod(&[&["receipt", "verify", "--json", &receipt][..], &content].concat())
     };
     assert_eq!((&verify("g").json()["proves"]["result"], verify("h").status), (&json!("Success"), 1));
+}
+
+/// The claims in the receipt would confirm a guess. The first two participants are listed, and one of them is not the sender.
+fn assert_only_listed_actors_get_the_receipt(sandbox: &Sandbox, txid: &str) {
+    let fetch =
+        |number| sandbox.shell(&format!("synod receipt get {txid} --identity '{}'", participant(sandbox, number)));
+    fetch(1).succeeded();
+    fetch(2).succeeded();
+    let refused = fetch(3).stderr;
+    assert!(refused.contains("ReceiptPrivate"), "{refused}");
 }
 
 /// Without `openapi`, the description of Sawtooth's REST API, the script skips the one test that needs it.

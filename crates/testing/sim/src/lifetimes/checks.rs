@@ -63,7 +63,7 @@ impl Operator<'_> {
         let Some(author) = self.shared.parties().current.remove(&record.author) else { return Ok(()) };
         let user = author.user(self.task)?;
         match self.ask(user, Query::Receipt(record.txid, user.actor.id)).await? {
-            Ok(QueryAnswer::Receipt(receipt)) => {
+            Ok(QueryAnswer::Receipt(receipt, _)) => {
                 let mut world = self.task.world();
                 world.history.receipts.push((record.txid, receipt));
                 world.probes.receipts += 1;

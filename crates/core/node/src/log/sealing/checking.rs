@@ -48,7 +48,7 @@ pub enum CheckRefused {
     /// The block has results of followers although members allow none, or names a key that is not in the node list.
     #[error("the block has results of a node that may compute none")]
     SpeculationNotAllowed,
-    /// Some nodes may not be able to read the block.
+    /// Some nodes may not be able to read the block, or it lacks the salt that the protocol requires.
     #[error("the block has a format that members have not decided on")]
     FormatNotDecided,
     /// The block announces another service key than the derived one.
@@ -228,6 +228,9 @@ impl Seals {
                 return Err(CheckRefused::SettingsNotDue);
             }
             (Some(content), _) if content.is_packed && !parent.mode.packs_blocks() => {
+                return Err(CheckRefused::FormatNotDecided);
+            }
+            (Some(content), _) if content.is_salted != parent.mode.salts_digests() => {
                 return Err(CheckRefused::FormatNotDecided);
             }
             (Some(content), _) if !may_be_speculated(&content, Tables::new(&parent.tables), parent.mode) => {

@@ -13,6 +13,10 @@ fn session_keys(application: u8) -> SessionKeys {
 
 /// A checker, and the first block with transactions of an elected leader, sealed with `keys`.
 fn block_under(keys: SessionKeys, written: Vec<u8>) -> (Seals, Position, LogRecord) {
+    block_with_salt(keys, written, false)
+}
+
+fn block_with_salt(keys: SessionKeys, written: Vec<u8>, is_salted: bool) -> (Seals, Position, LogRecord) {
     let (service_key, node_key) = (ServiceKey::from_seed(&[1; 32]), NodeKey::from_seed(&[2; 32]));
     let nodes = [(NodeId(1), node_key.verifying_key().clone())].into();
     let (content, admin) = (Content { setup: Some(Bytes::new()), ..Content::default() }, AdminRecord::default());
@@ -36,7 +40,7 @@ fn block_under(keys: SessionKeys, written: Vec<u8>) -> (Seals, Position, LogReco
         request_id: RequestId([5; 16]),
         calls: vec![call],
     };
-    let content = Content { requests: vec![request], ..Content::default() };
+    let content = Content { requests: vec![request], is_salted, ..Content::default() };
     let block = checker.seal(&opened, moment, &content, &mut crate::probe::NoProbe).unwrap();
     (checker, Position { sealer: own.sealer, ..opened }, block.record)
 }
@@ -60,4 +64,22 @@ fn only_packed_blocks_have_abridged_writes() {
     writes.put(&synod_kv::MapName::from_static("worker.abridged.evm"), [1], b"note");
     let (checker, parent, record) = block_under(session_keys(1), writes.to_bytes());
     assert!(matches!(checker.check(&record, &parent), Err(CheckRefused::FormatNotDecided)));
+}
+
+#[test]
+fn blocks_have_a_salt_exactly_from_protocol_7_on() {
+    for (protocol, is_salted, is_accepted) in
+        [(6u32, false, true), (6, true, false), (7, false, false), (7, true, true)]
+    {
+        let mut writes = synod_kv::WriteSet::default();
+        let (checker, parent, record) = block_with_salt(session_keys(1), writes.to_bytes(), is_salted);
+        writes.put(&synod_kv::MapName::from_static("gov.protocol"), &b""[..], protocol.to_le_bytes());
+        let mut tables = synod_kv::State::default();
+        tables.apply(&writes, Seqno(1));
+        let mode = synod_governance::Tables::new(&tables).mode().unwrap();
+        match checker.check(&record, &Position { mode, ..parent }) {
+            Ok(_) => assert!(is_accepted, "protocol {protocol}"),
+            Err(refused) => assert!(!is_accepted && matches!(refused, CheckRefused::FormatNotDecided), "{refused}"),
+        }
+    }
 }

@@ -171,7 +171,9 @@ impl Node {
         }
         let checkpoint = self.next_checkpoint();
         let (seed, is_packed) = (executing.env.seed, executing.is_packed);
-        let content = Content { seed, requests: records, setup: None, checkpoint, speculated, is_packed, signed };
+        let is_salted = self.cx.log().chain.last().mode.salts_digests();
+        let content =
+            Content { seed, requests: records, setup: None, checkpoint, speculated, is_packed, is_salted, signed };
         #[cfg(feature = "adversary")]
         let content = self.cx.forge_write_set(content);
         let Ok(size_max) = application_size(&content) else {

@@ -61,7 +61,7 @@ impl Cluster {
                 Action::Worker(message) => {
                     self.executions += usize::from(message.execution().is_some());
                     if let Some(executed) = machine.worker.handle(message) {
-                        self.events.push_back((id, Event::Executed(executed, Vec::new())));
+                        self.events.push_back((id, Event::Executed(executed, machine.worker.take_completed())));
                     }
                 }
                 Action::Snapshot(snapshot) => {
@@ -84,7 +84,9 @@ impl Cluster {
                     self.events.push_back((id, event));
                 }
                 Action::Conflict(_) | Action::Attest(_) | Action::RemoveSnapshots { .. } => {
-                    unreachable!("these networks have no speculation, renewed lease or fork: the simulation has")
+                    unreachable!(
+                        "these networks have no conflict of speculations, renewed lease or fork: the simulation has"
+                    )
                 }
                 Action::StateCompared { is_equal: true, .. } => {}
                 Action::StateCompared { .. } => {

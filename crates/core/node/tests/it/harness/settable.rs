@@ -39,6 +39,10 @@ impl Adapter for Settable {
         self.0.execute(tx, context, input).with_gas(gas)
     }
 
+    fn complete(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8], reply: Reply) -> Option<Reply> {
+        self.0.complete(tx, context, input, reply)
+    }
+
     fn is_repeatable(&self, input: &[u8]) -> bool {
         self.0.is_repeatable(input)
     }
