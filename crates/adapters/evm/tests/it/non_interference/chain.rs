@@ -6,12 +6,13 @@ use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, B256, Bytes, TxKind, eip191_hash_message, hex};
 use serde_json::{Value, json};
 use synod_evm::LOGIN_STATEMENT;
-use synod_types::ActorId;
-use synod_worker::{ActorFacts, ActorKind, Method};
+use synod_types::{ActorId, Seqno};
+use synod_worker::feed::{Page, Subscriber};
+use synod_worker::{ActorFacts, ActorKind, Executed, Method, Plan};
 
 use super::abi::{Argument, Message, artifact, encode};
-use crate::common::Network;
 use crate::common::wallet::{CHAIN_ID, Wallet, eip1559};
+use crate::common::{EVM, Network};
 
 /// An organisation with one account. The number determines the actor's ID and the account's key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,15 +27,30 @@ impl Party {
     pub fn id(self) -> String {
         hex::encode([self.0; 32])
     }
+
+    pub fn actor(self) -> ActorFacts {
+        ActorFacts { id: ActorId([self.0; 32]), kind: ActorKind::Participant }
+    }
+}
+
+/// A block of the ledger: the calls of one request, and their results.
+pub struct Block {
+    pub party: Party,
+    pub inputs: Vec<bytes::Bytes>,
+    pub executed: Executed,
 }
 
 pub struct Chain {
     network: Network,
+    /// The instance's setting `access`.
+    access: Value,
     nonces: BTreeMap<Party, u64>,
     /// The paths with the credentials of the parties that have logged in.
     logins: BTreeMap<Party, String>,
     /// The hashes of all transactions, in order.
     pub transactions: Vec<B256>,
+    /// All that the worker has executed, in order.
+    pub blocks: Vec<Block>,
 }
 
 /// Enough to deploy the largest contract.
@@ -50,7 +66,51 @@ impl Chain {
         let instance = json!({"name": "main", "chain_id": CHAIN_ID, "access": access});
         let network =
             Network::new(&json!({"policy": "confidential", "revision": synod_evm::REVISION, "instances": [instance]}));
-        Self { network, nonces: BTreeMap::new(), logins: BTreeMap::new(), transactions: Vec::new() }
+        Self {
+            network,
+            nonces: BTreeMap::new(),
+            logins: BTreeMap::new(),
+            transactions: Vec::new(),
+            blocks: Vec::new(),
+            access: access.clone(),
+        }
+    }
+
+    /// Executes the same calls in a new network, whose blocks have another `seed`. No party has logged in there.
+    pub fn replayed(&self, seed: [u8; 32]) -> Self {
+        let mut copy = Self::with_access(&self.access);
+        copy.nonces.clone_from(&self.nonces);
+        copy.transactions.clone_from(&self.transactions);
+        copy.network.seed = seed;
+        for Block { party, inputs, executed } in &self.blocks {
+            copy.network.actor = party.actor();
+            copy.network.time = executed.env.time;
+            copy.network.execute(inputs.clone());
+            copy.note_block(*party, inputs.clone());
+        }
+        assert_eq!(copy.network.worker.tip(), self.network.worker.tip(), "the same calls must write");
+        copy.network.time = self.network.time;
+        copy
+    }
+
+    fn note_block(&mut self, party: Party, inputs: Vec<bytes::Bytes>) {
+        self.blocks.push(Block { party, inputs, executed: self.network.executed.take().unwrap() });
+    }
+
+    /// All pages of the party's change feed, each with its last position.
+    pub fn feed(&self, party: Party, count_max: u32) -> Vec<Value> {
+        let reader = self.network.worker.reader();
+        let snapshot = reader.latest();
+        let subscriber = Subscriber { actor: party.actor(), now: self.network.time, only: Vec::new() };
+        let mut pages = Vec::new();
+        let mut first = Seqno(1);
+        while first <= snapshot.seqno {
+            let mut page = Page::new(first..=snapshot.seqno, count_max);
+            reader.frontend(EVM).unwrap().changes(&snapshot.state, &subscriber, &mut page).unwrap();
+            pages.push(json!({"last": page.range().end().0, "changes": Vec::from_iter(page.changes())}));
+            first = page.range().end().next();
+        }
+        pages
     }
 
     pub fn wait(&mut self, seconds: u64) {
@@ -59,10 +119,37 @@ impl Chain {
 
     /// The whole answer to a request, with the party's login if it has one.
     pub fn rpc(&mut self, party: Party, method: &str, params: &Value) -> Value {
-        self.network.actor = ActorFacts { id: ActorId([party.0; 32]), kind: ActorKind::Participant };
+        self.post(party, &json!({"id": 1, "method": method, "params": params}))
+    }
+
+    fn post(&mut self, party: Party, body: &Value) -> Value {
+        self.network.actor = party.actor();
         let path = self.logins.get(&party).map_or("main", String::as_str);
-        let body = json!({"id": 1, "method": method, "params": params});
-        self.network.ok(Method::Post, path, body.to_string().as_bytes())
+        let plan = self.network.plan(Method::Post, path, body.to_string().as_bytes());
+        let inputs = if let Plan::Execute { calls, .. } = &plan { Some(calls.clone()) } else { None };
+        let reply = self.network.carry_out(plan);
+        if let Some(inputs) = inputs {
+            self.note_block(party, inputs);
+        }
+        assert_eq!(reply.status, 200, "{body}: {}", String::from_utf8_lossy(&reply.body));
+        serde_json::from_slice(&reply.body).unwrap()
+    }
+
+    /// Commits several calls in one block, as on a busy network.
+    pub fn submit_together(&mut self, party: Party, messages: &[Message]) {
+        let nonce = self.nonces.entry(party).or_default();
+        let mut requests = Vec::new();
+        for Message { to, input } in messages {
+            let raw = Wallet::new(party.0).signed(eip1559(*nonce, (*to).into(), 0, input.clone()));
+            requests.push(json!({"id": *nonce, "method": "eth_sendRawTransaction", "params": [raw]}));
+            *nonce += 1;
+        }
+        self.wait(1);
+        for answer in self.post(party, &requests.into()).as_array().unwrap() {
+            let receipt = self.result(party, "eth_getTransactionReceipt", &json!([answer["result"]]));
+            assert_eq!(receipt["status"], "0x1", "{answer}");
+            self.transactions.push(serde_json::from_value(answer["result"].clone()).unwrap());
+        }
     }
 
     #[track_caller]

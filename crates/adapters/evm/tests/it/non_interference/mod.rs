@@ -2,14 +2,17 @@
 //!
 //! Two networks have the same [contracts](market). Their [histories](history) differ only in hidden amounts, and in which of them
 //! are zero. A rival asks both the same [generated questions](questions), and [all answers](twins) must be equal, including
-//! revert data and gas. Only the sibling hashes in proofs of events may differ.
+//! revert data and gas. So must the change feed. Only digests may differ, in the ledger's receipts and in proofs of events,
+//! and each of those must [depend on a secret](digests).
 //!
 //! The tests fail if the node does not check inner frames, if gas has Ethereum's prices, or if a sender reads all its events.
 
 mod abi;
 mod chain;
+mod digests;
 mod entry_point;
 mod history;
+mod ledger;
 mod market;
 mod questions;
 mod random;
@@ -93,6 +96,8 @@ fn check(preset: Preset, library: Library) {
     }
     assert_routes_reach_tokens(&mut twins, &mut generator, &market);
     twins.read_records(&market);
+    twins.read_feed();
+    digests::check(&mut twins, &market);
     assert_many_results(&twins);
 }
 
@@ -150,6 +155,7 @@ fn assert_many_results(twins: &Twins) {
         ("eth_getLogs", 5),
         ("eth_getBlockReceipts", 50),
         ("synod_getEventProof", 10),
+        ("a change in the feed", 50),
     ];
     for (kind, minimum) in minimums {
         assert!(twins.results[kind] >= minimum, "too few results of {kind}: {:?}", twins.results);

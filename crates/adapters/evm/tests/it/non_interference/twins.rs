@@ -136,6 +136,18 @@ impl Twins {
         }
     }
 
+    /// Reads the whole change feed, in small and in large pages. The ends of pages are what cursors contain.
+    pub fn read_feed(&mut self) {
+        for (party, count_max) in [(RIVAL, 7), (RIVAL, 1_000), (ACCOMPLICE, 1_000)] {
+            let [left, right] = self.chains.each_ref().map(|chain| chain.feed(party, count_max));
+            if let Some(difference) = first_difference(&json!(left), &json!(right)) {
+                panic!("{}: the feed of {party:?} shows a secret\npages{difference}", self.seed);
+            }
+            let changes = left.iter().flat_map(|page| page["changes"].as_array().unwrap());
+            *self.results.entry("a change in the feed".into()).or_default() += changes.count();
+        }
+    }
+
     /// Whether `reader` gets different answers from the two networks.
     pub fn differ_for(&mut self, reader: Party, method: &str, params: &Value) -> bool {
         let [left, right] = self.chains.each_mut().map(|chain| chain.rpc(reader, method, params));
@@ -173,7 +185,7 @@ impl Twins {
     }
 }
 
-/// The siblings in a proof are salted hashes of hidden events. Their number must still be the same.
+/// The siblings in a proof are salted hashes of hidden events. Their number must still be the same. [`super::digests`] checks the salts.
 fn blank_siblings(answer: &mut Value) {
     if let Some(Value::Array(path)) = answer.pointer_mut("/result/path") {
         path.fill(Value::Null);
