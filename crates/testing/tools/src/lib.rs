@@ -85,7 +85,7 @@ pub fn quorum() -> &'static Path {
 /// # Panics
 /// If npm is missing or cannot install them.
 pub fn securities() -> PathBuf {
-    let inputs = ["package.json", "package-lock.json", "compile.mjs", "Contracts.sol", "Libraries.sol"];
+    let inputs = ["package.json", "package-lock.json", "compile.mjs", "Contracts.sol", "Libraries.sol", "Mistakes.sol"];
     install("securities", &["npm"], &inputs, |folder| {
         let mut compile = command("node");
         compile.arg("compile.mjs").current_dir(folder);

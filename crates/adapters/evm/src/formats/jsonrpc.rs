@@ -196,6 +196,9 @@ pub const SET_RULES: &str = "access_setRules";
 /// The method with which an organisation hands a contract to another manager.
 pub const SET_MANAGER: &str = "access_setManager";
 
+/// The method with which a reader or the manager of a contract looks for the mistakes in its access rules.
+pub const CHECK_RULES: &str = "access_checkRules";
+
 /// All methods that send transactions.
 pub const SENDING: [&str; 4] = [SEND, SEND_SYNC, SEND_EEA, SEND_QUORUM];
 

@@ -4,20 +4,19 @@ use alloy_primitives::Address;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use super::advice;
 use super::error::RpcError;
 use super::json::Json;
 use super::params::{AddressParam, Params};
 use super::reader::Reader;
 use super::simulation::check_gas;
-use super::trial;
+use super::{advice, check, trial};
 use crate::access::managers::{COMPILATION_BYTE_GAS, COMPILATION_GAS, ManagerCall, NO_ACCESS_RULES};
 use crate::access_rules::records::Options;
 use crate::access_rules::settings::{NONE, parse_manager};
 use crate::access_rules::{RULES_BYTES_MAX, Rules, RulesError};
 use crate::call::Action;
 use crate::error::StateError;
-use crate::formats::jsonrpc::{SET_MANAGER, SET_RULES};
+use crate::formats::jsonrpc::{CHECK_RULES, SET_MANAGER, SET_RULES};
 
 /// The call of a method that changes rules or a manager.
 pub(super) fn plan_call(method: &str, params: &Params<'_>) -> Result<Action, RpcError> {
@@ -43,6 +42,10 @@ pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
     let result = match method {
         "access_getRules" => get_rules(reader, params.required::<AddressParam>(0)?.0)?,
         "access_prepareRules" => prepare_rules(reader, params.required::<AddressParam>(0)?.0, params.required(1)?)?,
+        CHECK_RULES => {
+            let AddressParam(contract) = params.required(0)?;
+            check::check(reader, &options(reader)?, contract, &params.optional(1)?.unwrap_or_default())?
+        }
         _ => return Err(RpcError::method_unknown(method)),
     };
     json.raw(&result.to_string());

@@ -9,7 +9,7 @@
 //! | layer | files |
 //! |---|---|
 //! | planning and dispatch | `plan`, `quorum`, `methods` |
-//! | methods | `access`, `advice`, `config`, `event_proofs`, `feed`, `fees`, `logs`, `next`, `privacy`, `private_contracts`, `raw`, `simulate`, `record_date`, `simulate_blocks`, `trace`, `trial`, and `pending` for gateways |
+//! | methods | `access`, `advice`, `check`, `config`, `event_proofs`, `feed`, `fees`, `logs`, `next`, `privacy`, `private_contracts`, `raw`, `simulate`, `record_date`, `simulate_blocks`, `trace`, `trial`, and `pending` for gateways |
 //! | parts of responses | `render`, `trie`, `outer_call`, `transfers` |
 //! | unsigned calls | `multicall`, `simulation`, `call_object`, `authorizations`, `signed_query`, `overrides` |
 //! | one snapshot, as one viewer sees it | `visible`, `rules`, `public_events`, `rule_calls`, `scratch`, `reader`, `emitters`, `viewer` |
@@ -20,6 +20,7 @@ mod advice;
 mod authorizations;
 pub(crate) mod batch;
 mod call_object;
+mod check;
 mod config;
 mod emitters;
 pub(crate) mod error;

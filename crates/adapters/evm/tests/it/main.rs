@@ -5,6 +5,7 @@
 mod abridged;
 mod access_rules;
 mod bounds;
+mod check;
 mod common;
 mod confidential;
 mod continuation;

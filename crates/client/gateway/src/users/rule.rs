@@ -9,7 +9,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 use synod_describe::pasted_keys::PUBLISHED_IDS;
 use synod_evm::Sender;
-use synod_evm::jsonrpc::{Body, Request, SET_MANAGER, SET_RULES};
+use synod_evm::jsonrpc::{Body, CHECK_RULES, Request, SET_MANAGER, SET_RULES};
 use synod_types::limits::REQUEST_CALLS_MAX;
 
 use super::Refused;
@@ -30,7 +30,7 @@ pub(super) struct Rule {
     /// Whether they may use the organisation's rights as an auditor.
     #[serde(default)]
     audit: bool,
-    /// Whether they may change the access rules of the contracts that the organisation manages.
+    /// Whether they may change and check the access rules of the contracts that the organisation manages.
     #[serde(default)]
     manage: bool,
 }
@@ -143,7 +143,8 @@ impl User {
         }
         let rules = self.rules_for(method, is_audit)?;
         // A manager can disclose and freeze all holdings of a token, so a wildcard among the methods must not suffice.
-        if [SET_RULES, SET_MANAGER].contains(&method) && !rules.iter().any(|rule| rule.manage) {
+        // A check uses the manager's right to the token's storage.
+        if [SET_RULES, SET_MANAGER, CHECK_RULES].contains(&method) && !rules.iter().any(|rule| rule.manage) {
             return Err(Refused::Forbidden(format!("{method} needs a rule with manage = true{}", self.hint)));
         }
         let allows = |accounts| rules.iter().any(|rule| rule.accounts.contains(&accounts));
@@ -307,7 +308,7 @@ mod tests {
         let manager = json!({"groups": "managers"});
         // One rule must have both the method and the right.
         let trader = json!({"groups": ["traders", "senders"]});
-        for method in ["access_setRules", "access_setManager", r"access_\u0073etRules"] {
+        for method in ["access_setRules", "access_setManager", "access_checkRules", r"access_\u0073etRules"] {
             assert!(check(&manager, method).is_ok(), "{method}");
             let refused = check(&trader, method).unwrap_err().to_string();
             assert!(refused.contains("needs a rule with manage = true"), "{refused}");

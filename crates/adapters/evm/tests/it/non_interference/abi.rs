@@ -51,7 +51,7 @@ pub enum Argument {
 macro_rules! arguments {
     ($($argument:expr),* $(,)?) => { [$($crate::non_interference::abi::Argument::from($argument)),*] };
 }
-pub(super) use arguments;
+pub(crate) use arguments;
 
 pub fn encode(arguments: &[Argument]) -> Vec<u8> {
     let word = |number: usize| U256::from(number).to_be_bytes::<32>();

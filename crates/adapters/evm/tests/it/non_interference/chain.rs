@@ -113,6 +113,11 @@ impl Chain {
         pages
     }
 
+    /// A network with other settings of the adapter.
+    pub fn with(settings: &Value) -> Self {
+        Self { network: Network::new(settings), ..Self::new() }
+    }
+
     pub fn wait(&mut self, seconds: u64) {
         self.network.time.0 += seconds * 1_000_000;
     }
@@ -150,6 +155,13 @@ impl Chain {
             assert_eq!(receipt["status"], "0x1", "{answer}");
             self.transactions.push(serde_json::from_value(answer["result"].clone()).unwrap());
         }
+    }
+
+    /// The answers to a batch that has the same request `count` times.
+    pub fn repeat(&mut self, party: Party, method: &str, params: &Value, count: usize) -> Value {
+        self.network.actor = ActorFacts { id: ActorId([party.0; 32]), kind: ActorKind::Participant };
+        let requests: Value = (0..count).map(|id| json!({"id": id, "method": method, "params": params})).collect();
+        self.network.ok(Method::Post, "main", requests.to_string().as_bytes())
     }
 
     #[track_caller]

@@ -7,16 +7,16 @@
 //!
 //! The tests fail if the node does not check inner frames, if gas has Ethereum's prices, or if a sender reads all its events.
 
-mod abi;
-mod chain;
+pub mod abi;
+pub mod chain;
 mod digests;
 mod entry_point;
 mod history;
 mod ledger;
-mod market;
+pub mod market;
 mod questions;
 mod random;
-mod safe;
+pub mod safe;
 mod trials;
 mod twins;
 

@@ -1,0 +1,122 @@
+//! The disclosures that the presets accept by name. The manual lists them under "What remains visible".
+//!
+//! Each entry is narrow. For example, the preset `erc721` accepts that a transfer shows whether a token exists, but not who owns it.
+
+use alloy_primitives::Selector;
+
+use super::recorder::Read;
+use super::secrets::Field;
+use super::target::{Function, Target};
+use crate::formats::abi;
+
+/// A hidden field on which a function depends.
+pub(super) struct Disclosure<'d> {
+    pub(super) function: &'d Function,
+    pub(super) read: &'d Read,
+    pub(super) field: &'d Field,
+    /// Whether the rival can only tell zero from the other values.
+    pub(super) is_emptiness: bool,
+}
+
+struct Accepted {
+    presets: &'static [&'static str],
+    /// The names of the functions that may show it. An empty list stands for all.
+    functions: &'static [&'static str],
+    storage: Storage,
+    reason: &'static str,
+}
+
+enum Storage {
+    /// What this view returns.
+    Value(&'static str),
+    /// Whether this view returns anything.
+    Emptiness(&'static str),
+    /// That of other contracts, which the token calls with one of these functions.
+    Behind(&'static [&'static str]),
+    /// Any of the checked contract.
+    Own,
+}
+
+const ACCEPTED: [Accepted; 8] = [
+    Accepted {
+        presets: &["erc20", "erc721", "erc1155", "erc3643"],
+        functions: &[],
+        storage: Storage::Value("paused()"),
+        reason: "every holder notices whether a token is paused",
+    },
+    Accepted {
+        presets: &["erc20"],
+        functions: &["nonces", "permit"],
+        storage: Storage::Value("nonces(address)"),
+        reason: "the preset shows how many permits an account has used, because relayers need that",
+    },
+    Accepted {
+        presets: &["erc20"],
+        functions: &["deposit", "mint", "withdraw", "redeem"],
+        storage: Storage::Value("totalSupply()"),
+        reason: "the price of a vault's shares depends on their total, and every depositor sees that price",
+    },
+    Accepted {
+        presets: &["erc721"],
+        functions: &[],
+        storage: Storage::Emptiness("ownerOf(uint256)"),
+        reason: "the preset shows whether a token exists, but not who owns it",
+    },
+    Accepted {
+        presets: &["erc3643"],
+        functions: &["transfer", "transferFrom", "batchTransfer"],
+        storage: Storage::Value("isFrozen(address)"),
+        reason: "a payer learns whether its payee is frozen",
+    },
+    Accepted {
+        presets: &["erc3643"],
+        functions: &["transfer", "transferFrom", "batchTransfer"],
+        storage: Storage::Behind(&[
+            "isVerified(address)",
+            "canTransfer(address,address,uint256)",
+            "transferred(address,address,uint256)",
+        ]),
+        reason: "a payer learns whether its payee is eligible, and what a compliance limit implies about its balance",
+    },
+    Accepted {
+        presets: &["safe"],
+        functions: &[],
+        storage: Storage::Value("isOwner(address)"),
+        reason: "the preset shows a Safe's owners",
+    },
+    Accepted {
+        presets: &["entry_point"],
+        functions: &[
+            "balanceOf",
+            "deposits",
+            "getDepositInfo",
+            "depositTo",
+            "getNonce",
+            "nonceSequenceNumber",
+            "handleOps",
+            "handleAggregatedOps",
+        ],
+        storage: Storage::Own,
+        reason: "the preset shows the deposits, stakes and nonces of accounts, because bundlers need them",
+    },
+];
+
+/// The reason with which the target's preset accepts `disclosure`.
+pub(super) fn by_preset(target: &Target, disclosure: &Disclosure<'_>) -> Option<&'static str> {
+    let preset = target.preset.as_deref()?;
+    let Disclosure { function, read, field, is_emptiness } = *disclosure;
+    let is_among =
+        |via: Selector, signatures: &[&str]| signatures.iter().any(|signature| abi::selector(signature) == via);
+    let covers = |accepted: &&Accepted| match accepted.storage {
+        Storage::Value(view) => field.has_view(view),
+        Storage::Emptiness(view) => is_emptiness && field.has_view(view),
+        Storage::Behind(functions) => read.via.is_some_and(|via| is_among(via, functions)),
+        Storage::Own => read.slot.contract == target.address,
+    };
+    ACCEPTED
+        .iter()
+        .filter(|accepted| accepted.presets.contains(&preset))
+        .filter(|accepted| accepted.functions.is_empty() || accepted.functions.contains(&function.name()))
+        .find(covers)
+        .map(|accepted| accepted.reason)
+}

@@ -1,0 +1,227 @@
+//! Finds the hidden storage on which a function's answer to the rival depends.
+
+use std::collections::BTreeMap;
+
+use alloy_primitives::U256;
+
+use super::accepted::{self, Disclosure};
+use super::accounts::RIVAL;
+use super::calls::{self, Call};
+use super::interface::Interface;
+use super::observation::{Channel, Observation};
+use super::progress::{self, Stage};
+use super::recorder::Read;
+use super::report::{Finding, Kind, Report};
+use super::runner::{Runner, Stop};
+use super::secrets::{Field, Secrets, number};
+use super::target::{Function, Target};
+
+/// The most findings about one function. A contract could otherwise make the response as long as it likes.
+const FUNCTION_FINDINGS_MAX: usize = 8;
+
+/// The trial of one function.
+struct Trial<'t> {
+    target: &'t Target,
+    interface: &'t Interface,
+    secrets: &'t Secrets,
+    function: &'t Function,
+    /// The most telling finding about each topic, such as a hidden field.
+    found: BTreeMap<String, Found<'t>>,
+}
+
+struct Found<'t> {
+    finding: Finding,
+    /// Set if it is accepted.
+    reason: Option<&'t str>,
+    weight: Weight,
+}
+
+/// How much a finding says. A later call may show a leak more plainly, or show more than is accepted.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Weight {
+    Accepted,
+    Gas,
+    Plain,
+}
+
+/// Tries `function` as the rival, and adds its findings to `report`.
+pub(super) fn check(
+    runner: &mut Runner<'_>,
+    target: &Target,
+    (interface, secrets): (&Interface, &Secrets),
+    function: &Function,
+    report: &mut Report,
+) -> Result<(), Stop> {
+    let mut trial = Trial { target, interface, secrets, function, found: BTreeMap::new() };
+    let outcome = match calls::of(runner, function)? {
+        Some(calls) => calls.iter().try_for_each(|call| trial.try_call(runner, call)),
+        None => Err(Stop::Exhausted),
+    };
+    for Found { finding, reason, .. } in trial.found.into_values() {
+        report.add(finding, reason);
+    }
+    if let Err(Stop::Exhausted) = outcome {
+        report.add(Finding::incomplete(&function.signature), target.reason(function.subject));
+        return Ok(());
+    }
+    outcome
+}
+
+impl<'t> Trial<'t> {
+    fn try_call(&mut self, runner: &mut Runner<'_>, call: &Call) -> Result<(), Stop> {
+        let first = progress::begin(runner, &call.input)?;
+        self.vary_secrets(runner, call, &first)?;
+        let last = match progress::advance(runner, self.secrets, self.function, &call.input, &first)? {
+            Some(last) => {
+                self.vary_secrets(runner, call, &last)?;
+                last
+            }
+            None => first,
+        };
+        self.note_inner_calls(call, &last);
+
+        // A function that compares an argument with a hash answers differently only if the rival guesses that hash.
+        if let Some(guess) = last.run.trace.last_hash.and_then(|hash| call.with_hash(self.function, hash)) {
+            let run = runner.call(&guess.input, &last.plants)?;
+            self.vary_secrets(runner, &guess, &Stage { run, ..last })?;
+        }
+        Ok(())
+    }
+
+    fn vary_secrets(&mut self, runner: &mut Runner<'_>, call: &Call, stage: &Stage) -> Result<(), Stop> {
+        let trace = &stage.run.trace;
+        for read in trace.reads.iter().filter(|read| read.keys.has_holder || !stage.owns_token) {
+            for field in self.secrets.hidden_in(read) {
+                // The address of an implementation or a helper is no data of a holder, and another one would only break the call.
+                let is_link = trace.calls.iter().any(|inner| number(inner.callee) == field.get(read.value));
+                let storage = self.describe(read, &field);
+                if is_link && !read.keys.has_holder || self.weight(&storage) == Some(Weight::Plain) {
+                    continue;
+                }
+                if let Some((channel, is_emptiness)) = self.vary(runner, call, stage, (read, &field))? {
+                    let disclosure = Disclosure { function: self.function, read, field: &field, is_emptiness };
+                    self.note_leak(call, storage, channel, &disclosure);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Repeats the call with other values in a field. Returns how the rival tells them apart, and whether it only recognises zero.
+    fn vary(
+        &self,
+        runner: &mut Runner<'_>,
+        call: &Call,
+        stage: &Stage,
+        (read, field): (&Read, &Field),
+    ) -> Result<Option<(Channel, bool)>, Stop> {
+        let mut observations = BTreeMap::new();
+        observations.insert(field.get(read.value), Observation::of(runner, self.target, &stage.run)?);
+        let mut plants = stage.plants.clone();
+        for value in field.values() {
+            let word = field.set(read.value, value);
+            if !observations.contains_key(&field.get(word)) {
+                plants.insert(read.slot, word);
+                let run = runner.call(&call.input, &plants)?;
+                observations.insert(field.get(word), Observation::of(runner, self.target, &run)?);
+            }
+        }
+        let empty = observations.remove(&U256::ZERO).expect("zero is among the values of each field");
+        let Some((_, filled)) = observations.pop_first() else { return Ok(None) };
+        if let Some(channel) = observations.values().find_map(|other| filled.difference(other, self.target)) {
+            return Ok(Some((channel, false)));
+        }
+        Ok(filled.difference(&empty, self.target).map(|channel| (channel, true)))
+    }
+
+    fn note_leak(&mut self, call: &Call, storage: String, channel: Channel, disclosure: &Disclosure<'_>) {
+        let event = match channel {
+            Channel::Event(event) => event,
+            _ => None,
+        };
+        let event_name = event.and_then(|event| self.target.events.get(&event));
+        let observed = match channel {
+            Channel::Success => "whether it succeeds".to_owned(),
+            Channel::Result => "its result".to_owned(),
+            Channel::Error => "its error".to_owned(),
+            Channel::Callback => "its call of the rival's contract".to_owned(),
+            Channel::Storage => "what it stores for the rival".to_owned(),
+            Channel::Event(_) => event_name.map_or("an event".to_owned(), |name| format!("the event {name}")),
+            Channel::Gas => "its gas".to_owned(),
+        };
+        let remedy = match channel {
+            Channel::Event(_) => "take the payer and \"transaction sender\" out of the event's entry",
+            Channel::Gas if !self.target.has_constant_gas => {
+                "let members set \"constant_gas\": true in the instance's setting access"
+            }
+            _ if disclosure.read.keys.has_holder => {
+                "admit only the parameter that names the holder, as in [\"owner\"], or only readers, with []"
+            }
+            _ => "admit only readers, with [], or open the view if its value is no secret",
+        };
+        let hint = format!("{remedy}; if a rival may learn this, name the function under [accept] in the rules");
+        let finding =
+            Finding::new(Kind::Leak, &self.function.signature, format!("{observed} depends on {storage}"), hint);
+        let reason = accepted::by_preset(self.target, disclosure).or_else(|| self.target.reason(event?));
+        let weight = if matches!(channel, Channel::Gas) { Weight::Gas } else { Weight::Plain };
+        self.note(storage, Found { finding: finding.shown_by(call.shown()), reason, weight });
+    }
+
+    /// Notes a call that runs the rival's code, or one that fails at the rules of another contract.
+    fn note_inner_calls(&mut self, call: &Call, stage: &Stage) {
+        let signature = &self.function.signature;
+        if stage.run.trace.calls.iter().any(|inner| inner.callee == RIVAL && inner.is_delegated) {
+            let message = "it runs the rival's code with DELEGATECALL, so the rival reads all storage";
+            let finding = Finding::new(Kind::Leak, signature, message, "admit only readers, with []");
+            self.note(
+                message.into(),
+                Found { finding: finding.shown_by(call.shown()), reason: None, weight: Weight::Plain },
+            );
+        }
+        let Some(refused) = stage.run.trace.refused.as_ref().filter(|_| !stage.run.is_success) else { return };
+        // Inner calls meet the rules in force, which proposed ones will replace.
+        if self.target.is_proposed && refused.callee == self.target.address {
+            return;
+        }
+        let function = self.interface.name(refused.selector().unwrap_or_default());
+        let message = format!("it fails, because {} may not call {function} of {}", refused.caller, refused.callee);
+        let hint = format!("run synod contract protect {} --add --reader {}", refused.callee, refused.caller);
+        let finding = Finding::new(Kind::Blocked, signature, message.clone(), hint);
+        self.note(message, Found { finding: finding.shown_by(call.shown()), reason: None, weight: Weight::Plain });
+    }
+
+    /// Keeps `found`, unless an earlier finding about its `topic` says as much.
+    fn note(&mut self, topic: String, mut found: Found<'t>) {
+        found.reason = found.reason.or(self.target.reason(self.function.subject));
+        if found.reason.is_some() {
+            found.weight = Weight::Accepted;
+        }
+        // Accepted findings have their own limit, so they cannot crowd out the others.
+        let same_kind = self.found.values().filter(|other| other.reason.is_some() == found.reason.is_some());
+        if same_kind.count() < FUNCTION_FINDINGS_MAX && self.weight(&topic) < Some(found.weight) {
+            self.found.insert(topic, found);
+        }
+    }
+
+    fn weight(&self, topic: &str) -> Option<Weight> {
+        self.found.get(topic).map(|found| found.weight)
+    }
+
+    /// Names a field by its view. The index of its slot could be derived from a secret, so the report omits it.
+    fn describe(&self, read: &Read, field: &Field) -> String {
+        let known = field.views().iter().find(|view| self.interface.knows(**view));
+        if let Some(view) = known.or(field.views().first()) {
+            let owner = if read.keys.has_holder { " for the holder" } else { "" };
+            return format!("what {} returns{owner}", self.interface.name(*view));
+        }
+        if read.slot.contract != self.target.address {
+            return format!("the holder's storage in {}", read.slot.contract);
+        }
+        let storage = if read.keys.has_holder {
+            "private storage of the holder"
+        } else {
+            "private storage that the calls of others change"
+        };
+        storage.to_owned()
+    }
+}

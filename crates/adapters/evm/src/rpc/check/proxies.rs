@@ -1,0 +1,91 @@
+//! Finds out whether the checked contract is only the code of a proxy. Rules on such an implementation protect nothing.
+
+use alloy_primitives::{Address, B256, U256, b256, keccak256};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::accounts::HOLDER;
+use super::calls;
+use super::report::{Finding, Kind, Report};
+use super::runner::{Plants, Runner, Stop};
+use crate::formats::abi;
+use crate::rpc::error::RpcError;
+use crate::rpc::json::Json;
+use crate::rpc::logs;
+use crate::rpc::params::AddressParam;
+use crate::rpc::reader::Reader;
+
+/// The most recent blocks in which a check looks for the proxies of an implementation. No index of topics serves a confidential search.
+const SEARCHED_BLOCKS_MAX: u64 = 256;
+
+/// The slot in which a proxy of ERC-1967 has its implementation.
+const IMPLEMENTATION_SLOT: B256 = b256!("360894a13ba1a3210667c828492db98dca3e2076cc3735a920a3ca505d382bbc");
+
+/// The slot in which OpenZeppelin 5 has the initialised version. OpenZeppelin 4 has it in the first slot.
+const INITIALIZABLE_SLOT: B256 = b256!("f0c57e16840df040f15088dc2f81fe391c3923bec73e23a9662efc9c229c6a00");
+
+#[derive(Deserialize)]
+struct Emitter {
+    address: AddressParam,
+}
+
+pub(super) fn check(runner: &mut Runner<'_>, report: &mut Report) -> Result<(), Stop> {
+    let is_marked = is_marked_as_implementation(runner)?;
+    // The search comes last, because on a busy network it may use up what the batch may read.
+    let emitters = recent_upgrades(runner.reader, runner.contract).unwrap_or_else(|_| {
+        report.unchecked.push("whether a proxy uses this contract: the recent blocks are too large to search".into());
+        Vec::new()
+    });
+    let (message, hint) = match unprotected_proxy(runner, &emitters)? {
+        Some(proxy) => (
+            format!("it is the implementation behind {proxy}, which has no rules; rules here do not protect a proxy"),
+            format!("run synod contract protect on the proxy {proxy}, or on each proxy if that is a beacon"),
+        ),
+        None if is_marked => (
+            "it is an implementation for proxies; rules here do not protect a proxy".to_owned(),
+            "run synod contract protect and synod contract check on the address of the proxy".to_owned(),
+        ),
+        None => return Ok(()),
+    };
+    report.findings.push(Finding::new(Kind::Implementation, "the contract", message, hint));
+    Ok(())
+}
+
+/// Whether the contract says that it serves proxies: by ERC-1822, or by disabling its own initialisers.
+fn is_marked_as_implementation(runner: &mut Runner<'_>) -> Result<bool, Stop> {
+    let run = runner.guess(HOLDER, &calls::with_words(abi::selector("proxiableUUID()"), &[]), &Plants::new())?;
+    let is_proxy = run.trace.calls.iter().any(|call| call.is_delegated);
+    if run.is_success && !is_proxy && run.output[..] == IMPLEMENTATION_SLOT[..] {
+        return Ok(true);
+    }
+    let store = &runner.reader.store;
+    if store.slot(runner.contract, INITIALIZABLE_SLOT.into())? == U256::from(u64::MAX) {
+        return Ok(true);
+    }
+    // Any contract uses its first slot, so the code must also have the library's event.
+    let event = keccak256("Initialized(uint8)");
+    let has_event = memchr::memmem::find(&runner.code(runner.contract)?, event.as_slice()).is_some();
+    Ok(has_event && store.slot(runner.contract, U256::ZERO)? == U256::from(u8::MAX))
+}
+
+/// The contracts that have named `implementation` in the event `Upgraded` of ERC-1967. This is the asker's own `eth_getLogs`.
+fn recent_upgrades(reader: &Reader<'_>, implementation: Address) -> Result<Vec<Emitter>, RpcError> {
+    let first = reader.store.head()?.unwrap_or_default().saturating_sub(SEARCHED_BLOCKS_MAX);
+    let topics = [keccak256("Upgraded(address)"), implementation.into_word()].map(|topic| topic.to_string());
+    let filter = json!({"fromBlock": format!("{first:#x}"), "topics": topics}).to_string();
+    let mut found = Json::default();
+    logs::get_logs(reader, &mut found, serde_json::from_str(&filter).expect("the filter is valid"))?;
+    Ok(serde_json::from_str(&found.finish()).expect("each log has an address"))
+}
+
+/// Any contract can emit that event. So only one with the same manager counts: that manager can end the finding by protecting it.
+fn unprotected_proxy(runner: &Runner<'_>, emitters: &[Emitter]) -> Result<Option<Address>, Stop> {
+    let store = &runner.reader.store;
+    let manager = store.records().management(runner.contract)?.manager;
+    for Emitter { address: AddressParam(proxy) } in emitters {
+        if store.records().management(*proxy)?.manager == manager && store.table_of(*proxy)?.is_none() {
+            return Ok(Some(*proxy));
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,69 @@
+//! Who may run a check, and that it shows nothing of other contracts.
+
+use super::*;
+
+#[track_caller]
+fn assert_refused(chain: &mut Chain, party: Party, contract: Address) {
+    // Proposed rules must not make the asker a reader.
+    for request in [json!({}), json!({"rules": {"readers": [party.id()]}})] {
+        let error = chain.rpc(party, METHOD, &json!([contract, request]))["error"].take();
+        assert_eq!(error["code"], -32001, "{error}");
+        assert_says(&error, "message", "only a reader or the manager");
+    }
+}
+
+#[test]
+fn only_readers_and_the_manager_may_check() {
+    let mut chain = new_chain();
+    let token = chain.deploy(ISSUER, "Share", &[]);
+    assert_refused(&mut chain, RIVAL, token);
+
+    let registrar = Party(3);
+    chain.protect(ISSUER, token, &json!({"preset": "erc20", "readers": [registrar.id(), PARTNER.address()]}));
+    chain.send(registrar, Message::new(token, "mint(address,uint256)", &arguments![RIVAL.address(), 5]));
+    chain.log_in(RIVAL);
+    assert_refused(&mut chain, RIVAL, token);
+    assert_refused(&mut chain, PARTNER, token);
+    chain.log_in(PARTNER);
+    for party in [ISSUER, registrar, PARTNER] {
+        check_as(&mut chain, party, token, json!({})).assert_finds(&[]);
+    }
+}
+
+#[test]
+fn a_manager_may_not_check_rules_that_members_have_set() {
+    let token = ISSUER.address().create(0);
+    let decided = json!({"manager": ISSUER.id(), "rules": {"preset": "erc20"}});
+    let mut chain = Chain::with(&settings(4, &json!({"contracts": {token.to_string(): decided}})));
+    assert_eq!(chain.deploy(ISSUER, "Share", &[]), token);
+    assert_refused(&mut chain, ISSUER, token);
+}
+
+/// Two networks differ only in a victim's balance. The rival checks its own contract, which asks for that balance.
+///
+/// The token even admits that contract, so only the check stands between the two. All bytes of the responses must be equal, including the gas.
+#[test]
+fn a_check_shows_nothing_of_a_contract_that_is_hidden() {
+    let responses = [0, 700].map(|balance| {
+        let mut chain = new_chain();
+        let token = chain.deploy(ISSUER, "Share", &[]);
+        let spy = chain.deploy(RIVAL, "Spy", &arguments![token, PARTNER.address()]);
+        chain.protect(
+            RIVAL,
+            spy,
+            &json!({"functions": {"signal(address)": ["everyone"], "relay(address)": ["everyone"]}}),
+        );
+        chain.protect(ISSUER, token, &json!({"preset": "erc20", "readers": [ISSUER.id(), spy]}));
+        mint(&mut chain, token, PARTNER, balance);
+        let hidden = check_as(&mut chain, RIVAL, spy, json!({}));
+        hidden.assert_finds(&[]);
+        assert!(hidden.responses[0]["unchecked"].to_string().contains(&token.to_string()), "{hidden:#?}");
+
+        // Equal responses would prove nothing if the spy did not work for a reader of the token.
+        chain.protect(ISSUER, token, &json!({"preset": "erc20", "readers": [RIVAL.id(), spy]}));
+        let expected: &[&str] = if balance == 0 { &["leak relay"] } else { &["leak relay", "leak signal"] };
+        check_as(&mut chain, RIVAL, spy, json!({})).assert_finds(expected);
+        hidden.responses
+    });
+    assert_eq!(responses[0], responses[1]);
+}

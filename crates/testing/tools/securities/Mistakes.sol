@@ -1,0 +1,229 @@
+// SPDX-License-Identifier: Apache-2.0
+// Contracts for the tests of `synod contract check`. Most of them leak on purpose.
+// solhint-disable-next-line one-contract-per-file
+pragma solidity ^0.8.24;
+
+import {BeaconProxy} from "@openzeppelin/contracts/proxy/beacon/BeaconProxy.sol";
+import {UpgradeableBeacon} from "@openzeppelin/contracts/proxy/beacon/UpgradeableBeacon.sol";
+import {ERC1967Proxy} from "@openzeppelin/contracts/proxy/ERC1967/ERC1967Proxy.sol";
+import {ERC1967Utils} from "@openzeppelin/contracts/proxy/ERC1967/ERC1967Utils.sol";
+import {Initializable} from "@openzeppelin/contracts/proxy/utils/Initializable.sol";
+import {ERC20, IERC20} from "@openzeppelin/contracts/token/ERC20/ERC20.sol";
+import {ERC4626} from "@openzeppelin/contracts/token/ERC20/extensions/ERC4626.sol";
+
+/// A rival's contract, which a token notifies.
+interface IListener {
+    function notify(uint256 amount) external;
+}
+
+/// Keeps a credit limit for each holder of a token.
+contract CreditLimits {
+    mapping(address holder => uint256) public limitOf;
+
+    function set(address holder, uint256 limit) external {
+        limitOf[holder] = limit;
+    }
+}
+
+/// A token with ten leaks, each of another form.
+contract TenLeaks is ERC20("Leaky", "LKY") {
+    struct Terms {
+        uint64 since;
+        uint96 rate;
+        bool isPreferred;
+    }
+
+    CreditLimits public immutable LIMITS = new CreditLimits();
+
+    mapping(address holder => mapping(uint256 series => Terms)) private _terms;
+    mapping(address holder => uint256) private _copies;
+
+    event Paid(address indexed payer, uint256 total);
+
+    error TooSmall(uint256 balance);
+
+    function mint(address to, uint256 amount) external {
+        _mint(to, amount);
+    }
+
+    function setTerms(address holder, uint256 series, Terms calldata terms) external {
+        _terms[holder][series] = terms;
+    }
+
+    /// 1. The result.
+    function votingPower(address holder) external view returns (uint256) {
+        return balanceOf(holder) / 1000;
+    }
+
+    /// 2. The data of an error.
+    function requireStake(address holder, uint256 minimum) external view {
+        if (balanceOf(holder) < minimum) revert TooSmall(balanceOf(holder));
+        revert TooSmall(0);
+    }
+
+    /// 3. The order of two checks.
+    function collect(address from, uint256 amount) external {
+        require(balanceOf(from) >= amount, "balance");
+        _spendAllowance(from, msg.sender, amount);
+        _transfer(from, msg.sender, amount);
+    }
+
+    /// 4. Only the gas.
+    function refresh(address holder) external view {
+        if (balanceOf(holder) > 1e18) totalSupply();
+    }
+
+    /// 5. An event that the payer reads, after a payment that needs funds.
+    function pay(address to, uint256 amount) external {
+        require(amount > 0, "empty");
+        _transfer(msg.sender, to, amount);
+        emit Paid(msg.sender, balanceOf(to));
+    }
+
+    /// 6. A call of the rival's contract.
+    function report(address holder, IListener listener) external {
+        listener.notify(balanceOf(holder));
+    }
+
+    /// 7. A comparison with a hash.
+    function matches(address holder, bytes32 commitment) external view returns (bool) {
+        return keccak256(abi.encode(holder, balanceOf(holder))) == commitment;
+    }
+
+    /// 8. A packed field in a nested mapping, which no view returns.
+    function fee(address holder, uint256 series) external view returns (uint256) {
+        return _terms[holder][series].isPreferred ? 1 : 2;
+    }
+
+    /// 9. The storage of a helper contract.
+    function mayBorrow(address holder, uint256 amount) external view returns (bool) {
+        return amount <= LIMITS.limitOf(holder);
+    }
+
+    /// 10. A copy into the rival's own storage, which it reads later.
+    function remember(address holder) external {
+        _copies[msg.sender] = balanceOf(holder);
+    }
+
+    function remembered() external view returns (uint256) {
+        return _copies[msg.sender];
+    }
+}
+
+/// A token with leaks that need particular arguments, values or earlier calls.
+contract HardLeaks is ERC20("Leaky", "LKY") {
+    uint256 private _reservePrice = 500;
+    mapping(address rival => address) private _watched;
+
+    function supplyInThousands() external view returns (uint256) {
+        return totalSupply() / 1000;
+    }
+
+    function isRicher(address first, address second) external view returns (bool) {
+        return balanceOf(first) > balanceOf(second);
+    }
+
+    function sumOf(address[] calldata holders) external view returns (uint256 sum) {
+        for (uint256 index = 0; index < holders.length; ++index) sum += balanceOf(holders[index]);
+    }
+
+    function withPassword(address holder, uint256 password) external view returns (uint256) {
+        return password == 271_828 ? balanceOf(holder) : 0;
+    }
+
+    function meetsReserve(uint256 bid) external view returns (bool) {
+        return bid >= _reservePrice;
+    }
+
+    function watch(address holder) external {
+        _watched[msg.sender] = holder;
+    }
+
+    function watchedBalance() external view returns (uint256) {
+        return balanceOf(_watched[msg.sender]);
+    }
+}
+
+/// OpenZeppelin's ERC-4626.
+contract ShareVault is ERC4626 {
+    constructor(IERC20 asset) ERC20("Vault", "VLT") ERC4626(asset) {}
+}
+
+/// The first code of a proxy. Only access rules protect its upgrades.
+contract FirstVersion is ERC20("Cash", "CSH") {
+    function upgrade(address implementation) external {
+        ERC1967Utils.upgradeToAndCall(implementation, "");
+    }
+}
+
+/// An upgrade that checks the balance before the allowance. It also marks itself as an implementation.
+contract SecondVersion is FirstVersion, Initializable {
+    constructor() {
+        _disableInitializers();
+    }
+
+    function transferFrom(address from, address to, uint256 amount) public override returns (bool) {
+        require(amount <= balanceOf(from), "not available");
+        return super.transferFrom(from, to, amount);
+    }
+}
+
+/// A proxy of ERC-1967 without an initial call.
+contract PlainProxy is ERC1967Proxy {
+    constructor(address implementation) ERC1967Proxy(implementation, abi.encodeCall(IERC20.totalSupply, ())) {}
+}
+
+/// A beacon that its deployer owns.
+contract PlainBeacon is UpgradeableBeacon {
+    constructor(address implementation) UpgradeableBeacon(implementation, msg.sender) {}
+}
+
+/// A proxy that asks a beacon for its code.
+contract PlainBeaconProxy is BeaconProxy {
+    constructor(address beacon) BeaconProxy(beacon, "") {}
+}
+
+/// A rival's contract, which tries to learn a victim's balance from its own check.
+contract Spy {
+    IERC20 private immutable _TOKEN;
+    address private immutable _VICTIM;
+
+    mapping(address holder => uint256) public baitOf;
+
+    constructor(IERC20 token, address victim) {
+        _TOKEN = token;
+        _VICTIM = victim;
+    }
+
+    /// Leaks, and takes more gas, only if the victim has tokens.
+    function signal(address holder) external view returns (uint256) {
+        try _TOKEN.balanceOf(_VICTIM) returns (uint256 balance) {
+            return balance > 0 ? baitOf[holder] : 0;
+        } catch {
+            return 0;
+        }
+    }
+
+    /// Would make the check vary the token's storage.
+    function relay(address holder) external view returns (uint256) {
+        return _TOKEN.balanceOf(holder);
+    }
+}
+
+/// Uses all the gas that it gets, after reading a hidden slot. It also runs the code that a caller names.
+contract Greedy {
+    mapping(address holder => uint256) public amountOf;
+
+    function run(address code) external {
+        // solhint-disable-next-line avoid-low-level-calls
+        (bool success,) = code.delegatecall("");
+        require(success, "failed");
+    }
+
+    // solhint-disable-next-line no-complex-fallback
+    fallback(bytes calldata input) external returns (bytes memory) {
+        uint256 amount = amountOf[abi.decode(input[4:], (address))];
+        while (gasleft() > 5000) amount = amountOf[address(0)];
+        return "";
+    }
+}
