@@ -16,13 +16,24 @@ pub enum ContractCommand {
     /// Set who may call each function of a contract, and who may read each event. The contract needs no change.
     ///
     /// What is not listed is only for the readers. Your organisation must manage the contract, as it usually does if it has deployed it. The
-    /// new rules replace the earlier ones. With --json: {"contract", "rules", "warnings", "txid"}.
+    /// new rules replace the earlier ones. With --json: {"contract", "rules", "warnings", "txid", "check"}. The command also prints the
+    /// findings of `synod contract check`, but does not fail on them.
     #[command(after_help = EXAMPLE)]
     Protect(ContractProtectArgs),
     /// Show the access rules of a contract, its manager, and what a rival can see.
     ///
-    /// With --json: {"contract", "codeHash", "enforced", "constantGas", "manager", "pinned", "source", "rules", "hasEventRule", "warnings"}.
+    /// With --json: {"contract", "codeHash", "enforced", "constantGas", "manager", "pinned", "source", "rules", "hasEventRule", "warnings",
+    /// "check"}. A reader or the manager also gets the findings of `synod contract check`. For others, "check" is null.
     Show(ContractShowArgs),
+    /// Play the rival against a contract, and report the mistakes in its access rules.
+    ///
+    /// The nodes try each function that a rival may call, and report those whose answer or gas depends on hidden storage. They also report
+    /// what holders cannot call, events whose `indexed` does not fit, and an implementation that has rules in place of its proxy. The check
+    /// changes nothing. It finds leaks, and cannot prove that there are none. Your organisation must be a reader or the manager.
+    ///
+    /// Exit status 1 if there is a finding. With --json: {"contract", "ok", "functions", "implementations", "unchecked", "findings" and
+    /// "accepted": [{"kind", "subject", "message", "hint", "call": {"text", "from", "data"}, "reason"}]}.
+    Check(ContractCheckArgs),
     /// Remove the access rules of a contract. Its earlier events lose their protection too.
     ///
     /// With --json: {"contract", "txid"}.
@@ -86,6 +97,16 @@ pub struct ContractShowArgs {
     /// Print only the rules, as a file for `synod contract protect --rules`.
     #[arg(long)]
     pub rules: bool,
+}
+
+/// What to check.
+#[derive(Debug, Args)]
+pub struct ContractCheckArgs {
+    #[command(flatten)]
+    pub contract: ContractArgs,
+    /// The contract's ABI, or its artifact from Hardhat or Foundry. With it, findings name all functions, and each `indexed` is compared.
+    #[arg(long, value_name = "FILE")]
+    pub abi: Option<PathBuf>,
 }
 
 /// A change that cannot simply be undone.

@@ -1,5 +1,6 @@
 //! `synod contract`: the access rules of contracts.
 
+mod check;
 mod describe;
 mod draft;
 mod node;
@@ -8,6 +9,7 @@ use serde_json::json;
 use synod_evm::access_rules::Rules;
 use synod_evm::jsonrpc::{SET_MANAGER, SET_RULES};
 
+use self::check::Outcome;
 use self::draft::Draft;
 use self::node::{Contract, NONE};
 use crate::cli::{ContractChangeArgs, ContractCommand, ContractProtectArgs, ContractShowArgs};
@@ -22,6 +24,7 @@ pub async fn contract(command: ContractCommand, json: bool) -> Result<(), Failur
     match command {
         ContractCommand::Protect(args) => protect(&args, json).await,
         ContractCommand::Show(args) => show(&args, json).await,
+        ContractCommand::Check(args) => check::command(&args, json).await,
         ContractCommand::Unprotect(args) => unprotect(&args, json).await,
         ContractCommand::HandOver(args) => hand_over(&args.change, Some(&args.manager), json).await,
         ContractCommand::Renounce(args) => hand_over(&args, None, json).await,
@@ -60,15 +63,23 @@ async fn protect(args: &ContractProtectArgs, json: bool) -> Result<(), Failure> 
         Some(contract.change(SET_RULES, json!(prepared.rules)).await?)
     };
     warn(&prepared.warnings);
-    let result =
-        json!({"contract": contract.address, "rules": prepared.rules, "warnings": prepared.warnings, "txid": txid});
+    let check = Outcome::of(&contract, args.dry_run.then_some(&prepared.rules)).await;
+    let result = json!({
+        "contract": contract.address, "rules": prepared.rules, "warnings": prepared.warnings, "txid": txid, "check": check.report(),
+    });
     output::json_or_text(json, &result, || {
         let outcome = match &txid {
             None => "would have these rules".to_owned(),
-            Some(txid) if before.enforced => format!("is protected at {txid}"),
-            Some(txid) => format!("has rules from {txid} on, but is NOT protected: the policy is transparent"),
+            Some(txid) if !before.enforced => {
+                format!("has rules from {txid} on, but is NOT protected: the policy is transparent")
+            }
+            Some(txid) if check.has_findings() => {
+                format!("has rules from {txid} on, but FAILS the check: see the findings below")
+            }
+            Some(txid) => format!("is protected at {txid}"),
         };
-        format!("{} {outcome}\n\n{}", contract.address, describe::rules(&prepared.rules, &contract.actors))
+        let rules = describe::rules(&prepared.rules, &contract.actors);
+        format!("{} {outcome}\n\n{rules}\n{}", contract.address, check.summary())
     })
 }
 
@@ -86,7 +97,11 @@ async fn show(args: &ContractShowArgs, json: bool) -> Result<(), Failure> {
     warn(&protection.warnings);
     let mut result = json!(protection);
     result["contract"] = json!(contract.address);
-    output::json_or_text(json, &result, || describe::protection(contract.address, &protection, &contract.actors))
+    let check = Outcome::of(&contract, None).await;
+    result["check"] = json!(check.report());
+    output::json_or_text(json, &result, || {
+        format!("{}\n{}", describe::protection(contract.address, &protection, &contract.actors), check.summary())
+    })
 }
 
 async fn unprotect(args: &ContractChangeArgs, json: bool) -> Result<(), Failure> {

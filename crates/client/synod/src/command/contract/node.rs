@@ -10,6 +10,7 @@ use synod_client::Client;
 use synod_client::governance::Governance;
 use synod_describe::pasted_keys::looks_like_key;
 use synod_evm::access_rules::Rules;
+use synod_evm::jsonrpc::CHECK_RULES;
 use synod_types::ActorId;
 
 use crate::cli::ContractArgs;
@@ -89,6 +90,11 @@ impl Contract {
         Ok(self.call("access_prepareRules", json!([self.address, rules])).await?.result)
     }
 
+    /// One response of a check. `request` is the method's second parameter.
+    pub async fn check<T: DeserializeOwned>(&self, request: &Value) -> Result<T, Failure> {
+        Ok(self.call(CHECK_RULES, json!([self.address, request])).await?.result)
+    }
+
     /// Explains who can change the contract's rules if no organisation can. Whether this identity is the manager is for the nodes to say.
     pub fn check_manager(&self, protection: &Protection) -> Result<(), Failure> {
         let by_vote = "members can decide about it in the instance's setting access.contracts";
@@ -111,6 +117,12 @@ impl Contract {
     async fn call<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<Answer<T>, Failure> {
         let explain = |RpcError { code, message }| {
             let hint = match code {
+                METHOD_UNKNOWN if method == CHECK_RULES => {
+                    "the check needs a live instance, and nodes of release 0.3.0 or later"
+                }
+                UNAUTHORIZED if method == CHECK_RULES => {
+                    "use the identity of a reader or the manager with --identity; synod contract show names them"
+                }
                 METHOD_UNKNOWN => "access rules need a live instance, and nodes of release 0.2.0 or later",
                 UNAUTHORIZED => "use the manager's identity with --identity; synod contract show names the manager",
                 _ => "see the chapter on access rules in the manual",

@@ -1,0 +1,188 @@
+//! `synod contract check`, and its findings in the output of `protect` and `show`. The nodes do the work.
+
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use synod_evm::access_rules::Rules;
+
+use super::node::Contract;
+use crate::cli::ContractCheckArgs;
+use crate::failure::{Failure, Hint, SAME_VERSION};
+use crate::output;
+
+/// The largest file with an ABI, in bytes. The artifacts of Foundry also contain the code and its syntax tree.
+const ARTIFACT_BYTES_MAX: usize = 32 << 20;
+
+const ABI_HINT: &str = "pass the ABI as JSON, or the contract's artifact, such as out/Token.sol/Token.json";
+
+const NO_PROOF: &str = "The check finds leaks. It cannot prove that there are none.\n";
+
+/// A check beside another command, which does not fail with it.
+pub enum Outcome {
+    Checked(Report),
+    /// With the reason.
+    NotChecked(String),
+}
+
+/// The responses of `access_checkRules`, joined.
+#[derive(Default, Deserialize, Serialize)]
+pub struct Report {
+    findings: Vec<Finding>,
+    accepted: Vec<Finding>,
+    unchecked: Vec<String>,
+    implementations: Vec<String>,
+    functions: usize,
+    #[serde(skip_serializing)]
+    next: Option<usize>,
+}
+
+#[derive(Deserialize, Serialize, PartialEq)]
+struct Finding {
+    kind: String,
+    subject: String,
+    message: String,
+    hint: String,
+    call: Option<Call>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
+}
+
+#[derive(Deserialize, Serialize, PartialEq)]
+struct Call {
+    text: String,
+    from: String,
+    data: String,
+}
+
+/// Checks a contract, and fails on a finding.
+pub async fn command(args: &ContractCheckArgs, json: bool) -> Result<(), Failure> {
+    let abi = args.abi.as_deref().map(read_abi).transpose()?;
+    let contract = Contract::open(&args.contract).await?;
+    contract.protection().await?;
+    let report = Report::fetch(&contract, json!({"abi": abi})).await?;
+    let mut result = json!(report);
+    result["contract"] = json!(contract.address);
+    result["ok"] = json!(report.findings.is_empty());
+    output::json_or_text(json, &result, || report.describe())?;
+    if report.findings.is_empty() {
+        return Ok(());
+    }
+    let hint = "mend each finding as its hint says, starting from the output of synod contract show --rules";
+    Err(Failure::new(format!("{} has {}", contract.address, count(report.findings.len(), "finding")), hint))
+}
+
+impl Outcome {
+    /// Checks the rules in force, or the `proposed` ones.
+    pub async fn of(contract: &Contract, proposed: Option<&Rules>) -> Self {
+        match Report::fetch(contract, json!({"rules": proposed})).await {
+            Ok(report) => Self::Checked(report),
+            Err(failure) => Self::NotChecked(failure.message()),
+        }
+    }
+
+    pub const fn report(&self) -> Option<&Report> {
+        match self {
+            Self::Checked(report) => Some(report),
+            Self::NotChecked(_) => None,
+        }
+    }
+
+    pub fn has_findings(&self) -> bool {
+        self.report().is_some_and(|report| !report.findings.is_empty())
+    }
+
+    /// The findings, without what is accepted.
+    pub fn summary(&self) -> String {
+        match self {
+            Self::Checked(report) if report.accepted.is_empty() && report.unchecked.is_empty() => report.conclusion(),
+            Self::Checked(report) => {
+                report.conclusion() + "synod contract check also lists what is accepted or not examined.\n"
+            }
+            Self::NotChecked(reason) => format!("The rules were not checked: {reason}.\n"),
+        }
+    }
+}
+
+impl Report {
+    /// Sends requests until the check is complete.
+    async fn fetch(contract: &Contract, mut request: Value) -> Result<Self, Failure> {
+        let mut whole = Self::default();
+        let mut step = 0;
+        loop {
+            let part: Self = contract.check(&request).await?;
+            // Each request repeats the survey of the contract, and so its notes.
+            add_new(&mut whole.findings, part.findings);
+            add_new(&mut whole.accepted, part.accepted);
+            add_new(&mut whole.unchecked, part.unchecked);
+            add_new(&mut whole.implementations, part.implementations);
+            whole.functions += part.functions;
+            let Some(next) = part.next else { return Ok(whole) };
+            if next <= step {
+                return Err(Failure::new("the node's check makes no progress", SAME_VERSION));
+            }
+            step = next;
+            request["step"] = json!(step);
+        }
+    }
+
+    fn describe(&self) -> String {
+        let mut text = String::new();
+        for implementation in &self.implementations {
+            text += &format!("The contract is a proxy, and runs the code of {implementation}.\n\n");
+        }
+        if !self.accepted.is_empty() {
+            text += "Accepted:\n";
+            for Finding { subject, message, reason, .. } in &self.accepted {
+                text += &format!("  {subject}: {message}\n    because {}\n", reason.as_deref().unwrap_or_default());
+            }
+            text += "\n";
+        }
+        if !self.unchecked.is_empty() {
+            text += &format!("Not examined:\n  {}\n\n", self.unchecked.join("\n  "));
+        }
+        text + &self.conclusion()
+    }
+
+    fn conclusion(&self) -> String {
+        let mut text = String::new();
+        for Finding { kind, subject, message, hint, call, .. } in &self.findings {
+            text += &format!("{kind}: {subject}: {message}\n");
+            if let Some(call) = call {
+                text += &format!("  call: {}\n", call.text);
+            }
+            text += &format!("  hint: {hint}\n\n");
+        }
+        let functions = count(self.functions, "function");
+        text + &format!("A rival has tried {functions}: {}. {NO_PROOF}", count(self.findings.len(), "finding"))
+    }
+}
+
+/// The ABI in a file, which may be an artifact of Hardhat or Foundry.
+fn read_abi(path: &Path) -> Result<Value, Failure> {
+    let text = synod_files::text(path, ARTIFACT_BYTES_MAX).hint(ABI_HINT)?;
+    // The parser's message could quote the file, which may be a key that was named by mistake.
+    let missing = || Failure::new(format!("{} contains no ABI", path.display()), ABI_HINT);
+    let file: Value = serde_json::from_str(&text).map_err(|_| missing())?;
+    let abi = file.get("abi").unwrap_or(&file);
+    if !abi.as_array().is_some_and(|items| items.iter().all(Value::is_object)) {
+        return Err(missing());
+    }
+    Ok(abi.clone())
+}
+
+fn add_new<T: PartialEq>(list: &mut Vec<T>, items: Vec<T>) {
+    for item in items {
+        if !list.contains(&item) {
+            list.push(item);
+        }
+    }
+}
+
+fn count(number: usize, noun: &str) -> String {
+    match number {
+        0 => format!("no {noun}"),
+        1 => format!("1 {noun}"),
+        _ => format!("{number} {noun}s"),
+    }
+}
