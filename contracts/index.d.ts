@@ -97,6 +97,8 @@ export interface Rules {
    * `{ "Paid(address indexed payer, address payee)": ["payer", "payee"] }`.
    */
   events?: Record<string, string[]>;
+  /** The functions and events whose findings `check` only lists, each with the reason. It needs revision 4 of Ethereum. */
+  accept?: Record<string, string>;
 }
 
 export interface ProtectOptions {
@@ -112,6 +114,45 @@ export interface PreparedRules {
   missing: string[];
   /** What the rules do not protect, one sentence each. Show them to the user. */
   warnings: string[];
+}
+
+export interface CheckOptions {
+  /** The contract's ABI, or its artifact from Hardhat or Foundry. With it, findings name all functions, and each `indexed` is compared. */
+  abi?: readonly object[] | { abi: readonly object[] };
+  /** Rules to check in place of those in force. Take them from `prepareRules`. */
+  rules?: Rules;
+}
+
+/** A mistake in access rules, or a disclosure that they accept. */
+export interface Finding {
+  kind: "leak" | "blocked" | "indexed" | "implementation" | "unprotected" | "incomplete";
+  /** The function or the event, where the finding is about one. */
+  subject: string;
+  message: string;
+  /** How to mend it. */
+  hint: string;
+  /** The call that shows it. Its accounts are invented, and the check has planted their funds. */
+  call: { text: string; from: Hex; data: Hex } | null;
+  /** Why the preset or the rules accept it. */
+  reason?: string;
+}
+
+/** What a check has found. It cannot prove that there is no further leak. */
+export interface CheckReport {
+  findings: Finding[];
+  accepted: Finding[];
+  /** What the check could not examine, one sentence each. */
+  unchecked: string[];
+  /** The contracts whose code a proxy runs. */
+  implementations: Hex[];
+  /** The number of functions that the rival has tried. */
+  functions: number;
+}
+
+/** A check has findings. The message lists them with their hints. */
+export class CheckError extends Error {
+  constructor(contract: string, report: CheckReport);
+  report: CheckReport;
 }
 
 /** The public facts about the access rules of a contract. */
@@ -201,6 +242,12 @@ export function protect(gateway: Gateway, contract: string, rules: Rules, option
 
 /** Expands `rules` for `contract`, and changes nothing. Throws if they are invalid, or name something that the code lacks. */
 export function prepareRules(gateway: Gateway, contract: string, rules: Rules, options?: ProtectOptions): Promise<PreparedRules>;
+
+/**
+ * Plays the rival against `contract`, as `synod contract check` does, and throws a `CheckError` if there is a finding. Run it after `protect`,
+ * and after each upgrade. The gateway's organisation or its logged-in account must be a reader or the manager.
+ */
+export function check(gateway: Gateway, contract: string, options?: CheckOptions): Promise<CheckReport>;
 
 /** Returns the rules and the manager of `contract`. Every organisation may ask. */
 export function getRules(gateway: Gateway, contract: string): Promise<Protection>;

@@ -64,6 +64,19 @@ export class RpcError extends Error {
   }
 }
 
+export class CheckError extends Error {
+  /**
+   * @param {string} contract
+   * @param {import("./index.js").CheckReport} report
+   */
+  constructor(contract, report) {
+    const lines = report.findings.map(({ kind, subject, message, call, hint }) =>
+      `${kind}: ${subject}: ${message}${call ? `\n  call: ${call.text}` : ""}\n  hint: ${hint}`);
+    super(`the access rules of ${contract} fail their check\n${lines.join("\n")}`);
+    Object.assign(this, { name: "CheckError", report });
+  }
+}
+
 export async function login(url, signer, options) {
   const account = await accountOf(signer);
   return loginContract(url, account.address, account.signMessage, options);
@@ -166,6 +179,27 @@ export async function prepareRules(gateway, contract, rules, { allowMissing = fa
     throw new Error(`the code of ${contract} lacks these entries: ${entries}\nhint: correct them, or set the option allowMissing`);
   }
   return prepared;
+}
+
+/** @type {typeof import("./index.js").check} */
+export async function check(gateway, contract, { abi, rules } = {}) {
+  await checkPrincipals(gateway, [contract, rules]);
+  // An artifact of Hardhat or Foundry has its ABI under this key.
+  const options = { abi: abi?.abi ?? abi, rules };
+  const report = { findings: [], accepted: [], unchecked: [], implementations: [], functions: 0 };
+  for (let step = 0; step !== null; ) {
+    const { next, functions, ...lists } = await send(gateway, "access_checkRules", [contract, { ...options, step }]);
+    // Each request repeats the survey of the contract, and so its notes.
+    for (const name of ["findings", "accepted", "unchecked", "implementations"]) {
+      const known = new Set(report[name].map((item) => JSON.stringify(item)));
+      report[name].push(...lists[name].filter((item) => !known.has(JSON.stringify(item))));
+    }
+    report.functions += functions;
+    if (next !== null && !(next > step)) throw new Error("the node's check makes no progress");
+    step = next;
+  }
+  if (report.findings.length > 0) throw new CheckError(contract, report);
+  return report;
 }
 
 export async function getRules(gateway, contract) {

@@ -36,6 +36,17 @@ contract PlainToken is ERC20 {
     }
 }
 
+/// Has a view that tells something about a balance, and a function for holders that no preset lists.
+contract TellingToken is PlainToken {
+    function isLarge(address holder) external view returns (bool) {
+        return balanceOf(holder) > 500;
+    }
+
+    function retire(uint256 amount) external {
+        _burn(msg.sender, amount);
+    }
+}
+
 /// Sets its own rules in its constructor.
 contract SelfProtected {
     uint256 public value = 7;
