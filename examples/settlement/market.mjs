@@ -1,7 +1,7 @@
 // The issuer deploys the market, and protects each contract before it holds confidential data.
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
-import { getRules, protect } from "../../contracts/index.js";
+import { check, getRules, protect } from "../../contracts/index.js";
 import { confirmed, deploy, ethers } from "./contracts.mjs";
 import { say, show, variables } from "./network.mjs";
 
@@ -88,6 +88,10 @@ export async function protectMarket(issuer, safe, market) {
   await show("synod contract protect $BOND --preset erc3643 --reader $SAFE --reader $SETTLEMENT", /.* is protected .*/);
   const { warnings } = await getRules(issuer.gateway, bond.target);
   assert.deepEqual(warnings.filter((warning) => warning.includes("access rules")), [], "a contract of the suite has no rules");
+
+  await show("synod contract check $BOND");
+  for (const contract of Object.values(market)) await check(issuer.gateway, contract.target);
+  say("all nine contracts pass check() of @synod/contracts");
 }
 
 /**
