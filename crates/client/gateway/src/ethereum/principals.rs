@@ -5,7 +5,7 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use synod_crypto::Certificate;
 use synod_describe::pasted_keys::{LooksLikeKey, NO_SUCH_ACTOR, NamedIds};
-use synod_evm::jsonrpc::{Body, Request, SET_MANAGER, SET_RULES, mentions};
+use synod_evm::jsonrpc::{Body, CHECK_RULES, Request, SET_MANAGER, SET_RULES, mentions};
 
 use crate::GatewayState;
 use crate::ethereum::filters::RpcError;
@@ -52,7 +52,7 @@ fn named_ids(body: &[u8]) -> Result<NamedIds, LooksLikeKey> {
 }
 
 /// The methods whose parameters consist of contracts, accounts, actors and short words.
-const METHODS: [&str; 4] = [SET_MANAGER, SET_RULES, "access_getRules", "access_prepareRules"];
+const METHODS: [&str; 5] = [SET_MANAGER, SET_RULES, CHECK_RULES, "access_getRules", "access_prepareRules"];
 
 /// The JSON-RPC code for invalid parameters.
 const INVALID_PARAMS: i32 = -32_602;

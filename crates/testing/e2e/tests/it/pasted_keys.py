@@ -38,6 +38,8 @@ NEW_NODE = "--name n --address n.example:1 --client-address 127.0.0.1:1 --peer-a
 
 COMMANDS = f"""\
 contract show KEY
+contract check KEY
+contract check CONTRACT --abi KEY
 contract protect KEY --preset erc20
 contract protect CONTRACT --reader KEY
 contract protect CONTRACT --reader=KEY --dry-run --json
@@ -249,6 +251,7 @@ class PastedKeys(unittest.TestCase):
             calls = [
                 ("access_getRules", key),
                 ("access_setManager", self.contract, key),
+                ("access_checkRules", self.contract, {"rules": {"readers": [key]}}),
                 ("access_setRules", self.contract, {"readers": [key]}),
                 ("access_prepareRules", self.contract, {"functions": {"f()": [key]}}),
             ]
