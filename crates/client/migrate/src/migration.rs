@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use synod_crypto::{NodeKey, ServiceKey, SessionKeys, random_bytes};
+use synod_governance::protocol::SALTED_DIGESTS;
 use synod_kv::{Value, WriteSet};
 use synod_ledger::{
     ActorRecord, BlockKind, CallRecord, Content, Moment, RequestRecord, SealedBlock, Sealer, Tip, adapter_claims,
@@ -26,6 +27,8 @@ pub struct Migration<'o> {
     instances: Instances,
     sealer: Sealer,
     tip: Tip,
+    /// Nodes refuse a block whose salt does not match the protocol. A migration may have fallen back to the first one.
+    is_salted: bool,
 }
 
 impl<'o> Migration<'o> {
@@ -49,7 +52,8 @@ impl<'o> Migration<'o> {
         let block = SealedBlock::from_bytes(&record.payload).expect("it was sealed just now");
         let (_, tip) = check_genesis(&block).expect("it was sealed just now");
         let sealer = Sealer::new(node, key.clone(), service.clone(), session.clone());
-        Ok((Self { old, blocks, instances, sealer, tip }, record))
+        let is_salted = genesis.constitution.protocol_number() >= SALTED_DIGESTS;
+        Ok((Self { old, blocks, instances, sealer, tip, is_salted }, record))
     }
 
     /// The ID of the new network.
@@ -76,9 +80,8 @@ impl<'o> Migration<'o> {
         let Some(block) = self.blocks.next_block()? else {
             return if self.blocks.end() == self.old.newest.end { Ok(None) } else { Err(changed(self.old)) };
         };
-        // The new network has the latest protocol, whose nodes refuse blocks without a salt.
-        let content =
-            Content { seed: random_bytes(), requests: self.requests(&block)?, is_salted: true, ..Content::default() };
+        let requests = self.requests(&block)?;
+        let content = Content { seed: random_bytes(), requests, is_salted: self.is_salted, ..Content::default() };
         let moment = Moment { view: self.tip.open_view, time: self.tip.time, committed: self.tip.seqno };
         let sealed = self.sealer.application(&self.tip, moment, &content)?;
         self.tip = sealed.tip;
