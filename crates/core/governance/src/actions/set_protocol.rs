@@ -59,3 +59,14 @@ impl ActionHandler for SetProtocol {
         format!("{} releases that do not know it can no longer run a node", self.heading())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Released programs have stored these words, and the idempotency key of an open payment depends on finding them.
+    #[test]
+    fn the_heading_is_that_of_the_releases() {
+        assert_eq!(SetProtocol { number: 6 }.heading(), "raise the protocol to 6:");
+    }
+}

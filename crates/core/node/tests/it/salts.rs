@@ -1,5 +1,7 @@
 //! From protocol 7 on, blocks are salted: neither a receipt nor a follower's signed statement confirms a guess.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use synod_crypto::sha256;
 use synod_governance::bounded::{Name, TextBlob};
@@ -74,6 +76,8 @@ fn the_vote_salts_later_receipts_and_changes_no_earlier_one() {
     for node in cluster.nodes() {
         let blocks = contents(&cluster, node);
         assert!(!blocks[1].is_salted && blocks[2..].iter().all(|block| block.is_salted));
+        let seeds: BTreeSet<_> = blocks[2..].iter().map(|block| block.seed).collect();
+        assert!(seeds.len() == blocks.len() - 2 && !seeds.contains(&[0; 32]), "each block has a fresh seed");
         let stored = |block: &Content| block.writing_calls().next().unwrap().write_set.clone().unwrap();
         assert_eq!(blocks.last().unwrap().writing_calls().count(), 2, "both have the same seed");
         assert_eq!(stored(&blocks[1]), stored(blocks.last().unwrap()));
