@@ -264,8 +264,11 @@ export function renounce(gateway: Gateway, contract: string): Promise<void>;
 /**
  * Lets `reader` read for the signer's account until that time. Zero removes the reader. This sends a transaction, waits for its
  * receipt, and returns its hash. The signer needs no login.
+ *
+ * The ID of an actor is first compared with those that the network has published. If the signer is a wallet that does not pass that
+ * request on, give `options.gateway`. To remove a reader whose ID was never published, send `encodeSetReader(reader, 0)` yourself.
  */
-export function nameReader(signer: Sender, reader: Principal, until: Expiry): Promise<Hex>;
+export function nameReader(signer: Sender, reader: Principal, until: Expiry, options?: { gateway?: Gateway }): Promise<Hex>;
 
 /**
  * Returns `value`, a principal or rules, unless it contains what may be a private key. It compares IDs with the gateway's list, and sends

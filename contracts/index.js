@@ -36,6 +36,9 @@ const POSSIBLE_KEY = "a value in place of an actor or an account looks like a pr
 
 const METHOD_UNKNOWN = -32601;
 
+/** The code of EIP-1193 for a method that a wallet does not support. */
+const WALLET_METHOD_UNSUPPORTED = 4200;
+
 const TYPES = {
   EIP712Domain: fields("string name,string version,uint256 chainId,address verifyingContract"),
   Leash: fields("uint64 nonce,uint64 blockNumber,bytes32 blockHash,uint64 blockRange"),
@@ -218,14 +221,14 @@ export async function renounce(gateway, contract) {
   await sendChecked(gateway, "access_setManager", [contract, NONE]);
 }
 
-export async function nameReader(signer, reader, until) {
+export async function nameReader(signer, reader, until, { gateway } = {}) {
   const call = encodeSetReader(reader, until);
   // A duration in place of a time would name the reader until 1970.
   const seconds = BigInt(expirySeconds(until));
   if (seconds !== 0n && seconds < BigInt(Math.floor(Date.now() / 1000)) - 86_400n) {
     throw new RangeError("the expiry lies more than a day in the past; pass a Date, or 0 to remove the reader");
   }
-  await checkPrincipals(signer.getAddress ? signer.provider : signer, reader);
+  await checkPrincipals(gateway ?? (signer.getAddress ? signer.provider : signer), reader);
   const hash = await sendTransaction(signer, call, SET_READER_GAS);
   const receipt = await waitForReceipt(signer.getAddress ? signer.provider : signer, hash);
   if (BigInt(receipt.status) !== 1n) throw new Error(`naming the reader failed: transaction ${hash} has reverted`);
@@ -241,8 +244,9 @@ export async function checkPrincipals(gateway, value) {
   if (ids.length === 0) return value;
   // A key without 0x looks like an ID, so the comparison must happen here.
   const published = await send(gateway, "synod_publishedIds", []).catch((error) => {
-    if (error.code !== METHOD_UNKNOWN) throw error;
-    throw new Error("the gateway cannot list the IDs of actors\nhint: upgrade it to release 0.3.0 or later", { cause: error });
+    if (error.code !== METHOD_UNKNOWN && error.code !== WALLET_METHOD_UNSUPPORTED) throw error;
+    const hint = "upgrade the gateway to release 0.3.0 or later; with a wallet, pass the gateway's URL to nameReader as { gateway }";
+    throw new Error(`the gateway cannot list the IDs of actors\nhint: ${hint}`, { cause: error });
   });
   if (!ids.every((id) => published.includes(id))) {
     throw new TypeError("the network knows no actor with this ID; the value may be a private key, so it was not sent");

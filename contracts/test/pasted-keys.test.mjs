@@ -70,4 +70,5 @@ test("the ID of an actor is sent", async () => {
   await synod.handOver(alice.gateway, token, actor);
   assert.ok(sent.includes(actor));
   await synod.nameReader(alice.wallet, actor, 0);
+  await synod.nameReader(alice.wallet, actor, 0, { gateway: alice.gateway });
 });

@@ -26,6 +26,8 @@ pub fn without_pasted_keys(message: &str, arguments: &[OsString]) -> String {
         };
         if is_pasted_key(value) {
             message = message.replace(value, "<redacted>").replace(&value.escape_debug().to_string(), "<redacted>");
+        } else if let Some(name) = missing_file_like_key(value) {
+            message = message.replace(name, "<redacted>");
         }
     }
     message
@@ -78,6 +80,14 @@ fn is_pasted_key(value: &str) -> bool {
     looks_like_key(value) && !is_path
 }
 
+/// The last part of a path that does not exist, if that part looks like a private key.
+fn missing_file_like_key(value: &str) -> Option<&str> {
+    let (_, name) = value.rsplit_once('/')?;
+    let digits = name.strip_prefix("0x").unwrap_or(name);
+    let is_like_key = ActorId::from_hex(&digits.to_ascii_lowercase()).is_some();
+    (is_like_key && !Path::new(value).exists()).then_some(name)
+}
+
 /// `None` if the network does not answer.
 async fn is_published(id: ActorId, network: PathBuf) -> Option<bool> {
     let identity = env::var_os("SYNOD_IDENTITY").map(PathBuf::from);
@@ -92,3 +102,16 @@ const VARIABLES: [&str; 3] = ["SYNOD_IDENTITY", "SYNOD_KEY_PASSPHRASE_FILE", "SY
 
 /// How long an offline command waits for a network that can confirm the ID of an owner. The network may be down.
 const OWNER_LOOKUP_WAIT: Duration = Duration::from_secs(5);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_at_the_end_of_a_missing_path_is_not_repeated() {
+        let key = "5a".repeat(32);
+        let path = format!("keys/{key}");
+        let message = without_pasted_keys(&format!("cannot read {path}"), &[path.into()]);
+        assert_eq!(message, "cannot read keys/<redacted>");
+    }
+}

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use synod_crypto::Certificate;
 use synod_describe::pasted_keys::{LooksLikeKey, NO_SUCH_ACTOR, NamedIds};
 use synod_evm::jsonrpc::{Body, CHECK_RULES, Request, SET_MANAGER, SET_RULES, mentions};
+use synod_governance::limits::ACTIONS_MAX;
 
 use crate::GatewayState;
 use crate::ethereum::filters::RpcError;
@@ -15,6 +16,9 @@ use crate::ethereum::forward::{SERVER_ERROR, error_answer};
 pub(super) async fn published_ids(state: &GatewayState, params: Option<&RawValue>) -> Result<String, RpcError> {
     let certificates: Vec<String> = serde_json::from_str(params.map_or("[]", RawValue::get))
         .map_err(|_| RpcError::new(INVALID_PARAMS, "the parameters must be certificates in PEM"))?;
+    if certificates.len() > ACTIONS_MAX {
+        return Err(RpcError::new(INVALID_PARAMS, &format!("a proposal admits at most {ACTIONS_MAX} actors")));
+    }
     let listed = state.published_ids.list(state.current_governance()).await;
     let mut ids = listed.map_err(|error| RpcError::new(SERVER_ERROR, &error.to_string()))?;
     // The nodes refuse a proposal with an invalid certificate, and say why.
