@@ -47,6 +47,13 @@ contract PausedShare is ERC20Pausable {
     }
 }
 
+/// The same, but it returns false during the pause.
+contract QuietShare is PausedShare {
+    function transferFrom(address from, address to, uint256 amount) public override returns (bool) {
+        return !paused() && super.transferFrom(from, to, amount);
+    }
+}
+
 /// OpenZeppelin's ERC-721.
 contract Deed is ERC721 {
     constructor() ERC721("Deed", "DEED") {}

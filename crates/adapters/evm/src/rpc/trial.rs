@@ -35,7 +35,7 @@ enum Standard {
 struct Candidate {
     /// The key of its entry in the preset.
     entry: &'static str,
-    /// The stranger's inputs.
+    /// The stranger's inputs. The first one needs an approval.
     inputs: Vec<Bytes>,
 }
 
@@ -110,6 +110,10 @@ impl<'a> Trial<'a> {
         let mut approved_state = self.state_with(one)?;
         let approval = run(&mut approved_state, HOLDER, &self.standard.approval())?;
         approved_state.scratch.commit(approval.state);
+        // A contract that lets a stranger take the holding, or ignores the call, has shown nothing of its checks.
+        if observe(&mut state, STRANGER, &candidate.inputs[0])?.is_success {
+            return Ok(false);
+        }
         for input in &candidate.inputs {
             let seen = observe(&mut state, STRANGER, input)?;
             if seen != observe(&mut other_state, STRANGER, input)? {
@@ -150,7 +154,9 @@ fn run(state: &mut Simulation<'_>, caller: Address, input: &Bytes) -> Result<Res
 
 fn observe(state: &mut Simulation<'_>, caller: Address, input: &Bytes) -> Result<Observation, RpcError> {
     let result = run(state, caller, input)?.result;
-    let is_success = result.is_success();
+    // Older tokens report a failure by returning false.
+    let returns_false = result.output().is_some_and(|output| output[..] == B256::ZERO[..]);
+    let is_success = result.is_success() && !returns_false;
     let gas = result.gas().total_gas_spent();
     Ok(Observation { is_success, gas, output: result.into_output().unwrap_or_default() })
 }

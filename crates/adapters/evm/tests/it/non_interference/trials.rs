@@ -50,10 +50,12 @@ fn a_token_that_checks_the_balance_first_stays_closed() {
 #[test]
 fn a_pause_does_not_pass_for_safety() {
     let mut chain = Chain::new();
-    let token = chain.deploy(ISSUER, "PausedShare", &[]);
-    assert_eq!(prepare(&mut chain, ISSUER, token, "erc20").0, ["transferFrom"]);
-    chain.send(ISSUER, Message::new(token, "unpause()", &[]));
-    assert_eq!(prepare(&mut chain, ISSUER, token, "erc20").0, [""; 0]);
+    for name in ["PausedShare", "QuietShare"] {
+        let token = chain.deploy(ISSUER, name, &[]);
+        assert_eq!(prepare(&mut chain, ISSUER, token, "erc20").0, ["transferFrom"], "{name}");
+        chain.send(ISSUER, Message::new(token, "unpause()", &[]));
+        assert_eq!(prepare(&mut chain, ISSUER, token, "erc20").0, [""; 0], "{name}");
+    }
 }
 
 #[test]
