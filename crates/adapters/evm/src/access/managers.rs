@@ -130,8 +130,9 @@ impl AccessChanges {
             // A vote may have decided about the address in advance.
             let is_decided = records.recorded_management(contract)?.is_some();
             let manages_itself = self.manages_itself(records, &account.info)?;
-            // An EntryPoint creates a helper that makes any call for anybody. If it managed itself, a rival could freeze it.
-            let creator_account = creator.and_then(|creator| state.get(&creator));
+            // An EntryPoint's constructor creates a helper that makes any call for anybody. If it managed itself, a rival could freeze it.
+            let creator_account =
+                creator.and_then(|creator| state.get(&creator)).filter(|creator| creator.is_created());
             if !is_decided && creator_account.is_some_and(|creator| self.is_entry_point(&creator.info)) {
                 editor.set_management(contract, Management { manager: Principal::NONE, is_pinned: false });
                 continue;
