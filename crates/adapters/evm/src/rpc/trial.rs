@@ -4,7 +4,7 @@
 //! checks the caller, its error confirms the guess. So presets keep these functions from rivals, and a trial of the real contract opens them:
 //!
 //! 1. It finds the storage that a closed view reads for an invented holding, and makes two states that differ only there.
-//! 2. A stranger calls the function in both, with right and wrong guesses. Result, output and gas must be equal.
+//! 2. A rival calls the function in both, with right and wrong guesses. Result, output and gas must be equal.
 //! 3. Each call must succeed, or fail for lack of an approval: the holder's approval must change its outcome. Otherwise, something else has
 //!    stopped it, such as a pause or a list of investors, and a later call for a real holder would reach code that the trial has not seen.
 //!
@@ -35,7 +35,7 @@ enum Standard {
 struct Candidate {
     /// The key of its entry in the preset.
     entry: &'static str,
-    /// The stranger's inputs. The first one needs an approval.
+    /// The rival's inputs. The first one needs an approval.
     inputs: Vec<Bytes>,
 }
 
@@ -110,19 +110,19 @@ impl<'a> Trial<'a> {
         let mut approved_state = self.state_with(one)?;
         let approval = run(&mut approved_state, HOLDER, &self.standard.approval())?;
         approved_state.scratch.commit(approval.state);
-        // A contract that lets a stranger take the holding, or ignores the call, has shown nothing of its checks.
-        if observe(&mut state, STRANGER, &candidate.inputs[0])?.is_success {
+        // A contract that lets a rival take the holding, or ignores the call, has shown nothing of its checks.
+        if observe(&mut state, RIVAL, &candidate.inputs[0])?.is_success {
             return Ok(false);
         }
         for input in &candidate.inputs {
-            let seen = observe(&mut state, STRANGER, input)?;
-            if seen != observe(&mut other_state, STRANGER, input)? {
+            let seen = observe(&mut state, RIVAL, input)?;
+            if seen != observe(&mut other_state, RIVAL, input)? {
                 return Ok(false);
             }
             if seen.is_success {
                 continue;
             }
-            let seen_with_approval = observe(&mut approved_state, STRANGER, input)?;
+            let seen_with_approval = observe(&mut approved_state, RIVAL, input)?;
             let has_lacked_approval = seen_with_approval.is_success || seen_with_approval.output != seen.output;
             if !has_lacked_approval {
                 return Ok(false);
@@ -194,32 +194,30 @@ impl Standard {
         }
     }
 
-    /// The input with which the holder lets the stranger use its holding.
+    /// The input with which the holder lets the rival use its holding.
     fn approval(self) -> Bytes {
         match self {
-            Self::Erc20 => input("approve(address,uint256)", &[STRANGER.into_word(), number(u64::MAX)]),
-            Self::Erc721 | Self::Erc1155 => {
-                input("setApprovalForAll(address,bool)", &[STRANGER.into_word(), number(1)])
-            }
+            Self::Erc20 => input("approve(address,uint256)", &[RIVAL.into_word(), number(u64::MAX)]),
+            Self::Erc721 | Self::Erc1155 => input("setApprovalForAll(address,bool)", &[RIVAL.into_word(), number(1)]),
         }
     }
 
     fn candidates(self) -> Vec<Candidate> {
-        let [holder, stranger] = [HOLDER, STRANGER].map(|account| account.into_word());
+        let [holder, rival] = [HOLDER, RIVAL].map(|account| account.into_word());
         let id = B256::from(TOKEN_ID);
         // A transfer of nothing often needs no approval, and so reaches further checks.
         let by_amount = |entry, encode: &dyn Fn(B256) -> Bytes| Candidate {
             entry,
             inputs: [1, 0].map(|amount| encode(number(amount))).into(),
         };
-        // The guess of the owner is right in one state, and that of the stranger in none.
+        // The guess of the owner is right in one state, and that of the rival in none.
         let by_owner = |entry, signature, tail: &[B256]| Candidate {
             entry,
-            inputs: [holder, stranger].map(|from| input(signature, &[&[from, stranger, id], tail].concat())).into(),
+            inputs: [holder, rival].map(|from| input(signature, &[&[from, rival, id], tail].concat())).into(),
         };
         match self {
             Self::Erc20 => vec![by_amount(TRANSFER_FROM, &|amount| {
-                input("transferFrom(address,address,uint256)", &[holder, stranger, amount])
+                input("transferFrom(address,address,uint256)", &[holder, rival, amount])
             })],
             Self::Erc721 => vec![
                 by_owner(TRANSFER_FROM, "transferFrom(address,address,uint256)", &[]),
@@ -231,17 +229,17 @@ impl Standard {
                 ),
                 Candidate {
                     entry: APPROVE,
-                    inputs: [stranger, holder].map(|to| input("approve(address,uint256)", &[to, id])).into(),
+                    inputs: [rival, holder].map(|to| input("approve(address,uint256)", &[to, id])).into(),
                 },
             ],
             Self::Erc1155 => vec![
                 by_amount(TRANSFER_ONE, &|amount| {
                     let signature = "safeTransferFrom(address,address,uint256,uint256,bytes)";
-                    input(signature, &[holder, stranger, id, amount, offset(5), EMPTY])
+                    input(signature, &[holder, rival, id, amount, offset(5), EMPTY])
                 }),
                 by_amount(TRANSFER_MANY, &|amount| {
                     let signature = "safeBatchTransferFrom(address,address,uint256[],uint256[],bytes)";
-                    let head = [holder, stranger, offset(5), offset(7), offset(9)];
+                    let head = [holder, rival, offset(5), offset(7), offset(9)];
                     input(signature, &[head, [number(1), id, number(1), amount, EMPTY]].concat())
                 }),
             ],
@@ -267,7 +265,7 @@ const EMPTY: B256 = B256::ZERO;
 
 const HOLDER: Address = address!("0x000000000000000000000000000000000000c0c1");
 const OTHER_HOLDER: Address = address!("0x000000000000000000000000000000000000c0c2");
-const STRANGER: Address = address!("0x000000000000000000000000000000000000c0c3");
+const RIVAL: Address = address!("0x000000000000000000000000000000000000c0c3");
 
 /// An ID that no real token is likely to have.
 const TOKEN_ID: U256 = uint!(0xc0c0_c0c0_c0c0_c0c0_U256);
