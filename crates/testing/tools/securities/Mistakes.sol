@@ -227,3 +227,22 @@ contract Greedy {
         return "";
     }
 }
+
+/// Its own checks hide all balances, also from its manager and from the readers in its table.
+contract Reticent {
+    mapping(address owner => mapping(address spender => uint256)) public allowance;
+    mapping(address holder => uint256) private _balances;
+
+    error Refused();
+
+    function mint(address to, uint256 amount) external {
+        _balances[to] += amount;
+    }
+
+    function transferFrom(address from, address to, uint256 amount) external {
+        if (allowance[from][msg.sender] < amount) revert Refused();
+        if (_balances[from] < amount) revert Refused();
+        _balances[from] -= amount;
+        _balances[to] += amount;
+    }
+}

@@ -48,13 +48,17 @@ struct Encoded {
     text: String,
 }
 
-/// The calls of `function` that its rule admits from the rival. `None` if its input would be too long.
+/// The calls of `function` that its rule admits from the rival. `None` if the check cannot make them, for example because they are too long.
 pub(super) fn of(runner: &Runner<'_>, function: &Function) -> Result<Option<Vec<Call>>, Stop> {
     runner.spend(SIGNATURE_BYTE_GAS * function.signature.len() as u64)?;
     Ok(encode_all(function))
 }
 
 fn encode_all(function: &Function) -> Option<Vec<Call>> {
+    let mut listed = function.rule.limits.iter().flat_map(|limit| &limit.accounts);
+    if listed.any(|principal| principal.account().is_some_and(accounts::could_be_amount)) {
+        return None;
+    }
     let mut calls: Vec<Call> = Vec::new();
     for number in NUMBERS {
         for accounts in admitted_accounts(function) {

@@ -31,7 +31,8 @@ impl<'a> Permission<'a> {
         Ok(Self { reader, viewer, regulators: options.regulators.clone(), decisions: RefCell::default() })
     }
 
-    /// Whether the asker is a reader of `contract`, or could make itself one as its manager.
+    /// Whether the asker is a reader of `contract`, or could make itself one as its manager. The contract's own checks may still hide
+    /// data from it, so a check uses no data of the accounts that it names.
     pub(super) fn may_read(&self, contract: Address) -> Result<bool, StateError> {
         if let Some(decision) = self.decisions.borrow().get(&contract) {
             return Ok(*decision);

@@ -1,6 +1,6 @@
 //! Gets a failing call further, by planting what an ordinary user could have: funds, a token, or an admitted payee.
 //!
-//! It plants no right over the holder, such as an allowance, and no role. With those, the rival could rightly learn more.
+//! It plants no right over the holder, such as an allowance. It plants a role only if the rules let the rival read it, as they do a balance.
 
 use alloy_primitives::{Bytes, U256};
 

@@ -9,7 +9,7 @@ use revm::context::ContextTr;
 use revm::interpreter::interpreter_types::Jumps as _;
 use revm::interpreter::{CallInputs, CallOutcome, Gas, InstructionResult, Interpreter, InterpreterResult};
 
-use super::accounts::{Keys, RIVAL};
+use super::accounts::{Keys, RIVAL, real_accounts_in};
 use super::permission::Permission;
 use crate::access_rules::table::Subject;
 use crate::error::StateError;
@@ -80,6 +80,8 @@ pub(super) struct Trace {
     /// The gas that the outermost frame has left, and its refund.
     pub(super) gas: (u64, i64),
     pub(super) step_count: u64,
+    /// Whether it has read more slots than [`Self::reads`] has room for.
+    pub(super) has_further_reads: bool,
 }
 
 /// What the asker's own calls of parameterless views have returned. `None` if such a call has failed.
@@ -89,6 +91,11 @@ pub(super) struct Recorder<'r, 'a> {
     contract: Address,
     permission: &'r Permission<'a>,
     answers: &'r Answers,
+    real_accounts: Vec<Address>,
+    /// The slots that have an invented value.
+    is_invented: &'r dyn Fn(Slot) -> bool,
+    /// The first slot of a real account that the call was about to use. The frame has stopped there.
+    pub(super) real_slot: Option<Slot>,
     pub(super) trace: Trace,
     /// The contracts whose calls have got [`ZEROS`].
     pub(super) unreadable: BTreeSet<Address>,
@@ -108,11 +115,20 @@ enum Pending {
 }
 
 impl<'r, 'a> Recorder<'r, 'a> {
-    pub(super) fn new(contract: Address, permission: &'r Permission<'a>, answers: &'r Answers) -> Self {
+    pub(super) fn new(
+        contract: Address,
+        input: &[u8],
+        permission: &'r Permission<'a>,
+        answers: &'r Answers,
+        is_invented: &'r dyn Fn(Slot) -> bool,
+    ) -> Self {
         Self {
             contract,
             permission,
             answers,
+            real_accounts: real_accounts_in(input),
+            is_invented,
+            real_slot: None,
             trace: Trace::default(),
             unreadable: BTreeSet::new(),
             question: None,
@@ -154,7 +170,7 @@ impl<'r, 'a> Recorder<'r, 'a> {
     /// The accounts from which a slot, or a word in the input of a hash, is derived.
     fn keys_of(&self, word: U256) -> Keys {
         let nearest = self.hashes.range(word.saturating_sub(U256::from(STRUCT_SLOTS_MAX))..=word).next_back();
-        nearest.map_or_else(|| Keys::found_in(&word.to_be_bytes::<32>()), |(_, keys)| *keys)
+        nearest.map_or_else(|| Keys::found_in(&word.to_be_bytes::<32>(), &self.real_accounts), |(_, keys)| *keys)
     }
 
     /// The slot with this index in the running frame. A constructor has no frame here, and its storage is new.
@@ -166,17 +182,30 @@ impl<'r, 'a> Recorder<'r, 'a> {
         (contract == interpreter.input.target_address).then_some(Slot { contract, index })
     }
 
+    /// Whether `slot` has the data of an account that the asker has chosen.
+    ///
+    /// A contract's own checks of `msg.sender` may hide that data from its readers, and the check plants what gets a call past such checks.
+    /// Other contracts see the checked one as their caller, so no plant passes their checks.
+    fn is_real(&self, slot: Slot) -> bool {
+        slot.contract == self.contract && self.keys_of(slot.index).has_real_account && !(self.is_invented)(slot)
+    }
+
     fn note_read(&mut self, slot: Slot, value: U256) {
         let Trace { reads, writes, .. } = &self.trace;
-        if reads.len() < READS_MAX && !writes.contains_key(&slot) && reads.iter().all(|read| read.slot != slot) {
-            let via = self.frames.last().and_then(|(_, via)| *via);
-            self.trace.reads.push(Read { slot, value, keys: self.keys_of(slot.index), via });
+        if writes.contains_key(&slot) || reads.iter().any(|read| read.slot == slot) {
+            return;
         }
+        if reads.len() == READS_MAX {
+            self.trace.has_further_reads = true;
+            return;
+        }
+        let via = self.frames.last().and_then(|(_, via)| *via);
+        self.trace.reads.push(Read { slot, value, keys: self.keys_of(slot.index), via });
     }
 
     fn note_hash(&mut self, input: &[u8], hash: U256) {
         let words = input.as_chunks::<32>().0.iter().map(|word| self.keys_of(U256::from_be_bytes(*word)));
-        let keys = words.fold(Keys::found_in(input), Keys::with);
+        let keys = words.fold(Keys::found_in(input, &self.real_accounts), Keys::with);
         if keys != Keys::default() {
             self.hashes.insert(hash, keys);
         }
@@ -187,7 +216,16 @@ impl<'r, 'a> Recorder<'r, 'a> {
 impl<C: ContextTr> Inspector<C> for Recorder<'_, '_> {
     fn step(&mut self, interpreter: &mut Interpreter, _: &mut C) {
         self.trace.step_count += 1;
-        match interpreter.bytecode.opcode() {
+        let opcode = interpreter.bytecode.opcode();
+        if matches!(opcode, SLOAD | SSTORE)
+            && let Some(slot) = self.slot(interpreter)
+            && self.is_real(slot)
+        {
+            self.real_slot.get_or_insert(slot);
+            interpreter.halt(InstructionResult::Revert);
+            return;
+        }
+        match opcode {
             SLOAD => self.pending = self.slot(interpreter).map(Pending::Load),
             SSTORE => {
                 if let (Some(slot), Ok(value)) = (self.slot(interpreter), interpreter.stack.peek(1)) {

@@ -57,6 +57,8 @@ pub(super) struct Runner<'a> {
     simulation: Simulation<'a>,
     permission: Permission<'a>,
     answers: Answers,
+    /// The slots of real accounts that calls have reached. They hold zero, unless a plant replaces that.
+    blanked: BTreeSet<Slot>,
     /// The current part of the check ends when the batch has only this much gas left.
     gas_floor: u64,
     pub(super) call_count: u64,
@@ -82,6 +84,7 @@ impl<'a> Runner<'a> {
             simulation,
             permission,
             answers: Answers::new(),
+            blanked: BTreeSet::new(),
             gas_floor: 0,
             call_count: 0,
             unreadable: BTreeSet::new(),
@@ -124,24 +127,36 @@ impl<'a> Runner<'a> {
         for (slot, value) in plants {
             self.simulation.scratch.change(slot.contract)?.slots.insert(slot.index, *value);
         }
-        let run = self.run_with_answers();
+        let run = self.run_with_answers(plants);
         for slot in plants.keys() {
-            self.simulation.scratch.change(slot.contract)?.slots.remove(&slot.index);
+            let slots = &mut self.simulation.scratch.change(slot.contract)?.slots;
+            if self.blanked.contains(slot) {
+                slots.insert(slot.index, U256::ZERO);
+            } else {
+                slots.remove(&slot.index);
+            }
         }
         run
     }
 
-    /// Repeats the call until it meets no view whose answer is missing.
-    fn run_with_answers(&mut self) -> Result<Run, Stop> {
+    /// Repeats the call until it meets no view whose answer is missing, and no data of a real account.
+    fn run_with_answers(&mut self, plants: &Plants) -> Result<Run, Stop> {
         loop {
             self.spend(0)?;
-            let mut recorder = Recorder::new(self.contract, &self.permission, &self.answers);
+            let is_invented = |slot: Slot| plants.contains_key(&slot) || self.blanked.contains(&slot);
+            let mut recorder =
+                Recorder::new(self.contract, &self.simulation.tx.data, &self.permission, &self.answers, &is_invented);
             let result = self.simulation.view(Some(&mut recorder))?;
-            let Recorder { trace, unreadable, question, error, .. } = recorder;
+            let Recorder { trace, unreadable, question, real_slot, error, .. } = recorder;
             self.call_count += 1;
             self.reader.spend_gas(STEP_GAS * trace.step_count);
             if let Some(error) = error {
                 return Err(error.into());
+            }
+            if let Some(slot) = real_slot {
+                self.simulation.scratch.change(slot.contract)?.slots.insert(slot.index, U256::ZERO);
+                self.blanked.insert(slot);
+                continue;
             }
             if let Some(question) = question.filter(|_| self.answers.len() < ANSWERS_MAX) {
                 self.answers.insert(question, self.ask(question)?);

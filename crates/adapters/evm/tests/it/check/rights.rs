@@ -67,3 +67,30 @@ fn a_check_shows_nothing_of_a_contract_that_is_hidden() {
     });
     assert_eq!(responses[0], responses[1]);
 }
+
+/// The manager proposes rules that make the check plant an allowance of a real holder, and then spend it.
+#[test]
+fn a_check_shows_a_manager_nothing_of_the_accounts_that_it_names() {
+    let victim = [PARTNER.address()];
+    let functions = json!({
+        "allowance(address owner, address spender)": {"allow": ["spender"], "only": {"owner": victim}},
+        "transferFrom(address from, address, uint256)": {"allow": ["everyone"], "only": {"from": victim}},
+    });
+    let responses = [0, 700, u64::MAX].map(|balance| {
+        let mut chain = new_chain();
+        let token = chain.deploy(ISSUER, "Reticent", &[]);
+        mint(&mut chain, token, PARTNER, balance);
+        check_as(&mut chain, ISSUER, token, json!({"rules": {"functions": functions}})).responses
+    });
+    assert_eq!(responses[0], responses[1]);
+    assert_eq!(responses[0], responses[2]);
+}
+
+#[test]
+fn a_list_of_addresses_cannot_choose_an_amount() {
+    let mut chain = new_chain();
+    let token = chain.deploy(ISSUER, "Reticent", &[]);
+    let entry = json!({"allow": ["everyone"], "only": {"amount": [Address::with_last_byte(77)]}});
+    let rules = json!({"functions": {"guess(address amount)": entry}});
+    check_as(&mut chain, ISSUER, token, json!({"rules": rules})).assert_finds(&["incomplete guess"]);
+}
