@@ -79,6 +79,11 @@ impl RpcError {
         Self::new(LIMIT, reason)
     }
 
+    /// Whether a request has exceeded a limit, so that a smaller one may succeed.
+    pub(crate) const fn is_limit(&self) -> bool {
+        self.code == LIMIT
+    }
+
     /// The reader has not proven what the request needs.
     pub(crate) fn unauthorized(reason: impl Into<String>) -> Self {
         Self::new(UNAUTHORIZED, reason)

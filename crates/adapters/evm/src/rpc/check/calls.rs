@@ -18,6 +18,9 @@ const RIVAL_PLACES_MAX: usize = 4;
 /// The work of encoding all calls of a function, as gas for each byte of its signature. It covers deeply nested arrays.
 const SIGNATURE_BYTE_GAS: u64 = 4_000;
 
+/// The same for one of its at most 28 calls.
+const CALL_SIGNATURE_BYTE_GAS: u64 = SIGNATURE_BYTE_GAS / 28;
+
 /// An amount that the planted funds cover, and a time that lies in the future.
 pub(super) const LARGE: U256 = U256::from_limbs([1 << 40, 0, 0, 0]);
 
@@ -89,9 +92,10 @@ impl Call {
     }
 
     /// The same call with `hash` in each `bytes32`. `None` if it has no such parameter.
-    pub(super) fn with_hash(&self, function: &Function, hash: B256) -> Option<Self> {
-        let call = Self::new(function, Arguments { hash: Some(hash), ..self.arguments.clone() })?;
-        (call.input != self.input).then_some(call)
+    pub(super) fn with_hash(&self, runner: &Runner<'_>, function: &Function, hash: B256) -> Result<Option<Self>, Stop> {
+        runner.spend(CALL_SIGNATURE_BYTE_GAS * function.signature.len() as u64)?;
+        let call = Self::new(function, Arguments { hash: Some(hash), ..self.arguments.clone() });
+        Ok(call.filter(|call| call.input != self.input))
     }
 
     pub(super) fn shown(&self) -> ShownCall {
@@ -141,6 +145,10 @@ fn admitted_accounts(function: &Function) -> Vec<Vec<Address>> {
 fn encode(kind: &str, account: Address, arguments: &Arguments) -> Option<Encoded> {
     if let Some((element, length)) = kind.strip_suffix(']').and_then(|rest| rest.rsplit_once('[')) {
         let element = encode(element, account, arguments)?;
+        // Arrays of empty tuples could be nested without ever becoming too long.
+        if element.bytes.is_empty() {
+            return None;
+        }
         let count = if length.is_empty() { 1 } else { length.parse::<usize>().ok()? };
         if count.checked_mul(element.bytes.len().max(32))? > CALL_BYTES_MAX {
             return None;

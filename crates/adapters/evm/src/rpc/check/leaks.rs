@@ -27,6 +27,8 @@ struct Trial<'t> {
     function: &'t Function,
     /// The most telling finding about each topic, such as a hidden field.
     found: BTreeMap<String, Found<'t>>,
+    /// Whether a call has ended with gas left, and with all its reads noted.
+    has_followed_call: bool,
 }
 
 struct Found<'t> {
@@ -52,9 +54,9 @@ pub(super) fn check(
     function: &Function,
     report: &mut Report,
 ) -> Result<(), Stop> {
-    let mut trial = Trial { target, interface, secrets, function, found: BTreeMap::new() };
+    let mut trial = Trial { target, interface, secrets, function, found: BTreeMap::new(), has_followed_call: false };
     let outcome = match calls::of(runner, function)? {
-        Some(calls) => calls.iter().try_for_each(|call| trial.try_call(runner, call)),
+        Some(calls) => trial.try_calls(runner, &calls),
         None => Err(Stop::Exhausted),
     };
     for Found { finding, reason, .. } in trial.found.into_values() {
@@ -68,6 +70,14 @@ pub(super) fn check(
 }
 
 impl<'t> Trial<'t> {
+    fn try_calls(&mut self, runner: &mut Runner<'_>, calls: &[Call]) -> Result<(), Stop> {
+        for call in calls {
+            self.try_call(runner, call)?;
+        }
+        // Huge arguments may rightly exhaust a call. But if all calls end so, the check has not seen the function.
+        if calls.is_empty() || self.has_followed_call { Ok(()) } else { Err(Stop::Exhausted) }
+    }
+
     fn try_call(&mut self, runner: &mut Runner<'_>, call: &Call) -> Result<(), Stop> {
         let first = progress::begin(runner, &call.input)?;
         self.vary_secrets(runner, call, &first)?;
@@ -79,9 +89,12 @@ impl<'t> Trial<'t> {
             None => first,
         };
         self.note_inner_calls(call, &last);
+        self.has_followed_call |= !last.run.is_out_of_gas && !last.run.trace.has_further_reads;
 
         // A function that compares an argument with a hash answers differently only if the rival guesses that hash.
-        if let Some(guess) = last.run.trace.last_hash.and_then(|hash| call.with_hash(self.function, hash)) {
+        if let Some(hash) = last.run.trace.last_hash
+            && let Some(guess) = call.with_hash(runner, self.function, hash)?
+        {
             let run = runner.call(&guess.input, &last.plants)?;
             self.vary_secrets(runner, &guess, &Stage { run, ..last })?;
         }
@@ -95,7 +108,8 @@ impl<'t> Trial<'t> {
                 // The address of an implementation or a helper is no data of a holder, and another one would only break the call.
                 let is_link = trace.calls.iter().any(|inner| number(inner.callee) == field.get(read.value));
                 let storage = self.describe(read, &field);
-                if is_link && !read.keys.has_holder || self.weight(&storage) == Some(Weight::Plain) {
+                let is_shared_link = is_link && !read.keys.has_holder;
+                if is_shared_link || self.weight(&storage) == Some(Weight::Plain) {
                     continue;
                 }
                 if let Some((channel, is_emptiness)) = self.vary(runner, call, stage, (read, &field))? {
@@ -128,10 +142,15 @@ impl<'t> Trial<'t> {
         }
         let empty = observations.remove(&U256::ZERO).expect("zero is among the values of each field");
         let Some((_, filled)) = observations.pop_first() else { return Ok(None) };
-        if let Some(channel) = observations.values().find_map(|other| filled.difference(other, self.target)) {
-            return Ok(Some((channel, false)));
+        let mut differences = Vec::new();
+        for other in observations.values() {
+            differences.extend(filled.difference(other, self.target).map(|channel| (channel, false)));
         }
-        Ok(filled.difference(&empty, self.target).map(|channel| (channel, true)))
+        differences.extend(filled.difference(&empty, self.target).map(|channel| (channel, true)));
+        // An accepted event must not hide a difference at another value.
+        let is_accepted =
+            |channel| matches!(channel, Channel::Event(Some(event)) if self.target.reason(event).is_some());
+        Ok(differences.into_iter().min_by_key(|(channel, _)| is_accepted(*channel)))
     }
 
     fn note_leak(&mut self, call: &Call, storage: String, channel: Channel, disclosure: &Disclosure<'_>) {

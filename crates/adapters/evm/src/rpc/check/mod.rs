@@ -134,6 +134,11 @@ fn take_steps(
     let mut survey = Survey::default();
     runner.allow(SURVEY_GAS_MAX);
     note_exhaustion(survey.complete(runner, target), "the contract's views", report)?;
+    if survey.selectors.is_empty() && !target.functions.is_empty() {
+        report
+            .unchecked
+            .push("the contract's views: its code has no list of functions in a form that the check knows".into());
+    }
     report.implementations = survey.implementations.iter().map(Address::to_string).collect();
 
     for (index, step) in steps.iter().enumerate().skip(first) {

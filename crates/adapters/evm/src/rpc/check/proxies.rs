@@ -8,6 +8,7 @@ use super::accounts::HOLDER;
 use super::calls;
 use super::report::{Finding, Kind, Report};
 use super::runner::{Plants, Runner, Stop};
+use crate::access_rules::table::Principal;
 use crate::formats::abi;
 use crate::rpc::error::RpcError;
 use crate::rpc::json::Json;
@@ -32,10 +33,16 @@ struct Emitter {
 pub(super) fn check(runner: &mut Runner<'_>, report: &mut Report) -> Result<(), Stop> {
     let is_marked = is_marked_as_implementation(runner)?;
     // The search comes last, because on a busy network it may use up what the batch may read.
-    let emitters = recent_upgrades(runner.reader, runner.contract).unwrap_or_else(|_| {
-        report.unchecked.push("whether a proxy uses this contract: the recent blocks are too large to search".into());
-        Vec::new()
-    });
+    let emitters = match recent_upgrades(runner.reader, runner.contract) {
+        Ok(emitters) => emitters,
+        Err(error) if error.is_limit() => {
+            report
+                .unchecked
+                .push("whether a proxy uses this contract: the recent blocks are too large to search".into());
+            Vec::new()
+        }
+        Err(error) => return Err(error.into()),
+    };
     let (message, hint) = match unprotected_proxy(runner, &emitters)? {
         Some(proxy) => (
             format!("it is the implementation behind {proxy}, which has no rules; rules here do not protect a proxy"),
@@ -82,6 +89,10 @@ fn recent_upgrades(reader: &Reader<'_>, implementation: Address) -> Result<Vec<E
 fn unprotected_proxy(runner: &Runner<'_>, emitters: &[Emitter]) -> Result<Option<Address>, Stop> {
     let store = &runner.reader.store;
     let manager = store.records().management(runner.contract)?.manager;
+    // Any actor can renounce its own contract, and no manager could then end the finding.
+    if manager == Principal::NONE {
+        return Ok(None);
+    }
     for Emitter { address: AddressParam(proxy) } in emitters {
         if store.records().management(*proxy)?.manager == manager && store.table_of(*proxy)?.is_none() {
             return Ok(Some(*proxy));

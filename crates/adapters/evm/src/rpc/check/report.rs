@@ -83,7 +83,7 @@ impl Finding {
             Kind::Incomplete,
             subject,
             message,
-            "review this part yourself; the rules can then accept a function by name",
+            "review this part yourself; if it is one function, the rules can then name it under [accept]",
         )
     }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::{Address, Bytes, Log, Selector, U256};
+use revm::context::result::{ExecutionResult, HaltReason};
 use revm::state::Bytecode;
 
 use super::accounts::RIVAL;
@@ -45,6 +46,7 @@ pub(super) enum Stop {
 /// A call that has ended.
 pub(super) struct Run {
     pub(super) is_success: bool,
+    pub(super) is_out_of_gas: bool,
     /// The result, or the data of the error.
     pub(super) output: Bytes,
     pub(super) logs: Vec<Log>,
@@ -166,7 +168,14 @@ impl<'a> Runner<'a> {
             self.unreadable.extend(unreadable.into_iter().take(room));
             let is_success = result.is_success();
             let logs = if is_success { result.logs().to_vec() } else { Vec::new() };
-            return Ok(Run { is_success, output: result.into_output().unwrap_or_default(), logs, trace });
+            let is_out_of_gas = matches!(result, ExecutionResult::Halt { reason: HaltReason::OutOfGas(_), .. });
+            return Ok(Run {
+                is_success,
+                is_out_of_gas,
+                output: result.into_output().unwrap_or_default(),
+                logs,
+                trace,
+            });
         }
     }
 

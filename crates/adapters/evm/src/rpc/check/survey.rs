@@ -98,7 +98,8 @@ impl Survey {
                 plants.insert(slot, U256::from_be_bytes(PATTERN));
                 let planted = runner.guess(HOLDER, &input, &plants)?;
                 for mut field in returned_fields(runner, &input, (slot, &plants), &planted)? {
-                    if is_open { &mut field.open_views } else { &mut field.closed_views }.push(selector);
+                    let views = if is_open { &mut field.open_views } else { &mut field.closed_views };
+                    views.push(selector);
                     self.secrets.add_view(slot, field);
                 }
                 // A view may read a slot only if another one is set, as `getApproved` does for a token that exists.
@@ -160,7 +161,8 @@ fn returned_fields(
     let masks: Vec<_> = words.filter_map(mask_in_pattern).collect();
     let is_true = planted.output[..] == B256::with_last_byte(1)[..];
     // A constant can look like a part of the pattern.
-    if masks.is_empty() && !is_true || output_with(U256::ZERO)? == planted.output {
+    let shows_nothing = masks.is_empty() && !is_true;
+    if shows_nothing || output_with(U256::ZERO)? == planted.output {
         return Ok(Vec::new());
     }
     if !is_true {

@@ -22,6 +22,19 @@ fn a_greedy_contract_gets_bounded_requests() {
 }
 
 #[test]
+fn a_function_that_always_runs_out_of_gas_does_not_pass() {
+    let mut chain = new_chain();
+    // The contract's code expands its memory beyond all gas.
+    let creation = "0x6663ffffffff51005f5260076019f3".parse().unwrap();
+    let hash = chain.submit(ISSUER, alloy_primitives::TxKind::Create, creation);
+    let contract = chain.result(ISSUER, "eth_getTransactionReceipt", &json!([hash]))["contractAddress"].take();
+    let contract = serde_json::from_value(contract).unwrap();
+    let report = check_as(&mut chain, ISSUER, contract, json!({"rules": {"functions": {"burn()": ["everyone"]}}}));
+    report.assert_finds(&["incomplete burn"]);
+    assert!(report.responses[0]["unchecked"].to_string().contains("no list of functions"), "{report:#?}");
+}
+
+#[test]
 fn the_checks_of_a_batch_share_its_gas() {
     let mut chain = new_chain();
     let token = protected(&mut chain, "Share", &[], &erc20_with_open(&[]));
@@ -36,8 +49,13 @@ fn the_checks_of_a_batch_share_its_gas() {
 fn a_huge_signature_is_not_encoded() {
     let mut chain = new_chain();
     let token = chain.deploy(ISSUER, "Share", &[]);
-    let rules = erc20_with_open(&["wide(string[4000000000][4000000000])", "deep(uint256[60000][])"]);
-    check_as(&mut chain, ISSUER, token, json!({"rules": rules})).assert_finds(&["incomplete deep", "incomplete wide"]);
+    let rules =
+        erc20_with_open(&["wide(string[4000000000][4000000000])", "deep(uint256[60000][])", "empty(()[256][256])"]);
+    check_as(&mut chain, ISSUER, token, json!({"rules": rules})).assert_finds(&[
+        "incomplete deep",
+        "incomplete empty",
+        "incomplete wide",
+    ]);
 }
 
 #[test]
@@ -45,10 +63,10 @@ fn bad_parameters_are_refused_with_their_cause() {
     let mut chain = new_chain();
     let token = protected(&mut chain, "Share", &[], &erc20_with_open(&[]));
     for (params, cause) in [
-        (json!([]), ""),
+        (json!([]), "missing"),
         (json!([PARTNER.address()]), "is not a contract"),
         (json!([token, {"step": 1000}]), "no such step"),
-        (json!([token, {"stage": 1}]), ""),
+        (json!([token, {"stage": 1}]), "unknown field"),
         (json!([token, {"abi": {"abi": []}}]), "an ABI is a list"),
         (json!([token, {"abi": [{"name": "x".repeat(300_000)}]}]), "an ABI has at most"),
         (json!([token, {"rules": {"preset": "erc-20"}}]), "there is no preset"),

@@ -76,6 +76,7 @@ async fn protect(args: &ContractProtectArgs, json: bool) -> Result<(), Failure> 
             Some(txid) if check.has_findings() => {
                 format!("has rules from {txid} on, but FAILS the check: see the findings below")
             }
+            Some(txid) if check.report().is_none() => format!("has rules from {txid} on, but was NOT checked"),
             Some(txid) => format!("is protected at {txid}"),
         };
         let rules = describe::rules(&prepared.rules, &contract.actors);
