@@ -63,6 +63,24 @@ test("the encoders refuse each key that does not look like an ID", async () => {
   }
 });
 
+test("the gateway sends no encoded call with a key, also inside another call", async () => {
+  const { wallet: signer } = alice;
+  const key = Wallet.createRandom().privateKey.slice(2);
+  const nonce = await signer.getNonce();
+  const direct = [synod.encodeSetManager(token, key), synod.encodeSetReader(key, 2 ** 40), synod.encodeSetRules(token, { readers: [key] })];
+  const carried = direct.map(({ to, data }) => ({ to: token, data: `0x12345678${to.slice(2)}${data.slice(2)}` }));
+  for (const call of [...direct, ...carried]) {
+    const raw = await signer.signTransaction(await signer.populateTransaction({ ...call, gasLimit: 1_000_000 }));
+    for (const [method, parameter] of [["eth_sendRawTransaction", raw], ["eth_estimateGas", call]]) {
+      const refusal = (error) => /private key/.test(error.message) && !error.message.includes(key.slice(0, 8));
+      await assert.rejects(synod.request(alice.gateway, method, [parameter]), refusal);
+    }
+  }
+  assert.equal(await signer.getNonce(), nonce);
+  // A reader that was named by mistake can be removed.
+  await (await signer.sendTransaction(synod.encodeSetReader(key, 0))).wait();
+});
+
 test("the ID of an actor is sent", async () => {
   const actor = actorId(identity(2));
   assert.equal(await synod.checkPrincipals(alice.gateway, actor), actor);

@@ -61,7 +61,7 @@ def try_protocol(world: World, number: int) -> bool:
 
 
 def raise_protocol(world: World, operation: Operation) -> bool:
-    """With an odd pick, members stop at protocol 6. The changelog asks them to vote for unique IDs of payloads afterwards."""
+    """With an odd pick, members stop at protocol 6. They then vote for unique IDs of payloads."""
     consortium = world.consortium
     if consortium.protocol == PROTOCOL_LATEST:
         return False

@@ -10,6 +10,7 @@ pub(crate) mod forward;
 pub(crate) mod pool;
 mod principals;
 pub(crate) mod refusals;
+mod registry_calls;
 mod retry;
 mod settled;
 pub(crate) mod subscriptions;

@@ -11,6 +11,7 @@ use synod_governance::limits::ACTIONS_MAX;
 use crate::GatewayState;
 use crate::ethereum::filters::RpcError;
 use crate::ethereum::forward::{SERVER_ERROR, error_answer};
+use crate::ethereum::registry_calls;
 
 /// The result of `synod_publishedIds`. It includes the IDs of the certificates among the parameters, for a proposal that admits them.
 pub(super) async fn published_ids(state: &GatewayState, params: Option<&RawValue>) -> Result<String, RpcError> {
@@ -29,10 +30,10 @@ pub(super) async fn published_ids(state: &GatewayState, params: Option<&RawValue
 
 /// The error response to a body that may contain a private key in place of a contract, a manager or a reader.
 pub(super) async fn refusal(state: &GatewayState, body: &[u8]) -> Option<Bytes> {
-    if !mentions(body, &METHODS) {
+    let Ok(named) = named_ids(body) else { return Some(error_answer(body, INVALID_PARAMS, LooksLikeKey::MESSAGE)) };
+    if named.0.is_empty() {
         return None;
     }
-    let Ok(named) = named_ids(body) else { return Some(error_answer(body, INVALID_PARAMS, LooksLikeKey::MESSAGE)) };
     match state.published_ids.contain(state.current_governance(), &named.0).await {
         Ok(true) => None,
         Ok(false) => Some(error_answer(body, INVALID_PARAMS, NO_SUCH_ACTOR)),
@@ -43,6 +44,10 @@ pub(super) async fn refusal(state: &GatewayState, body: &[u8]) -> Option<Bytes> 
 /// The nodes explain what else is wrong with a body.
 fn named_ids(body: &[u8]) -> Result<NamedIds, LooksLikeKey> {
     let mut named = NamedIds::default();
+    registry_calls::add_named_ids(body, &mut named)?;
+    if !mentions(body, &METHODS) {
+        return Ok(named);
+    }
     let Ok(body) = Body::parse(body) else { return Ok(named) };
     for item in body.items {
         if let Ok(Request { method, params: Some(params), .. }) = Request::parse(item)
