@@ -1,12 +1,12 @@
 //! `synod feed`.
 
 use synod_client::{ClientError, FeedPage, FeedQuery};
+use synod_describe::pasted_keys::looks_like_key;
 use tokio::time::sleep;
 
 use crate::cli::FeedArgs;
 use crate::failure::Failure;
 use crate::output;
-use crate::pasted_keys::check_feed_filter;
 
 /// Prints the change feed.
 ///
@@ -53,5 +53,14 @@ fn print(page: &FeedPage, json: bool) -> Result<(), Failure> {
         eprintln!("warning: of older governance, this node has only the events proposed and closed");
     }
     eprintln!("cursor: {}", page.next.escape_debug());
+    Ok(())
+}
+
+/// Refuses a value of `--only` that looks like a private key. Its last part may be an account.
+fn check_feed_filter(only: &str) -> Result<(), Failure> {
+    if looks_like_key(only) {
+        let message = "a part of --only looks like a private key, so it was not sent";
+        return Err(Failure::new(message, "an address has 40 hexadecimal digits after 0x"));
+    }
     Ok(())
 }

@@ -6,10 +6,10 @@ use synod_daemon::platform;
 use synod_host::NodeConfig;
 
 use crate::cli::NodeInitArgs;
+use crate::command::owner::check_owner;
 use crate::failure::{Failure, already_exists};
 use crate::output;
 use crate::overwrite::{is_vacant, make};
-use crate::pasted_keys::check_owner;
 
 /// Creates the directory, and prints the proposal.
 ///

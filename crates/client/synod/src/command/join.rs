@@ -20,10 +20,10 @@ use synod_types::boundary::LogRecord;
 use synod_types::{Decode, NodeId};
 
 use crate::cli::NodeJoinArgs;
+use crate::command::owner::check_owner;
 use crate::failure::{Failure, Hint, already_exists, cannot_read};
 use crate::output;
 use crate::overwrite::{is_vacant, make};
-use crate::pasted_keys::check_owner;
 
 /// The output with `--json`. Programs rely on the field names.
 #[derive(Serialize)]

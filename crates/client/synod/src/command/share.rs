@@ -15,10 +15,10 @@ use super::ledger_copy::LedgerCopy;
 use super::recover::DEVICE;
 use super::share_backup::{backup, restore};
 use crate::cli::{ShareCommand, ShareNewArgs, ShareShowArgs};
+use crate::command::owner::check_owner;
 use crate::failure::{Failure, Hint};
 use crate::hsm::{self, DeviceKey};
 use crate::output;
-use crate::pasted_keys::check_owner;
 
 /// Creates, shows, backs up or restores a share key.
 ///
