@@ -232,6 +232,7 @@ contract Greedy {
 contract Reticent {
     mapping(address owner => mapping(address spender => uint256)) public allowance;
     mapping(address holder => uint256) private _balances;
+    address private immutable _CREATOR = msg.sender;
 
     error Refused();
 
@@ -239,10 +240,73 @@ contract Reticent {
         _balances[to] += amount;
     }
 
+    function covers(address holder, uint256 amount) external view returns (bool) {
+        if (msg.sender != _CREATOR) revert Refused();
+        return _balances[holder] >= amount;
+    }
+
     function transferFrom(address from, address to, uint256 amount) external {
         if (allowance[from][msg.sender] < amount) revert Refused();
         if (_balances[from] < amount) revert Refused();
         _balances[from] -= amount;
         _balances[to] += amount;
+    }
+}
+
+/// The same, with the balances in a second contract that only the token may call.
+contract ReticentFront {
+    mapping(address owner => mapping(address spender => uint256)) public allowance;
+    Reticent private immutable _STORE = new Reticent();
+
+    error Refused();
+
+    function mint(address to, uint256 amount) external {
+        _STORE.mint(to, amount);
+    }
+
+    function transferFrom(address from, address, uint256 amount) external view {
+        if (allowance[from][msg.sender] < amount) revert Refused();
+        if (!_STORE.covers(from, amount)) revert Refused();
+    }
+}
+
+/// Tries to make a check take all slots for the rival's, and so plant its allowance in a token.
+contract Forger {
+    Reticent private immutable _TOKEN;
+    address private immutable _VICTIM;
+
+    constructor(Reticent token, address victim) {
+        _TOKEN = token;
+        _VICTIM = victim;
+    }
+
+    function attack() external {
+        // One of these calls runs out of gas exactly at its hash.
+        for (uint256 allowed = 100; allowed < 700; allowed += 25) {
+            // solhint-disable-next-line no-empty-blocks
+            try this.hashOrigin{gas: allowed}() {} catch {}
+        }
+        _TOKEN.transferFrom(_VICTIM, address(this), 1);
+    }
+
+    function hashOrigin() external view returns (bytes32 hash) {
+        // solhint-disable-next-line no-inline-assembly
+        assembly {
+            mstore(0, origin())
+            hash := keccak256(0, 32)
+        }
+    }
+}
+
+/// Shows the holder's balance once a listed desk is admitted.
+contract Counter {
+    mapping(address desk => bool) private _isAdmitted;
+    mapping(address holder => uint256) private _balances;
+
+    error Refused();
+
+    function quote(address desk, address holder) external view returns (uint256) {
+        if (!_isAdmitted[desk]) revert Refused();
+        return _balances[holder];
     }
 }

@@ -7,7 +7,7 @@ use super::report::ShownCall;
 use super::runner::{Runner, Stop};
 use super::target::Function;
 use crate::access_rules::signature::Signature;
-use crate::access_rules::table::{Place, Subject};
+use crate::access_rules::table::{Limit, Place, Subject};
 
 /// The longest input of a rival's call in a check, in bytes. A signature can name arrays of any size.
 const CALL_BYTES_MAX: usize = 8 << 10;
@@ -58,8 +58,8 @@ pub(super) fn of(runner: &Runner<'_>, function: &Function) -> Result<Option<Vec<
 }
 
 fn encode_all(function: &Function) -> Option<Vec<Call>> {
-    let mut listed = function.rule.limits.iter().flat_map(|limit| &limit.accounts);
-    if listed.any(|principal| principal.account().is_some_and(accounts::could_be_amount)) {
+    let has_only_amounts = |limit: &Limit| !limit.accounts.is_empty() && usable_accounts(limit).next().is_none();
+    if function.rule.limits.iter().any(has_only_amounts) {
         return None;
     }
     let mut calls: Vec<Call> = Vec::new();
@@ -128,7 +128,7 @@ fn admitted_accounts(function: &Function) -> Vec<Vec<Address>> {
     // Successive choices take turns with the listed addresses.
     for (turn, accounts) in choices.iter_mut().enumerate() {
         for limit in &function.rule.limits {
-            let listed = limit.accounts.iter().cycle().nth(turn).and_then(|principal| principal.account());
+            let listed = usable_accounts(limit).cycle().nth(turn);
             match (places.iter().rposition(|place| *place == limit.place), listed) {
                 (Some(index), Some(listed)) => accounts[index] = listed,
                 // An empty list admits no call.
@@ -139,6 +139,15 @@ fn admitted_accounts(function: &Function) -> Vec<Vec<Address>> {
     let names_rival = |accounts: &[Address]| (0..count).filter(is_party).any(|index| accounts[index] == RIVAL);
     choices.retain(|accounts| function.rule.admits_everyone || names_rival(accounts));
     choices
+}
+
+/// The listed addresses that a call may have as an argument.
+fn usable_accounts(limit: &Limit) -> impl Iterator<Item = Address> + Clone + '_ {
+    limit
+        .accounts
+        .iter()
+        .filter_map(|principal| principal.account())
+        .filter(|account| !accounts::could_be_amount(*account))
 }
 
 /// A value of the canonical type `kind`. An array of any length gets one element.

@@ -76,7 +76,10 @@ pub(super) fn advance(
 /// What to try in the slot of `read`. `is_holding` says whether an ordinary user could have it, if it is the rival's.
 fn attempts_at(secrets: &Secrets, read: &Read, is_holding: bool) -> Vec<Attempt> {
     let attempt = |word: U256| Attempt { read: *read, word, gives_token: false };
-    if read.keys.is_rivals() && is_holding {
+    // The entries of a real account read as zero, although it may be in a list of admitted accounts.
+    let is_blanked = read.keys.has_real_account && !read.keys.has_holder && !read.keys.has_rival;
+    let is_own_holding = read.keys.is_rivals() && is_holding;
+    if is_own_holding || is_blanked {
         return vec![attempt(FUNDS), attempt(ONES)];
     }
     // Tokens are often deployed in a paused state.

@@ -6,7 +6,7 @@ use alloy_primitives::{Address, B256, Bytes, Log, Selector, U256};
 use revm::Inspector;
 use revm::bytecode::opcode::{KECCAK256, SLOAD, SSTORE};
 use revm::context::ContextTr;
-use revm::interpreter::interpreter_types::Jumps as _;
+use revm::interpreter::interpreter_types::{Jumps as _, LoopControl as _};
 use revm::interpreter::{CallInputs, CallOutcome, Gas, InstructionResult, Interpreter, InterpreterResult};
 
 use super::accounts::{Keys, RIVAL, real_accounts_in};
@@ -185,9 +185,9 @@ impl<'r, 'a> Recorder<'r, 'a> {
     /// Whether `slot` has the data of an account that the asker has chosen.
     ///
     /// A contract's own checks of `msg.sender` may hide that data from its readers, and the check plants what gets a call past such checks.
-    /// Other contracts see the checked one as their caller, so no plant passes their checks.
+    /// The data may also be in another contract that trusts the checked one.
     fn is_real(&self, slot: Slot) -> bool {
-        slot.contract == self.contract && self.keys_of(slot.index).has_real_account && !(self.is_invented)(slot)
+        self.keys_of(slot.index).has_real_account && !(self.is_invented)(slot)
     }
 
     fn note_read(&mut self, slot: Slot, value: U256) {
@@ -244,10 +244,14 @@ impl<C: ContextTr> Inspector<C> for Recorder<'_, '_> {
 
     fn step_end(&mut self, interpreter: &mut Interpreter, _: &mut C) {
         let Some(pending) = self.pending.take() else { return };
+        // An instruction that has failed leaves its operand on the stack. Taken for a hash, that would let a contract forge the keys of any slot.
+        if interpreter.bytecode.is_end() {
+            return;
+        }
         let Ok(result) = interpreter.stack.peek(0) else { return };
         match pending {
             Pending::Load(slot) => self.note_read(slot, result),
-            // An instruction that has failed may name memory that does not exist.
+            // An empty input may name memory that does not exist.
             Pending::Hash { offset, size } if offset.saturating_add(size) > interpreter.memory.len() => {}
             Pending::Hash { offset, size } => {
                 self.note_hash(&interpreter.memory.slice_len(offset, size.min(INPUT_BYTES_MAX)), result);

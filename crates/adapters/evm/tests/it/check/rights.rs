@@ -76,14 +76,37 @@ fn a_check_shows_a_manager_nothing_of_the_accounts_that_it_names() {
         "allowance(address owner, address spender)": {"allow": ["spender"], "only": {"owner": victim}},
         "transferFrom(address from, address, uint256)": {"allow": ["everyone"], "only": {"from": victim}},
     });
-    let responses = [0, 700, u64::MAX].map(|balance| {
+    for name in ["Reticent", "ReticentFront"] {
+        let responses = [0, 700, u64::MAX].map(|balance| {
+            let mut chain = new_chain();
+            let token = chain.deploy(ISSUER, name, &[]);
+            mint(&mut chain, token, PARTNER, balance);
+            check_as(&mut chain, ISSUER, token, json!({"rules": {"functions": functions}})).responses
+        });
+        assert_eq!(responses[0], responses[1], "{name}");
+        assert_eq!(responses[0], responses[2], "{name}");
+    }
+}
+
+#[test]
+fn a_failed_hash_gets_no_allowance_planted() {
+    let responses = [0, 700].map(|balance| {
         let mut chain = new_chain();
         let token = chain.deploy(ISSUER, "Reticent", &[]);
         mint(&mut chain, token, PARTNER, balance);
-        check_as(&mut chain, ISSUER, token, json!({"rules": {"functions": functions}})).responses
+        let forger = chain.deploy(ISSUER, "Forger", &arguments![token, PARTNER.address()]);
+        check_as(&mut chain, ISSUER, forger, json!({"rules": {"functions": {"attack()": ["everyone"]}}})).responses
     });
     assert_eq!(responses[0], responses[1]);
-    assert_eq!(responses[0], responses[2]);
+}
+
+#[test]
+fn a_leak_behind_a_listed_account_is_found() {
+    let mut chain = new_chain();
+    let counter = chain.deploy(ISSUER, "Counter", &[]);
+    let entry = json!({"allow": ["everyone"], "only": {"desk": [Address::with_last_byte(77), PARTNER.address()]}});
+    let rules = json!({"functions": {"quote(address desk, address)": entry}});
+    check_as(&mut chain, ISSUER, counter, json!({"rules": rules})).assert_finds(&["leak quote"]);
 }
 
 #[test]
