@@ -313,7 +313,10 @@ async function sendChecked(gateway, method, params) {
  * @returns {string[]}
  */
 function actorIdsIn(value) {
-  if (typeof value === "object" && value !== null) return Object.values(value).flatMap(actorIdsIn);
+  if (typeof value === "object" && value !== null) {
+    // The reasons under `accept` are prose, and twelve words would pass for a mnemonic.
+    return Object.entries(value).flatMap(([name, field]) => (name === "accept" ? [] : actorIdsIn(field)));
+  }
   if (typeof value !== "string" || !KEY_FORMS.some((form) => form.test(value))) return [];
   if (!/^[0-9a-f]{64}$/i.test(value)) throw new TypeError(POSSIBLE_KEY);
   return [value.toLowerCase()];

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
 import * as synod from "@synod/contracts";
-import { Wallet } from "ethers";
+import { Interface, Wallet } from "ethers";
 import { actorId, deploy, identity, newUsers } from "./network.mjs";
 
 const [alice] = await newUsers();
@@ -68,7 +68,8 @@ test("the gateway sends no encoded call with a key, also inside another call", a
   const key = Wallet.createRandom().privateKey.slice(2);
   const nonce = await signer.getNonce();
   const direct = [synod.encodeSetManager(token, key), synod.encodeSetReader(key, 2 ** 40), synod.encodeSetRules(token, { readers: [key] })];
-  const carried = direct.map(({ to, data }) => ({ to: token, data: `0x12345678${to.slice(2)}${data.slice(2)}` }));
+  const carrier = new Interface(["function execute(address, bytes)", "function permit(address, bytes4)"]);
+  const carried = direct.map(({ to, data }) => ({ to: token, data: carrier.encodeFunctionData("execute", [to, data]) }));
   for (const call of [...direct, ...carried]) {
     const raw = await signer.signTransaction(await signer.populateTransaction({ ...call, gasLimit: 1_000_000 }));
     for (const [method, parameter] of [["eth_sendRawTransaction", raw], ["eth_estimateGas", call]]) {
@@ -77,6 +78,13 @@ test("the gateway sends no encoded call with a key, also inside another call", a
     }
   }
   assert.equal(await signer.getNonce(), nonce);
+  // A library finds the refusal in a batch.
+  await assert.rejects(Promise.all([signer.estimateGas(direct[0]), signer.provider.send("eth_blockNumber", [])]), /private key/);
+  // A selector as an argument is no call, and a long reason is no mnemonic.
+  const mention = carrier.encodeFunctionData("permit", [direct[0].to, direct[0].data.slice(0, 10)]);
+  await (await signer.sendTransaction({ to: signer.address, data: mention })).wait();
+  const accept = { "name()": "every holder may learn this value since the issuer prints the same value each week" };
+  await synod.prepareRules(alice.gateway, (await deploy("PlainToken", alice)).target, { accept });
   // A reader that was named by mistake can be removed.
   await (await signer.sendTransaction(synod.encodeSetReader(key, 0))).wait();
 });

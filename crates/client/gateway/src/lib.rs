@@ -323,6 +323,8 @@ struct GatewayState {
     governance: Governance,
     /// The IDs that requests may name as actors.
     published_ids: PublishedIds,
+    /// Held while the gateway asks the nodes for those IDs. So a user with many unknown ones causes one lookup at a time.
+    id_lookup: tokio::sync::Mutex<()>,
     /// The enabled parts of the JSON API.
     api: Vec<ApiPart>,
     /// Held while the API asks for evidence.
@@ -360,6 +362,7 @@ impl GatewayState {
             turns: turns::Turns::new(client.clone()),
             governance: Governance::new(&client),
             published_ids: PublishedIds::default(),
+            id_lookup: tokio::sync::Mutex::default(),
             api: Vec::new(),
             evidence: tokio::sync::Mutex::default(),
             probes: probes::Probes::new(&client),

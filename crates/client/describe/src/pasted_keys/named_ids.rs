@@ -32,7 +32,10 @@ impl NamedIds {
         match value {
             Value::String(text) => self.add_text(text),
             Value::Array(items) => items.iter().try_for_each(|item| self.add(item)),
-            Value::Object(fields) => fields.values().try_for_each(|field| self.add(field)),
+            // The reasons under `accept` of access rules are prose, and twelve words would pass for a mnemonic.
+            Value::Object(fields) => {
+                fields.iter().filter(|(name, _)| *name != "accept").try_for_each(|(_, field)| self.add(field))
+            }
             Value::Null | Value::Bool(_) | Value::Number(_) => Ok(()),
         }
     }

@@ -80,7 +80,8 @@ impl PublishedIds {
         }
     }
 
-    fn have_seen(&self, ids: &[ActorId]) -> bool {
+    /// Whether earlier lookups have found all of `ids`.
+    pub fn have_seen(&self, ids: &[ActorId]) -> bool {
         let seen = self.seen();
         // Zero is no private key, so a node may explain what is wrong with it.
         ids.iter().all(|id| *id == ActorId::default() || seen.ids.contains(id))

@@ -48,7 +48,7 @@ pub(crate) async fn json_rpc(
         Some(user) => user.check(endpoint, &body)?,
         None => {}
     }
-    if let Some(refusal) = principals::refusal(state, &body).await {
+    if let Some(refusal) = principals::refusal(state, upstream.user, &body).await {
         return Ok(json(StatusCode::OK, refusal));
     }
     let Some(body) = state.payloads.attach(body) else { return Ok(too_large()) };

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
+use synod_client::governance::GovernanceError;
 use synod_crypto::Certificate;
 use synod_describe::pasted_keys::{LooksLikeKey, NO_SUCH_ACTOR, NamedIds};
 use synod_evm::jsonrpc::{Body, CHECK_RULES, Request, SET_MANAGER, SET_RULES, mentions};
@@ -10,8 +11,8 @@ use synod_governance::limits::ACTIONS_MAX;
 
 use crate::GatewayState;
 use crate::ethereum::filters::RpcError;
-use crate::ethereum::forward::{SERVER_ERROR, error_answer};
-use crate::ethereum::registry_calls;
+use crate::ethereum::forward::{LIMIT_EXCEEDED, SERVER_ERROR, error_answer, with_request_id};
+use crate::ethereum::registry_calls::{self, Unchecked};
 
 /// The result of `synod_publishedIds`. It includes the IDs of the certificates among the parameters, for a proposal that admits them.
 pub(super) async fn published_ids(state: &GatewayState, params: Option<&RawValue>) -> Result<String, RpcError> {
@@ -20,6 +21,7 @@ pub(super) async fn published_ids(state: &GatewayState, params: Option<&RawValue
     if certificates.len() > ACTIONS_MAX {
         return Err(RpcError::new(INVALID_PARAMS, &format!("a proposal admits at most {ACTIONS_MAX} actors")));
     }
+    let _lookup = state.id_lookup.lock().await;
     let listed = state.published_ids.list(state.current_governance()).await;
     let mut ids = listed.map_err(|error| RpcError::new(SERVER_ERROR, &error.to_string()))?;
     // The nodes refuse a proposal with an invalid certificate, and say why.
@@ -29,20 +31,48 @@ pub(super) async fn published_ids(state: &GatewayState, params: Option<&RawValue
 }
 
 /// The error response to a body that may contain a private key in place of a contract, a manager or a reader.
-pub(super) async fn refusal(state: &GatewayState, body: &[u8]) -> Option<Bytes> {
-    let Ok(named) = named_ids(body) else { return Some(error_answer(body, INVALID_PARAMS, LooksLikeKey::MESSAGE)) };
-    if named.0.is_empty() {
+pub(super) async fn refusal(state: &GatewayState, user: Option<&str>, body: &Bytes) -> Option<Bytes> {
+    if !mentions(body, &METHODS) && !registry_calls::is_mentioned(body) {
         return None;
     }
-    match state.published_ids.contain(state.current_governance(), &named.0).await {
-        Ok(true) => None,
-        Ok(false) => Some(error_answer(body, INVALID_PARAMS, NO_SUCH_ACTOR)),
-        Err(error) => Some(error_answer(body, SERVER_ERROR, &error.to_string())),
+    let searched = body.clone();
+    let (code, message) = match state.turns.compute(user, move || named_ids(&searched)).await {
+        Ok(named) => match are_published(state, &named).await {
+            Ok(true) => return None,
+            Ok(false) => (INVALID_PARAMS, NO_SUCH_ACTOR.to_owned()),
+            Err(error) => (SERVER_ERROR, error.to_string()),
+        },
+        Err(Unchecked::LooksLikeKey) => (INVALID_PARAMS, LooksLikeKey::MESSAGE.to_owned()),
+        Err(Unchecked::TooMany) => {
+            (LIMIT_EXCEEDED, "the request has too many calls of the registry; split it".to_owned())
+        }
+    };
+    let refused = body.clone();
+    Some(state.turns.compute(user, move || answer_each(&refused, code, &message)).await)
+}
+
+async fn are_published(state: &GatewayState, named: &NamedIds) -> Result<bool, GovernanceError> {
+    if state.published_ids.have_seen(&named.0) {
+        return Ok(true);
+    }
+    let _lookup = state.id_lookup.lock().await;
+    state.published_ids.contain(state.current_governance(), &named.0).await
+}
+
+/// The same error for each request in `body`. Libraries put unrelated requests into one batch, and find the responses by their IDs.
+fn answer_each(body: &[u8], code: i32, message: &str) -> Bytes {
+    let answer = error_answer(body, code, message);
+    match Body::parse(body) {
+        Ok(batch) if batch.is_batch => {
+            let answers: Vec<_> = batch.items.into_iter().filter_map(|item| with_request_id(&answer, item)).collect();
+            format!("[{}]", answers.join(",")).into()
+        }
+        _ => answer,
     }
 }
 
 /// The nodes explain what else is wrong with a body.
-fn named_ids(body: &[u8]) -> Result<NamedIds, LooksLikeKey> {
+fn named_ids(body: &[u8]) -> Result<NamedIds, Unchecked> {
     let mut named = NamedIds::default();
     registry_calls::add_named_ids(body, &mut named)?;
     if !mentions(body, &METHODS) {

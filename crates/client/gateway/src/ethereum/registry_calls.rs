@@ -12,33 +12,58 @@ use synod_types::ActorId;
 /// The digits of the registry's address. Each request that reaches it contains them.
 const REGISTRY: &str = "0000000000000000000000000000000000005052";
 
-/// The most calls of one function that the gateway examines in a request. They may overlap, and each may have 32 KiB of rules.
-const REGISTRY_CALLS_MAX: usize = 1_000;
+/// The most calls of one function of the registry in a request to a gateway. They may overlap, and each may have 32 KiB of rules.
+const REGISTRY_CALLS_MAX: usize = 10_000;
+
+/// The size of a call with two words, in hexadecimal. RLP, the ABI and Safe's batches all write the size right before the call.
+const TWO_WORDS_SIZE: &str = "44";
+
+/// Why the calls of a request cannot be sent.
+pub(super) enum Unchecked {
+    LooksLikeKey,
+    TooMany,
+}
+
+/// Whether `body` may contain a call of the registry.
+pub(super) fn is_mentioned(body: &[u8]) -> bool {
+    str::from_utf8(body).is_ok_and(|text| text.contains(REGISTRY))
+}
 
 /// Adds the IDs that calls of the registry in `body` name as a manager or a reader.
-pub(super) fn add_named_ids(body: &[u8], named: &mut NamedIds) -> Result<(), LooksLikeKey> {
-    let Ok(text) = str::from_utf8(body) else { return Ok(()) };
-    if !text.contains(REGISTRY) {
+pub(super) fn add_named_ids(body: &[u8], named: &mut NamedIds) -> Result<(), Unchecked> {
+    if !is_mentioned(body) {
         return Ok(());
     }
-    let text = text.to_ascii_lowercase();
-    named.0.extend(arguments_of(&text, "setManager(address,bytes32)").filter_map(manager));
-    named.0.extend(arguments_of(&text, "setReader(bytes32,uint64)").filter_map(reader));
-    for rules in arguments_of(&text, "setRules(address,string)").filter_map(rules) {
+    let text = String::from_utf8_lossy(body).to_ascii_lowercase();
+    // A selector can also be an argument of another call. Its neighbours would then pass for an account and an ID.
+    let begins_call = |before: &str| before.ends_with("0x") || before.ends_with(TWO_WORDS_SIZE);
+    named.0.extend(arguments_of(&text, "setManager(address,bytes32)", begins_call)?.into_iter().filter_map(manager));
+    named.0.extend(arguments_of(&text, "setReader(bytes32,uint64)", begins_call)?.into_iter().filter_map(reader));
+    for rules in arguments_of(&text, "setRules(address,string)", |_| true)?.into_iter().filter_map(rules) {
         named.add(&rules)?;
     }
     Ok(())
 }
 
-/// The text after each occurrence of the selector of `function`.
-fn arguments_of<'t>(text: &'t str, function: &str) -> impl Iterator<Item = &'t str> {
+/// The text after each occurrence of the selector of `function`, if `begins_call` accepts the text before it.
+fn arguments_of<'t>(
+    text: &'t str,
+    function: &str,
+    begins_call: impl Fn(&str) -> bool,
+) -> Result<Vec<&'t str>, Unchecked> {
     let selector = hex::encode(&keccak256(function)[..4]);
-    let mut rest = text;
-    let next = move || {
-        (_, rest) = rest.split_once(&selector)?;
-        Some(rest)
-    };
-    std::iter::from_fn(next).take(REGISTRY_CALLS_MAX)
+    let starts = text.match_indices(&selector).map(|(start, _)| start).filter(|start| begins_call(&text[..*start]));
+    let calls: Vec<_> = starts.take(REGISTRY_CALLS_MAX + 1).map(|start| &text[start + selector.len()..]).collect();
+    if calls.len() > REGISTRY_CALLS_MAX {
+        return Err(Unchecked::TooMany);
+    }
+    Ok(calls)
+}
+
+impl From<LooksLikeKey> for Unchecked {
+    fn from(_: LooksLikeKey) -> Self {
+        Self::LooksLikeKey
+    }
 }
 
 fn manager(arguments: &str) -> Option<ActorId> {
