@@ -26,8 +26,8 @@ pub(crate) const CHECK_GAS: u64 = 1_200;
 /// A check counts once more for each of this many principals in the lists that it reads.
 const LISTED_PER_CHECK: usize = 64;
 
-/// The most gas that [constant prices](super::constant_gas) waive in one run; further reads pay in full. That is enough for 5,000
-/// payments to Safes, which would cost about 50 million gas.
+/// The most gas that constant prices waive in one run; further reads pay in full. That is enough for 5,000 payments to Safes, which
+/// would cost about 50 million gas.
 pub(crate) const WAIVED_GAS_MAX: u64 = 7_000_000;
 
 /// The marks of one run. They include calls that have reverted.
