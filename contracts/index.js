@@ -314,12 +314,21 @@ async function sendChecked(gateway, method, params) {
  */
 function actorIdsIn(value) {
   if (typeof value === "object" && value !== null) {
-    // The reasons under `accept` are prose, and twelve words would pass for a mnemonic.
-    return Object.entries(value).flatMap(([name, field]) => (name === "accept" ? [] : actorIdsIn(field)));
+    return Object.entries(value).flatMap(([name, field]) => (name === "accept" ? refuseKeysInReasons(field) : actorIdsIn(field)));
   }
   if (typeof value !== "string" || !KEY_FORMS.some((form) => form.test(value))) return [];
   if (!/^[0-9a-f]{64}$/i.test(value)) throw new TypeError(POSSIBLE_KEY);
   return [value.toLowerCase()];
+}
+
+/**
+ * Throws if a word of a reason under `accept` looks like a private key. Any twelve words together would pass for a mnemonic.
+ * @param {unknown} accept
+ * @returns {string[]} No ID, because reasons name no actor.
+ */
+function refuseKeysInReasons(accept) {
+  refuseKeys(Object.values(accept ?? {}).flatMap((reason) => String(reason).split(/\s+/)));
+  return [];
 }
 
 /**

@@ -85,6 +85,8 @@ test("the gateway sends no encoded call with a key, also inside another call", a
   await (await signer.sendTransaction({ to: signer.address, data: mention })).wait();
   const accept = { "name()": "every holder may learn this value since the issuer prints the same value each week" };
   await synod.prepareRules(alice.gateway, (await deploy("PlainToken", alice)).target, { accept });
+  const pasted = { accept: { "name()": "ab".repeat(32) } };
+  assert.throws(() => synod.encodeSetRules(alice.address, pasted), /private key/);
   // A reader that was named by mistake can be removed.
   await (await signer.sendTransaction(synod.encodeSetReader(key, 0))).wait();
 });

@@ -9,7 +9,7 @@ mod named_ids;
 mod published_ids;
 
 pub use self::forms::{looks_like_key, redact};
-pub use self::named_ids::{LooksLikeKey, NamedIds, check_actions, check_rule};
+pub use self::named_ids::{LooksLikeKey, NamedIds, check_actions, check_reason, check_rule};
 pub use self::published_ids::PublishedIds;
 
 /// The method of JSON-RPC with which the client packages fetch the [`PublishedIds`] from a gateway.

@@ -32,10 +32,9 @@ impl NamedIds {
         match value {
             Value::String(text) => self.add_text(text),
             Value::Array(items) => items.iter().try_for_each(|item| self.add(item)),
-            // The reasons under `accept` of access rules are prose, and twelve words would pass for a mnemonic.
-            Value::Object(fields) => {
-                fields.iter().filter(|(name, _)| *name != "accept").try_for_each(|(_, field)| self.add(field))
-            }
+            Value::Object(fields) => fields
+                .iter()
+                .try_for_each(|(name, field)| if name == "accept" { check_reasons(field) } else { self.add(field) }),
             Value::Null | Value::Bool(_) | Value::Number(_) => Ok(()),
         }
     }
@@ -93,6 +92,18 @@ impl NamedIds {
         }
         Ok(())
     }
+}
+
+/// Checks a reason under `accept`, which is published with the access rules.
+///
+/// # Errors
+/// If one of its words looks like a private key. The whole text is prose, and any twelve words would pass for a mnemonic.
+pub fn check_reason(reason: &str) -> Result<(), LooksLikeKey> {
+    if reason.split_whitespace().any(looks_like_key) { Err(LooksLikeKey) } else { Ok(()) }
+}
+
+fn check_reasons(accept: &Value) -> Result<(), LooksLikeKey> {
+    accept.as_object().into_iter().flatten().filter_map(|(_, reason)| reason.as_str()).try_for_each(check_reason)
 }
 
 /// Checks that each actor in `actions` is published, or has its certificate in one of them.
@@ -218,6 +229,14 @@ mod tests {
         for settings in places(&format!("0x{id}")) {
             assert_eq!(named("evm", &settings), Err(LooksLikeKey), "{settings}");
         }
+    }
+
+    #[test]
+    fn a_reason_may_be_long_but_contains_no_key() {
+        let add = |reason: &str| NamedIds::default().add(&json!({"accept": {"f()": reason}}));
+        assert_eq!(add("every holder can see this price when they buy shares from the vault"), Ok(()));
+        assert_eq!(add(&"ab".repeat(32)), Err(LooksLikeKey));
+        assert_eq!(add(&format!("approved by 0x{}", "ab".repeat(32))), Err(LooksLikeKey));
     }
 
     #[test]

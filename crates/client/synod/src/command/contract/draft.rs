@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde::Deserialize;
 use serde_json::json;
-use synod_describe::pasted_keys::{LooksLikeKey, NamedIds, redact};
+use synod_describe::pasted_keys::{LooksLikeKey, NamedIds, check_reason, redact};
 use synod_evm::access_rules::{EVERYONE, Entry, RULES_BYTES_MAX, Rules};
 use toml::Spanned;
 
@@ -136,6 +136,11 @@ impl Draft {
                 actors.resolve(&id.to_hex()).map_err(|reason| self.refuse(key, &reason, ACTORS_HINT))?;
             }
         }
+        for (key, reason) in rules.accept.iter().filter(|(key, _)| self.is_new(key)) {
+            let (message, hint) =
+                ("the reason looks like a private key", "every actor can read it, so write it in words");
+            check_reason(reason).map_err(|LooksLikeKey| self.refuse(key, message, hint))?;
+        }
         self.check(&rules)?;
         Ok(rules)
     }
@@ -229,6 +234,8 @@ mod tests {
             let error = resolve(&text).err().unwrap().to_string();
             assert!(error.contains("address") && !error.contains(&key[..10]), "{error}");
         }
+        let error = resolve(&format!("[accept]\n'f()' = '{key}'")).err().unwrap().to_string();
+        assert!(error.contains("line 2: f(): the reason looks like a private key"), "{error}");
     }
 
     #[test]
