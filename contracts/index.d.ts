@@ -285,5 +285,8 @@ export function encodeSetManager(contract: string, manager: Principal | "none"):
 /** The call with which an account, such as a Safe, names a reader. An expiry of zero removes the reader. */
 export function encodeSetReader(reader: Principal, until: Expiry): RegistryCall;
 
+/** The call with which an account, such as a Safe, ends all its logins. */
+export function encodeEndLogins(): RegistryCall;
+
 /** Sends a JSON-RPC request and returns its result. Throws an `RpcError` if the response is an error. */
 export function request<Result = unknown>(url: string, method: string, params?: unknown[]): Promise<Result>;

@@ -26,8 +26,8 @@ const EXPIRY_SECONDS_MAX = 1e11;
 const RECEIPT_WAIT_MS_MAX = 120_000;
 const RECEIPT_POLL_MS = 100;
 
-/** The selectors of ISynodRegistry.sol. They are written out because browsers lack Keccak. */
-const SELECTORS = { setRules: "0xc85ee6c2", setManager: "0x1c29b2a7", setReader: "0xb2b5d9a6" };
+/** The selectors of ISynodRegistry.sol and ISynodLogins.sol. They are written out because browsers lack Keccak. */
+const SELECTORS = { setRules: "0xc85ee6c2", setManager: "0x1c29b2a7", setReader: "0xb2b5d9a6", endLogins: "0xaf01449d" };
 
 /** The forms of private keys: a long hexadecimal number, PEM, a mnemonic, and the two forms of Bitcoin. An actor's ID matches too. */
 const KEY_FORMS = [/[0-9a-f]{48}/i, /PRIVATE KEY-----/, /^\s*([a-z]{3,8}\s+){11,}[a-z]{3,8}\s*$/i, /\b([59KLc]\w{50,51}|\wprv\w{107})\b/];
@@ -272,8 +272,14 @@ export function encodeSetReader(reader, until) {
   return registryCall("setReader", [principalWord(reader), word(expirySeconds(until))]);
 }
 
+export function encodeEndLogins() {
+  return registryCall("endLogins", []);
+}
+
 export async function request(url, method, params = []) {
   if (typeof url !== "string") throw new TypeError("the first argument must be the gateway's URL, as a string");
+  // The error of `fetch` would repeat the text, which may be a key in the wrong place.
+  if (!/^https?:\/\//i.test(url.trim())) throw new TypeError("the gateway's URL must begin with http:// or https://");
   const response = await fetch(url, {
     method: "POST",
     headers: { "content-type": "application/json" },

@@ -87,6 +87,11 @@ test("the gateway sends no encoded call with a key, also inside another call", a
   await synod.prepareRules(alice.gateway, (await deploy("PlainToken", alice)).target, { accept });
   const pasted = { accept: { "name()": "ab".repeat(32) } };
   assert.throws(() => synod.encodeSetRules(alice.address, pasted), /private key/);
+});
+
+test("a key in place of the gateway is not repeated", async () => {
+  const message = "the gateway's URL must begin with http:// or https://";
+  await assert.rejects(synod.getRules(`0x${"ab".repeat(32)}`, alice.address), { message });
   // A reader that was named by mistake can be removed.
   await (await signer.sendTransaction(synod.encodeSetReader(key, 0))).wait();
 });

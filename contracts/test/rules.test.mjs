@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { test } from "node:test";
 import {
-  REGISTRY_ABI, REGISTRY_ADDRESS, encodeSetManager, encodeSetReader, encodeSetRules, getRules, handOver, loginContract,
-  loginSafe, nameReader, prepareRules, protect, renounce, unprotect,
+  REGISTRY_ABI, REGISTRY_ADDRESS, encodeEndLogins, encodeSetManager, encodeSetReader, encodeSetRules, getRules, handOver,
+  loginContract, loginSafe, nameReader, prepareRules, protect, renounce, unprotect,
 } from "@synod/contracts";
 import { Contract, ContractFactory, Interface, ZeroAddress, ZeroHash, concat, toBeHex } from "ethers";
 import { createPublicClient, createWalletClient, http } from "viem";
@@ -35,6 +35,8 @@ test("the ABI and the encoders agree with ISynodRegistry.sol", () => {
   for (const [call, name, args] of cases) {
     assert.deepEqual(call, { to: REGISTRY_ADDRESS, data: compiled.encodeFunctionData(name, args) });
   }
+  const logins = new Interface(["function endLogins()"]);
+  assert.deepEqual(encodeEndLogins(), { to: REGISTRY_ADDRESS, data: logins.encodeFunctionData("endLogins") });
 });
 
 test("the encoders refuse what a script passes by mistake", () => {
