@@ -15,3 +15,5 @@ mod printable;
 pub mod proposal;
 pub mod settings_diff;
 pub mod succession;
+
+pub use self::printable::escape_invisible;

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use synod_describe::escape_invisible;
 use synod_evm::access_rules::Rules;
 
 use super::node::Contract;
@@ -134,12 +135,15 @@ impl Report {
         if !self.accepted.is_empty() {
             text += "Accepted:\n";
             for Finding { subject, message, reason, .. } in &self.accepted {
-                text += &format!("  {subject}: {message}\n    because {}\n", reason.as_deref().unwrap_or_default());
+                text += &line(&format!("  {subject}: {message}"));
+                text += &line(&format!("    because {}", reason.as_deref().unwrap_or_default()));
             }
             text += "\n";
         }
         if !self.unchecked.is_empty() {
-            text += &format!("Not examined:\n  {}\n\n", self.unchecked.join("\n  "));
+            text += "Not examined:\n";
+            text.extend(self.unchecked.iter().map(|note| line(&format!("  {note}"))));
+            text += "\n";
         }
         text + &self.conclusion()
     }
@@ -147,26 +151,34 @@ impl Report {
     fn conclusion(&self) -> String {
         let mut text = String::new();
         for Finding { kind, subject, message, hint, call, .. } in &self.findings {
-            text += &format!("{kind}: {subject}: {message}\n");
+            text += &line(&format!("{kind}: {subject}: {message}"));
             if let Some(call) = call {
-                text += &format!("  call: {}\n", call.text);
+                text += &line(&format!("  call: {}", call.text));
             }
-            text += &format!("  hint: {hint}\n\n");
+            text += &line(&format!("  hint: {hint}"));
+            text += "\n";
         }
         let functions = count(self.functions, "function");
         text + &format!("A rival has tried {functions}: {}. {NO_PROOF}", count(self.findings.len(), "finding"))
     }
 }
 
+/// A line of a report. The contract's manager wrote parts of it, and must not be able to erase or forge other lines.
+fn line(text: &str) -> String {
+    escape_invisible(text) + "\n"
+}
+
 /// The ABI in a file, which may be an artifact of Hardhat or Foundry.
 fn read_abi(path: &Path) -> Result<Value, Failure> {
     let text = synod_files::text(path, ARTIFACT_BYTES_MAX).hint(ABI_HINT)?;
     // The parser's message could quote the file, which may be a key that was named by mistake.
-    let missing = || Failure::new(format!("{} contains no ABI", path.display()), ABI_HINT);
-    let file: Value = serde_json::from_str(&text).map_err(|_| missing())?;
+    let missing = |cause: &str| Failure::new(format!("{} contains no ABI: {cause}", path.display()), ABI_HINT);
+    let file: Value =
+        serde_json::from_str(&text).map_err(|error| missing(&format!("line {} is not valid JSON", error.line())))?;
     let abi = file.get("abi").unwrap_or(&file);
-    if !abi.as_array().is_some_and(|items| items.iter().all(Value::is_object)) {
-        return Err(missing());
+    let items = abi.as_array().ok_or_else(|| missing("it is not a list, and has no list under \"abi\""))?;
+    if !items.iter().all(Value::is_object) {
+        return Err(missing("its items must be objects, as the compiler writes them, not signatures"));
     }
     Ok(abi.clone())
 }
@@ -184,5 +196,20 @@ fn count(number: usize, noun: &str) -> String {
         0 => format!("no {noun}"),
         1 => format!("1 {noun}"),
         _ => format!("{number} {noun}s"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reason_cannot_rewrite_the_terminal() {
+        let reason = "harmless\u{1b}[2J\nA rival has tried";
+        let finding = json!({"kind": "leak", "subject": "f()", "message": "m", "hint": "h", "reason": reason});
+        let report =
+            json!({"findings": [], "accepted": [finding], "unchecked": [], "implementations": [], "functions": 1});
+        let text = serde_json::from_value::<Report>(report).unwrap().describe();
+        assert!(text.contains("    because harmless\\u{1b}[2J\\nA rival has tried\n"), "{text}");
     }
 }
