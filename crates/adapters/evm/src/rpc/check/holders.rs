@@ -19,7 +19,7 @@ use crate::formats::abi;
 enum Need {
     /// A convenience, which an issuer may well keep for readers.
     Optional,
-    /// The way to see their holdings, to move them, or to get their value back.
+    /// The way into a vault, and the way to see their holdings, to move them, or to get their value back.
     Essential,
 }
 
@@ -30,6 +30,7 @@ const STANDARD: [(&str, Need, bool); 15] = [
     ("transfer(address,uint256)", Need::Essential, false),
     ("safeTransferFrom(address,address,uint256)", Need::Essential, true),
     ("safeTransferFrom(address,address,uint256,uint256,bytes)", Need::Essential, true),
+    ("deposit(uint256,address)", Need::Essential, false),
     ("redeem(uint256,address,address)", Need::Essential, false),
     ("withdraw(uint256,address,address)", Need::Essential, false),
     ("transferFrom(address,address,uint256)", Need::Optional, true),
@@ -38,7 +39,6 @@ const STANDARD: [(&str, Need, bool); 15] = [
     ("approve(address,uint256)", Need::Optional, false),
     ("setApprovalForAll(address,bool)", Need::Optional, false),
     ("deposit()", Need::Optional, false),
-    ("deposit(uint256,address)", Need::Optional, false),
     ("mint(uint256,address)", Need::Optional, false),
 ];
 

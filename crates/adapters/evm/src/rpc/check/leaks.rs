@@ -173,6 +173,9 @@ impl<'t> Trial<'t> {
             Channel::Gas if !self.target.has_constant_gas => {
                 "let members set \"constant_gas\": true in the instance's setting access"
             }
+            _ if matches!(self.function.name(), "transfer" | "transferFrom" | "safeTransferFrom") => {
+                "holders need this function, so change its code"
+            }
             _ if disclosure.read.keys.has_holder => {
                 "admit only the parameter that names the holder, as in [\"owner\"], or only readers, with []"
             }

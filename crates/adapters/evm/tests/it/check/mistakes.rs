@@ -30,10 +30,14 @@ fn a_vault_needs_redeem_for_its_owner_only() {
     let mut chain = new_chain();
     let vault = vault(&mut chain);
     check(&mut chain, vault).assert_finds(&["unprotected the contract"]);
-    check_proposed(&mut chain, vault, &erc20_with_open(&[])).assert_finds(&["blocked redeem", "blocked withdraw"]);
+    check_proposed(&mut chain, vault, &erc20_with_open(&[])).assert_finds(&[
+        "blocked deposit",
+        "blocked redeem",
+        "blocked withdraw",
+    ]);
 
     let report = check_proposed(&mut chain, vault, &erc20_with_open(&["redeem(uint256, address, address)"]));
-    report.assert_finds(&["blocked withdraw", "leak redeem"]);
+    report.assert_finds(&["blocked deposit", "blocked withdraw", "leak redeem"]);
     assert_says(report.about("redeem"), "message", "its error depends on what balanceOf(address owner) returns");
 
     chain.protect(ISSUER, vault, &vault_rules());
