@@ -67,7 +67,7 @@ test("the gateway sends no encoded call with a key, also inside another call", a
   const { wallet: signer } = alice;
   const key = Wallet.createRandom().privateKey.slice(2);
   const nonce = await signer.getNonce();
-  const direct = [synod.encodeSetManager(token, key), synod.encodeSetReader(key, 2 ** 40), synod.encodeSetRules(token, { readers: [key] })];
+  const direct = [synod.encodeSetManager(token, key), synod.encodeSetReader(key, 2 ** 32), synod.encodeSetRules(token, { readers: [key] })];
   const carrier = new Interface(["function execute(address, bytes)", "function permit(address, bytes4)"]);
   const carried = direct.map(({ to, data }) => ({ to: token, data: carrier.encodeFunctionData("execute", [to, data]) }));
   for (const call of [...direct, ...carried]) {
