@@ -93,7 +93,7 @@ impl<'a> Directory<'a> {
 }
 
 /// Checks that `id` is no private key, before a node gets it.
-pub(super) async fn check_published(cx: Context<'_>, id: ActorId) -> Result<(), ApiError> {
+async fn check_published(cx: Context<'_>, id: ActorId) -> Result<(), ApiError> {
     if !cx.state.published_ids.contain(cx.governance(), &[id]).await? {
         return Err(ApiError::new(400, "RequestNotValid", NO_SUCH_ACTOR, NO_SUCH_ACTOR_HINT));
     }

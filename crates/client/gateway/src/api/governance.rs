@@ -8,7 +8,6 @@ use synod_client::governance::Signer;
 use synod_types::ActorId;
 use tokio::time::timeout;
 
-use super::actors::check_published;
 use super::route::{NoParameters, Route, routes};
 use super::values::{Digest, EventId, Object};
 use super::{ApiError, ApiPart, Context, parse};
@@ -221,8 +220,11 @@ async fn get_proposal(cx: Context<'_>, by: ById, (): ()) -> Result<Proposal, Api
 }
 
 async fn list_rules(cx: Context<'_>, of: OfMember, (): ()) -> Result<RuleList, ApiError> {
-    if let Some(member) = of.member.as_ref().and_then(|member| ActorId::from_hex(&member.0)) {
-        check_published(cx, member).await?;
+    // An unpublished ID may be a private key, so no node gets it. Nodes would list no rules for it either.
+    if let Some(member) = of.member.as_ref().and_then(|member| ActorId::from_hex(&member.0))
+        && !cx.state.published_ids.contain(cx.governance(), &[member]).await?
+    {
+        return Ok(RuleList { rules: Vec::new() });
     }
     let member = of.member.map(|member| format!("?member={}", member.0.to_lowercase())).unwrap_or_default();
     cx.read_governance(format!("/gov/rules{member}")).await

@@ -242,7 +242,6 @@ class PastedKeys(unittest.TestCase):
                 ("GET", f"/v1/private-log/1?author={in_url}", None),
                 ("PUT", "/v1/groups/banks", {"actors": [key]}),
                 ("POST", "/v1/payloads", {"content": "AA==", "holders": [key]}),
-                ("GET", f"/v1/rules?member={in_url}", None),
                 ("GET", f"/v1/changes?only=evm/main/{in_url}", None),
                 ("POST", "/v1/bitcoin/addresses", {"account": key}),
                 *(("POST", "/v1/proposals", {"actions": [action]}) for action in actions_with(key)),
@@ -260,6 +259,11 @@ class PastedKeys(unittest.TestCase):
                     response = self.request(*request) if request in requests else self.call(*request)
                     self.assert_secret(request, json.dumps(response))
                     self.assertRegex(json.dumps(response["error"]), "RequestNotValid|StatementNotValid|it was not sent")
+            # An ID that is no member's has no rules, so the gateway responds without asking a node.
+            request = ("GET", f"/v1/rules?member={in_url}", None)
+            response = self.request(*request)
+            self.assert_secret(request, json.dumps(response))
+            self.assertTrue(response == {"rules": []} or response["error"]["code"] == "RequestNotValid", response)
 
     def test_ids_of_present_former_and_proposed_actors_are_sent(self) -> None:
         self.assert_succeeds("identity new --name Eve --out eve")
