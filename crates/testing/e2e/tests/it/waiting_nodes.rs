@@ -86,7 +86,13 @@ fn joins_warn_of_addresses_that_a_boot_reverts() {
              --client-address {client} --peer-address {peer} --peer 1={old}",
         "a".repeat(64)
     ));
-    assert!(!init.stderr.contains("warning"), "a confidential machine needs no operator's word: {}", init.stderr);
+    // No network exists that could confirm the owner's ID.
+    let mut warnings = init.stderr.lines().filter(|line| line.contains("warning"));
+    assert!(
+        warnings.all(|line| line.contains("--owner")),
+        "a confidential machine needs no operator's word: {}",
+        init.stderr
+    );
     let _node = RunningNode::with_vm_disk(&world.path("node"), &vm_disk(&world.path("node")));
     let join = format!("synod network join --dir node --vm {client} --network {}", "5f".repeat(32));
     assert!(!world.run(&format!("{join} --peer 1={old} --peer 2={new}")).stderr.contains("warning"));
