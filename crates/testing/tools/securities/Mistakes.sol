@@ -289,6 +289,11 @@ contract Forger {
         _TOKEN.transferFrom(_VICTIM, address(this), 1);
     }
 
+    /// Its rules list this contract for the parameter, so a check takes the allowance for the entry of a listed account.
+    function attackAsListed(address) external {
+        _TOKEN.transferFrom(_VICTIM, address(this), 1);
+    }
+
     function hashOrigin() external view returns (bytes32 hash) {
         // solhint-disable-next-line no-inline-assembly
         assembly {

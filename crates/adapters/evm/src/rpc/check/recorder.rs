@@ -45,6 +45,8 @@ pub(super) struct Read {
     pub(super) keys: Keys,
     /// In another contract, the function with which the call has left the checked one.
     pub(super) via: Option<Selector>,
+    /// Whether the rival itself has called the frame, and not a contract.
+    pub(super) is_called_by_rival: bool,
 }
 
 /// The last write to a slot.
@@ -190,7 +192,7 @@ impl<'r, 'a> Recorder<'r, 'a> {
         self.keys_of(slot.index).has_real_account && !(self.is_invented)(slot)
     }
 
-    fn note_read(&mut self, slot: Slot, value: U256) {
+    fn note_read(&mut self, slot: Slot, value: U256, caller: Address) {
         let Trace { reads, writes, .. } = &self.trace;
         if writes.contains_key(&slot) || reads.iter().any(|read| read.slot == slot) {
             return;
@@ -200,7 +202,13 @@ impl<'r, 'a> Recorder<'r, 'a> {
             return;
         }
         let via = self.frames.last().and_then(|(_, via)| *via);
-        self.trace.reads.push(Read { slot, value, keys: self.keys_of(slot.index), via });
+        self.trace.reads.push(Read {
+            slot,
+            value,
+            keys: self.keys_of(slot.index),
+            via,
+            is_called_by_rival: caller == RIVAL,
+        });
     }
 
     fn note_hash(&mut self, input: &[u8], hash: U256) {
@@ -250,7 +258,7 @@ impl<C: ContextTr> Inspector<C> for Recorder<'_, '_> {
         }
         let Ok(result) = interpreter.stack.peek(0) else { return };
         match pending {
-            Pending::Load(slot) => self.note_read(slot, result),
+            Pending::Load(slot) => self.note_read(slot, result, interpreter.input.caller_address),
             // An empty input may name memory that does not exist.
             Pending::Hash { offset, size } if offset.saturating_add(size) > interpreter.memory.len() => {}
             Pending::Hash { offset, size } => {

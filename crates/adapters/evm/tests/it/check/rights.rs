@@ -89,13 +89,17 @@ fn a_check_shows_a_manager_nothing_of_the_accounts_that_it_names() {
 }
 
 #[test]
-fn a_failed_hash_gets_no_allowance_planted() {
+fn a_managers_contract_gets_no_allowance_planted() {
     let responses = [0, 700].map(|balance| {
         let mut chain = new_chain();
         let token = chain.deploy(ISSUER, "Reticent", &[]);
         mint(&mut chain, token, PARTNER, balance);
         let forger = chain.deploy(ISSUER, "Forger", &arguments![token, PARTNER.address()]);
-        check_as(&mut chain, ISSUER, forger, json!({"rules": {"functions": {"attack()": ["everyone"]}}})).responses
+        let functions = json!({
+            "attack()": ["everyone"],
+            "attackAsListed(address listed)": {"allow": ["everyone"], "only": {"listed": [forger]}},
+        });
+        check_as(&mut chain, ISSUER, forger, json!({"rules": {"functions": functions}})).responses
     });
     assert_eq!(responses[0], responses[1]);
 }
