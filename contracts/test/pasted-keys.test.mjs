@@ -70,7 +70,9 @@ test("the gateway sends no encoded call with a key, also inside another call", a
   const direct = [synod.encodeSetManager(token, key), synod.encodeSetReader(key, 2 ** 32), synod.encodeSetRules(token, { readers: [key] })];
   const carrier = new Interface(["function execute(address, bytes)", "function permit(address, bytes4)"]);
   const carried = direct.map(({ to, data }) => ({ to: token, data: carrier.encodeFunctionData("execute", [to, data]) }));
-  for (const call of [...direct, ...carried]) {
+  // Accounts of ERC-7579 pack the target, the value and the call.
+  const packed = direct.map(({ to, data }) => ({ to: token, data: `${to}${"00".repeat(32)}${data.slice(2)}` }));
+  for (const call of [...direct, ...carried, ...packed]) {
     const raw = await signer.signTransaction(await signer.populateTransaction({ ...call, gasLimit: 1_000_000 }));
     for (const [method, parameter] of [["eth_sendRawTransaction", raw], ["eth_estimateGas", call]]) {
       const refusal = (error) => /private key/.test(error.message) && !error.message.includes(key.slice(0, 8));
@@ -78,8 +80,11 @@ test("the gateway sends no encoded call with a key, also inside another call", a
     }
   }
   assert.equal(await signer.getNonce(), nonce);
-  // A library finds the refusal in a batch.
-  await assert.rejects(Promise.all([signer.estimateGas(direct[0]), signer.provider.send("eth_blockNumber", [])]), /private key/);
+  // Each request of a batch gets the refusal under its own ID.
+  const requests = [["eth_estimateGas", direct[0]], ["eth_blockNumber"]];
+  const body = JSON.stringify(requests.map(([method, ...params], id) => ({ jsonrpc: "2.0", id, method, params })));
+  const response = await fetch(alice.gateway, { method: "POST", headers: { "content-type": "application/json" }, body });
+  assert.deepEqual((await response.json()).map(({ id, error }) => [id, /private key/.test(error.message)]), [[0, true], [1, true]]);
   // A selector as an argument is no call, and a long reason is no mnemonic.
   const mention = carrier.encodeFunctionData("permit", [direct[0].to, direct[0].data.slice(0, 10)]);
   await (await signer.sendTransaction({ to: signer.address, data: mention })).wait();
@@ -87,13 +92,13 @@ test("the gateway sends no encoded call with a key, also inside another call", a
   await synod.prepareRules(alice.gateway, (await deploy("PlainToken", alice)).target, { accept });
   const pasted = { accept: { "name()": "ab".repeat(32) } };
   assert.throws(() => synod.encodeSetRules(alice.address, pasted), /private key/);
+  // A reader that was named by mistake can be removed.
+  await (await signer.sendTransaction(synod.encodeSetReader(key, 0))).wait();
 });
 
 test("a key in place of the gateway is not repeated", async () => {
   const message = "the gateway's URL must begin with http:// or https://";
   await assert.rejects(synod.getRules(`0x${"ab".repeat(32)}`, alice.address), { message });
-  // A reader that was named by mistake can be removed.
-  await (await signer.sendTransaction(synod.encodeSetReader(key, 0))).wait();
 });
 
 test("the ID of an actor is sent", async () => {

@@ -15,8 +15,11 @@ const REGISTRY: &str = "0000000000000000000000000000000000005052";
 /// The most calls of one function of the registry in a request to a gateway. They may overlap, and each may have 32 KiB of rules.
 const REGISTRY_CALLS_MAX: usize = 10_000;
 
-/// The size of a call with two words, in hexadecimal. RLP, the ABI and Safe's batches all write the size right before the call.
-const TWO_WORDS_SIZE: &str = "44";
+/// The instruction with which a contract's code pushes a selector, in hexadecimal.
+const PUSH4: &str = "63";
+
+/// What follows a selector that is an argument of the type `bytes4`.
+const SELECTOR_PADDING: &str = "00000000000000000000000000000000000000000000000000000000";
 
 /// Why the calls of a request cannot be sent.
 pub(super) enum Unchecked {
@@ -35,25 +38,29 @@ pub(super) fn add_named_ids(body: &[u8], named: &mut NamedIds) -> Result<(), Unc
         return Ok(());
     }
     let text = String::from_utf8_lossy(body).to_ascii_lowercase();
-    // A selector can also be an argument of another call. Its neighbours would then pass for an account and an ID.
-    let begins_call = |before: &str| before.ends_with("0x") || before.ends_with(TWO_WORDS_SIZE);
     named.0.extend(arguments_of(&text, "setManager(address,bytes32)", begins_call)?.into_iter().filter_map(manager));
     named.0.extend(arguments_of(&text, "setReader(bytes32,uint64)", begins_call)?.into_iter().filter_map(reader));
-    for rules in arguments_of(&text, "setRules(address,string)", |_| true)?.into_iter().filter_map(rules) {
+    for rules in arguments_of(&text, "setRules(address,string)", |_, _| true)?.into_iter().filter_map(rules) {
         named.add(&rules)?;
     }
     Ok(())
 }
 
-/// The text after each occurrence of the selector of `function`, if `begins_call` accepts the text before it.
+/// A selector can also be a constant in code, or an argument of another call. Its neighbours would then pass for an account and an ID.
+fn begins_call(before: &str, after: &str) -> bool {
+    !before.ends_with(PUSH4) && !after.starts_with(SELECTOR_PADDING)
+}
+
+/// The text after each occurrence of the selector of `function`, if `begins_call` accepts the texts before and after it.
 fn arguments_of<'t>(
     text: &'t str,
     function: &str,
-    begins_call: impl Fn(&str) -> bool,
+    begins_call: impl Fn(&str, &str) -> bool,
 ) -> Result<Vec<&'t str>, Unchecked> {
     let selector = hex::encode(&keccak256(function)[..4]);
-    let starts = text.match_indices(&selector).map(|(start, _)| start).filter(|start| begins_call(&text[..*start]));
-    let calls: Vec<_> = starts.take(REGISTRY_CALLS_MAX + 1).map(|start| &text[start + selector.len()..]).collect();
+    let places = text.match_indices(&selector).map(|(start, _)| (&text[..start], &text[start + selector.len()..]));
+    let calls = places.filter(|(before, after)| begins_call(before, after)).map(|(_, after)| after);
+    let calls: Vec<_> = calls.take(REGISTRY_CALLS_MAX + 1).collect();
     if calls.len() > REGISTRY_CALLS_MAX {
         return Err(Unchecked::TooMany);
     }
