@@ -279,7 +279,7 @@ export function encodeEndLogins() {
 export async function request(url, method, params = []) {
   if (typeof url !== "string") throw new TypeError("the first argument must be the gateway's URL, as a string");
   // The error of `fetch` would repeat the text, which may be a key in the wrong place.
-  if (!/^https?:\/\//i.test(url.trim())) throw new TypeError("the gateway's URL must begin with http:// or https://");
+  if (!isUrl(url)) throw new TypeError("the gateway's URL is not valid; it should begin with http:// or https://");
   const response = await fetch(url, {
     method: "POST",
     headers: { "content-type": "application/json" },
@@ -290,6 +290,18 @@ export async function request(url, method, params = []) {
   const { result, error } = await response.json();
   if (error) throw new RpcError(method, error);
   return result;
+}
+
+/**
+ * Whether `fetch` can parse `text`. In a browser, it may be relative to the page. Early versions of Node.js 18 lack `URL.canParse`.
+ * @param {string} text
+ */
+function isUrl(text) {
+  try {
+    return Boolean(new URL(text, globalThis.location?.href));
+  } catch {
+    return false;
+  }
 }
 
 /** Sends a JSON-RPC request to a URL, or through a provider of ethers, a client of viem or an EIP-1193 wallet. */
@@ -320,7 +332,8 @@ async function sendChecked(gateway, method, params) {
  */
 function actorIdsIn(value) {
   if (typeof value === "object" && value !== null) {
-    return Object.entries(value).flatMap(([name, field]) => (name === "accept" ? refuseKeysInReasons(field) : actorIdsIn(field)));
+    const isReasons = (name, field) => name === "accept" && typeof field === "object" && !Array.isArray(field);
+    return Object.entries(value).flatMap(([name, field]) => (isReasons(name, field) ? refuseKeysInReasons(field) : actorIdsIn(field)));
   }
   if (typeof value !== "string" || !KEY_FORMS.some((form) => form.test(value))) return [];
   if (!/^[0-9a-f]{64}$/i.test(value)) throw new TypeError(POSSIBLE_KEY);
@@ -333,7 +346,8 @@ function actorIdsIn(value) {
  * @returns {string[]} No ID, because reasons name no actor.
  */
 function refuseKeysInReasons(accept) {
-  refuseKeys(Object.values(accept ?? {}).flatMap((reason) => String(reason).split(/\s+/)));
+  // The label of a key in PEM stays one word.
+  refuseKeys(Object.values(accept ?? {}).flatMap((reason) => JSON.stringify(reason ?? "").split(/(?<!PRIVATE) /)));
   return [];
 }
 

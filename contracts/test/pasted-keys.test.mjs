@@ -90,14 +90,15 @@ test("the gateway sends no encoded call with a key, also inside another call", a
   await (await signer.sendTransaction({ to: signer.address, data: mention })).wait();
   const accept = { "name()": "every holder may learn this value since the issuer prints the same value each week" };
   await synod.prepareRules(alice.gateway, (await deploy("PlainToken", alice)).target, { accept });
-  const pasted = { accept: { "name()": "ab".repeat(32) } };
-  assert.throws(() => synod.encodeSetRules(alice.address, pasted), /private key/);
+  for (const pasted of [key, [key], { "name()": key }, { "name()": "-----BEGIN PRIVATE KEY-----" }]) {
+    await assert.rejects(synod.prepareRules(alice.gateway, token, { accept: pasted }), /private key/);
+  }
   // A reader that was named by mistake can be removed.
   await (await signer.sendTransaction(synod.encodeSetReader(key, 0))).wait();
 });
 
 test("a key in place of the gateway is not repeated", async () => {
-  const message = "the gateway's URL must begin with http:// or https://";
+  const message = "the gateway's URL is not valid; it should begin with http:// or https://";
   await assert.rejects(synod.getRules(`0x${"ab".repeat(32)}`, alice.address), { message });
 });
 

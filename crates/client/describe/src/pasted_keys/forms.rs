@@ -9,6 +9,11 @@ pub fn looks_like_key(text: &str) -> bool {
     FINDERS.iter().any(|find| find(text).is_some())
 }
 
+/// Like [`looks_like_key`], for a sentence. Any twelve short words would pass for a mnemonic.
+pub(super) fn looks_like_key_in_prose(text: &str) -> bool {
+    pem(text).or_else(|| single_word(text)).is_some()
+}
+
 /// `text` with `<redacted>` in place of everything that [looks like a key](looks_like_key).
 ///
 /// ```

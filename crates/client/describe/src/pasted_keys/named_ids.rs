@@ -8,6 +8,7 @@ use synod_governance::view::ReasonView;
 use synod_governance::{Action, ActionKind, StandingRule};
 use synod_types::ActorId;
 
+use super::forms::looks_like_key_in_prose;
 use super::{NO_SUCH_ACTOR, NO_SUCH_ACTOR_HINT, PublishedIds, looks_like_key};
 
 /// The IDs that documents name as actors.
@@ -32,9 +33,9 @@ impl NamedIds {
         match value {
             Value::String(text) => self.add_text(text),
             Value::Array(items) => items.iter().try_for_each(|item| self.add(item)),
-            Value::Object(fields) => fields
-                .iter()
-                .try_for_each(|(name, field)| if name == "accept" { check_reasons(field) } else { self.add(field) }),
+            Value::Object(fields) => fields.iter().try_for_each(|(name, field)| {
+                if name == "accept" && field.is_object() { check_reason(&field.to_string()) } else { self.add(field) }
+            }),
             Value::Null | Value::Bool(_) | Value::Number(_) => Ok(()),
         }
     }
@@ -97,13 +98,9 @@ impl NamedIds {
 /// Checks a reason under `accept`, which is published with the access rules.
 ///
 /// # Errors
-/// If one of its words looks like a private key. The whole text is prose, and any twelve words would pass for a mnemonic.
+/// If it contains a private key. A mnemonic passes, because it cannot be told from a sentence.
 pub fn check_reason(reason: &str) -> Result<(), LooksLikeKey> {
-    if reason.split_whitespace().any(looks_like_key) { Err(LooksLikeKey) } else { Ok(()) }
-}
-
-fn check_reasons(accept: &Value) -> Result<(), LooksLikeKey> {
-    accept.as_object().into_iter().flatten().filter_map(|(_, reason)| reason.as_str()).try_for_each(check_reason)
+    if looks_like_key_in_prose(reason) { Err(LooksLikeKey) } else { Ok(()) }
 }
 
 /// Checks that each actor in `actions` is published, or has its certificate in one of them.
@@ -236,6 +233,8 @@ mod tests {
         let add = |reason: &str| NamedIds::default().add(&json!({"accept": {"f()": reason}}));
         assert_eq!(add("every holder can see this price when they buy shares from the vault"), Ok(()));
         assert_eq!(add(&"ab".repeat(32)), Err(LooksLikeKey));
+        assert_eq!(add("-----BEGIN PRIVATE KEY-----"), Err(LooksLikeKey));
+        assert_eq!(NamedIds::default().add(&json!({"accept": [format!("0x{}", "ab".repeat(32))]})), Err(LooksLikeKey));
         assert_eq!(add(&format!("approved by 0x{}", "ab".repeat(32))), Err(LooksLikeKey));
     }
 
