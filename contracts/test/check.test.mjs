@@ -79,5 +79,5 @@ test("the command takes an ABI or an artifact, and refuses other files", async (
   writeFileSync(file, "no JSON");
   const { status, stderr } = contract(1, "check", target, "--abi", file);
   assert.equal(status, 1);
-  assert.match(stderr, /contains no ABI\nhint: /);
+  assert.match(stderr, /contains no ABI: .+\nhint: /);
 });
