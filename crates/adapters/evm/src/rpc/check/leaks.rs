@@ -1,6 +1,7 @@
 //! Finds the hidden storage on which a function's answer to the rival depends.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use alloy_primitives::U256;
 
@@ -134,10 +135,10 @@ impl<'t> Trial<'t> {
         let mut plants = stage.plants.clone();
         for value in field.values() {
             let word = field.set(read.value, value);
-            if !observations.contains_key(&field.get(word)) {
+            if let Entry::Vacant(entry) = observations.entry(field.get(word)) {
                 plants.insert(read.slot, word);
                 let run = runner.call(&call.input, &plants)?;
-                observations.insert(field.get(word), Observation::of(runner, self.target, &run)?);
+                entry.insert(Observation::of(runner, self.target, &run)?);
             }
         }
         let empty = observations.remove(&U256::ZERO).expect("zero is among the values of each field");
