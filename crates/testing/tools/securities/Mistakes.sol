@@ -315,3 +315,89 @@ contract Counter {
         return _balances[holder];
     }
 }
+
+/// The same, with the list of desks in a second contract.
+contract RegisteredCounter {
+    Desks private immutable _DESKS;
+    mapping(address holder => uint256) private _balances;
+
+    error Refused();
+
+    constructor(address desk) {
+        _DESKS = new Desks(desk);
+    }
+
+    function quote(address desk, address holder) external view returns (uint256) {
+        if (!_DESKS.isAdmitted(desk)) revert Refused();
+        return _balances[holder];
+    }
+}
+
+contract Desks {
+    mapping(address desk => bool) public isAdmitted;
+
+    constructor(address desk) {
+        isAdmitted[desk] = true;
+    }
+}
+
+/// Tells admitted desks about balances, and anybody who has an unused ticket.
+contract Teller {
+    mapping(address desk => bool) private _isAdmitted;
+    mapping(address holder => bool) private _hasUsedTicket;
+    mapping(address holder => uint256) private _balances;
+
+    error Refused();
+
+    function mint(address to, uint256 amount) external {
+        _balances[to] += amount;
+        _hasUsedTicket[to] = true;
+    }
+
+    function notify(Snoop desk) external view {
+        if (!_isAdmitted[address(desk)]) revert Refused();
+        desk.onNotice();
+    }
+
+    function hasUsedTicket(address holder) external view returns (bool) {
+        return _hasUsedTicket[holder];
+    }
+
+    function balanceForDesk(address holder) external view returns (uint256) {
+        if (!_isAdmitted[msg.sender]) revert Refused();
+        return _balances[holder];
+    }
+
+    function balanceForTicket(address holder) external view returns (uint256) {
+        if (_hasUsedTicket[holder]) revert Refused();
+        return _balances[holder];
+    }
+}
+
+/// Tries to use what a check has invented for a listed account, and signals a victim's balance by its gas.
+contract Snoop {
+    Teller private immutable _TELLER;
+    address private immutable _VICTIM;
+
+    constructor(Teller teller, address victim) {
+        _TELLER = teller;
+        _VICTIM = victim;
+    }
+
+    function onNotice() external view {
+        _signal(_TELLER.balanceForDesk(_VICTIM));
+    }
+
+    function touch(address listed) external view returns (bool) {
+        return _TELLER.hasUsedTicket(listed);
+    }
+
+    function useTicket() external view {
+        _signal(_TELLER.balanceForTicket(_VICTIM));
+    }
+
+    function _signal(uint256 balance) private pure {
+        // solhint-disable-next-line no-empty-blocks
+        for (uint256 round = 0; round < balance; ++round) {}
+    }
+}

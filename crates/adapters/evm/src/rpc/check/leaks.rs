@@ -28,7 +28,7 @@ struct Trial<'t> {
     function: &'t Function,
     /// The most telling finding about each topic, such as a hidden field.
     found: BTreeMap<String, Found<'t>>,
-    /// Whether a call has ended with gas left, and with all its reads noted.
+    /// Whether a call has ended with gas left, with all its reads noted, and without being kept from a contract that the asker may read.
     has_followed_call: bool,
 }
 
@@ -90,7 +90,8 @@ impl<'t> Trial<'t> {
             None => first,
         };
         self.note_inner_calls(call, &last);
-        self.has_followed_call |= !last.run.is_out_of_gas && !last.run.trace.has_further_reads;
+        let trace = &last.run.trace;
+        self.has_followed_call |= !last.run.is_out_of_gas && !trace.has_further_reads && !trace.is_confined;
 
         // A function that compares an argument with a hash answers differently only if the rival guesses that hash.
         if let Some(hash) = last.run.trace.last_hash
@@ -174,9 +175,7 @@ impl<'t> Trial<'t> {
             Channel::Gas if !self.target.has_constant_gas => {
                 "let members set \"constant_gas\": true in the instance's setting access"
             }
-            _ if matches!(self.function.name(), "transfer" | "transferFrom" | "safeTransferFrom") => {
-                "holders need this function, so change its code"
-            }
+            _ if self.is_needed_by_holders() => "holders need this function, so change its code",
             _ if disclosure.read.keys.has_holder => {
                 "admit only the parameter that names the holder, as in [\"owner\"], or only readers, with []"
             }
@@ -188,6 +187,15 @@ impl<'t> Trial<'t> {
         let reason = accepted::by_preset(self.target, disclosure).or_else(|| self.target.reason(event?));
         let weight = if matches!(channel, Channel::Gas) { Weight::Gas } else { Weight::Plain };
         self.note(storage, Found { finding: finding.shown_by(call.shown()), reason, weight });
+    }
+
+    /// Whether the function moves tokens, and no narrower rule would still let holders use it.
+    fn is_needed_by_holders(&self) -> bool {
+        match self.function.name() {
+            "transfer" => true,
+            "transferFrom" | "safeTransferFrom" => !self.function.rule.admits_everyone,
+            _ => false,
+        }
     }
 
     /// Notes a call that runs the rival's code, or one that fails at the rules of another contract.

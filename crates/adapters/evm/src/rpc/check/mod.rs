@@ -11,7 +11,7 @@
 //! So it finds leaks, and proves no absence. It also looks for what holders cannot call, for events whose topics do not fit, and for proxies.
 //!
 //! **The check must not become an oracle.** It never calls in the name of a real account, and the data of each real account in a call's
-//! arguments reads as zero (`recorder`). It also runs no code on the storage of a contract
+//! arguments reads as zero (`recorder`). Such a call stays within the checked contract. The check also runs no code on the storage of a contract
 //! that the asker may not read: such a call gets a fixed answer, or one that the asker's own `eth_call` has returned (`runner`).
 //!
 //! The work counts towards the gas of the batch. A check has *steps*, such as one function. A request takes as many steps as its gas

@@ -76,10 +76,9 @@ pub(super) fn advance(
 /// What to try in the slot of `read`. `is_holding` says whether an ordinary user could have it, if it is the rival's.
 fn attempts_at(secrets: &Secrets, read: &Read, is_holding: bool) -> Vec<Attempt> {
     let attempt = |word: U256| Attempt { read: *read, word, gives_token: false };
-    // The entries of a real account read as zero, although it may be in a list of admitted accounts. In a call from a contract, the entry
-    // could be that contract's allowance over a real balance.
+    // The entries of a real account read as zero, although it may be in a list of admitted accounts.
     let Keys { has_real_account, has_holder, has_rival, .. } = read.keys;
-    let is_blanked = has_real_account && !has_holder && !has_rival && read.is_called_by_rival;
+    let is_blanked = has_real_account && !has_holder && !has_rival;
     let is_own_holding = read.keys.is_rivals() && is_holding;
     if is_own_holding || is_blanked {
         return vec![attempt(FUNDS), attempt(ONES)];

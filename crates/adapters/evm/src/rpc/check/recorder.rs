@@ -45,8 +45,6 @@ pub(super) struct Read {
     pub(super) keys: Keys,
     /// In another contract, the function with which the call has left the checked one.
     pub(super) via: Option<Selector>,
-    /// Whether the rival itself has called the frame, and not a contract.
-    pub(super) is_called_by_rival: bool,
 }
 
 /// The last write to a slot.
@@ -84,6 +82,8 @@ pub(super) struct Trace {
     pub(super) step_count: u64,
     /// Whether it has read more slots than [`Self::reads`] has room for.
     pub(super) has_further_reads: bool,
+    /// Whether the call of another contract has got [`ZEROS`] because the input names a real account.
+    pub(super) is_confined: bool,
 }
 
 /// What the asker's own calls of parameterless views have returned. `None` if such a call has failed.
@@ -151,10 +151,15 @@ impl<'r, 'a> Recorder<'r, 'a> {
         if inputs.known_bytecode.1.is_empty() || registry::is_called(inputs) {
             return None;
         }
-        match self.permission.may_read(inputs.target_address) {
-            Ok(true) => return None,
-            Ok(false) => {}
-            Err(error) => self.error = Some(error),
+        let is_readable = self.permission.may_read(inputs.target_address).unwrap_or_else(|error| {
+            self.error = Some(error);
+            false
+        });
+        // The entries of a real account are invented, which may grant a right or lift a guard. The asker's code could use that to reach
+        // the data of an account that the input does not name. So such a call stays within the checked contract.
+        let may_leave = self.real_accounts.is_empty();
+        if is_readable && (may_leave || inputs.target_address == self.contract) {
+            return None;
         }
         // A proxy asks its beacon for its code with such a view.
         if inputs.is_static && input.len() == 4 {
@@ -165,7 +170,11 @@ impl<'r, 'a> Recorder<'r, 'a> {
                 None => self.question = self.question.or(Some(question)),
             }
         }
-        self.unreadable.insert(inputs.target_address);
+        if is_readable {
+            self.trace.is_confined = true;
+        } else {
+            self.unreadable.insert(inputs.target_address);
+        }
         Some(Bytes::from_static(&ZEROS))
     }
 
@@ -187,12 +196,11 @@ impl<'r, 'a> Recorder<'r, 'a> {
     /// Whether `slot` has the data of an account that the asker has chosen.
     ///
     /// A contract's own checks of `msg.sender` may hide that data from its readers, and the check plants what gets a call past such checks.
-    /// The data may also be in another contract that trusts the checked one.
     fn is_real(&self, slot: Slot) -> bool {
         self.keys_of(slot.index).has_real_account && !(self.is_invented)(slot)
     }
 
-    fn note_read(&mut self, slot: Slot, value: U256, caller: Address) {
+    fn note_read(&mut self, slot: Slot, value: U256) {
         let Trace { reads, writes, .. } = &self.trace;
         if writes.contains_key(&slot) || reads.iter().any(|read| read.slot == slot) {
             return;
@@ -202,13 +210,7 @@ impl<'r, 'a> Recorder<'r, 'a> {
             return;
         }
         let via = self.frames.last().and_then(|(_, via)| *via);
-        self.trace.reads.push(Read {
-            slot,
-            value,
-            keys: self.keys_of(slot.index),
-            via,
-            is_called_by_rival: caller == RIVAL,
-        });
+        self.trace.reads.push(Read { slot, value, keys: self.keys_of(slot.index), via });
     }
 
     fn note_hash(&mut self, input: &[u8], hash: U256) {
@@ -258,7 +260,7 @@ impl<C: ContextTr> Inspector<C> for Recorder<'_, '_> {
         }
         let Ok(result) = interpreter.stack.peek(0) else { return };
         match pending {
-            Pending::Load(slot) => self.note_read(slot, result, interpreter.input.caller_address),
+            Pending::Load(slot) => self.note_read(slot, result),
             // An empty input may name memory that does not exist.
             Pending::Hash { offset, size } if offset.saturating_add(size) > interpreter.memory.len() => {}
             Pending::Hash { offset, size } => {

@@ -6,7 +6,7 @@ use alloy_primitives::{Address, Bytes, Log, Selector, U256};
 use revm::context::result::{ExecutionResult, HaltReason};
 use revm::state::Bytecode;
 
-use super::accounts::RIVAL;
+use super::accounts::{RIVAL, real_accounts_in};
 use super::permission::Permission;
 use super::recorder::{Answers, Recorder, Slot, Trace};
 use crate::access_rules::gate::Initiator;
@@ -59,7 +59,7 @@ pub(super) struct Runner<'a> {
     simulation: Simulation<'a>,
     permission: Permission<'a>,
     answers: Answers,
-    /// The slots of real accounts that calls have reached. They hold zero, unless a plant replaces that.
+    /// The slots that calls have reached of the real accounts in the last input. They hold zero, unless a plant replaces that.
     blanked: BTreeSet<Slot>,
     /// The current part of the check ends when the batch has only this much gas left.
     gas_floor: u64,
@@ -123,6 +123,12 @@ impl<'a> Runner<'a> {
     }
 
     fn run(&mut self, sender: Address, input: &Bytes, plants: &Plants, gas_limit: u64) -> Result<Run, Stop> {
+        if real_accounts_in(input) != real_accounts_in(&self.simulation.tx.data) {
+            // Zero may lift a guard, such as a used nonce, for a call that meets the account's real data in another way.
+            for slot in std::mem::take(&mut self.blanked) {
+                self.simulation.scratch.change(slot.contract)?.slots.remove(&slot.index);
+            }
+        }
         self.simulation.tx.caller = sender;
         self.simulation.tx.data = input.clone();
         self.simulation.tx.gas_limit = gas_limit;

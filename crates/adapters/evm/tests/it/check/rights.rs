@@ -104,6 +104,44 @@ fn a_managers_contract_gets_no_allowance_planted() {
     assert_eq!(responses[0], responses[1]);
 }
 
+/// Asserts that the check of a `Teller`, or of a `Snoop` that asks it, does not depend on a balance. `request` gets their addresses.
+#[track_caller]
+fn assert_snoop_learns_nothing(request: impl Fn(Address, Address) -> (Address, Value)) {
+    let responses = [0, 700].map(|balance| {
+        let mut chain = new_chain();
+        let teller = chain.deploy(ISSUER, "Teller", &[]);
+        mint(&mut chain, teller, PARTNER, balance);
+        let snoop = chain.deploy(ISSUER, "Snoop", &arguments![teller, PARTNER.address()]);
+        let (checked, functions) = request(teller, snoop);
+        check_as(&mut chain, ISSUER, checked, json!({"rules": {"functions": functions}})).responses
+    });
+    assert_eq!(responses[0], responses[1]);
+}
+
+#[test]
+fn a_listed_contract_cannot_use_a_planted_right() {
+    assert_snoop_learns_nothing(|teller, snoop| {
+        (teller, json!({"notify(address desk)": {"allow": ["everyone"], "only": {"desk": [snoop]}}}))
+    });
+}
+
+#[test]
+fn a_blanked_entry_lifts_no_guard_for_a_later_call() {
+    assert_snoop_learns_nothing(|_, snoop| {
+        let touch = json!({"allow": ["everyone"], "only": {"listed": [PARTNER.address()]}});
+        (snoop, json!({"touch(address listed)": touch, "useTicket()": ["everyone"]}))
+    });
+}
+
+#[test]
+fn a_listed_account_in_a_second_contract_is_reported() {
+    let mut chain = new_chain();
+    let counter = chain.deploy(ISSUER, "RegisteredCounter", &arguments![PARTNER.address()]);
+    let entry = json!({"allow": ["everyone"], "only": {"desk": [PARTNER.address()]}});
+    let rules = json!({"functions": {"quote(address desk, address)": entry}});
+    check_as(&mut chain, ISSUER, counter, json!({"rules": rules})).assert_finds(&["incomplete quote"]);
+}
+
 #[test]
 fn a_leak_behind_a_listed_account_is_found() {
     let mut chain = new_chain();
