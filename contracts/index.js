@@ -297,6 +297,8 @@ export async function request(url, method, params = []) {
  * @param {string} text
  */
 function isUrl(text) {
+  // A browser would send a key to the page's server, as a path. A gateway's token follows a slash.
+  if (!/[/:]/.test(text) && KEY_FORMS.some((form) => form.test(text))) return false;
   try {
     return Boolean(new URL(text, globalThis.location?.href));
   } catch {
@@ -346,8 +348,11 @@ function actorIdsIn(value) {
  * @returns {string[]} No ID, because reasons name no actor.
  */
 function refuseKeysInReasons(accept) {
-  // The label of a key in PEM stays one word.
-  refuseKeys(Object.values(accept ?? {}).flatMap((reason) => JSON.stringify(reason ?? "").split(/(?<!PRIVATE) /)));
+  for (const reason of Object.values(accept ?? {})) {
+    const text = typeof reason === "string" ? reason : JSON.stringify(reason ?? "");
+    // The label of a key in PEM stays one word.
+    refuseKeys(text.match(/\S*PRIVATE KEY\S*|\S+/g) ?? []);
+  }
   return [];
 }
 

@@ -90,7 +90,7 @@ test("the gateway sends no encoded call with a key, also inside another call", a
   await (await signer.sendTransaction({ to: signer.address, data: mention })).wait();
   const accept = { "name()": "every holder may learn this value since the issuer prints the same value each week" };
   await synod.prepareRules(alice.gateway, (await deploy("PlainToken", alice)).target, { accept });
-  for (const pasted of [key, [key], { "name()": key }, { "name()": "-----BEGIN PRIVATE KEY-----" }]) {
+  for (const pasted of [key, [key], { "name()": key }, { "name()": "-----BEGIN PRIVATE KEY-----" }, { "name()": `approved\nK${"w".repeat(51)}` }]) {
     await assert.rejects(synod.prepareRules(alice.gateway, token, { accept: pasted }), /private key/);
   }
   // A reader that was named by mistake can be removed.
@@ -100,6 +100,13 @@ test("the gateway sends no encoded call with a key, also inside another call", a
 test("a key in place of the gateway is not repeated", async () => {
   const message = "the gateway's URL is not valid; it should begin with http:// or https://";
   await assert.rejects(synod.getRules(`0x${"ab".repeat(32)}`, alice.address), { message });
+  // A browser would take the key for a path on the page's server.
+  globalThis.location = new URL(alice.gateway);
+  try {
+    await assert.rejects(synod.getRules(`0x${"ab".repeat(32)}`, alice.address), { message });
+  } finally {
+    delete globalThis.location;
+  }
 });
 
 test("the ID of an actor is sent", async () => {

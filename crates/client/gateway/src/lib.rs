@@ -323,7 +323,7 @@ struct GatewayState {
     governance: Governance,
     /// The IDs that requests may name as actors.
     published_ids: PublishedIds,
-    /// Held while the gateway asks the nodes for those IDs. So a user with many unknown ones causes one lookup at a time.
+    /// Held while a request of JSON-RPC asks the nodes for those IDs. So a user with many unknown ones causes one lookup at a time.
     id_lookup: tokio::sync::Mutex<()>,
     /// The enabled parts of the JSON API.
     api: Vec<ApiPart>,

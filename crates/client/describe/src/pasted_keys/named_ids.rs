@@ -34,7 +34,7 @@ impl NamedIds {
             Value::String(text) => self.add_text(text),
             Value::Array(items) => items.iter().try_for_each(|item| self.add(item)),
             Value::Object(fields) => fields.iter().try_for_each(|(name, field)| {
-                if name == "accept" && field.is_object() { check_reason(&field.to_string()) } else { self.add(field) }
+                if name == "accept" && field.is_object() { check_reasons(field) } else { self.add(field) }
             }),
             Value::Null | Value::Bool(_) | Value::Number(_) => Ok(()),
         }
@@ -101,6 +101,19 @@ impl NamedIds {
 /// If it contains a private key. A mnemonic passes, because it cannot be told from a sentence.
 pub fn check_reason(reason: &str) -> Result<(), LooksLikeKey> {
     if looks_like_key_in_prose(reason) { Err(LooksLikeKey) } else { Ok(()) }
+}
+
+/// Checks the names and texts in `value`. Their JSON would not do, because the escape of a line break joins the next word.
+fn check_reasons(value: &Value) -> Result<(), LooksLikeKey> {
+    match value {
+        Value::String(text) => check_reason(text),
+        Value::Array(items) => items.iter().try_for_each(check_reasons),
+        Value::Object(fields) => {
+            fields.keys().try_for_each(|name| check_reason(name))?;
+            fields.values().try_for_each(check_reasons)
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) => Ok(()),
+    }
 }
 
 /// Checks that each actor in `actions` is published, or has its certificate in one of them.
@@ -234,6 +247,8 @@ mod tests {
         assert_eq!(add("every holder can see this price when they buy shares from the vault"), Ok(()));
         assert_eq!(add(&"ab".repeat(32)), Err(LooksLikeKey));
         assert_eq!(add("-----BEGIN PRIVATE KEY-----"), Err(LooksLikeKey));
+        // In JSON, the escape of the line break would join the key.
+        assert_eq!(add(&format!("approved\nK{}", "w".repeat(51))), Err(LooksLikeKey));
         assert_eq!(NamedIds::default().add(&json!({"accept": [format!("0x{}", "ab".repeat(32))]})), Err(LooksLikeKey));
         assert_eq!(add(&format!("approved by 0x{}", "ab".repeat(32))), Err(LooksLikeKey));
     }
