@@ -41,6 +41,7 @@ struct Custodian {
     logged: Option<Fault>,
     /// What the node was told last.
     funded_keys: Vec<VaultKey>,
+    repaired_voters: Option<Vec<[u8; 65]>>,
     actions: VecDeque<Action>,
 }
 
@@ -54,6 +55,7 @@ fn start(identity: &Identity) -> Vec<Box<dyn Companion>> {
         unsent: VecDeque::new(),
         logged: None,
         funded_keys: Vec::new(),
+        repaired_voters: None,
         actions: VecDeque::new(),
     })]
 }
@@ -66,11 +68,12 @@ impl Companion for Custodian {
             Event::Answered(Some(answer)) => {
                 let duties = Option::<Duties>::from_bytes(&answer).inspect_err(|_| self.end_round_and_repeat(now))?;
                 // There are none until members have configured custody.
-                if let Some(duties) = duties {
-                    self.set_gauges(now, &duties);
-                    self.report_funded_keys(&duties);
-                    self.unsent = self.calls(facts, &duties);
+                if let Some(duties) = &duties {
+                    self.set_gauges(now, duties);
+                    self.report_funded_keys(duties);
+                    self.unsent = self.calls(facts, duties);
                 }
+                self.report_repairs(duties.as_ref());
                 self.submit_next(now);
             }
             Event::Submitted(_) => self.submit_next(now),
@@ -108,6 +111,19 @@ impl Custodian {
         if self.funded_keys != duties.funded_keys {
             self.funded_keys.clone_from(&duties.funded_keys);
             self.actions.push_back(Action::ReportHolding(Holding::VaultKeys(duties.funded_keys.clone())));
+        }
+    }
+
+    /// Tells the gate whether leases may restart the next node. This follows the funded keys, which the gate must know by then.
+    fn report_repairs(&mut self, duties: Option<&Duties>) {
+        let repaired_voters = match duties {
+            None => Some(Vec::new()),
+            Some(duties) if duties.are_shares_repaired => Some(duties.voters.0.iter().map(|(_, key)| *key).collect()),
+            Some(_) => None,
+        };
+        if self.repaired_voters != repaired_voters {
+            self.repaired_voters.clone_from(&repaired_voters);
+            self.actions.push_back(Action::ReportHolding(Holding::RepairedVoters(repaired_voters)));
         }
     }
 

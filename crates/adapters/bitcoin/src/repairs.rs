@@ -53,6 +53,14 @@ pub fn repairs(view: &impl Lookup) -> Option<Repairs> {
     REPAIRS.find(view, &())
 }
 
+/// Whether each current voter has all the shares that a repair can give it.
+pub fn are_complete(view: &impl Lookup) -> bool {
+    if addresses::of_newest_vault(view).is_none() {
+        return true;
+    }
+    repairs(view).is_some_and(|repairs| repairs.voters == keys::voters(view) && repairs.running.is_none())
+}
+
 /// Begins after a change of the voters or the keys, and again when an attempt is late.
 pub fn advance(tx: &mut Tx<'_>, now: Time, id: Digest) {
     let Some((newest, _)) = addresses::of_newest_vault(tx) else { return };

@@ -34,6 +34,8 @@ pub struct Duties {
     pub alerts: u64,
     /// The keys under which funds lie, or are about to.
     pub funded_keys: Vec<VaultKey>,
+    /// Whether the `voters` have all the shares that a repair can give them, also those of keys without funds.
+    pub are_shares_repaired: bool,
     generation: Option<Ceremony>,
     repair: Option<(Ceremony, Repair)>,
     spend: Option<Spend>,
@@ -58,6 +60,7 @@ impl Duties {
             vault_age: vault.map_or(0, |vault| vault.age(view, now)),
             alerts: alerts::alerts(view, now, settings).len() as u64,
             funded_keys: funded_keys(view),
+            are_shares_repaired: repairs::are_complete(view),
             generation: keys::generation(view).map(|generation| generation.ceremony),
             repair: repair.map(|(key, repair)| (keys::key(view, key).ceremony, repair)),
             spend,
@@ -149,6 +152,7 @@ encode_fields! {
         vault_age,
         alerts,
         funded_keys: List(FUNDED_KEYS_MAX),
+        are_shares_repaired,
         generation,
         repair,
         spend,

@@ -3,7 +3,7 @@
 //! Code that needs to know the mode asks a question that is named after its purpose, so that each rule is decided only here. The
 //! checks of governance's own requests compare the [protocol number](crate::protocol) themselves.
 
-use crate::protocol::{LIFETIMES, SALTED_DIGESTS, SHARED_WORK};
+use crate::protocol::{CAUTIOUS_LEASES, LIFETIMES, SALTED_DIGESTS, SHARED_WORK};
 
 /// The decisions that select formats and checks, at one position of the log.
 ///
@@ -114,6 +114,11 @@ impl Mode {
     /// Whether all nodes can decode the announcement of a node's [copies](crate::gate::Copies).
     pub const fn announces_copies(self) -> bool {
         self.protocol >= LIFETIMES
+    }
+
+    /// Whether every leader expects that a restart may cost a node its key, even on a platform that seals keys.
+    pub const fn distrusts_sealing(self) -> bool {
+        self.protocol >= CAUTIOUS_LEASES
     }
 
     /// Whether actors must sign the requests with which they write.

@@ -31,5 +31,8 @@ pub const LIFETIMES: u32 = 6;
 /// Digests of private data depend on a secret, so that a receipt confirms no guess. Also revision 4 of the adapter `evm`.
 pub const SALTED_DIGESTS: u32 = 7;
 
+/// Co-signers refuse to restart a node whose share the vault needs, whatever its platform claims about sealing.
+pub const CAUTIOUS_LEASES: u32 = 7;
+
 /// The highest protocol that this program knows. New networks begin with it.
 pub const LATEST: u32 = SALTED_DIGESTS;

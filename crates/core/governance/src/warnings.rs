@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use synod_attest::{Claims, FirmwareId, Platform, Policy, TcbMinimum, Tee};
 use synod_types::{NodeId, Threshold};
 
+use crate::actions::CUSTODY_ADAPTER;
 use crate::constitution::Constitution;
 use crate::format::bounded::Name;
 use crate::gate::{Gate, Need};
@@ -125,6 +126,11 @@ pub enum Warning {
         "leases never restart {0} of the voters: they cannot seal their keys, and the network could stop while one of them lacks its key; add voters, or with co-signatures use a platform that seals keys"
     )]
     LeasesOutlived(usize),
+    /// A restart may cost a node its key, and the vault of so few organisations has no spare share.
+    #[error(
+        "leases never restart the voters that hold the bitcoin vault's key: with {0} organisations, the vault needs every share; add voters of further organisations"
+    )]
+    VaultOutlivesLeases(usize),
 }
 
 impl Constitution {
@@ -196,6 +202,10 @@ impl Constitution {
         // Founders check a constitution before it has nodes.
         if (1..Threshold::PARTIES_TO_TOLERATE_A_LIAR).contains(&owners) {
             warnings.push(Warning::FewCosigners(owners));
+            let has_custody = self.adapters.iter().any(|adapter| adapter.name.as_str() == CUSTODY_ADAPTER);
+            if has_custody && self.lease_seconds.is_some() {
+                warnings.push(Warning::VaultOutlivesLeases(owners));
+            }
         } else {
             let gate = Gate::of_constitution(self);
             warnings.extend(gate.voters_of_indispensable_owners().into_iter().map(Warning::OwnerIndispensable));

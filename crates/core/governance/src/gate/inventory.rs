@@ -24,6 +24,9 @@ pub struct Inventory {
     pub duties: Option<PayloadDuties>,
     /// The keys of the vault under which funds lie, or are about to.
     pub vault_keys: Vec<VaultKey>,
+    /// The keys of the voters for which the vault has repaired every share that it can; `None` during a repair, and before the
+    /// first report.
+    pub repaired_voters: Option<Vec<[u8; 65]>>,
 }
 
 /// A part of a node's [`Inventory`]. It replaces the last one of its kind.
@@ -40,6 +43,8 @@ pub enum Holding {
     Duties(PayloadDuties),
     /// The funded keys of the network.
     VaultKeys(Vec<VaultKey>),
+    /// See [`Inventory::repaired_voters`].
+    RepairedVoters(Option<Vec<[u8; 65]>>),
     /// The adapters in this node's program.
     Adapters(Vec<Name>),
 }
@@ -118,6 +123,7 @@ impl Inventory {
             Holding::Payloads(payloads) => self.copies.entry(own).or_default().payloads = Some(payloads),
             Holding::Duties(duties) => self.duties = Some(duties),
             Holding::VaultKeys(keys) => self.vault_keys = keys,
+            Holding::RepairedVoters(voters) => self.repaired_voters = voters,
             Holding::Adapters(names) => self.copies.entry(own).or_default().adapters = names,
         }
     }
@@ -154,12 +160,19 @@ impl Inventory {
     pub fn locks_vault(&self, gate: &Gate, lost: &BTreeSet<NodeId>, running: &BTreeSet<NodeId>) -> bool {
         self.vault_keys.iter().any(|key| {
             let threshold = usize::from(key.threshold);
-            let holders = key.listed_holders(gate);
+            let holders = nodes_with_keys(gate, &key.holders);
             if holders.len() < threshold || holders.is_disjoint(lost) {
                 return false;
             }
             holders.difference(lost).filter(|node| running.contains(*node)).count() < threshold
         })
+    }
+
+    /// Whether the vault has repaired the shares of all nodes that have a new key.
+    ///
+    /// A report lags behind the tables. One from before a node got its new key names the old key, and so does not count.
+    pub fn are_shares_repaired(&self, gate: &Gate) -> bool {
+        self.repaired_voters.as_ref().is_some_and(|keys| nodes_with_keys(gate, keys).len() == keys.len())
     }
 
     /// The last count of the payloads on `node`.
@@ -202,15 +215,13 @@ impl PayloadGroup {
     }
 }
 
-impl VaultKey {
-    /// The listed nodes whose current key has a share.
-    fn listed_holders(&self, gate: &Gate) -> BTreeSet<NodeId> {
-        let mut holders = BTreeSet::new();
-        for (slot, node) in &gate.nodes {
-            if VerifyingKey::from_spki_der(&node.public_key).is_ok_and(|key| self.holders.contains(key.point())) {
-                holders.insert(*slot);
-            }
+/// The listed nodes whose current key is one of these `keys`.
+fn nodes_with_keys(gate: &Gate, keys: &[[u8; 65]]) -> BTreeSet<NodeId> {
+    let mut nodes = BTreeSet::new();
+    for (slot, node) in &gate.nodes {
+        if VerifyingKey::from_spki_der(&node.public_key).is_ok_and(|key| keys.contains(key.point())) {
+            nodes.insert(*slot);
         }
-        holders
     }
+    nodes
 }

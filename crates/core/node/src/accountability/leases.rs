@@ -4,9 +4,11 @@
 //! it has just started, and then sends fresh evidence. Each new leader gives it the full time to respond again. So the nodes of a
 //! network that was down renew as they start. Where leaders take turns, that time may exceed a turn, so followers count it too.
 //!
-//! Some nodes outlive their lease. A node that cannot seal its key returns only if the others commit its next key, and it loses
-//! its shares of the vault's keys. The restart of a sole voter would be a stop of all nodes. The [gate](synod_governance::gate)
-//! decides whether enough remains.
+//! Some nodes outlive their lease. A node that cannot seal its key returns only if the others commit its next key. The restart of
+//! a sole voter would be a stop of all nodes. The [gate](synod_governance::gate) decides whether enough remains.
+//!
+//! Any node may lose its key in a restart, whatever its platform claims, and with the key its shares of the vault. So the leader
+//! restarts no node whose share the vault needs, and restarts the next node only once the shares of the last one are repaired.
 //!
 //! A voter reads its challenge in the ledger, so a leader cannot restart it at will. A validator gets it in a message, because
 //! load can put its log far behind.
@@ -17,7 +19,7 @@ use std::time::Duration;
 use synod_attest::Binding;
 use synod_governance::entries::{Challenge, Lease};
 use synod_governance::gate::Gate;
-use synod_governance::{NodeEntry, Renewal, Request};
+use synod_governance::{CUSTODY_ADAPTER, NodeEntry, Renewal, Request};
 use synod_types::{Digest, NodeId, Time, View};
 
 use super::READABLE;
@@ -44,6 +46,8 @@ pub struct Leases {
     waiting: Option<((Option<View>, Awaited), Time)>,
     /// When it last looked at that.
     looked: Time,
+    /// Since when no share of the vault has awaited its repair.
+    shares_repaired_since: Option<Time>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +64,10 @@ const ATTEST_AGAIN_AFTER: Duration = Duration::from_secs(5);
 /// A wait begins again after this long without a review: members had turned leases off, or the machine stood still.
 const WAIT_INTERRUPTED_AFTER: Duration = Duration::from_secs(2);
 
+/// The pause between the repair of the last share and the next challenge. Voters learn of the repair from their own workers, and
+/// would end the leader's turn if they had to judge the challenge before that.
+const PAUSE_AFTER_REPAIR: Duration = Duration::from_secs(2);
+
 impl Leases {
     /// `launch` identifies this start of the enclave.
     pub fn new(launch: Digest) -> Self {
@@ -74,6 +82,9 @@ impl Leases {
         let holders: Vec<Holder> =
             nodes.map(|(node, entry)| (node, entry.clone(), tables.lease(node, &entry).expect(READABLE))).collect();
         self.started.get_or_insert(now);
+        if challenged(&holders).is_some() {
+            self.shares_repaired_since = None;
+        }
         let is_learner = cx.governance().learners().contains(&cx.id());
         let own = match is_learner {
             true => self.challenged.take(),
@@ -168,6 +179,7 @@ impl Leases {
             return (waited >= Lease::response_time(length)).then_some(node);
         }
         let gate = committed_gate(cx);
+        let waits_for_shares = self.waits_for_shares(now, cx, &gate);
         let reachable = cx.reachable(now);
         let mut ready = reachable.clone();
         for (node, peer) in cx.peer_liveness(now) {
@@ -177,10 +189,17 @@ impl Leases {
         }
         let all_are_ready = (&gate.active() & gate.voters()).is_subset(&ready);
         let may_restart = |(node, entry, _): &&Holder| {
+            if cx.restart_risks_vault(&gate, *node, &ready) {
+                return false;
+            }
+            // A node that is down needs no restart, and may be the reason for the wait. Its lease ends as usual.
+            if waits_for_shares && reachable.contains(node) {
+                return false;
+            }
             if !gate.voters().contains(node) {
                 return true;
             }
-            if cx.survives_restart(&gate, *node, entry, &ready) {
+            if Context::survives_restart(&gate, *node, entry, &ready) {
                 return true;
             }
             // With two voters, or three that co-sign, none can ever be spared. Commits then wait for the restart.
@@ -190,6 +209,19 @@ impl Leases {
         let candidates = holders.iter().filter(may_restart);
         let due = candidates.filter_map(|(node, _, lease)| Some((lease.as_ref()?.next_step_at(length), *node)));
         due.filter(|(at, _)| *at <= now).min().map(|(_, node)| node)
+    }
+
+    /// Whether the next restart must wait for the repair of a share of the vault. So does a leader that has just started, and has
+    /// not read the vault yet.
+    fn waits_for_shares(&mut self, now: Time, cx: &Context, gate: &Gate) -> bool {
+        if !cx.committed_tables().has_adapter(CUSTODY_ADAPTER).expect(READABLE) {
+            return false;
+        }
+        if !cx.inventory().are_shares_repaired(gate) {
+            self.shares_repaired_since = None;
+            return true;
+        }
+        now.since(*self.shares_repaired_since.get_or_insert(now)) < PAUSE_AFTER_REPAIR
     }
 
     /// Counts the time in which a challenged node could respond, and the network could spare it.

@@ -29,21 +29,32 @@ impl Context {
         gate.among(self.voters())
     }
 
-    /// Whether the other `running` nodes are enough while `node` restarts.
-    pub fn survives_restart(&self, gate: &Gate, node: NodeId, entry: &NodeEntry, running: &BTreeSet<NodeId>) -> bool {
-        let restarting = BTreeSet::from([node]);
+    /// Whether the other `running` nodes can commit while `node` restarts, and are sure to let it return.
+    pub fn survives_restart(gate: &Gate, node: NodeId, entry: &NodeEntry, running: &BTreeSet<NodeId>) -> bool {
         if entry.seals_keys() {
-            return gate.continues(&(running - &restarting));
+            return gate.continues(&(running - &BTreeSet::from([node])));
         }
-        gate.can_renew_key(node, running) && !self.inventory.locks_vault(gate, &restarting, running)
+        gate.can_renew_key(node, running)
+    }
+
+    /// Whether the other `running` nodes could not sign for the vault, or repair the shares of `node`, if it lost its key.
+    ///
+    /// Every restart risks that, whatever the platform claims: an update of its firmware can make a sealed key unreadable.
+    pub fn restart_risks_vault(&self, gate: &Gate, node: NodeId, running: &BTreeSet<NodeId>) -> bool {
+        self.inventory.locks_vault(gate, &BTreeSet::from([node]), running)
     }
 
     /// Whether a restart of `node` would do harm even if all other nodes ran.
     pub fn must_keep_running(&self, gate: &Gate, node: NodeId, entry: &NodeEntry) -> bool {
+        self.restart_risks_vault(gate, node, &gate.active()) || Self::restart_stops_network(gate, node, entry)
+    }
+
+    /// Whether a restart of `node` could stop the network even if all other nodes ran.
+    pub fn restart_stops_network(gate: &Gate, node: NodeId, entry: &NodeEntry) -> bool {
         if !gate.voters().contains(&node) {
             return false;
         }
-        gate.voters().len() == 1 || !entry.seals_keys() && !self.survives_restart(gate, node, entry, &gate.active())
+        gate.voters().len() == 1 || !entry.seals_keys() && !gate.can_renew_key(node, &gate.active())
     }
 
     /// As leader: this node, and the participants that respond.

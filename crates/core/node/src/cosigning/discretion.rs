@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use synod_governance::gate::Gate;
 use synod_governance::{Event, NodeEntry, ProposalId, Refused, Request, Status, Tables};
 use synod_ledger::BlockKind;
 use synod_types::boundary::EntryKind;
@@ -56,9 +57,18 @@ pub fn endorses(
     // Each challenged node restarts.
     let earlier = challenged(parent);
     let may_be_challenged = |(node, entry): (&NodeId, &NodeEntry)| {
-        earlier.contains_key(node) || earlier.is_empty() && !cx.must_keep_running(&gate(), *node, entry)
+        earlier.contains_key(node) || earlier.is_empty() && !refuses_restart(cx, parent, &gate(), *node, entry)
     };
     !events.iter().any(is_harmful) && challenged(position).iter().all(may_be_challenged)
+}
+
+/// Whether this voter objects to the challenge that would restart `node`.
+fn refuses_restart(cx: &Context, parent: &Position, gate: &Gate, node: NodeId, entry: &NodeEntry) -> bool {
+    // Honest leaders of release 0.2.0 trust a platform that seals keys, and would lose each of their turns.
+    if entry.seals_keys() && !parent.mode.distrusts_sealing() {
+        return Context::restart_stops_network(gate, node, entry);
+    }
+    cx.must_keep_running(gate, node, entry)
 }
 
 /// Whether the gate refuses the `accepted` proposal. A lying leader would order the ballot all the same.

@@ -22,7 +22,7 @@ use bytes::Bytes;
 use synod_crypto::{
     ActorKey, AuditorKeys, Certificate, LedgerKeys, NodeKey, ServiceKey, SessionKeys, VerifyingKey, x509,
 };
-use synod_governance::Constitution;
+use synod_governance::{CUSTODY_ADAPTER, Constitution};
 use synod_ledger::{Receipt, SealedBlock};
 use synod_node::{
     Answer, Availability, EntryFault, Event, Genesis, GovernanceCommitted, KeyRecords, Node, OldKeys, Opening,
@@ -183,7 +183,6 @@ impl Cluster {
         let validity = x509::Validity { from: Time(0), until: Time(now.0 + 1_000_000_000_000) };
         let certificate = x509::actor_certificate(&actor_key, "Port of Antwerp", validity);
         let member = certificate.actor_id();
-        let kits = vec![settable::kit()];
         // In the past, so that a slow clock does not delay blocks: block time never decreases.
         let mut genesis = Genesis::new("network", Time(now.0 - 3_600_000_000)).unwrap();
         genesis.add_actor(synod_governance::Role::Member, "Port of Antwerp", &certificate).unwrap();
@@ -196,6 +195,11 @@ impl Cluster {
         }
         genesis.add_adapter("log", "").unwrap();
         change(&mut genesis.constitution);
+        let mut kits = vec![settable::kit()];
+        if genesis.constitution.adapters.iter().any(|adapter| adapter.name.as_str() == CUSTODY_ADAPTER) {
+            // A node knows the vault only from the reports of its companion, which the tests make themselves.
+            kits.push(AdapterKit { name: CUSTODY_ADAPTER, ..synod_log::kit() });
+        }
         let first = genesis.seal(&kits, &service_key, &session_keys, [1; 32]).unwrap();
         let network = SealedBlock::from_bytes(&first.payload).unwrap().header.network;
         let machine = || Machine {

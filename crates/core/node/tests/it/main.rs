@@ -43,6 +43,7 @@ mod snapshots;
 mod turns;
 mod unlisted_peers;
 mod unusable;
+mod vault_leases;
 mod vetoes;
 mod write_ahead;
 

@@ -156,9 +156,10 @@ fn a_leader_cannot_lock_the_vault_with_a_refused_ballot() {
 #[test]
 fn a_leader_cannot_lock_the_vault_by_ending_a_lease() {
     let mut cluster = leased(300);
-    let (leader, followers) = settled(&mut cluster);
-    report_vault(&mut cluster, &followers);
+    let (leader, _) = settled(&mut cluster);
     cluster.run_until_down(NodeId(1));
+    let followers = others(&cluster, &[leader]);
+    report_vault(&mut cluster, &followers);
     cluster.run_until(|cluster| (cluster.status(leader).role == Role::Follower).then_some(()));
     cluster.run_for(Duration::from_secs(20));
     assert!(!Tables::new(&cluster.tables(leader)).node(NodeId(1)).unwrap().unwrap().is_suspended());

@@ -39,6 +39,19 @@ fn all_nodes_get_new_keys_before_the_vault_moves() {
 }
 
 #[test]
+fn shares_count_as_repaired_only_after_the_last_repair() {
+    let (mut world, mut voters) = (world(), [1, 2, 3, 4]);
+    let are_repaired = |world: &World| world.duties(&world.state).are_shares_repaired;
+    assert!(are_repaired(&world));
+    renew(&mut world, &mut voters, 1);
+    assert!(!are_repaired(&world), "the repair has yet to begin");
+    world.advance();
+    assert!(!are_repaired(&world));
+    world.run();
+    assert!(are_repaired(&world));
+}
+
+#[test]
 fn a_key_that_the_vault_has_left_is_repaired_too() {
     let (mut world, mut voters) = (world(), [1, 2, 3, 4]);
     let first_address = world.address(2);

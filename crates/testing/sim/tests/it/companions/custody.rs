@@ -2,6 +2,7 @@ use serde_json::json;
 use synod_companion::reports::{mandate, voters};
 use synod_companion::{Action, Event, OwnCall, Ticket};
 use synod_governance::Tables;
+use synod_governance::gate::Holding;
 use synod_kv::{MapName, WriteSet};
 use synod_regtest::{ACTOR, World};
 use synod_sim::consortium::Consortium;
@@ -29,7 +30,10 @@ fn submitted(actions: Vec<Action>) -> Option<OwnCall> {
 #[test]
 fn a_node_without_custody_does_not_wake() {
     let mut driver = Driver::new(synod_bitcoin::COMPANIONS, synod_bitcoin::kit(), RuleSet::Cosigned);
-    assert!(driver.commit().is_empty() && driver.sleeps());
+    // Leases wait for this report.
+    let actions = driver.commit();
+    assert!(matches!(actions[..], [Action::ReportHolding(Holding::RepairedVoters(Some(_)))]));
+    assert!(driver.sleeps());
     assert_eq!(driver.queries, 1);
 }
 

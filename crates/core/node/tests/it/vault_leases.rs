@@ -1,0 +1,124 @@
+//! Leases never lock the vault, although a restart may cost a node its key on a platform that claims to seal it.
+
+use std::time::Duration;
+
+use synod_crypto::NodeKey;
+use synod_governance::bounded::{Name, TextBlob};
+use synod_governance::entries::AdapterEntry;
+use synod_governance::gate::{Holding, VaultKey};
+use synod_governance::protocol::{CAUTIOUS_LEASES, LIFETIMES};
+use synod_governance::{CUSTODY_ADAPTER, Tables, Warning};
+use synod_node::{Event, Role};
+use synod_types::{NodeId, Threshold};
+
+use crate::harness::Cluster;
+use crate::turns::settled;
+
+const LEASE: Duration = Duration::from_secs(20);
+
+/// The seed of a key that no node has any more.
+const FORMER_KEY: u8 = 99;
+
+/// A co-signed network with leases and a vault, whose nodes claim to seal their keys.
+fn with_vault(voters: u64, protocol: u32) -> Cluster {
+    Cluster::with_constitution(voters, |constitution| {
+        constitution.protocol = Some(protocol);
+        constitution.cosigning = Some(true);
+        constitution.lease_seconds = Some(LEASE.as_secs());
+        constitution
+            .adapters
+            .push(AdapterEntry { name: Name::new(CUSTODY_ADAPTER).unwrap(), settings: TextBlob::default() });
+        assert_eq!(constitution.warnings().contains(&Warning::VaultOutlivesLeases(3)), voters == 3);
+    })
+}
+
+fn points(seeds: &[u8]) -> Vec<[u8; 65]> {
+    seeds.iter().map(|seed| *NodeKey::from_seed(&[*seed; 32]).verifying_key().point()).collect()
+}
+
+/// Tells `nodes` which keys hold the shares of the funded key, and for which keys all repairs are complete.
+fn report(cluster: &mut Cluster, nodes: &[NodeId], holders: &[u8], repaired: Option<&[u8]>) {
+    let threshold = Threshold::VaultSignature.of(holders.len()) as u16;
+    for node in nodes {
+        let funded = VaultKey { holders: points(holders), threshold };
+        cluster.event(*node, Event::Holding(Holding::VaultKeys(vec![funded])));
+        cluster.event(*node, Event::Holding(Holding::RepairedVoters(repaired.map(points))));
+    }
+}
+
+fn report_to_all(cluster: &mut Cluster, holders: &[u8], repaired: Option<&[u8]>) {
+    let nodes = Vec::from_iter(cluster.nodes());
+    report(cluster, &nodes, holders, repaired);
+}
+
+fn challenged(cluster: &Cluster, reader: NodeId) -> Vec<NodeId> {
+    let state = cluster.tables(reader);
+    let tables = Tables::new(&state);
+    let mut nodes = tables.nodes().unwrap();
+    nodes.retain(|node, entry| tables.lease(*node, entry).unwrap().is_some_and(|lease| lease.challenge.is_some()));
+    nodes.into_keys().collect()
+}
+
+#[track_caller]
+fn assert_no_restart(cluster: &mut Cluster, leader: NodeId) {
+    let running = cluster.nodes().count();
+    cluster.run_for(LEASE);
+    assert_eq!(challenged(cluster, leader), []);
+    assert_eq!(cluster.nodes().count(), running);
+    assert_eq!(cluster.status(leader).role, Role::Leader, "the leader has ordered nothing that voters refuse");
+}
+
+#[test]
+fn the_next_node_restarts_once_the_last_has_all_its_shares() {
+    for protocol in [LIFETIMES, CAUTIOUS_LEASES] {
+        let mut cluster = with_vault(4, protocol);
+        let (leader, _) = settled(&mut cluster);
+        // The leader has not read the vault yet.
+        assert_no_restart(&mut cluster, leader);
+        // The report is from before node 4 got its key.
+        report_to_all(&mut cluster, &[1, 2, 3, FORMER_KEY], Some(&[1, 2, 3, FORMER_KEY]));
+        assert_no_restart(&mut cluster, leader);
+        // The funded key is repaired, but an earlier key, to which deposits may still come, is not.
+        report_to_all(&mut cluster, &[1, 2, 3, 4], None);
+        assert_no_restart(&mut cluster, leader);
+
+        report_to_all(&mut cluster, &[1, 2, 3, 4], Some(&[1, 2, 3, 4]));
+        cluster.run_until_down(NodeId(1));
+    }
+}
+
+#[test]
+fn a_vault_without_a_spare_share_outlives_the_leases() {
+    let mut cluster = with_vault(3, CAUTIOUS_LEASES);
+    let (leader, _) = settled(&mut cluster);
+    report_to_all(&mut cluster, &[1, 2, 3], Some(&[1, 2, 3]));
+    assert_no_restart(&mut cluster, leader);
+}
+
+#[test]
+fn a_node_that_never_fetches_its_share_loses_its_lease() {
+    let mut cluster = with_vault(5, CAUTIOUS_LEASES);
+    let (leader, followers) = settled(&mut cluster);
+    assert_eq!(followers[3], NodeId(5));
+    cluster.stop(NodeId(5));
+    report_to_all(&mut cluster, &[1, 2, 3, 4, FORMER_KEY], None);
+    cluster.run_until(|cluster| {
+        let entry = Tables::new(&cluster.tables(leader)).node(NodeId(5)).unwrap().unwrap();
+        entry.is_suspended().then_some(())
+    });
+    assert_eq!(cluster.nodes().count(), 4);
+}
+
+#[test]
+fn a_leader_cannot_restart_a_node_whose_share_is_needed() {
+    for (protocol, is_vetoed) in [(LIFETIMES, false), (CAUTIOUS_LEASES, true)] {
+        let mut cluster = with_vault(4, protocol);
+        let (leader, followers) = settled(&mut cluster);
+        // Only the leader believes that node 4 has its share, so it acts like a liar.
+        report(&mut cluster, &[leader], &[1, 2, 3, 4], Some(&[1, 2, 3, 4]));
+        report(&mut cluster, &followers, &[1, 2, 3, FORMER_KEY], None);
+        cluster.run_for(LEASE);
+        assert_eq!(challenged(&cluster, followers[0]).is_empty(), is_vetoed);
+        assert!(followers.iter().all(|follower| cluster.nodes().any(|node| node == *follower)));
+    }
+}
