@@ -214,7 +214,7 @@ impl Leases {
     /// Whether the next restart must wait for the repair of a share of the vault. So does a leader that has just started, and has
     /// not read the vault yet.
     fn waits_for_shares(&mut self, now: Time, cx: &Context, gate: &Gate) -> bool {
-        if !cx.committed_tables().has_adapter(CUSTODY_ADAPTER).expect(READABLE) {
+        if !has_vault(cx) {
             return false;
         }
         if !cx.inventory().are_shares_repaired(gate) {
@@ -249,7 +249,8 @@ impl Leases {
         };
         // A follower cannot tell which validators have joined. In doubt it deposes, so that they are no excuse for a leader.
         let is_needed = |node| !may_suspend(cx, node, &listed_gate(cx).possibly_joined(cx.voters()));
-        let is_waiting = challenged(holders).is_some_and(|(node, _)| is_needed(node));
+        let is_waiting = challenged(holders).is_some_and(|(node, _)| is_needed(node))
+            || has_vault(cx) && !cx.inventory().are_shares_repaired(&committed_gate(cx));
         let is_blocked = |leader| is_waiting || must_keep_running(cx, holders, leader);
         match consensus.leader().filter(|leader| has_expired(leader) && !is_blocked(*leader)) {
             Some(leader) if self.waited(now, Some(consensus.view()), Awaited::Leader) >= length => {
@@ -285,6 +286,10 @@ fn listed_gate(cx: &Context) -> Gate {
 
 fn committed_gate(cx: &Context) -> Gate {
     cx.gate(cx.governance().committed())
+}
+
+fn has_vault(cx: &Context) -> bool {
+    cx.committed_tables().has_adapter(CUSTODY_ADAPTER).expect(READABLE)
 }
 
 /// Whether a restart of `node` would do harm even if all other nodes ran.
