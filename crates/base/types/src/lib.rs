@@ -13,6 +13,7 @@ pub mod limits;
 mod quorums;
 mod redact;
 pub mod text;
+pub mod tolerances;
 mod untrusted;
 
 pub use codec::{Decode, DecodeError, Decoder, Encode, Encoder};
