@@ -83,9 +83,9 @@ pub enum Command {
     /// Found a network with other organisations, or join one.
     #[command(subcommand)]
     Network(NetworkCommand),
-    /// Check a node's settings, key, certificates, disk, ports, peers and clock.
+    /// Check a node's settings, key, files, limits, worker, ports, peers and clock.
     ///
-    /// Changes nothing. Exit status 1 if a check fails. With --json: {"ok", "running", "findings": [{"check", "result": "ok",
+    /// Tries the steps of a start, so run it as the node's user. Changes nothing. Exit status 1 if a check fails. With --json: {"ok", "running", "findings": [{"check", "result": "ok",
     /// "skipped", "warning" or "failed", "message", "hint"}]}.
     Doctor(DoctorArgs),
     /// Build and run virtual machines that contain a node and nothing else.

@@ -44,7 +44,9 @@ use synod_daemon::node_dir::NodeDir;
 use synod_daemon::{RunOptions, disclosure, vm};
 use synod_worker::AdapterKit;
 
-use crate::cli::{Cli, Command, NetworkCommand, NodeCommand, NodeRunArgs, VerifyCommand, misuse};
+use crate::cli::{
+    Cli, Command, ImageCommand, NetworkCommand, NodeCommand, NodeRunArgs, RecoverCommand, VerifyCommand, misuse,
+};
 use crate::command::{governance, onboarding};
 use crate::failure::{Failure, Hint};
 use crate::runtime::wait_for;
@@ -91,8 +93,31 @@ fn run_node(options: &RunOptions, kits: &[AdapterKit]) -> ! {
     signal_hook::low_level::exit(status.into())
 }
 
-fn run(command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Failure> {
+/// Lets each command for an existing node take the directory of its organisation too.
+fn find_node(command: &mut Command) {
+    let dir = match command {
+        Command::Node(NodeCommand::Run(args)) => &mut args.dir,
+        Command::Node(NodeCommand::Join(args)) => &mut args.like,
+        Command::Node(NodeCommand::Vouch(args)) => &mut args.dir,
+        Command::Node(NodeCommand::Renew(args)) => &mut args.dir,
+        Command::Node(NodeCommand::Reseal(args)) => &mut args.dir,
+        Command::Node(NodeCommand::AuditorKey(args)) => &mut args.dir,
+        Command::Image(ImageCommand::Disk(args)) => &mut args.dir,
+        Command::Image(ImageCommand::Run(args)) => &mut args.dir,
+        Command::Recover(RecoverCommand::Finish(args)) => &mut args.dir,
+        Command::Recover(RecoverCommand::Approve(args)) => match &mut args.node {
+            Some(node) => node,
+            None => return,
+        },
+        _ => return,
+    };
+    *dir = NodeDir::find(dir).to_path_buf();
+}
+
+fn run(mut command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Failure> {
+    find_node(&mut command);
     formats::check(&command, json)?;
+    formats::warn_of_superseded(&command);
     match command {
         // These commands choose their exit status.
         Command::Sandbox(args) => return wait_for(sandbox::sandbox(args, kits, json)),

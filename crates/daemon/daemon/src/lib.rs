@@ -13,6 +13,7 @@
 //! | [`founder`] | creates the keys of a new network |
 //! | [`recovery`] | restores the keys of a lost network from shares, and continues its ledger |
 //! | [`setup`] | founds, joins and recovers in a node whose operator has no shell |
+//! | [`rehearsal`] | tries the steps of a start, for `synod doctor` |
 //! | [`disclosure`] | hands keys to the commands for audits and recoveries |
 
 // Only Linux runs in a VM. Other systems leave unused what serves its first process.
@@ -29,15 +30,19 @@ pub mod disclosure;
 pub mod failure;
 pub mod file;
 pub mod founder;
+mod host_failure;
 pub mod ledger_files;
+pub mod ledger_presence;
 mod log;
 mod metadata;
 pub mod node_dir;
 pub mod platform;
 mod provision;
 pub mod recovery;
+pub mod rehearsal;
 mod run;
 pub mod setup;
+pub mod stall;
 #[cfg(test)]
 mod testing;
 pub mod vm;

@@ -22,15 +22,20 @@ impl Capacity {
         let files = raise_file_limit();
         let capacity = Self::within(config, files);
         if capacity.sessions.total_max < config.connections_max {
-            let (files_needed, sessions) =
-                (config.connections_max.saturating_add(SPARE_MAX + OTHER_FILES), capacity.sessions.total_max);
+            let (files_needed, sessions) = (Self::files_needed(config), capacity.sessions.total_max);
             let hint = "raise the hard limit on open files: LimitNOFILE= in systemd, --ulimit nofile= in Docker";
             tracing::warn!(files, files_needed, sessions, hint, "too few open files for connections_max");
         }
         capacity
     }
 
-    fn within(config: &NodeConfig, files: usize) -> Self {
+    /// The limit on open files that suffices for `connections_max`.
+    pub const fn files_needed(config: &NodeConfig) -> usize {
+        config.connections_max.saturating_add(SPARE_MAX + OTHER_FILES)
+    }
+
+    /// What a limit of so many open files leaves for clients.
+    pub fn within(config: &NodeConfig, files: usize) -> Self {
         let sockets = files - OTHER_FILES.min(files / 2);
         let spare = SPARE_MAX.min(sockets / 4);
         let total_max = config.connections_max.min(sockets - spare);
@@ -39,7 +44,7 @@ impl Capacity {
 }
 
 /// Returns the limit in force. Most systems start a process with 1,024, for the sake of programs that use `select`.
-fn raise_file_limit() -> usize {
+pub fn raise_file_limit() -> usize {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let limit = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).map_or(current, |()| maximum);
     limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX)

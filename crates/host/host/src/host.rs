@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::acceptor::Acceptor;
 use crate::archive::Archiver;
+use crate::archive_links::follow_archive_at_start;
 use crate::capacity::Capacity;
 use crate::config::WHOLE_COPY_MIB_DEFAULT;
 use crate::connection::Command;
@@ -26,7 +27,7 @@ use crate::connection_limits::ConnectionLimits;
 use crate::disk::{self, Job};
 use crate::disk_space::SpaceMonitor;
 use crate::ledger::device::is_device;
-use crate::ledger::{Gap, Ledger, LedgerFiles, RecordReader, Records};
+use crate::ledger::{Gap, Ledger, LedgerFiles, RecordReader, Records, is_locked};
 use crate::ledger_reads::LedgerReads;
 use crate::lock::Lock;
 use crate::network::{Network, Sink};
@@ -101,6 +102,13 @@ impl Host {
         if config.archive.is_some() && is_device(&config.directory) {
             let path = config.file.clone().unwrap_or_default();
             return Err(HostError::ConfigNotValid { path, reason: "a node in a VM has no archive".into() });
+        }
+        // Before the ledger is opened, which may need archived files. A second process must leave the links alone.
+        if let Some(archive) = &config.archive
+            && !is_locked(&config.directory)
+            && let Err(error) = follow_archive_at_start(&config.directory, archive)
+        {
+            tracing::warn!(archive = %archive.display(), %error, "cannot look for moved files in the archive");
         }
         let ledger = Ledger::open(&config.directory, config.network, config.fsync()).map_err(HostError::from);
         let ledger = ledger.inspect_err(|error| quarantine::quarantine_if_final(&config.directory, error))?;

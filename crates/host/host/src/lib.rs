@@ -22,6 +22,7 @@
 mod acceptor;
 mod address;
 mod archive;
+mod archive_links;
 mod archive_reads;
 mod capacity;
 mod config;
@@ -44,6 +45,7 @@ mod peer_addresses;
 mod quarantine;
 mod rate_limit;
 mod record;
+pub mod rehearsal;
 mod sealed;
 mod socket;
 mod sources;
@@ -53,6 +55,7 @@ mod vote_slots;
 
 pub use acceptor::Acceptor;
 pub use address::dial;
+pub use archive_links::{follow_archive, moved_file};
 pub use config::NodeConfig;
 pub use connection_limits::Permit;
 pub use disk_space::free_and_reserved_mib;
@@ -61,6 +64,8 @@ pub use host::{Host, HostPort, terminated};
 pub use ledger::device::LEDGER_START;
 pub use ledger::{
     DamagedPart, Gap, GapWriter, LedgerError, LedgerFiles, RecordReader, Records, begin_ledger, copy_ledger,
-    extend_ledger, has_gap, is_vacant, move_ledger, write_ledger,
+    extend_ledger, has_gap, is_locked, is_vacant, move_ledger, write_ledger,
 };
 pub use quarantine::{lift as lift_quarantine, quarantined_since};
+pub use sealed::payloads::{remove_payload, stored_payloads};
+pub use vote::has_vote;

@@ -157,7 +157,7 @@ pub struct NodeResealArgs {
 /// The options of a node.
 #[derive(Debug, Args)]
 pub struct NodeRunArgs {
-    /// The node's directory: node.toml, slot.key, slot.crt, service.crt, ledger/.
+    /// The node's directory, which contains node.toml, or that of its organisation.
     #[arg(long)]
     pub dir: PathBuf,
     /// Stop when standard input closes, which happens when the supervisor exits.

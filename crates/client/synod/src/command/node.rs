@@ -479,11 +479,5 @@ impl Nodes {
     }
 }
 
-/// Whether the node in `dir` runs. Its file `pid` outlives a crash, and in a container the next process gets the same id.
-pub fn is_running(dir: &std::path::Path) -> bool {
-    let lock = std::fs::File::open(dir.join("ledger/lock"));
-    lock.is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(std::fs::TryLockError::WouldBlock)))
-}
-
 #[cfg(test)]
 mod tests;
