@@ -307,6 +307,11 @@ impl PeerMessage {
         )
     }
 
+    /// Whether `bytes` begin like the question of a co-signed read, or like its answer.
+    pub fn is_about_a_read(bytes: &[u8]) -> bool {
+        matches!(bytes, [29, 11 | 12, ..])
+    }
+
     /// Decodes a message. A consensus message stays a slice of `bytes`.
     ///
     /// # Errors
