@@ -83,12 +83,12 @@ groups:
           description: "This is normal while a node joins. Otherwise, check its disk and its connections."
 
       - alert: SynodClocksDiffer
-        expr: synod_clock_offset_seconds > 20 or synod_host_clock_offset_seconds > 20
+        expr: synod_clock_offset_seconds > 2 or synod_host_clock_offset_seconds > 2
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The clock of the node {{ $labels.instance }} or of its machine is more than 20 s from the network's time."
-          description: "Nodes that are 60 s apart reject blocks. Correct the machine's time. Then restart the node, or let it catch up by 43 s a day."
+          summary: "The clock of the node {{ $labels.instance }} or of its machine is more than 2 s from the network's time."
+          description: "The network tolerates only a minority of wrong clocks. Synchronise the machine's clock. If synod_clock_offset_seconds stays high, restart the node."
 
       - alert: SynodClockWrong
         expr: abs(synod_clock_timestamp_seconds - timestamp(synod_clock_timestamp_seconds)) > 20

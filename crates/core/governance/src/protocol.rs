@@ -34,5 +34,8 @@ pub const SALTED_DIGESTS: u32 = 7;
 /// Co-signers refuse to restart a node whose share the vault needs, whatever its platform claims about sealing.
 pub const CAUTIOUS_LEASES: u32 = 7;
 
+/// Voters co-sign no block whose time is so far ahead that signatures would look expired.
+pub const CLOSE_TIMES: u32 = 7;
+
 /// The highest protocol that this program knows. New networks begin with it.
 pub const LATEST: u32 = SALTED_DIGESTS;

@@ -34,7 +34,6 @@ use synod_types::{LogIndex, NodeId, Time, Untrusted, View};
 
 use crate::accountability::validation::Validation;
 use crate::accountability::{Accountability, Duty};
-use crate::clocks::HostClocks;
 use crate::context::{Context, Engine};
 use crate::continuity::Continuity;
 use crate::cosigning::Cosigning;
@@ -85,7 +84,6 @@ pub struct Node {
     leader_shares: LeaderShares,
     health: Health,
     ignored_leader: IgnoredLeader,
-    host_clocks: HostClocks,
     unlisted_peers: UnlistedPeers,
     snapshots: Schedule,
     keys: KeyManager,
@@ -167,7 +165,7 @@ impl Node {
         match event {
             Event::PeerAuthenticated { peer, key } => self.cx.note_peer_key(peer, key),
             Event::PeerProtocol { peer, protocol } => self.cx.note_peer_protocol(peer, protocol),
-            Event::PeerConnected(peer) => self.on_peer_connected(peer),
+            Event::PeerConnected(peer) => self.on_peer_connected(now, peer),
             Event::PeerSending(peer) => self.on_peer_sending(now, peer),
             Event::PeerClosed(peer) => self.on_peer_closed(peer),
             Event::PeerMessage { from, bytes } => self.on_peer_message(now, from, bytes),

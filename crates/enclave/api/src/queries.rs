@@ -109,6 +109,7 @@ async fn status_reply(service: &Service, caller: ActorId, status: &Status) -> Re
     }
     if let Some(network) = status.signed_for {
         shown["sign_for"] = network.to_hex().into();
+        shown["time"] = service.committed.calendar.now().seconds().into();
     }
     // The following fields appear only if an operator or member has to act.
     if let Some(pause) = status.pause {
@@ -120,6 +121,10 @@ async fn status_reply(service: &Service, caller: ActorId, status: &Status) -> Re
     let damaged_files = service.telemetry.damaged_files.json();
     if !damaged_files.is_empty() {
         shown["damaged_files"] = damaged_files.into();
+    }
+    let wrong_clocks = service.telemetry.wrong_clocks.json();
+    if !wrong_clocks.is_empty() {
+        shown["wrong_clocks"] = wrong_clocks.into();
     }
     let refused = |(adapter, refused): (AdapterId, SettingsRefused)| {
         let decided = service.committed.governance.txid_of(refused.decided_at).map(|txid| txid.to_string());

@@ -8,6 +8,7 @@
 //! | file | changes |
 //! |---|---|
 //! | `appends.rs` | the end of the log, and the vote record |
+//! | `clocks.rs` | the network's time |
 //! | `commits.rs` | the committed entry, the governance tables, and the keys |
 //! | `engine.rs` | the engine's stage and settings |
 //! | `gate.rs` | what nodes hold beside their logs |
@@ -18,6 +19,7 @@
 #[cfg(feature = "adversary")]
 pub mod adversary;
 mod appends;
+mod clocks;
 mod commits;
 mod engine;
 mod entries;
@@ -44,6 +46,7 @@ use synod_types::{Encode, NodeId, Time, limits};
 
 pub use self::engine::Engine;
 pub use self::start::SnapshotLog;
+use crate::clocks::Clocks;
 use crate::context::peers::Channels;
 use crate::context::routes::Routes;
 use crate::context::write_ahead::RecordAhead;
@@ -62,6 +65,7 @@ pub struct Context {
     verifier: RequestVerifier,
     governance: GovernanceTables,
     channels: Channels,
+    clocks: Clocks,
     /// The ways to peers through other nodes.
     routes: Routes,
     /// What this node and its peers hold beside their logs.

@@ -9,6 +9,7 @@ use rand_chacha::rand_core::SeedableRng;
 use synod_ledger::KeyHistory;
 use synod_types::{NodeId, Time, TxId};
 
+use crate::clocks::Clocks;
 use crate::context::peers::Channels;
 use crate::context::routes::Routes;
 use crate::context::{Context, Engine};
@@ -43,6 +44,7 @@ impl Context {
             verifier: RequestVerifier::default(),
             governance,
             channels: Channels::default(),
+            clocks: Clocks::new(id),
             routes: Routes::default(),
             inventory: Arc::default(),
             repeat_copies_at: Time(0),

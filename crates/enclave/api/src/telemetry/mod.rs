@@ -5,6 +5,7 @@ pub mod growth;
 pub mod links;
 pub mod metrics;
 pub mod proofs;
+pub mod wrong_clocks;
 
 use std::sync::Arc;
 
@@ -17,6 +18,7 @@ use crate::telemetry::growth::Growth;
 use crate::telemetry::links::Links;
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::proofs::Proofs;
+use crate::telemetry::wrong_clocks::WrongClocks;
 
 /// Metrics, warnings and readiness. Shared between threads.
 #[derive(Default)]
@@ -31,6 +33,8 @@ pub struct Telemetry {
     pub proofs: Proofs,
     /// The damaged files of the ledger.
     pub damaged_files: DamagedFiles,
+    /// The nodes whose system clocks are wrong.
+    pub wrong_clocks: WrongClocks,
     /// The certificates that expire soon, as of the last check.
     pub(crate) expiring: Lock<Arc<[Expiring]>>,
     /// Whether the node is ready, for probes.
