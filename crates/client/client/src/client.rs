@@ -4,6 +4,7 @@ mod own_nodes;
 mod queries;
 mod sending;
 mod signing;
+mod signing_time;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};

@@ -68,7 +68,7 @@ pub use response::{ErrorBody, Response};
 pub use service::{KnownKey, NodeKeyReport, ServiceCertificates, ServiceInForce};
 pub use status::{
     ActorUsage, CertificateExpiring, CosignerDigests, DamagedFile, Growth, NodeLink, NodeProtocol, NodeStatus,
-    NodeWorker, Outcome, SettingsRefused, StateUsage, Trend,
+    NodeWorker, Outcome, SettingsRefused, StateUsage, Trend, WrongClock,
 };
 pub use synod_crypto::RequestIds;
 pub use tls::tls_config;

@@ -141,6 +141,16 @@ pub struct DamagedFile {
     pub repaired: bool,
 }
 
+/// A node whose machine has a wrong system clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct WrongClock {
+    /// The slot of the node.
+    pub node: u64,
+    /// By how many seconds the clock is ahead of the network's time; negative if it is behind.
+    pub seconds_ahead: i64,
+}
+
 /// Why an adapter has refused its latest settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettingsRefused {

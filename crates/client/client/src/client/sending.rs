@@ -70,6 +70,10 @@ impl Client {
                     Err(failed) => failed,
                 };
             self.switch_node(place);
+            if self.inner.sign_for.time().is_doubted_by(&error) {
+                // If the time is up, the error below says so.
+                let _ = timeout_at(give_up_at, self.learn_time_again(&error)).await;
+            }
             if let LinkError::Busy(reason) = &error
                 && began_at.elapsed() >= NOTICE_AFTER
                 && let Some(report) = report_refusal.take()
@@ -127,6 +131,14 @@ impl Client {
             Box::pin(self.statuses()).await;
         }
         self.inner.sign_for.get().is_some_and(|network| Some(network) != signed_for)
+    }
+
+    /// Asks the nodes for the time, unless another request has just done so.
+    async fn learn_time_again(&self, error: &LinkError) {
+        let _alone = self.inner.learning.lock().await;
+        if self.inner.sign_for.time().is_doubted_by(error) {
+            Box::pin(self.statuses()).await;
+        }
     }
 
     /// Sends a request to every node at once. After the first response, the others have one more second, or twice the

@@ -92,6 +92,9 @@ pub enum NodeCommand {
     ///
     /// A node that has found damage in its ledger has "damaged_files": [{"name", "repaired"}].
     ///
+    /// If the system clock of a node's machine is wrong, a warning names the node, and the JSON has
+    /// "wrong_clocks": [{"node", "seconds_ahead"}].
+    ///
     /// A connected node has "links": [{"peer", "round_trip_us", "sent_bytes_per_second", "lag_entries"}].
     Status(NetworkArgs),
 }

@@ -1,5 +1,6 @@
 //! `synod node status`, and the entry point of `synod node run`.
 
+pub(super) mod clocks;
 mod cosigners;
 mod damage;
 mod links;
@@ -11,7 +12,7 @@ use std::process::ExitCode;
 use serde::Serialize;
 use synod_client::{
     CertificateExpiring, Client, CosignerDigests, DamagedFile, Growth, Identity, LinkError, NodeEntry, NodeLink,
-    NodeProtocol, NodeStatus, NodeWorker, Request, SettingsRefused, StateUsage, Trend, now,
+    NodeProtocol, NodeStatus, NodeWorker, Request, SettingsRefused, StateUsage, Trend, WrongClock, now,
 };
 use synod_crypto::Certificate;
 use synod_describe::margins::{Margins, Statuses};
@@ -43,6 +44,9 @@ pub struct Nodes {
     /// The pause, if the network is paused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pause: Option<Pause>,
+    /// The nodes whose system clocks are wrong.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub wrong_clocks: Vec<WrongClock>,
     /// The error of nodes that refuse this client.
     #[serde(skip)]
     pub refusal: Option<Refusal>,
@@ -183,6 +187,9 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
         node.worker = client.worker(NodeId(node.id)).await.ok().flatten();
         node.damaged_files = client.damaged_files(NodeId(node.id)).await.unwrap_or_default();
     }
+    let responding: Vec<_> =
+        nodes.nodes.iter().filter(|node| node.role.is_some()).map(|node| NodeId(node.id)).collect();
+    nodes.wrong_clocks = clocks::ask(&client, &responding).await;
     nodes.state = usage(&client, &nodes).await;
     let constitution = match nodes.most_recent() {
         Some(node) => key_holders::constitution(&client, node).await,
@@ -225,6 +232,9 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
         && let Some(warning) = keys.warning(margins.shares)
     {
         eprintln!("{warning}");
+    }
+    for clock in &nodes.wrong_clocks {
+        eprintln!("warning: {}\nhint: {}", clocks::describe(clock), clocks::HINT);
     }
     certificate_hints(&nodes.certificates).for_each(|hint| eprintln!("hint: {hint}"));
     for node in &nodes.nodes {
@@ -289,7 +299,7 @@ pub async fn ask(client: &Client) -> Nodes {
     let certificates = latest.map(|status| status.certificates_expiring.clone()).unwrap_or_default();
     let pause = latest.and_then(|status| status.pause);
     let nodes = entries.iter().zip(statuses).map(|(entry, (_, status))| NodeLine::new(entry, status)).collect();
-    Nodes { nodes, state: None, certificates, keys: None, margins: None, pause, refusal }
+    Nodes { nodes, state: None, certificates, keys: None, margins: None, pause, wrong_clocks: Vec::new(), refusal }
 }
 
 /// Warns of adapters whose settings in the constitution are not in force.

@@ -34,7 +34,16 @@ fn line(role: Option<&str>) -> NodeLine {
 }
 
 fn nodes(nodes: Vec<NodeLine>) -> Nodes {
-    Nodes { nodes, state: None, certificates: Vec::new(), keys: None, margins: None, pause: None, refusal: None }
+    Nodes {
+        nodes,
+        state: None,
+        certificates: Vec::new(),
+        keys: None,
+        margins: None,
+        pause: None,
+        wrong_clocks: Vec::new(),
+        refusal: None,
+    }
 }
 
 fn expiring(holder: &str, name: &str, expires: u64) -> CertificateExpiring {
