@@ -215,7 +215,7 @@ tests:
       - { series: 'synod_clock_timestamp_seconds{job="synod", instance="a"}', values: '40+60x20' }
       - { series: 'synod_clock_timestamp_seconds{job="synod", instance="b"}', values: '0+60x20' }
       - { series: 'synod_clock_offset_seconds{job="synod", instance="b"}', values: '0x20' }
-      - { series: 'synod_host_clock_offset_seconds{job="synod", instance="b"}', values: '40x20' }
+      - { series: 'synod_host_clock_offset_seconds{job="synod", instance="b"}', values: '4x20' }
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 10m

@@ -53,6 +53,12 @@ impl World {
                     self.set_clock_forward(node, by)?;
                 }
             }
+            Fault::WrongClock { target, kind, seconds } => {
+                if let Some(node) = self.hit(target).pop() {
+                    self.set_wrong_clock(node, kind, seconds);
+                }
+            }
+            Fault::CorrectClock => self.correct_clock(),
             Fault::LowDisk { target, lasts } => {
                 for node in self.hit(target) {
                     self.report_disk_space(node, true)?;

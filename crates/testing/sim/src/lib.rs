@@ -54,6 +54,7 @@ pub mod swarm;
 pub mod trace;
 mod users;
 pub mod world;
+pub mod wrong_clocks;
 
 pub use probes::Probes;
 pub use recovery::RECOVERY_MAX;

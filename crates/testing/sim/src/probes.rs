@@ -51,6 +51,8 @@ probes! {
     disk_steps,
     /// Disks with an incomplete write after a crash.
     torn_tails,
+    /// Machines whose system clock became wrong.
+    wrong_clocks,
     /// Paused machines.
     pauses,
     /// Partitions.

@@ -57,6 +57,7 @@
 //! | calls see a different time than their block's | a block's calls see its own facts |
 //! | a follower accepts blocks from far ahead of its clock | no block is acknowledged whose time is far ahead |
 //! | a follower continues to follow a leader whose blocks it rejects because of their time | `leaders_with_fast_clocks_are_replaced` |
+//! | a node uses its local time for blocks or requests, and not the network's | no single clock stops writes |
 //! | **execution** | |
 //! | a write set is applied twice; a new leader ignores inherited blocks; a layer is dropped too late; the worker is not informed of a truncation | no input stops a node (assertions in worker and layers) |
 //! | the result of a dropped block is used | no input stops a node |
@@ -97,4 +98,6 @@ pub enum Sabotage {
     ForgetsVotes,
     /// The enclave sends responses before the worker has handled earlier messages.
     AnswersOvertakeTheWorker,
+    /// The enclave never tells the node the time of its host, so the node keeps the time of its start.
+    ComparesNoClocks,
 }

@@ -3,6 +3,7 @@
 //! A run with all faults at once explores little, because nothing makes progress. So each seed enables only some kinds
 //! (swarm testing: Groce et al., ISSTA 2012).
 
+mod clocks;
 mod cosigned;
 mod decisions;
 mod disks;
@@ -20,6 +21,7 @@ use crate::consortium::RESERVE;
 use crate::prng::Prng;
 use crate::sabotage::Sabotage;
 
+pub use self::clocks::ClockFault;
 pub use self::decisions::Decision;
 pub use self::disks::DiskFaults;
 pub use self::faults::{Direction, Fault, Target};
@@ -62,6 +64,8 @@ pub enum RuleSet {
     Released,
     /// The same, and voters co-sign.
     ReleasedCosigned,
+    /// Co-signatures and signed requests with protocol 6, whose voters accept a time that is a minute ahead.
+    SignedWithProtocol6,
 }
 
 /// Everything that a seed determines before a run.
@@ -103,6 +107,8 @@ pub struct Swarm {
     pub sabotage: Option<Sabotage>,
     /// The times of elections; `None` for the defaults. Seeds never draw others.
     pub times: Option<Times>,
+    /// Whether clients have the true time, and nodes compare their clocks: see [`crate::wrong_clocks`].
+    pub has_true_time: bool,
     /// The maximum initial clock error, in microseconds.
     pub skew_max: u64,
     /// The maximum clock drift, in microseconds per second.
@@ -334,6 +340,7 @@ impl Swarm {
             liars_max: nodes.saturating_sub(1) as usize / 3,
             sabotage: None,
             times: None,
+            has_true_time: false,
             skew_max: 0,
             drift_max_ppm: 0,
             retained_bytes_max: 0,

@@ -20,7 +20,7 @@ use crate::check::history::History;
 use crate::check::questions::Questions;
 use crate::check::truth::Truth;
 use crate::client::Client;
-use crate::clock::{Clock, Instant};
+use crate::clock::{Clock, HostClocks, Instant};
 use crate::consortium::{Consortium, Organisation};
 use crate::disk::Disk;
 use crate::governor::Governor;
@@ -78,6 +78,7 @@ pub struct World {
     pub(crate) healed_at: Option<Instant>,
     /// The latest block time that any node has written.
     pub(crate) latest_block: Time,
+    pub(crate) host_clocks: HostClocks,
 }
 
 /// An event in the queue.
@@ -130,6 +131,8 @@ pub(crate) enum Local {
     PeerGone(NodeId),
     /// A timeout of the node.
     Wake(Instant),
+    /// The node reads the time of its host, and tells its peers.
+    CompareClocks { repeats: bool },
     /// The disk finishes a step.
     DiskStep,
     /// The disk has space again.
@@ -216,6 +219,7 @@ impl World {
             tokens: 0,
             healed_at: None,
             latest_block: Time(0),
+            host_clocks: HostClocks::default(),
             slots,
             consortium,
             swarm,
@@ -326,6 +330,7 @@ impl World {
             Local::PeerGone(peer) if self.network.stands(node, peer) => Ok(()),
             Local::PeerGone(peer) => self.event(node, Event::PeerClosed(peer)),
             Local::Wake(at) => self.wake(node, at),
+            Local::CompareClocks { repeats } => self.compare_clocks(node, repeats),
             Local::DiskStep => self.disk_step(node),
             Local::DiskSpaceAgain => self.report_disk_space(node, false),
             Local::WorkerTurn => self.worker_turn(node),

@@ -60,10 +60,11 @@ impl World {
         };
         let (now, consortium) = (self.now, self.consortium.clone());
         let clock = crate::world::clock(&self.swarm, &mut self.chance);
-        let is_healed = self.healed_at.is_some();
+        let clock = self.clock_at_start(node, clock);
+        let keeps_its_clock = self.healed_at.is_some() && !self.swarm.has_true_time;
         self.take_accepted_key(node);
         let machine = self.machines.get_mut(&node).expect("the cluster has this slot");
-        if !is_healed {
+        if !keeps_its_clock {
             machine.clock = clock;
         }
         let started = machine.start(now, (&consortium, &self.node_keys), facts);
@@ -93,6 +94,7 @@ impl World {
             }
         }
         self.perform_actions(node)?;
+        self.compare_clocks(node, true)?;
         self.continue_to_lie(node)
     }
 

@@ -2,7 +2,7 @@
 
 use synod_node::Lie;
 
-use super::Delay;
+use super::{ClockFault, Delay};
 use crate::prng::Prng;
 
 /// A fault at some time.
@@ -55,6 +55,17 @@ pub enum Fault {
         /// The size of the jump.
         by: u64,
     },
+    /// The system clock of one machine becomes wrong.
+    WrongClock {
+        /// The node on that machine.
+        target: Target,
+        /// How it happens.
+        kind: ClockFault,
+        /// How far the clock is ahead; negative if it is behind.
+        seconds: i64,
+    },
+    /// The wrong system clock is set right.
+    CorrectClock,
     /// Disks run low on space for a while.
     LowDisk {
         /// The affected nodes.

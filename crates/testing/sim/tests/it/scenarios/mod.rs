@@ -2,6 +2,7 @@
 
 mod accountability;
 mod catching_up;
+mod clocks;
 mod cosigning;
 mod disks;
 mod health;
