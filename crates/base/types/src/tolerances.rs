@@ -9,6 +9,8 @@
 
 use std::time::Duration;
 
+use crate::limits::RETRY_TIME_MAX;
+
 /// How far a node's time may be from the network's before the node corrects it. Messages take time, and real-time clocks show
 /// whole seconds.
 pub const NODE_CLOCK_ERROR_MAX: Duration = Duration::from_secs(2);
@@ -53,6 +55,22 @@ pub const CERTIFIED_TIME_AHEAD: Duration = COSIGNED_TIME_AHEAD_MAX.saturating_ad
 /// How far it can be behind.
 pub const CERTIFIED_TIME_BEHIND: Duration = BLOCK_TIME_BEHIND_MAX.saturating_add(NODE_CLOCK_ERROR_MAX);
 
+/// The age at which nodes forget a request ID. Ages are differences of block times within a view, so they compare no two clocks.
+pub const REQUEST_ID_MEMORY: Duration = Duration::from_secs(60);
+
+/// The most by which IDs age from one block to the next. Two such steps and the retries fit into [`REQUEST_ID_MEMORY`], so a
+/// leader's clock may jump forward twice within it. With longer gaps between blocks, IDs age more slowly than real
+/// time, but then there are few of them.
+pub const AGEING_STEP_MAX: Duration = Duration::from_secs(5);
+
+/// The lifetime in the [expiry](crate::Expiry) of a request that was never sent before.
+pub const NEW_REQUEST_LIFETIME: Duration = REQUEST_ID_MEMORY;
+
+/// The lifetime of a request whose first attempt may have run already: what remains of the memory of its ID after the last retry.
+/// A lifetime begins with the block after the transaction in the expiry, which may be one step younger.
+pub const POSSIBLE_RETRY_LIFETIME: Duration =
+    REQUEST_ID_MEMORY.saturating_sub(RETRY_TIME_MAX).saturating_sub(AGEING_STEP_MAX);
+
 const DAY_SECONDS: u64 = 86_400;
 
 const _: () = {
@@ -78,5 +96,15 @@ const _: () = {
     assert!(
         ahead < LEASE_SECONDS_MIN - LEASE_SECONDS_MIN / 4,
         "no time that a liar gets certified makes a new lease due for its challenge"
+    );
+    assert!(NEW_REQUEST_LIFETIME.as_secs() <= REQUEST_ID_MEMORY.as_secs(), "a request expires before its ID");
+    assert!(NEW_REQUEST_LIFETIME.as_secs() <= u8::MAX as u64, "an expiry has one byte for the lifetime");
+    assert!(
+        RETRY_TIME_MAX.as_secs() + 2 * AGEING_STEP_MAX.as_secs() < NEW_REQUEST_LIFETIME.as_secs(),
+        "the last retry is current, even if the leader's clock jumps forward twice"
+    );
+    assert!(
+        2 * AGEING_STEP_MAX.as_secs() < POSSIBLE_RETRY_LIFETIME.as_secs(),
+        "two such jumps end no request that has the shorter lifetime either"
     );
 };

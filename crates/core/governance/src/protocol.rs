@@ -37,5 +37,8 @@ pub const CAUTIOUS_LEASES: u32 = 7;
 /// Voters co-sign no block whose time is so far ahead that signatures would look expired.
 pub const CLOSE_TIMES: u32 = 7;
 
+/// Forwarded requests have an expiry, which the leader checks. It shares its number with [`SALTED_DIGESTS`].
+pub const REQUEST_EXPIRY: u32 = 7;
+
 /// The highest protocol that this program knows. New networks begin with it.
 pub const LATEST: u32 = SALTED_DIGESTS;

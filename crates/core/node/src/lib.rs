@@ -85,6 +85,7 @@ pub use requests::inbox::{
     GOVERNANCE_RUN_MAX, REQUEST_TIMEOUT, WAITING_GOVERNANCE_BYTES_MAX, WAITING_GOVERNANCE_BYTES_PER_ACTOR_MAX,
     WAITING_GOVERNANCE_REQUESTS_MAX, WAITING_GOVERNANCE_REQUESTS_PER_ACTOR_MAX,
 };
+pub use requests::pauses::{Arrivals, Pauses, Progress};
 pub use requests::signatures::method_name;
 pub use requests::table::WINDOW as REQUEST_ID_WINDOW;
 pub use snapshot::{

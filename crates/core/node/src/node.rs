@@ -55,6 +55,7 @@ use crate::reads::Reads;
 use crate::reads::queries::OldKeysNeeded;
 use crate::requests::Requests;
 use crate::requests::inbox::Origin;
+use crate::requests::pauses::Progress;
 use crate::resume::Promises;
 use crate::snapshot::Schedule;
 use crate::types::{Availability, CommitPoint, CosignerDigests, Protocols, Role, Status, StopReason};
@@ -321,6 +322,12 @@ impl Node {
     pub fn commit_point(&self) -> CommitPoint {
         let tip = &self.cx.log().chain.committed().tip;
         CommitPoint { index: tip.index, chain: tip.chain, seqno: tip.seqno }
+    }
+
+    /// How far the ledger is committed, for [`crate::Pauses`].
+    pub fn progress(&self) -> Progress {
+        let committed = self.cx.log().chain.committed();
+        Progress { seqno: committed.tip.seqno, age: committed.age }
     }
 
     /// The number of application calls that wait for a block or a leader.

@@ -314,6 +314,7 @@ impl Manager {
         let (status, metrics) = (self.node.status(), &self.service.telemetry.metrics);
         let is_leader = status.role == Role::Leader;
         self.service.node.set_leads(is_leader);
+        self.service.node.set_progress(self.node.progress());
         self.service.node.set_gate_facts(self.node.voters(), self.node.inventory());
         self.service.node.set_connected(self.node.connected());
         self.service.node.set_speculation_gas_min(self.node.speculation_gas_min());

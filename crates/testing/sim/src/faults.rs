@@ -30,6 +30,12 @@ impl World {
                     self.pause(node, lasts);
                 }
             }
+            Fault::LongPause { target, lasts, stops_clock } => {
+                for node in self.hit(target) {
+                    self.pause_for_long(node, lasts, stops_clock);
+                }
+            }
+            Fault::LateCopy { by } => self.delay_next_copy(by),
             Fault::Partition { target, direction, lasts } => self.partition(target, direction, lasts),
             Fault::Sever { target, lasts } => {
                 for node in self.hit(target) {

@@ -38,6 +38,7 @@ mod fragile;
 pub mod governor;
 pub mod history;
 mod hosted;
+mod late_copies;
 mod liars;
 pub mod lifetimes;
 pub mod machine;

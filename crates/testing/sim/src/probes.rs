@@ -55,6 +55,12 @@ probes! {
     wrong_clocks,
     /// Paused machines.
     pauses,
+    /// Pauses that last about as long as nodes remember request IDs.
+    long_pauses,
+    /// Copies of requests that were delayed for as long.
+    late_copies,
+    /// Requests that were refused because they had expired.
+    expired,
     /// Partitions.
     partitions,
     /// Closed channels.

@@ -79,6 +79,7 @@
 //! | IDs are ignored; the first ID of a block is forgotten; a retry in the same block is executed twice; a node remembers only its own clients' IDs | a request is answered in one way |
 //! | IDs are forgotten at a restart or too early | a request is done at most once |
 //! | IDs expire by block time alone | `retries_run_once_when_the_next_leaders_clock_is_far_ahead` |
+//! | the leader ignores the expiry; a follower does not forward it | a request is executed at most once; a request has one response |
 //! | IDs of a truncated block are remembered | `abandoned_requests_of_lost_blocks_are_not_reported_as_done` |
 //!
 //! The simulation does not detect a broken check if a second check makes it harmless. Unit tests cover these cases: that
@@ -100,4 +101,6 @@ pub enum Sabotage {
     AnswersOvertakeTheWorker,
     /// The enclave never tells the node the time of its host, so the node keeps the time of its start.
     ComparesNoClocks,
+    /// Sessions do not pass on the expiry of a request.
+    DropsExpiries,
 }

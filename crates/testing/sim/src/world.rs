@@ -19,7 +19,7 @@ use crate::check::epochs::SentKeys;
 use crate::check::history::History;
 use crate::check::questions::Questions;
 use crate::check::truth::Truth;
-use crate::client::Client;
+use crate::client::{Client, LateCopies};
 use crate::clock::{Clock, HostClocks, Instant};
 use crate::consortium::{Consortium, Organisation};
 use crate::disk::Disk;
@@ -58,6 +58,7 @@ pub struct World {
     pub(crate) clients: Vec<Client>,
     pub(crate) truth: Truth,
     pub(crate) history: History,
+    pub(crate) late_copies: LateCopies,
     pub(crate) sent_keys: SentKeys,
     pub(crate) questions: Questions,
     pub(crate) nonces: Nonces,
@@ -202,6 +203,7 @@ impl World {
             truth: Truth::new(&consortium),
             governor: Governor::new(Prng::new(seed, "governor")),
             history: History::default(),
+            late_copies: LateCopies::default(),
             liar: None,
             liars: BTreeMap::new(),
             have_lies_ended: false,

@@ -77,12 +77,12 @@ impl Node {
         for lane in self.requests.inbox.take_to_forward() {
             let (mut light, mut heavy) = (Vec::new(), Vec::new());
             for waiting in lane {
-                let Origin::Client(_) = waiting.origin else {
-                    self.requests.respond(waiting, Err(Refusal::NoLeader));
+                if let Some(refusal) = self.refusal_to_forward(&waiting) {
+                    self.requests.respond(waiting, Err(refusal));
                     continue;
-                };
+                }
                 let requests = if knows_light && waiting.priority == Priority::Light { &mut light } else { &mut heavy };
-                requests.push(self.requests.inbox.forwarded(now, (leader, view), waiting));
+                requests.push(self.note_forwarded(now, (leader, view), waiting));
             }
             self.send_requests(leader, Priority::Light, light);
             self.send_requests(leader, Priority::Heavy, heavy);
@@ -95,13 +95,17 @@ impl Node {
         if self.requests.inbox.has_forwarded() {
             return;
         }
-        let taken = self.requests.inbox.take_to_forward().into_iter().flatten();
-        let (mut own, others): (Vec<_>, Vec<_>) = taken.partition(|it| matches!(it.origin, Origin::Client(_)));
-        others.into_iter().for_each(|waiting| self.requests.respond(waiting, Err(Refusal::NoLeader)));
+        let mut own = Vec::new();
+        for waiting in self.requests.inbox.take_to_forward().into_iter().flatten() {
+            match self.refusal_to_forward(&waiting) {
+                Some(refusal) => self.requests.respond(waiting, Err(refusal)),
+                None => own.push(waiting),
+            }
+        }
         let Some(count) = batches(own.iter().map(|it| &it.request).collect()).next().map(|it| it.len()) else { return };
         self.requests.inbox.put_back(own.drain(count..));
-        let requests = own.into_iter().map(|waiting| self.requests.inbox.forwarded(now, (leader, view), waiting));
-        let message = forwarding(&self.cx, Priority::Heavy, requests.collect());
+        let requests = own.into_iter().map(|waiting| self.note_forwarded(now, (leader, view), waiting)).collect();
+        let message = forwarding(&self.cx, Priority::Heavy, requests);
         self.cx.send(leader, &message);
         self.requests.inbox.retry_together();
     }
@@ -127,16 +131,54 @@ impl Node {
         match result {
             Err(Refusal::NoLeader | Refusal::Stopping | Refusal::NodeRemoved) => {}
             Ok(answer) if is_cosigned => self.cosigning.note_answered(&self.requests, token, answer),
+            Err(Refusal::Expired) if is_cosigned && !self.confirms_expiry(token) => {}
             Err(refusal) if is_cosigned && doubts(&self.cx, &mut self.requests, token, refusal) => {}
             result => {
                 let Some(waiting) = self.requests.inbox.take_forwarded(from, token) else { return };
                 // This node has confirmed these refusals, so a client cannot use them to end turns.
-                if is_cosigned && !matches!(result, Err(Refusal::RequestIdReused | Refusal::NoSuchAdapter)) {
+                if is_cosigned
+                    && !matches!(result, Err(Refusal::RequestIdReused | Refusal::NoSuchAdapter | Refusal::Expired))
+                {
                     self.note_waiting(now, waiting.request.actor);
                 }
                 self.requests.respond(waiting, result);
             }
         }
+    }
+
+    /// Whether `request` must not be executed after the end of this node's log.
+    pub(super) fn has_expired(&self, request: &ClientRequest) -> bool {
+        let last = self.cx.log().chain.last();
+        request.expiry.is_some_and(|expiry| !self.requests.table.is_current(expiry, last.tip.seqno, last.age))
+    }
+
+    /// Whether this node's own log shows that the forwarded request `number` has expired. Otherwise it is forwarded again.
+    fn confirms_expiry(&self, number: u64) -> bool {
+        self.requests.inbox.forwarded_request(number).is_some_and(|request| self.has_expired(request))
+    }
+
+    /// Why `waiting` is not forwarded. Before protocol 7, the leader does not learn its expiry, so this node has to check it.
+    fn refusal_to_forward(&mut self, waiting: &Waiting) -> Option<Refusal> {
+        let Waiting { origin: Origin::Client(_), request, .. } = waiting else { return Some(Refusal::NoLeader) };
+        if self.cx.governance().mode().forwards_expiries() {
+            return None;
+        }
+        // This node may merely lag behind the transaction in the expiry.
+        let is_ahead = request.expiry.is_some_and(|expiry| expiry.after > self.cx.log().chain.last().tip.seqno);
+        if is_ahead || !self.has_expired(request) {
+            return None;
+        }
+        let key = self.requests.table.key(request.actor, request.request_id);
+        self.requests.table.find(key).is_none().then_some(Refusal::Expired)
+    }
+
+    /// Notes that `waiting` is sent to the leader, and returns what the leader gets.
+    fn note_forwarded(&mut self, now: Time, to: (NodeId, View), waiting: Waiting) -> ClientRequest {
+        let mut request = self.requests.inbox.forwarded(now, to, waiting);
+        if !self.cx.governance().mode().forwards_expiries() {
+            request.expiry = None;
+        }
+        request
     }
 
     /// Complains about the leader if it has not served `actor` for too long.

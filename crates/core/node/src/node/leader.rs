@@ -449,6 +449,7 @@ impl Node {
         #[cfg(feature = "adversary")]
         let done = done.filter(|_| !self.cx.forgets(&waiting.request));
         match (in_block, done) {
+            (None, None) if self.has_expired(&waiting.request) => self.refuse(waiting, Refusal::Expired),
             (None, None) if adapter != AdapterId::GOVERNANCE && self.cx.governance().is_paused() => {
                 self.refuse(waiting, Refusal::NetworkPaused);
             }

@@ -134,6 +134,7 @@ impl History {
             calls,
             speculations: Vec::new(),
             signed: None,
+            expiry: None,
         }
     }
 

@@ -29,6 +29,20 @@ pub enum Fault {
         /// The duration.
         lasts: u64,
     },
+    /// A node pauses for about as long as nodes remember request IDs, or longer.
+    LongPause {
+        /// The affected nodes.
+        target: Target,
+        /// The duration.
+        lasts: u64,
+        /// Whether its clock stands still too.
+        stops_clock: bool,
+    },
+    /// One more copy of the next request arrives late, at any node.
+    LateCopy {
+        /// The delay.
+        by: u64,
+    },
     /// Some nodes are disconnected from the others.
     Partition {
         /// The affected nodes.

@@ -1,6 +1,7 @@
 //! Tests of the checkers: every deliberately broken part must cause a violation.
 
 use synod_sim::sabotage::Sabotage;
+use synod_sim::swarm::Fault;
 use synod_sim::{Swarm, simulate_swarm};
 
 /// The number of seeds within which each must be found.
@@ -49,4 +50,28 @@ fn lost_votes_are_detected() {
 #[test]
 fn responses_ahead_of_the_worker_are_detected() {
     is_found_out(Sabotage::AnswersOvertakeTheWorker, &["answered writes can be read"]);
+}
+
+/// Each of the two faults finds it alone.
+#[test]
+fn requests_without_an_expiry_are_detected() {
+    let is_pause = |fault: &Fault| matches!(fault, Fault::LongPause { .. });
+    let is_copy = |fault: &Fault| matches!(fault, Fault::LateCopy { .. });
+    for expected in [(true, false), (false, true)] {
+        let fails = |seed| {
+            let swarm = Swarm::draw(seed).with_late_copies(seed);
+            let faults = || swarm.faults.iter().map(|(_, fault)| fault);
+            if (faults().any(is_pause), faults().any(is_copy)) != expected {
+                return None;
+            }
+            simulate_swarm(seed, Swarm { sabotage: Some(Sabotage::DropsExpiries), ..swarm }, false).err()
+        };
+        let failure = (0..10 * SEEDS).find_map(fails).expect("late copies stay unnoticed");
+        let claims = ["a request is executed at most once", "a request has one response"];
+        assert!(claims.contains(&failure.violation.claim), "{failure}");
+        eprintln!("{failure}");
+        let seed = failure.seed;
+        let report = simulate_swarm(seed, Swarm::draw(seed).with_late_copies(seed), false).unwrap();
+        assert!(report.probes.expired > 0, "seed {seed}");
+    }
 }
