@@ -46,6 +46,7 @@ mod receipt;
 mod request;
 mod response;
 mod service;
+mod socket;
 mod status;
 mod tls;
 
@@ -71,4 +72,5 @@ pub use status::{
     NodeWorker, Outcome, SettingsRefused, StateUsage, Trend, WrongClock,
 };
 pub use synod_crypto::RequestIds;
+pub use synod_types::Expiry;
 pub use tls::tls_config;

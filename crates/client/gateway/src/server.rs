@@ -229,7 +229,7 @@ fn with_cors(mut answer: Answer, allowed: Option<HeaderValue>) -> Answer {
 const CORS: [(HeaderName, &str); 5] = [
     (header::VARY, "origin"),
     (header::ACCESS_CONTROL_ALLOW_METHODS, "POST, GET, OPTIONS, PUT, DELETE"),
-    (header::ACCESS_CONTROL_ALLOW_HEADERS, "content-type, authorization"),
+    (header::ACCESS_CONTROL_ALLOW_HEADERS, "content-type, authorization, synod-expiry"),
     (header::ACCESS_CONTROL_MAX_AGE, "86400"),
     (HeaderName::from_static("access-control-allow-private-network"), "true"),
 ];

@@ -86,7 +86,7 @@ async fn one_connection_serves_many_calls() {
     }
     let seen = node.seen();
     assert_eq!(seen.len(), 3);
-    assert_eq!(seen[0].header("synod-at-least"), None);
+    assert_eq!(seen[0].header("synod-at-least"), Some("1.1"), "the transaction in the expiry");
     assert_eq!(seen[2].header("synod-at-least"), Some("2.5"), "requests carry the high-water mark");
 }
 
