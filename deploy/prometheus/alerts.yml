@@ -151,6 +151,22 @@ groups:
           summary: "The new node {{ $labels.instance }} gets no older records."
           description: "Its log names the cause. It needs disk space, and a running peer with the whole ledger."
 
+      - alert: SynodDiskStalled
+        expr: synod_disk_stalled == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of the node {{ $labels.instance }} hangs, so the node cannot serve."
+          description: "Repair the disk or its mount. The node returns by itself, and a restart does not help."
+
+      - alert: SynodFilesStalled
+        expr: synod_files_stalled > 0 unless synod_disk_stalled == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A volume of the node {{ $labels.instance }} does not respond."
+          description: "`synod node status` names the files, such as payloads or the archive. Repair their disk or mount."
+
       - alert: SynodDiskLow
         expr: synod_disk_low == 1
         for: 1m

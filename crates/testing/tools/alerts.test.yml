@@ -102,6 +102,21 @@ tests:
           - { labels: '{alertname="SynodNodeLags"}', value: 1 }
           - { labels: '{alertname="SynodStateDiffers"}', value: 1 }
 
+  - name: disks hang
+    interval: 1m
+    input_series:
+      - { series: 'synod_role{job="synod", instance="a", role="leader"}', values: '1x20' }
+      - { series: 'synod_disk_stalled{job="synod", instance="a"}', values: '0x20' }
+      - { series: 'synod_files_stalled{job="synod", instance="a"}', values: '1x20' }
+      - { series: 'synod_disk_stalled{job="synod", instance="b"}', values: '1x20' }
+      - { series: 'synod_files_stalled{job="synod", instance="b"}', values: '1x20' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="SynodDiskStalled"}', value: 1 }
+          - { labels: '{alertname="SynodFilesStalled"}', value: 1 }
+
   - name: space and time run out
     interval: 1m
     input_series:

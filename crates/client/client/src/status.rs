@@ -26,6 +26,12 @@ pub struct NodeStatus {
     /// Whether the free disk space is below the operator's reserve.
     #[serde(default)]
     pub disk_low: bool,
+    /// Whether a write or a read that the node needs has waited for its disk for some seconds.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub disk_stalled: bool,
+    /// The kinds of files on which an operation does not return: `ledger`, `history`, `snapshots`, `payloads` or `archive`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stalled_files: Vec<String>,
     /// Whether the free memory is below the operator's reserve.
     #[serde(default)]
     pub memory_low: bool,

@@ -58,6 +58,7 @@ mod types;
 
 pub use accountability::replay::{Replay, ReplayError, ReplayKeys};
 pub use clocks::{ClockReport, Slew};
+pub use context::disk::DISK_STALLED_AFTER;
 pub use event::comparison::BlockExecutor;
 pub use event::opening::{Found, Opening};
 pub use event::reexecution::{Reexecuted, Reexecution};

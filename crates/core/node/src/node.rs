@@ -187,6 +187,7 @@ impl Node {
             Event::Lie(lie) => self.cx.begin_lying(lie),
             Event::FreeSpace(space) => self.on_free_space(now, space),
             Event::WorkerStalled(is_stalled) => self.health.set_worker_stalled(is_stalled),
+            Event::ReadsStalled(are_stalled) => self.cx.note_reads_stalled(are_stalled),
             Event::SnapshotEnded(checkpoint) => self.snapshots.ended(checkpoint),
             Event::KeyRenewal(renewal) => self.request_one_of(now, &[Request::RenewKey(*renewal)]),
             Event::Deposits(terms, deposits) => self.on_deposits(now, &terms, &deposits),
@@ -296,6 +297,7 @@ impl Node {
             committed,
             epoch,
             disk_low,
+            disk_stalled: self.cx.disk().is_stalled(),
             memory_low,
             pause,
             protocol,
@@ -363,6 +365,11 @@ impl Node {
     /// Lets the node hash the leaves of blocks and verify the signatures of requests on other threads. It waits for their results.
     pub fn set_pools(&mut self, hashing: JobPool, signatures: JobPool) {
         self.cx.set_pools(hashing, signatures);
+    }
+
+    /// Replaces [`DISK_STALLED_AFTER`](crate::DISK_STALLED_AFTER).
+    pub const fn set_disk_deadline(&mut self, deadline: Duration) {
+        self.cx.set_disk_deadline(deadline);
     }
 
     /// The number of actors' signatures that the node has verified since the last call. A batch has one.
@@ -458,6 +465,7 @@ impl Node {
         self.follow_election_timeout();
         self.review_routes(now);
         if !self.stopped {
+            self.cx.check_disk(now);
             self.health.review(now, &mut self.cx);
         }
         self.drain_effects(now);
@@ -482,6 +490,10 @@ impl Node {
         if self.leader.is_leading() {
             // A proposal travels with its block.
             self.agree(now);
+        }
+
+        if self.cx.turns_clients_away() {
+            self.send_clients_on();
         }
 
         // Report the result once. Waiting clients get their responses before a change of the availability turns them away.

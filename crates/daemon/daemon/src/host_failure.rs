@@ -47,6 +47,7 @@ fn host_hint(error: &HostError) -> &'static str {
             "correct or remove `record_boundary` in node.toml"
         }
         HostError::SetupFailed { .. } => THREADS,
+        HostError::DiskStalled { .. } => "repair the disk, then start the node again; no acknowledged write is lost",
         HostError::SlotRefused { .. } => {
             "keep the directory; if you have its latest ledger with the file `vote`, restore that and remove the file \
              `refused`; if a clone of this node runs, keep only that one; otherwise, also if you have only a backup, add a new \

@@ -81,6 +81,7 @@ async fn status_reply(service: &Service, caller: ActorId, status: &Status) -> Re
         "committed": status.committed.to_string(),
         "epoch": status.epoch.0,
         "disk_low": status.disk_low,
+        "disk_stalled": status.disk_stalled,
         "memory_low": status.memory_low,
         "growth": service.telemetry.growth.json(),
         "links": service.telemetry.links.json(),
@@ -117,6 +118,10 @@ async fn status_reply(service: &Service, caller: ActorId, status: &Status) -> Re
     }
     if let missing @ 1.. = service.telemetry.metrics.records_missing.get() {
         shown["missing_records"] = missing.into();
+    }
+    let stalled_files = service.telemetry.stalled_files.names();
+    if !stalled_files.is_empty() {
+        shown["stalled_files"] = stalled_files.into();
     }
     let damaged_files = service.telemetry.damaged_files.json();
     if !damaged_files.is_empty() {

@@ -184,7 +184,8 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         Route::Usage => later(async move { exchange.usage().await }),
         Route::Proofs => now(service.telemetry.proofs.reply()),
         Route::Probe(probe) => later(async move {
-            let reply = probe.reply(readiness::is_ready(&exchange.connection.service)).await;
+            // The method may be HEAD. An actor finds the fault in the status.
+            let reply = probe.reply(readiness::is_ready(&exchange.connection.service), None).await;
             Ok(Response { reply, txid: None })
         }),
     }

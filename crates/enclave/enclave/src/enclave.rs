@@ -178,6 +178,12 @@ impl EnclavePort {
             ToEnclave::Persisted { ticket } => self.manager.event(Event::Persisted(ticket)),
             ToEnclave::LedgerRead { ticket, records } => self.manager.event(Event::LedgerRead { ticket, records }),
             ToEnclave::FreeSpace(space) => self.manager.event(Event::FreeSpace(space)),
+            ToEnclave::FilesStalled { files, is_stalled } => {
+                let telemetry = &self.sessions.service.telemetry;
+                telemetry.stalled_files.note(files, is_stalled);
+                telemetry.metrics.files_stalled.set(telemetry.stalled_files.names().len() as u64);
+                self.manager.event(Event::ReadsStalled(telemetry.stalled_files.block_reads()));
+            }
             ToEnclave::Shutdown => self.manager.event(Event::Shutdown),
             about_connection => self.sessions.from_host(about_connection),
         }

@@ -302,6 +302,11 @@ impl Manager {
                 let hint = "if its disk was emptied or restored from a copy, remove this node, and add a new one";
                 tracing::warn!(%witness, hint, "a peer remembers more of this node than its disk contains");
             }
+            Report::DiskStalled => {
+                let hint = "check the disk of the ledger; the node returns by itself, and a restart does not help";
+                tracing::error!(hint, "the disk has stalled; this node leaves its work to the others");
+            }
+            Report::DiskResponds => tracing::info!("the disk no longer stalls; this node takes part again"),
             Report::HandsOver { to, fault } => {
                 let hint = "see synod node status, and the earlier warnings of this node";
                 tracing::warn!(%to, reason = %fault, hint, "this leader cannot serve, and hands over");

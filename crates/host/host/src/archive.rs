@@ -16,10 +16,11 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
 use synod_types::LogIndex;
-use synod_types::boundary::SealedFiles;
+use synod_types::boundary::{FileKind, SealedFiles};
 use synod_types::chunk::parse_file_name;
 
 use crate::archive_links::{INCOMPLETE, follow_archive, replace_by_link};
+use crate::file_watch::FileWatch;
 use crate::ledger::has_gap;
 use crate::sync::{self, Fsync};
 
@@ -32,6 +33,7 @@ pub struct Archiver {
     pub kept: u64,
     pub snapshots: Arc<dyn SealedFiles>,
     pub fsync: Fsync,
+    pub watch: FileWatch,
 }
 
 impl Archiver {
@@ -57,6 +59,7 @@ impl Archiver {
         if has_gap(&self.ledger) {
             return Ok(());
         }
+        let listing = self.watch.begin(FileKind::Archive);
         follow_archive(&self.ledger, &self.archive)?;
         check_place(&self.ledger, &self.archive)?;
         let mut files = Vec::new();
@@ -72,6 +75,7 @@ impl Archiver {
         if let Some((_, archived, _)) = files.iter().rfind(|(.., metadata)| metadata.is_symlink()) {
             fs::metadata(archived).map_err(|_| io::Error::other("earlier files are missing there; is it mounted?"))?;
         }
+        drop(listing);
         let snapshots = self.snapshots.list()?.danger_unchecked("the host has listed its own files");
         let needed_from = LogIndex(snapshots.into_iter().min().unwrap_or_default());
         let mut after: u64 = files.iter().map(|(.., metadata)| metadata.len()).sum();
@@ -89,6 +93,7 @@ impl Archiver {
     }
 
     fn move_file(&self, path: &Path) -> io::Result<()> {
+        let _moving = self.watch.begin(FileKind::Archive);
         let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
         let target = self.archive.join(name);
         if target.try_exists()? {
@@ -166,7 +171,8 @@ mod tests {
                 files.append(*index, b"state").unwrap();
                 files.complete(*index).unwrap();
             }
-            Self { dir, archiver: Archiver { ledger, archive, kept: 0, snapshots: files, fsync: Fsync::Never } }
+            let watch = FileWatch::default();
+            Self { dir, archiver: Archiver { ledger, archive, kept: 0, snapshots: files, fsync: Fsync::Never, watch } }
         }
 
         fn archived(&self) -> Vec<u64> {

@@ -32,6 +32,7 @@ mod connection_limits;
 mod disk;
 mod disk_space;
 mod error;
+mod file_watch;
 mod host;
 mod kernel_queue;
 mod ledger;

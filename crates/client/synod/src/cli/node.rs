@@ -90,6 +90,8 @@ pub enum NodeCommand {
     /// Each node also has "worker": {"running", "stalled", "seccomp", "landlock", "restarts"}, or null.
     /// A warning appears if the worker, the process that runs adapters, is down or not jailed.
     ///
+    /// A node whose disk hangs has "disk_stalled": true, or "stalled_files" with the kinds of files that do not respond.
+    ///
     /// A node that has found damage in its ledger has "damaged_files": [{"name", "repaired"}].
     ///
     /// If the system clock of a node's machine is wrong, a warning names the node, and the JSON has

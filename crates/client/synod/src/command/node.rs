@@ -79,6 +79,10 @@ pub struct NodeLine {
     last: Option<String>,
     committed: Option<String>,
     disk_low: Option<bool>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    disk_stalled: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    stalled_files: Vec<String>,
     memory_low: Option<bool>,
     growth: Option<Growth>,
     protocol: Option<NodeProtocol>,
@@ -117,6 +121,8 @@ impl NodeLine {
             last: answer.map(|status| status.last.clone()),
             committed: answer.map(|status| status.committed.clone()),
             disk_low: answer.map(|status| status.disk_low),
+            disk_stalled: answer.is_some_and(|status| status.disk_stalled),
+            stalled_files: answer.map(|status| status.stalled_files.clone()).unwrap_or_default(),
             memory_low: answer.map(|status| status.memory_low),
             growth: answer.and_then(|status| status.growth),
             protocol: None,
@@ -134,6 +140,20 @@ impl NodeLine {
             has_unknown_issuer: status.as_ref().is_err_and(is_unknown_issuer),
             status: answer.cloned(),
         }
+    }
+
+    /// A warning if the node's disk, or another of its volumes, does not respond.
+    fn stall_warning(&self) -> Option<String> {
+        let fault = match &self.stalled_files[..] {
+            _ if self.disk_stalled => "has stalled, so the node cannot serve".to_owned(),
+            [] => return None,
+            files => format!("does not respond for these files: {}", files.join(", ")),
+        };
+        Some(format!(
+            "warning: the disk of node {} {fault}\n\
+             hint: check that disk or its mount; the node returns by itself, and a restart does not help",
+            self.id
+        ))
     }
 
     fn text(&self) -> String {
@@ -239,6 +259,9 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
     certificate_hints(&nodes.certificates).for_each(|hint| eprintln!("hint: {hint}"));
     for node in &nodes.nodes {
         if let Some(warning) = node.worker.and_then(|worker| worker::warning(node.id, worker)) {
+            eprintln!("{warning}");
+        }
+        if let Some(warning) = node.stall_warning() {
             eprintln!("{warning}");
         }
         for file in &node.damaged_files {

@@ -188,6 +188,12 @@ impl Replica for Log {
     fn may_sign(&self) -> bool {
         true
     }
+    fn is_disk_stalled(&self) -> bool {
+        false
+    }
+    fn is_disk_late(&self) -> bool {
+        false
+    }
     fn is_connected(&self, peer: NodeId) -> bool {
         !self.cut_off.contains(&peer.0)
     }

@@ -10,6 +10,7 @@ use synod_ledger::KeyHistory;
 use synod_types::{NodeId, Time, TxId};
 
 use crate::clocks::Clocks;
+use crate::context::disk::DiskWatch;
 use crate::context::peers::Channels;
 use crate::context::routes::Routes;
 use crate::context::{Context, Engine};
@@ -41,6 +42,7 @@ impl Context {
             engine: Engine::Idle,
             log,
             record_ahead: None,
+            disk: DiskWatch::default(),
             verifier: RequestVerifier::default(),
             governance,
             channels: Channels::default(),

@@ -94,6 +94,14 @@ impl Replica for LocalReplica<'_> {
         self.promises.may_cosign()
     }
 
+    fn is_disk_stalled(&self) -> bool {
+        self.cx.disk().is_stalled() && self.cx.voters().len() > 1
+    }
+
+    fn is_disk_late(&self) -> bool {
+        self.cx.disk().is_late()
+    }
+
     fn is_connected(&self, peer: NodeId) -> bool {
         self.cx.channels().is_open(peer)
     }

@@ -38,6 +38,8 @@ impl Node {
         } else if matches!(origin, Origin::Peer(..)) && !self.leader.is_leading() {
             // The sender keeps the request and sends it to the next leader.
             Some(Refusal::NoLeader)
+        } else if matches!(origin, Origin::Client(_)) && self.cx.turns_clients_away() {
+            Some(Refusal::DiskStalled)
         } else if !request.fits_a_message() {
             // A request that exceeds a message exceeds a block too.
             Some(Refusal::TooLarge)
@@ -129,7 +131,7 @@ impl Node {
     pub(super) fn on_forward_reply(&mut self, now: Time, from: NodeId, Response { token, result }: Response) {
         let is_cosigned = self.cx.log().chain.expects_certificates_at_either_end();
         match result {
-            Err(Refusal::NoLeader | Refusal::Stopping | Refusal::NodeRemoved) => {}
+            Err(Refusal::NoLeader | Refusal::Stopping | Refusal::NodeRemoved | Refusal::DiskStalled) => {}
             Ok(answer) if is_cosigned => self.cosigning.note_answered(&self.requests, token, answer),
             Err(Refusal::Expired) if is_cosigned && !self.confirms_expiry(token) => {}
             Err(refusal) if is_cosigned && doubts(&self.cx, &mut self.requests, token, refusal) => {}
@@ -183,7 +185,7 @@ impl Node {
 
     /// Complains about the leader if it has not served `actor` for too long.
     fn note_waiting(&mut self, now: Time, actor: ActorId) {
-        if !self.cosigning.note_waiting(now, &self.cx, actor) {
+        if self.cx.disk().is_late() || !self.cosigning.note_waiting(now, &self.cx, actor) {
             return;
         }
         match self.runs_agreement() {
@@ -200,6 +202,9 @@ impl Node {
                 if !self.cx.is_running() =>
             {
                 Err(if self.membership.is_removed() { Refusal::NodeRemoved } else { Refusal::Starting })
+            }
+            Query::Receipt(..) | Query::Certificate(_) | Query::ReadIndex if self.cx.turns_clients_away() => {
+                Err(Refusal::DiskStalled)
             }
             Query::TransactionAt(seqno) => {
                 let view = self.cx.log().history.view(seqno).ok_or(Refusal::NotCommitted);
@@ -293,6 +298,15 @@ impl Node {
         }
         self.reads.expire(now, &mut self.cx, &mut self.requests, Refusal::NoLeader);
         self.turns.agreement.retain_reads(|context| self.reads.awaits_confirmation(context));
+    }
+
+    /// Ends the waits of all clients, because the disk has stalled. Their writes may have been executed, and may still commit.
+    pub(super) fn send_clients_on(&mut self) {
+        self.reads.expire(Time(u64::MAX), &mut self.cx, &mut self.requests, Refusal::DiskStalled);
+        self.turns.agreement.retain_reads(|context| self.reads.awaits_confirmation(context));
+        if !self.requests.inbox.is_idle() {
+            self.refuse_all(Refusal::NoLeader);
+        }
     }
 
     /// Refuses all waiting requests and reads.

@@ -124,6 +124,7 @@ impl Node {
             | PeerMessage::Synced { .. }
                 if self.cx.has_unlisted_key(from) => {}
             PeerMessage::Synced { .. } if self.may_be_invented(from) => {}
+            PeerMessage::Consensus(_) if self.cx.disk().is_absent() => {}
             PeerMessage::Consensus(message) => self.receive_consensus(now, from, message),
             PeerMessage::Forward(requests) => self.admit_forwarded(now, from, Priority::Heavy, requests),
             PeerMessage::ForwardLight(requests) => self.admit_forwarded(now, from, Priority::Light, requests),

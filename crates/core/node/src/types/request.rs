@@ -148,6 +148,9 @@ pub enum Refusal {
     /// The request is past its expiry, so the ledger may have forgotten an earlier copy.
     #[error("the request has expired; this copy was not executed")]
     Expired = 21,
+    /// The node's disk has stalled. Only its own clients get this refusal, so it is in no message between nodes.
+    #[error("the disk of this node has stalled")]
+    DiskStalled = 22,
 }
 
 impl Refusal {
@@ -165,7 +168,7 @@ encode_variants! {
         TooManyPending, NotAuthorized, NoLeader, CallCountNotAllowed, NotCommitted, LedgerUnreadable, Stopping, NoSuchAdapter,
         TooLarge, RequestIdReused, NodeRemoved, Starting, Reauthenticate, DiskSpaceLow, KeysUnavailable,
         NetworkPaused, NotCertified, CertificatePending, SignatureRequired, SignatureInvalid, SignatureNotCurrent,
-        Expired
+        Expired, DiskStalled
     }
 }
 

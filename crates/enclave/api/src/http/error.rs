@@ -58,6 +58,7 @@ impl From<Refusal> for Failure {
                 "KeysUnavailable",
                 "retry later or at another node, with the same request id; synod node status shows which nodes respond",
             ),
+            Refusal::DiskStalled => (503, "DiskStalled", "retry at another node with the same request id"),
             Refusal::Stopping => (503, "Stopping", "retry at another node with the same request id"),
             Refusal::NodeRemoved => (
                 503,

@@ -5,6 +5,7 @@ pub mod growth;
 pub mod links;
 pub mod metrics;
 pub mod proofs;
+mod stalled_files;
 pub mod wrong_clocks;
 
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use synod_governance::renewal::Expiring;
 use synod_transport::Lock;
 use tokio::sync::{Notify, watch};
 
+use self::stalled_files::StalledFiles;
 use crate::telemetry::damaged_files::DamagedFiles;
 use crate::telemetry::growth::Growth;
 use crate::telemetry::links::Links;
@@ -35,6 +37,8 @@ pub struct Telemetry {
     pub damaged_files: DamagedFiles,
     /// The nodes whose system clocks are wrong.
     pub wrong_clocks: WrongClocks,
+    /// The files that do not respond.
+    pub stalled_files: StalledFiles,
     /// The certificates that expire soon, as of the last check.
     pub(crate) expiring: Lock<Arc<[Expiring]>>,
     /// Whether the node is ready, for probes.
