@@ -71,6 +71,12 @@ impl World {
                     self.plan(lasts, node, Local::DiskSpaceAgain);
                 }
             }
+            Fault::StalledDisk { target, lasts } => {
+                for node in self.hit(target) {
+                    self.stall_disk(node);
+                    self.queue.push(self.now.plus(lasts), ScheduledEvent::DiskResumes(node));
+                }
+            }
             Fault::Lie(lie) => self.begin_to_lie(lie)?,
             Fault::RollBack { target } => self.begin_roll_back(target),
             Fault::Forge { target } => {

@@ -49,6 +49,10 @@ probes! {
     crashes_at_disk_steps,
     /// Steps of disks.
     disk_steps,
+    /// Disks that hung.
+    disk_stalls,
+    /// Long faults during which progress was checked.
+    outages,
     /// Disks with an incomplete write after a crash.
     torn_tails,
     /// Machines whose system clock became wrong.

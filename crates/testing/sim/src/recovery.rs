@@ -114,6 +114,7 @@ impl World {
             if self.status(node).is_some_and(|status| status.disk_low) {
                 self.report_disk_space(node, false)?;
             }
+            self.resume_disk(node);
             let now = self.now;
             let machine = self.machine(node);
             machine.disk.heal();

@@ -144,6 +144,7 @@ fn end(world: &mut World, seed: u64, served: Checked, outlasts_timeouts: bool) -
         }
         recovery => recovery?,
     };
+    world.endure_outage()?;
     if outlasts_timeouts {
         world.outlast_timeouts()?;
     }

@@ -46,6 +46,10 @@
 //! | a starting node does not compare its disk with its peers' memory, or compares only the log and not the vote | a node whose disk was rolled back takes no part |
 //! | a starting node continues after the first answer | `rolled_back_disks_are_refused` |
 //! | peers are not informed how far a log is synced | a node whose disk was rolled back takes no part |
+//! | a leader with a stalled disk does not hand over | a healthy quorum serves writes |
+//! | a node with a stalled disk keeps its clients | a node with a stalled disk sends its clients on |
+//! | a co-signer with a stalled disk complains about its leader | `a_followers_hung_disk_changes_no_leader` |
+//! | a resigning leader waits for a successor with a stalled disk | `a_cosigner_with_a_hung_disk_delays_no_turn` |
 //! | **blocks** | |
 //! | a follower does not check a block, the digests of its parts, or a signature | an index and a view name one entry |
 //! | the leader forwards records from its host without checking them | an index and a view name one entry; `corrupt_ledger_reads_only_delay_followers` |
@@ -103,4 +107,8 @@ pub enum Sabotage {
     ComparesNoClocks,
     /// Sessions do not pass on the expiry of a request.
     DropsExpiries,
+    /// The enclave gives the disk no deadline.
+    WaitsForDiskForever,
+    /// Messages about co-signed reads take only direct channels.
+    RelaysNoReads,
 }

@@ -9,6 +9,7 @@ mod decisions;
 mod disks;
 mod faults;
 mod links;
+mod outages;
 mod product;
 mod workload;
 
@@ -26,6 +27,7 @@ pub use self::decisions::Decision;
 pub use self::disks::DiskFaults;
 pub use self::faults::{Direction, Fault, Target};
 pub use self::links::{LinkFaults, Manner};
+pub use self::outages::Outage;
 pub use self::workload::Workload;
 
 /// A range of microseconds, both ends included.
@@ -123,6 +125,8 @@ pub struct Swarm {
     pub faults_last: u64,
     /// Faults and their times.
     pub faults: Vec<(u64, Fault)>,
+    /// The fault that follows the recovery from the others.
+    pub outage: Option<Outage>,
     /// The number of machines that members can add. They are off at first.
     pub new_nodes: u64,
     /// How many of them in a million start some time after they are proposed.
@@ -156,6 +160,8 @@ impl Swarm {
         }
         .with_decisions(seed)
         .with_low_disks(seed)
+        .with_stalled_disks(seed)
+        .with_outage(seed)
         .with_snapshots(seed)
         .with_rates(seed)
     }
@@ -195,6 +201,7 @@ impl Swarm {
         let (prng, faults_last) = (&mut prng, drawn.faults_last);
         let nodes = *prng.pick(&[4, 5, 5, 5, 7]);
         let mut faults = faults(prng, nodes, faults_last);
+        faults.extend(drawn.stalled_disks());
         faults.retain(|(_, fault)| !matches!(fault, Fault::RollBack { .. } | Fault::Forge { .. }));
         let mut decisions = vec![(0, Decision::SetQuorums { commit: Some(2), two_owners: prng.chance(300_000) })];
         for _ in 0..prng.between(1, 5) {
@@ -215,6 +222,7 @@ impl Swarm {
         let (prng, faults_last) = (&mut prng, drawn.faults_last);
         let nodes = *prng.pick(&[6, 6, 7, 7, 9, 12]);
         let mut faults = faults(prng, nodes, faults_last);
+        faults.extend(drawn.stalled_disks());
         faults.retain(|(_, fault)| !matches!(fault, Fault::RollBack { .. } | Fault::Forge { .. }));
         for _ in 0..prng.below(4) {
             let (target, lasts) =
@@ -348,6 +356,7 @@ impl Swarm {
             snapshots_damaged_ppm: 0,
             faults_last: 0,
             faults: Vec::new(),
+            outage: None,
             new_nodes: 0,
             new_nodes_start_ppm: 0,
             decisions: Vec::new(),

@@ -22,7 +22,7 @@ use crate::check::truth::Truth;
 use crate::client::{Client, LateCopies};
 use crate::clock::{Clock, HostClocks, Instant};
 use crate::consortium::{Consortium, Organisation};
-use crate::disk::Disk;
+use crate::disk::{Disk, Stall};
 use crate::governor::Governor;
 use crate::hosted::Step;
 use crate::machine::{Fate, Machine, Process};
@@ -51,6 +51,9 @@ pub struct World {
     pub(crate) trace: Trace,
     pub(crate) network: Network,
     pub(crate) machines: BTreeMap<NodeId, Machine>,
+    pub(crate) stalls: BTreeMap<NodeId, Stall>,
+    /// The co-signer that sends no messages about reads.
+    pub(crate) withholds_reads: Option<NodeId>,
     /// The keys of all nodes so far.
     pub(crate) node_keys: Vec<NodeKey>,
     /// The key with which each actor signs its requests now.
@@ -109,6 +112,10 @@ pub(crate) enum ScheduledEvent {
     Fault(Fault),
     /// A partition ends.
     Unblock(Vec<(NodeId, NodeId)>),
+    /// A disk that hangs continues.
+    DiskResumes(NodeId),
+    /// A host checks whether a read still hangs.
+    ReadOverdue(NodeId),
     /// A machine loses power.
     PowerFails(NodeId),
     /// The second half of a rollback: the disk is replaced.
@@ -199,6 +206,8 @@ impl World {
             node_keys: machines.values().map(|machine| machine.key.clone()).collect(),
             signers: organisations.map(|organisation| (organisation.id(), organisation.clone())).collect(),
             machines,
+            stalls: BTreeMap::new(),
+            withholds_reads: None,
             clients,
             truth: Truth::new(&consortium),
             governor: Governor::new(Prng::new(seed, "governor")),
@@ -295,6 +304,9 @@ impl World {
             ScheduledEvent::Decide(_) => {}
             ScheduledEvent::Fault(fault) => self.inject(fault)?,
             ScheduledEvent::Unblock(pairs) => self.unblock(&pairs),
+            ScheduledEvent::DiskResumes(_) if self.healed_at.is_some() => {}
+            ScheduledEvent::DiskResumes(node) => self.resume_disk(node),
+            ScheduledEvent::ReadOverdue(node) => self.report_overdue_read(node)?,
             ScheduledEvent::PowerFails(node) => self.lose_power(node),
             ScheduledEvent::RollBack(node) => self.roll_back(node),
         }

@@ -96,6 +96,9 @@ impl World {
 
     /// Finishes a step of the disk. The node may crash before each step.
     pub(crate) fn disk_step(&mut self, node: NodeId) -> Checked {
+        if self.holds_disk_step(node) {
+            return Ok(());
+        }
         self.probes.disk_steps += 1;
         let name = self.machines[&node].disk.next_step_name();
         self.trace.note(self.now, node, name, &[]);

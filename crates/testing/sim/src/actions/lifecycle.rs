@@ -1,5 +1,7 @@
 //! Stops nodes, starts them again, and connects them to their peers.
 
+use std::time::Duration;
+
 use synod_node::{Action, StopReason};
 use synod_types::{LogIndex, NodeId};
 
@@ -7,6 +9,7 @@ use crate::check::{Checked, violated};
 use crate::disk::Ending;
 use crate::governor::READABLE;
 use crate::machine::{Fate, StartFacts};
+use crate::sabotage::Sabotage;
 use crate::world::{Local, ScheduledEvent, World};
 
 impl World {
@@ -80,6 +83,9 @@ impl World {
         let (actions, torn) = started?;
         if self.truth.sole_voter() == Some(node) {
             self.truth.forget_unseen(&self.machines);
+        }
+        if self.swarm.sabotage == Some(Sabotage::WaitsForDiskForever) {
+            self.process(node).expect("it has just started").node.set_disk_deadline(Duration::MAX);
         }
         self.probes.starts += 1;
         self.probes.torn_tails += u64::from(torn);

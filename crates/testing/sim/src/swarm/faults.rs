@@ -87,6 +87,13 @@ pub enum Fault {
         /// The duration.
         lasts: u64,
     },
+    /// Disks hang for a while.
+    StalledDisk {
+        /// The affected nodes.
+        target: Target,
+        /// The duration.
+        lasts: u64,
+    },
     /// A node begins to lie.
     Lie(Lie),
     /// The disk of a node is rolled back while it is off.

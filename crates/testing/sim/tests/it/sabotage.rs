@@ -1,5 +1,6 @@
 //! Tests of the checkers: every deliberately broken part must cause a violation.
 
+use synod_sim::outages::{CLIENTS_ARE_SENT_ON, QUORUM_SERVES, READS_FOLLOW_WRITES};
 use synod_sim::sabotage::Sabotage;
 use synod_sim::swarm::Fault;
 use synod_sim::{Swarm, simulate_swarm};
@@ -74,4 +75,26 @@ fn requests_without_an_expiry_are_detected() {
         let report = simulate_swarm(seed, Swarm::draw(seed).with_late_copies(seed), false).unwrap();
         assert!(report.probes.expired > 0, "seed {seed}");
     }
+}
+
+/// Like [`is_found_out`], among the swarms of `draw` that end with an outage.
+fn is_found_in_an_outage(sabotage: Sabotage, draw: fn(u64) -> Swarm, claims: &[&str]) {
+    let swarms = (0..SEEDS).map(|seed| (seed, Swarm { sabotage: Some(sabotage), ..draw(seed) }));
+    let mut with_outages = swarms.filter(|(_, swarm)| swarm.outage.is_some());
+    let failure = with_outages.find_map(|(seed, swarm)| simulate_swarm(seed, swarm, false).err());
+    let failure = failure.unwrap_or_else(|| panic!("{sabotage:?} stays unnoticed"));
+    assert!(claims.contains(&failure.violation.claim), "{sabotage:?}: {failure}");
+    println!("{sabotage:?}: {failure}");
+}
+
+#[test]
+fn disks_without_a_deadline_are_detected() {
+    for draw in [Swarm::draw, Swarm::draw_cosigned] {
+        is_found_in_an_outage(Sabotage::WaitsForDiskForever, draw, &[QUORUM_SERVES, CLIENTS_ARE_SENT_ON]);
+    }
+}
+
+#[test]
+fn reads_without_detours_are_detected() {
+    is_found_in_an_outage(Sabotage::RelaysNoReads, Swarm::draw_cosigned, &[READS_FOLLOW_WRITES]);
 }
