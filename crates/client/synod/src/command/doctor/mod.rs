@@ -2,6 +2,7 @@
 //!
 //! It tries the steps of a start with the node's own code. Apart from a trial file in each directory, which it removes, it changes nothing.
 
+mod clocks;
 mod deadline;
 mod machine;
 mod network;

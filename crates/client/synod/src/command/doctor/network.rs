@@ -106,7 +106,9 @@ pub(super) async fn running_nodes(
         "issue a new one with synod identity new --issuer; for the CA, see synod identity renew",
     )];
     let own = node.and_then(|(dir, _)| own_slot(dir));
-    findings.push(clock(&client, own).await);
+    let (of_this_machine, of_nodes) = tokio::join!(clock(&client, own), super::clocks::of_nodes(&client, own));
+    findings.push(of_this_machine);
+    findings.extend(of_nodes);
     let Some((_, config)) = node else {
         findings.push(access(&client).await);
         return findings;
@@ -233,4 +235,4 @@ pub(super) fn own_slot(dir: &NodeDir) -> Option<NodeId> {
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// `synod doctor` accepts this difference between clocks, in seconds. Nodes report whole ones.
-const OFFSET_SECONDS_MAX: u64 = 2;
+const OFFSET_SECONDS_MAX: u64 = synod_types::tolerances::NODE_CLOCK_ERROR_MAX.as_secs();
