@@ -79,7 +79,7 @@ impl Context {
         if self.adversary.lie != Some(Lie::HurryTime) {
             return time;
         }
-        let limits = [COSIGNED_TIME_AHEAD_MAX, BLOCK_TIME_AHEAD_MAX, BLOCK_TIME_AHEAD_MAX * 3 / 4];
+        let limits = [BLOCK_TIME_AHEAD_MAX, BLOCK_TIME_AHEAD_MAX * 3 / 4, COSIGNED_TIME_AHEAD_MAX];
         // The margin allows for voters whose clocks are slightly behind.
         time.after(limits[view.0 as usize % limits.len()] - std::time::Duration::from_millis(500))
     }

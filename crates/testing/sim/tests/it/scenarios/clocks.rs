@@ -61,6 +61,18 @@ fn a_wrong_clock_stops_writes_only_without_comparisons() {
 }
 
 #[test]
-fn a_hurrying_liar_stops_no_signed_writes() {
+fn a_hurrying_liar_stops_writes_only_with_protocol_6() {
     assert_eq!(first_failure(|seed| signed(RuleSet::Signed).with_hurrying_liar(seed)), None);
+    assert_writes_stop(first_failure(|seed| signed(RuleSet::SignedWithProtocol6).with_hurrying_liar(seed)));
+}
+
+/// Protocol 6 without comparisons is the behaviour of release 0.2.0.
+#[test]
+fn ordinary_seeds_notice_if_both_safeguards_are_missing() {
+    let swarms = (0..200).map(|seed| (seed, Swarm::draw_cosigned(seed).with_wrong_times(seed)));
+    let mut swarms = swarms.filter(|(_, swarm)| swarm.has_true_time && swarm.rules == RuleSet::Signed);
+    assert_writes_stop(swarms.find_map(|(seed, swarm)| {
+        let sabotage = Some(Sabotage::ComparesNoClocks);
+        simulate_swarm(seed, Swarm { rules: RuleSet::SignedWithProtocol6, sabotage, ..swarm }, false).err()
+    }));
 }
