@@ -1,6 +1,7 @@
 # Values that render every part of the chart.
 image: localhost/synod@sha256:1111111111111111111111111111111111111111111111111111111111111111
 imagePullSecrets: [{name: registry}]
+logFormat: json
 node:
   upgrade:
     to: localhost/synod@sha256:2222222222222222222222222222222222222222222222222222222222222222

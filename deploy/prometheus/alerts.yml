@@ -143,6 +143,13 @@ groups:
           summary: "The node {{ $labels.instance }} cannot repair a damaged file of its ledger."
           description: "`synod node status` names the file. Check the disk, and start a peer that has the records."
 
+      - alert: SynodLogBlocked
+        expr: synod_log_stalled_seconds > 60 or increase(synod_log_lines_dropped_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The log of the node {{ $labels.instance }} is stuck, or loses lines."
+          description: "The node keeps serving. Check the program or the disk that takes its standard error. If the reader of a pipe has ended, restart the node."
+
       - alert: SynodLedgerIncomplete
         expr: synod_ledger_missing_records > 0 and changes(synod_ledger_missing_records[15m]) == 0
         for: 15m

@@ -210,6 +210,20 @@ tests:
         exp_samples:
           - { labels: '{alertname="SynodLedgerDamaged"}', value: 1 }
 
+  - name: a log is stuck, and another loses lines
+    interval: 1m
+    input_series:
+      - { series: 'synod_role{job="synod", instance="a", role="leader"}', values: '1x20' }
+      - { series: 'synod_log_stalled_seconds{job="synod", instance="a"}', values: '0+60x20' }
+      - { series: 'synod_log_lines_dropped_total{job="synod", instance="b"}', values: '0+3x20' }
+      - { series: 'synod_log_stalled_seconds{job="synod", instance="c"}', values: '0x20' }
+      - { series: 'synod_log_lines_dropped_total{job="synod", instance="c"}', values: '7x20' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="SynodLogBlocked"}', value: 2 }
+
   - name: a new node gets no older records
     interval: 1m
     input_series:

@@ -30,6 +30,9 @@
 //! # }
 //! ```
 
+#[macro_use]
+mod log;
+
 mod access;
 mod answer;
 mod api;
@@ -77,6 +80,7 @@ pub use error::GatewayError;
 use ethereum::filters::Filters;
 use ethereum::pool::Pool;
 use ethereum::{subscriptions, tessera, websocket};
+pub use log::log_with;
 pub use tls::ServerCertificate;
 pub use users::Users;
 

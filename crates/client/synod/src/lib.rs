@@ -41,7 +41,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use synod_daemon::node_dir::NodeDir;
-use synod_daemon::{RunOptions, disclosure, vm};
+use synod_daemon::{RunOptions, disclosure, log, vm};
 use synod_worker::AdapterKit;
 
 use crate::cli::{
@@ -58,6 +58,10 @@ pub use crate::adapters::kits;
 /// Call this first in `main`, always with the same adapters: sandboxes and virtual machines start the program again for each node.
 /// The process of a node ends inside this function.
 pub fn main(kits: &[AdapterKit]) -> ExitCode {
+    // A supervisor may send the signal to all processes of a node.
+    if synod_daemon::is_worker_process() {
+        signals::survive_hangup();
+    }
     if let Some(status) = synod_daemon::run_if_worker(kits, &adapters::companions()).or_else(vm::run_if_shutdown) {
         return status;
     }
@@ -73,15 +77,25 @@ pub fn main(kits: &[AdapterKit]) -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return misuse::report(&error, &arguments),
     };
+    let command = command.unwrap_or_else(Command::sandbox);
+    if command.survives_hangup() {
+        signals::survive_hangup();
+    }
+    if let Some(format) = command.log_format() {
+        log::start(format);
+        synod_gateway::log_with(|message| eprintln!("{message}"));
+    }
     synod_files::ask_for_passphrases(output::ask_for_passphrase);
     // A node must not parse encrypted files in its own process.
-    if !matches!(command, Some(Command::Node(NodeCommand::Run(_)))) {
+    if !matches!(command, Command::Node(NodeCommand::Run(_))) {
         synod_keystore::install();
     }
     // Many commands read or create private keys.
     let hidden = synod_tee::hide_memory().hint("synod needs Linux");
-    let status = hidden.and_then(|()| run(command.unwrap_or_else(Command::sandbox), kits, json));
-    status.unwrap_or_else(|failure| failure.report_without_keys(&arguments))
+    let status = hidden.and_then(|()| run(command, kits, json));
+    let status = status.unwrap_or_else(|failure| failure.report_without_keys(&arguments));
+    log::flush();
+    status
 }
 
 /// Runs a node, and ends the process without the exit handlers of C libraries.
@@ -90,6 +104,7 @@ pub fn main(kits: &[AdapterKit]) -> ExitCode {
 fn run_node(options: &RunOptions, kits: &[AdapterKit]) -> ! {
     let status =
         synod_daemon::run(options, kits, &adapters::companions()).map_or_else(|failure| failure.report(), |()| 0);
+    log::flush();
     signal_hook::low_level::exit(status.into())
 }
 
@@ -130,7 +145,7 @@ fn run(mut command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode
         Command::Bench(command) => return wait_for(command::bench::bench(command, json)),
 
         // A node has its own runtimes and threads.
-        Command::Node(NodeCommand::Run(NodeRunArgs { dir, supervised, vm_disk })) => {
+        Command::Node(NodeCommand::Run(NodeRunArgs { dir, supervised, vm_disk, .. })) => {
             run_node(&RunOptions { dir: NodeDir::new(dir), supervised, vm_disk }, kits)
         }
         Command::Node(NodeCommand::Init(args)) => command::init::init(&args, json)?,

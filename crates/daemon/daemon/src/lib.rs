@@ -20,7 +20,7 @@
 #![cfg_attr(not(target_os = "linux"), allow(dead_code))]
 
 #[macro_use]
-pub mod terminal;
+pub mod log;
 
 pub mod admission;
 pub mod agreed;
@@ -33,7 +33,6 @@ pub mod founder;
 mod host_failure;
 pub mod ledger_files;
 pub mod ledger_presence;
-mod log;
 mod metadata;
 pub mod node_dir;
 pub mod platform;
@@ -43,9 +42,11 @@ pub mod rehearsal;
 mod run;
 pub mod setup;
 pub mod stall;
+pub mod terminal;
 #[cfg(test)]
 mod testing;
 pub mod vm;
 
 pub use decryptor::run_if_decryptor;
 pub use run::{RunOptions, run, run_if_worker};
+pub use synod_enclave::is_worker_process;

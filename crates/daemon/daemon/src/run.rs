@@ -46,21 +46,20 @@ pub struct RunOptions {
 /// same adapters and companions.
 pub fn run_if_worker(kits: &[AdapterKit], companions: &[CompanionKit]) -> Option<ExitCode> {
     synod_enclave::is_worker_process().then(|| {
-        log::start();
-        synod_enclave::redact_panics();
+        log::start_in_worker();
         synod_enclave::run_worker_process(kits, companions)
     })
 }
 
 /// Runs a node with these adapters and companions, until it is stopped or fails.
 ///
-/// The node owns the process: it installs the log and the panic hook, and may start the program again with the same arguments.
+/// The node owns the process: it installs the panic hook, and may start the program again with the same arguments. The caller
+/// [starts the log](log::start), and flushes it at the end.
 ///
 /// # Errors
 /// If its directory is incomplete, its ports are in use, or it fails.
 pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit]) -> Result<(), Failure> {
-    log::start();
-    synod_enclave::redact_panics();
+    log::redact_panics();
     synod_tee::protect_memory().hint("the node needs Linux")?;
     decryptor::install();
     let dir = &options.dir;
@@ -176,6 +175,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         Err(error) if dir.join(NEXT_SLOT_KEY_FILE.0).exists() => return Err(Failure::new(error, NEXT_KEY)),
         Err(error) => return Err(Failure::new(error, COMPARE)),
     };
+    enclave.port().watch_log(log::health);
     if let Some(fetcher) = Fetcher::of(dir, &platform, &host) {
         let port = enclave.port();
         port.report_missing_records(fetcher.size());
@@ -280,6 +280,7 @@ fn fetch_and_start_again(fetcher: Option<Fetcher>, is_asked_to_stop: &watch::Rec
 fn start_again() -> Failure {
     // After an upgrade, the file is another version, which cannot read the node's key.
     let program = std::env::current_exe().ok().filter(|file| file.exists()).unwrap_or_else(|| "/proc/self/exe".into());
+    log::flush();
     let error = std::process::Command::new(program).args(std::env::args_os().skip(1)).exec();
     Failure::new(format!("the node cannot restart itself: {error}"), "start the node again")
 }

@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use synod_api::LogHealth;
 use synod_api::{
     ClientListener, CommittedState, GovernanceApi, GovernanceSnapshot, LOG_BYTES_MAX, ListenerSetup, Pools, Service,
     SessionThreads,
@@ -170,6 +171,11 @@ impl EnclavePort {
         let telemetry = &self.sessions.service.telemetry;
         let damaged = telemetry.damaged_files.note(file, is_repaired);
         telemetry.metrics.files_damaged.set(damaged as u64);
+    }
+
+    /// Lets the metrics show the condition of the process's log.
+    pub fn watch_log(&self, health: fn() -> LogHealth) {
+        self.sessions.service.telemetry.log.get_or_init(|| health);
     }
 
     /// Routes a message to the manager or to the sessions.

@@ -67,7 +67,7 @@ mod supervisor;
 pub use enclave::{Enclave, EnclaveError, EnclavePort, SLOT_KEY, Setup};
 pub use panics::redact_panics;
 pub use snapshots::SnapshotSettings;
-pub use synod_api::{OperatorRoutes, StartingConnection, StartingNode};
+pub use synod_api::{LogHealth, OperatorRoutes, StartingConnection, StartingNode};
 pub use synod_jail::{
     Confinement, Launcher, Loader, confine_child, is_worker_process, own_program, run_worker_process, spawn_confined,
 };

@@ -61,6 +61,9 @@ spec:
           {{- if $gateway.providerCaConfigMap }}
           {{- $env = append $env (dict "name" "SSL_CERT_FILE" "value" "/etc/synod/provider/ca.crt") }}
           {{- end }}
+          {{- if eq (.Values.logFormat | default "text") "json" }}
+          {{- $env = append $env (dict "name" "SYNOD_LOG_FORMAT" "value" "json") }}
+          {{- end }}
           {{- with $env }}
           env: {{ toJson . }}
           {{- end }}

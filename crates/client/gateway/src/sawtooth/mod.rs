@@ -20,8 +20,7 @@ pub(crate) mod rest;
 mod schedule;
 mod zmtp;
 
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
 
 use synod_client::Client;
 use tokio::net::TcpListener;
@@ -31,7 +30,7 @@ pub(crate) use self::executor::run;
 use self::ledger::Ledger;
 use self::processors::Processors;
 use self::queue::Queue;
-use crate::lock;
+use crate::log::Warnings;
 use crate::quota::ACCEPT_PAUSE;
 
 /// What the two ports share.
@@ -40,20 +39,6 @@ pub(crate) struct Sawtooth {
     queue: Queue,
     processors: Processors,
     warnings: Warnings,
-}
-
-/// Limits the warnings that clients can cause to one a second.
-#[derive(Default)]
-struct Warnings(Mutex<Option<Instant>>);
-
-impl Warnings {
-    fn warn(&self, what: &str, why: &impl ToString) {
-        let mut last = lock(&self.0);
-        if last.is_none_or(|last| last.elapsed() >= Duration::from_secs(1)) {
-            *last = Some(Instant::now());
-            eprintln!("warning: {what}: {}", why.to_string().escape_debug());
-        }
-    }
 }
 
 /// The most processors and subscribers of a gateway for Sawtooth. Each subscriber polls the nodes.

@@ -74,6 +74,8 @@ pub struct GatewayArgs {
     #[arg(long, value_name = "FILE", requires = "console")]
     pub console_token_file: Option<PathBuf>,
     #[command(flatten)]
+    pub log: super::LogFormatArgs,
+    #[command(flatten)]
     pub abis: AbiArgs,
     #[command(flatten)]
     pub trust: TrustArgs,

@@ -171,4 +171,6 @@ pub struct NodeRunArgs {
     /// Also store files that the node changes on this disk of a virtual machine, whose directories are in memory.
     #[arg(long, value_name = "FILE", hide = true)]
     pub vm_disk: Option<PathBuf>,
+    #[command(flatten)]
+    pub log: super::LogFormatArgs,
 }

@@ -6,6 +6,7 @@ use std::path::Path;
 use serde_json::json;
 use synod_console::{Abis, Options};
 use synod_daemon::file;
+use synod_daemon::log::{self, LogFormat};
 use synod_files::{FileError, LARGE_FILE_BYTES_MAX, SMALL_FILE_BYTES_MAX};
 use synod_gateway::{
     Access, ApiPart, Bitcoind, Gateway, GatewayError, Origins, Port, Protocol, ServerCertificate, Token, Users,
@@ -13,13 +14,14 @@ use synod_gateway::{
 
 use crate::cli::{AbiArgs, GatewayArgs};
 use crate::failure::{Failure, Hint};
-use crate::{output, signals};
+use crate::output;
 
 /// Serves until the process is stopped.
 ///
 /// # Errors
 /// If the port is in use or the network file is unusable.
 pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
+    log::redact_panics();
     let origin = |text: String| {
         Origins::parse(&text).unwrap_or_else(|why| Origins::One(never_matches("--allow-origin", text, why)))
     };
@@ -100,15 +102,21 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
     let gateway = gateway.with_api(&api).requiring(requirement).with_users(users).with_tls(certificate);
     let gateway = gateway.with_bitcoind(bitcoind).following(args.network.network).acting_as(args.network.identity);
     let gateway = gateway.following_recoveries(args.trust.constitution.is_none());
-    print_urls(&gateway, json)?;
+    let serve = async {
+        // Supervisors often merge both outputs.
+        print_urls(&gateway, json || log::format() == LogFormat::Json);
+        gateway.serve().await;
+    };
     tokio::select! {
-        () = gateway.serve() => {}
-        () = signals::stop() => {}
+        // This listens for the signals before anybody learns the URLs.
+        biased;
+        () = synod_host::terminated() => {}
+        () = serve => {}
     }
     Ok(())
 }
 
-fn print_urls(gateway: &Gateway, json: bool) -> Result<(), Failure> {
+fn print_urls(gateway: &Gateway, json: bool) {
     let urls = [
         ("url", "Ethereum JSON-RPC", gateway.url_of(Protocol::Ethereum)),
         ("tessera_url", "Tessera's API", gateway.url_of(Protocol::Tessera)),
@@ -118,15 +126,11 @@ fn print_urls(gateway: &Gateway, json: bool) -> Result<(), Failure> {
         ("console_url", "console", gateway.console_url()),
     ];
     if json {
-        return output::json(
-            &urls.into_iter().map(|(field, _, url)| (field, json!(url))).collect::<serde_json::Value>(),
-        );
+        let object: serde_json::Value = urls.into_iter().map(|(field, _, url)| (field, json!(url))).collect();
+        return output::announcement(output::json_line(&object));
     }
-    output::text(
-        &urls.into_iter().filter_map(|(_, what, url)| Some(format!("{what} at {}\n", url?))).collect::<String>(),
-    )?;
+    output::announcement(urls.into_iter().filter_map(|(_, what, url)| Some(format!("{what} at {}\n", url?))).collect());
     eprintln!("press Ctrl-C to stop");
-    Ok(())
 }
 
 /// Warns of the value of an option, and returns it. It allows nothing, so the gateway can start.

@@ -31,6 +31,7 @@ mod guides;
 mod interrupted_copies;
 mod json_api;
 mod key_renewal;
+mod logs;
 mod machines;
 mod measured_boot;
 mod membership;
