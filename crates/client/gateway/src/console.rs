@@ -12,6 +12,7 @@ use synod_console::{Console, FORM_BYTES_MAX, Options, Response};
 
 use crate::access::{Access, Token};
 use crate::answer::{Answer, BODY_TIME_MAX, text};
+use crate::listener::{Overloaded, Place};
 
 /// A console, and who may use it.
 pub(crate) struct GuardedConsole {
@@ -32,7 +33,12 @@ impl GuardedConsole {
     }
 
     /// Responds to a request that it [serves](Self::serves).
-    pub async fn respond(&self, access: &Access, request: Request<Incoming>) -> Result<Response, Answer> {
+    pub async fn respond(
+        &self,
+        access: &Access,
+        request: Request<Incoming>,
+        place: &Place,
+    ) -> Result<Response, Answer> {
         let (head, body) = request.into_parts();
         access.check_host(&head.headers).map_err(|denied| text(StatusCode::FORBIDDEN, denied))?;
         let path = &head.uri.path()[PATH.len()..];
@@ -49,11 +55,14 @@ impl GuardedConsole {
         let Ok(Ok(form)) = form else {
             return Err(text(StatusCode::BAD_REQUEST, "the form is incomplete or too large\n"));
         };
+        place.set_active().await.map_err(|Overloaded| text(StatusCode::SERVICE_UNAVAILABLE, OVERLOADED))?;
         Ok(self.console.respond(&head, &path[1..], &form.to_bytes()).await)
     }
 }
 
 const PATH: &str = "/console";
+
+const OVERLOADED: &str = "the gateway has too many requests in flight\nhint: try again\n";
 
 const NO_TOKEN: &str =
     "the URL lacks the console's token\nhint: use the URL that the gateway has printed at its start\n";

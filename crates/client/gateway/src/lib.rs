@@ -37,6 +37,7 @@ mod access;
 mod answer;
 mod api;
 mod bitcoind;
+mod capacity;
 mod console;
 mod constitution;
 mod corda;
@@ -44,6 +45,7 @@ mod error;
 mod ethereum;
 mod front;
 mod idle;
+mod listener;
 mod probes;
 mod quota;
 mod relay;
@@ -75,11 +77,13 @@ use tokio_rustls::TlsAcceptor;
 pub use access::{Access, Origins, Token};
 pub use api::{ApiPart, openapi};
 pub use bitcoind::Bitcoind;
+use capacity::Capacity;
 use console::GuardedConsole;
 pub use error::GatewayError;
 use ethereum::filters::Filters;
 use ethereum::pool::Pool;
 use ethereum::{subscriptions, tessera, websocket};
+use listener::Listener;
 pub use log::log_with;
 pub use tls::ServerCertificate;
 pub use users::Users;
@@ -255,10 +259,16 @@ impl Gateway {
         Some(format!("{scheme}://{}", port.address))
     }
 
-    /// Serves until the task is dropped.
+    /// Serves until the task is dropped. Raises the process's soft limit on open files.
     pub async fn serve(self) {
+        let http_ports = self.ports.iter().filter(|(protocol, _)| *protocol != Protocol::SawtoothComponent).count();
+        self.serve_within(Capacity::claim(http_ports)).await;
+    }
+
+    async fn serve_within(self, capacity: Capacity) {
+        let websockets = websocket::WebSockets::new(capacity.websockets());
         let tls = self.certificate.clone().map(ServerCertificate::acceptor);
-        let state = Arc::new(GatewayState { tls, ..self.state });
+        let state = Arc::new(GatewayState { tls, websockets, ..self.state });
         let mut servers = JoinSet::new();
         servers.spawn(sawtooth::run(Arc::clone(&state.sawtooth)));
         if let Some(bitcoind) = self.bitcoind {
@@ -267,7 +277,7 @@ impl Gateway {
         for (protocol, Port { listener, .. }) in self.ports {
             match protocol {
                 Protocol::SawtoothComponent => servers.spawn(sawtooth::serve(listener, Arc::clone(&state.sawtooth))),
-                _ => servers.spawn(server::serve(listener, protocol, Arc::clone(&state))),
+                _ => servers.spawn(server::serve(Listener::new(listener, capacity), protocol, Arc::clone(&state))),
             };
         }
         let follow_the_users = async {
@@ -342,7 +352,7 @@ struct GatewayState {
     sawtooth: Arc<sawtooth::Sawtooth>,
     filters: Filters,
     subscriptions: subscriptions::Subscriptions,
-    websockets: quota::Quota,
+    websockets: websocket::WebSockets,
     /// The requests on WebSockets that overlap an earlier one.
     concurrent_requests: quota::Quota,
     /// The results of subscriptions to logs that are not written yet.
@@ -378,7 +388,7 @@ impl GatewayState {
             payloads: tessera::Payloads::default(),
             filters: Filters::default(),
             subscriptions: subscriptions::Subscriptions::new(),
-            websockets: quota::Quota::new(websocket::WEBSOCKETS_MAX),
+            websockets: websocket::WebSockets::new(Capacity::FULL.websockets()),
             concurrent_requests: quota::Quota::new(websocket::CONCURRENT_REQUESTS_MAX),
             log_results: quota::Quota::new(websocket::LOG_RESULTS_MAX),
             pool: Pool::new(),
@@ -398,5 +408,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The number of connections to the current node: a slow call delays only requests on its own connection.
 const UPSTREAM_CONNECTIONS: usize = 4;
 
+#[cfg(test)]
+mod connection_tests;
 #[cfg(test)]
 mod tests;

@@ -57,6 +57,7 @@ mod vote_slots;
 pub use acceptor::Acceptor;
 pub use address::dial;
 pub use archive_links::{follow_archive, moved_file};
+pub use capacity::{MORE_FILES_HINT, files_for_clients, raise_file_limit};
 pub use config::NodeConfig;
 pub use connection_limits::Permit;
 pub use disk_space::free_and_reserved_mib;

@@ -18,6 +18,7 @@ pub(crate) fn too_large() -> Answer {
 pub(crate) fn refusal(refused: Refused) -> Answer {
     let (status, challenge) = match refused {
         Refused::TooManyRequests(_) => return json(StatusCode::TOO_MANY_REQUESTS, refused_answer(b"", &refused)),
+        Refused::Overloaded => return json(StatusCode::SERVICE_UNAVAILABLE, refused_answer(b"", &refused)),
         Refused::Token(_) => (StatusCode::UNAUTHORIZED, r#"Bearer error="invalid_token""#),
         Refused::Forbidden(_) => (StatusCode::FORBIDDEN, r#"Bearer error="insufficient_scope""#),
     };
@@ -28,6 +29,9 @@ pub(crate) fn refusal(refused: Refused) -> Answer {
 
 /// The JSON-RPC error for a refused `body`.
 pub(crate) fn refused_answer(body: &[u8], refused: &Refused) -> Bytes {
-    let code = if matches!(refused, Refused::TooManyRequests(_)) { LIMIT_EXCEEDED } else { UNAUTHORIZED };
+    let code = match refused {
+        Refused::TooManyRequests(_) | Refused::Overloaded => LIMIT_EXCEEDED,
+        Refused::Token(_) | Refused::Forbidden(_) => UNAUTHORIZED,
+    };
     error_answer(body, code, &refused.to_string())
 }

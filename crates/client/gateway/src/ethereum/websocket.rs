@@ -16,7 +16,7 @@ use hyper_util::rt::TokioIo;
 use serde_json::value::RawValue;
 use synod_evm::jsonrpc::Request;
 use synod_types::limits::REQUEST_BODY_BYTES_MAX;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_tungstenite::WebSocketStream;
@@ -32,14 +32,18 @@ use crate::ethereum::endpoint::endpoint;
 use crate::ethereum::filters::{Upstream, parameter};
 use crate::ethereum::subscriptions::{Ended, Subscription};
 use crate::ethereum::{ETHEREUM_PATHS, json_rpc};
-use crate::quota::CONNECTIONS_MAX;
-use crate::quota::{Permit, Quota};
+use crate::idle::IdleConnections;
+use crate::listener::{Overloaded, Place};
+use crate::quota::{CONNECTIONS_MAX, Permit, Quota};
 use crate::request::authenticate;
 use crate::users::Refused;
 use crate::{GatewayState, lock};
 
-/// The most WebSockets of a gateway. They stay open, so they get only half of its connections.
-pub(crate) const WEBSOCKETS_MAX: usize = CONNECTIONS_MAX / 2;
+/// How long a handshake waits for an idle WebSocket to end, if the gateway has as many as it may.
+const WEBSOCKET_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// The pause between two searches for an idle WebSocket.
+const EVICTION_PAUSE: Duration = Duration::from_millis(10);
 
 /// The most requests in flight on one WebSocket. Further ones wait in the socket.
 const WEBSOCKET_REQUESTS_MAX: usize = 32;
@@ -64,6 +68,33 @@ const UNSUBSCRIBE: &str = "eth_unsubscribe";
 const SUBSCRIBE_IN_GROUP: &str = "priv_subscribe";
 const UNSUBSCRIBE_IN_GROUP: &str = "priv_unsubscribe";
 
+/// The open WebSockets. One without requests and subscriptions is idle, and a new one may take its place.
+pub(crate) struct WebSockets {
+    quota: Quota,
+    idle: IdleConnections,
+}
+
+impl WebSockets {
+    pub(crate) fn new(max: usize) -> Self {
+        Self { quota: Quota::new(max), idle: IdleConnections::new(max) }
+    }
+
+    /// The permit for a new one. `None` if the user has its share, or none is idle.
+    async fn make_room(&self, user: Option<&str>) -> Option<Permit> {
+        let search = async {
+            while !self.quota.is_exhausted_by(user) {
+                if let Some(permit) = self.quota.take(user, 1) {
+                    return Some(permit);
+                }
+                self.idle.close_one();
+                tokio::time::sleep(EVICTION_PAUSE).await;
+            }
+            None
+        };
+        timeout(WEBSOCKET_WAIT_MAX, search).await.ok()?
+    }
+}
+
 /// A WebSocket whose handshake is not complete.
 pub(crate) struct Upgrade {
     upgrading: OnUpgrade,
@@ -81,11 +112,12 @@ struct Caller {
 }
 
 /// The response to a handshake.
-pub(crate) fn accept(
+pub(crate) async fn accept(
     state: &GatewayState,
     upgrading: OnUpgrade,
     headers: &HeaderMap,
     path: &str,
+    place: &Place,
 ) -> Result<(Answer, Upgrade), Box<Answer>> {
     let (user, _, rest) = authenticate(state, headers, path).map_err(refusal)?;
     let endpoint = endpoint(rest, headers).ok_or_else(|| text(StatusCode::NOT_FOUND, ETHEREUM_PATHS))?;
@@ -93,8 +125,10 @@ pub(crate) fn accept(
     let key = key.filter(|_| headers.get(header::SEC_WEBSOCKET_VERSION).is_some_and(|version| version == "13"));
     let key = key.ok_or_else(|| text(StatusCode::BAD_REQUEST, "use version 13 of WebSocket\n"))?;
     let user = user.map(|user| user.subject);
-    let permit = state.websockets.take(user.as_deref(), 1);
+    place.set_idle(user.clone());
+    let permit = state.websockets.make_room(user.as_deref()).await;
     let _permit = permit.ok_or_else(|| text(StatusCode::TOO_MANY_REQUESTS, "too many open WebSockets\n"))?;
+    place.set_active().await.map_err(|Overloaded| refusal(Refused::Overloaded))?;
     let mut answer = text(StatusCode::SWITCHING_PROTOCOLS, "");
     *answer.headers_mut() = HeaderMap::from_iter([
         (header::CONNECTION, HeaderValue::from_static("upgrade")),
@@ -179,10 +213,26 @@ impl Connection {
     /// Dropping this future ends all requests and subscriptions.
     async fn read(self: Arc<Self>, mut source: impl Stream<Item = Result<Message, Error>> + Unpin) -> Option<()> {
         let (mut requests, mut subscriptions) = (JoinSet::new(), JoinSet::new());
+        let eviction = Arc::new(Notify::new());
+        let mut idle = None;
         loop {
+            if !requests.is_empty() || !subscriptions.is_empty() {
+                idle = None;
+            } else if idle.is_none() {
+                idle = Some(self.state.websockets.idle.enter(self.caller.user.clone(), &eviction));
+            }
             let may_overlap = (1..WEBSOCKET_REQUESTS_MAX).contains(&requests.len());
             let permit = may_overlap.then(|| self.take(&self.state.concurrent_requests)).flatten();
             tokio::select! {
+                // An evicted connection must not begin a request that it cannot finish.
+                biased;
+                () = eviction.notified() => return self.give_way().await,
+                Some(responded) = requests.join_next() => {
+                    if let Some(started) = responded.ok()? {
+                        subscriptions.spawn(Arc::clone(&self).notify(started));
+                    }
+                }
+                Some(_) = subscriptions.join_next() => {}
                 message = timeout(2 * PING_EVERY, source.next()), if requests.is_empty() || permit.is_some() => {
                     let message = message.ok()??.ok()?;
                     if message.is_text() || message.is_binary() {
@@ -192,14 +242,19 @@ impl Connection {
                     }
                 }
                 () = tokio::time::sleep(QUOTA_PAUSE), if may_overlap && permit.is_none() => {}
-                Some(responded) = requests.join_next() => {
-                    if let Some(started) = responded.ok()? {
-                        subscriptions.spawn(Arc::clone(&self).notify(started));
-                    }
-                }
-                Some(_) = subscriptions.join_next() => {}
             }
         }
+    }
+
+    /// Ends an evicted connection. The writer ends first, unless the client does not read.
+    async fn give_way(&self) -> Option<()> {
+        let frame = CloseFrame {
+            code: CloseCode::Again,
+            reason: "the connection was idle, and another needs its place".into(),
+        };
+        self.out.try_send(Message::Close(Some(frame)).into()).ok()?;
+        tokio::time::sleep(EVICTION_PAUSE).await;
+        None
     }
 
     /// Responds to one message. A new subscription must not notify before this response.

@@ -1,12 +1,10 @@
 //! A connection to the component port: a transaction processor, a subscriber of events, or both.
 
 use std::io::{self, ErrorKind};
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use prost::Message as _;
-use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -21,15 +19,16 @@ use super::messages::{
 };
 use super::processors::Job;
 use super::zmtp::{Socket, invalid};
+use crate::listener::{Overloaded, Place};
 
 /// How long a Sawtooth processor may take for a transaction, without the time that it waits for the nodes. All other batches of the
 /// gateway wait meanwhile.
 const PROCESS_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// The silence after which TCP checks whether the peer still exists. Otherwise it would keep its connection for ever.
-const KEEPALIVE_AFTER: Duration = Duration::from_secs(60);
-
-struct Connection {
+struct Connection<'p> {
+    place: &'p Place,
+    /// Whether it has registered or subscribed. It then keeps its place, because processors and subscribers are often silent for long.
+    is_active: bool,
     socket: Socket<TcpStream>,
     sawtooth: Arc<Sawtooth>,
     /// The sender in this connection's registrations.
@@ -40,27 +39,39 @@ struct Connection {
     subscription: Option<Subscription>,
 }
 
-pub(super) async fn serve(stream: TcpStream, peer: SocketAddr, sawtooth: Arc<Sawtooth>) {
-    let _ = stream.set_nodelay(true);
-    let _ = SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE_AFTER));
+pub(super) async fn serve(stream: TcpStream, place: Place, sawtooth: Arc<Sawtooth>) {
     let (jobs, incoming) = mpsc::channel(1);
     let served = async {
         let (socket, sawtooth, jobs) = (Socket::accept(stream).await?, Arc::clone(&sawtooth), jobs.clone());
-        Connection { socket, sawtooth, jobs, job: None, deadline: Instant::now(), subscription: None }
-            .run(incoming)
-            .await
+        Connection {
+            place: &place,
+            is_active: false,
+            socket,
+            sawtooth,
+            jobs,
+            job: None,
+            deadline: Instant::now(),
+            subscription: None,
+        }
+        .run(incoming)
+        .await
     };
-    let served: io::Result<()> = served.await;
+    let served: io::Result<()> = tokio::select! {
+        biased;
+        // ZeroMQ connects again by itself.
+        () = place.evicted() => Ok(()),
+        served = served => served,
+    };
     sawtooth.processors.remove(&jobs);
     match served {
         Err(error) if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::TimedOut | ErrorKind::Other) => {
-            eprintln!("warning: closing the connection of the processor or subscriber at {peer}: {error}");
+            eprintln!("warning: closing the connection of the processor or subscriber at {}: {error}", place.client);
         }
         _ => {}
     }
 }
 
-impl Connection {
+impl Connection<'_> {
     async fn run(mut self, mut jobs: mpsc::Receiver<Job>) -> io::Result<()> {
         loop {
             let (is_idle, poll_at) = (self.job.is_none(), self.subscription.as_ref().map(Subscription::poll_at));
@@ -79,6 +90,13 @@ impl Connection {
     }
 
     async fn on_message(&mut self, Message { kind, correlation_id, content }: Message) -> io::Result<()> {
+        if !self.is_active && [kind::REGISTER, kind::SUBSCRIBE].contains(&kind) {
+            let too_many = |Overloaded| io::Error::other("there are too many processors and subscribers");
+            self.place.set_active().await.map_err(too_many)?;
+            self.is_active = true;
+        } else if !self.is_active {
+            self.place.set_idle(None);
+        }
         let ledger = &self.sawtooth.ledger;
         let response = match kind {
             kind::REGISTER => self.register(decode(content)?).encode_to_vec(),

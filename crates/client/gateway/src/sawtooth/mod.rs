@@ -30,8 +30,9 @@ pub(crate) use self::executor::run;
 use self::ledger::Ledger;
 use self::processors::Processors;
 use self::queue::Queue;
+use crate::capacity::Capacity;
+use crate::listener::Listener;
 use crate::log::Warnings;
-use crate::quota::ACCEPT_PAUSE;
 
 /// What the two ports share.
 pub(crate) struct Sawtooth {
@@ -43,6 +44,9 @@ pub(crate) struct Sawtooth {
 
 /// The most processors and subscribers of a gateway for Sawtooth. Each subscriber polls the nodes.
 const CONNECTIONS_MAX: usize = 64;
+
+/// The further connections to a gateway's port for Sawtooth's processors, which have neither registered nor subscribed. New ones take the place of the oldest.
+const UNREGISTERED_MAX: usize = 16;
 
 impl Sawtooth {
     pub(crate) fn new(client: Client) -> Self {
@@ -57,16 +61,11 @@ impl Sawtooth {
 
 /// Serves processors and subscribers, until the task is dropped.
 pub(crate) async fn serve(listener: TcpListener, sawtooth: Arc<Sawtooth>) {
+    let listener = Listener::new(listener, Capacity { active: CONNECTIONS_MAX, spare: UNREGISTERED_MAX });
     let mut connections = JoinSet::new();
     loop {
-        let accepted = listener.accept().await;
+        let (stream, place) = listener.accept().await;
         while connections.try_join_next().is_some() {}
-        match accepted {
-            Ok((stream, peer)) if connections.len() < CONNECTIONS_MAX => {
-                connections.spawn(connection::serve(stream, peer, Arc::clone(&sawtooth)));
-            }
-            // ZeroMQ connects again by itself.
-            Ok(_) | Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
-        }
+        connections.spawn(connection::serve(stream, place, Arc::clone(&sawtooth)));
     }
 }

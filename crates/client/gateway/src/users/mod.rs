@@ -59,6 +59,9 @@ pub(crate) enum Refused {
     /// The user with this subject has too many requests in flight: status 429.
     #[error("this user has too many requests in flight; send batches instead")]
     TooManyRequests(String),
+    /// The port has as many active connections as it may: status 503.
+    #[error("the gateway has too many requests in flight, and has not begun this one; try again")]
+    Overloaded,
 }
 
 impl Users {
