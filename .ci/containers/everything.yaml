@@ -30,6 +30,7 @@ gateway:
   allowHosts: [gateway.example.org]
   api: [log, receipts]
   extraArgs: [--allow-origin=https://wallet.example.org]
+  accessLog: true
   extraEnv: [{name: NO_PROXY, value: "*"}]
   service: {type: NodePort}
 monitoring:

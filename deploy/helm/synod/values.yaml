@@ -72,6 +72,8 @@ gateway:
   allowHosts: []
   # The parts of the JSON API, such as [nodes, receipts, log].
   api: []
+  # Writes who has asked for what to standard output, as JSON.
+  accessLog: false
   extraArgs: []
   extraEnv: []
   # "::" in a cluster with IPv6.

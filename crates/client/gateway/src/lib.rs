@@ -15,7 +15,7 @@
 //!
 //! The gateway runs outside the enclaves. Its operator can read all requests and responses, so run it next to its
 //! clients. Every program that can use it acts as its participant; [`Access`] limits which ones can, and
-//! [`Users`] makes them log in.
+//! [`Users`] makes them log in, and [`AccessLog`] records their requests.
 //!
 //! ```no_run
 //! use synod_client::Network;
@@ -34,6 +34,7 @@
 mod log;
 
 mod access;
+mod access_log;
 mod answer;
 mod api;
 mod bitcoind;
@@ -75,6 +76,7 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
 pub use access::{Access, Origins, Token};
+pub use access_log::AccessLog;
 pub use api::{ApiPart, openapi};
 pub use bitcoind::Bitcoind;
 use capacity::Capacity;
@@ -179,6 +181,13 @@ impl Gateway {
         self
     }
 
+    /// Records each request in this log, if one is given.
+    #[must_use]
+    pub fn with_access_log(mut self, access_log: Option<AccessLog>) -> Self {
+        self.state.access_log = access_log.map(Arc::new);
+        self
+    }
+
     /// Enables these parts of the JSON API, on the first port. Without any, it serves only the receipts of Ethereum transactions, the
     /// service's certificate, and its [OpenAPI document](openapi).
     #[must_use]
@@ -276,7 +285,9 @@ impl Gateway {
         }
         for (protocol, Port { listener, .. }) in self.ports {
             match protocol {
-                Protocol::SawtoothComponent => servers.spawn(sawtooth::serve(listener, Arc::clone(&state.sawtooth))),
+                Protocol::SawtoothComponent => {
+                    servers.spawn(sawtooth::serve(listener, Arc::clone(&state.sawtooth), state.access_log.clone()))
+                }
                 _ => servers.spawn(server::serve(Listener::new(listener, capacity), protocol, Arc::clone(&state))),
             };
         }
@@ -345,6 +356,7 @@ struct GatewayState {
     evidence: tokio::sync::Mutex<()>,
     probes: probes::Probes,
     access: Access,
+    access_log: Option<Arc<AccessLog>>,
     users: Option<Users>,
     console: Option<GuardedConsole>,
     tls: Option<TlsAcceptor>,
@@ -382,6 +394,7 @@ impl GatewayState {
             probes: probes::Probes::new(&client),
             client,
             access,
+            access_log: None,
             users: None,
             console: None,
             tls: None,

@@ -8,9 +8,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Either, Full, Limited};
 use hyper::body::Incoming;
-use hyper::header::{self, HeaderName, HeaderValue};
+use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::service::service_fn;
+use hyper::upgrade::OnUpgrade;
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use synod_types::limits::REQUEST_BODY_BYTES_MAX;
@@ -18,6 +19,8 @@ use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
+use crate::access::Access;
+use crate::access_log::{AccessLog, Asked, Origin, Reason, Visit};
 use crate::answer::{Answer, BODY_TIME_MAX, json, text};
 use crate::api::{self, ApiError};
 use crate::console::GuardedConsole;
@@ -25,7 +28,7 @@ use crate::ethereum::forward::{SERVER_ERROR, error_answer};
 use crate::ethereum::refusals::{refusal, too_large};
 use crate::ethereum::websocket::{self, Upgrade};
 use crate::listener::{Listener, Overloaded, Place};
-use crate::probes::Probe;
+use crate::probes::{self, Probe};
 use crate::quota::Permit;
 use crate::request::{self, authenticate, base_url};
 use crate::users::Refused;
@@ -101,92 +104,145 @@ impl Connection {
 
     async fn respond(&self, request: Request<Incoming>) -> Response {
         let Self { state, place, .. } = self;
-        if let Some(probe) = Probe::of(&request, &state.access) {
-            // The connection stays idle meanwhile: anyone can send probes.
-            return state.probes.answer(probe).await.map(whole);
+        let log = state.access_log.as_deref();
+        // The connection stays idle during a probe: anyone can send them.
+        match Probe::of(&request, &state.access) {
+            Some(Probe::Readiness) if log.is_some_and(AccessLog::is_failing) => {
+                return probes::verdict(false).map(whole);
+            }
+            Some(probe) => return state.probes.answer(probe).await.map(whole),
+            None => {}
         }
         if let Some(console) = state.console.as_ref().filter(|_| self.protocol == Protocol::Ethereum)
             && GuardedConsole::serves(&request)
         {
-            let response = console.respond(&state.access, request, place).await;
+            let visit = Visit::new(log, Origin::new(place.client, "console", request.headers()));
+            let response = console.respond(&state.access, request, place, &visit).await;
             // Also during a stream of events: a tool may take its place, and the page connects again.
             place.set_idle(None);
             return response.map_or_else(|answer| answer.map(whole), |response| response.map(Either::Right));
         }
-        let (answer, held) = self.answer(request).await;
-        let (user, permit) = match held {
-            Held::Request { user, permit } => (user, permit),
-            Held::Upgrade(websocket) => {
-                *lock(&self.upgrade) = Some(websocket);
-                return answer.map(whole);
-            }
-        };
-        place.set_idle(user);
+        let visit = Visit::new(log, Origin::new(place.client, self.front(&request), request.headers()));
+        let mut held = Held::default();
+        let answer = self.answer(request, &visit, &mut held).await;
+        if answer.status() == StatusCode::SWITCHING_PROTOCOLS {
+            return answer.map(whole);
+        }
+        place.set_idle(held.user);
         if answer.status() == StatusCode::TOO_MANY_REQUESTS {
             sleep(REFUSAL_PAUSE).await;
         }
-        answer.map(|body| whole(Unwritten::track(body, permit, place)))
+        answer.map(|body| whole(Unwritten::track(body, held.permit, place)))
     }
 
-    async fn answer(&self, mut request: Request<Incoming>) -> (Answer, Held) {
-        let state = &*self.state;
+    /// Every request that is not for a fixed text leaves this function with a line in the access log, or with status 503.
+    async fn answer(&self, mut request: Request<Incoming>, visit: &Visit<'_>, held: &mut Held) -> Answer {
+        let access = &self.state.access;
         let upgrading = hyper::upgrade::on(&mut request);
         let (head, body) = request.into_parts();
-        let mut held = Held::Request { user: None, permit: None };
-        let (allowed, path) = match state.access.check(&head.headers, head.uri.path()) {
+        let (allowed, path) = match access.check(&head.headers, head.uri.path()) {
             Ok(checked) => checked,
-            Err(denied) => return (text(StatusCode::FORBIDDEN, denied), held),
+            Err(denied) => {
+                let written = visit.write(Asked::default(), Some(violated_rule(access, &head.headers))).await;
+                return written.map_or_else(refusal, |()| text(StatusCode::FORBIDDEN, denied));
+            }
         };
+        if let Some(answer) = self.fixed_text(&head, path) {
+            return with_cors(answer, allowed);
+        }
         let is_api = self.is_api(path);
-        let answer = match (self.protocol, &head.method) {
-            (_, &Method::OPTIONS) => text(StatusCode::NO_CONTENT, ""),
-            (Protocol::Ethereum, &Method::GET) if path == api::DOCUMENT => {
-                json(StatusCode::OK, api::openapi(&base_url(&head, path, state)).to_string().into())
-            }
-            (Protocol::Ethereum, &Method::GET) if !is_api && head.headers.contains_key(header::SEC_WEBSOCKET_KEY) => {
-                match websocket::accept(state, upgrading, &head.headers, path, &self.place).await {
-                    Ok((answer, upgrade)) => return (answer, Held::Upgrade(Box::new(upgrade))),
-                    Err(answer) => *answer,
-                }
-            }
-            (Protocol::Ethereum, &Method::GET) if !is_api => {
-                text(StatusCode::OK, "Synod gateway: send Ethereum JSON-RPC by POST\n")
-            }
+        let answered = match (self.protocol, &head.method) {
+            (Protocol::Ethereum, &Method::GET) if !is_api => self.open_websocket(upgrading, &head, path, visit).await,
             (Protocol::Ethereum, method) if !is_api && method != Method::POST => {
-                text(StatusCode::METHOD_NOT_ALLOWED, "send Ethereum JSON-RPC by POST\n")
+                Ok(text(StatusCode::METHOD_NOT_ALLOWED, "send Ethereum JSON-RPC by POST\n"))
             }
-            (Protocol::Tessera, &Method::GET) if path.ends_with("/upcheck") => text(StatusCode::OK, "I'm up!"),
-            _ => match self.ask_front(&head, path, body, &mut held).await {
-                Ok(answer) => answer,
-                Err(refused) => {
-                    if let Refused::TooManyRequests(user) = &refused {
-                        held = Held::Request { user: Some(user.clone()), permit: None };
-                    }
-                    if is_api { ApiError::from(refused).into() } else { refusal(refused) }
-                }
-            },
+            _ => self.ask_front(&head, path, body, visit, held).await,
         };
-        (with_cors(answer, allowed), held)
+        let logged = match answered {
+            // A request without a line so far has not got as far as a method.
+            Ok(answer) => {
+                let is_at_limit = answer.status() == StatusCode::TOO_MANY_REQUESTS;
+                let reason = if is_at_limit { Reason::Limit } else { Reason::Invalid };
+                visit.write(Asked::default(), Some(reason)).await.map(|()| answer)
+            }
+            Err(refused) => Err(visit.refuse(Asked::default(), refused).await),
+        };
+        let answer = logged.unwrap_or_else(|refused| {
+            if let Refused::TooManyRequests(user) = &refused {
+                held.user = Some(user.clone());
+            }
+            if is_api { ApiError::from(refused).into() } else { refusal(refused) }
+        });
+        with_cors(answer, allowed)
+    }
+
+    /// The responses that need no login, and disclose nothing of the network.
+    fn fixed_text(&self, head: &Parts, path: &str) -> Option<Answer> {
+        let is_websocket = head.headers.contains_key(header::SEC_WEBSOCKET_KEY);
+        match (self.protocol, &head.method) {
+            (_, &Method::OPTIONS) => Some(text(StatusCode::NO_CONTENT, "")),
+            (Protocol::Ethereum, &Method::GET) if path == api::DOCUMENT => {
+                Some(json(StatusCode::OK, api::openapi(&base_url(head, path, &self.state)).to_string().into()))
+            }
+            (Protocol::Ethereum, &Method::GET) if !self.is_api(path) && !is_websocket => {
+                Some(text(StatusCode::OK, "Synod gateway: send Ethereum JSON-RPC by POST\n"))
+            }
+            (Protocol::Tessera, &Method::GET) if path.ends_with("/upcheck") => Some(text(StatusCode::OK, "I'm up!")),
+            _ => None,
+        }
+    }
+
+    async fn open_websocket(
+        &self,
+        upgrading: OnUpgrade,
+        head: &Parts,
+        path: &str,
+        visit: &Visit<'_>,
+    ) -> Result<Answer, Refused> {
+        let (answer, upgrade) =
+            websocket::accept(&self.state, upgrading, &head.headers, path, &self.place, visit).await?;
+        *lock(&self.upgrade) = upgrade.map(Box::new);
+        Ok(answer)
     }
 
     /// Checks the login, reads the body, and passes the request to its front.
-    async fn ask_front(&self, head: &Parts, path: &str, body: Incoming, held: &mut Held) -> Result<Answer, Refused> {
+    async fn ask_front(
+        &self,
+        head: &Parts,
+        path: &str,
+        body: Incoming,
+        visit: &Visit<'_>,
+        held: &mut Held,
+    ) -> Result<Answer, Refused> {
         let is_api = self.is_api(path);
-        let (user, permit, path) = authenticate(&self.state, &head.headers, path)?;
-        let subject = user.as_ref().map(|user| user.subject.clone());
-        self.place.set_idle(subject.clone());
-        *held = Held::Request { user: subject, permit };
+        let (user, permit, path) = authenticate(&self.state, &head.headers, path, visit)?;
+        *held = Held { user: user.as_ref().map(|user| user.subject.clone()), permit };
+        self.place.set_idle(held.user.clone());
         let body = match read(body).await {
             Ok(body) => body,
             Err(answer) if is_api => return Ok(ApiError::unread(answer.status()).into()),
             Err(answer) => return Ok(answer),
         };
         self.place.set_active().await.map_err(|Overloaded| Refused::Overloaded)?;
-        let request = request::Request { head, path, user, body };
+        let request = request::Request { head, path, user, body, visit };
         if is_api {
             Ok(api::answer(request, &self.state).await)
         } else {
             front::answer(self.protocol, request, &self.state).await
+        }
+    }
+
+    /// The name of the request's front in the access log.
+    fn front(&self, request: &Request<Incoming>) -> &'static str {
+        let path = request.uri().path();
+        match self.protocol {
+            Protocol::Ethereum if request.headers().contains_key(header::SEC_WEBSOCKET_KEY) => "websocket",
+            // Tokens may precede the path.
+            Protocol::Ethereum if path.find("/v1/").is_some_and(|start| api::serves(&path[start..])) => "api",
+            Protocol::Ethereum => "ethereum",
+            Protocol::Tessera => "tessera",
+            Protocol::Sawtooth | Protocol::SawtoothComponent => "sawtooth",
+            Protocol::Corda => "corda",
         }
     }
 
@@ -195,18 +251,28 @@ impl Connection {
     }
 }
 
+/// Why `access` has denied a request with these headers.
+fn violated_rule(access: &Access, headers: &HeaderMap) -> Reason {
+    if access.check_host(headers).is_err() {
+        Reason::Host
+    } else if access.origins.allowed(headers).is_err() {
+        Reason::Origin
+    } else {
+        Reason::Token
+    }
+}
+
 fn whole(body: Bytes) -> Either<Full<Bytes>, synod_console::Body> {
     Either::Left(Full::new(body))
 }
 
 /// What a request leaves to its connection.
-enum Held {
-    /// The permit counts for the user with this subject until the response is written.
-    Request {
-        user: Option<String>,
-        permit: Option<Permit>,
-    },
-    Upgrade(Box<Upgrade>),
+#[derive(Default)]
+struct Held {
+    /// The subject of its login.
+    user: Option<String>,
+    /// Counts for that user until the response is written.
+    permit: Option<Permit>,
 }
 
 /// The body of a response that the client has not read yet.

@@ -54,6 +54,9 @@ spec:
             {{- with $gateway.api }}
             - --api={{ join "," . }}
             {{- end }}
+            {{- if $gateway.accessLog }}
+            - --access-log=-
+            {{- end }}
             {{- range $gateway.extraArgs }}
             - {{ quote . }}
             {{- end }}

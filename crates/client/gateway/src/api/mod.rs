@@ -31,6 +31,7 @@ use synod_client::{Client, Expiry, Request, Response};
 pub(crate) use self::error::ApiError;
 pub use self::openapi::openapi;
 use self::route::Route;
+use crate::access_log::{Asked, Reason};
 use crate::answer::{Answer, json};
 use crate::{GatewayState, request};
 
@@ -124,11 +125,14 @@ pub(crate) async fn answer(request: request::Request<'_>, state: &GatewayState) 
     };
     let answered = async {
         if let Some(part) = route.part.filter(|part| !state.api.contains(part)) {
+            request.visit.write(Asked::method(&route.rule_name()), Some(Reason::Disabled)).await?;
             let hint = format!("its operator can enable it: synod gateway --api {}", part.name());
             return Err(ApiError::new(403, "PartDisabled", "this part of the API is off at this gateway", hint));
         }
-        if route.name != expiry::OPERATION {
-            request.check(&route.rule_name())?;
+        if route.name == expiry::OPERATION {
+            request.visit.decide(Asked::method(&route.rule_name()), Ok(())).await?;
+        } else {
+            request.admit(&route.rule_name()).await?;
         }
         let headers = &request.head.headers;
         let context = Context { state, user: request.subject(), headers, expiry: expiry::in_headers(headers)? };

@@ -25,7 +25,9 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
-use super::refusals::{refusal, refused_answer};
+use super::examine;
+use super::refusals::refused_answer;
+use crate::access_log::{Asked, Origin, Visit};
 use crate::answer::{Answer, BODY_TIME_MAX, text};
 use crate::ethereum::batch::member;
 use crate::ethereum::endpoint::endpoint;
@@ -104,6 +106,7 @@ pub(crate) struct Upgrade {
 
 /// What the handshake has said about the client.
 struct Caller {
+    origin: Origin,
     headers: HeaderMap,
     path: String,
     endpoint: String,
@@ -111,34 +114,39 @@ struct Caller {
     user: Option<String>,
 }
 
-/// The response to a handshake.
+/// The response to a handshake, and the WebSocket if it is accepted.
 pub(crate) async fn accept(
     state: &GatewayState,
     upgrading: OnUpgrade,
     headers: &HeaderMap,
     path: &str,
     place: &Place,
-) -> Result<(Answer, Upgrade), Box<Answer>> {
-    let (user, _, rest) = authenticate(state, headers, path).map_err(refusal)?;
-    let endpoint = endpoint(rest, headers).ok_or_else(|| text(StatusCode::NOT_FOUND, ETHEREUM_PATHS))?;
+    visit: &Visit<'_>,
+) -> Result<(Answer, Option<Upgrade>), Refused> {
+    let (user, _, rest) = authenticate(state, headers, path, visit)?;
+    let Some(endpoint) = endpoint(rest, headers) else {
+        return Ok((text(StatusCode::NOT_FOUND, ETHEREUM_PATHS), None));
+    };
     let key = headers.get(header::SEC_WEBSOCKET_KEY);
     let key = key.filter(|_| headers.get(header::SEC_WEBSOCKET_VERSION).is_some_and(|version| version == "13"));
-    let key = key.ok_or_else(|| text(StatusCode::BAD_REQUEST, "use version 13 of WebSocket\n"))?;
+    let Some(key) = key else {
+        return Ok((text(StatusCode::BAD_REQUEST, "use version 13 of WebSocket\n"), None));
+    };
     let user = user.map(|user| user.subject);
     place.set_idle(user.clone());
-    let permit = state.websockets.make_room(user.as_deref()).await;
-    let _permit = permit.ok_or_else(|| text(StatusCode::TOO_MANY_REQUESTS, "too many open WebSockets\n"))?;
-    place.set_active().await.map_err(|Overloaded| refusal(Refused::Overloaded))?;
+    let Some(_permit) = state.websockets.make_room(user.as_deref()).await else {
+        return Ok((text(StatusCode::TOO_MANY_REQUESTS, "too many open WebSockets\n"), None));
+    };
+    place.set_active().await.map_err(|Overloaded| Refused::Overloaded)?;
+    visit.decide(Asked::method("websocket_open"), Ok(())).await?;
     let mut answer = text(StatusCode::SWITCHING_PROTOCOLS, "");
     *answer.headers_mut() = HeaderMap::from_iter([
         (header::CONNECTION, HeaderValue::from_static("upgrade")),
         (header::UPGRADE, HeaderValue::from_static("websocket")),
         (header::SEC_WEBSOCKET_ACCEPT, derive_accept_key(key.as_bytes()).try_into().expect("base64 is a valid value")),
     ]);
-    Ok((
-        answer,
-        Upgrade { upgrading, caller: Caller { headers: headers.clone(), path: path.into(), endpoint, user }, _permit },
-    ))
+    let caller = Caller { origin: visit.origin, headers: headers.clone(), path: path.into(), endpoint, user };
+    Ok((answer, Some(Upgrade { upgrading, caller, _permit })))
 }
 
 impl Upgrade {
@@ -259,9 +267,12 @@ impl Connection {
 
     /// Responds to one message. A new subscription must not notify before this response.
     async fn respond(self: Arc<Self>, body: Bytes, permit: Option<Permit>) -> Option<Started> {
-        let (answer, started, user_permit) = match self.answer(body.clone()).await {
+        let visit = Visit::new(self.state.access_log.as_deref(), self.caller.origin);
+        // Also if the token has expired since the handshake.
+        self.caller.user.iter().for_each(|subject| visit.set_user(subject));
+        let (answer, started, user_permit) = match self.answer(body.clone(), &visit).await {
             Ok(answered) => answered,
-            Err(refused) => (refused_answer(&body, &refused), None, None),
+            Err(refused) => (refused_answer(&body, &visit.refuse(Asked::default(), refused).await), None, None),
         };
         drop(body);
         let messages = if answer.is_empty() { Vec::new() } else { vec![Message::Text(answer.try_into().ok()?)] };
@@ -286,12 +297,17 @@ impl Connection {
         }
     }
 
-    async fn answer(&self, body: Bytes) -> Result<(Bytes, Option<Started>, Option<Permit>), Refused> {
+    async fn answer(
+        &self,
+        body: Bytes,
+        visit: &Visit<'_>,
+    ) -> Result<(Bytes, Option<Started>, Option<Permit>), Refused> {
         let (state, Caller { headers, path, endpoint, .. }) = (&self.state, &self.caller);
-        let (user, permit, _) = authenticate(state, headers, path)?;
+        let (user, permit, _) = authenticate(state, headers, path, visit)?;
         let (answer, started) = match serde_json::from_slice(&body).map(Request::parse) {
             Ok(Ok(Request { id: Some(id), method, params })) if method == SUBSCRIBE || method == SUBSCRIBE_IN_GROUP => {
-                user.as_ref().map_or(Ok(()), |user| user.check(endpoint, &body))?;
+                let (asked, decision) = examine(user.as_ref(), endpoint, &body, visit.is_logged());
+                visit.decide(asked, decision).await?;
                 match state.subscriptions.subscribe(self.upstream(), &method, params.map_or("[]", RawValue::get)).await
                 {
                     Ok(subscription) => {
@@ -304,11 +320,12 @@ impl Connection {
             Ok(Ok(Request { id: Some(id), method, params }))
                 if method == UNSUBSCRIBE || method == UNSUBSCRIBE_IN_GROUP =>
             {
+                visit.decide(Asked::json_rpc(endpoint, &body), Ok(())).await?;
                 let name = parameter::<String>(params.map_or("[]", RawValue::get), usize::from(method != UNSUBSCRIBE));
                 let existed = name.map(|name| lock(&self.subscriptions).remove(&name).is_some().to_string());
                 (member(id.get(), existed).into(), None)
             }
-            _ => (json_rpc(user.as_ref(), endpoint, body.clone(), state).await?.into_body(), None),
+            _ => (json_rpc(user.as_ref(), endpoint, body.clone(), state, visit).await?.into_body(), None),
         };
         Ok((answer, started, permit))
     }

@@ -19,7 +19,8 @@ use super::messages::{
 };
 use super::processors::Job;
 use super::zmtp::{Socket, invalid};
-use crate::listener::{Overloaded, Place};
+use crate::access_log::{AccessLog, Asked, Origin, Reason, Visit};
+use crate::listener::Place;
 
 /// How long a Sawtooth processor may take for a transaction, without the time that it waits for the nodes. All other batches of the
 /// gateway wait meanwhile.
@@ -27,6 +28,7 @@ const PROCESS_TIME_MAX: Duration = Duration::from_secs(10);
 
 struct Connection<'p> {
     place: &'p Place,
+    access_log: Option<&'p AccessLog>,
     /// Whether it has registered or subscribed. It then keeps its place, because processors and subscribers are often silent for long.
     is_active: bool,
     socket: Socket<TcpStream>,
@@ -39,12 +41,18 @@ struct Connection<'p> {
     subscription: Option<Subscription>,
 }
 
-pub(super) async fn serve(stream: TcpStream, place: Place, sawtooth: Arc<Sawtooth>) {
+pub(super) async fn serve(
+    stream: TcpStream,
+    place: Place,
+    sawtooth: Arc<Sawtooth>,
+    access_log: Option<Arc<AccessLog>>,
+) {
     let (jobs, incoming) = mpsc::channel(1);
     let served = async {
         let (socket, sawtooth, jobs) = (Socket::accept(stream).await?, Arc::clone(&sawtooth), jobs.clone());
         Connection {
             place: &place,
+            access_log: access_log.as_deref(),
             is_active: false,
             socket,
             sawtooth,
@@ -90,13 +98,7 @@ impl Connection<'_> {
     }
 
     async fn on_message(&mut self, Message { kind, correlation_id, content }: Message) -> io::Result<()> {
-        if !self.is_active && [kind::REGISTER, kind::SUBSCRIBE].contains(&kind) {
-            let too_many = |Overloaded| io::Error::other("there are too many processors and subscribers");
-            self.place.set_active().await.map_err(too_many)?;
-            self.is_active = true;
-        } else if !self.is_active {
-            self.place.set_idle(None);
-        }
+        self.admit(kind).await?;
         let ledger = &self.sawtooth.ledger;
         let response = match kind {
             kind::REGISTER => self.register(decode(content)?).encode_to_vec(),
@@ -140,6 +142,28 @@ impl Connection<'_> {
             _ => return Err(invalid(format!("messages of type {kind} are not supported; use the REST API"))),
         };
         self.send(kind + 1, correlation_id, response).await
+    }
+
+    /// Updates the connection's place, and writes the access log. The messages of a registered processor about its job get no line.
+    async fn admit(&mut self, kind: u32) -> io::Result<()> {
+        let (method, stays) = match kind {
+            kind::REGISTER => ("sawtooth_register", true),
+            kind::SUBSCRIBE => ("sawtooth_subscribe", true),
+            kind::EVENTS_GET => ("sawtooth_events", false),
+            _ => return Ok(()),
+        };
+        if !self.is_active && stays {
+            self.is_active = self.place.set_active().await.is_ok();
+        } else if !self.is_active {
+            self.place.set_idle(None);
+        }
+        let refusal = (stays && !self.is_active).then_some(Reason::Limit);
+        let origin = Origin { client: self.place.client, forwarded_for: None, front: "sawtooth_component" };
+        Visit::new(self.access_log, origin).write(Asked::method(method), refusal).await.map_err(io::Error::other)?;
+        match refusal {
+            Some(_) => Err(io::Error::other("there are too many processors and subscribers")),
+            None => Ok(()),
+        }
     }
 
     fn register(&self, request: Register) -> Registered {

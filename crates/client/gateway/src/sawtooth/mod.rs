@@ -30,6 +30,7 @@ pub(crate) use self::executor::run;
 use self::ledger::Ledger;
 use self::processors::Processors;
 use self::queue::Queue;
+use crate::access_log::AccessLog;
 use crate::capacity::Capacity;
 use crate::listener::Listener;
 use crate::log::Warnings;
@@ -60,12 +61,12 @@ impl Sawtooth {
 }
 
 /// Serves processors and subscribers, until the task is dropped.
-pub(crate) async fn serve(listener: TcpListener, sawtooth: Arc<Sawtooth>) {
+pub(crate) async fn serve(listener: TcpListener, sawtooth: Arc<Sawtooth>, access_log: Option<Arc<AccessLog>>) {
     let listener = Listener::new(listener, Capacity { active: CONNECTIONS_MAX, spare: UNREGISTERED_MAX });
     let mut connections = JoinSet::new();
     loop {
         let (stream, place) = listener.accept().await;
         while connections.try_join_next().is_some() {}
-        connections.spawn(connection::serve(stream, place, Arc::clone(&sawtooth)));
+        connections.spawn(connection::serve(stream, place, Arc::clone(&sawtooth), access_log.clone()));
     }
 }

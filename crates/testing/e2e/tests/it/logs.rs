@@ -92,6 +92,36 @@ fn the_last_error_is_json_too() {
     }
 }
 
+#[test]
+fn an_access_log_on_standard_output_has_no_token() {
+    let sandbox = Sandbox::with_arguments(&["--nodes", "1"]);
+    let [port, _] = free_ports();
+    let token = "0123456789abcdefghij";
+    std::fs::write(sandbox.dir.join("token"), token).unwrap();
+    let mut command = Command::new(synod());
+    command.args([
+        "gateway",
+        "--access-log",
+        "-",
+        "--token-file",
+        "token",
+        "--nodes",
+        ".",
+        "--rpc-port",
+        &port.to_string(),
+    ]);
+    let mut gateway = Process(command.current_dir(&sandbox.dir).stdout(Stdio::piped()).spawn().unwrap());
+    wait_until("the gateway", || TcpStream::connect(("127.0.0.1", port)).ok());
+    assert!(ask(&format!("127.0.0.1:{port}"), &format!("/{token}"), "localhost").contains(r#""result":"0x"#));
+    gateway.stop();
+
+    let printed = io::read_to_string(gateway.0.stdout.take().unwrap()).unwrap();
+    let events = printed.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()["event"].take());
+    assert_eq!(Vec::from_iter(events), ["started", "request", "stopped"]);
+    assert!(!printed.contains(token), "{printed}");
+    assert!(!sandbox.nodes[0].log().contains("eth_chainId"), "nodes log no requests");
+}
+
 /// Parses the complete lines of a log.
 fn objects(log: &str) -> Vec<Value> {
     let parse = |line: &str| {
