@@ -37,7 +37,8 @@ fn log(line: &str) {
     }
 }
 
-const TARGET: &str = "synod_enclave::worker";
+/// The node has no lines of its own with this target.
+const TARGET: &str = "synod_enclave::worker::output";
 
 /// The longest line of a worker in the node's log, in bytes: ten times its own messages. The node splits longer ones.
 const WORKER_LINE_BYTES_MAX: u64 = 4 << 10;
