@@ -43,7 +43,9 @@ pub struct Clocks {
     offered_block: Option<i64>,
     /// The offset of the network's time.
     correction: i64,
-    /// Whether the correction has once followed the hosts of all voters.
+    /// When this node first found a median at a reading of its own host.
+    first_median_at: Option<Time>,
+    /// Whether the correction has once followed the hosts of all voters, or of enough voters for [`ABSENT_VOTERS_AWAITED_FOR`].
     is_established: bool,
     /// Whether there is news for [`Self::take_report`].
     has_changed: bool,
@@ -84,6 +86,7 @@ impl Clocks {
             median: None,
             offered_block: None,
             correction: 0,
+            first_median_at: None,
             is_established: false,
             has_changed: false,
         }
@@ -111,6 +114,10 @@ impl Clocks {
         self.own_host = Some(own_host);
         self.peers.retain(|peer, _| nodes.contains(peer));
         self.review(voters);
+        if self.median.is_some() {
+            let first_median_at = *self.first_median_at.get_or_insert(now);
+            self.is_established |= now.since(first_median_at) >= ABSENT_VOTERS_AWAITED_FOR;
+        }
         self.local_time(shifted(now, self.agreed(own_host)))
     }
 
@@ -208,6 +215,10 @@ impl Clocks {
         self.median.filter(|median| distance(*median, own_host) > NODE_CLOCK_ERROR_MAX).unwrap_or(own_host)
     }
 }
+
+/// How long after its start a node takes any step, while some voters have not sent their time. A voter that is down or silent
+/// must not keep the guard against large steps off for good.
+const ABSENT_VOTERS_AWAITED_FOR: Duration = CLOCK_COMPARISON_INTERVAL.saturating_mul(3);
 
 impl Readings {
     fn offset(&self) -> i64 {

@@ -117,6 +117,14 @@ fn a_large_jump_of_all_hosts_needs_a_block() {
 }
 
 #[test]
+fn a_large_jump_needs_a_block_although_a_voter_is_absent() {
+    let mut observer = Observer::new(4);
+    (0..5).for_each(|_| observer.compare(&[0, 0, 0]));
+    (0..3).for_each(|_| observer.compare(&[YEARS, YEARS, YEARS]));
+    assert_eq!(observer.correction(), 0);
+}
+
+#[test]
 fn a_block_alone_changes_nothing() {
     let mut observer = Observer::established();
     observer.see_block(YEARS);
