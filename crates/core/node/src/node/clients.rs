@@ -138,9 +138,9 @@ impl Node {
             result => {
                 let Some(waiting) = self.requests.inbox.take_forwarded(from, token) else { return };
                 // This node has confirmed these refusals, so a client cannot use them to end turns.
-                if is_cosigned
-                    && !matches!(result, Err(Refusal::RequestIdReused | Refusal::NoSuchAdapter | Refusal::Expired))
-                {
+                if matches!(result, Err(Refusal::RequestIdReused | Refusal::NoSuchAdapter | Refusal::Expired)) {
+                    self.cosigning.note_served(&waiting.request.actor);
+                } else if is_cosigned {
                     self.note_waiting(now, waiting.request.actor);
                 }
                 self.requests.respond(waiting, result);
