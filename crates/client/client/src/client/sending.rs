@@ -98,8 +98,8 @@ impl Client {
                 Err(ClientError::NoNodeAnswered { within: Duration::ZERO, node: self.preferred(), source }.in_doubt())
             }
             Ok(response) => {
-                // A request that names a transaction may have read any later state.
-                let is_recent = is_write && response.is_success() && request.at_least.is_none();
+                // A request that names a transaction may have read any later state. A caller's ID may get the response of long ago.
+                let is_recent = has_new_id && response.is_success() && request.at_least.is_none();
                 if let Some(txid) = response.txid.filter(|_| is_recent) {
                     self.inner.latest.note(txid, began_at);
                 }

@@ -2,7 +2,7 @@
 //!
 //! Nodes state the network's time in their status, which a client reads before its first signature. It corrects its own time only as
 //! far as more than a third of the nodes ask. A liar alone could otherwise collect signatures that become valid once their request IDs
-//! are forgotten.
+//! are forgotten. A client that lists only one node has to believe it.
 
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -51,7 +51,8 @@ fn stated_time(response: &Response) -> Option<Time> {
 
 /// The `own` time, or a better one if enough of all `nodes` find it wrong in the same direction. `None` if too few have `stated` one.
 fn corrected(own: Time, mut stated: Vec<Time>, nodes: usize) -> Option<Time> {
-    let witnesses = Threshold::SigningNetwork.of(nodes);
+    // One of two is more than a third, but may be the liar.
+    let witnesses = Threshold::SigningNetwork.of(nodes).max(nodes.min(2));
     stated.sort_unstable();
     let at_most = *stated.get(witnesses - 1)?;
     let at_least = stated[stated.len() - witnesses];
@@ -75,6 +76,12 @@ mod tests {
 
     const fn at(seconds: u64) -> Time {
         Time(seconds * 1_000_000)
+    }
+
+    #[test]
+    fn one_of_two_nodes_does_not_correct_the_time() {
+        assert_eq!(corrected(at(1_000), vec![at(1_000), at(1_120)], 2), Some(at(1_000)));
+        assert_eq!(corrected(at(1_000), vec![at(1_120), at(1_120)], 2), Some(at(1_120)));
     }
 
     #[test]
