@@ -61,10 +61,15 @@ impl IdleConnections {
         let oldest_of_users = waiting.of_users.iter().filter_map(|(user, own)| {
             let (number, waiter) = own.first_key_value()?;
             let excess = own.len().saturating_sub(self.share);
-            (waiter.since.elapsed() >= IDLE_AFTER).then_some((user, excess, *number))
+            Some((user, excess, *number, waiter.since))
         });
-        let chosen = oldest_of_users.max_by_key(|(_, excess, number)| (*excess, Reverse(*number)));
-        let Some((user, number)) = chosen.map(|(user, _, number)| (user.clone(), number)) else { return false };
+        let chosen = oldest_of_users.max_by_key(|(_, excess, number, _)| (*excess, Reverse(*number)));
+        let Some((user, _, number, since)) = chosen else { return false };
+        // No other user pays for one that keeps its many connections young.
+        if since.elapsed() < IDLE_AFTER {
+            return false;
+        }
+        let user = user.clone();
         if let Some(waiter) = waiting.remove(&user, number) {
             waiter.close.notify_one();
         }
@@ -97,6 +102,17 @@ mod tests {
     use futures_util::FutureExt as _;
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_flood_of_young_connections_evicts_no_other_user() {
+        let idle = IdleConnections::new(4 * USER_SHARES);
+        let (modest, greedy) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+        let _oldest = idle.enter(Some("modest".into()), &modest);
+        tokio::time::advance(IDLE_AFTER).await;
+        let _flood: Vec<_> = (0..5).map(|_| idle.enter(None, &greedy)).collect();
+        assert!(!idle.close_one());
+        assert!(modest.notified().now_or_never().is_none());
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_user_beyond_the_share_loses_connections_first() {

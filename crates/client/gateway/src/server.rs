@@ -217,8 +217,11 @@ impl Connection {
         let is_api = self.is_api(path);
         let (user, permit, path) = authenticate(&self.state, &head.headers, path, visit)?;
         *held = Held { user: user.as_ref().map(|user| user.subject.clone()), permit };
-        self.place.set_idle(held.user.clone());
-        let body = match read(body).await {
+        // Without logins, the clients that have passed the gateway's token count as one user, apart from bare connections.
+        let uploader = held.user.clone().unwrap_or_default();
+        let note_progress = || self.place.set_idle(Some(uploader.clone()));
+        note_progress();
+        let body = match read(body, note_progress).await {
             Ok(body) => body,
             Err(answer) if is_api => return Ok(ApiError::unread(answer.status()).into()),
             Err(answer) => return Ok(answer),
@@ -302,7 +305,12 @@ impl AsRef<[u8]> for Unwritten {
     }
 }
 
-async fn read(body: Incoming) -> Result<Bytes, Answer> {
+/// Reads a body, and calls `note_progress` for each of its parts.
+async fn read(body: Incoming, note_progress: impl Fn()) -> Result<Bytes, Answer> {
+    let body = body.map_frame(move |frame| {
+        note_progress();
+        frame
+    });
     let reading = tokio::time::timeout(BODY_TIME_MAX, Limited::new(body, REQUEST_BODY_BYTES_MAX).collect());
     match reading.await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
         Ok(body) => Ok(body.to_bytes()),
