@@ -26,6 +26,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 from synod import Client, PemSigner, Service, SynodError, claims, models
+from synod._http import _aged
 
 DIR, FIXTURES = Path(os.environ["SYNOD_DIR"]), Path(os.environ["FIXTURES"])
 FIRST_URL = os.environ["MEMBER_1_URL"]
@@ -287,7 +288,15 @@ class Connections(Case):
                 is_over.set()
         self.assertEqual(json.loads(responses[0][1])["txid"], txid)
         self.assertEqual(expiries[0], expiries[1])
-        self.assertEqual([expiries[0][-3:], expiries[-1][-3:]], ["+60", "+25"])
+        self.assertEqual(expiries[0][-3:], "+60")
+        self.assertLessEqual(int(expiries[-1].partition("+")[2]), 25)
+
+    def test_a_retry_that_has_waited_for_its_expiry_lives_shorter(self) -> None:
+        self.assertEqual(_aged("14+25", 0.9, "cd" * 16), "14+25")
+        self.assertEqual(_aged("14+25", 10.2, "cd" * 16), "14+15")
+        with self.assertRaises(SynodError) as raised:
+            _aged("14+25", 35, "cd" * 16)
+        self.assertTrue(raised.exception.may_have_run)
 
     def test_nodes_get_the_expiry_unless_the_gateway_has_none(self) -> None:
         def with_expiry(status: int, document: object) -> typing.Any:

@@ -75,8 +75,12 @@ export class Http {
     const end = performance.now() + timeoutMs;
     if (requestId) {
       const isNewId = [query, body].some((part) => (part as { [IS_NEW_ID]?: boolean } | undefined)?.[IS_NEW_ID]);
+      const askedAt = Date.now();
       const expiries = await this.#currentExpiries();
-      if (expiries) headers.set("synod-expiry", isNewId ? expiries.new_request : expiries.possible_retry);
+      if (expiries) {
+        const expiry = isNewId ? expiries.new_request : aged(expiries.possible_retry, Date.now() - askedAt, requestId);
+        headers.set("synod-expiry", expiry);
+      }
     }
     const request: RequestInit = { method, headers, body: text, redirect: "manual" };
     const expectedMs = 1000 * waitSeconds + (text?.length ?? 0) / BYTES_PER_MS_MIN;
@@ -159,6 +163,15 @@ export class Http {
       clearTimeout(deadline);
     }
   }
+}
+
+/** The expiry of a possible retry that has waited for it. The ID of the earlier attempt has aged meanwhile. */
+function aged(expiry: string, waitedMs: number, requestId: string): string {
+  const parts = /^(\d+)\+(\d+)$/.exec(expiry);
+  if (!parts) return expiry;
+  const lifetime = Number(parts[2]) - Math.max(Math.floor(waitedMs / 1000), 0);
+  if (lifetime >= 1) return `${parts[1]}+${lifetime}`;
+  throw uncertain(new SynodError("Timeout", "the gateway has not responded in time", CHECK_URL), requestId);
 }
 
 function uncertain({ code, message, hint, status, reasons }: SynodError, requestId: string): SynodError {

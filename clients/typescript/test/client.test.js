@@ -202,7 +202,8 @@ test("a silent connection is replaced, and the expiry kept", async (t) => {
   await client.putMessage(3, "again", { requestId: "cd".repeat(16) });
   assert.equal(JSON.parse(responses[0][1]).txid, txid);
   assert.equal(expiries[0], expiries[1]);
-  assert.deepEqual([expiries[0].slice(-3), expiries.at(-1).slice(-3)], ["+60", "+25"]);
+  assert.equal(expiries[0].slice(-3), "+60");
+  assert.ok(Number(expiries.at(-1).split("+")[1]) <= 25);
 });
 
 test("nodes get the expiry, unless the gateway has none", async (t) => {

@@ -106,6 +106,7 @@ class Http:
         """The expiry for all attempts of a write. The clock decides only when to ask the gateway again."""
         known = self._expiries
         # Unlike `time.monotonic`, this clock goes on while the machine sleeps.
+        began_at = time.time()
         if known is None or not 0 <= time.time() - known[1] <= _EXPIRIES_SECONDS_MAX:
             try:
                 known = self.call(Expiries, "GET", "expiry"), time.time()
@@ -120,7 +121,23 @@ class Http:
         expiries = known[0]
         if expiries is None:
             return None
-        return expiries.new_request if isinstance(request_id, NewId) else expiries.possible_retry
+        if isinstance(request_id, NewId):
+            return expiries.new_request
+        return _aged(expiries.possible_retry, time.time() - began_at, request_id)
+
+
+def _aged(expiry: str, waited: float, request_id: str) -> str:
+    """The expiry of a possible retry that has `waited` for it. The ID of the earlier attempt has aged meanwhile."""
+    parts = re.fullmatch(r"(\d+)\+(\d+)", expiry)
+    if parts is None:
+        return expiry
+    lifetime = int(parts[2]) - max(int(waited), 0)
+    if lifetime < 1:
+        failure = SynodError("Timeout", "the gateway has not responded in time", _MAY_HAVE_RUN + _CHECK_URL)
+        failure.may_have_run = True
+        failure.request_id = str(request_id)
+        raise failure
+    return f"{parts[1]}+{lifetime}"
 
 
 class _Attempts:
