@@ -1,13 +1,11 @@
 //! A link driven by a task, with cloneable handles.
 
 use std::collections::VecDeque;
-use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 
-use synod_types::Expiry;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::{Link, LinkError, Request, Response};
@@ -19,29 +17,10 @@ pub struct Connection {
     load: Arc<AtomicUsize>,
 }
 
-/// The headers that a client adds to a request. Earlier releases ignore them.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct ExtraHeaders {
-    /// Asks for recent state even if the request has `synod-at-least`.
-    pub is_recent: bool,
-    pub expiry: Option<Expiry>,
-}
-
-impl ExtraHeaders {
-    fn write(self, out: &mut String) {
-        if self.is_recent {
-            out.push_str("synod-recent: true\r\n");
-        }
-        if let Some(expiry) = self.expiry {
-            write!(out, "synod-expiry: {expiry}\r\n").expect("a string takes any text");
-        }
-    }
-}
-
 #[derive(Debug)]
 struct Job {
     request: Request,
-    headers: ExtraHeaders,
+    headers: &'static str,
     answer: oneshot::Sender<Result<Response, LinkError>>,
 }
 
@@ -58,10 +37,7 @@ impl Connection {
     /// Drives an established link.
     pub fn drive(link: Link) -> Self {
         let (jobs, queue) = mpsc::channel(IN_FLIGHT_MAX);
-        tokio::spawn(
-            Driver { link, queue, waiting: VecDeque::new(), fresh: Vec::new(), headers: String::new(), closing: false }
-                .run(),
-        );
+        tokio::spawn(Driver { link, queue, waiting: VecDeque::new(), fresh: Vec::new(), closing: false }.run());
         Self { jobs, load: Arc::default() }
     }
 
@@ -70,11 +46,11 @@ impl Connection {
     /// # Errors
     /// If the connection breaks first. The outcome of the request is then unknown.
     pub async fn send(&self, request: Request) -> Result<Response, LinkError> {
-        self.send_with(request, ExtraHeaders::default()).await
+        self.send_with(request, "").await
     }
 
-    /// Like [`Self::send`], with further `headers`.
-    pub(crate) async fn send_with(&self, request: Request, headers: ExtraHeaders) -> Result<Response, LinkError> {
+    /// Like [`Self::send`], with further `headers`, each with its line break.
+    pub(crate) async fn send_with(&self, request: Request, headers: &'static str) -> Result<Response, LinkError> {
         let (answer, wait) = oneshot::channel();
         let _guard = LoadGuard::new(&self.load);
         self.jobs.send(Job { request, headers, answer }).await.map_err(|_| LinkError::Closed)?;
@@ -113,8 +89,6 @@ struct Driver {
     queue: mpsc::Receiver<Job>,
     waiting: VecDeque<oneshot::Sender<Result<Response, LinkError>>>,
     fresh: Vec<Job>,
-    /// The buffer for the extra headers of a job.
-    headers: String,
     closing: bool,
 }
 
@@ -151,9 +125,7 @@ impl Driver {
                 Poll::Ready(0) => self.closing = true,
                 Poll::Ready(_) => {
                     for job in self.fresh.drain(..) {
-                        self.headers.clear();
-                        job.headers.write(&mut self.headers);
-                        self.link.push_with(&job.request, &self.headers);
+                        self.link.push_with(&job.request, job.headers);
                         self.waiting.push_back(job.answer);
                     }
                 }

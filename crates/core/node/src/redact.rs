@@ -193,7 +193,6 @@ mod tests {
             calls: vec![content()],
             speculations: Vec::new(),
             signed: None,
-            expiry: None,
         };
         let response = Response {
             token: 1,

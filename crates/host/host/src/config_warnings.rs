@@ -16,8 +16,7 @@ pub fn log(config: &NodeConfig) {
     }
 }
 
-/// The doubtful values, each with its reason.
-pub fn warnings(config: &NodeConfig) -> Vec<String> {
+fn warnings(config: &NodeConfig) -> Vec<String> {
     [addresses(config), numbers(config), paths(config)].concat()
 }
 

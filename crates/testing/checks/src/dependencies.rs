@@ -202,7 +202,6 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-payloads",
             "synod-sawtooth",
             "synod-bitcoin",
-            "synod-host",
             "synod-files",
             "synod-client",
             "synod-describe",

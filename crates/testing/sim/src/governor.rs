@@ -114,7 +114,6 @@ impl Governor {
             calls,
             speculations: Vec::new(),
             signed: None,
-            expiry: None,
         }
     }
 

@@ -4,7 +4,6 @@
 
 mod common;
 mod dialling;
-mod expiry;
 mod governance;
 mod hedging;
 mod own_nodes;

@@ -20,7 +20,8 @@ pub(crate) mod rest;
 mod schedule;
 mod zmtp;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
 use synod_client::Client;
 use tokio::net::TcpListener;
@@ -30,10 +31,8 @@ pub(crate) use self::executor::run;
 use self::ledger::Ledger;
 use self::processors::Processors;
 use self::queue::Queue;
-use crate::access_log::AccessLog;
-use crate::capacity::Capacity;
-use crate::listener::Listener;
-use crate::log::Warnings;
+use crate::lock;
+use crate::quota::ACCEPT_PAUSE;
 
 /// What the two ports share.
 pub(crate) struct Sawtooth {
@@ -43,11 +42,22 @@ pub(crate) struct Sawtooth {
     warnings: Warnings,
 }
 
+/// Limits the warnings that clients can cause to one a second.
+#[derive(Default)]
+struct Warnings(Mutex<Option<Instant>>);
+
+impl Warnings {
+    fn warn(&self, what: &str, why: &impl ToString) {
+        let mut last = lock(&self.0);
+        if last.is_none_or(|last| last.elapsed() >= Duration::from_secs(1)) {
+            *last = Some(Instant::now());
+            eprintln!("warning: {what}: {}", why.to_string().escape_debug());
+        }
+    }
+}
+
 /// The most processors and subscribers of a gateway for Sawtooth. Each subscriber polls the nodes.
 const CONNECTIONS_MAX: usize = 64;
-
-/// The further connections to a gateway's port for Sawtooth's processors, which have neither registered nor subscribed. New ones take the place of the oldest.
-const UNREGISTERED_MAX: usize = 16;
 
 impl Sawtooth {
     pub(crate) fn new(client: Client) -> Self {
@@ -61,12 +71,17 @@ impl Sawtooth {
 }
 
 /// Serves processors and subscribers, until the task is dropped.
-pub(crate) async fn serve(listener: TcpListener, sawtooth: Arc<Sawtooth>, access_log: Option<Arc<AccessLog>>) {
-    let listener = Listener::new(listener, Capacity { active: CONNECTIONS_MAX, spare: UNREGISTERED_MAX });
+pub(crate) async fn serve(listener: TcpListener, sawtooth: Arc<Sawtooth>) {
     let mut connections = JoinSet::new();
     loop {
-        let (stream, place) = listener.accept().await;
+        let accepted = listener.accept().await;
         while connections.try_join_next().is_some() {}
-        connections.spawn(connection::serve(stream, place, Arc::clone(&sawtooth), access_log.clone()));
+        match accepted {
+            Ok((stream, peer)) if connections.len() < CONNECTIONS_MAX => {
+                connections.spawn(connection::serve(stream, peer, Arc::clone(&sawtooth)));
+            }
+            // ZeroMQ connects again by itself.
+            Ok(_) | Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
+        }
     }
 }

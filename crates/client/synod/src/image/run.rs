@@ -19,7 +19,7 @@ use super::build::{COMMAND_LINE, INITRD, KERNEL};
 use super::disk;
 use crate::cli::{Accelerator, ImageRunArgs};
 use crate::failure::{Failure, Hint, cannot_run};
-use crate::output;
+use crate::{output, signals};
 
 /// Runs the VM of a node until it is stopped or fails.
 ///
@@ -27,7 +27,7 @@ use crate::output;
 /// If QEMU is missing, or the VM ends by itself.
 pub async fn run(args: &ImageRunArgs) -> Result<(), Failure> {
     let machine = Machine::prepare(args)?;
-    let stopped = synod_host::terminated();
+    let stopped = signals::stop();
     tokio::pin!(stopped);
     let (mut child, mut output) = tokio::select! {
         started = machine.start() => started?,
@@ -68,7 +68,7 @@ async fn print(output: &mut Output) -> Result<(), Failure> {
 async fn print_line(output: &mut Output) -> Result<bool, Failure> {
     let mut line = Vec::new();
     let size = output.read_until(b'\n', &mut line).await.hint("check the machine's processes")?;
-    output::in_background(line);
+    output::bytes(&line)?;
     Ok(size > 0)
 }
 

@@ -120,7 +120,6 @@ impl Accountability {
             calls,
             speculations: Vec::new(),
             signed: None,
-            expiry: None,
         })
     }
 

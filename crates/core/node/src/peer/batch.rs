@@ -104,7 +104,6 @@ mod tests {
             calls,
             speculations: Vec::new(),
             signed: None,
-            expiry: None,
         }
     }
 

@@ -258,7 +258,6 @@ mod tests {
             calls: vec![Bytes::new()],
             speculations: Vec::new(),
             signed: None,
-            expiry: None,
         };
         let mut inbox = Inbox::default();
         inbox.admit(Time(0), Origin::Client(0), request, None).unwrap();

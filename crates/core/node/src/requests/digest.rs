@@ -63,7 +63,6 @@ mod tests {
             calls,
             speculations: Vec::new(),
             signed: None,
-            expiry: None,
         }
     }
 

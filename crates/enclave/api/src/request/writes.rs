@@ -37,7 +37,6 @@ impl Exchange {
             calls,
             speculations,
             signed: self.signed.clone(),
-            expiry: self.expiry,
         };
         Submission { result: self.send(request), at: Instant::now() }
     }

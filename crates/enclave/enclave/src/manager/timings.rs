@@ -138,7 +138,6 @@ mod tests {
             calls: vec![Bytes::new()],
             speculations: Vec::new(),
             signed: None,
-            expiry: None,
         };
         vec![request; count]
     }

@@ -12,7 +12,6 @@ mod panics;
 mod removal;
 mod serving;
 mod shares;
-mod stalled_disk;
 mod world;
 
 use bytes::Bytes;

@@ -17,7 +17,6 @@ mod supervision;
 #[cfg(test)]
 mod tests;
 mod watchdog;
-mod worker_log;
 
 use std::io;
 use std::sync::mpsc::Sender;

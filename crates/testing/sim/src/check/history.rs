@@ -134,7 +134,6 @@ impl History {
             calls,
             speculations: Vec::new(),
             signed: None,
-            expiry: None,
         }
     }
 
@@ -256,7 +255,6 @@ pub const fn is_unavailable(refusal: Refusal) -> bool {
         Refusal::NoLeader
             | Refusal::NodeRemoved
             | Refusal::Stopping
-            | Refusal::DiskStalled
             | Refusal::LedgerUnreadable
             | Refusal::KeysUnavailable
             | Refusal::TooManyPending

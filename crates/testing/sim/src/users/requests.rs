@@ -173,7 +173,6 @@ impl User<'_> {
             calls,
             speculations: Vec::new(),
             signed: None,
-            expiry: None,
         }
     }
 

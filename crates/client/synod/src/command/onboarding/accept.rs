@@ -74,7 +74,7 @@ pub fn accept(args: &NetworkAcceptArgs, json: bool) -> Result<(), Failure> {
         );
         return Ok(());
     };
-    if node.is_running() {
+    if crate::command::node::is_running(node) {
         eprintln!("the node runs already");
         return Ok(());
     }

@@ -23,7 +23,6 @@ impl Cluster {
             calls: vec![call],
             speculations: Vec::new(),
             signed: None,
-            expiry: None,
         }
     }
 

@@ -206,7 +206,6 @@ impl World {
             calls: vec![call],
             speculations: Vec::new(),
             signed: None,
-            expiry: None,
         };
         self.history.note_submitted(&request);
         request
