@@ -185,6 +185,7 @@ GET /v1/transactions/{txid}
 GET /v1/receipts/{txid}
 GET /v1/ethereum/main/receipts/0x{nonce}
 GET /v1/service
+GET /v1/expiry
 GET /v1/nodes
 GET /v1/evidence
 GET /v1/constitution

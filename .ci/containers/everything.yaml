@@ -1,6 +1,7 @@
 # Values that render every part of the chart.
 image: localhost/synod@sha256:1111111111111111111111111111111111111111111111111111111111111111
 imagePullSecrets: [{name: registry}]
+logFormat: json
 node:
   upgrade:
     to: localhost/synod@sha256:2222222222222222222222222222222222222222222222222222222222222222
@@ -29,6 +30,7 @@ gateway:
   allowHosts: [gateway.example.org]
   api: [log, receipts]
   extraArgs: [--allow-origin=https://wallet.example.org]
+  accessLog: true
   extraEnv: [{name: NO_PROXY, value: "*"}]
   service: {type: NodePort}
 monitoring:

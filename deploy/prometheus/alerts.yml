@@ -83,12 +83,12 @@ groups:
           description: "This is normal while a node joins. Otherwise, check its disk and its connections."
 
       - alert: SynodClocksDiffer
-        expr: synod_clock_offset_seconds > 20 or synod_host_clock_offset_seconds > 20
+        expr: synod_clock_offset_seconds > 2 or synod_host_clock_offset_seconds > 2
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The clock of the node {{ $labels.instance }} or of its machine is more than 20 s from the network's time."
-          description: "Nodes that are 60 s apart reject blocks. Correct the machine's time. Then restart the node, or let it catch up by 43 s a day."
+          summary: "The clock of the node {{ $labels.instance }} or of its machine is more than 2 s from the network's time."
+          description: "The network tolerates only a minority of wrong clocks. Synchronise the machine's clock. If synod_clock_offset_seconds stays high, restart the node."
 
       - alert: SynodClockWrong
         expr: abs(synod_clock_timestamp_seconds - timestamp(synod_clock_timestamp_seconds)) > 20
@@ -143,6 +143,13 @@ groups:
           summary: "The node {{ $labels.instance }} cannot repair a damaged file of its ledger."
           description: "`synod node status` names the file. Check the disk, and start a peer that has the records."
 
+      - alert: SynodLogBlocked
+        expr: synod_log_stalled_seconds > 60 or increase(synod_log_lines_dropped_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The log of the node {{ $labels.instance }} is stuck, or loses lines."
+          description: "The node keeps serving. Check the program or the disk that takes its standard error. If the reader of a pipe has ended, restart the node."
+
       - alert: SynodLedgerIncomplete
         expr: synod_ledger_missing_records > 0 and changes(synod_ledger_missing_records[15m]) == 0
         for: 15m
@@ -150,6 +157,22 @@ groups:
         annotations:
           summary: "The new node {{ $labels.instance }} gets no older records."
           description: "Its log names the cause. It needs disk space, and a running peer with the whole ledger."
+
+      - alert: SynodDiskStalled
+        expr: synod_disk_stalled == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of the node {{ $labels.instance }} hangs, so the node cannot serve."
+          description: "Repair the disk or its mount. The node returns by itself, and a restart does not help."
+
+      - alert: SynodFilesStalled
+        expr: synod_files_stalled > 0 unless synod_disk_stalled == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A volume of the node {{ $labels.instance }} does not respond."
+          description: "`synod node status` names the files, such as payloads or the archive. Repair their disk or mount."
 
       - alert: SynodDiskLow
         expr: synod_disk_low == 1

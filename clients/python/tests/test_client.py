@@ -26,6 +26,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 from synod import Client, PemSigner, Service, SynodError, claims, models
+from synod._http import _aged
 
 DIR, FIXTURES = Path(os.environ["SYNOD_DIR"]), Path(os.environ["FIXTURES"])
 FIRST_URL = os.environ["MEMBER_1_URL"]
@@ -56,16 +57,23 @@ def decide(actions):
 
 
 @contextlib.contextmanager
-def proxy(handle):
-    """Yields a URL. `handle(request, body, forward)` returns a status and a body, or None to break the connection."""
+def proxy(handle, handles_expiry: bool = False):
+    """Yields a URL. `handle(request, body, forward)` returns a status and a body, or None to break the connection.
+
+    It sees the requests for an expiry only with `handles_expiry`.
+    """
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self):
             def forward(body):
-                response = urllib3.request(self.command, FIRST_URL + self.path, body=body or None, timeout=60)
+                headers = {name: value for name, value in self.headers.items() if name == "synod-expiry"}
+                url = FIRST_URL + self.path
+                response = urllib3.request(self.command, url, body=body or None, headers=headers, timeout=60)
                 return response.status, response.data
 
-            if response := handle(self, self.rfile.read(int(self.headers.get("content-length", 0))), forward):
+            body = self.rfile.read(int(self.headers.get("content-length", 0)))
+            is_passed_on = self.path.endswith("/v1/expiry") and not handles_expiry
+            if response := forward(body) if is_passed_on else handle(self, body, forward):
                 self.send_response(response[0])
                 self.end_headers()
                 self.wfile.write(response[1])
@@ -260,6 +268,49 @@ class Connections(Case):
             unknown, refused = (self.refuses("HttpError", client.put_message, 3, "") for _ in range(2))
         self.assertEqual((unknown.may_have_run, len(unknown.request_id), refused.may_have_run), (True, 32, False))
         self.assertIn("may have run", unknown.hint)
+
+    def test_a_silent_connection_is_replaced_and_the_expiry_kept(self) -> None:
+        expiries, responses, is_over = [], [], threading.Event()
+
+        def hold_the_first(request: BaseHTTPRequestHandler, body: bytes, forward: typing.Any) -> typing.Any:
+            expiries.append(request.headers["synod-expiry"])
+            if len(expiries) == 1:
+                responses.append(forward(body))
+                is_over.wait()
+                return None
+            return forward(body)
+
+        with proxy(hold_the_first) as url, Client(url) as client:
+            try:
+                txid = client.put_message(3, "once")
+                client.put_message(3, "again", request_id="cd" * 16)
+            finally:
+                is_over.set()
+        self.assertEqual(json.loads(responses[0][1])["txid"], txid)
+        self.assertEqual(expiries[0], expiries[1])
+        self.assertEqual(expiries[0][-3:], "+60")
+        self.assertLessEqual(int(expiries[-1].partition("+")[2]), 25)
+
+    def test_a_retry_that_has_waited_for_its_expiry_lives_shorter(self) -> None:
+        self.assertEqual(_aged("14+25", 0.9, "cd" * 16), "14+25")
+        self.assertEqual(_aged("14+25", 10.2, "cd" * 16), "14+15")
+        with self.assertRaises(SynodError) as raised:
+            _aged("14+25", 35, "cd" * 16)
+        self.assertTrue(raised.exception.may_have_run)
+
+    def test_nodes_get_the_expiry_unless_the_gateway_has_none(self) -> None:
+        def with_expiry(status: int, document: object) -> typing.Any:
+            def handle(request: BaseHTTPRequestHandler, body: bytes, forward: typing.Any) -> typing.Any:
+                return (status, json.dumps(document).encode()) if request.path == "/v1/expiry" else forward(body)
+
+            return proxy(handle, handles_expiry=True)
+
+        with with_expiry(404, {}) as url, Client(url) as client:
+            client.put_message(3, "through an earlier gateway")
+        with with_expiry(200, {"new_request": "999999+60", "possible_retry": ""}) as url, Client(url) as client:
+            error = self.refuses("NoNodeAnswered", client.put_message, 3, "too early")
+        self.assertTrue(error.may_have_run and "declined" not in str(error), error)
+        self.assertEqual(first.get_message(3).text, "through an earlier gateway")
 
     def test_errors_have_reasons(self):
         error = self.refuses(".*", first.dry_run, [{"action": "remove_node", "node": 9}])

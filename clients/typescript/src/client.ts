@@ -2,7 +2,7 @@
 
 import { type Bytes, type Content, concat, digestBytes, fromBase64, type Key, toBase64, toHex, u64 } from "./bytes.js";
 import { SynodError } from "./error.js";
-import { Http, type HttpOptions } from "./http.js";
+import { Http, type HttpOptions, IS_NEW_ID } from "./http.js";
 import { KeyGuard, refuseKeys } from "./pasted-keys.js";
 import type { Schemas } from "./schemas.js";
 import type { Signer } from "./signer.js";
@@ -30,8 +30,8 @@ export interface Message {
 /**
  * A client of one gateway. Each failure is a `SynodError`.
  *
- * The client repeats a request after a broken connection, and after the statuses 502 to 504. Each write carries a
- * request ID, so it is executed once.
+ * The client repeats a request after a broken or silent connection, and after the statuses 502 to 504. Each write
+ * carries a request ID and an expiry, so it is executed once.
  *
  * A private key looks like an actor's ID, so the client sends only IDs that the network has published.
  */
@@ -45,6 +45,11 @@ export class Client {
     this.#http = new Http(url, options);
     this.#guard = new KeyGuard(this.#http);
     this.#network = options.network === undefined ? undefined : digestBytes(options.network);
+  }
+
+  /** Values for the header `synod-expiry`, for writes that you send without this client. */
+  async getExpiry(): Promise<Schemas["Expiries"]> {
+    return this.#http.call<"get_expiry">("GET", "expiry");
   }
 
   // The log
@@ -340,7 +345,7 @@ function certifiedFlag({ certified }: { certified?: boolean }): { certified?: tr
 }
 
 function once({ requestId }: WriteOptions) {
-  return { request_id: requestId ?? toHex(crypto.getRandomValues(new Uint8Array(16))) };
+  return { request_id: requestId ?? toHex(crypto.getRandomValues(new Uint8Array(16))), [IS_NEW_ID]: !requestId };
 }
 
 function encoded(message: Content): Schemas["NewMessage"] {

@@ -20,9 +20,14 @@ type Body<O extends Operation> = operations[O] extends { requestBody: { content:
   ? B
   : never;
 
+/** Marks the query or the body of a write whose request ID was never sent before. */
+export const IS_NEW_ID = Symbol("is new ID");
+
 export class Http {
   readonly #url: string;
   readonly #options: HttpOptions;
+  /** The gateway's last expiries, or null if it has none, and when they arrived. */
+  #expiries: { values: Schemas["Expiries"] | null; at: number } | undefined;
 
   constructor(url: string | URL, options: HttpOptions) {
     this.#url = `${url}`.trim().replace(/\/+$/, "");
@@ -63,26 +68,64 @@ export class Http {
     const secrets = [token, parameters.get("login") ?? "", ...inUrl];
     const waitSeconds = Math.min(Math.max(Number(parameters.get("wait")) || 0, 0), WAIT_SECONDS_MAX);
     const timeoutMs = Math.ceil((this.#options.timeoutMs ?? TIMEOUT_MS) + 1000 * waitSeconds);
-    const signal = AbortSignal.timeout(timeoutMs);
-    const request: RequestInit = { method, headers, body: JSON.stringify(body, exact), redirect: "manual", signal };
+    const text: string | undefined = JSON.stringify(body, exact);
     const requestId = parameters.get("request_id") ?? (body as { request_id?: string } | undefined)?.request_id;
     // Unlike `performance.now`, this clock goes on while the machine sleeps.
-    const retriesEnd = Date.now() + Math.min(timeoutMs, RETRY_MS_MAX);
+    const retriesEnd = Date.now() + Math.min(timeoutMs, RETRY_MS_MAX + 1000 * waitSeconds);
+    const end = performance.now() + timeoutMs;
+    if (requestId) {
+      const isNewId = [query, body].some((part) => (part as { [IS_NEW_ID]?: boolean } | undefined)?.[IS_NEW_ID]);
+      const askedAt = Date.now();
+      const expiries = await this.#currentExpiries();
+      if (expiries) {
+        const expiry = isNewId ? expiries.new_request : aged(expiries.possible_retry, Date.now() - askedAt, requestId);
+        headers.set("synod-expiry", expiry);
+      }
+    }
+    const request: RequestInit = { method, headers, body: text, redirect: "manual" };
+    const expectedMs = 1000 * waitSeconds + (text?.length ?? 0) / BYTES_PER_MS_MIN;
     const pauses = [...PAUSES_MS];
+    let silenceMs = SILENCE_MS_FIRST;
     let isUncertain = false;
     for (;;) {
-      const outcome = await this.#attempt(url, request, secrets);
+      // A dead connection looks like a slow gateway. So an attempt ends after some silence, and the next one is more
+      // patient. A slow request must keep most of its time for one attempt.
+      const remainingMs = Math.max(end - performance.now(), 0);
+      const mayRetry = pauses.length > 0 && Date.now() + silenceMs + expectedMs < retriesEnd;
+      const isImpatient = mayRetry && 4 * silenceMs + 1000 * waitSeconds <= remainingMs;
+      const patienceMs = isImpatient ? silenceMs + expectedMs : remainingMs;
+      const outcome = await this.#attempt(url, request, secrets, patienceMs, remainingMs);
       if (!(outcome instanceof SynodError)) return outcome;
       const status = outcome.status ?? 0;
       // The refusal of a retry says nothing about an earlier attempt.
       isUncertain ||= status < 300 || status >= 500 || outcome.code === "RequestIdReused";
-      const pause = outcome.code === "ConnectionFailed" || [502, 503, 504].includes(status) ? pauses.shift() : 0;
+      const wasSilent = isImpatient && outcome.code === "Timeout";
+      if (wasSilent) silenceMs *= 2;
+      const isTemporary = wasSilent || outcome.code === "ConnectionFailed" || [502, 503, 504].includes(status);
+      const pause = isTemporary ? pauses.shift() : 0;
       if (pause && Date.now() + pause < retriesEnd) {
         await new Promise((resolve) => setTimeout(resolve, pause));
         if (Date.now() < retriesEnd) continue;
       }
       throw requestId && isUncertain ? uncertain(outcome, requestId) : outcome;
     }
+  }
+
+  /** The expiries for a write that begins now. The clock decides only when to ask the gateway again. */
+  async #currentExpiries(): Promise<Schemas["Expiries"] | null> {
+    const known = this.#expiries;
+    if (known && Math.abs(Date.now() - known.at) <= EXPIRIES_MS_MAX) return known.values;
+    let values = null;
+    try {
+      values = await this.call<"get_expiry">("GET", "expiry");
+    } catch (error) {
+      const status = (error instanceof SynodError && error.status) || 0;
+      if (status < 400 || status >= 500) throw error;
+      // An earlier gateway lacks the operation. After another refusal, that of the write explains more.
+      if (status !== 404) return null;
+    }
+    this.#expiries = { values, at: Date.now() };
+    return values;
   }
 
   async #token(): Promise<string> {
@@ -92,22 +135,43 @@ export class Http {
     throw new SynodError("ArgumentNotValid", "the token has characters that a header cannot carry");
   }
 
-  /** The response, or else a `SynodError`. */
-  async #attempt(url: string, request: RequestInit, secrets: string[]): Promise<object> {
+  /** The response, or else a `SynodError`. It must begin within `patienceMs`, and end within `remainingMs`. */
+  async #attempt(
+    url: string,
+    request: RequestInit,
+    secrets: string[],
+    patienceMs: number,
+    remainingMs: number,
+  ): Promise<object> {
     const { fetch = globalThis.fetch } = this.#options;
+    const controller = new AbortController();
+    const [silence, deadline] = [patienceMs, remainingMs].map((ms) => setTimeout(() => controller.abort(), ms));
     try {
-      const response = await fetch(url, request);
+      const response = await fetch(url, { ...request, signal: controller.signal });
+      clearTimeout(silence);
       const text = await response.text();
       if (response.status !== 200) return refusal(response.status, text, secrets);
       return parseObject(text) ?? new SynodError("InvalidResponse", "the response is not that of the API", CHECK_URL, 200);
     } catch (error) {
-      if (request.signal?.aborted) return new SynodError("Timeout", "the gateway has not responded in time", CHECK_URL);
+      if (controller.signal.aborted) return new SynodError("Timeout", "the gateway has not responded in time", CHECK_URL);
       // Node.js gives a code such as ECONNREFUSED.
       const code = (error as { cause?: { code?: string } }).cause?.code;
       const message = `the connection to the gateway has failed${code ? `: ${code}` : ""}`;
       return new SynodError("ConnectionFailed", message, CHECK_URL);
+    } finally {
+      clearTimeout(silence);
+      clearTimeout(deadline);
     }
   }
+}
+
+/** The expiry of a possible retry that has waited for it. The ID of the earlier attempt has aged meanwhile. */
+function aged(expiry: string, waitedMs: number, requestId: string): string {
+  const parts = /^(\d+)\+(\d+)$/.exec(expiry);
+  if (!parts) return expiry;
+  const lifetime = Number(parts[2]) - Math.max(Math.floor(waitedMs / 1000), 0);
+  if (lifetime >= 1) return `${parts[1]}+${lifetime}`;
+  throw uncertain(new SynodError("Timeout", "the gateway has not responded in time", CHECK_URL), requestId);
 }
 
 function uncertain({ code, message, hint, status, reasons }: SynodError, requestId: string): SynodError {
@@ -154,6 +218,12 @@ const WAIT_SECONDS_MAX = 25;
 const PAUSES_MS = [50, 250, 1000, 3000];
 /** The ledger remembers a request ID for 60 s, of which the gateway's own retries may take 30 s. */
 const RETRY_MS_MAX = 30_000;
+/** How long the first attempt waits for a response: longer than an election. */
+const SILENCE_MS_FIRST = 5000;
+/** A large body may take as long as on a line of 256 kbit/s. */
+const BYTES_PER_MS_MIN = 32;
+/** How long the gateway's expiries serve for new writes, whose lifetime is shorter by as much. */
+const EXPIRIES_MS_MAX = 5000;
 /** The gateway accepts no shorter token. Shorter parts of a path are a proxy's prefix. */
 const TOKEN_SIZE_MIN = 16;
 /** Enough for the gateway's own texts. */

@@ -259,6 +259,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/expiry": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Values for the header synod-expiry of a write that begins within some seconds. */
+        get: operations["get_expiry"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/groups/{name}": {
         parameters: {
             query?: never;
@@ -846,6 +863,13 @@ export interface components {
             constitution: string;
             network: components["schemas"]["Digest"];
             nodes: components["schemas"]["Attestation"][];
+        };
+        /** @description A write that keeps its request ID and its expiry runs at most once, however late a copy arrives. */
+        Expiries: {
+            /** @description For a request ID that was never sent. */
+            new_request: string;
+            /** @description For a request ID that may have been sent in the last 30 s, with another expiry or with none. */
+            possible_retry: string;
         };
         /** @description A message, the record of a payload, or an event. */
         FeedChange: {
@@ -1626,6 +1650,28 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Evidence"];
+                };
+            };
+            "4XX": components["responses"]["Error"];
+            "5XX": components["responses"]["Error"];
+        };
+    };
+    get_expiry: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Expiries"];
                 };
             };
             "4XX": components["responses"]["Error"];

@@ -47,14 +47,21 @@ async function decide(actions) {
   assert.equal((await second.vote(ballot)).status, "Accepted");
 }
 
-/** Returns a URL. `handle(request, body, forward)` gives a status and a body, or nothing to break the connection. */
-async function proxy(t, handle) {
+/**
+ * Returns a URL. `handle(request, body, forward)` gives a status and a body, or nothing to break the connection. It sees
+ * the requests for an expiry only with `handlesExpiry`.
+ */
+async function proxy(t, handle, handlesExpiry = false) {
   const server = createServer(async (request, response) => {
     const forward = async (body) => {
-      const forwarded = await fetch(MEMBER_1_URL + request.url, { method: request.method, body: body || undefined });
+      const { method, headers: { "synod-expiry": expiry } } = request;
+      const headers = expiry ? { "synod-expiry": expiry } : {};
+      const forwarded = await fetch(MEMBER_1_URL + request.url, { method, headers, body: body || undefined });
       return [forwarded.status, await forwarded.text()];
     };
-    const [status, body, type = "text/html"] = (await handle(request, await textOf(request), forward)) ?? [];
+    const isPassedOn = request.url.endsWith("/v1/expiry") && !handlesExpiry;
+    const handled = isPassedOn ? forward("") : handle(request, await textOf(request), forward);
+    const [status, body, type = "text/html"] = (await handled) ?? [];
     status ? response.writeHead(status, { "content-type": type }).end(body) : response.destroy();
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
@@ -181,6 +188,35 @@ test("an error says when a write may have run", async (t) => {
   const refused = await refuses("HttpError", client.putMessage(3, ""));
   assert.deepEqual([unknown.mayHaveRun, unknown.requestId.length, refused.mayHaveRun], [true, 32, false]);
   assert.match(unknown.hint, /may have run/);
+});
+
+test("a silent connection is replaced, and the expiry kept", async (t) => {
+  const [expiries, responses] = [[], []];
+  const holdTheFirst = async (request, body, forward) => {
+    const isFirst = expiries.push(request.headers["synod-expiry"]) === 1;
+    responses.push(await forward(body));
+    return isFirst ? new Promise(() => {}) : responses.at(-1);
+  };
+  const client = new Client(await proxy(t, holdTheFirst));
+  const txid = await client.putMessage(3, "once");
+  await client.putMessage(3, "again", { requestId: "cd".repeat(16) });
+  assert.equal(JSON.parse(responses[0][1]).txid, txid);
+  assert.equal(expiries[0], expiries[1]);
+  assert.equal(expiries[0].slice(-3), "+60");
+  assert.ok(Number(expiries.at(-1).split("+")[1]) <= 25);
+});
+
+test("nodes get the expiry, unless the gateway has none", async (t) => {
+  const withExpiry = async (status, document) => {
+    const handle = (request, body, forward) =>
+      request.url === "/v1/expiry" ? [status, JSON.stringify(document)] : forward(body);
+    return new Client(await proxy(t, handle, true));
+  };
+  await (await withExpiry(404, {})).putMessage(3, "through an earlier gateway");
+  const early = await withExpiry(200, { new_request: "999999+60", possible_retry: "" });
+  const error = await refuses("NoNodeAnswered", early.putMessage(3, "too early"));
+  assert.ok(error.mayHaveRun && !error.message.includes("declined"), error);
+  assert.equal((await first.getMessage(3)).text, "through an earlier gateway");
 });
 
 test("errors have reasons", async () => {

@@ -102,6 +102,21 @@ tests:
           - { labels: '{alertname="SynodNodeLags"}', value: 1 }
           - { labels: '{alertname="SynodStateDiffers"}', value: 1 }
 
+  - name: disks hang
+    interval: 1m
+    input_series:
+      - { series: 'synod_role{job="synod", instance="a", role="leader"}', values: '1x20' }
+      - { series: 'synod_disk_stalled{job="synod", instance="a"}', values: '0x20' }
+      - { series: 'synod_files_stalled{job="synod", instance="a"}', values: '1x20' }
+      - { series: 'synod_disk_stalled{job="synod", instance="b"}', values: '1x20' }
+      - { series: 'synod_files_stalled{job="synod", instance="b"}', values: '1x20' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="SynodDiskStalled"}', value: 1 }
+          - { labels: '{alertname="SynodFilesStalled"}', value: 1 }
+
   - name: space and time run out
     interval: 1m
     input_series:
@@ -195,6 +210,20 @@ tests:
         exp_samples:
           - { labels: '{alertname="SynodLedgerDamaged"}', value: 1 }
 
+  - name: a log is stuck, and another loses lines
+    interval: 1m
+    input_series:
+      - { series: 'synod_role{job="synod", instance="a", role="leader"}', values: '1x20' }
+      - { series: 'synod_log_stalled_seconds{job="synod", instance="a"}', values: '0+60x20' }
+      - { series: 'synod_log_lines_dropped_total{job="synod", instance="b"}', values: '0+3x20' }
+      - { series: 'synod_log_stalled_seconds{job="synod", instance="c"}', values: '0x20' }
+      - { series: 'synod_log_lines_dropped_total{job="synod", instance="c"}', values: '7x20' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="SynodLogBlocked"}', value: 2 }
+
   - name: a new node gets no older records
     interval: 1m
     input_series:
@@ -215,7 +244,7 @@ tests:
       - { series: 'synod_clock_timestamp_seconds{job="synod", instance="a"}', values: '40+60x20' }
       - { series: 'synod_clock_timestamp_seconds{job="synod", instance="b"}', values: '0+60x20' }
       - { series: 'synod_clock_offset_seconds{job="synod", instance="b"}', values: '0x20' }
-      - { series: 'synod_host_clock_offset_seconds{job="synod", instance="b"}', values: '40x20' }
+      - { series: 'synod_host_clock_offset_seconds{job="synod", instance="b"}', values: '4x20' }
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 10m

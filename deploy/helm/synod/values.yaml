@@ -3,6 +3,8 @@
 # Required, as REPOSITORY@sha256:DIGEST. Only the build that created the node can read its key, so a tag is refused.
 image: ""
 imagePullSecrets: []
+# The format of the logs of the node and the gateway: text, or json for one object on each line.
+logFormat: text
 
 node:
   enabled: true
@@ -70,6 +72,8 @@ gateway:
   allowHosts: []
   # The parts of the JSON API, such as [nodes, receipts, log].
   api: []
+  # Writes who has asked for what to standard output, as JSON.
+  accessLog: false
   extraArgs: []
   extraEnv: []
   # "::" in a cluster with IPv6.

@@ -13,7 +13,7 @@ from urllib.parse import quote
 
 from . import _login, _statement, models
 from ._error import SynodError
-from ._http import Http
+from ._http import Http, NewId
 from ._pasted_keys import KeyGuard, refuse_keys
 from ._signer import Signer
 from ._values import digest_bytes, to_base64, to_bytes, u64
@@ -28,9 +28,9 @@ class Client:
     - `timeout` is in seconds, for one request with its retries.
     - `tls` is for a private CA.
 
-    The client repeats a request after a broken connection, and after the statuses 502 to 504. Each write carries a
-    `request_id`, so it is executed once. To repeat one yourself within 30 s, pass the same 32 random hexadecimal
-    digits.
+    The client repeats a request after a broken or silent connection, and after the statuses 502 to 504. Each write
+    carries a `request_id` and an expiry, so it is executed once. To repeat one yourself within 30 s, pass the same 32
+    random hexadecimal digits.
 
     A private key looks like an actor's ID, so the client sends only IDs that the network has published.
     """
@@ -57,6 +57,10 @@ class Client:
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+    def get_expiry(self) -> models.Expiries:
+        """Values for the header `synod-expiry`, for writes that you send without this client."""
+        return self._http.call(models.Expiries, "GET", "expiry")
 
     # The log
 
@@ -368,7 +372,7 @@ class _Receipt:
 
 
 def _once(request_id: str | None) -> str:
-    return request_id or secrets.token_hex(16)
+    return request_id or NewId(secrets.token_hex(16))
 
 
 def _flag(is_set: bool) -> str | None:

@@ -5,7 +5,10 @@ import dataclasses
 import functools
 import json
 import re
+import socket
 import ssl
+import struct
+import sys
 import time
 import types
 import typing
@@ -16,8 +19,13 @@ from urllib.parse import urlencode
 import urllib3
 
 from ._error import Reason, SynodError
+from .models import Expiries
 
 T = TypeVar("T")
+
+
+class NewId(str):
+    """A request ID that was never sent before."""
 
 
 class Http:
@@ -34,7 +42,11 @@ class Http:
         self._token = token
         self._timeout = timeout
         # Without urllib3's retries, which would also follow redirects.
-        self._pool = urllib3.PoolManager(ssl_context=tls, retries=False, maxsize=_IDLE_CONNECTIONS_MAX)
+        self._pool = urllib3.PoolManager(
+            ssl_context=tls, retries=False, maxsize=_IDLE_CONNECTIONS_MAX, socket_options=_socket_options()
+        )
+        # The gateway's last expiries, or None if it has none, and when they arrived.
+        self._expiries: tuple[Expiries | None, float] | None = None
 
     def close(self) -> None:
         self._pool.clear()
@@ -47,6 +59,7 @@ class Http:
         Any request may be repeated, so a write must have a `request_id`, in its query or its body.
         """
         query = {name: value for name, value in query.items() if value is not None}
+        start = time.monotonic()
         token = (self._token() if callable(self._token) else self._token or "").strip()
         if not re.fullmatch(r"[!-~]*", token):
             raise SynodError("ArgumentNotValid", "the token has characters that a header cannot carry")
@@ -59,10 +72,13 @@ class Http:
         data = None if body is None else json.dumps(body, ensure_ascii=False).encode()
         if data:
             headers["content-type"] = "application/json"
+        if request_id and (expiry := self._expiry(request_id)):
+            headers["synod-expiry"] = expiry
+        wait = max(query.get("wait", 0), 0)
+        attempts = _Attempts(start, self._timeout, wait, len(data or b""))
         is_uncertain = False
-        for remaining in _attempts(self._timeout + max(query.get("wait", 0), 0)):
+        for limit in attempts:
             try:
-                limit = urllib3.Timeout(total=remaining)
                 response = self._pool.request(method, url, body=data, headers=headers, timeout=limit, redirect=False)
                 if response.status == 200:
                     document = json.loads(response.data)
@@ -70,29 +86,106 @@ class Http:
                 failure = _refusal(response, [token, query.get("login", ""), *in_url])
             except urllib3.exceptions.HTTPError as error:
                 failure = _failure(error)
+                # The idle connections are probably dead too.
+                self._pool.clear()
             except (ValueError, KeyError, TypeError):
                 failure = SynodError("InvalidResponse", "the response is not that of the API", _CHECK_URL, 200)
             # The refusal of a retry says nothing about an earlier attempt.
             is_uncertain |= not 300 <= (failure.status or 0) < 500 or failure.code == "RequestIdReused"
-            if failure.code != "ConnectionFailed" and failure.status not in (502, 503, 504):
+            if failure.code == "Timeout":
+                attempts.note_silence()
+            elif failure.code != "ConnectionFailed" and failure.status not in (502, 503, 504):
                 break
         if request_id and is_uncertain:
             failure.may_have_run = True
-            failure.request_id = request_id
+            failure.request_id = str(request_id)
             failure.hint = _MAY_HAVE_RUN + (failure.hint or _CHECK_URL).removeprefix(_MAY_HAVE_RUN)
         raise failure
 
+    def _expiry(self, request_id: str) -> str | None:
+        """The expiry for all attempts of a write. The clock decides only when to ask the gateway again."""
+        known = self._expiries
+        # Unlike `time.monotonic`, this clock goes on while the machine sleeps.
+        began_at = time.time()
+        if known is None or not 0 <= time.time() - known[1] <= _EXPIRIES_SECONDS_MAX:
+            try:
+                known = self.call(Expiries, "GET", "expiry"), time.time()
+            except SynodError as error:
+                if not 400 <= (error.status or 0) < 500:
+                    raise
+                # An earlier gateway lacks the operation. After another refusal, that of the write explains more.
+                if error.status != 404:
+                    return None
+                known = None, time.time()
+            self._expiries = known
+        expiries = known[0]
+        if expiries is None:
+            return None
+        if isinstance(request_id, NewId):
+            return expiries.new_request
+        return _aged(expiries.possible_retry, time.time() - began_at, request_id)
 
-def _attempts(timeout: float) -> Iterator[float]:
-    """Yields the seconds that are left for each attempt, and pauses between them."""
-    start = time.monotonic()
-    yield timeout
-    for pause in _PAUSES:
-        time.sleep(max(0, min(pause, start + timeout - time.monotonic())))
-        elapsed = time.monotonic() - start
-        if elapsed >= min(timeout, _RETRY_SECONDS_MAX):
-            return
-        yield timeout - elapsed
+
+def _aged(expiry: str, waited: float, request_id: str) -> str:
+    """The expiry of a possible retry that has `waited` for it. The ID of the earlier attempt has aged meanwhile."""
+    parts = re.fullmatch(r"(\d+)\+(\d+)", expiry)
+    if parts is None:
+        return expiry
+    lifetime = int(parts[2]) - max(int(waited), 0)
+    if lifetime < 1:
+        failure = SynodError("Timeout", "the gateway has not responded in time", _MAY_HAVE_RUN + _CHECK_URL)
+        failure.may_have_run = True
+        failure.request_id = str(request_id)
+        raise failure
+    return f"{parts[1]}+{lifetime}"
+
+
+class _Attempts:
+    """Yields the timeout of each attempt, and pauses between them.
+
+    A dead connection looks like a slow gateway. So silence ends an attempt, and the next one is more patient.
+    """
+
+    def __init__(self, start: float, timeout: float, wait: float, body_size: int) -> None:
+        self._ends_at = start + timeout + wait
+        self._retries_end_at = start + min(timeout, _RETRY_SECONDS_MAX) + wait
+        self._wait = wait
+        self._sending = body_size / _BYTES_PER_SECOND_MIN
+        self._silence = _SILENCE_SECONDS_FIRST
+
+    def note_silence(self) -> None:
+        self._silence *= 2
+
+    def __iter__(self) -> Iterator[urllib3.Timeout]:
+        for pause in _PAUSES:
+            yield self._limit(may_retry=True)
+            time.sleep(max(0, min(pause, self._ends_at - time.monotonic())))
+            if time.monotonic() >= self._retries_end_at:
+                return
+        yield self._limit(may_retry=False)
+
+    def _limit(self, may_retry: bool) -> urllib3.Timeout:
+        now = time.monotonic()
+        remaining = max(self._ends_at - now, _ATTEMPT_SECONDS_MIN)
+        patience = self._silence + self._wait + self._sending
+        # For urllib3, sending is a part of connecting.
+        connect = _CONNECT_SECONDS_MAX + self._sending
+        # A slow request must keep most of its time for one attempt.
+        if may_retry and now + patience < self._retries_end_at and 4 * self._silence + self._wait <= remaining:
+            return urllib3.Timeout(total=patience, connect=connect)
+        return urllib3.Timeout(total=remaining, connect=connect)
+
+
+def _socket_options() -> list[tuple[int, int, int | bytes]]:
+    # Closing resets a connection. Otherwise the kernel would go on sending a request that was abandoned.
+    no_linger = struct.pack("HH" if sys.platform == "win32" else "ii", 1, 0)
+    options: list[tuple[int, int, int | bytes]] = [
+        (socket.IPPROTO_TCP, socket.TCP_NODELAY, 1),
+        (socket.SOL_SOCKET, socket.SO_LINGER, no_linger),
+        (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
+    ]
+    known = [(getattr(socket, name), value) for name, value in _KEEP_ALIVE.items() if hasattr(socket, name)]
+    return options + [(socket.IPPROTO_TCP, option, value) for option, value in known]
 
 
 def _failure(error: urllib3.exceptions.HTTPError) -> SynodError:
@@ -147,6 +240,18 @@ _MAY_HAVE_RUN = "the write may have run; "
 _PAUSES = (0.05, 0.25, 1.0, 3.0)
 # The ledger remembers a request ID for 60 s, of which the gateway's own retries may take 30 s.
 _RETRY_SECONDS_MAX = 30
+# How long the first attempt waits for a response: longer than an election.
+_SILENCE_SECONDS_FIRST = 5.0
+# Enough for three packets that open a connection. Later ones are ever further apart, so a new attempt is quicker.
+_CONNECT_SECONDS_MAX = 5.0
+# The time of an attempt whose expiry has arrived at the last moment. urllib3 refuses a timeout of zero.
+_ATTEMPT_SECONDS_MIN = 0.001
+# A large body may take as long as on a line of 256 kbit/s.
+_BYTES_PER_SECOND_MIN = 32_000
+# Ends a connection after 11 s without a sign of life, even during the last attempt.
+_KEEP_ALIVE = {"TCP_KEEPIDLE": 5, "TCP_KEEPINTVL": 2, "TCP_KEEPCNT": 3}
+# How long the gateway's expiries serve for new writes, whose lifetime is shorter by as much.
+_EXPIRIES_SECONDS_MAX = 5
 # The gateway accepts no shorter token. Shorter parts of a path are a proxy's prefix.
 _TOKEN_SIZE_MIN = 16
 # Enough for the gateway's own texts.

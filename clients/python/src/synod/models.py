@@ -10,6 +10,16 @@ Choice = Literal["accept", "reject"]
 
 
 @dataclass(frozen=True)
+class Expiries:
+    """A write that keeps its request ID and its expiry runs at most once, however late a copy arrives."""
+
+    new_request: str
+    """For a request ID that was never sent."""
+    possible_retry: str
+    """For a request ID that may have been sent in the last 30 s, with another expiry or with none."""
+
+
+@dataclass(frozen=True)
 class Message:
     """A message of the log."""
 

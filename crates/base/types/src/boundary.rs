@@ -110,6 +110,43 @@ pub enum ToEnclave {
         /// Its origin.
         origin: Origin,
     },
+    /// An operation on files has not returned for some seconds, or all such operations have. The host does not watch
+    /// [appends](ToHost::Append), because the enclave does.
+    FilesStalled {
+        /// Which files.
+        files: FileKind,
+        /// Whether the operation is still waiting.
+        is_stalled: bool,
+    },
+}
+
+/// The kinds of a node's files. They may be on different volumes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum FileKind {
+    /// The records of the log.
+    Ledger,
+    /// Older entries of the state, as the node reads them.
+    History,
+    /// Snapshots of the state, and the history that the node writes for them.
+    Snapshots,
+    /// The contents of payloads.
+    Payloads,
+    /// Old files of the ledger in another directory.
+    Archive,
+}
+
+impl FileKind {
+    /// The name in the status and the log.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Ledger => "ledger",
+            Self::History => "history",
+            Self::Snapshots => "snapshots",
+            Self::Payloads => "payloads",
+            Self::Archive => "archive",
+        }
+    }
 }
 
 /// The free space of a node's machine.

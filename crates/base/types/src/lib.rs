@@ -8,15 +8,18 @@ pub mod boundary;
 pub mod chunk;
 pub mod codec;
 mod configuration;
+pub mod expiry;
 pub mod ids;
 pub mod limits;
 mod quorums;
 mod redact;
 pub mod text;
+pub mod tolerances;
 mod untrusted;
 
 pub use codec::{Decode, DecodeError, Decoder, Encode, Encoder};
 pub use configuration::{CONFIGURATION_CHANGE_SIZE, Configuration, ConfigurationChange, ConfigurationStep};
+pub use expiry::Expiry;
 pub use ids::{
     ActorId, AdapterId, Digest, Epoch, GOVERNANCE_NAME, LogIndex, NodeId, RequestId, Seqno, Time, TxId, View,
 };

@@ -1,9 +1,12 @@
 //! A client of a whole network: selects a node, retries at others, and reads its own writes.
 
+mod doubt;
+mod expiry;
 mod own_nodes;
 mod queries;
 mod sending;
 mod signing;
+mod signing_time;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
@@ -11,7 +14,7 @@ use std::time::Duration;
 
 use rustls_pki_types::CertificateDer;
 use synod_types::limits::RETRY_TIME_MAX;
-use synod_types::{NodeId, TxId};
+use synod_types::{Expiry, NodeId, TxId};
 use tokio::sync::Semaphore;
 
 use crate::attestation::Requirement;
@@ -22,10 +25,11 @@ use crate::{
     tls_config,
 };
 
+use self::expiry::Latest;
 use self::own_nodes::OwnNodes;
 use self::signing::{SignFor, Signer};
 
-pub(crate) use self::sending::is_unavailable;
+pub(crate) use self::sending::{Delivery, is_unavailable};
 
 /// The behaviour of a client.
 #[derive(Clone, Debug)]
@@ -37,7 +41,7 @@ pub struct ClientOptions {
     pub connections: usize,
     /// How long one node may take to respond. A slow node is hedged with another one much earlier.
     pub response_timeout: Duration,
-    /// How long a request is retried. Beyond [`RETRY_TIME_MAX`], a write may be executed twice.
+    /// How long a request is retried. Beyond [`RETRY_TIME_MAX`], a write may expire, and earlier releases may execute it twice.
     pub retry_for: Duration,
     /// Whether each request asks for a state that includes everything this client has seen.
     pub reads_own_writes: bool,
@@ -67,6 +71,8 @@ pub struct Client {
     pub(crate) lane: Option<usize>,
     /// See [`Self::reporting_refusals`].
     report_refusal: Option<fn(NodeId, &str)>,
+    /// See [`Self::expiring`].
+    expiry: Option<Expiry>,
 }
 
 #[derive(Debug)]
@@ -83,6 +89,7 @@ struct Inner {
     hedges: Semaphore,
     mark: Mutex<Option<TxId>>,
     ids: Mutex<RequestIds>,
+    latest: Latest,
     own_nodes: OwnNodes,
     sign_for: SignFor,
     /// Held while the nodes are asked for it.
@@ -135,11 +142,12 @@ impl Client {
             hedges: Semaphore::new(HEDGES_MAX),
             mark: Mutex::default(),
             ids: Mutex::default(),
+            latest: Latest::default(),
             own_nodes: OwnNodes::default(),
             sign_for: SignFor::default(),
             learning: tokio::sync::Mutex::default(),
         };
-        Self { inner: Arc::new(inner), lane: None, report_refusal: None }
+        Self { inner: Arc::new(inner), lane: None, report_refusal: None, expiry: None }
     }
 
     /// This client, with one connection to each node that only requests on the same `lane` use. Responses on a connection arrive
@@ -175,7 +183,7 @@ impl Client {
         if let Some(mark) = self.mark() {
             governance.raise_mark(mark);
         }
-        Self { report_refusal: self.report_refusal, ..governance }
+        Self { report_refusal: self.report_refusal, expiry: self.expiry, ..governance }
     }
 
     /// Takes over the nodes, the identity and the requirement of `other`, where they differ. For the result of

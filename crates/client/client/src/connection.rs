@@ -1,11 +1,13 @@
 //! A link driven by a task, with cloneable handles.
 
 use std::collections::VecDeque;
+use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 
+use synod_types::Expiry;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::{Link, LinkError, Request, Response};
@@ -17,10 +19,29 @@ pub struct Connection {
     load: Arc<AtomicUsize>,
 }
 
+/// The headers that a client adds to a request. Earlier releases ignore them.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ExtraHeaders {
+    /// Asks for recent state even if the request has `synod-at-least`.
+    pub is_recent: bool,
+    pub expiry: Option<Expiry>,
+}
+
+impl ExtraHeaders {
+    fn write(self, out: &mut String) {
+        if self.is_recent {
+            out.push_str("synod-recent: true\r\n");
+        }
+        if let Some(expiry) = self.expiry {
+            write!(out, "synod-expiry: {expiry}\r\n").expect("a string takes any text");
+        }
+    }
+}
+
 #[derive(Debug)]
 struct Job {
     request: Request,
-    headers: &'static str,
+    headers: ExtraHeaders,
     answer: oneshot::Sender<Result<Response, LinkError>>,
 }
 
@@ -37,7 +58,10 @@ impl Connection {
     /// Drives an established link.
     pub fn drive(link: Link) -> Self {
         let (jobs, queue) = mpsc::channel(IN_FLIGHT_MAX);
-        tokio::spawn(Driver { link, queue, waiting: VecDeque::new(), fresh: Vec::new(), closing: false }.run());
+        tokio::spawn(
+            Driver { link, queue, waiting: VecDeque::new(), fresh: Vec::new(), headers: String::new(), closing: false }
+                .run(),
+        );
         Self { jobs, load: Arc::default() }
     }
 
@@ -46,11 +70,11 @@ impl Connection {
     /// # Errors
     /// If the connection breaks first. The outcome of the request is then unknown.
     pub async fn send(&self, request: Request) -> Result<Response, LinkError> {
-        self.send_with(request, "").await
+        self.send_with(request, ExtraHeaders::default()).await
     }
 
-    /// Like [`Self::send`], with further `headers`, each with its line break.
-    pub(crate) async fn send_with(&self, request: Request, headers: &'static str) -> Result<Response, LinkError> {
+    /// Like [`Self::send`], with further `headers`.
+    pub(crate) async fn send_with(&self, request: Request, headers: ExtraHeaders) -> Result<Response, LinkError> {
         let (answer, wait) = oneshot::channel();
         let _guard = LoadGuard::new(&self.load);
         self.jobs.send(Job { request, headers, answer }).await.map_err(|_| LinkError::Closed)?;
@@ -89,6 +113,8 @@ struct Driver {
     queue: mpsc::Receiver<Job>,
     waiting: VecDeque<oneshot::Sender<Result<Response, LinkError>>>,
     fresh: Vec<Job>,
+    /// The buffer for the extra headers of a job.
+    headers: String,
     closing: bool,
 }
 
@@ -125,7 +151,9 @@ impl Driver {
                 Poll::Ready(0) => self.closing = true,
                 Poll::Ready(_) => {
                     for job in self.fresh.drain(..) {
-                        self.link.push_with(&job.request, job.headers);
+                        self.headers.clear();
+                        job.headers.write(&mut self.headers);
+                        self.link.push_with(&job.request, &self.headers);
                         self.waiting.push_back(job.answer);
                     }
                 }

@@ -83,8 +83,9 @@ pub enum ClientError {
 }
 
 /// A node that gives a reason may be healthy, so it has not failed.
-const fn conduct(error: &LinkError) -> &'static str {
+fn conduct(error: &LinkError) -> &'static str {
     match error {
+        LinkError::Busy(reason) if reason.ends_with(IN_DOUBT) => "could not confirm it",
         LinkError::Refused { .. } | LinkError::Busy(_) | LinkError::Outdated(_) => "declined",
         _ => "failed",
     }
@@ -111,6 +112,30 @@ impl ClientError {
     pub(crate) fn refused(node: NodeId, response: &crate::Response) -> Self {
         let hint = response.error().and_then(|error| error.hint);
         Self::Refused { node, status: response.status, message: response.summary(), hint }
+    }
+
+    /// Whether a node says that the request has expired.
+    pub(crate) fn has_expired(&self) -> bool {
+        matches!(self, Self::NoNodeAnswered { source, .. } if source.has_expired())
+    }
+
+    /// This error for a write of which a copy may have run. The released variants have no field for that, so a label in the reason
+    /// stands for it. The hint for a broken connection says so anyway.
+    pub(crate) fn in_doubt(self) -> Self {
+        let (within, node, source) = match self {
+            Self::NoNodeAnswered { within, node, source } => (within, node, source),
+            Self::Refused { node, message, .. } => (std::time::Duration::ZERO, node, LinkError::Busy(message)),
+            other => return other,
+        };
+        let source = match source {
+            LinkError::Refused { message: reason, .. }
+            | LinkError::Busy(reason)
+            | LinkError::Outdated(reason)
+            | LinkError::Removed(reason) => LinkError::Busy(reason + IN_DOUBT),
+            LinkError::Proxy { url, reason } => LinkError::Proxy { url, reason: reason + IN_DOUBT },
+            other => other,
+        };
+        Self::NoNodeAnswered { within, node, source }
     }
 
     /// Whether a file may be the right one, but could not be decrypted.
@@ -149,6 +174,9 @@ impl ClientError {
             Self::NoHolderListed => {
                 "name a holder that owns a node, and list that node in the network file; synod constitution show has the owners"
             }
+            Self::NoNodeAnswered { source: LinkError::Busy(reason), .. } if reason.ends_with(IN_DOUBT) => {
+                "check whether the write has run before you repeat it; synod node status shows all nodes"
+            }
             Self::NoNodeAnswered { source: LinkError::Busy(_), .. } => "remove the cause that the node names, and try again; synod node status shows all nodes",
             Self::NoNodeAnswered { source: LinkError::Outdated(_), .. } => "check the node's links and the quorum with synod node status, or list more nodes in the network file",
             Self::NoNodeAnswered { source: LinkError::Removed(_), .. } => "list the current nodes in the network file",
@@ -164,6 +192,9 @@ impl ClientError {
 fn after(retries: std::time::Duration) -> String {
     if retries.is_zero() { String::new() } else { format!(" within {retries:?}") }
 }
+
+/// The label of a write whose outcome is unknown.
+const IN_DOUBT: &str = "; the request may have run, or may still be executed";
 
 /// The label of a file whose passphrase is wrong or missing.
 const ENCRYPTED_FILE: &str = "encrypted file: ";

@@ -10,7 +10,7 @@ use synod_types::NodeId;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::client::is_unavailable;
+use crate::client::{Delivery, is_unavailable};
 use crate::{Client, LinkError, Request, Response};
 
 /// The error of one node.
@@ -33,7 +33,7 @@ impl Client {
     pub(crate) async fn send_hedged(
         &self,
         request: &Request,
-        headers: &'static str,
+        delivery: &Delivery,
         own: Option<&BTreeSet<NodeId>>,
         give_up_at: Instant,
     ) -> Result<Response, Failed> {
@@ -48,8 +48,9 @@ impl Client {
         }
         let ask = |place| {
             let (client, node, request) = (self.clone(), nodes.at(place).clone(), request.clone());
+            let delivery = delivery.clone();
             async move {
-                let answer = client.ask(&node, request, headers, give_up_at).await;
+                let answer = client.ask(&node, request, &delivery, give_up_at).await;
                 // Also for a refusal: after a recovery, the mark may be a lost transaction. The node's last one has a later view, and replaces it.
                 let error = match answer.inspect(|response| client.note_from(node.entry.id, response)) {
                     Ok(response) if !is_unavailable(&response) => return Ok((place, response)),

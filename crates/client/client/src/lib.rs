@@ -46,6 +46,7 @@ mod receipt;
 mod request;
 mod response;
 mod service;
+mod socket;
 mod status;
 mod tls;
 
@@ -68,7 +69,8 @@ pub use response::{ErrorBody, Response};
 pub use service::{KnownKey, NodeKeyReport, ServiceCertificates, ServiceInForce};
 pub use status::{
     ActorUsage, CertificateExpiring, CosignerDigests, DamagedFile, Growth, NodeLink, NodeProtocol, NodeStatus,
-    NodeWorker, Outcome, SettingsRefused, StateUsage, Trend,
+    NodeWorker, Outcome, SettingsRefused, StateUsage, Trend, WrongClock,
 };
 pub use synod_crypto::RequestIds;
+pub use synod_types::Expiry;
 pub use tls::tls_config;

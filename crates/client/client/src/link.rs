@@ -9,6 +9,7 @@ use std::mem::MaybeUninit;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, BytesMut};
@@ -19,6 +20,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
+use crate::socket::Socket;
 use crate::{Request, Response, https, response};
 
 /// The reason why a link failed. The outcome of its requests in flight is unknown.
@@ -100,6 +102,11 @@ impl LinkError {
         }
     }
 
+    /// Whether the node says that the request has expired.
+    pub(crate) fn has_expired(&self) -> bool {
+        matches!(self, Self::Busy(summary) if summary.ends_with("(RequestExpired, status 503)"))
+    }
+
     /// Whether a retry at the same node is useless.
     pub(crate) fn is_lasting(&self) -> bool {
         match self {
@@ -142,6 +149,8 @@ pub struct Link {
     flushed: bool,
     input: BytesMut,
     in_flight: usize,
+    /// Whether any request is in flight, for the [`Socket`].
+    is_waiting: Arc<AtomicBool>,
 }
 
 /// The stream of a link: TLS, or encapsulated messages.
@@ -218,13 +227,15 @@ impl Link {
     ) -> Result<Self, LinkError> {
         let failed = |source: io::Error| LinkError::NotConnected { address, source: Arc::new(source) };
         stream.set_nodelay(true).map_err(failed)?;
+        let is_waiting = Arc::default();
+        let stream = Socket { stream, is_waiting: Arc::clone(&is_waiting) };
         let stream =
             TlsConnector::from(Arc::clone(tls)).connect(purpose.server_name(address), stream).await.map_err(failed)?;
         let connection = stream.get_ref().1;
         let certificate = connection.peer_certificates().and_then(<[_]>::first).map(|der| der.to_vec());
         let exporter = connection.export_keying_material([0; 32], synod_attest::TLS_EXPORTER_LABEL, None);
         let (certificate, exporter) = certificate.zip(exporter.ok()).ok_or(LinkError::Closed)?;
-        Ok(Self::over(stream, Channel { certificate, exporter }))
+        Ok(Self { is_waiting, ..Self::over(stream, Channel { certificate, exporter }) })
     }
 
     pub(crate) fn over(stream: impl Transport + 'static, channel: Channel) -> Self {
@@ -264,6 +275,7 @@ impl Link {
             flushed: true,
             input: BytesMut::new(),
             in_flight: 0,
+            is_waiting: Arc::default(),
         }
     }
 
@@ -279,6 +291,7 @@ impl Link {
             None => request.encode_with(headers, &mut self.output),
         }
         self.in_flight += 1;
+        self.is_waiting.store(true, Ordering::Relaxed);
     }
 
     /// The number of requests without a response.
@@ -320,6 +333,7 @@ impl Link {
         let response = response::take(&mut self.input).map_err(LinkError::MalformedResponse)?;
         if response.is_some() {
             self.in_flight -= 1;
+            self.is_waiting.store(self.in_flight > 0, Ordering::Relaxed);
         }
         Ok(response)
     }

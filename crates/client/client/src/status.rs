@@ -26,6 +26,12 @@ pub struct NodeStatus {
     /// Whether the free disk space is below the operator's reserve.
     #[serde(default)]
     pub disk_low: bool,
+    /// Whether a write or a read that the node needs has waited for its disk for some seconds.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub disk_stalled: bool,
+    /// The kinds of files on which an operation does not return: `ledger`, `history`, `snapshots`, `payloads` or `archive`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stalled_files: Vec<String>,
     /// Whether the free memory is below the operator's reserve.
     #[serde(default)]
     pub memory_low: bool,
@@ -139,6 +145,16 @@ pub struct DamagedFile {
     pub name: String,
     /// Whether the node has fetched the damaged records again.
     pub repaired: bool,
+}
+
+/// A node whose machine has a wrong system clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct WrongClock {
+    /// The slot of the node.
+    pub node: u64,
+    /// By how many seconds the clock is ahead of the network's time; negative if it is behind.
+    pub seconds_ahead: i64,
 }
 
 /// Why an adapter has refused its latest settings.

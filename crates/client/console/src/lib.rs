@@ -31,7 +31,7 @@ use tokio::time::timeout;
 
 pub use abi::{AbiRefused, Abis};
 pub use audit::{AuditReport, AuditedTransaction};
-pub use response::{Body, Response};
+pub use response::{Body, Response, is_same_origin};
 use response::{Form, Problem, Reply};
 pub use sandbox::Sandbox;
 

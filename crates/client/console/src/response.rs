@@ -112,7 +112,7 @@ pub(crate) fn parse<T: FromStr>(text: &str) -> Result<T, Problem> {
 
 /// Whether a page of the console has sent the request, or a program that is not a browser. Other sites must not vote with the
 /// user's browser. Browsers send `Sec-Fetch-Site` only over HTTPS and to the local machine; elsewhere, `Origin` decides.
-pub(crate) fn is_same_origin(headers: &HeaderMap) -> bool {
+pub fn is_same_origin(headers: &HeaderMap) -> bool {
     if let Some(site) = headers.get("sec-fetch-site") {
         return site == "same-origin";
     }

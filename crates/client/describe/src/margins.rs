@@ -60,7 +60,9 @@ fn running(gate: &Gate, statuses: &Statuses<'_>) -> BTreeSet<NodeId> {
     let links = leader.map(|leader| leader.links.as_slice()).unwrap_or_default();
     let mut running = gate.active();
     running.retain(|node| match statuses.get(node) {
-        Some(Some(status)) => !matches!(status.role.as_str(), "resuming" | "joining" | "removed"),
+        Some(Some(status)) => {
+            !status.disk_stalled && !matches!(status.role.as_str(), "resuming" | "joining" | "removed")
+        }
         Some(None) => false,
         None => links.is_empty() || links.iter().any(|link| link.peer == node.0),
     });

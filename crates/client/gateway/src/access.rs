@@ -105,7 +105,7 @@ impl Origins {
         }))
     }
 
-    fn allowed(&self, headers: &HeaderMap) -> Result<Option<HeaderValue>, Denied> {
+    pub(crate) fn allowed(&self, headers: &HeaderMap) -> Result<Option<HeaderValue>, Denied> {
         let Some(origin) = headers.get(header::ORIGIN) else { return Ok(None) };
         match self {
             Self::Any => Ok(Some(HeaderValue::from_static("*"))),

@@ -3,15 +3,19 @@
 //! The console shows governance, and can vote. So it does not share the gateway's token or logins, which wallets and end users have.
 //! It has a token of its own, and it sends no CORS headers.
 
+use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::header::{self, HeaderValue};
-use hyper::{Request, StatusCode};
+use hyper::http::request::Parts;
+use hyper::{Method, Request, StatusCode};
 use synod_client::Client;
-use synod_console::{Console, FORM_BYTES_MAX, Options, Response};
+use synod_console::{Console, FORM_BYTES_MAX, Options, Response, is_same_origin};
 
 use crate::access::{Access, Token};
+use crate::access_log::{Asked, Reason, Visit};
 use crate::answer::{Answer, BODY_TIME_MAX, text};
+use crate::listener::{Overloaded, Place};
 
 /// A console, and who may use it.
 pub(crate) struct GuardedConsole {
@@ -28,32 +32,82 @@ impl GuardedConsole {
     /// Whether the request is for the console. Tools may still post to an Ethereum instance with this name.
     pub fn serves<B>(request: &Request<B>) -> bool {
         let rest = request.uri().path().strip_prefix(PATH);
-        rest.is_some_and(|rest| rest.starts_with('/') || rest.is_empty() && request.method() == hyper::Method::GET)
+        rest.is_some_and(|rest| rest.starts_with('/') || rest.is_empty() && request.method() == Method::GET)
     }
 
     /// Responds to a request that it [serves](Self::serves).
-    pub async fn respond(&self, access: &Access, request: Request<Incoming>) -> Result<Response, Answer> {
+    pub async fn respond(
+        &self,
+        access: &Access,
+        request: Request<Incoming>,
+        place: &Place,
+        visit: &Visit<'_>,
+    ) -> Result<Response, Answer> {
         let (head, body) = request.into_parts();
-        access.check_host(&head.headers).map_err(|denied| text(StatusCode::FORBIDDEN, denied))?;
+        let admitted = self.admit(access, &head, body, place).await;
+        let (asked, refusal) = match &admitted {
+            Ok((path, _)) => {
+                let is_foreign = head.method == Method::POST && !is_same_origin(&head.headers);
+                (Asked::method(method_of(&head.method, path)), is_foreign.then_some(Reason::Origin))
+            }
+            Err((reason, _)) => (Asked::default(), Some(*reason)),
+        };
+        visit.write(asked, refusal).await.map_err(|_| text(StatusCode::SERVICE_UNAVAILABLE, NOT_LOGGED))?;
+        let (path, form) = admitted.map_err(|(_, answer)| *answer)?;
+        // The console itself refuses the forms of other sites.
+        Ok(self.console.respond(&head, path, &form).await)
+    }
+
+    /// Returns the path below the console's base, and the body.
+    async fn admit<'h>(
+        &self,
+        access: &Access,
+        head: &'h Parts,
+        body: Incoming,
+        place: &Place,
+    ) -> Result<(&'h str, Bytes), (Reason, Box<Answer>)> {
+        let refusal = |reason, status, message| (reason, Box::new(text(status, message)));
+        access.check_host(&head.headers).map_err(|denied| refusal(Reason::Host, StatusCode::FORBIDDEN, denied))?;
         let path = &head.uri.path()[PATH.len()..];
         let path = self.token.as_ref().map_or(Some(path), |token| token.strip(path));
-        let path = path.ok_or_else(|| text(StatusCode::FORBIDDEN, NO_TOKEN))?;
+        let path = path.ok_or_else(|| refusal(Reason::Token, StatusCode::FORBIDDEN, NO_TOKEN))?;
         if !head.uri.path().starts_with(self.console.base()) {
             // The slash at the end is missing.
-            let mut answer = text(StatusCode::SEE_OTHER, "");
+            let (reason, mut answer) = refusal(Reason::Invalid, StatusCode::SEE_OTHER, "");
             let base = HeaderValue::try_from(self.console.base()).expect("a token has only letters and digits");
             answer.headers_mut().insert(header::LOCATION, base);
-            return Err(answer);
+            return Err((reason, answer));
         }
         let form = tokio::time::timeout(BODY_TIME_MAX, Limited::new(body, FORM_BYTES_MAX).collect()).await;
         let Ok(Ok(form)) = form else {
-            return Err(text(StatusCode::BAD_REQUEST, "the form is incomplete or too large\n"));
+            return Err(refusal(Reason::Invalid, StatusCode::BAD_REQUEST, "the form is incomplete or too large\n"));
         };
-        Ok(self.console.respond(&head, &path[1..], &form.to_bytes()).await)
+        place
+            .set_active()
+            .await
+            .map_err(|Overloaded| refusal(Reason::Limit, StatusCode::SERVICE_UNAVAILABLE, OVERLOADED))?;
+        Ok((&path[1..], form.to_bytes()))
+    }
+}
+
+/// The name of a request in the access log.
+fn method_of(method: &Method, path: &str) -> &'static str {
+    let segments: Vec<_> = path.split_terminator('/').collect();
+    match (method, &segments[..]) {
+        (&Method::POST, ["proposals", _, "ballot"]) => "console_vote",
+        (&Method::POST, ["ledger", .., "audit"]) => "console_audit",
+        (_, ["ledger" | "transactions", ..]) => "console_ledger",
+        (_, ["proposals" | "constitution" | "constitution.toml", ..]) => "console_governance",
+        (_, ["bitcoin"]) => "console_bitcoin",
+        _ => "console_page",
     }
 }
 
 const PATH: &str = "/console";
+
+const OVERLOADED: &str = "the gateway has too many requests in flight\nhint: try again\n";
+
+const NOT_LOGGED: &str = "the gateway cannot write its access log\nhint: see its log\n";
 
 const NO_TOKEN: &str =
     "the URL lacks the console's token\nhint: use the URL that the gateway has printed at its start\n";

@@ -19,7 +19,7 @@ pub(crate) async fn answer(request: Request<'_>, turns: &Turns) -> Result<Answer
         (&Method::POST, "/decision") => ("/app/corda/decision", "corda_decision", "application/json"),
         _ => return Ok(text(StatusCode::NOT_FOUND, PATHS)),
     };
-    request.check(method)?;
+    request.admit(method).await?;
     // Another gateway may have got the decision a moment ago.
     let forwarded = synod_client::Request {
         linearizable: request.path == "/decision",

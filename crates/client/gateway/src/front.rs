@@ -1,7 +1,7 @@
 //! Fronts: each speaks one protocol to an organisation's programs, and turns their requests into those of an adapter.
 //!
-//! The server has checked the host, the origin, the token and the login, and has read the body. A front checks the user's rules, because
-//! only it knows what a request does.
+//! The server has checked the host, the origin, the token and the login, and has read the body. A front checks the user's rules and
+//! writes the line of the access log, because only it knows what a request does.
 
 use std::sync::atomic::Ordering;
 
@@ -18,10 +18,10 @@ pub(crate) async fn answer(protocol: Protocol, request: Request<'_>, state: &Gat
     state.requests.fetch_add(1, Ordering::Relaxed);
     match protocol {
         Protocol::Ethereum => match endpoint(request.path, &request.head.headers) {
-            Some(endpoint) => json_rpc(request.user.as_ref(), &endpoint, request.body, state).await,
+            Some(endpoint) => json_rpc(request.user.as_ref(), &endpoint, request.body, state, request.visit).await,
             None => Ok(text(StatusCode::NOT_FOUND, ETHEREUM_PATHS)),
         },
-        Protocol::Tessera => tessera::answer(&request, &state.payloads),
+        Protocol::Tessera => tessera::answer(&request, &state.payloads).await,
         Protocol::Sawtooth => {
             sawtooth::rest::answer(&request, &base_url(request.head, request.path, state), &state.sawtooth).await
         }

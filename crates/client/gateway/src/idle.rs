@@ -1,72 +1,101 @@
 //! Idle connections: they are closed when others need their place.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::lock;
-use crate::quota::CONNECTIONS_MAX;
 use crate::quota::USER_SHARES;
 
-/// The connections that wait for a request.
-#[derive(Default)]
-pub struct IdleConnections(Mutex<Waiting>);
+/// The connections that wait for their client. Shared by cloning.
+#[derive(Clone)]
+pub struct IdleConnections {
+    waiting: Arc<Mutex<Waiting>>,
+    /// The connections of one user that count as modest.
+    share: usize,
+}
 
 #[derive(Default)]
 struct Waiting {
     /// By the subject of their last request, the longest waiting first. No entry is empty.
-    of_users: HashMap<Option<String>, BTreeMap<u64, Arc<Notify>>>,
+    of_users: HashMap<Option<String>, BTreeMap<u64, Waiter>>,
     last: u64,
 }
 
+struct Waiter {
+    since: Instant,
+    close: Arc<Notify>,
+}
+
 /// The place of a connection among the idle ones.
-pub struct Idle<'c> {
-    connections: &'c IdleConnections,
+pub struct Idle {
+    waiting: Arc<Mutex<Waiting>>,
     user: Option<String>,
     number: u64,
 }
 
 impl IdleConnections {
-    /// Adds a connection until the result is dropped. [`Self::close_one`] notifies `close`.
-    pub fn enter(&self, user: Option<String>, close: &Arc<Notify>) -> Idle<'_> {
-        let mut waiting = lock(&self.0);
-        waiting.last += 1;
-        let number = waiting.last;
-        waiting.of_users.entry(user.clone()).or_default().insert(number, Arc::clone(close));
-        Idle { connections: self, user, number }
+    /// For a limit of `max` connections.
+    pub fn new(max: usize) -> Self {
+        Self { waiting: Arc::default(), share: max / USER_SHARES }
     }
 
-    /// Closes the connection that has waited longest, if there is one. If users exceed their share, it is one of the user with most.
-    /// Connections without a login count as one user.
-    pub fn close_one(&self) {
-        let mut waiting = lock(&self.0);
-        let firsts = waiting.of_users.iter().filter_map(|(user, own)| Some((user, own.len(), *own.keys().next()?)));
-        let excess = |count: usize| count.saturating_sub(CONNECTIONS_MAX / USER_SHARES);
-        let chosen = firsts.max_by_key(|(_, count, number)| (excess(*count), std::cmp::Reverse(*number)));
-        let Some((user, number)) = chosen.map(|(user, _, number)| (user.clone(), number)) else { return };
-        if let Some(close) = waiting.remove(&user, number) {
-            close.notify_one();
+    /// Adds a connection until the result is dropped. [`Self::close_one`] notifies `close`.
+    pub fn enter(&self, user: Option<String>, close: &Arc<Notify>) -> Idle {
+        let mut waiting = lock(&self.waiting);
+        waiting.last += 1;
+        let number = waiting.last;
+        let waiter = Waiter { since: Instant::now(), close: Arc::clone(close) };
+        waiting.of_users.entry(user.clone()).or_default().insert(number, waiter);
+        Idle { waiting: Arc::clone(&self.waiting), user, number }
+    }
+
+    /// Closes the connection that has waited longest. If users exceed their share, it is one of the user with most. Connections without
+    /// a login count as one user. Returns whether any had waited long enough.
+    pub fn close_one(&self) -> bool {
+        let mut waiting = lock(&self.waiting);
+        let oldest_of_users = waiting.of_users.iter().filter_map(|(user, own)| {
+            let (number, waiter) = own.first_key_value()?;
+            let excess = own.len().saturating_sub(self.share);
+            Some((user, excess, *number, waiter.since))
+        });
+        let chosen = oldest_of_users.max_by_key(|(_, excess, number, _)| (*excess, Reverse(*number)));
+        let Some((user, _, number, since)) = chosen else { return false };
+        // No other user pays for one that keeps its many connections young.
+        if since.elapsed() < IDLE_AFTER {
+            return false;
         }
+        let user = user.clone();
+        if let Some(waiter) = waiting.remove(&user, number) {
+            waiter.close.notify_one();
+        }
+        true
     }
 }
 
 impl Waiting {
-    fn remove(&mut self, user: &Option<String>, number: u64) -> Option<Arc<Notify>> {
+    fn remove(&mut self, user: &Option<String>, number: u64) -> Option<Waiter> {
         let own = self.of_users.get_mut(user)?;
-        let close = own.remove(&number);
+        let waiter = own.remove(&number);
         if own.is_empty() {
             self.of_users.remove(user);
         }
-        close
+        waiter
     }
 }
 
-impl Drop for Idle<'_> {
+impl Drop for Idle {
     fn drop(&mut self) {
-        lock(&self.connections.0).remove(&self.user, self.number);
+        lock(&self.waiting).remove(&self.user, self.number);
     }
 }
+
+/// How long a connection keeps its place in any case, so that its request or body can arrive: a round trip between continents.
+const IDLE_AFTER: Duration = Duration::from_millis(250);
 
 #[cfg(test)]
 mod tests {
@@ -74,16 +103,29 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn a_user_beyond_the_share_loses_connections_first() {
-        let (idle, modest, greedy) = (IdleConnections::default(), Arc::new(Notify::new()), Arc::new(Notify::new()));
+    #[tokio::test(start_paused = true)]
+    async fn a_flood_of_young_connections_evicts_no_other_user() {
+        let idle = IdleConnections::new(4 * USER_SHARES);
+        let (modest, greedy) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
         let _oldest = idle.enter(Some("modest".into()), &modest);
-        let _flood: Vec<_> =
-            (0..=CONNECTIONS_MAX / USER_SHARES).map(|_| idle.enter(Some("greedy".into()), &greedy)).collect();
+        tokio::time::advance(IDLE_AFTER).await;
+        let _flood: Vec<_> = (0..5).map(|_| idle.enter(None, &greedy)).collect();
+        assert!(!idle.close_one());
+        assert!(modest.notified().now_or_never().is_none());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_user_beyond_the_share_loses_connections_first() {
+        let idle = IdleConnections::new(4 * USER_SHARES);
+        let (modest, greedy) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+        let _oldest = idle.enter(Some("modest".into()), &modest);
+        let _flood: Vec<_> = (0..5).map(|_| idle.enter(Some("greedy".into()), &greedy)).collect();
         let close_one = || {
             idle.close_one();
             [&modest, &greedy].map(|close| close.notified().now_or_never().is_some())
         };
+        assert_eq!(close_one(), [false, false], "their requests may be on the way");
+        tokio::time::advance(IDLE_AFTER).await;
         assert_eq!([close_one(), close_one()], [[false, true], [true, false]]);
     }
 }

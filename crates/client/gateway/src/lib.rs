@@ -15,7 +15,7 @@
 //!
 //! The gateway runs outside the enclaves. Its operator can read all requests and responses, so run it next to its
 //! clients. Every program that can use it acts as its participant; [`Access`] limits which ones can, and
-//! [`Users`] makes them log in.
+//! [`Users`] makes them log in, and [`AccessLog`] records their requests.
 //!
 //! ```no_run
 //! use synod_client::Network;
@@ -30,10 +30,15 @@
 //! # }
 //! ```
 
+#[macro_use]
+mod log;
+
 mod access;
+mod access_log;
 mod answer;
 mod api;
 mod bitcoind;
+mod capacity;
 mod console;
 mod constitution;
 mod corda;
@@ -41,6 +46,7 @@ mod error;
 mod ethereum;
 mod front;
 mod idle;
+mod listener;
 mod probes;
 mod quota;
 mod relay;
@@ -70,13 +76,17 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
 pub use access::{Access, Origins, Token};
+pub use access_log::AccessLog;
 pub use api::{ApiPart, openapi};
 pub use bitcoind::Bitcoind;
+use capacity::Capacity;
 use console::GuardedConsole;
 pub use error::GatewayError;
 use ethereum::filters::Filters;
 use ethereum::pool::Pool;
 use ethereum::{subscriptions, tessera, websocket};
+use listener::Listener;
+pub use log::log_with;
 pub use tls::ServerCertificate;
 pub use users::Users;
 
@@ -171,6 +181,13 @@ impl Gateway {
         self
     }
 
+    /// Records each request in this log, if one is given.
+    #[must_use]
+    pub fn with_access_log(mut self, access_log: Option<AccessLog>) -> Self {
+        self.state.access_log = access_log.map(Arc::new);
+        self
+    }
+
     /// Enables these parts of the JSON API, on the first port. Without any, it serves only the receipts of Ethereum transactions, the
     /// service's certificate, and its [OpenAPI document](openapi).
     #[must_use]
@@ -251,10 +268,16 @@ impl Gateway {
         Some(format!("{scheme}://{}", port.address))
     }
 
-    /// Serves until the task is dropped.
+    /// Serves until the task is dropped. Raises the process's soft limit on open files.
     pub async fn serve(self) {
+        let http_ports = self.ports.iter().filter(|(protocol, _)| *protocol != Protocol::SawtoothComponent).count();
+        self.serve_within(Capacity::claim(http_ports)).await;
+    }
+
+    async fn serve_within(self, capacity: Capacity) {
+        let websockets = websocket::WebSockets::new(capacity.websockets());
         let tls = self.certificate.clone().map(ServerCertificate::acceptor);
-        let state = Arc::new(GatewayState { tls, ..self.state });
+        let state = Arc::new(GatewayState { tls, websockets, ..self.state });
         let mut servers = JoinSet::new();
         servers.spawn(sawtooth::run(Arc::clone(&state.sawtooth)));
         if let Some(bitcoind) = self.bitcoind {
@@ -262,8 +285,10 @@ impl Gateway {
         }
         for (protocol, Port { listener, .. }) in self.ports {
             match protocol {
-                Protocol::SawtoothComponent => servers.spawn(sawtooth::serve(listener, Arc::clone(&state.sawtooth))),
-                _ => servers.spawn(server::serve(listener, protocol, Arc::clone(&state))),
+                Protocol::SawtoothComponent => {
+                    servers.spawn(sawtooth::serve(listener, Arc::clone(&state.sawtooth), state.access_log.clone()))
+                }
+                _ => servers.spawn(server::serve(Listener::new(listener, capacity), protocol, Arc::clone(&state))),
             };
         }
         let follow_the_users = async {
@@ -331,6 +356,7 @@ struct GatewayState {
     evidence: tokio::sync::Mutex<()>,
     probes: probes::Probes,
     access: Access,
+    access_log: Option<Arc<AccessLog>>,
     users: Option<Users>,
     console: Option<GuardedConsole>,
     tls: Option<TlsAcceptor>,
@@ -338,7 +364,7 @@ struct GatewayState {
     sawtooth: Arc<sawtooth::Sawtooth>,
     filters: Filters,
     subscriptions: subscriptions::Subscriptions,
-    websockets: quota::Quota,
+    websockets: websocket::WebSockets,
     /// The requests on WebSockets that overlap an earlier one.
     concurrent_requests: quota::Quota,
     /// The results of subscriptions to logs that are not written yet.
@@ -368,13 +394,14 @@ impl GatewayState {
             probes: probes::Probes::new(&client),
             client,
             access,
+            access_log: None,
             users: None,
             console: None,
             tls: None,
             payloads: tessera::Payloads::default(),
             filters: Filters::default(),
             subscriptions: subscriptions::Subscriptions::new(),
-            websockets: quota::Quota::new(websocket::WEBSOCKETS_MAX),
+            websockets: websocket::WebSockets::new(Capacity::FULL.websockets()),
             concurrent_requests: quota::Quota::new(websocket::CONCURRENT_REQUESTS_MAX),
             log_results: quota::Quota::new(websocket::LOG_RESULTS_MAX),
             pool: Pool::new(),
@@ -394,5 +421,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The number of connections to the current node: a slow call delays only requests on its own connection.
 const UPSTREAM_CONNECTIONS: usize = 4;
 
+#[cfg(test)]
+mod connection_tests;
 #[cfg(test)]
 mod tests;

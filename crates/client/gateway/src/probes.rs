@@ -56,13 +56,7 @@ impl Probes {
     }
 
     pub(crate) async fn answer(&self, probe: Probe) -> Answer {
-        let mut answer = if probe == Probe::Liveness || self.is_ready().await {
-            json(StatusCode::OK, Bytes::from_static(br#"{"status":"UP"}"#))
-        } else {
-            json(StatusCode::SERVICE_UNAVAILABLE, Bytes::from_static(br#"{"status":"DOWN"}"#))
-        };
-        answer.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-        answer
+        verdict(probe == Probe::Liveness || self.is_ready().await)
     }
 
     pub(crate) async fn is_ready(&self) -> bool {
@@ -79,6 +73,17 @@ impl Probes {
         });
         question.await.unwrap_or(false)
     }
+}
+
+/// The response to a probe.
+pub(crate) fn verdict(is_up: bool) -> Answer {
+    let mut answer = if is_up {
+        json(StatusCode::OK, Bytes::from_static(br#"{"status":"UP"}"#))
+    } else {
+        json(StatusCode::SERVICE_UNAVAILABLE, Bytes::from_static(br#"{"status":"DOWN"}"#))
+    };
+    answer.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    answer
 }
 
 /// Whether a node says in time that it is ready: it has a leader with a quorum, a current state and a worker. It says so only if it

@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use crate::lock;
 
@@ -39,12 +38,21 @@ impl Quota {
     pub(crate) fn take(&self, user: Option<&str>, amount: usize) -> Option<Permit> {
         let mut used = lock(&self.used);
         let own = user.map(|user| used.by_user.get(user).copied().unwrap_or_default() + amount);
-        if used.total + amount > self.max || own.is_some_and(|own| own > self.max / USER_SHARES) {
+        if used.total + amount > self.max || own.is_some_and(|own| own > self.share()) {
             return None;
         }
         used.total += amount;
         used.by_user.extend(user.map(str::to_owned).zip(own));
         Some(Permit { quota: self.clone(), user: user.map(str::to_owned), amount })
+    }
+
+    /// Whether this user has taken its whole share.
+    pub(crate) fn is_exhausted_by(&self, user: Option<&str>) -> bool {
+        user.is_some_and(|user| lock(&self.used).by_user.get(user).is_some_and(|own| *own >= self.share()))
+    }
+
+    fn share(&self) -> usize {
+        (self.max / USER_SHARES).max(1)
     }
 }
 
@@ -57,11 +65,8 @@ impl Drop for Permit {
     }
 }
 
-/// The maximum number of connections. If there are more, an idle one is closed: first those of users beyond their share.
+/// The most active connections of a gateway's port, if it may open enough files. Each may hold a request of 8 MiB.
 pub const CONNECTIONS_MAX: usize = 1_024;
-
-/// The pause after a failed accept.
-pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 #[cfg(test)]
 mod tests {

@@ -6,6 +6,7 @@ use hyper::http::request::Parts;
 use synod_client::Response;
 
 use crate::GatewayState;
+use crate::access_log::{Asked, Visit};
 use crate::quota::Permit;
 use crate::users::{Refused, User};
 
@@ -17,6 +18,7 @@ pub(crate) struct Request<'a> {
     /// `None` if the gateway has no logins.
     pub user: Option<User>,
     pub body: Bytes,
+    pub visit: &'a Visit<'a>,
 }
 
 /// The user and its request in flight, if the gateway has logins, and the path without the user's token.
@@ -24,9 +26,12 @@ pub(crate) fn authenticate<'p>(
     state: &GatewayState,
     headers: &HeaderMap,
     path: &'p str,
+    visit: &Visit<'_>,
 ) -> Result<(Option<User>, Option<Permit>, &'p str), Refused> {
     let Some(users) = &state.users else { return Ok((None, None, path)) };
-    users.authenticate(headers, path).map(|(user, permit, path)| (Some(user), Some(permit), path))
+    let (user, permit, path) = users.authenticate(headers, path)?;
+    visit.set_user(&user.subject);
+    Ok((Some(user), Some(permit), path))
 }
 
 /// Whether a node has refused a request because of its own condition, so that the same request may succeed later.
@@ -37,9 +42,10 @@ pub(crate) fn is_transient(response: &Response) -> bool {
 }
 
 impl Request<'_> {
-    /// Checks that the user's rules list `method`.
-    pub(crate) fn check(&self, method: &str) -> Result<(), Refused> {
-        self.user.as_ref().map_or(Ok(()), |user| user.check_method(method))
+    /// Checks that the user's rules list `method`, and writes the decision to the access log. A front calls it before any other work.
+    pub(crate) async fn admit(&self, method: &str) -> Result<(), Refused> {
+        let decision = self.user.as_ref().map_or(Ok(()), |user| user.check_method(method));
+        self.visit.decide(Asked::method(method), decision).await
     }
 
     /// The user, for quotas.

@@ -1,117 +1,267 @@
 //! The HTTP server: keep-alive, CORS, limits.
 
 use std::convert::Infallible;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Either, Full, Limited};
 use hyper::body::Incoming;
-use hyper::header::{self, HeaderName, HeaderValue};
+use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
+use hyper::http::request::Parts;
 use hyper::service::service_fn;
+use hyper::upgrade::OnUpgrade;
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use synod_types::limits::REQUEST_BODY_BYTES_MAX;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::net::TcpStream;
+use tokio::sync::oneshot;
+use tokio::time::sleep;
 
+use crate::access::Access;
+use crate::access_log::{AccessLog, Asked, Origin, Reason, Visit};
 use crate::answer::{Answer, BODY_TIME_MAX, json, text};
 use crate::api::{self, ApiError};
 use crate::console::GuardedConsole;
 use crate::ethereum::forward::{SERVER_ERROR, error_answer};
 use crate::ethereum::refusals::{refusal, too_large};
 use crate::ethereum::websocket::{self, Upgrade};
-use crate::idle::IdleConnections;
-use crate::probes::Probe;
-use crate::quota::{ACCEPT_PAUSE, CONNECTIONS_MAX, Permit};
+use crate::listener::{Listener, Overloaded, Place};
+use crate::probes::{self, Probe};
+use crate::quota::Permit;
 use crate::request::{self, authenticate, base_url};
 use crate::users::Refused;
 use crate::{GatewayState, Protocol, front, lock};
 
 /// Accepts connections until the task is dropped.
-pub(crate) async fn serve(listener: TcpListener, protocol: Protocol, state: Arc<GatewayState>) {
-    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    let idle = Arc::<IdleConnections>::default();
+pub(crate) async fn serve(listener: Listener, protocol: Protocol, state: Arc<GatewayState>) {
     loop {
-        match listener.accept().await {
-            Ok((stream, _)) => {
-                let permit = make_room(&permits, &idle).await;
-                let (state, idle) = (Arc::clone(&state), Arc::clone(&idle));
-                tokio::spawn(async move {
-                    converse(stream, protocol, &state, &idle).await;
-                    drop(permit);
-                });
-            }
-            // Probably out of file descriptors: wait until some connections end.
-            Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
-        }
+        let (stream, place) = listener.accept().await;
+        let connection = Connection {
+            protocol,
+            state: Arc::clone(&state),
+            place,
+            has_request: AtomicBool::new(false),
+            upgrade: Mutex::new(None),
+        };
+        tokio::spawn(connection.run(stream));
     }
 }
 
-/// The permit for a new connection. If all are busy, one of them is closed as soon as it is idle.
-async fn make_room(permits: &Arc<Semaphore>, idle: &IdleConnections) -> OwnedSemaphorePermit {
-    loop {
-        if permits.available_permits() == 0 {
-            idle.close_one();
-        }
-        if let Ok(permit) = tokio::time::timeout(ACCEPT_PAUSE, Arc::clone(permits).acquire_owned()).await {
-            return permit.expect("the semaphore is never closed");
-        }
-    }
+struct Connection {
+    protocol: Protocol,
+    state: Arc<GatewayState>,
+    place: Place,
+    /// Whether the head of a request has arrived yet.
+    has_request: AtomicBool,
+    /// The WebSocket that follows the last response.
+    upgrade: Mutex<Option<Box<Upgrade>>>,
 }
 
-async fn converse(stream: TcpStream, protocol: Protocol, state: &Arc<GatewayState>, idle: &IdleConnections) {
-    // Responses are written as a whole, so delaying packets has no benefit.
-    let _ = stream.set_nodelay(true);
-    let close = Arc::new(Notify::new());
-    let (waiting, upgrade) = (Mutex::new(Some(idle.enter(None, &close))), Mutex::new(None));
-    let service = service_fn(|request| async {
-        let probe = Probe::of(&request, &state.access);
-        if let Some(probe) = probe {
-            // The connection stays idle meanwhile: anyone can send probes.
-            return Ok(state.probes.answer(probe).await.map(whole));
-        }
-        *lock(&waiting) = None;
-        if let Some(console) = state.console.as_ref().filter(|_| protocol == Protocol::Ethereum)
-            && GuardedConsole::serves(&request)
-        {
-            let response = console.respond(&state.access, request).await;
-            // Also during a stream of events: a tool may take its place, and the page connects again.
-            *lock(&waiting) = Some(idle.enter(None, &close));
-            return Ok(response.map_or_else(|answer| answer.map(whole), |response| response.map(Either::Right)));
-        }
-        let (answer, held) = answer(request, protocol, state).await;
-        let (user, permit) = match held {
-            Held::Request { user, permit } => (user, permit),
-            Held::Upgrade(websocket) => {
-                *lock(&upgrade) = Some(websocket);
-                return Ok(answer.map(whole));
+type Response = hyper::Response<Either<Full<Bytes>, synod_console::Body>>;
+
+impl Connection {
+    async fn run(self, stream: TcpStream) {
+        let stays_silent = async {
+            sleep(FIRST_REQUEST_TIMEOUT).await;
+            if self.has_request.load(Ordering::Relaxed) {
+                std::future::pending::<()>().await;
             }
         };
-        *lock(&waiting) = Some(idle.enter(user, &close));
-        if answer.status() == StatusCode::TOO_MANY_REQUESTS {
-            tokio::time::sleep(REFUSAL_PAUSE).await;
+        tokio::select! {
+            // An evicted connection must not begin a request that it cannot finish.
+            biased;
+            () = self.place.evicted() => {}
+            // Connection errors only affect that client.
+            _ = self.converse(stream) => {}
+            () = stays_silent => {}
         }
-        Ok::<_, Infallible>(answer.map(|body| whole(Unwritten::track(body, permit, &close))))
-    });
-    let connection = async {
+    }
+
+    async fn converse(&self, stream: TcpStream) -> Option<()> {
+        let service = service_fn(|request| async {
+            self.has_request.store(true, Ordering::Relaxed);
+            let mut response = self.respond(request).await;
+            if self.place.is_wanted() && response.status() != StatusCode::SWITCHING_PROTOCOLS {
+                response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+            }
+            Ok::<_, Infallible>(response)
+        });
         let mut http = hyper::server::conn::http1::Builder::new();
         // With `writev`, hyper keeps a body until it is written, and makes no copy.
-        http.timer(TokioTimer::new()).header_read_timeout(HEADER_WITHIN).writev(true);
-        match &state.tls {
+        http.timer(TokioTimer::new()).header_read_timeout(NEXT_REQUEST_TIMEOUT).writev(true);
+        match &self.state.tls {
             Some(tls) => {
-                let stream = tokio::time::timeout(HEADER_WITHIN, tls.accept(stream)).await.ok()?.ok()?;
+                let stream = tls.accept(stream).await.ok()?;
                 http.serve_connection(TokioIo::new(stream), service).with_upgrades().await.ok()?;
             }
             None => http.serve_connection(TokioIo::new(stream), service).with_upgrades().await.ok()?,
         }
-        let upgrade = lock(&upgrade).take()?;
-        upgrade.serve(Arc::clone(state)).await
-    };
-    tokio::select! {
-        // Connection errors only affect that client.
-        _ = connection => {}
-        () = close.notified() => {}
+        let upgrade = lock(&self.upgrade).take()?;
+        upgrade.serve(Arc::clone(&self.state)).await
+    }
+
+    async fn respond(&self, request: Request<Incoming>) -> Response {
+        let Self { state, place, .. } = self;
+        let log = state.access_log.as_deref();
+        // The connection stays idle during a probe: anyone can send them.
+        match Probe::of(&request, &state.access) {
+            Some(Probe::Readiness) if log.is_some_and(AccessLog::is_failing) => {
+                return probes::verdict(false).map(whole);
+            }
+            Some(probe) => return state.probes.answer(probe).await.map(whole),
+            None => {}
+        }
+        if let Some(console) = state.console.as_ref().filter(|_| self.protocol == Protocol::Ethereum)
+            && GuardedConsole::serves(&request)
+        {
+            let visit = Visit::new(log, Origin::new(place.client, "console", request.headers()));
+            let response = console.respond(&state.access, request, place, &visit).await;
+            // Also during a stream of events: a tool may take its place, and the page connects again.
+            place.set_idle(None);
+            return response.map_or_else(|answer| answer.map(whole), |response| response.map(Either::Right));
+        }
+        let visit = Visit::new(log, Origin::new(place.client, self.front(&request), request.headers()));
+        let mut held = Held::default();
+        let answer = self.answer(request, &visit, &mut held).await;
+        if answer.status() == StatusCode::SWITCHING_PROTOCOLS {
+            return answer.map(whole);
+        }
+        place.set_idle(held.user);
+        if answer.status() == StatusCode::TOO_MANY_REQUESTS {
+            sleep(REFUSAL_PAUSE).await;
+        }
+        answer.map(|body| whole(Unwritten::track(body, held.permit, place)))
+    }
+
+    /// Every request that is not for a fixed text leaves this function with a line in the access log, or with status 503.
+    async fn answer(&self, mut request: Request<Incoming>, visit: &Visit<'_>, held: &mut Held) -> Answer {
+        let access = &self.state.access;
+        let upgrading = hyper::upgrade::on(&mut request);
+        let (head, body) = request.into_parts();
+        let (allowed, path) = match access.check(&head.headers, head.uri.path()) {
+            Ok(checked) => checked,
+            Err(denied) => {
+                let written = visit.write(Asked::default(), Some(violated_rule(access, &head.headers))).await;
+                return written.map_or_else(refusal, |()| text(StatusCode::FORBIDDEN, denied));
+            }
+        };
+        if let Some(answer) = self.fixed_text(&head, path) {
+            return with_cors(answer, allowed);
+        }
+        let is_api = self.is_api(path);
+        let answered = match (self.protocol, &head.method) {
+            (Protocol::Ethereum, &Method::GET) if !is_api => self.open_websocket(upgrading, &head, path, visit).await,
+            (Protocol::Ethereum, method) if !is_api && method != Method::POST => {
+                Ok(text(StatusCode::METHOD_NOT_ALLOWED, "send Ethereum JSON-RPC by POST\n"))
+            }
+            _ => self.ask_front(&head, path, body, visit, held).await,
+        };
+        let logged = match answered {
+            // A request without a line so far has not got as far as a method.
+            Ok(answer) => {
+                let is_at_limit = answer.status() == StatusCode::TOO_MANY_REQUESTS;
+                let reason = if is_at_limit { Reason::Limit } else { Reason::Invalid };
+                visit.write(Asked::default(), Some(reason)).await.map(|()| answer)
+            }
+            Err(refused) => Err(visit.refuse(Asked::default(), refused).await),
+        };
+        let answer = logged.unwrap_or_else(|refused| {
+            if let Refused::TooManyRequests(user) = &refused {
+                held.user = Some(user.clone());
+            }
+            if is_api { ApiError::from(refused).into() } else { refusal(refused) }
+        });
+        with_cors(answer, allowed)
+    }
+
+    /// The responses that need no login, and disclose nothing of the network.
+    fn fixed_text(&self, head: &Parts, path: &str) -> Option<Answer> {
+        let is_websocket = head.headers.contains_key(header::SEC_WEBSOCKET_KEY);
+        match (self.protocol, &head.method) {
+            (_, &Method::OPTIONS) => Some(text(StatusCode::NO_CONTENT, "")),
+            (Protocol::Ethereum, &Method::GET) if path == api::DOCUMENT => {
+                Some(json(StatusCode::OK, api::openapi(&base_url(head, path, &self.state)).to_string().into()))
+            }
+            (Protocol::Ethereum, &Method::GET) if !self.is_api(path) && !is_websocket => {
+                Some(text(StatusCode::OK, "Synod gateway: send Ethereum JSON-RPC by POST\n"))
+            }
+            (Protocol::Tessera, &Method::GET) if path.ends_with("/upcheck") => Some(text(StatusCode::OK, "I'm up!")),
+            _ => None,
+        }
+    }
+
+    async fn open_websocket(
+        &self,
+        upgrading: OnUpgrade,
+        head: &Parts,
+        path: &str,
+        visit: &Visit<'_>,
+    ) -> Result<Answer, Refused> {
+        let (answer, upgrade) =
+            websocket::accept(&self.state, upgrading, &head.headers, path, &self.place, visit).await?;
+        *lock(&self.upgrade) = upgrade.map(Box::new);
+        Ok(answer)
+    }
+
+    /// Checks the login, reads the body, and passes the request to its front.
+    async fn ask_front(
+        &self,
+        head: &Parts,
+        path: &str,
+        body: Incoming,
+        visit: &Visit<'_>,
+        held: &mut Held,
+    ) -> Result<Answer, Refused> {
+        let is_api = self.is_api(path);
+        let (user, permit, path) = authenticate(&self.state, &head.headers, path, visit)?;
+        *held = Held { user: user.as_ref().map(|user| user.subject.clone()), permit };
+        // Without logins, the clients that have passed the gateway's token count as one user, apart from bare connections.
+        let uploader = held.user.clone().unwrap_or_default();
+        let note_progress = || self.place.set_idle(Some(uploader.clone()));
+        note_progress();
+        let body = match read(body, note_progress).await {
+            Ok(body) => body,
+            Err(answer) if is_api => return Ok(ApiError::unread(answer.status()).into()),
+            Err(answer) => return Ok(answer),
+        };
+        self.place.set_active().await.map_err(|Overloaded| Refused::Overloaded)?;
+        let request = request::Request { head, path, user, body, visit };
+        if is_api {
+            Ok(api::answer(request, &self.state).await)
+        } else {
+            front::answer(self.protocol, request, &self.state).await
+        }
+    }
+
+    /// The name of the request's front in the access log.
+    fn front(&self, request: &Request<Incoming>) -> &'static str {
+        let path = request.uri().path();
+        match self.protocol {
+            Protocol::Ethereum if request.headers().contains_key(header::SEC_WEBSOCKET_KEY) => "websocket",
+            // Tokens may precede the path.
+            Protocol::Ethereum if path.find("/v1/").is_some_and(|start| api::serves(&path[start..])) => "api",
+            Protocol::Ethereum => "ethereum",
+            Protocol::Tessera => "tessera",
+            Protocol::Sawtooth | Protocol::SawtoothComponent => "sawtooth",
+            Protocol::Corda => "corda",
+        }
+    }
+
+    fn is_api(&self, path: &str) -> bool {
+        self.protocol == Protocol::Ethereum && api::serves(path)
+    }
+}
+
+/// Why `access` has denied a request with these headers.
+fn violated_rule(access: &Access, headers: &HeaderMap) -> Reason {
+    if access.check_host(headers).is_err() {
+        Reason::Host
+    } else if access.origins.allowed(headers).is_err() {
+        Reason::Origin
+    } else {
+        Reason::Token
     }
 }
 
@@ -120,13 +270,12 @@ fn whole(body: Bytes) -> Either<Full<Bytes>, synod_console::Body> {
 }
 
 /// What a request leaves to its connection.
-enum Held {
-    /// The permit counts for the user with this subject until the response is written.
-    Request {
-        user: Option<String>,
-        permit: Option<Permit>,
-    },
-    Upgrade(Box<Upgrade>),
+#[derive(Default)]
+struct Held {
+    /// The subject of its login.
+    user: Option<String>,
+    /// Counts for that user until the response is written.
+    permit: Option<Permit>,
 }
 
 /// The body of a response that the client has not read yet.
@@ -138,9 +287,9 @@ struct Unwritten {
 
 impl Unwritten {
     /// Keeps `permit` as long as the body. Closes the connection if a large one is not read in time.
-    fn track(body: Bytes, permit: Option<Permit>, close: &Arc<Notify>) -> Bytes {
+    fn track(body: Bytes, permit: Option<Permit>, place: &Place) -> Bytes {
         let written = (body.len() > SOCKET_BUFFER_BYTES).then(|| {
-            let ((written, done), close) = (oneshot::channel(), Arc::clone(close));
+            let ((written, done), close) = (oneshot::channel(), place.closer());
             tokio::spawn(
                 async move { tokio::time::timeout(BODY_TIME_MAX, done).await.map_err(|_| close.notify_one()) },
             );
@@ -156,57 +305,12 @@ impl AsRef<[u8]> for Unwritten {
     }
 }
 
-async fn answer(mut request: Request<Incoming>, protocol: Protocol, state: &GatewayState) -> (Answer, Held) {
-    let upgrading = hyper::upgrade::on(&mut request);
-    let (head, body) = request.into_parts();
-    let mut held = Held::Request { user: None, permit: None };
-    let (allowed, path) = match state.access.check(&head.headers, head.uri.path()) {
-        Ok(checked) => checked,
-        Err(denied) => return (text(StatusCode::FORBIDDEN, denied), held),
-    };
-    let is_api = protocol == Protocol::Ethereum && api::serves(path);
-    let answer = match (protocol, &head.method) {
-        (_, &Method::OPTIONS) => text(StatusCode::NO_CONTENT, ""),
-        (Protocol::Ethereum, &Method::GET) if path == api::DOCUMENT => {
-            json(StatusCode::OK, api::openapi(&base_url(&head, path, state)).to_string().into())
-        }
-        (Protocol::Ethereum, &Method::GET) if !is_api && head.headers.contains_key(header::SEC_WEBSOCKET_KEY) => {
-            match websocket::accept(state, upgrading, &head.headers, path) {
-                Ok((answer, upgrade)) => return (answer, Held::Upgrade(Box::new(upgrade))),
-                Err(answer) => *answer,
-            }
-        }
-        (Protocol::Ethereum, &Method::GET) if !is_api => {
-            text(StatusCode::OK, "Synod gateway: send Ethereum JSON-RPC by POST\n")
-        }
-        (Protocol::Ethereum, method) if !is_api && method != Method::POST => {
-            text(StatusCode::METHOD_NOT_ALLOWED, "send Ethereum JSON-RPC by POST\n")
-        }
-        (Protocol::Tessera, &Method::GET) if path.ends_with("/upcheck") => text(StatusCode::OK, "I'm up!"),
-        _ => match authenticate(state, &head.headers, path) {
-            Ok((user, permit, path)) => {
-                held = Held::Request { user: user.as_ref().map(|user| user.subject.clone()), permit };
-                match read(body).await {
-                    Ok(body) if is_api => api::answer(request::Request { head: &head, path, user, body }, state).await,
-                    Err(answer) if is_api => ApiError::unread(answer.status()).into(),
-                    Ok(body) => front::answer(protocol, request::Request { head: &head, path, user, body }, state)
-                        .await
-                        .unwrap_or_else(refusal),
-                    Err(answer) => answer,
-                }
-            }
-            Err(refused) => {
-                if let Refused::TooManyRequests(user) = &refused {
-                    held = Held::Request { user: Some(user.clone()), permit: None };
-                }
-                if is_api { ApiError::from(refused).into() } else { refusal(refused) }
-            }
-        },
-    };
-    (with_cors(answer, allowed), held)
-}
-
-async fn read(body: Incoming) -> Result<Bytes, Answer> {
+/// Reads a body, and calls `note_progress` for each of its parts.
+async fn read(body: Incoming, note_progress: impl Fn()) -> Result<Bytes, Answer> {
+    let body = body.map_frame(move |frame| {
+        note_progress();
+        frame
+    });
     let reading = tokio::time::timeout(BODY_TIME_MAX, Limited::new(body, REQUEST_BODY_BYTES_MAX).collect());
     match reading.await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
         Ok(body) => Ok(body.to_bytes()),
@@ -229,7 +333,7 @@ fn with_cors(mut answer: Answer, allowed: Option<HeaderValue>) -> Answer {
 const CORS: [(HeaderName, &str); 5] = [
     (header::VARY, "origin"),
     (header::ACCESS_CONTROL_ALLOW_METHODS, "POST, GET, OPTIONS, PUT, DELETE"),
-    (header::ACCESS_CONTROL_ALLOW_HEADERS, "content-type, authorization"),
+    (header::ACCESS_CONTROL_ALLOW_HEADERS, "content-type, authorization, synod-expiry"),
     (header::ACCESS_CONTROL_MAX_AGE, "86400"),
     (HeaderName::from_static("access-control-allow-private-network"), "true"),
 ];
@@ -240,5 +344,8 @@ const SOCKET_BUFFER_BYTES: usize = 16 << 10;
 /// The delay of a response with status 429. Each request costs the check of a token, so a flood must not come back at once.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(250);
 
-/// The timeout for a complete request head. Also closes idle connections.
-const HEADER_WITHIN: Duration = Duration::from_secs(600);
+/// How long a new connection to a gateway may take for its TLS handshake and the head of its first request, also over a slow line.
+const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long a gateway waits for the head of each further request, unless another connection needs the place: as long as a node.
+const NEXT_REQUEST_TIMEOUT: Duration = Duration::from_secs(600);

@@ -13,8 +13,8 @@ use crate::test_server::{Reaction, Seen, Server, World};
 
 /// A response: status, head, body.
 pub(super) struct Answer {
-    status: u16,
-    head: String,
+    pub(super) status: u16,
+    pub(super) head: String,
     pub(super) body: String,
 }
 
@@ -24,7 +24,7 @@ impl Answer {
     }
 }
 
-const ANY_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+pub(super) const ANY_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 pub(super) async fn start(network: Network) -> SocketAddr {
     let access = Access { origins: Origins::Any, ..Access::default() };
@@ -36,8 +36,13 @@ pub(super) async fn start(network: Network) -> SocketAddr {
 
 /// Sends a request over `stream` and reads the response by its content-length.
 pub(super) async fn ask(stream: &mut TcpStream, method: &str, headers: &str, body: &[u8]) -> Answer {
+    ask_for(stream, &format!("{method} /"), headers, body).await
+}
+
+/// Like [`ask`], with a method and a path, such as `GET /liveness`.
+pub(super) async fn ask_for(stream: &mut TcpStream, request: &str, headers: &str, body: &[u8]) -> Answer {
     let size = body.len();
-    let head = format!("{method} / HTTP/1.1\r\nhost: 127.0.0.1\r\ncontent-length: {size}\r\n{headers}\r\n");
+    let head = format!("{request} HTTP/1.1\r\nhost: 127.0.0.1\r\ncontent-length: {size}\r\n{headers}\r\n");
     stream.write_all(head.as_bytes()).await.unwrap();
     // A refusal may arrive before the whole body is sent.
     let _ = stream.write_all(body).await;
@@ -62,7 +67,7 @@ fn transaction(id: u64) -> Vec<u8> {
     json!({"jsonrpc": "2.0", "id": id, "method": "eth_sendRawTransaction", "params": ["0x02c0"]}).to_string().into()
 }
 
-fn accept() -> impl Fn(&Seen) -> Reaction {
+pub(super) fn accept() -> impl Fn(&Seen) -> Reaction {
     |seen| {
         if seen.head.starts_with("GET /node/status ") {
             return Reaction::Answer(200, "", b"{}".to_vec());
@@ -86,26 +91,8 @@ async fn one_connection_serves_many_calls() {
     }
     let seen = node.seen();
     assert_eq!(seen.len(), 3);
-    assert_eq!(seen[0].header("synod-at-least"), None);
+    assert_eq!(seen[0].header("synod-at-least"), Some("1.1"), "the transaction in the expiry");
     assert_eq!(seen[2].header("synod-at-least"), Some("2.5"), "requests carry the high-water mark");
-}
-
-#[tokio::test]
-async fn idle_connections_do_not_block_others() {
-    let world = World::new();
-    let node = Server::start(&world, accept()).await;
-    let address = start(world.network(&[&node])).await;
-    let mut first = TcpStream::connect(address).await.unwrap();
-    assert_eq!(ask(&mut first, "POST", "", br#"{"id":1}"#).await.status, 200);
-    let mut idle = Vec::new();
-    for _ in 1..quota::CONNECTIONS_MAX {
-        idle.push(TcpStream::connect(address).await.unwrap());
-    }
-    // It was used last before the others connected, so it has waited longest.
-    let mut other = TcpStream::connect(address).await.unwrap();
-    assert_eq!(ask(&mut other, "POST", "", br#"{"id":1}"#).await.status, 200);
-    assert_eq!(first.read(&mut [0]).await.unwrap(), 0, "the connection that was idle longest is closed");
-    assert_eq!(ask(&mut idle[0], "POST", "", br#"{"id":1}"#).await.status, 200);
 }
 
 #[tokio::test]

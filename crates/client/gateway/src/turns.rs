@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use synod_client::{Client, ClientError, Request, Response};
+use synod_client::{Client, ClientError, Expiry, Request, Response};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
@@ -68,15 +68,26 @@ impl Turns {
 
     /// Sends `request` in a turn of the user with this subject. If the turn does not come, the response has status 429.
     pub(crate) async fn send(&self, user: Option<&str>, request: Request) -> Result<Response, ClientError> {
+        self.send_expiring(user, request, None).await
+    }
+
+    /// Like [`Self::send`]. Without an `expiry`, a write gets one from the client.
+    pub(crate) async fn send_expiring(
+        &self,
+        user: Option<&str>,
+        request: Request,
+        expiry: Option<Expiry>,
+    ) -> Result<Response, ClientError> {
+        let client = expiry.map_or_else(|| self.client.clone(), |expiry| self.client.expiring(expiry));
         // The box keeps the futures of all callers small and shallow.
-        let Some(user) = user else { return self.client.send(request).boxed().await };
+        let Some(user) = user else { return client.send(request).boxed().await };
         let Ok(turn) = timeout(TURN_TIMEOUT, self.begin(user)).await else {
             return Ok(Response { status: 429, txid: None, body: Bytes::from_static(NO_TURN.as_bytes()) });
         };
         let turns = self.clone();
         // The turn lasts even if the user disconnects, because the node goes on working.
         let exchange = tokio::spawn(async move {
-            let (client, began) = (turns.client.on_lane(turn.lane), Instant::now());
+            let (client, began) = (client.on_lane(turn.lane), Instant::now());
             let response = client.send(request).await;
             turns.end(turn, began.elapsed());
             response

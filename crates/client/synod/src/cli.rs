@@ -18,6 +18,7 @@ mod init;
 mod join;
 mod ledger;
 mod log;
+mod log_format;
 mod migrate;
 pub mod misuse;
 mod node;
@@ -34,6 +35,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
 use synod_client::{Client, ClientError, Network};
+use synod_daemon::log::LogFormat;
 
 pub use self::bitcoin::*;
 pub use accountability::*;
@@ -49,6 +51,7 @@ pub use init::{NetworkJoinArgs, NetworkNewArgs, NodeInitArgs};
 pub use join::{NewNodeArgs, NodeJoinArgs};
 pub use ledger::*;
 pub use log::*;
+pub use log_format::LogFormatArgs;
 pub use migrate::MigrateArgs;
 pub use node::*;
 pub use onboarding::*;
@@ -83,9 +86,9 @@ pub enum Command {
     /// Found a network with other organisations, or join one.
     #[command(subcommand)]
     Network(NetworkCommand),
-    /// Check a node's settings, key, certificates, disk, ports, peers and clock.
+    /// Check a node's settings, key, files, limits, worker, ports, peers and clock.
     ///
-    /// Changes nothing. Exit status 1 if a check fails. With --json: {"ok", "running", "findings": [{"check", "result": "ok",
+    /// Tries the steps of a start, so run it as the node's user. Changes nothing. Exit status 1 if a check fails. With --json: {"ok", "running", "findings": [{"check", "result": "ok",
     /// "skipped", "warning" or "failed", "message", "hint"}]}.
     Doctor(DoctorArgs),
     /// Build and run virtual machines that contain a node and nothing else.
@@ -192,6 +195,22 @@ impl Command {
     pub fn sandbox() -> Self {
         Cli::parse_from(["synod", "sandbox"]).command.expect("the command line names one")
     }
+
+    /// The format of the log, if the command serves others. Such a command must never wait for the reader of its messages.
+    pub const fn log_format(&self) -> Option<LogFormat> {
+        match self {
+            Self::Node(NodeCommand::Run(args)) => Some(args.log.log_format),
+            Self::Gateway(args) => Some(args.log.log_format),
+            Self::Sandbox(args) => Some(args.log.log_format),
+            Self::Image(ImageCommand::Run(_)) => Some(LogFormat::Text),
+            _ => None,
+        }
+    }
+
+    /// Whether SIGHUP leaves the command running. Log rotations send it to services. All other commands end with their terminal.
+    pub const fn survives_hangup(&self) -> bool {
+        matches!(self, Self::Node(NodeCommand::Run(_)) | Self::Gateway(_) | Self::Image(ImageCommand::Run(_)))
+    }
 }
 
 /// What to do with a network.
@@ -269,9 +288,10 @@ const ENVIRONMENT: &str = "\
 Without a command: `synod sandbox`, a network of three nodes on this machine.
 
 Environment:
-  SYNOD_NODES     the default of --nodes
-  SYNOD_IDENTITY  the default of --identity
-  SYNOD_LOG       the log level of a node, such as `info` or `synod_enclave=debug`
+  SYNOD_NODES       the default of --nodes
+  SYNOD_IDENTITY    the default of --identity
+  SYNOD_LOG         the log level of a node, such as `info` or `synod_enclave=debug`
+  SYNOD_LOG_FORMAT  the default of --log-format
 
 Data goes to standard output, everything else to standard error.
 Exit status 0: success; 1: failure, or a wrong response; 2: invalid command line.";

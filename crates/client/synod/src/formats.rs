@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use synod_client::NETWORK_FILE;
-use synod_daemon::ledger_files::files;
-use synod_daemon::node_dir::NODE_CONFIG;
-use synod_host::NodeConfig;
+use synod_daemon::ledger_files::{Location, files, locate};
+use synod_daemon::node_dir::LEDGER;
+use synod_daemon::stall;
 use synod_ledger::BLOCK_FORMAT;
 use synod_types::boundary::EntryKind;
 use synod_types::chunk::{Damage, DamageReason, Scan};
@@ -37,15 +37,42 @@ enum Format {
 /// # Errors
 /// If one has another format than this version. The command itself reports all other problems.
 pub fn check(command: &Command, json: bool) -> Result<(), Failure> {
-    let Some(found) = directories(command).into_iter().flat_map(ledgers).find_map(|ledger| unsupported(&ledger)) else {
-        return Ok(());
+    let search = |dir: &Path| {
+        let warn = || eprintln!("warning: still reading the ledger of {}; {}", dir.display(), stall::HINT);
+        stall::warn_if_slow(warn, || ledgers(dir).iter().find_map(|ledger| unsupported(ledger)))
     };
+    let Some(found) = directories(command).into_iter().find_map(search) else { return Ok(()) };
     let reason = found.reason();
     if json && matches!(command, Command::Ledger(LedgerCommand::Verify(_))) {
         let file = found.file.file_name().unwrap_or_default().to_string_lossy();
         output::json(&json!({"ok": false, "file": file, "offset": found.offset, "reason": reason}))?;
     }
     Err(Failure::new(format!("{}: {reason}", found.file.display()), found.hint()))
+}
+
+/// Like [`check`], for one ledger.
+///
+/// # Errors
+/// If it has another format than this version.
+pub fn check_ledger(ledger: &Path) -> Result<(), synod_daemon::failure::Failure> {
+    let Some(found) = unsupported(ledger) else { return Ok(()) };
+    Err(synod_daemon::failure::Failure::new(format!("{}: {}", found.file.display(), found.reason()), found.hint()))
+}
+
+/// Warns of each ledger in the arguments that its node no longer uses. It may be all that is left, so only a backup refuses it.
+pub fn warn_of_superseded(command: &Command) {
+    if matches!(command, Command::Backup(_)) {
+        return;
+    }
+    for named in directories(command) {
+        if let Ok(Location { superseded_by: Some(current), .. }) = locate(named) {
+            eprintln!(
+                "warning: {} is an earlier ledger of its node; node.toml names {}",
+                named.display(),
+                current.display()
+            );
+        }
+    }
 }
 
 /// The directories of networks, nodes and ledgers in the arguments.
@@ -94,7 +121,8 @@ fn or_current(dir: &Path) -> &Path {
 fn ledgers(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let nodes = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("node-"));
-    let ledger = |dir: PathBuf| NodeConfig::load(&dir.join(NODE_CONFIG)).map_or(dir, |config| config.directory);
+    // Another version may have written settings that this one cannot read.
+    let ledger = |dir: PathBuf| locate(&dir).map_or_else(|_| dir.join(LEDGER), |found| found.directory);
     nodes.map(|entry| entry.path()).chain([dir.to_owned()]).map(ledger).collect()
 }
 

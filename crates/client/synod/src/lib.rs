@@ -41,10 +41,12 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use synod_daemon::node_dir::NodeDir;
-use synod_daemon::{RunOptions, disclosure, vm};
+use synod_daemon::{RunOptions, disclosure, log, vm};
 use synod_worker::AdapterKit;
 
-use crate::cli::{Cli, Command, NetworkCommand, NodeCommand, NodeRunArgs, VerifyCommand, misuse};
+use crate::cli::{
+    Cli, Command, ImageCommand, NetworkCommand, NodeCommand, NodeRunArgs, RecoverCommand, VerifyCommand, misuse,
+};
 use crate::command::{governance, onboarding};
 use crate::failure::{Failure, Hint};
 use crate::runtime::wait_for;
@@ -56,6 +58,10 @@ pub use crate::adapters::kits;
 /// Call this first in `main`, always with the same adapters: sandboxes and virtual machines start the program again for each node.
 /// The process of a node ends inside this function.
 pub fn main(kits: &[AdapterKit]) -> ExitCode {
+    // A supervisor may send the signal to all processes of a node.
+    if synod_daemon::is_worker_process() {
+        signals::survive_hangup();
+    }
     if let Some(status) = synod_daemon::run_if_worker(kits, &adapters::companions()).or_else(vm::run_if_shutdown) {
         return status;
     }
@@ -71,15 +77,25 @@ pub fn main(kits: &[AdapterKit]) -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return misuse::report(&error, &arguments),
     };
+    let command = command.unwrap_or_else(Command::sandbox);
+    if command.survives_hangup() {
+        signals::survive_hangup();
+    }
+    if let Some(format) = command.log_format() {
+        log::start(format);
+        synod_gateway::log_with(|message| eprintln!("{message}"));
+    }
     synod_files::ask_for_passphrases(output::ask_for_passphrase);
     // A node must not parse encrypted files in its own process.
-    if !matches!(command, Some(Command::Node(NodeCommand::Run(_)))) {
+    if !matches!(command, Command::Node(NodeCommand::Run(_))) {
         synod_keystore::install();
     }
     // Many commands read or create private keys.
     let hidden = synod_tee::hide_memory().hint("synod needs Linux");
-    let status = hidden.and_then(|()| run(command.unwrap_or_else(Command::sandbox), kits, json));
-    status.unwrap_or_else(|failure| failure.report_without_keys(&arguments))
+    let status = hidden.and_then(|()| run(command, kits, json));
+    let status = status.unwrap_or_else(|failure| failure.report_without_keys(&arguments));
+    log::flush();
+    status
 }
 
 /// Runs a node, and ends the process without the exit handlers of C libraries.
@@ -88,11 +104,35 @@ pub fn main(kits: &[AdapterKit]) -> ExitCode {
 fn run_node(options: &RunOptions, kits: &[AdapterKit]) -> ! {
     let status =
         synod_daemon::run(options, kits, &adapters::companions()).map_or_else(|failure| failure.report(), |()| 0);
+    log::flush();
     signal_hook::low_level::exit(status.into())
 }
 
-fn run(command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Failure> {
+/// Lets each command for an existing node take the directory of its organisation too.
+fn find_node(command: &mut Command) {
+    let dir = match command {
+        Command::Node(NodeCommand::Run(args)) => &mut args.dir,
+        Command::Node(NodeCommand::Join(args)) => &mut args.like,
+        Command::Node(NodeCommand::Vouch(args)) => &mut args.dir,
+        Command::Node(NodeCommand::Renew(args)) => &mut args.dir,
+        Command::Node(NodeCommand::Reseal(args)) => &mut args.dir,
+        Command::Node(NodeCommand::AuditorKey(args)) => &mut args.dir,
+        Command::Image(ImageCommand::Disk(args)) => &mut args.dir,
+        Command::Image(ImageCommand::Run(args)) => &mut args.dir,
+        Command::Recover(RecoverCommand::Finish(args)) => &mut args.dir,
+        Command::Recover(RecoverCommand::Approve(args)) => match &mut args.node {
+            Some(node) => node,
+            None => return,
+        },
+        _ => return,
+    };
+    *dir = NodeDir::find(dir).to_path_buf();
+}
+
+fn run(mut command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Failure> {
+    find_node(&mut command);
     formats::check(&command, json)?;
+    formats::warn_of_superseded(&command);
     match command {
         // These commands choose their exit status.
         Command::Sandbox(args) => return wait_for(sandbox::sandbox(args, kits, json)),
@@ -105,7 +145,7 @@ fn run(command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Fa
         Command::Bench(command) => return wait_for(command::bench::bench(command, json)),
 
         // A node has its own runtimes and threads.
-        Command::Node(NodeCommand::Run(NodeRunArgs { dir, supervised, vm_disk })) => {
+        Command::Node(NodeCommand::Run(NodeRunArgs { dir, supervised, vm_disk, .. })) => {
             run_node(&RunOptions { dir: NodeDir::new(dir), supervised, vm_disk }, kits)
         }
         Command::Node(NodeCommand::Init(args)) => command::init::init(&args, json)?,

@@ -8,6 +8,7 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 use synod_client::ClientOptions;
+use synod_daemon::log;
 use synod_daemon::terminal::{printable, printable_json};
 use synod_types::NodeId;
 use zeroize::Zeroizing;
@@ -19,8 +20,7 @@ use crate::failure::{Failure, Hint};
 /// # Errors
 /// If standard output is not writable.
 pub fn json(value: &impl Serialize) -> Result<(), Failure> {
-    let line = serde_json::to_string(value).expect("what is printed has a JSON form");
-    text(&(printable_json(&line) + "\n"))
+    text(&json_line(value))
 }
 
 /// Prints `value` with `--json`, and otherwise the result of `as_text`.
@@ -54,6 +54,24 @@ pub fn bytes(bytes: &[u8]) -> Result<(), Failure> {
         }
         other => other.map_err(|error| Failure::new(error, "check where standard output goes")),
     }
+}
+
+/// Like [`bytes()`], for a command that serves others: it neither waits for the reader nor fails.
+pub fn in_background(bytes: Vec<u8>) {
+    let shown = io::stdout().is_terminal().then(|| printable(&String::from_utf8_lossy(&bytes)));
+    log::print_to_standard_output(shown.map_or(bytes, String::into_bytes));
+}
+
+/// Prints what a serving command says at its start, in order with its log. A stuck reader delays it by some seconds only.
+pub fn announcement(text: String) {
+    log::flush();
+    in_background(text.into_bytes());
+    log::flush();
+}
+
+/// `value` as one line of JSON.
+pub fn json_line(value: &impl Serialize) -> String {
+    printable_json(&serde_json::to_string(value).expect("what is printed has a JSON form")) + "\n"
 }
 
 /// Whether the reader of standard output has gone. A command that prints without end should then stop.

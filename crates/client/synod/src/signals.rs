@@ -1,15 +1,21 @@
-//! Signals that stop the process.
+//! Signals that stop the process, and the one that must not stop a service.
 
+use std::sync::Arc;
+
+use signal_hook::consts::SIGHUP;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Waits for SIGTERM, Ctrl-C, or the loss of the terminal.
 pub async fn stop() {
-    let listen = |kind| signal(kind).expect("the kinds named here can be listened for");
-    let (mut terminate, mut interrupt, mut hangup) =
-        (listen(SignalKind::terminate()), listen(SignalKind::interrupt()), listen(SignalKind::hangup()));
+    let mut hangup = signal(SignalKind::hangup()).expect("a process may listen for SIGHUP");
     tokio::select! {
-        _ = terminate.recv() => {}
-        _ = interrupt.recv() => {}
+        () = synod_host::terminated() => {}
         _ = hangup.recv() => {}
     }
+}
+
+/// Lets this process continue after SIGHUP.
+pub fn survive_hangup() {
+    // Only `unsafe` code can ignore a signal. A handler that sets an unused flag has the same effect.
+    signal_hook::flag::register(SIGHUP, Arc::default()).expect("a process may listen for SIGHUP");
 }

@@ -70,6 +70,8 @@ enum Disk {
 pub enum Output {
     /// Send a message to one node.
     Send(NodeId, Message),
+    /// Send a message to a voter without a channel, through every node that may pass it on.
+    Detour(NodeId, Message),
     /// Send a message to all other nodes.
     Broadcast(Message),
     /// Commit this entry, once the log has it.

@@ -25,6 +25,12 @@ pub trait Replica {
     /// Whether peers have confirmed that the node's disk was not rolled back.
     fn may_sign(&self) -> bool;
 
+    /// Whether the node's disk has stalled. The node then leaves its turn to the next voter.
+    fn is_disk_stalled(&self) -> bool;
+
+    /// Whether a write has waited for the disk for so long that the leader is not to blame for what the node lacks.
+    fn is_disk_late(&self) -> bool;
+
     /// Whether there is a channel to `peer`.
     fn is_connected(&self, peer: NodeId) -> bool;
 

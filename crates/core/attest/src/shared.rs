@@ -130,7 +130,7 @@ fn check_date(now: Time, date: Time) -> Result<(), EvidenceRefused> {
 pub const SHARED_REPORT_AGE_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// How far the date of a shared report may be ahead of the verifier's clock: as far as that of a block.
-const SHARED_REPORT_AHEAD_MAX: Duration = Duration::from_secs(60);
+const SHARED_REPORT_AHEAD_MAX: Duration = synod_types::tolerances::BLOCK_TIME_AHEAD_MAX;
 
 const REPORT_LABEL: &str = "synod shared report v1";
 const SIGNATURE_LABEL: &str = "synod delegated binding v1";

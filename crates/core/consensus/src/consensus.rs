@@ -171,6 +171,9 @@ pub trait Consensus: Status + Send {
     /// Stops this node from starting elections. It still votes and follows a leader.
     fn stop_campaigning(&mut self);
 
+    /// Like [`Self::stop_campaigning`], for as long as `is_paused` is true.
+    fn pause_campaigning(&mut self, is_paused: bool);
+
     /// The next effect.
     fn poll_effect(&mut self) -> Option<Effect>;
 }

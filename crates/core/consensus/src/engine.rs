@@ -82,6 +82,8 @@ pub struct Raft {
     rng: ChaCha8Rng,
     /// Whether this node starts elections.
     campaigns: bool,
+    /// Whether it never will again.
+    has_retired: bool,
     /// The election timeout in ticks, and the role and term for which it was drawn.
     election_ticks: usize,
     drawn_for: (StateRole, u64),
@@ -143,6 +145,7 @@ impl Raft {
             configured_tick: config.tick,
             rng,
             campaigns: true,
+            has_retired: false,
             election_ticks: 0,
             drawn_for: (StateRole::Leader, 0),
             raw,
@@ -380,7 +383,15 @@ impl Consensus for Raft {
     }
 
     fn stop_campaigning(&mut self) {
+        self.has_retired = true;
         self.campaigns = false;
+        self.settle();
+    }
+
+    fn pause_campaigning(&mut self, is_paused: bool) {
+        self.campaigns = !is_paused && !self.has_retired;
+        // Nodes that resume together must not all have the longest timeout. No leader has term 0.
+        self.drawn_for = (StateRole::Leader, 0);
         self.settle();
     }
 

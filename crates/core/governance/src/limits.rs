@@ -170,8 +170,7 @@ pub const BLOCKS_UNCOMMITTED_MAX: u32 = 64;
 /// The longest delay before a block closes, in microseconds: ten seconds, the patience of a client.
 pub const BLOCK_DELAY_US_MAX: u64 = 10_000_000;
 
-/// The shortest lease, in seconds. A node has a quarter of it to restart and respond, and an election alone may take three seconds.
-pub const LEASE_SECONDS_MIN: u64 = 12;
+pub use synod_types::tolerances::LEASE_SECONDS_MIN;
 
 /// The longest epoch, key lifetime, lease or expiry, in seconds: ten years.
 pub const PERIOD_SECONDS_MAX: u64 = 10 * 366 * 86_400;

@@ -3,7 +3,7 @@
 //! Code that needs to know the mode asks a question that is named after its purpose, so that each rule is decided only here. The
 //! checks of governance's own requests compare the [protocol number](crate::protocol) themselves.
 
-use crate::protocol::{CAUTIOUS_LEASES, LIFETIMES, SALTED_DIGESTS, SHARED_WORK};
+use crate::protocol::{CAUTIOUS_LEASES, CLOSE_TIMES, LIFETIMES, REQUEST_EXPIRY, SALTED_DIGESTS, SHARED_WORK};
 
 /// The decisions that select formats and checks, at one position of the log.
 ///
@@ -31,6 +31,11 @@ impl Mode {
     /// Whether application blocks must be salted, so that neither a receipt nor a proof of misbehaviour confirms a guess.
     pub const fn salts_digests(self) -> bool {
         self.protocol >= SALTED_DIGESTS
+    }
+
+    /// Whether a follower tells the leader when a forwarded request expires.
+    pub const fn forwards_expiries(self) -> bool {
+        self.protocol >= REQUEST_EXPIRY
     }
 
     /// Whether all nodes can pass on the messages of other nodes.
@@ -104,6 +109,11 @@ impl Mode {
     /// Whether leaders take turns of [`crate::Tables::turn_seconds`]. Otherwise, a leader stays until it fails or hands over.
     pub const fn takes_turns(self) -> bool {
         self.is_cosigned && self.protocol >= LIFETIMES
+    }
+
+    /// Whether voters co-sign only blocks whose time is at most a few seconds ahead of theirs.
+    pub const fn certifies_only_close_times(self) -> bool {
+        self.is_cosigned && self.protocol >= CLOSE_TIMES
     }
 
     /// Whether the protocol knows turns, so that leaders may have taken them earlier.

@@ -34,5 +34,11 @@ pub const SALTED_DIGESTS: u32 = 7;
 /// Co-signers refuse to restart a node whose share the vault needs, whatever its platform claims about sealing.
 pub const CAUTIOUS_LEASES: u32 = 7;
 
+/// Voters co-sign no block whose time is so far ahead that signatures would look expired.
+pub const CLOSE_TIMES: u32 = 7;
+
+/// Forwarded requests have an expiry, which the leader checks. It shares its number with [`SALTED_DIGESTS`].
+pub const REQUEST_EXPIRY: u32 = 7;
+
 /// The highest protocol that this program knows. New networks begin with it.
 pub const LATEST: u32 = SALTED_DIGESTS;

@@ -153,7 +153,7 @@ fn seal_pause(now: Time, cx: &mut Context) -> Position {
     let own = Tables::new(&parent.tables).node(cx.id()).expect("governance has read and written the tables");
     let owner = own.and_then(|node| cx.governance().actor(&node.owner));
     let owner = owner.expect("a node that seals transactions is listed, and its owner is an actor");
-    let env = governance::env_after(&parent.tip, now);
+    let env = governance::env_after(&parent.tip, cx.network_time(now));
     let outcome = synod_governance::execute(&parent.tables, &env, &governance::caller(owner), &Request::Pause);
     let outcome = outcome.expect("the constitution asks for a pause");
     let admin = governance::admin_record(request_id, &[Request::Pause.to_bytes().into()], owner, &outcome);

@@ -106,6 +106,8 @@ pub enum Event {
     FreeSpace(FreeSpace),
     /// Whether the worker has stalled: for some seconds, it has not responded or not been running. A node starts with one that works.
     WorkerStalled(bool),
+    /// Whether a read of the ledger or of history has not returned for some seconds. The node watches its writes itself.
+    ReadsStalled(bool),
     /// An [`Action::Snapshot`] has ended, with the result of [`Snapshot::seal`]; `None` if it could not be written.
     SnapshotEnded(Option<Checkpoint>),
     /// A node that starts needs forgotten keys. [`OldKeys`] reports the result.
@@ -232,6 +234,10 @@ pub enum Report {
         /// That peer.
         witness: NodeId,
     },
+    /// A write or a read has missed its deadline.
+    DiskStalled,
+    /// That is over.
+    DiskResponds,
     /// This leader cannot serve, and has asked another voter to lead.
     HandsOver {
         /// That voter.
@@ -250,6 +256,12 @@ pub enum LocalFault {
     /// The record is damaged, in an archive that is offline, or not fetched yet.
     #[error("it cannot read a record that a follower needs")]
     RecordUnreadable,
+    /// A write has missed its deadline, and the other voters have stored it much sooner.
+    #[error("its disk has stalled")]
+    DiskStalled,
+    /// See [`Event::ReadsStalled`].
+    #[error("its disk does not answer reads")]
+    ReadsStalled,
 }
 
 /// Why a follower has refused an entry. It reveals nothing of the content.

@@ -6,6 +6,9 @@
 //! the other voters from its first hand-over on, and asks no voter that has had enough turns. For example, three voters lack the
 //! same record. A hands over to B, B to C, and C to A. A has seen both others lead, and stays. The count ends only when the node
 //! has been free of that fault for [`EPISODE_END`].
+//!
+//! A write that stalls needs no such count, because the leader can compare its disk with the others. It hands over whenever a quorum
+//! has stored its last entry [several times](DISK_SLOWER_FACTOR) as fast. If all disks are slow, it stays: an election needs syncs too.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,6 +31,17 @@ pub struct Health {
     /// The last view that each node has led, or was asked to lead.
     last_led: BTreeMap<NodeId, View>,
     episodes: BTreeMap<LocalFault, Episode>,
+    /// As leader: the last entry of the log.
+    last_entry: Option<Replication>,
+}
+
+/// An entry on its way to the disks.
+#[derive(Debug)]
+struct Replication {
+    index: LogIndex,
+    appended_at: Time,
+    /// How long a quorum has taken to store it.
+    quorum_after: Option<Duration>,
 }
 
 /// The failed reads of one entry, without a success in between.
@@ -52,11 +66,37 @@ impl Health {
         self.is_worker_stalled = is_stalled;
     }
 
-    /// Hands over if this node leads without a worker. Call it after each event: a voter may have caught up.
+    /// Hands over if this node leads without a worker or a disk. Call it after each event: a voter may have caught up.
     pub fn review(&mut self, now: Time, cx: &mut Context) {
         if self.is_worker_stalled {
             self.hand_over(now, cx, LocalFault::WorkerStalled);
         }
+        self.time_last_entry(now, cx);
+        if cx.disk().are_only_reads_stalled() {
+            self.hand_over(now, cx, LocalFault::ReadsStalled);
+        } else if cx.disk().is_stalled() && self.is_outpaced(now, cx) {
+            self.hand_over(now, cx, LocalFault::DiskStalled);
+        }
+    }
+
+    /// As leader, measures how long a quorum takes to store the last entry.
+    fn time_last_entry(&mut self, now: Time, cx: &Context) {
+        let Some(consensus) = cx.consensus().filter(|consensus| consensus.role() == Role::Leader) else { return };
+        let index = cx.log().chain.last().tip.index;
+        self.last_entry.take_if(|entry| entry.index != index);
+        let entry = self.last_entry.get_or_insert(Replication { index, appended_at: now, quorum_after: None });
+        if entry.quorum_after.is_none() && consensus.replicated() >= index {
+            entry.quorum_after = Some(now.since(entry.appended_at));
+        }
+    }
+
+    /// Whether this leader's disk has taken much longer for the last entry than those of a quorum, and still lacks it.
+    fn is_outpaced(&self, now: Time, cx: &Context) -> bool {
+        let Some(Replication { index, appended_at, quorum_after: Some(quorum_after) }) = self.last_entry else {
+            return false;
+        };
+        let (synced, _) = cx.log().synced.end();
+        synced < index && now.since(appended_at) >= quorum_after * DISK_SLOWER_FACTOR
     }
 
     /// Notes that the host has returned the authentic entry `index` for a follower.
@@ -82,6 +122,7 @@ impl Health {
     pub fn on_role_changed(&mut self, now: Time, cx: &Context, view: View, leader: Option<NodeId>) {
         self.role_changed_at = now;
         self.failed_reads.clear();
+        self.last_entry = None;
         let Some(leader) = leader.filter(|leader| cx.log().is_listed(*leader)) else { return };
         // If this node has asked for that view, the turn is counted already.
         if self.last_led.get(&leader) != Some(&view) {
@@ -125,15 +166,18 @@ impl Health {
         }
         let turns_max = match fault {
             LocalFault::RecordUnreadable => TURNS_FOR_A_RECORD_MAX,
-            LocalFault::WorkerStalled => TURNS_FOR_A_WORKER_MAX,
+            LocalFault::WorkerStalled | LocalFault::ReadsStalled => TURNS_FOR_A_WORKER_MAX,
+            LocalFault::DiskStalled => u32::MAX,
         };
+        // A leader whose disk has stalled commits nothing itself, so a voter with the same fault may have its committed entry.
+        let needed = if fault == LocalFault::DiskStalled { consensus.replicated() } else { consensus.committed() };
         let episode = self.episodes.get(&fault);
         let turns = |node: &NodeId| episode.and_then(|episode| episode.turns.get(node)).copied().unwrap_or(0);
         let listed = &cx.log().chain.last().tip.signers.keys().nodes;
         let voters = &consensus.configuration().voters;
         cx.peer_liveness(now)
             .into_iter()
-            .filter(|(_, peer)| peer.is_reachable && peer.matched >= consensus.committed())
+            .filter(|(_, peer)| peer.is_reachable && peer.matched >= needed)
             .map(|(node, _)| node)
             .filter(|node| voters.contains(node) && listed.contains_key(node))
             // Co-signers lead again in any case, so a node without a worker resigns each time.
@@ -157,6 +201,10 @@ const TURNS_FOR_A_RECORD_MAX: u32 = 1;
 /// The turns of each other voter while a node has no worker. It is one more than for a record: if two nodes have these two
 /// faults, the one that can execute requests leads in the end.
 const TURNS_FOR_A_WORKER_MAX: u32 = 2;
+
+/// How many times as long as a quorum a leader must have waited for its own disk. Equally slow disks differ by less: an entry that just
+/// misses a sync waits for two.
+const DISK_SLOWER_FACTOR: u32 = 4;
 
 /// How long a node must be free of a fault before it forgets the turns: several times as long as the replacement of a worker takes.
 const EPISODE_END: Duration = Duration::from_secs(600);

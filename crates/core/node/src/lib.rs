@@ -22,7 +22,7 @@
 //! |---|---|
 //! | `node` | dispatches events, drives a write from admission to commit, and connects the parts |
 //! | `accountability`, `membership`, `key_manager`, `reads`, `continuity`, `cosigning`, `health` | the parts: each has private state, borrows the context, and returns what the node must do next |
-//! | `context` | the log, the governance tables, the engine, the generator and the queue of actions; only its methods change them |
+//! | `context` | the log, the governance tables, the engine, the network's time, the generator and the queue of actions; only its methods change them |
 //! | `event`, `snapshot`, `resume` | events and actions, the work for other threads, and rollback detection |
 //! | `log` | seals and checks entries, and keeps the state after each |
 //! | `requests`, `peer`, `governance`, `keys`, `clocks`, `types`, `probe` | queues, formats and rules |
@@ -57,7 +57,8 @@ mod snapshot;
 mod types;
 
 pub use accountability::replay::{Replay, ReplayError, ReplayKeys};
-pub use clocks::Slew;
+pub use clocks::{ClockReport, Slew};
+pub use context::disk::DISK_STALLED_AFTER;
 pub use event::comparison::BlockExecutor;
 pub use event::opening::{Found, Opening};
 pub use event::reexecution::{Reexecuted, Reexecution};
@@ -74,7 +75,6 @@ pub use log::certification::{CosignersUnreadable, cosigners_among};
 pub use log::sealing::CheckRefused;
 pub use log::vote_record::follower_vote;
 pub use membership::attestation::{AttestationRefused, check_peer};
-pub use membership::ignored_leader::BLOCK_TIME_AHEAD_MAX;
 pub use node::Node;
 pub use node::recover::{RecoverError, Recovered};
 pub use node::start::{Config, Start, StartError, Times};
@@ -86,12 +86,14 @@ pub use requests::inbox::{
     GOVERNANCE_RUN_MAX, REQUEST_TIMEOUT, WAITING_GOVERNANCE_BYTES_MAX, WAITING_GOVERNANCE_BYTES_PER_ACTOR_MAX,
     WAITING_GOVERNANCE_REQUESTS_MAX, WAITING_GOVERNANCE_REQUESTS_PER_ACTOR_MAX,
 };
+pub use requests::pauses::{Arrivals, Pauses, Progress};
 pub use requests::signatures::method_name;
 pub use requests::table::WINDOW as REQUEST_ID_WINDOW;
 pub use snapshot::{
     CopyDigest, Export, MapsEnd, MapsSink, MapsSource, NoCosigners, PublicState, ReceivedState, Snapshot, SnapshotCopy,
     SnapshotRefused, TrustAnchor, open_snapshot, public_state,
 };
+pub use synod_types::tolerances::BLOCK_TIME_AHEAD_MAX;
 #[cfg(feature = "adversary")]
 pub use types::Lie;
 pub use types::{

@@ -34,7 +34,6 @@ use synod_types::{LogIndex, NodeId, Time, Untrusted, View};
 
 use crate::accountability::validation::Validation;
 use crate::accountability::{Accountability, Duty};
-use crate::clocks::HostClocks;
 use crate::context::{Context, Engine};
 use crate::continuity::Continuity;
 use crate::cosigning::Cosigning;
@@ -56,6 +55,7 @@ use crate::reads::Reads;
 use crate::reads::queries::OldKeysNeeded;
 use crate::requests::Requests;
 use crate::requests::inbox::Origin;
+use crate::requests::pauses::Progress;
 use crate::resume::Promises;
 use crate::snapshot::Schedule;
 use crate::types::{Availability, CommitPoint, CosignerDigests, Protocols, Role, Status, StopReason};
@@ -85,7 +85,6 @@ pub struct Node {
     leader_shares: LeaderShares,
     health: Health,
     ignored_leader: IgnoredLeader,
-    host_clocks: HostClocks,
     unlisted_peers: UnlistedPeers,
     snapshots: Schedule,
     keys: KeyManager,
@@ -167,7 +166,7 @@ impl Node {
         match event {
             Event::PeerAuthenticated { peer, key } => self.cx.note_peer_key(peer, key),
             Event::PeerProtocol { peer, protocol } => self.cx.note_peer_protocol(peer, protocol),
-            Event::PeerConnected(peer) => self.on_peer_connected(peer),
+            Event::PeerConnected(peer) => self.on_peer_connected(now, peer),
             Event::PeerSending(peer) => self.on_peer_sending(now, peer),
             Event::PeerClosed(peer) => self.on_peer_closed(peer),
             Event::PeerMessage { from, bytes } => self.on_peer_message(now, from, bytes),
@@ -188,6 +187,7 @@ impl Node {
             Event::Lie(lie) => self.cx.begin_lying(lie),
             Event::FreeSpace(space) => self.on_free_space(now, space),
             Event::WorkerStalled(is_stalled) => self.health.set_worker_stalled(is_stalled),
+            Event::ReadsStalled(are_stalled) => self.cx.note_reads_stalled(are_stalled),
             Event::SnapshotEnded(checkpoint) => self.snapshots.ended(checkpoint),
             Event::KeyRenewal(renewal) => self.request_one_of(now, &[Request::RenewKey(*renewal)]),
             Event::Deposits(terms, deposits) => self.on_deposits(now, &terms, &deposits),
@@ -297,6 +297,7 @@ impl Node {
             committed,
             epoch,
             disk_low,
+            disk_stalled: self.cx.disk().is_stalled(),
             memory_low,
             pause,
             protocol,
@@ -323,6 +324,12 @@ impl Node {
     pub fn commit_point(&self) -> CommitPoint {
         let tip = &self.cx.log().chain.committed().tip;
         CommitPoint { index: tip.index, chain: tip.chain, seqno: tip.seqno }
+    }
+
+    /// How far the ledger is committed, for [`crate::Pauses`].
+    pub fn progress(&self) -> Progress {
+        let committed = self.cx.log().chain.committed();
+        Progress { seqno: committed.tip.seqno, age: committed.age }
     }
 
     /// The number of application calls that wait for a block or a leader.
@@ -358,6 +365,11 @@ impl Node {
     /// Lets the node hash the leaves of blocks and verify the signatures of requests on other threads. It waits for their results.
     pub fn set_pools(&mut self, hashing: JobPool, signatures: JobPool) {
         self.cx.set_pools(hashing, signatures);
+    }
+
+    /// Replaces [`DISK_STALLED_AFTER`](crate::DISK_STALLED_AFTER).
+    pub const fn set_disk_deadline(&mut self, deadline: Duration) {
+        self.cx.set_disk_deadline(deadline);
     }
 
     /// The number of actors' signatures that the node has verified since the last call. A batch has one.
@@ -453,6 +465,7 @@ impl Node {
         self.follow_election_timeout();
         self.review_routes(now);
         if !self.stopped {
+            self.cx.check_disk(now);
             self.health.review(now, &mut self.cx);
         }
         self.drain_effects(now);
@@ -477,6 +490,10 @@ impl Node {
         if self.leader.is_leading() {
             // A proposal travels with its block.
             self.agree(now);
+        }
+
+        if self.cx.turns_clients_away() {
+            self.send_clients_on();
         }
 
         // Report the result once. Waiting clients get their responses before a change of the availability turns them away.

@@ -156,6 +156,48 @@ encode_fields! { Acknowledged { signed, block } }
 
 impl Encode for PeerMessage {
     fn encode(&self, out: &mut Encoder) {
+        let forwarded = self.forwarded();
+        if forwarded.iter().all(|request| request.expiry.is_none()) {
+            return self.encode_without_expiries(out);
+        }
+        WITH_EXPIRIES.encode(out);
+        self.encode_without_expiries(out);
+        forwarded.iter().for_each(|request| request.expiry.encode(out));
+    }
+}
+
+/// Precedes a message with forwarded requests, if their expiries follow it. From protocol 7 on.
+const WITH_EXPIRIES: u8 = 40;
+
+impl PeerMessage {
+    /// The requests that the message forwards.
+    fn forwarded(&self) -> &[ClientRequest] {
+        match self {
+            Self::Forward(requests) | Self::ForwardLight(requests) | Self::ForwardSigned { requests, .. } => requests,
+            Self::ForwardSpeculated(speculated) => std::slice::from_ref(&speculated.request),
+            _ => &[],
+        }
+    }
+
+    /// Reads the expiries of the requests that the message forwards. At least one must have an expiry.
+    fn decode_expiries(&mut self, input: &mut Decoder<'_>) -> Result<(), DecodeError> {
+        let forwarded = match self {
+            Self::Forward(requests) | Self::ForwardLight(requests) | Self::ForwardSigned { requests, .. } => {
+                &mut requests[..]
+            }
+            Self::ForwardSpeculated(speculated) => std::slice::from_mut(&mut speculated.request),
+            _ => &mut [],
+        };
+        for request in forwarded.iter_mut() {
+            request.expiry = Option::decode(input.reading("expiry"))?;
+        }
+        if forwarded.iter().all(|request| request.expiry.is_none()) {
+            return Err(input.error(DecodeReason::ValueNotAllowed));
+        }
+        Ok(())
+    }
+
+    fn encode_without_expiries(&self, out: &mut Encoder) {
         match self {
             Self::Consensus(ConsensusMessage { chain, vote, bytes }) => {
                 0u8.encode(out);
@@ -268,9 +310,7 @@ impl Encode for PeerMessage {
             }
         }
     }
-}
 
-impl PeerMessage {
     /// The priority of the message on its link.
     pub fn lane(&self) -> Lane {
         match self {
@@ -307,13 +347,25 @@ impl PeerMessage {
         )
     }
 
+    /// Whether `bytes` begin like the question of a co-signed read, or like its answer.
+    pub fn is_about_a_read(bytes: &[u8]) -> bool {
+        matches!(bytes, [29, 11 | 12, ..])
+    }
+
     /// Decodes a message. A consensus message stays a slice of `bytes`.
     ///
     /// # Errors
     /// If `bytes` is not exactly one encoded message.
     pub fn from_bytes(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut input = Decoder::new(bytes);
-        let message = match u8::decode(input.reading("peer message"))? {
+        let mut kind = u8::decode(input.reading("peer message"))?;
+        let has_expiries = kind == WITH_EXPIRIES;
+        if has_expiries {
+            kind = u8::decode(&mut input)?;
+        }
+        let mut message = match kind {
+            // These kinds take the rest of the bytes.
+            0 | 9 | 18 if has_expiries => return Err(input.error(DecodeReason::ValueNotAllowed)),
             0 => {
                 let (chain, vote) = (Option::decode(&mut input)?, Option::decode(&mut input)?.map(Box::new));
                 return Ok(Self::Consensus(ConsensusMessage { chain, vote, bytes: bytes.slice_ref(input.rest()) }));
@@ -372,6 +424,9 @@ impl PeerMessage {
             23 => Self::Complaint(View::decode(&mut input)?),
             _ => return Err(input.error(DecodeReason::ValueNotAllowed)),
         };
+        if has_expiries {
+            message.decode_expiries(&mut input)?;
+        }
         input.finish()?;
         Ok(message)
     }
@@ -391,6 +446,7 @@ encode_fields! {
         calls: ListOf(limits::REQUEST_CALLS_MAX, Blob(limits::PEER_MESSAGE_BYTES_MAX)),
         speculations: NotSent,
         signed: NotSent,
+        expiry: NotSent,
     }
 }
 
@@ -515,7 +571,9 @@ mod tests {
             calls: vec![Bytes::from_static(b"a"), Bytes::new()],
             speculations: Vec::new(),
             signed: None,
+            expiry: None,
         };
+        let expiring = ClientRequest { expiry: "14+60".parse().ok(), ..request.clone() };
         let answer = Answer { txid: "2.14".parse().unwrap(), replies: vec![Reply::text(200, "done").with_writes()] };
         let (entry, key) = (synod_misbehaviour::EntryRef::default(), synod_crypto::NodeKey::from_seed(&[1; 32]));
         let vote =
@@ -538,6 +596,15 @@ mod tests {
                 message: Bytes::from_static(b"message"),
             }),
             PeerMessage::Forward(vec![request.clone()]),
+            PeerMessage::Forward(vec![request.clone(), expiring.clone()]),
+            PeerMessage::ForwardLight(vec![expiring.clone()]),
+            PeerMessage::ForwardSigned { is_light: false, requests: vec![expiring.clone()] },
+            PeerMessage::ForwardSpeculated(Box::new(SpeculatedRequest {
+                is_light: false,
+                request: expiring,
+                speculations: Vec::new(),
+                signature: Signature([5; 64]),
+            })),
             PeerMessage::ForwardSpeculated(Box::new(SpeculatedRequest {
                 is_light: true,
                 request,
@@ -581,6 +648,14 @@ mod tests {
     fn every_message_reads_back_as_written() {
         for message in messages() {
             assert_eq!(PeerMessage::from_bytes(&message.to_bytes().into()), Ok(message));
+        }
+    }
+
+    #[test]
+    fn only_forwarded_requests_have_expiries() {
+        for message in messages() {
+            let marked = [&[WITH_EXPIRIES], &message.to_bytes()[..]].concat();
+            assert!(PeerMessage::from_bytes(&marked.into()).is_err(), "{message:?}");
         }
     }
 

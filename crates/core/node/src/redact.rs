@@ -193,6 +193,7 @@ mod tests {
             calls: vec![content()],
             speculations: Vec::new(),
             signed: None,
+            expiry: None,
         };
         let response = Response {
             token: 1,

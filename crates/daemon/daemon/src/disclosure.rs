@@ -38,7 +38,8 @@ pub async fn request_session_keys(node: &Path) -> Result<Vec<SessionKeys>, Failu
 
 /// Restores the keys of a node's ledger from the shares of all nodes in its parent directory; `None` if they are too few.
 pub fn restore_session_keys(node: &Path, network: Digest, records: &KeyRecords) -> Option<Vec<SessionKeys>> {
-    let beside = node.parent().and_then(|parent| fs::read_dir(parent).ok()).into_iter().flatten().flatten();
+    let platform_key = platform::key_file(node).ok()?;
+    let beside = platform_key.parent().and_then(|parent| fs::read_dir(parent).ok()).into_iter().flatten().flatten();
     let keys_of = |dir: PathBuf| SlotKey::read_all(&dir, &platform::of_node(&dir).ok()?).ok();
     let nodes = beside.map(|entry| entry.path()).filter(|dir| dir.join(NODE_CONFIG).exists());
     let keys: Vec<_> = nodes.filter_map(keys_of).flatten().map(|slot| slot.key).collect();

@@ -4,6 +4,7 @@ use std::error::Error;
 use std::path::Path;
 use std::{fmt, io};
 
+use rustix::io::Errno;
 use synod_files::FileError;
 
 use crate::terminal::printable;
@@ -19,11 +20,15 @@ pub struct Failure {
 impl Failure {
     /// Creates a failure from an error and a hint, which is printed after `hint:`.
     ///
-    /// [`FileError::Encrypted`] keeps its own hint. The caller's is about a wrong file, and may advise replacing a good key.
+    /// [`FileError::Encrypted`] keeps its own hint. The caller's is about a wrong file, and may advise replacing a good key. The same
+    /// holds for a file that the [system withholds](hint_for_system_error).
     pub fn new(error: impl Into<Box<dyn Error + Send + Sync>>, hint: impl Into<String>) -> Self {
         let error = error.into();
         let hint = match error.downcast_ref() {
             Some(FileError::Encrypted { remedy, .. }) => remedy.hint().to_owned(),
+            Some(FileError::Unreadable { error, .. }) if let Some(hint) = hint_for_system_error(error) => {
+                hint.to_owned()
+            }
             _ => hint.into(),
         };
         Self { error, hint, exit: 1 }
@@ -98,12 +103,32 @@ pub fn unreadable(path: &Path) -> impl FnOnce(io::Error) -> Failure {
 
 /// Converts a read error, with a hint for this file.
 pub fn cannot_read(path: &Path, hint: &str) -> impl Fn(io::Error) -> Failure {
-    move |error| Failure::new(format!("cannot read {}: {error}", path.display()), hint)
+    move |error| {
+        Failure::new(format!("cannot read {}: {error}", path.display()), hint_for_system_error(&error).unwrap_or(hint))
+    }
 }
 
 /// Converts a write error for a path from the user.
 pub fn unwritable(path: &Path) -> impl FnOnce(io::Error) -> Failure {
-    move |error| Failure::new(format!("cannot write {}: {error}", path.display()), "choose a writable path")
+    move |error| {
+        let hint = hint_for_system_error(&error).unwrap_or("choose a writable path");
+        Failure::new(format!("cannot write {}: {error}", path.display()), hint)
+    }
+}
+
+/// The hint for an error whose cause is a permission, a mount or a limit, and not the file's name or content.
+pub fn hint_for_system_error(error: &io::Error) -> Option<&'static str> {
+    match Errno::from_io_error(error)? {
+        Errno::ACCESS | Errno::PERM => Some(
+            "this user lacks the permission: correct the owner or mode of that path and its parents, or run as its owner",
+        ),
+        Errno::ROFS => Some("mount the volume writable; under systemd, add the path to ReadWritePaths="),
+        Errno::MFILE | Errno::NFILE => {
+            Some("raise the limit on open files: LimitNOFILE= in systemd, --ulimit nofile= in Docker")
+        }
+        Errno::STALE | Errno::NOTCONN => Some("the volume has lost its connection; mount it again"),
+        _ => None,
+    }
 }
 
 /// The failure for a path that must be new.
@@ -157,6 +182,16 @@ mod tests {
         assert!(hint(locked).contains(synod_files::PASSPHRASE_VARIABLE));
         let invalid = FileError::Invalid { path: "plan.json".into(), reason: "unknown field `passphrase`".into() };
         assert_eq!(hint(invalid), "restore it");
+    }
+
+    #[test]
+    fn a_withheld_key_is_not_reported_as_lost() {
+        for (errno, expected) in
+            [(Errno::ACCESS, "permission"), (Errno::MFILE, "open files"), (Errno::NOENT, "replace it")]
+        {
+            let error = FileError::Unreadable { path: "platform.key".into(), error: errno.into() };
+            assert!(Failure::new(error, "replace it").hint().contains(expected), "{errno}");
+        }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -15,21 +16,82 @@ use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_types::{Decode, LogIndex, NodeId};
 
 use crate::failure::{Failure, Hint, cannot_read};
-use crate::node_dir::LEDGER;
+use crate::node_dir::{LEDGER, NODE_CONFIG, NodeDir};
 
-/// The ledger directory of the node in `dir`, or `dir` itself.
-pub fn ledger_dir(dir: &Path) -> PathBuf {
-    let inner = dir.join(LEDGER);
-    if inner.is_dir() { inner } else { dir.to_path_buf() }
+/// Where the files of a ledger are.
+#[derive(Debug)]
+pub struct Location {
+    /// The ledger's directory.
+    pub directory: PathBuf,
+    /// The archive of its node.
+    pub archive: Option<PathBuf>,
+    /// The node whose directory was named, or contains the named one.
+    pub node: Option<NodeDir>,
+    /// The ledger that `node.toml` names, if `directory` is an earlier one of that node.
+    pub superseded_by: Option<PathBuf>,
 }
 
-/// The chunk files of `dir`, or of the ledger in it, in order, with their sizes.
+/// Finds the ledger that a user means by `path`. Every command that takes a ledger asks this function.
+///
+/// For the directory of a node or of its organisation, `node.toml` decides. Any other directory is a ledger, or has one in `ledger/`.
+///
+/// # Errors
+/// If `path` is a node whose `node.toml` is unusable. A guess could select a stale ledger.
+pub fn locate(path: &Path) -> Result<Location, Failure> {
+    let node = NodeDir::find(path);
+    if node.join(NODE_CONFIG).exists() {
+        let config = node.config().hint("correct node.toml, or name the ledger's own directory")?;
+        return Ok(Location {
+            directory: config.directory,
+            archive: config.archive,
+            node: Some(node),
+            superseded_by: None,
+        });
+    }
+    let inner = path.join(LEDGER);
+    let directory = if inner.is_dir() { inner } else { path.to_owned() };
+    let node = enclosing_node(&directory);
+    let (mut archive, mut superseded_by) = (None, None);
+    if let Some(node) = &node
+        && let Ok(config) = node.config()
+    {
+        if is_same_directory(&directory, &config.directory) {
+            archive = config.archive;
+        } else if is_same_directory(&directory, &node.join(LEDGER)) || synod_host::has_vote(&directory) {
+            // Backups have no vote file, and may lie in a node's directory too.
+            superseded_by = Some(config.directory);
+        }
+    }
+    Ok(Location { directory, archive, node, superseded_by })
+}
+
+fn enclosing_node(directory: &Path) -> Option<NodeDir> {
+    // `ledger` may be a link to a volume. But the parents of a path with `..` say nothing.
+    let as_named = std::path::absolute(directory).ok().filter(|path| path.iter().all(|part| part != ".."));
+    [as_named, directory.canonicalize().ok()].into_iter().flatten().find_map(|path| {
+        let mut parents = path.ancestors().skip(1).take(DEPTH_IN_NODE_MAX);
+        parents.find(|parent| parent.join(NODE_CONFIG).exists()).map(NodeDir::new)
+    })
+}
+
+/// Whether both paths lead to one directory, through whatever links and mounts.
+pub fn is_same_directory(one: &Path, other: &Path) -> bool {
+    let id = |path: &Path| fs::metadata(path).map(|metadata| (metadata.dev(), metadata.ino()));
+    matches!((id(one), id(other)), (Ok(one), Ok(other)) if one == other)
+}
+
+/// The chunk files of the ledger that `dir` [stands for](locate), in order, with their sizes.
 ///
 /// # Errors
 /// If there are none, some are not fetched yet, or the directory is unreadable.
 pub fn files(dir: &Path) -> Result<Vec<(PathBuf, u64)>, Failure> {
-    let hint = "use a node's directory or its ledger directory";
-    let dir = ledger_dir(dir);
+    let named = dir;
+    let Location { directory: dir, archive, node, .. } = locate(named)?;
+    let hint = if node.is_some() && dir != named {
+        "check `directory` in node.toml, and that its volume is mounted; for a copy of a node's directory, name the ledger in it"
+    } else {
+        "use a node's directory or its ledger directory"
+    };
     if synod_host::has_gap(&dir) {
         return Err(Failure::new(
             format!("{} lacks older records, which its node fetches after it has joined", dir.display()),
@@ -41,16 +103,18 @@ pub fn files(dir: &Path) -> Result<Vec<(PathBuf, u64)>, Failure> {
     for entry in entries {
         let entry = entry.hint(hint)?;
         if parse_file_name(&entry.file_name().to_string_lossy()).is_some() {
-            // Archived files are links, and may be missing.
-            let size = fs::metadata(entry.path()).map_or(0, |metadata| metadata.len());
-            files.push((entry.path(), size));
+            // Archived files are links, and may be missing. A node updates its links only when it runs.
+            let moved = archive.as_ref().and_then(|archive| synod_host::moved_file(&entry.path(), archive));
+            let path = moved.unwrap_or_else(|| entry.path());
+            let size = fs::metadata(&path).map_or(0, |metadata| metadata.len());
+            files.push((path, size));
         }
     }
     if files.is_empty() {
         return Err(Failure::new(format!("there is no ledger file in {}", dir.display()), hint));
     }
     // Names contain the first index with leading zeros, so they sort correctly.
-    files.sort();
+    files.sort_by(|(one, _), (other, _)| one.file_name().cmp(&other.file_name()));
     Ok(files)
 }
 
@@ -129,3 +193,90 @@ pub fn node_keys(
 /// The maximum read from a ledger's first file: its first record is a block of at most the largest size, with its
 /// frame.
 const FIRST_RECORD_BYTES_MAX: u64 = BLOCK_BYTES_MAX as u64 + (1 << 20);
+
+/// How deep a ledger may lie in a node's directory to count as that node's, as in `node/volumes/fast/ledger`.
+const DEPTH_IN_NODE_MAX: usize = 3;
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    /// An organisation whose node has these settings, and an earlier ledger at the default place.
+    fn organisation(settings: &str) -> tempfile::TempDir {
+        let home = tempfile::tempdir().unwrap();
+        for directory in ["node/ledger", "node/backup", "volume/ledger", "archive"] {
+            fs::create_dir_all(home.path().join(directory)).unwrap();
+        }
+        let network = synod_types::Digest::default();
+        let settings = settings.replace("HOME", home.path().to_str().unwrap());
+        let text = format!("\u{feff}network = '{network}'\nclient_address = 'a:1'\npeer_address = 'a:2'\n{settings}\n");
+        fs::write(home.path().join("node/node.toml"), text.replace('\n', "\r\n")).unwrap();
+        home
+    }
+
+    #[test]
+    fn the_settings_decide_where_a_ledger_is() {
+        for settings in ["directory = '../volume/ledger'", "directory = 'HOME/volume/ledger/'"] {
+            let home = organisation(settings);
+            for (named, ledger, is_superseded) in [
+                ("", "volume/ledger", false),
+                ("node", "volume/ledger", false),
+                ("node/ledger/..", "volume/ledger", false),
+                ("volume", "volume/ledger", false),
+                ("node/../volume/ledger", "volume/ledger", false),
+                ("node/backup", "node/backup", false),
+                ("node/ledger", "node/ledger", true),
+                ("volume/../node/ledger/.", "node/ledger", true),
+            ] {
+                let found = locate(&home.path().join(named)).unwrap();
+                assert!(is_same_directory(&found.directory, &home.path().join(ledger)), "{named}: {found:?}");
+                assert_eq!(found.superseded_by.is_some(), is_superseded, "{named}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_link_to_the_current_ledger_is_not_superseded() {
+        let home = organisation("directory = '../volume/ledger'");
+        let link = home.path().join("node/ledger");
+        fs::remove_dir(&link).unwrap();
+        symlink("../volume/ledger", &link).unwrap();
+        let found = locate(&link).unwrap();
+        assert!(found.node.is_some() && found.superseded_by.is_none(), "{found:?}");
+    }
+
+    #[test]
+    fn invalid_settings_never_select_the_default_ledger() {
+        let home = organisation("directroy = '../volume/ledger'");
+        assert!(locate(home.path()).unwrap_err().message().contains("directroy"));
+    }
+
+    #[test]
+    fn archived_files_are_found_where_the_settings_say() {
+        let home = organisation("directory = 'ledger'\narchive = '../archive'");
+        let [first, second, third] = [1, 2, 3].map(|index| file_name(LogIndex(index)));
+        let ledger = home.path().join("node/ledger");
+        fs::write(ledger.join(first), "a").unwrap();
+        symlink(home.path().join("gone").join(&second), ledger.join(&second)).unwrap();
+        fs::write(home.path().join("archive").join(second), "b").unwrap();
+        fs::write(ledger.join(third), "c").unwrap();
+        for named in [home.path(), &ledger] {
+            let contents = files(named).unwrap().into_iter().map(|(path, _)| fs::read_to_string(path).unwrap());
+            assert_eq!(contents.collect::<String>(), "abc");
+        }
+    }
+
+    #[test]
+    fn the_platform_key_is_found_by_any_path_to_the_node() {
+        let home = organisation("directory = 'ledger'");
+        let key = home.path().join("platform.key");
+        fs::write(&key, "").unwrap();
+        symlink("../node", home.path().join("volume/link")).unwrap();
+        for named in ["node", "node/.", "node/ledger/..", "volume/link"] {
+            let found = crate::platform::key_file(&home.path().join(named)).unwrap();
+            assert_eq!(found.canonicalize().unwrap(), key.canonicalize().unwrap(), "{named}");
+        }
+    }
+}

@@ -13,13 +13,14 @@
 //! | [`founder`] | creates the keys of a new network |
 //! | [`recovery`] | restores the keys of a lost network from shares, and continues its ledger |
 //! | [`setup`] | founds, joins and recovers in a node whose operator has no shell |
+//! | [`rehearsal`] | tries the steps of a start, for `synod doctor` |
 //! | [`disclosure`] | hands keys to the commands for audits and recoveries |
 
 // Only Linux runs in a VM. Other systems leave unused what serves its first process.
 #![cfg_attr(not(target_os = "linux"), allow(dead_code))]
 
 #[macro_use]
-pub mod terminal;
+pub mod log;
 
 pub mod admission;
 pub mod agreed;
@@ -29,18 +30,23 @@ pub mod disclosure;
 pub mod failure;
 pub mod file;
 pub mod founder;
+mod host_failure;
 pub mod ledger_files;
-mod log;
+pub mod ledger_presence;
 mod metadata;
 pub mod node_dir;
 pub mod platform;
 mod provision;
 pub mod recovery;
+pub mod rehearsal;
 mod run;
 pub mod setup;
+pub mod stall;
+pub mod terminal;
 #[cfg(test)]
 mod testing;
 pub mod vm;
 
 pub use decryptor::run_if_decryptor;
 pub use run::{RunOptions, run, run_if_worker};
+pub use synod_enclave::is_worker_process;

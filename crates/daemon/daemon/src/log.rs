@@ -1,31 +1,152 @@
-//! The node's log. Operators name its targets in `SYNOD_LOG`, so the targets are constants and do not follow the modules.
+//! The log of a process that serves others: a node, a gateway, a sandbox, or the first process of a VM.
+//!
+//! After [`start`], no thread that logs or [prints](crate::eprint) touches standard error. Lines wait in a queue, and one thread writes
+//! them. So a full pipe or a hung file delays only that thread. Call [`flush`] before the process ends.
+//!
+//! Operators name the targets in `SYNOD_LOG`, so the targets are constants and do not follow the modules.
+
+mod json;
+mod queue;
 
 use std::collections::VecDeque;
 use std::io::{self, IsTerminal, Write};
+use std::panic;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
+use synod_enclave::LogHealth;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Registry, reload};
 
+use self::json::JsonLayer;
+use self::queue::LineQueue;
+
+/// Replaces the standard macro, which panics if the reader of standard error has gone, as in `2>&1 | head`. The text is
+/// [printable](crate::terminal::printable). In a process with a [log](crate::log), it becomes a line of that log.
+#[macro_export]
+macro_rules! eprint {
+    ($($arguments:tt)*) => {
+        $crate::log::print(&$crate::terminal::printable(&format!($($arguments)*)))
+    };
+}
+
+/// Like [`eprint`](crate::eprint), with a line break.
+#[macro_export]
+macro_rules! eprintln {
+    ($($arguments:tt)+) => {
+        $crate::eprint!("{}\n", format_args!($($arguments)+))
+    };
+}
+
+/// The form of the log's lines.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum LogFormat {
+    /// Text for people.
+    #[default]
+    Text,
+    /// One JSON object on each line.
+    Json,
+}
+
+impl LogFormat {
+    /// Its name in `--log-format`.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Text => "text",
+            Self::Json => "json",
+        }
+    }
+}
+
 /// How much of its log a node keeps for its operator: some thousand lines.
 const RECENT_LOG_BYTES_MAX: usize = 1 << 20;
 
+static FORMAT: OnceLock<LogFormat> = OnceLock::new();
+static STANDARD_ERROR: OnceLock<LineQueue> = OnceLock::new();
+static STANDARD_OUTPUT: OnceLock<LineQueue> = OnceLock::new();
 static RECENT: Mutex<VecDeque<u8>> = Mutex::new(VecDeque::new());
 static LEVELS: OnceLock<reload::Handle<Targets, Registry>> = OnceLock::new();
 
-/// Writes log messages to standard error, which supervisors redirect to the file `log`.
-pub fn start() {
-    let named = std::env::var("SYNOD_LOG").ok().and_then(|names| names.parse().ok());
-    let (levels, handle) = reload::Layer::new(named.unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO)));
+/// Starts the log on standard error, which also gets the panics of the process. Later calls change nothing.
+pub fn start(format: LogFormat) {
+    if FORMAT.set(format).is_err() {
+        return;
+    }
+    STANDARD_ERROR.get_or_init(|| LineQueue::start(io::stderr(), report_of_dropped_lines));
+    let (levels, handle) = reload::Layer::new(chosen_levels());
     LEVELS.get_or_init(|| handle);
     let to_people = io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
-    let lines = tracing_subscriber::fmt::layer().with_ansi(to_people).with_writer(|| Output);
-    // Libraries describe the requests that they parse, and the host can read the log.
-    let own = Targets::new().with_target("synod", LevelFilter::TRACE);
-    tracing_subscriber::registry().with(levels).with(own).with(lines).init();
+    let text = tracing_subscriber::fmt::layer().with_ansi(to_people).with_writer(|| Output);
+    let text = (format == LogFormat::Text).then_some(text);
+    let json = (format == LogFormat::Json).then_some(JsonLayer(write_event));
+    // A program with adapters of its own may have a subscriber already.
+    let _ = tracing_subscriber::registry().with(levels).with(own_targets()).with(text).with(json).try_init();
+    panic::set_hook(Box::new(|info| {
+        eprintln!("error: {info}");
+        flush();
+    }));
+}
+
+/// Starts the log of a worker. Its standard error is a pipe to its node, which adds the time and the target, and always reads.
+pub(crate) fn start_in_worker() {
+    let lines = tracing_subscriber::fmt::layer().with_ansi(false).without_time().with_target(false);
+    tracing_subscriber::registry().with(chosen_levels()).with(own_targets()).with(lines.with_writer(io::stderr)).init();
+    synod_enclave::redact_panics();
+}
+
+fn chosen_levels() -> Targets {
+    let named = std::env::var("SYNOD_LOG").ok().and_then(|names| names.parse().ok());
+    named.unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO))
+}
+
+/// Libraries describe the requests that they parse, and the host can read the log.
+fn own_targets() -> Targets {
+    Targets::new().with_target("synod", LevelFilter::TRACE)
+}
+
+/// Logs only the location of a panic, because its message may contain private data.
+pub fn redact_panics() {
+    synod_enclave::redact_panics();
+    let log_location = panic::take_hook();
+    panic::set_hook(Box::new(move |info| {
+        log_location(info);
+        // The process may abort next.
+        flush();
+    }));
+}
+
+/// The format of the log of this process.
+pub fn format() -> LogFormat {
+    FORMAT.get().copied().unwrap_or_default()
+}
+
+/// Prints a message to standard error: through the log if that has started, and otherwise at once.
+pub fn print(message: &str) {
+    match (STANDARD_ERROR.get(), format()) {
+        // The reader may have gone, as in `2>&1 | head`.
+        (None, _) => drop(io::stderr().write_all(message.as_bytes())),
+        (Some(queue), LogFormat::Text) => queue.push(message.into()),
+        (Some(queue), LogFormat::Json) => queue.push(json::of_message(message).into()),
+    }
+}
+
+/// Prints to standard output through a queue of its own, because supervisors often give both outputs the same pipe.
+pub fn print_to_standard_output(bytes: Vec<u8>) {
+    STANDARD_OUTPUT.get_or_init(|| LineQueue::start(io::stdout(), report_of_dropped_lines)).push(bytes);
+}
+
+/// Waits until all lines are written, unless their reader is stuck.
+pub fn flush() {
+    for queue in [&STANDARD_OUTPUT, &STANDARD_ERROR].into_iter().filter_map(OnceLock::get) {
+        queue.flush();
+    }
+}
+
+/// How well standard error takes the log.
+pub(crate) fn health() -> LogHealth {
+    STANDARD_ERROR.get().map(LineQueue::health).unwrap_or_default()
 }
 
 /// Sets the level of all targets, until the process ends.
@@ -40,18 +161,35 @@ pub(crate) fn recent() -> Vec<u8> {
     RECENT.lock().unwrap_or_else(PoisonError::into_inner).clone().into()
 }
 
-/// Standard error, with a copy in [`RECENT`].
+/// Queues a line for standard error, with a copy in [`RECENT`].
+fn write_event(line: &[u8]) {
+    let mut recent = RECENT.lock().unwrap_or_else(PoisonError::into_inner);
+    recent.extend(line);
+    while recent.len() > RECENT_LOG_BYTES_MAX {
+        while recent.pop_front().is_some_and(|byte| byte != b'\n') {}
+    }
+    drop(recent);
+    if let Some(queue) = STANDARD_ERROR.get() {
+        queue.push(line.into());
+    }
+}
+
+/// The line that stands in for `count` dropped ones. No level of `SYNOD_LOG` hides it.
+fn report_of_dropped_lines(count: u64) -> String {
+    let message = "the log lacks lines here, because its output did not take them";
+    match format() {
+        LogFormat::Text => format!("{}  WARN {LOG}: {message} dropped={count}\n", json::timestamp()),
+        LogFormat::Json => json::of_warning(LOG, message, "dropped", count),
+    }
+}
+
+/// Passes each line of the text format to [`write_event`].
 struct Output;
 
 impl Write for Output {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let mut recent = RECENT.lock().unwrap_or_else(PoisonError::into_inner);
-        recent.extend(line);
-        while recent.len() > RECENT_LOG_BYTES_MAX {
-            while recent.pop_front().is_some_and(|byte| byte != b'\n') {}
-        }
-        drop(recent);
-        io::stderr().write_all(line).map(|()| line.len())
+        write_event(line);
+        Ok(line.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -59,23 +197,25 @@ impl Write for Output {
     }
 }
 
+/// The log's own faults.
+const LOG: &str = "synod::log";
 /// The start and the end of the node.
-pub const RUN: &str = "synod::command::run_node";
+pub(crate) const RUN: &str = "synod::command::run_node";
 /// The key that a new node creates at its start.
-pub const FIRST_KEY: &str = "synod::command::init";
+pub(crate) const FIRST_KEY: &str = "synod::command::init";
 /// The replacement of a key that this build cannot read.
-pub const NEXT_KEY: &str = "synod::command::renew";
+pub(crate) const NEXT_KEY: &str = "synod::command::renew";
 /// The arrival of the network's keys.
-pub const PROVISION: &str = "synod::provision";
+pub(crate) const PROVISION: &str = "synod::provision";
 /// The requests for the network's keys.
-pub const KEY_REQUESTS: &str = "synod::provision::requests";
+pub(crate) const KEY_REQUESTS: &str = "synod::provision::requests";
 /// The records that a node fetches after it has joined from a snapshot.
-pub const OLDER_RECORDS: &str = "synod::provision::older_records";
+pub(crate) const OLDER_RECORDS: &str = "synod::provision::older_records";
 /// The damaged files of the ledger, and their repair.
-pub const REPAIR: &str = "synod::provision::repair";
+pub(crate) const REPAIR: &str = "synod::provision::repair";
 /// The approvals of a recovery.
-pub const APPROVALS: &str = "synod::provision::approvals";
+pub(crate) const APPROVALS: &str = "synod::provision::approvals";
 /// The checks of the processor's endorsements.
-pub const ENDORSEMENTS: &str = "synod::endorsements";
+pub(crate) const ENDORSEMENTS: &str = "synod::endorsements";
 /// The orders of the operator for a waiting node.
-pub const SETUP: &str = "synod::setup";
+pub(crate) const SETUP: &str = "synod::setup";

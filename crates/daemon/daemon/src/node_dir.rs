@@ -5,16 +5,18 @@
 //! slot.key slot.crt  the slot's key, sealed by the platform, and its certificate
 //! service.crt        the service's certificate
 //! operator.key       authenticates the operator of a node that creates its own keys
-//! ledger/            the blocks
+//! ledger/            the blocks, unless node.toml names another directory
 //! ```
+//! [`NodeDir::config`] knows where the other files are. For a path from a user, see [`crate::ledger_files::locate`].
 
 use std::collections::btree_map::Entry;
+use std::fs::{File, TryLockError};
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 
 use synod_crypto::{ActorKey, Certificate, NodeKey};
 use synod_enclave::SLOT_KEY;
-use synod_host::{HostError, NodeConfig, begin_ledger};
+use synod_host::{HostError, NodeConfig, begin_ledger, is_locked};
 use synod_ledger::SealedBlock;
 use synod_tee::Platform;
 use synod_types::boundary::LogRecord;
@@ -34,12 +36,43 @@ impl NodeDir {
         Self(path.into())
     }
 
-    /// Reads `node.toml`, and resolves the paths in it.
+    /// The node that a user means by `path`: the one in that directory, or the node of the organisation with that directory.
+    pub fn find(path: &Path) -> Self {
+        let inner = path.join(NODE);
+        let is_organisation = !path.join(NODE_CONFIG).exists() && inner.join(NODE_CONFIG).exists();
+        Self(if is_organisation { inner } else { path.into() })
+    }
+
+    /// Reads `node.toml`, and resolves the paths in it. These are the paths that the node uses.
     ///
     /// # Errors
     /// If the file is unreadable or not valid.
     pub fn config(&self) -> Result<NodeConfig, HostError> {
-        NodeConfig::load(&self.join(NODE_CONFIG))
+        let config = NodeConfig::load(&self.join(NODE_CONFIG))?;
+        if std::env::var_os(CONTAINER_CONTEXT).is_none() {
+            return Ok(config);
+        }
+        // The host of a confidential container must not choose which of the container's files the node writes. That also holds on the
+        // software platform, which the host can select by removing a file.
+        let archive = config.archive.map(|_| self.join("archive"));
+        Ok(NodeConfig { directory: self.join(LEDGER), archive, record_boundary: None, ..config })
+    }
+
+    /// Whether the node runs. Its file `pid` outlives a crash, and in a container the next process gets the same ID.
+    pub fn is_running(&self) -> bool {
+        // Nodes of release 0.2.0 lock only their ledger.
+        self.is_locked() || self.config().is_ok_and(|config| is_locked(&config.directory))
+    }
+
+    /// Whether a node has [locked](Self::lock) the directory.
+    pub fn is_locked(&self) -> bool {
+        File::open(&self.0).is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))
+    }
+
+    /// Shows to commands that the node runs, whatever `node.toml` says later, until the result is dropped. The lock of the ledger
+    /// keeps a second process out, so a node also runs on a file system that cannot lock directories.
+    pub(crate) fn lock(&self) -> Option<File> {
+        File::open(&self.0).ok().filter(|lock| lock.try_lock().is_ok())
     }
 
     /// Reads `node.toml` to change it: its paths stay as they are.
@@ -179,7 +212,10 @@ pub const SERVICE_CERTIFICATE: &str = "service.crt";
 /// The file name of a node's configuration.
 pub const NODE_CONFIG: &str = "node.toml";
 
-/// The name of the ledger's directory, in a node's directory.
+/// The directory of the node, in that of its organisation.
+pub const NODE: &str = "node";
+
+/// The name of a new node's ledger directory. Only `node.toml` knows that of an existing node.
 pub const LEDGER: &str = "ledger";
 
 /// What members need to know of a node that creates its own keys, in its directory.
@@ -207,6 +243,9 @@ pub const DISK: &str = "disk";
 
 /// The network in `node.toml` until the founders have created one.
 pub const NO_NETWORK: Digest = Digest([0; 32]);
+
+/// The variable that Azure sets in a confidential container.
+pub(crate) const CONTAINER_CONTEXT: &str = "UVM_SECURITY_CONTEXT_DIR";
 
 /// The directory of a node in a VM. It is in memory.
 pub(crate) const IN_VM: &str = "/run/synod/node";

@@ -11,7 +11,6 @@ use std::sync::OnceLock;
 
 use synod_attest::Tee;
 use synod_crypto::ActorKey;
-use synod_host::NodeConfig;
 use synod_tee::{Machine, Platform};
 
 pub use self::boot_report::BootReport;
@@ -22,14 +21,14 @@ pub(crate) use self::sealed_keys::{
     keeps_inherited_key, readable_key, readable_or_new_key, refuse_inherited_key, refused,
 };
 use self::sealed_keys::{refresh_keys, reseal_key};
-use self::software::endorsements_file;
+pub(crate) use self::software::endorsements_file;
 pub use self::software::{
     VOUCHED_DAYS, key_file, key_if_encrypted, lacks_platform_key, own_claims, public_key, public_key_or_new,
     signing_request, write_certificates,
 };
 use crate::failure::Failure;
 use crate::log;
-use crate::node_dir::{IN_VM, LEDGER, NEXT_SLOT_KEY_FILE, REQUEST, SLOT_KEY_FILE};
+use crate::node_dir::{CONTAINER_CONTEXT, IN_VM, REQUEST, SLOT_KEY_FILE};
 
 /// The directory and the platform of the node that owns this process.
 static RUNNING: OnceLock<(PathBuf, Platform)> = OnceLock::new();
@@ -106,9 +105,6 @@ fn measured(node: &Path) -> Result<Option<Measured>, Failure> {
     }
 }
 
-/// The variable that Azure sets in a confidential container.
-const CONTAINER_CONTEXT: &str = "UVM_SECURITY_CONTEXT_DIR";
-
 /// Whether this program is the first process of a VM, or was started from the same file.
 fn is_in_our_vm() -> bool {
     std::env::current_exe().is_ok_and(|program| program == Path::new("/init"))
@@ -117,16 +113,6 @@ fn is_in_our_vm() -> bool {
 /// Whether the node that owns this process runs in a confidential container. Its keys then end with the process.
 pub(crate) fn is_container() -> bool {
     RUNNING.get().is_some_and(|(_, platform)| platform.kind() == Tee::AzureContainers)
-}
-
-/// In a container, replaces the paths in `config`: the host must not choose which of the container's files the node writes.
-/// That also holds on the software platform, which the host can select by removing a file.
-pub(crate) fn confined(node: &Path, config: NodeConfig) -> NodeConfig {
-    if std::env::var_os(CONTAINER_CONTEXT).is_none() {
-        return config;
-    }
-    let archive = config.archive.map(|_| node.join("archive"));
-    NodeConfig { directory: node.join(LEDGER), archive, record_boundary: None, ..config }
 }
 
 /// Describes the boot of the node in the directory `node`, even if its platform is not usable.
@@ -158,19 +144,6 @@ pub fn for_new_node(node: &Path, operator: Option<(&ActorKey, &str)>) -> Result<
     of_node(node)
 }
 
-/// Checks that this build can read the key of the node in the directory `node`.
-///
-/// # Errors
-/// If it cannot, with the reason.
-pub fn check_key(node: &Path) -> Result<(), Failure> {
-    unsealed(node, &of_node(node)?, SLOT_KEY_FILE).map(drop)
-}
-
-/// Whether the node in the directory `node` has a next key that this build can read.
-pub fn can_read_next_key(node: &Path) -> bool {
-    of_node(node).is_ok_and(|platform| unsealed(node, &platform, NEXT_SLOT_KEY_FILE).is_ok())
-}
-
 /// Like [`for_new_node`], for a node that may run on a confidential machine, for which no organisation needs to vouch.
 /// It leaves an existing `platform.crt` alone, which may have the endorsements of that machine.
 ///
@@ -190,19 +163,23 @@ pub fn reseal(node: &Path) -> Result<bool, Failure> {
 
 #[cfg(test)]
 mod tests {
+    use synod_host::NodeConfig;
 
     use super::*;
+    use crate::node_dir::{LEDGER, NodeDir};
 
     #[test]
     fn a_container_confines_a_node_on_the_software_platform() {
         let node = tempfile::tempdir().unwrap();
         let config = NodeConfig::new(synod_types::Digest([1; 32]), "127.0.0.1:0", "127.0.0.1:0", "elsewhere");
-        let directory = confined(node.path(), config).directory;
+        let dir = NodeDir::new(node.path());
+        dir.write_config(&config).unwrap();
+        let directory = dir.config().unwrap().directory;
         if std::env::var_os(CONTAINER_CONTEXT).is_some() {
             assert!(measured(node.path()).unwrap().is_none());
             return assert_eq!(directory, node.path().join(LEDGER));
         }
-        assert_eq!(directory, Path::new("elsewhere"));
+        assert_eq!(directory, node.path().join("elsewhere"));
         // Only a new process can get another environment.
         let mut again = std::process::Command::new(std::env::current_exe().unwrap());
         let output = again.arg("a_container_confines_a_node").env(CONTAINER_CONTEXT, node.path()).output().unwrap();

@@ -6,16 +6,15 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use synod_enclave::{ContinueError, LockedNode};
-use synod_files::SMALL_FILE_BYTES_MAX;
 use synod_governance::{AddNode, Refused};
-use synod_host::{HostError, NodeConfig, is_vacant, write_ledger};
+use synod_host::{HostError, follow_archive, is_vacant, write_ledger};
 use synod_ledger::{GovernancePublic, SealedBlock};
 use synod_node::{RecoverError, Recovered};
 use synod_types::{Decode, Digest, NodeId, TxId};
 
 use crate::failure::{Failure, Hint, already_exists};
-use crate::ledger_files::{self, ledger_dir};
-use crate::node_dir::{LEDGER, NODE_CONFIG, NodeDir};
+use crate::ledger_files::{self, Location, locate};
+use crate::node_dir::NodeDir;
 use crate::platform;
 use crate::provision::SlotKey;
 
@@ -40,15 +39,12 @@ impl Recovery<'_> {
     /// If the node is not the approved one, the approvals do not suffice, or a ledger is unusable.
     pub fn continue_copy(self, copy: &Path, dir: &NodeDir) -> Result<Continued, Failure> {
         let Self { network, node, approvals } = self;
-        let mut config =
-            NodeConfig::parse(&synod_files::text(&dir.join(NODE_CONFIG), SMALL_FILE_BYTES_MAX).hint(NEW_NODE)?)
-                .hint(NEW_NODE)?;
+        let ledger = dir.config().hint(NEW_NODE)?.directory;
         let platform = Arc::new(platform::of_node(dir)?);
         let own = SlotKey::read_current(dir, &platform)?;
         if own.key.verifying_key().to_spki_der() != node.public_key[..] {
             return Err(Failure::new("the members approved another node", NEW_NODE));
         }
-        let ledger = dir.join(LEDGER);
         remove_if_unused(&ledger);
         if !is_vacant(&ledger) {
             return Err(already_exists(&ledger, NEW_NODE));
@@ -57,15 +53,19 @@ impl Recovery<'_> {
         let locked = LockedNode::new(network, own.certificate, own.key, &[], platform, &stored);
         let recovered = approvals.continue_ledger(&locked.hint("synod ledger verify checks the copy")?, &stored)?;
 
-        config.network = network;
-        dir.write_config(&config)?;
-        let draft = dir.join("ledger.draft");
+        dir.set_network(network)?;
+        // Beside the ledger, because a rename cannot cross file systems.
+        let draft = ledger.with_added_extension("draft");
+        let Location { directory: source, archive, .. } = locate(copy)?;
+        if let Some(archive) = archive {
+            follow_archive(&source, &archive).hint("use a writable copy of the ledger")?;
+        }
         let continued = Continued::of(&recovered);
         let first = recovered.records[0].index;
         let copied = ledger_files::records(copy)?
             .take_while(|record| record.as_ref().map_or(true, |record| record.index < first));
         let all = copied.chain(recovered.records.iter().cloned().map(Ok));
-        write_ledger(&ledger_dir(copy), (&draft, &ledger), network, all, recovered.vote).map_err(|error| {
+        write_ledger(&source, (&draft, &ledger), network, all, recovered.vote).map_err(|error| {
             let hint = continue_hint(&error);
             Failure::new(error, hint)
         })?;
@@ -129,6 +129,7 @@ const NEW_NODE: &str = "set --dir to the directory that synod node init created 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::node_dir::LEDGER;
 
     #[test]
     fn only_a_directory_without_a_ledger_or_a_node_is_removed() {

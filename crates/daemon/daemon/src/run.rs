@@ -1,6 +1,6 @@
 //! Runs the host and the enclave of one node.
 
-use std::io::{self, Read};
+use std::io::Read;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -12,7 +12,7 @@ use std::{fs, thread};
 use synod_companion::CompanionKit;
 use synod_enclave::{Enclave, EnclaveError, Launcher, Setup, SnapshotSettings, StartingNode};
 use synod_governance::protocol;
-use synod_host::{Acceptor, Host, HostError, LedgerError, NodeConfig, explained, terminated};
+use synod_host::{Acceptor, Host, HostError, LedgerError, NodeConfig, terminated};
 use synod_types::LogIndex;
 use synod_types::boundary::{Listener, Restart, ToHost};
 use synod_worker::AdapterKit;
@@ -22,12 +22,14 @@ use tokio::time::sleep;
 
 use crate::admission::{create_keys_at_start, replace_unreadable_key};
 use crate::agreed::Agreed;
-use crate::failure::{DISK_FAILED, Failure, Hint, REFUSED, cannot_read, unwritable};
+use crate::failure::{Failure, Hint, REFUSED, cannot_read, hint_for_system_error, unwritable};
 use crate::file::{Access, write};
+use crate::host_failure::{THREADS, WORKER, host_failure};
+use crate::ledger_presence::{self, Presence};
 use crate::node_dir::{ADOPTED_COLLATERAL, DISK, NEXT_SLOT_KEY_FILE, NodeDir, OPERATOR_KEY, SLOT_CERTIFICATE};
 use crate::provision::{self, Fetcher, NEXT_KEY, Repairer, Scanner, SlotKey, is_caused_by_gap};
 use crate::setup::{Orders, Routes};
-use crate::{decryptor, log, platform, vm};
+use crate::{decryptor, log, platform, stall, vm};
 
 /// Which node to run, and under what supervisor.
 #[derive(Clone, Debug)]
@@ -44,25 +46,24 @@ pub struct RunOptions {
 /// same adapters and companions.
 pub fn run_if_worker(kits: &[AdapterKit], companions: &[CompanionKit]) -> Option<ExitCode> {
     synod_enclave::is_worker_process().then(|| {
-        log::start();
-        synod_enclave::redact_panics();
+        log::start_in_worker();
         synod_enclave::run_worker_process(kits, companions)
     })
 }
 
 /// Runs a node with these adapters and companions, until it is stopped or fails.
 ///
-/// The node owns the process: it installs the log and the panic hook, and may start the program again with the same arguments.
+/// The node owns the process: it installs the panic hook, and may start the program again with the same arguments. The caller
+/// [starts the log](log::start), and flushes it at the end.
 ///
 /// # Errors
 /// If its directory is incomplete, its ports are in use, or it fails.
 pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit]) -> Result<(), Failure> {
-    log::start();
-    synod_enclave::redact_panics();
+    log::redact_panics();
     synod_tee::protect_memory().hint("the node needs Linux")?;
     decryptor::install();
     let dir = &options.dir;
-    let load = || dir.config().map(|config| platform::confined(dir, config)).map_err(|error| host_failure(&error));
+    let load = || dir.config().map_err(|error| host_failure(&error));
     load()?;
     if options.vm_disk.is_none() && dir.join(DISK).exists() {
         let hint = format!("start it with synod image run --dir {}", dir.display());
@@ -78,7 +79,18 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     if let Some(disk) = &options.vm_disk {
         vm::store(dir, &load()?, disk)?;
     }
-    let (mut host, repaired) = open_host(dir, &load()?)?;
+    let config = load()?;
+    let ledger = config.directory.display();
+    let warn = || tracing::warn!(target: log::RUN, %ledger, hint = stall::HINT, "still opening the ledger");
+    let (presence, (mut host, repaired)) = stall::warn_if_slow(warn, || {
+        let presence = Presence::of(dir, &config)?;
+        presence.check(dir, &config)?;
+        Ok::<_, Failure>((presence, open_host(dir, &config)?))
+    })?;
+    let _lock = dir.lock();
+    if presence == Presence::OnlyGenesis {
+        ledger_presence::move_genesis(dir, &mut host)?;
+    }
     let platform = Arc::new(platform::of_node(dir)?);
     let (orders, order_port) = Orders::new(dir, options.vm_disk.as_deref(), &platform, kits);
     let slot = SlotKey::read_current(dir, &platform)?;
@@ -148,16 +160,14 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     let enclave = match Enclave::start(setup, to_host) {
         Ok(enclave) => enclave,
         Err(error) if error.restart() == Restart::Refused => {
-            return Err(host_failure(&host.refuse(error.to_string())));
+            return Err(presence.explain(&config, &host.refuse(error.to_string())));
         }
         Err(error) if is_caused_by_gap(&error) => return fetch_first(&host),
         Err(EnclaveError::KeySealed { name, source }) => return Err(platform::refused(name, &source)),
         Err(error @ EnclaveError::Worker(_)) => {
-            return Err(Failure::new(
-                error,
-                "raise the limits on open files, processes and memory; the node must be able to run /proc/self/exe",
-            ));
+            return Err(Failure::new(error, WORKER));
         }
+        Err(error @ EnclaveError::Thread(_)) => return Err(Failure::new(error, THREADS)),
         Err(error @ EnclaveError::LedgerUnreadable(_)) => {
             let hint = "make the ledger and its archive readable; synod ledger verify names a damaged file";
             return repair_first(&mut host, Failure::new(error, hint));
@@ -165,6 +175,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         Err(error) if dir.join(NEXT_SLOT_KEY_FILE.0).exists() => return Err(Failure::new(error, NEXT_KEY)),
         Err(error) => return Err(Failure::new(error, COMPARE)),
     };
+    enclave.port().watch_log(log::health);
     if let Some(fetcher) = Fetcher::of(dir, &platform, &host) {
         let port = enclave.port();
         port.report_missing_records(fetcher.size());
@@ -185,7 +196,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     let port = enclave.port();
     let reason = host
         .run(move |message| port.send(message), until_true(is_asked_to_stop.clone()))
-        .map_err(|error| host_failure(&error))?;
+        .map_err(|error| presence.explain(&config, &error))?;
     tracing::info!(target: log::RUN, %reason, "stopped");
     if *is_asked_to_stop.borrow() {
         return Ok(());
@@ -221,7 +232,9 @@ fn open_host(dir: &NodeDir, config: &NodeConfig) -> Result<(Host, Vec<LogIndex>)
             Err(error) => error,
         };
         let HostError::Ledger(cause) = &error else { return Err(host_failure(&error)) };
-        if cause.path().is_none() {
+        // Peers cannot repair a permission or a limit.
+        let is_of_system = matches!(cause, LedgerError::Io { source, .. } if hint_for_system_error(source).is_some());
+        if cause.path().is_none() || is_of_system {
             return Err(host_failure(&error));
         }
         // The first error tells the operator more than this one would.
@@ -263,12 +276,11 @@ fn fetch_and_start_again(fetcher: Option<Fetcher>, is_asked_to_stop: &watch::Rec
     if *is_asked_to_stop.borrow() { Ok(()) } else { Err(start_again()) }
 }
 
-const THREADS: &str = "raise the process's limits on open files and threads";
-
 /// Replaces this process with a new start of the same program, which keeps its ID and its supervisor. Returns only if that fails.
 fn start_again() -> Failure {
     // After an upgrade, the file is another version, which cannot read the node's key.
     let program = std::env::current_exe().ok().filter(|file| file.exists()).unwrap_or_else(|| "/proc/self/exe".into());
+    log::flush();
     let error = std::process::Command::new(program).args(std::env::args_os().skip(1)).exec();
     Failure::new(format!("the node cannot restart itself: {error}"), "start the node again")
 }
@@ -349,56 +361,6 @@ async fn stop(supervised: bool) {
 fn read(dir: &Path, name: &str) -> Result<Vec<u8>, Failure> {
     let path = dir.join(name);
     fs::read(&path).map_err(cannot_read(&path, "set --dir to a complete node directory"))
-}
-
-fn host_failure(error: &HostError) -> Failure {
-    Failure::new(explained(error), host_hint(error)).with_exit(host_exit(error))
-}
-
-const fn host_exit(error: &HostError) -> u8 {
-    match error {
-        HostError::Ledger(LedgerError::SyncFailed { .. }) => DISK_FAILED,
-        HostError::SlotRefused { .. } | HostError::Quarantined { .. } => REFUSED,
-        _ => 1,
-    }
-}
-
-fn host_hint(error: &HostError) -> &'static str {
-    match error {
-        HostError::AddressNotAvailable { source, .. } => match source.kind() {
-            io::ErrorKind::AddrInUse => {
-                "stop the program that uses the port, or change the port in node.toml of every node"
-            }
-            io::ErrorKind::AddrNotAvailable => "use one of this machine's addresses in node.toml",
-            io::ErrorKind::PermissionDenied => {
-                "use a port above 1023 in node.toml, or allow the process to use privileged ports"
-            }
-            _ => "correct the address in node.toml: the form is 10.0.0.7:7000",
-        },
-        HostError::ConfigUnreadable { .. } => "set --dir to a node's directory, as created by synod sandbox",
-        HostError::ConfigNotValid { .. } => "correct that line",
-        HostError::SetupFailed { .. } => THREADS,
-        HostError::SlotRefused { .. } => {
-            "keep the directory; if you have its latest ledger with the file `vote`, restore that and remove the file \
-             `refused`; otherwise, also if you have only a backup, add a new node and remove this one"
-        }
-        HostError::Quarantined { .. } => {
-            "fix the cause that the file describes, then remove that file; see Troubleshooting in the manual"
-        }
-        HostError::Ledger(LedgerError::SyncFailed { .. }) => {
-            "replace or check the disk, reboot the machine, then remove the file `refused` in the ledger's directory"
-        }
-        HostError::Ledger(LedgerError::Io { source, .. }) if source.kind() == io::ErrorKind::StorageFull => {
-            "add space to the file system, then start the node again: nothing that was acknowledged is lost"
-        }
-        HostError::Ledger(LedgerError::ArchiveOffline { .. }) => {
-            "make the archive readable: without a usable snapshot, the node applies the whole ledger"
-        }
-        HostError::Ledger(LedgerError::FileDamaged { .. } | LedgerError::FileCutShort { .. }) => {
-            "start the other nodes first, or replace the file with that of another stopped node; see Troubleshooting in the manual"
-        }
-        HostError::Ledger(_) => "check whether another process runs this node; synod ledger verify checks its files",
-    }
 }
 
 /// The file with the id of the node's process. Removed when the node stops.

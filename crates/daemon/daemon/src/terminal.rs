@@ -1,22 +1,5 @@
 //! Text for terminals. Messages quote files, nodes and other users, so none may control the terminal.
 
-/// Replaces the standard macro, which panics if the reader of standard error has gone, as in `2>&1 | head`. The text is
-/// [printable](crate::terminal::printable).
-#[macro_export]
-macro_rules! eprint {
-    ($($arguments:tt)*) => {
-        drop(std::io::Write::write_all(&mut std::io::stderr(), $crate::terminal::printable(&format!($($arguments)*)).as_bytes()))
-    };
-}
-
-/// Like [`eprint`](crate::eprint), with a line break.
-#[macro_export]
-macro_rules! eprintln {
-    ($($arguments:tt)+) => {
-        $crate::eprint!("{}\n", format_args!($($arguments)+))
-    };
-}
-
 /// Escapes the characters that control a terminal or the direction of text.
 pub fn printable(text: &str) -> String {
     escaped(text, |character| character.escape_unicode().to_string())

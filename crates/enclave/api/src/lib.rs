@@ -59,4 +59,5 @@ pub use service::Service;
 pub use starting::{StartingConnection, StartingNode};
 pub use telemetry::Telemetry;
 pub use telemetry::links::{Link, Links};
+pub use telemetry::log::LogHealth;
 pub use telemetry::metrics::Histogram;

@@ -51,6 +51,7 @@ pub fn reply(service: &Service, worker: &WorkerFigures, valid_until: Time) -> Re
     let parts = [
         service.telemetry.metrics.text(),
         service.telemetry.links.text(),
+        service.telemetry.log.get().map(|health| health()).unwrap_or_default().text(),
         counter(
             "synod_reports_total",
             "Reports that the platform was asked for, for connections and leases.",

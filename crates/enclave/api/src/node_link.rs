@@ -8,9 +8,12 @@ use bytes::Bytes;
 use synod_companion::OwnCall;
 use synod_crypto::RequestIds;
 use synod_governance::gate::Inventory;
-use synod_node::{Answer, ClientRequest, Event as NodeEvent, Query, QueryAnswer, Refusal, Response, SessionValidity};
+use synod_node::{
+    Answer, Arrivals, ClientRequest, Event as NodeEvent, Pauses, Progress, Query, QueryAnswer, Refusal, Response,
+    SessionValidity,
+};
 use synod_transport::{Calls, Kept, Lock, ManagerPort};
-use synod_types::{ActorId, AdapterId, NodeId, RequestId, TxId};
+use synod_types::{ActorId, AdapterId, Expiry, NodeId, RequestId, TxId};
 use tokio::sync::{oneshot, watch};
 
 /// Writes that the node is processing.
@@ -43,6 +46,8 @@ pub struct NodeLink {
     connected: Lock<Vec<NodeId>>,
     /// [`u64::MAX`] for none.
     speculation_gas_min: AtomicU64,
+    progress: Lock<Progress>,
+    pauses: Lock<Pauses>,
 }
 
 /// Linearizable reads share read-index queries. One query is in flight at a time. Later reads wait for the next one,
@@ -69,6 +74,8 @@ impl NodeLink {
             inventory: Lock::default(),
             connected: Lock::default(),
             speculation_gas_min: AtomicU64::new(u64::MAX),
+            progress: Lock::default(),
+            pauses: Lock::default(),
         }
     }
 
@@ -155,6 +162,28 @@ impl NodeLink {
         Some(self.speculation_gas_min.load(Ordering::Relaxed)).filter(|gas| *gas != u64::MAX)
     }
 
+    /// Sets [`synod_node::Node::progress`].
+    pub fn set_progress(&self, progress: Progress) {
+        *self.progress.lock() = progress;
+    }
+
+    /// Looks for a pause of this node. Called about once a second.
+    pub(crate) fn tick(&self) {
+        let progress = *self.progress.lock();
+        self.pauses.lock().tick(progress);
+    }
+
+    /// See [`Pauses::connect`].
+    pub(crate) fn connect(&self) -> Arrivals {
+        let committed = self.progress.lock().seqno;
+        self.pauses.lock().connect(committed)
+    }
+
+    /// See [`Pauses::expiry`].
+    pub(crate) fn default_expiry(&self, connection: &mut Arrivals) -> Expiry {
+        self.pauses.lock().expiry(connection)
+    }
+
     /// Queries the node.
     ///
     /// # Errors
@@ -208,7 +237,18 @@ impl NodeLink {
 fn own_request(actor: ActorId, adapter: AdapterId, call: Bytes, request_id: RequestId) -> ClientRequest {
     let (validity, calls) = (SessionValidity::OF_NODE, vec![call]);
     let (speculations, signed) = (Vec::new(), None);
-    ClientRequest { token: 0, connection: 0, actor, validity, request_id, adapter, calls, speculations, signed }
+    ClientRequest {
+        token: 0,
+        connection: 0,
+        actor,
+        validity,
+        request_id,
+        adapter,
+        calls,
+        speculations,
+        signed,
+        expiry: None,
+    }
 }
 
 /// The token of read-index queries.

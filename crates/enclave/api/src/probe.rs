@@ -1,7 +1,7 @@
 //! `/liveness` and `/readiness`, for load balancers and Kubernetes.
 //!
-//! Their probes have no certificate, so any client gets an answer: a status, without a body. A client without a session gets one
-//! answer for each TLS handshake, which the host limits, and uses no quota of an actor.
+//! Their probes have no certificate, so any client gets an answer: a status, with a body only if the disk has stalled. A client
+//! without a session gets one answer for each TLS handshake, which the host limits, and uses no quota of an actor.
 
 use bytes::Bytes;
 use synod_worker::{ContentType, Reply};
@@ -9,7 +9,8 @@ use synod_worker::{ContentType, Reply};
 /// What a probe asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Probe {
-    /// Whether the node responds at all. If not, a restart may help.
+    /// Whether the node responds at all. If not, a restart may help. It would not help a node whose disk has stalled, which returns by
+    /// itself. If all nodes share that storage, restarts would even stop the whole network.
     Liveness,
     /// Whether it can serve clients now.
     Readiness,
@@ -25,9 +26,9 @@ impl Probe {
         }
     }
 
-    /// The answer. Only readiness waits for `is_ready`.
-    pub async fn reply(self, is_ready: impl Future<Output = bool>) -> Reply {
+    /// The answer. Only readiness waits for `is_ready`. `fault` is the body, which the answer to HEAD must not have.
+    pub async fn reply(self, is_ready: impl Future<Output = bool>, fault: Option<&'static str>) -> Reply {
         let status = if self == Self::Liveness || is_ready.await { 200 } else { 503 };
-        Reply::new(status, ContentType::Text, Bytes::new())
+        Reply::new(status, ContentType::Text, Bytes::from_static(fault.unwrap_or_default().as_bytes()))
     }
 }

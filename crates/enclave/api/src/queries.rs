@@ -81,6 +81,7 @@ async fn status_reply(service: &Service, caller: ActorId, status: &Status) -> Re
         "committed": status.committed.to_string(),
         "epoch": status.epoch.0,
         "disk_low": status.disk_low,
+        "disk_stalled": status.disk_stalled,
         "memory_low": status.memory_low,
         "growth": service.telemetry.growth.json(),
         "links": service.telemetry.links.json(),
@@ -109,6 +110,7 @@ async fn status_reply(service: &Service, caller: ActorId, status: &Status) -> Re
     }
     if let Some(network) = status.signed_for {
         shown["sign_for"] = network.to_hex().into();
+        shown["time"] = service.committed.calendar.now().seconds().into();
     }
     // The following fields appear only if an operator or member has to act.
     if let Some(pause) = status.pause {
@@ -117,9 +119,17 @@ async fn status_reply(service: &Service, caller: ActorId, status: &Status) -> Re
     if let missing @ 1.. = service.telemetry.metrics.records_missing.get() {
         shown["missing_records"] = missing.into();
     }
+    let stalled_files = service.telemetry.stalled_files.names();
+    if !stalled_files.is_empty() {
+        shown["stalled_files"] = stalled_files.into();
+    }
     let damaged_files = service.telemetry.damaged_files.json();
     if !damaged_files.is_empty() {
         shown["damaged_files"] = damaged_files.into();
+    }
+    let wrong_clocks = service.telemetry.wrong_clocks.json();
+    if !wrong_clocks.is_empty() {
+        shown["wrong_clocks"] = wrong_clocks.into();
     }
     let refused = |(adapter, refused): (AdapterId, SettingsRefused)| {
         let decided = service.committed.governance.txid_of(refused.decided_at).map(|txid| txid.to_string());

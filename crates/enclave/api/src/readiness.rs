@@ -15,12 +15,17 @@ use crate::service::Service;
 pub async fn is_ready(service: &Service) -> bool {
     let serves_applications =
         service.admission.serving.refusal().is_none() && service.admission.serving.application_refusal().is_none();
-    if !serves_applications || service.telemetry.metrics.has_leader.get() == 0 {
+    if !serves_applications || service.telemetry.metrics.has_leader.get() == 0 || fault(service).is_some() {
         return false;
     }
     let mut result = service.telemetry.readiness.result.subscribe();
     service.telemetry.readiness.wanted.notify_one();
     result.changed().await.is_ok() && *result.borrow()
+}
+
+/// A fault of the node's machine that probes name.
+pub fn fault(service: &Service) -> Option<&'static str> {
+    (service.telemetry.metrics.disk_stalled.get() == 1).then_some("the disk has stalled\n")
 }
 
 /// Checks readiness whenever a probe waits, until the task is dropped.
@@ -91,7 +96,7 @@ mod tests {
             world.service.admission.serving.set(availability);
             world.service.telemetry.metrics.has_leader.set(has_leader);
             for (probe, status) in [(Probe::Liveness, 200), (Probe::Readiness, 503)] {
-                let reply = probe.reply(is_ready(&world.service)).await;
+                let reply = probe.reply(is_ready(&world.service), fault(&world.service)).await;
                 assert_eq!((reply.status, reply.body.len()), (status, 0));
             }
             assert!(world.queries().is_empty());

@@ -20,7 +20,7 @@ use synod_jail::QueryFailed;
 use synod_ledger::{SignedMessage, SignedRequest};
 use synod_node::{Query, Refusal, SessionValidity, method_name};
 use synod_transport::Permit;
-use synod_types::{RequestId, Seqno, TxId};
+use synod_types::{Expiry, RequestId, Seqno, TxId};
 use synod_worker::{ActorFacts, Method, Request};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -109,6 +109,8 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
     }
 
     let request_id = options.request_id.unwrap_or(own_id);
+    // Taken now, because planning may take long. A GET seldom writes, so it does not pay for the locks.
+    let expiry = options.expiry.or_else(|| (method != Method::Get).then(|| connection.default_expiry()));
     // Other routes must answer without a worker too.
     let reads_worker = matches!(route, Route::App { .. } | Route::Payload(..) | Route::Erasures);
     let promised = service.committed.open_promise().filter(|_| reads_worker);
@@ -124,6 +126,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         needs_recent_state: options.needs_recent_state(),
         request_id,
         signed: None,
+        expiry,
         permit,
         kept,
     };
@@ -181,7 +184,8 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         Route::Usage => later(async move { exchange.usage().await }),
         Route::Proofs => now(service.telemetry.proofs.reply()),
         Route::Probe(probe) => later(async move {
-            let reply = probe.reply(readiness::is_ready(&exchange.connection.service)).await;
+            // The method may be HEAD. An actor finds the fault in the status.
+            let reply = probe.reply(readiness::is_ready(&exchange.connection.service), None).await;
             Ok(Response { reply, txid: None })
         }),
     }
@@ -225,6 +229,7 @@ struct Exchange {
     needs_recent_state: bool,
     request_id: RequestId,
     signed: Option<Arc<SignedRequest>>,
+    expiry: Option<Expiry>,
     permit: Option<Arc<Permit>>,
     kept: Kept,
 }

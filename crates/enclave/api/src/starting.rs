@@ -64,7 +64,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> StartingConnection<S> {
     /// If the connection breaks, or the client takes too long.
     pub async fn respond(self, reply: impl FnOnce(bool, &str) -> Option<Reply>) -> io::Result<()> {
         let protocol = self.protocol();
-        respond_once(self.0, protocol, ready(false), reply).await
+        respond_once(self.0, protocol, ready(false), None, reply).await
     }
 
     /// Answers an authenticated HTTP/1.1 client. `reply` gets method, target and body, and may take any time.

@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use synod_api::LogHealth;
 use synod_api::{
     ClientListener, CommittedState, GovernanceApi, GovernanceSnapshot, LOG_BYTES_MAX, ListenerSetup, Pools, Service,
     SessionThreads,
@@ -172,12 +173,23 @@ impl EnclavePort {
         telemetry.metrics.files_damaged.set(damaged as u64);
     }
 
+    /// Lets the metrics show the condition of the process's log.
+    pub fn watch_log(&self, health: fn() -> LogHealth) {
+        self.sessions.service.telemetry.log.get_or_init(|| health);
+    }
+
     /// Routes a message to the manager or to the sessions.
     pub fn send(&self, message: ToEnclave) {
         match message {
             ToEnclave::Persisted { ticket } => self.manager.event(Event::Persisted(ticket)),
             ToEnclave::LedgerRead { ticket, records } => self.manager.event(Event::LedgerRead { ticket, records }),
             ToEnclave::FreeSpace(space) => self.manager.event(Event::FreeSpace(space)),
+            ToEnclave::FilesStalled { files, is_stalled } => {
+                let telemetry = &self.sessions.service.telemetry;
+                telemetry.stalled_files.note(files, is_stalled);
+                telemetry.metrics.files_stalled.set(telemetry.stalled_files.names().len() as u64);
+                self.manager.event(Event::ReadsStalled(telemetry.stalled_files.block_reads()));
+            }
             ToEnclave::Shutdown => self.manager.event(Event::Shutdown),
             about_connection => self.sessions.from_host(about_connection),
         }

@@ -67,8 +67,10 @@ mod supervisor;
 pub use enclave::{Enclave, EnclaveError, EnclavePort, SLOT_KEY, Setup};
 pub use panics::redact_panics;
 pub use snapshots::SnapshotSettings;
-pub use synod_api::{OperatorRoutes, StartingConnection, StartingNode};
-pub use synod_jail::{Launcher, confine_child, is_worker_process, own_program, run_worker_process, spawn_confined};
+pub use synod_api::{LogHealth, OperatorRoutes, StartingConnection, StartingNode};
+pub use synod_jail::{
+    Confinement, Launcher, Loader, confine_child, is_worker_process, own_program, run_worker_process, spawn_confined,
+};
 pub use synod_peers::{
     Answer, Confirmations, ContinueError, CopyTarget, LockedError, LockedNode, MissingShares, OlderRecords, Outline,
     PeerAddresses, Provision, ProvisionError, RENEWAL_PAUSE, RecordSource, RenewalAnswer, SlotUnknown, Stored,

@@ -1,5 +1,6 @@
 //! The manager thread: it owns the node, passes events to it and executes its actions.
 
+mod clocks;
 mod commit_batch;
 mod inbox;
 mod timings;
@@ -16,6 +17,7 @@ use synod_node::{Action, Availability, Event, Node, Refusal, Report, Response, R
 use synod_peers::{Peers, StoredSnapshots};
 use synod_transport::{Clock, HostSink, TaskThread, ToManager};
 use synod_types::boundary::ToHost;
+use synod_types::tolerances::CLOCK_COMPARISON_INTERVAL;
 use synod_types::{Time, TxId};
 use synod_worker::ToWorker;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
@@ -30,9 +32,6 @@ use crate::snapshots::{self, FullSnapshot};
 
 /// How often the node gets fresh randomness. An old copy of its generator in memory then predicts no keys.
 const RESEED_INTERVAL: Duration = Duration::from_secs(1);
-
-/// How often the node compares clocks with its peers. A wrong reading moves a clock by 5 ms in this time.
-const STEERING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Work that would delay the node, such as opening a sealed block. Its result is an event.
 pub type Job = Box<dyn FnOnce() -> Event + Send>;
@@ -91,7 +90,7 @@ impl Manager {
             let messages = inbox.receive(until.since(self.clock.now())).await?;
             if self.clock.now() >= steer_at {
                 self.steer_clock();
-                steer_at = self.clock.now().after(STEERING_INTERVAL);
+                steer_at = self.clock.now().after(CLOCK_COMPARISON_INTERVAL);
             }
             if reseeded.elapsed() >= RESEED_INTERVAL {
                 self.node.add_entropy(synod_crypto::random_bytes());
@@ -135,16 +134,6 @@ impl Manager {
             }
         }
         self.act(timings)
-    }
-
-    /// Lets the clock approach the time on which the hosts agree.
-    fn steer_clock(&mut self) {
-        let (now, host) = (self.clock.now(), Clock::system_time());
-        let agreed = self.node.compare_clocks(now, host);
-        self.clock.steer(agreed);
-        let offset = |time: Time| time.since(agreed).max(agreed.since(time)).as_secs();
-        self.service.telemetry.metrics.clock_offset.set(offset(now));
-        self.service.telemetry.metrics.host_clock_offset.set(offset(host));
     }
 
     fn handle(&mut self, message: ToManager, timings: &mut Timings) {
@@ -251,6 +240,7 @@ impl Manager {
             }
         }
         self.peers.flush();
+        self.report_clocks();
         // Sent last: sessions see a snapshot as soon as it is published, and need the views of its transactions.
         self.send_work_and_responses(to_worker, responses);
         self.report(timings);
@@ -312,6 +302,11 @@ impl Manager {
                 let hint = "if its disk was emptied or restored from a copy, remove this node, and add a new one";
                 tracing::warn!(%witness, hint, "a peer remembers more of this node than its disk contains");
             }
+            Report::DiskStalled => {
+                let hint = "check the disk of the ledger; the node returns by itself, and a restart does not help";
+                tracing::error!(hint, "the disk has stalled; this node leaves its work to the others");
+            }
+            Report::DiskResponds => tracing::info!("the disk no longer stalls; this node takes part again"),
             Report::HandsOver { to, fault } => {
                 let hint = "see synod node status, and the earlier warnings of this node";
                 tracing::warn!(%to, reason = %fault, hint, "this leader cannot serve, and hands over");
@@ -324,6 +319,7 @@ impl Manager {
         let (status, metrics) = (self.node.status(), &self.service.telemetry.metrics);
         let is_leader = status.role == Role::Leader;
         self.service.node.set_leads(is_leader);
+        self.service.node.set_progress(self.node.progress());
         self.service.node.set_gate_facts(self.node.voters(), self.node.inventory());
         self.service.node.set_connected(self.node.connected());
         self.service.node.set_speculation_gas_min(self.node.speculation_gas_min());

@@ -97,7 +97,7 @@ fn receive(mut pipe: impl Read) -> io::Result<Confinement> {
 }
 
 /// A child's share of the environment. Other variables may contain passphrases.
-const VARIABLES: [&str; 3] = ["SYNOD_LOG", "NO_COLOR", "LD_LIBRARY_PATH"];
+const VARIABLES: [&str; 2] = ["SYNOD_LOG", "LD_LIBRARY_PATH"];
 
 #[cfg(test)]
 mod tests {

@@ -280,8 +280,17 @@ const fn format(protocol: u32) -> Format {
 }
 
 fn replaced() -> io::Error {
-    io::Error::other("replaced by a newer connection")
+    io::Error::other(Replaced)
 }
+
+/// Whether a channel has ended because the same slot has connected again.
+pub(crate) fn is_replaced(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|cause| cause.is::<Replaced>())
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("replaced by a newer connection")]
+struct Replaced;
 
 async fn receive<S>(
     peer: NodeId,

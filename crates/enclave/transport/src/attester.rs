@@ -123,7 +123,12 @@ impl Attester {
 
     /// The shared report, or a new one if it has reached this age. A renewal completes even if its caller stops waiting.
     async fn renew_after(self: &Arc<Self>, age: Duration) -> io::Result<Arc<SharedReport>> {
-        let recent = || self.shared.lock().clone().filter(|report| self.calendar.now().since(report.date()) < age);
+        let is_recent = |report: &Arc<SharedReport>| {
+            let now = self.calendar.now();
+            // A report is dated ahead if the node has corrected a fast clock since.
+            now.since(report.date()) < age && report.is_valid_at(now)
+        };
+        let recent = || self.shared.lock().clone().filter(is_recent);
         if let Some(report) = recent() {
             return Ok(report);
         }

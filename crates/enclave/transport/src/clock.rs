@@ -1,7 +1,7 @@
 //! The node's clock.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use synod_node::Slew;
@@ -48,20 +48,22 @@ impl Clock {
     }
 }
 
-/// The time for checking certificates: the clock or the time of the latest committed block, whichever is later. The
-/// host can set the clock back, but not the ledger's time, which other enclaves agreed on. The ledger's time alone
-/// would stand still while nothing is written.
+/// The time for checking certificates and planning requests: the network's time as this node knows it, or the time of the latest
+/// committed block, whichever is later. The host can set the clock back, but not the ledger's time, which other enclaves agreed on.
+/// The ledger's time alone would stand still while nothing is written.
 #[derive(Clone, Debug)]
 pub struct Calendar {
     clock: Clock,
     /// Microseconds. Shared by all clones.
     ledger: Arc<AtomicU64>,
+    /// By how many microseconds the network's time is ahead of the clock. Shared by all clones.
+    correction: Arc<AtomicI64>,
 }
 
 impl Calendar {
     /// Uses the clock alone until the first block.
     pub fn new(clock: Clock) -> Self {
-        Self { clock, ledger: Arc::default() }
+        Self { clock, ledger: Arc::default(), correction: Arc::default() }
     }
 
     /// Records the time of a committed block.
@@ -70,10 +72,16 @@ impl Calendar {
         self.ledger.fetch_max(time.0, Ordering::Relaxed);
     }
 
-    /// The current time.
+    /// Sets [`synod_node::ClockReport::correction_micros`].
+    pub fn correct(&self, micros: i64) {
+        self.correction.store(micros, Ordering::Relaxed);
+    }
+
+    /// The current time. A correction can set it back, but not behind the ledger.
     #[inline]
     pub fn now(&self) -> Time {
-        self.clock.now().max(Time(self.ledger.load(Ordering::Relaxed)))
+        let corrected = self.clock.now().0.saturating_add_signed(self.correction.load(Ordering::Relaxed));
+        Time(corrected).max(Time(self.ledger.load(Ordering::Relaxed)))
     }
 }
 
@@ -93,5 +101,13 @@ mod tests {
         calendar.clone().note(later);
         calendar.note(start);
         assert!(calendar.now() >= later && clock.now() < later);
+    }
+
+    #[test]
+    fn a_correction_moves_the_calendar_but_not_behind_the_ledger() {
+        let calendar = Calendar::new(Clock::start());
+        calendar.note(Time(7));
+        calendar.clone().correct(i64::MIN);
+        assert_eq!(calendar.now(), Time(7));
     }
 }

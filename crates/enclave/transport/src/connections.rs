@@ -85,6 +85,7 @@ impl Connections {
             ToEnclave::Persisted { .. }
             | ToEnclave::LedgerRead { .. }
             | ToEnclave::FreeSpace(_)
+            | ToEnclave::FilesStalled { .. }
             | ToEnclave::Shutdown => unreachable!("the port sends these to other threads"),
         }
         None

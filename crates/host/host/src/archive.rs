@@ -9,16 +9,18 @@
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{MetadataExt, symlink};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
 use synod_types::LogIndex;
-use synod_types::boundary::SealedFiles;
+use synod_types::boundary::{FileKind, SealedFiles};
 use synod_types::chunk::parse_file_name;
 
+use crate::archive_links::{INCOMPLETE, follow_archive, replace_by_link};
+use crate::file_watch::FileWatch;
 use crate::ledger::has_gap;
 use crate::sync::{self, Fsync};
 
@@ -31,6 +33,7 @@ pub struct Archiver {
     pub kept: u64,
     pub snapshots: Arc<dyn SealedFiles>,
     pub fsync: Fsync,
+    pub watch: FileWatch,
 }
 
 impl Archiver {
@@ -56,10 +59,9 @@ impl Archiver {
         if has_gap(&self.ledger) {
             return Ok(());
         }
-        let id = |path: &Path| fs::metadata(path).map(|metadata| (metadata.dev(), metadata.ino()));
-        if id(&self.archive)? == id(&self.ledger)? {
-            return Err(io::Error::other("it is the directory of the ledger"));
-        }
+        let listing = self.watch.begin(FileKind::Archive);
+        follow_archive(&self.ledger, &self.archive)?;
+        check_place(&self.ledger, &self.archive)?;
         let mut files = Vec::new();
         for entry in fs::read_dir(&self.ledger)? {
             let entry = entry?;
@@ -73,6 +75,7 @@ impl Archiver {
         if let Some((_, archived, _)) = files.iter().rfind(|(.., metadata)| metadata.is_symlink()) {
             fs::metadata(archived).map_err(|_| io::Error::other("earlier files are missing there; is it mounted?"))?;
         }
+        drop(listing);
         let snapshots = self.snapshots.list()?.danger_unchecked("the host has listed its own files");
         let needed_from = LogIndex(snapshots.into_iter().min().unwrap_or_default());
         let mut after: u64 = files.iter().map(|(.., metadata)| metadata.len()).sum();
@@ -90,6 +93,7 @@ impl Archiver {
     }
 
     fn move_file(&self, path: &Path) -> io::Result<()> {
+        let _moving = self.watch.begin(FileKind::Archive);
         let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
         let target = self.archive.join(name);
         if target.try_exists()? {
@@ -104,21 +108,27 @@ impl Archiver {
             fs::rename(&incomplete, &target)?;
             sync::directory(&self.archive, self.fsync).map_err(io::Error::other)?;
         }
-        let link = path.with_added_extension(INCOMPLETE);
-        // A crash may have left one.
-        let _ = fs::remove_file(&link);
-        symlink(std::path::absolute(&target)?, &link)?;
-        fs::rename(&link, path)?;
+        replace_by_link(path, &target)?;
         sync::directory(&self.ledger, self.fsync).map_err(io::Error::other)?;
         tracing::info!(file = %target.display(), "archived a file of the ledger");
         Ok(())
     }
 }
 
+/// Checks that `archive` is a directory, and another one than `ledger`.
+pub fn check_place(ledger: &Path, archive: &Path) -> io::Result<()> {
+    let archive = fs::metadata(archive)?;
+    if !archive.is_dir() {
+        return Err(io::ErrorKind::NotADirectory.into());
+    }
+    if fs::metadata(ledger).is_ok_and(|ledger| (ledger.dev(), ledger.ino()) == (archive.dev(), archive.ino())) {
+        return Err(io::Error::other("it is the directory of the ledger"));
+    }
+    Ok(())
+}
+
 /// Soon enough for a ledger that grows by 50 MB a second.
 const ARCHIVE_EVERY: Duration = Duration::from_secs(10);
-
-const INCOMPLETE: &str = "new";
 
 #[cfg(test)]
 mod tests {
@@ -161,7 +171,8 @@ mod tests {
                 files.append(*index, b"state").unwrap();
                 files.complete(*index).unwrap();
             }
-            Self { dir, archiver: Archiver { ledger, archive, kept: 0, snapshots: files, fsync: Fsync::Never } }
+            let watch = FileWatch::default();
+            Self { dir, archiver: Archiver { ledger, archive, kept: 0, snapshots: files, fsync: Fsync::Never, watch } }
         }
 
         fn archived(&self) -> Vec<u64> {
@@ -208,6 +219,35 @@ mod tests {
         let range = LedgerRange::Indexes { from: LogIndex(1), to: LogIndex(10), bytes_max: usize::MAX };
         assert!(ledger.in_archive(range).is_none());
         assert_eq!(ledger.read(range).unwrap(), [record(1)]);
+    }
+
+    #[test]
+    fn links_follow_an_archive_that_has_moved() {
+        let mut world = World::new(&[6]);
+        world.archived();
+        let moved = world.dir.path().join("moved");
+        fs::rename(&world.archiver.archive, &moved).unwrap();
+        assert!(!read(&world.open(), 3));
+        crate::archive_links::follow_archive_at_start(&world.archiver.ledger, &moved).unwrap();
+        assert!((1..=10).all(|index| read(&world.open(), index)));
+
+        // The archive is mounted only after the start.
+        world.archiver.archive = world.dir.path().join("late");
+        fs::rename(moved, &world.archiver.archive).unwrap();
+        assert_eq!(world.archived(), [2, 3, 4, 5]);
+        assert!((1..=10).all(|index| read(&world.open(), index)));
+    }
+
+    #[test]
+    fn links_stay_if_the_configured_archive_lacks_their_files() {
+        let world = World::new(&[6]);
+        world.archived();
+        let second = world.dir.path().join("second");
+        fs::create_dir(&second).unwrap();
+        for archive in [&second, &world.archiver.ledger] {
+            follow_archive(&world.archiver.ledger, archive).unwrap();
+            assert!((1..=10).all(|index| read(&world.open(), index)));
+        }
     }
 
     #[test]

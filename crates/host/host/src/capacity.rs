@@ -22,33 +22,48 @@ impl Capacity {
         let files = raise_file_limit();
         let capacity = Self::within(config, files);
         if capacity.sessions.total_max < config.connections_max {
-            let (files_needed, sessions) =
-                (config.connections_max.saturating_add(SPARE_MAX + OTHER_FILES), capacity.sessions.total_max);
-            let hint = "raise the hard limit on open files: LimitNOFILE= in systemd, --ulimit nofile= in Docker";
+            let (files_needed, sessions) = (Self::files_needed(config), capacity.sessions.total_max);
+            let hint = MORE_FILES_HINT;
             tracing::warn!(files, files_needed, sessions, hint, "too few open files for connections_max");
         }
         capacity
     }
 
-    fn within(config: &NodeConfig, files: usize) -> Self {
-        let sockets = files - OTHER_FILES.min(files / 2);
+    /// The limit on open files that suffices for `connections_max`.
+    pub const fn files_needed(config: &NodeConfig) -> usize {
+        config.connections_max.saturating_add(SPARE_MAX + OTHER_FILES)
+    }
+
+    /// What a limit of so many open files leaves for clients.
+    pub fn within(config: &NodeConfig, files: usize) -> Self {
+        let sockets = files_for_clients(files);
         let spare = SPARE_MAX.min(sockets / 4);
         let total_max = config.connections_max.min(sockets - spare);
         Self { sessions: SessionLimits { total_max, per_origin_max: config.connections_per_address_max }, spare }
     }
 }
 
-/// Returns the limit in force. Most systems start a process with 1,024, for the sake of programs that use `select`.
-fn raise_file_limit() -> usize {
+/// How many of its open files a node or a gateway lets clients use.
+pub fn files_for_clients(files: usize) -> usize {
+    files - OTHER_FILES.min(files / 2)
+}
+
+/// Raises the process's limit on open files as far as it may, and returns the limit in force. Most systems start a process with 1,024,
+/// for the sake of programs that use `select`.
+pub fn raise_file_limit() -> usize {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let limit = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).map_or(current, |()| maximum);
     limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX)
 }
 
+/// What an operator can do if [`raise_file_limit`] yields too little.
+pub const MORE_FILES_HINT: &str =
+    "raise the hard limit on open files: LimitNOFILE= in systemd, --ulimit nofile= in Docker";
+
 /// Connections without a session while all sessions are taken: the handshakes of two seconds at the default rate.
 const SPARE_MAX: usize = 1_024;
 
-/// Descriptors for the ledger, its history and the peers.
+/// Descriptors for the ledger, its history and the peers. A gateway needs them for its connections to the nodes.
 const OTHER_FILES: usize = 1_024;
 
 #[cfg(test)]

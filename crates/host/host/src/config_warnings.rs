@@ -16,7 +16,8 @@ pub fn log(config: &NodeConfig) {
     }
 }
 
-fn warnings(config: &NodeConfig) -> Vec<String> {
+/// The doubtful values, each with its reason.
+pub fn warnings(config: &NodeConfig) -> Vec<String> {
     [addresses(config), numbers(config), paths(config)].concat()
 }
 

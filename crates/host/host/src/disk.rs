@@ -2,9 +2,10 @@
 
 use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError};
 
-use synod_types::boundary::{Append, LedgerRange, Ticket, ToEnclave};
+use synod_types::boundary::{Append, FileKind, LedgerRange, Ticket, ToEnclave};
 
 use crate::disk_space::{MEASURE_IDLE_EVERY, SpaceMonitor};
+use crate::file_watch::FileWatch;
 use crate::ledger::{Ledger, LedgerError};
 use crate::ledger_reads::LedgerReads;
 use crate::network::Sink;
@@ -28,15 +29,18 @@ pub fn run(
     mut reads: LedgerReads,
     jobs: &Receiver<Job>,
     sink: &Sink,
+    watch: &FileWatch,
 ) -> Result<(), LedgerError> {
     let mut appends = Vec::new();
     loop {
+        let upkeep = watch.begin(FileKind::Ledger);
         if let Some(space) = monitor.measure_if_due(&ledger) {
             sink(ToEnclave::FreeSpace(space));
         }
         reads.expire(&mut ledger);
         ledger.close_gap();
         ledger.publish_files();
+        drop(upkeep);
         let mut next = match jobs.recv_timeout(MEASURE_IDLE_EVERY) {
             Ok(job) => job,
             Err(RecvTimeoutError::Timeout) => continue,
@@ -64,6 +68,7 @@ pub fn run(
         }
         match other {
             Some(Job::Read(ticket, range)) => {
+                let _read = watch.begin(FileKind::Ledger);
                 ledger.close_gap();
                 reads.begin(&ledger, ticket, range);
             }

@@ -38,7 +38,7 @@ impl SpaceMonitor {
         let mut now = before;
         self.measure_disk(ledger, &mut now);
         if let Some(Space { free, total }) = memory::space() {
-            let reserve = self.memory_reserve.unwrap_or(MEMORY_RESERVE_MIB.min((total >> 20) / MEMORY_RESERVE_PART));
+            let reserve = memory_reserve(self.memory_reserve, total >> 20);
             (now.memory_mib, now.memory_low) = (free >> 20, is_low(before.memory_low, free >> 20, reserve));
             if now.memory_low != before.memory_low {
                 report("memory", now.memory_low, free >> 20, reserve);
@@ -102,6 +102,11 @@ pub fn free_and_reserved_mib(directory: &std::path::Path, configured: Option<u64
 /// The reserve in MiB, if `configured` is that of `node.toml`.
 fn reserve(configured: Option<u64>, total_mib: u64) -> u64 {
     configured.unwrap_or(RESERVE_MIB.min(total_mib / 4))
+}
+
+/// Like [`reserve`], for memory.
+pub fn memory_reserve(configured: Option<u64>, total_mib: u64) -> u64 {
+    configured.unwrap_or(MEMORY_RESERVE_MIB.min(total_mib / MEMORY_RESERVE_PART))
 }
 
 /// Whether space is low. After it was low, 125 % of the reserve must be free, so that writes do not alternate between

@@ -54,6 +54,12 @@ pub enum HostError {
         /// Its text: time and cause.
         text: String,
     },
+    /// The node has stopped, but its last writes have not returned.
+    #[error("the disk of the ledger does not respond; the node has stopped without its last writes: {reason}")]
+    DiskStalled {
+        /// Why the node has stopped.
+        reason: String,
+    },
     /// The ledger files are not usable, or a write failed.
     #[error(transparent)]
     Ledger(#[from] LedgerError),
@@ -69,6 +75,7 @@ impl HostError {
             Self::ConfigUnreadable { .. }
             | Self::ConfigNotValid { .. }
             | Self::AddressNotAvailable { .. }
+            | Self::DiskStalled { .. }
             | Self::SetupFailed { .. } => false,
         }
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_types::boundary::{
-    Append, ConnectionId, Listener, LogRecord, Restart, SealedFiles, SessionLimits, ToEnclave, ToHost,
+    Append, ConnectionId, FileKind, Listener, LogRecord, Restart, SealedFiles, SessionLimits, ToEnclave, ToHost,
 };
 use synod_types::{Digest, LogIndex, NodeId, Untrusted};
 use tokio::runtime::{Builder, Handle};
@@ -19,14 +19,16 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::acceptor::Acceptor;
 use crate::archive::Archiver;
+use crate::archive_links::follow_archive_at_start;
 use crate::capacity::Capacity;
 use crate::config::WHOLE_COPY_MIB_DEFAULT;
 use crate::connection::Command;
 use crate::connection_limits::ConnectionLimits;
 use crate::disk::{self, Job};
 use crate::disk_space::SpaceMonitor;
+use crate::file_watch::FileWatch;
 use crate::ledger::device::is_device;
-use crate::ledger::{Gap, Ledger, LedgerFiles, RecordReader, Records};
+use crate::ledger::{Gap, Ledger, LedgerFiles, RecordReader, Records, is_locked};
 use crate::ledger_reads::LedgerReads;
 use crate::lock::Lock;
 use crate::network::{Network, Sink};
@@ -45,6 +47,7 @@ pub struct Host {
     ledger: Ledger,
     snapshots: Arc<dyn SealedFiles>,
     history: Arc<dyn SealedFiles>,
+    watch: FileWatch,
     /// At least one socket each.
     clients: Vec<TcpListener>,
     peers: Vec<TcpListener>,
@@ -102,10 +105,19 @@ impl Host {
             let path = config.file.clone().unwrap_or_default();
             return Err(HostError::ConfigNotValid { path, reason: "a node in a VM has no archive".into() });
         }
+        // Before the ledger is opened, which may need archived files. A second process must leave the links alone.
+        if let Some(archive) = &config.archive
+            && !is_locked(&config.directory)
+            && let Err(error) = follow_archive_at_start(&config.directory, archive)
+        {
+            tracing::warn!(archive = %archive.display(), %error, "cannot look for moved files in the archive");
+        }
         let ledger = Ledger::open(&config.directory, config.network, config.fsync()).map_err(HostError::from);
         let ledger = ledger.inspect_err(|error| quarantine::quarantine_if_final(&config.directory, error))?;
         let sealed_files = |kind| ledger.sealed_files(kind, config.disk_reserve_mib);
-        let (snapshots, history) = (sealed_files(Kind::Snapshot)?, sealed_files(Kind::History)?);
+        let watch = FileWatch::default();
+        let snapshots = watch.around(sealed_files(Kind::Snapshot)?, FileKind::Snapshots, FileKind::Snapshots);
+        let history = watch.around(sealed_files(Kind::History)?, FileKind::History, FileKind::Snapshots);
         let clients = address::listen(&config.client_address)?;
         let peers = address::listen(&config.peer_address)?;
         let recorder = config.record_boundary.as_deref().map(Recorder::create).transpose()?.map(Arc::new);
@@ -122,6 +134,7 @@ impl Host {
             ledger,
             snapshots,
             history,
+            watch,
             clients,
             peers,
             recorder,
@@ -289,7 +302,7 @@ impl Host {
 
     /// Opens the files with payloads. Call this once.
     pub fn payloads(&self) -> Arc<dyn SealedFiles> {
-        self.ledger.payloads(self.config.disk_reserve_mib)
+        self.watch.around(self.ledger.payloads(self.config.disk_reserve_mib), FileKind::Payloads, FileKind::Payloads)
     }
 
     /// After how many bytes of new records the node takes a snapshot; `None` if it takes none.
@@ -353,15 +366,27 @@ impl Host {
         stop: impl Future<Output = ()>,
     ) -> Result<String, HostError> {
         let failed = |what| move |source| HostError::SetupFailed { what, source };
-        let Self { config, limits, ledger, snapshots, clients, peers, recorder, port, mut from_enclave, jobs, .. } =
-            self;
+        let Self {
+            config,
+            limits,
+            ledger,
+            snapshots,
+            watch,
+            clients,
+            peers,
+            recorder,
+            port,
+            mut from_enclave,
+            jobs,
+            ..
+        } = self;
         let sink = recording(to_enclave, recorder.clone());
 
         let (archiving, stop_archiving) = mpsc::channel();
         if let Some(archive) = config.archive.clone() {
             let (ledger, fsync) = (config.directory.clone(), config.fsync());
             let (kept, snapshots) = (config.unarchived_mib.saturating_mul(1 << 20), Arc::clone(&snapshots));
-            let archiver = Archiver { ledger, archive, kept, snapshots, fsync };
+            let archiver = Archiver { ledger, archive, kept, snapshots, fsync, watch: watch.clone() };
             let thread = thread::Builder::new().name("archive".into()).spawn(move || archiver.run(&stop_archiving));
             thread.map_err(failed("the thread for the archive"))?;
         }
@@ -369,10 +394,11 @@ impl Host {
         let (disk_done, mut disk_ended) = oneshot::channel();
         let disk_sink = Arc::clone(&sink);
         let monitor = SpaceMonitor::new(config.disk_reserve_mib, config.memory_reserve_mib, snapshots);
-        let reads = LedgerReads::start(&sink).map_err(failed("the thread for reads"))?;
+        let reads = LedgerReads::start(&sink, watch.clone()).map_err(failed("the thread for reads"))?;
+        let disk_watch = watch.clone();
         let disk = thread::Builder::new().name("disk".into()).spawn(move || {
             // If the receiver is gone, the host has ended for another reason.
-            let _ = disk_done.send(disk::run(ledger, monitor, reads, &jobs, &disk_sink));
+            let _ = disk_done.send(disk::run(ledger, monitor, reads, &jobs, &disk_sink, &disk_watch));
         });
         let disk = disk.map_err(failed("the disk thread"))?;
 
@@ -385,23 +411,28 @@ impl Host {
             }
             tokio::spawn(Arc::clone(&network).sweep());
             tokio::spawn(Arc::clone(&network).look_up_peers());
+            tokio::spawn(watch.report(Arc::clone(&sink)));
             let end = serve(&network, &mut from_enclave, &sink, stop, &mut disk_ended).await?;
             finish(&network, &port.outboxes, &mut from_enclave).await;
-            Ok::<_, HostError>(end)
-        })?;
-        // If the receiver is gone, the thread has ended, and the join returns.
-        let _ = port.disk.send(Job::Stop);
-        let _ = disk.join();
-        drop::<mpsc::Sender<()>>(archiving);
-        if let Ok(Err(error)) = disk_ended.try_recv() {
-            return Err(error.into());
+            // If the receiver is gone, the thread has ended.
+            let _ = port.disk.send(Job::Stop);
+            let has_ended = disk_ended.is_terminated() || stop_disk(&mut disk_ended).await?;
+            Ok::<_, HostError>((end, has_ended))
+        });
+        // Dropping the runtime would wait for a thread that reads node.toml from a hung disk.
+        runtime.shutdown_timeout(FLUSH_TIME_MAX);
+        let (end, has_disk_ended) = end?;
+        if has_disk_ended {
+            let _ = disk.join();
         }
+        drop::<mpsc::Sender<()>>(archiving);
         if let Some(recorder) = recorder {
             recorder.flush();
         }
         match end {
-            End { reason, restart: Restart::Allowed | Restart::Required } => Ok(reason),
             End { reason, restart: Restart::Refused } => Err(HostError::SlotRefused { reason }),
+            End { reason, .. } if !has_disk_ended => Err(HostError::DiskStalled { reason }),
+            End { reason, restart: Restart::Allowed | Restart::Required } => Ok(reason),
         }
     }
 }
@@ -486,6 +517,15 @@ async fn serve(
     }
 }
 
+/// Waits for the last writes. Returns false if the disk hangs: no peer or client was told that those are stored.
+async fn stop_disk(disk_ended: &mut DiskEnded) -> Result<bool, HostError> {
+    match tokio::time::timeout(DISK_STOP_TIME_MAX, disk_ended).await {
+        Ok(Ok(Err(error))) => Err(error.into()),
+        Ok(_) => Ok(true),
+        Err(_) => Ok(false),
+    }
+}
+
 /// Lets connections send the enclave's last bytes.
 async fn finish(network: &Arc<Network>, outboxes: &Outboxes, from_enclave: &mut UnboundedReceiver<ToHost>) {
     outboxes.clear();
@@ -512,3 +552,6 @@ const STOP_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// The timeout for connections to send their last bytes when the host stops.
 const FLUSH_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// The timeout for the last writes when the host stops. With the other timeouts, it is below the 30 s that Kubernetes grants by default.
+const DISK_STOP_TIME_MAX: Duration = Duration::from_secs(10);

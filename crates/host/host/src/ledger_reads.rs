@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use synod_types::Untrusted;
-use synod_types::boundary::{LedgerRange, LogRecord, ReadFailed, Ticket, ToEnclave};
+use synod_types::boundary::{FileKind, LedgerRange, LogRecord, ReadFailed, Ticket, ToEnclave};
 
 use crate::archive_reads::ArchiveReads;
 use crate::error::explained;
+use crate::file_watch::FileWatch;
 use crate::ledger::{Ledger, LedgerError, UnindexedRead};
 use crate::lock::Lock;
 use crate::network::Sink;
@@ -26,10 +27,15 @@ pub struct LedgerReads {
 
 impl LedgerReads {
     /// Starts a thread, which ends after this value. Results go to `sink`.
-    pub fn start(sink: &Sink) -> io::Result<Self> {
+    pub fn start(sink: &Sink, watch: FileWatch) -> io::Result<Self> {
         let results = Arc::new(Results { sink: Arc::clone(sink), reported: Lock::default() });
         let ((unindexed, inbox), shared) = (channel::<(Ticket, UnindexedRead)>(), Arc::clone(&results));
-        let run = move || inbox.into_iter().for_each(|(ticket, read)| shared.send(ticket, read.read()));
+        let run = move || {
+            for (ticket, read) in inbox {
+                let _read = watch.begin(FileKind::Ledger);
+                shared.send(ticket, read.read());
+            }
+        };
         thread::Builder::new().name("ledger reads".into()).spawn(run)?;
         Ok(Self {
             results,

@@ -22,6 +22,7 @@
 mod acceptor;
 mod address;
 mod archive;
+mod archive_links;
 mod archive_reads;
 mod capacity;
 mod config;
@@ -31,6 +32,7 @@ mod connection_limits;
 mod disk;
 mod disk_space;
 mod error;
+mod file_watch;
 mod host;
 mod kernel_queue;
 mod ledger;
@@ -44,6 +46,7 @@ mod peer_addresses;
 mod quarantine;
 mod rate_limit;
 mod record;
+pub mod rehearsal;
 mod sealed;
 mod socket;
 mod sources;
@@ -53,6 +56,8 @@ mod vote_slots;
 
 pub use acceptor::Acceptor;
 pub use address::dial;
+pub use archive_links::{follow_archive, moved_file};
+pub use capacity::{MORE_FILES_HINT, files_for_clients, raise_file_limit};
 pub use config::NodeConfig;
 pub use connection_limits::Permit;
 pub use disk_space::free_and_reserved_mib;
@@ -61,6 +66,8 @@ pub use host::{Host, HostPort, terminated};
 pub use ledger::device::LEDGER_START;
 pub use ledger::{
     DamagedPart, Gap, GapWriter, LedgerError, LedgerFiles, RecordReader, Records, begin_ledger, copy_ledger,
-    extend_ledger, has_gap, is_vacant, move_ledger, write_ledger,
+    extend_ledger, has_gap, is_locked, is_vacant, move_ledger, write_ledger,
 };
 pub use quarantine::{lift as lift_quarantine, quarantined_since};
+pub use sealed::payloads::{remove_payload, stored_payloads};
+pub use vote::has_vote;

@@ -20,7 +20,7 @@ use crate::connection::{Activity, Command, Pump, Stage};
 use crate::connection_limits::{ConnectionLimits, Permit, Phase};
 use crate::lock::Lock;
 use crate::outbox::{Outbox, Outboxes};
-use crate::peer_addresses::{ChangedFile, PeerAddresses};
+use crate::peer_addresses::{ChangedFile, PeerAddresses, Refresh};
 use crate::socket::Socket;
 use crate::{NodeConfig, address, kernel_queue, sources};
 
@@ -39,6 +39,8 @@ pub struct Network {
     tick: Arc<AtomicU64>,
     entries: Lock<HashMap<ConnectionId, Entry>>,
     limits: Arc<Lock<ConnectionLimits>>,
+    /// Held while a thread reads `node.toml`, so that a hung disk occupies only one.
+    reloading: Arc<tokio::sync::Mutex<()>>,
 }
 
 struct Entry {
@@ -47,6 +49,9 @@ struct Entry {
     activity: Arc<Activity>,
     kind: Kind,
 }
+
+/// How long a connection to a peer waits for `node.toml`: far longer than a disk takes, and less than an election timeout.
+const RELOAD_TIME_MAX: Duration = Duration::from_millis(500);
 
 /// Who is at the other end.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -69,6 +74,7 @@ impl Network {
             tick: Arc::default(),
             entries: Lock::default(),
             limits,
+            reloading: Arc::default(),
         })
     }
 
@@ -200,13 +206,26 @@ impl Network {
         });
     }
 
+    /// Reads `node.toml` again, on another thread. If the disk hangs, the known addresses stay in use.
+    async fn reload(&self, look: Refresh) {
+        let read = async {
+            let turn = Arc::clone(&self.reloading).lock_owned().await;
+            let read = move || {
+                let _turn = turn;
+                look.read()
+            };
+            tokio::task::spawn_blocking(read).await.expect("reading a file does not panic")
+        };
+        if let Ok(seen) = tokio::time::timeout(RELOAD_TIME_MAX, read).await {
+            self.learn(seen);
+        }
+    }
+
     /// Connects to `node`; `None` if it is unreachable or has no known address.
     async fn reach(&self, node: NodeId) -> Option<TcpStream> {
         let look = self.addresses.lock().needs_refresh(node);
         if let Some(look) = look {
-            // Reading the file may block on the disk, so it runs on another thread.
-            let seen = tokio::task::spawn_blocking(move || look.read()).await;
-            self.learn(seen.expect("reading a file does not panic"));
+            self.reload(look).await;
         }
         let peer = self.addresses.lock().address(node)?;
         let dialled = address::dial(&peer).await;

@@ -12,7 +12,7 @@ use std::time::SystemTime;
 
 use crate::HostError;
 use crate::error::explained;
-use crate::ledger::device;
+use crate::ledger::{device, doing};
 
 /// Fails if `directory` is quarantined.
 pub fn check(directory: &Path) -> Result<(), HostError> {
@@ -25,6 +25,8 @@ pub fn check(directory: &Path) -> Result<(), HostError> {
             Err(HostError::Quarantined { path, text })
         }
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        // The directory is out of reach, so nothing is known of a mark.
+        Err(error) if fs::symlink_metadata(&path).is_err() => Err(doing("open", directory)(error).into()),
         // The file exists but is unreadable: assume a quarantine.
         Err(error) => Err(HostError::Quarantined { path, text: format!("cannot be read: {error}") }),
     }
@@ -97,6 +99,13 @@ mod tests {
         assert!(time.len() == 20 && humantime::parse_rfc3339(time).is_ok(), "{time}");
         fs::remove_file(path.join(NAME)).unwrap();
         check(path).unwrap();
+    }
+
+    #[test]
+    fn a_directory_out_of_reach_is_not_a_quarantine() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let error = check(&file.path().join("ledger")).unwrap_err();
+        assert!(matches!(error, HostError::Ledger(_)) && !error.is_final(), "{error}");
     }
 
     #[test]

@@ -9,6 +9,7 @@ use std::io;
 use std::path::Path;
 
 use crate::LedgerError;
+use crate::ledger::doing;
 
 /// Whether data is synced before it counts as persisted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +38,11 @@ pub fn file(file: &File, path: &Path, fsync: Fsync) -> Result<(), LedgerError> {
 
 /// Syncs created, renamed and removed entries of a directory.
 pub fn directory(path: &Path, fsync: Fsync) -> Result<(), LedgerError> {
-    sync(path, fsync, || File::open(path)?.sync_all())?;
+    if fsync == Fsync::Always {
+        // A failure to open it loses no data, and must not count as a failed disk.
+        let directory = File::open(path).map_err(doing("open", path))?;
+        sync(path, fsync, || directory.sync_all())?;
+    }
     #[cfg(test)]
     safe::note_directory(path, fsync);
     Ok(())

@@ -52,6 +52,11 @@ fn is_only_name(path: &Path, file: &File) -> bool {
     }
 }
 
+/// Whether the ledger in `directory` has a vote file. That of a node has one from its first start on, and a backup has none.
+pub fn has_vote(directory: &Path) -> bool {
+    directory.join(NAME).exists()
+}
+
 /// Reads the vote; `None` if none was written yet.
 ///
 /// A damaged file is returned as it is, and the enclave refuses to start with it. Returning an error would also block a

@@ -202,6 +202,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-payloads",
             "synod-sawtooth",
             "synod-bitcoin",
+            "synod-host",
             "synod-files",
             "synod-client",
             "synod-describe",

@@ -89,6 +89,8 @@ impl World {
             Report::DiskDisputed { .. } => return Ok(()),
             // Failed reads cause these.
             Report::HandsOver { .. } => return Ok(()),
+            // Stalled and slow disks cause these.
+            Report::DiskStalled | Report::DiskResponds => return Ok(()),
             Report::RenewalRefused => return violated("a node that has restarted renews its lease", node.to_string()),
         };
         let seen = format!("node {node} accuses node {} of {}", proof.node, proof.evidence.offence().name());

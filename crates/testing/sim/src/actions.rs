@@ -86,6 +86,9 @@ impl World {
             Action::Send { to, lane, bytes } => {
                 let kind = u64::from(bytes.first().copied().unwrap_or(u8::MAX));
                 self.trace.note(self.now, node, "sends", &[("to", to.0), ("kind", kind), ("size", bytes.len() as u64)]);
+                if self.drops_read(node, kind == RELAYED_MESSAGE, &bytes) {
+                    return Ok(());
+                }
                 self.sent_keys.note(to, &bytes);
                 self.probes.relayed += u64::from(kind == RELAYED_MESSAGE);
                 let bytes = self.corrupt(node, bytes);

@@ -1,9 +1,11 @@
 //! Clients: each performs one operation after the other at random nodes. Without a response, it retries at another node
 //! with the same request ID.
 
+use std::collections::BTreeMap;
+
 use synod_node::{Answer, Query, QueryAnswer, Refusal, Response, TxStatus};
 use synod_types::limits::RETRY_TIME_MAX;
-use synod_types::{ActorId, NodeId, RequestId, Time, TxId, View};
+use synod_types::{ActorId, Expiry, NodeId, RequestId, Time, TxId, View};
 use synod_worker::{ActorFacts, Method, SpeculationContext};
 
 use crate::adapters::Adapters;
@@ -33,6 +35,15 @@ pub struct Client {
     /// The number of its current operation, to recognise outdated timers.
     turn: u64,
     prng: Prng,
+}
+
+/// The expiries of the clients' requests, and the copies that will be late.
+#[derive(Debug, Default)]
+pub(crate) struct LateCopies {
+    /// The time and the expiry of each request's first attempt, by its number.
+    pub first_attempts: BTreeMap<usize, (Instant, Expiry)>,
+    /// The delays for copies of the next attempts.
+    pub delays: Vec<u64>,
 }
 
 /// How long a client retries, in microseconds.
@@ -188,13 +199,16 @@ impl World {
             self.trace.note(self.now, node, "is asked", &[("client", number as u64), ("request", id)]);
             self.plan(after, node, Local::Ask { client: number, request });
         }
+        self.note_attempt(number, request);
         self.plan_client_turn(number, patience);
     }
 
     /// A request arrives at a node.
     pub(crate) fn ask_arrives(&mut self, node: NodeId, client: usize, request: usize) -> Checked {
         let token = self.session(node, Session::Write { client, request });
+        let expiry = self.expiry_of(request);
         let mut request = self.history.request(request, token);
+        request.expiry = expiry;
         let target = format!("/app/{}/{}", synod_log::NAME, fragile::BATCH);
         self.sign_request(node, &mut request, Method::Post, target, |request| fragile::batch(&request.calls));
         if let Some(process) = self.process(node)
@@ -268,7 +282,10 @@ impl World {
                 let actor = self.clients[client].actor.id;
                 let is_actor = self.consortium.is_actor(actor) && self.governor.has_left_alone(&actor);
                 // A liar may have used the ID for a request of its own.
-                if *refusal != Refusal::RequestIdReused || !self.liars.contains_key(&node) {
+                let is_taken_by_liar = *refusal == Refusal::RequestIdReused && self.liars.contains_key(&node);
+                if self.is_late(request, *refusal) {
+                    self.probes.expired += 1;
+                } else if !is_taken_by_liar {
                     self.history.refused(node, request, *refusal, is_actor)?;
                 }
                 self.probes.refused += 1;

@@ -1,9 +1,10 @@
 //! Virtual time, and the clocks of the nodes, which differ from it and from each other.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use synod_types::Time;
+use synod_types::{NodeId, Time};
 
 /// A time in the simulation, in microseconds since its beginning.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,6 +52,12 @@ impl Clock {
         Time(EPOCH.0.checked_add_signed(elapsed + gained + self.ahead).expect("clocks differ by minutes"))
     }
 
+    /// A clock that shows the same time at `at`, and neither gains nor loses afterwards.
+    #[must_use]
+    pub fn without_drift_from(self, at: Instant) -> Self {
+        Self { ahead: self.shows(at).0 as i64 - Self::default().shows(at).0 as i64, gains_ppm: 0 }
+    }
+
     /// The first time at which the clock shows at least `time`.
     pub fn when(self, time: Time) -> Instant {
         let elapsed = time.0 as i64 - EPOCH.0 as i64 - self.ahead;
@@ -63,6 +70,15 @@ impl Clock {
         }
         Instant(guess as u64)
     }
+}
+
+/// What the simulation knows of the machines' times beyond their monotonic clocks.
+#[derive(Debug, Default)]
+pub(crate) struct HostClocks {
+    /// The machine with the wrong system clock, and the microseconds by which that is ahead.
+    pub(crate) wrong: Option<(NodeId, i64)>,
+    /// The latest block time that each machine has stored.
+    pub(crate) stored: BTreeMap<NodeId, Time>,
 }
 
 /// The beginning of all simulations: 2027-01-15, when the certificates of the simulation are valid.

@@ -118,6 +118,7 @@ impl Consortium {
         let protocol = match rules {
             RuleSet::Earlier => synod_governance::protocol::WIDE_AREA,
             RuleSet::Released | RuleSet::ReleasedCosigned => synod_governance::protocol::SHARED_WORK,
+            RuleSet::SignedWithProtocol6 => synod_governance::protocol::LIFETIMES,
             _ => synod_governance::protocol::LATEST,
         };
         genesis.constitution.protocol = Some(protocol);
@@ -144,7 +145,8 @@ impl Consortium {
                 Some(Consequences { invalid_block: Consequence::Eject, ..Consequences::default() });
         }
         if rules.is_cosigned() {
-            (constitution.cosigning, constitution.signed_requests) = (Some(true), Some(rules == RuleSet::Signed));
+            (constitution.cosigning, constitution.signed_requests) =
+                (Some(true), Some(matches!(rules, RuleSet::Signed | RuleSet::SignedWithProtocol6)));
             constitution.consequences =
                 Some(Consequences { invalid_block: Consequence::Eject, ..Consequences::default() });
         }
@@ -261,7 +263,7 @@ pub(crate) fn seed(purpose: u8, number: u64) -> [u8; 32] {
 impl RuleSet {
     /// Whether voters co-sign from the genesis block on.
     pub const fn is_cosigned(self) -> bool {
-        matches!(self, Self::Cosigned | Self::Signed | Self::ReleasedCosigned)
+        matches!(self, Self::Cosigned | Self::Signed | Self::ReleasedCosigned | Self::SignedWithProtocol6)
     }
 
     fn epochs(self) -> Option<Epochs> {
@@ -280,6 +282,7 @@ impl From<RuleSet> for Rules {
             | RuleSet::Earlier
             | RuleSet::Cosigned
             | RuleSet::Signed
+            | RuleSet::SignedWithProtocol6
             | RuleSet::Released
             | RuleSet::ReleasedCosigned => Self::default(),
             RuleSet::Tight => Self { block_calls_max: 4, blocks_uncommitted_max: 2, ..Self::default() },

@@ -64,6 +64,13 @@ pub enum Ending {
     PowerKeeping(usize),
 }
 
+/// A disk that hangs.
+#[derive(Debug, Default)]
+pub struct Stall {
+    /// The incarnation of the process whose disk thread is stuck in a step.
+    pub stuck: Option<u64>,
+}
+
 /// A job for the disk thread.
 #[derive(Debug)]
 pub enum Job {
@@ -175,6 +182,11 @@ impl Disk {
         // Truncations are rare, and a crash right after one is the most interesting.
         let weight = if self.has_just_cut { 100 } else { 1 };
         self.prng.chance(self.faults.crash_ppm * weight)
+    }
+
+    /// Whether the next step is a read.
+    pub fn is_reading(&self) -> bool {
+        matches!(self.steps.front(), Some(Step::Read(..)))
     }
 
     /// The name of the next step.

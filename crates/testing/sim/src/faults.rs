@@ -30,6 +30,12 @@ impl World {
                     self.pause(node, lasts);
                 }
             }
+            Fault::LongPause { target, lasts, stops_clock } => {
+                for node in self.hit(target) {
+                    self.pause_for_long(node, lasts, stops_clock);
+                }
+            }
+            Fault::LateCopy { by } => self.delay_next_copy(by),
             Fault::Partition { target, direction, lasts } => self.partition(target, direction, lasts),
             Fault::Sever { target, lasts } => {
                 for node in self.hit(target) {
@@ -53,10 +59,22 @@ impl World {
                     self.set_clock_forward(node, by)?;
                 }
             }
+            Fault::WrongClock { target, kind, seconds } => {
+                if let Some(node) = self.hit(target).pop() {
+                    self.set_wrong_clock(node, kind, seconds);
+                }
+            }
+            Fault::CorrectClock => self.correct_clock(),
             Fault::LowDisk { target, lasts } => {
                 for node in self.hit(target) {
                     self.report_disk_space(node, true)?;
                     self.plan(lasts, node, Local::DiskSpaceAgain);
+                }
+            }
+            Fault::StalledDisk { target, lasts } => {
+                for node in self.hit(target) {
+                    self.stall_disk(node);
+                    self.queue.push(self.now.plus(lasts), ScheduledEvent::DiskResumes(node));
                 }
             }
             Fault::Lie(lie) => self.begin_to_lie(lie)?,

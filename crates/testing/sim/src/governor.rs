@@ -114,6 +114,7 @@ impl Governor {
             calls,
             speculations: Vec::new(),
             signed: None,
+            expiry: None,
         }
     }
 

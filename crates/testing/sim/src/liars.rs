@@ -88,7 +88,7 @@ impl World {
         Ok(())
     }
 
-    /// Signs `request` if the network needs that. Clients have the clock of the leader.
+    /// Signs `request` if the network needs that.
     pub(crate) fn sign_request(
         &mut self,
         node: NodeId,
@@ -101,14 +101,14 @@ impl World {
         let is_required =
             self.swarm.rules == RuleSet::Signed || self.tables().mode().expect(READABLE).requires_signatures();
         let Some(signer) = self.signers.get(&request.actor).filter(|_| is_required) else { return };
-        let time = self.machines[&self.leader().unwrap_or(node)].clock.shows(self.now).max(self.latest_block);
+        let (time, planned_at) = self.request_times(node);
         let message = SignedMessage {
             method: method_name(method).into(),
             target,
             body: body(request),
             signed_at: time,
             signature: Bytes::new(),
-            planned_at: time,
+            planned_at,
         };
         let mut signed = SignedRequest { chain: vec![signer.certificate.der().to_vec().into()], message };
         let mut texts = vec![signed.to_be_signed(self.consortium.network, request.request_id)];

@@ -49,10 +49,22 @@ probes! {
     crashes_at_disk_steps,
     /// Steps of disks.
     disk_steps,
+    /// Disks that hung.
+    disk_stalls,
+    /// Long faults during which progress was checked.
+    outages,
     /// Disks with an incomplete write after a crash.
     torn_tails,
+    /// Machines whose system clock became wrong.
+    wrong_clocks,
     /// Paused machines.
     pauses,
+    /// Pauses that last about as long as nodes remember request IDs.
+    long_pauses,
+    /// Copies of requests that were delayed for as long.
+    late_copies,
+    /// Requests that were refused because they had expired.
+    expired,
     /// Partitions.
     partitions,
     /// Closed channels.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use synod_governance::Tables;
 use synod_node::Role;
+use synod_types::tolerances::NODE_CLOCK_ERROR_MAX;
 use synod_types::{Configuration, NodeId, Time};
 
 use crate::adapters::Adapters;
@@ -12,6 +13,7 @@ use crate::check::{Checked, membership, violated};
 use crate::governor::READABLE;
 use crate::machine::{Fate, Machine};
 use crate::probes::Probes;
+use crate::swarm::Decision;
 use crate::world::World;
 
 /// How long the cluster may take to serve all clients after the faults, in microseconds. This allows for an election or
@@ -29,6 +31,8 @@ impl World {
     pub fn recover(&mut self) -> Checked<u64> {
         self.heal()?;
         self.governor.retire();
+        self.await_turn_of_wrong_time()?;
+        let first_request = self.history.asked().len();
         let nodes = self.participants();
         for client in 1..self.clients.len() {
             // Co-signatures make each block several times as expensive.
@@ -37,6 +41,7 @@ impl World {
         }
         let began = self.now;
         self.settle()?;
+        self.check_progress_despite_clocks(first_request)?;
         let recovery = self.now.since(began);
         let has_ejected = self.liars.keys().any(|liar| !self.truth.listed().contains(liar));
         if self.swarm.new_nodes > 0 || has_ejected {
@@ -109,6 +114,7 @@ impl World {
             if self.status(node).is_some_and(|status| status.disk_low) {
                 self.report_disk_space(node, false)?;
             }
+            self.resume_disk(node);
             let now = self.now;
             let machine = self.machine(node);
             machine.disk.heal();
@@ -141,12 +147,25 @@ impl World {
 
     /// Sets clocks forward that are so far behind another clock or block that the node would reject new blocks.
     /// Otherwise the network would wait until these clocks have caught up.
+    ///
+    /// In a run with a true time, the nodes must cope without this help.
     fn set_clocks_right(&mut self) -> Checked {
+        if self.swarm.has_true_time {
+            return Ok(());
+        }
         let now = self.now;
+        let may_cosign = self.swarm.rules.is_cosigned()
+            || self.swarm.decisions.iter().any(|(_, decision)| *decision == Decision::ToggleCosigning);
+        let apart_max = if may_cosign { NODE_CLOCK_ERROR_MAX } else { CLOCKS_APART_MAX };
         let fastest = self.machines.values().map(|machine| machine.clock.shows(now)).fold(self.latest_block, Time::max);
         for node in self.slots.clone() {
+            if may_cosign {
+                // Co-signers tolerate only seconds, and these nodes do not compare their clocks.
+                let clock = &mut self.machine(node).clock;
+                *clock = clock.without_drift_from(now);
+            }
             let behind = fastest.since(self.machines[&node].clock.shows(now));
-            if behind > CLOCKS_APART_MAX {
+            if behind > apart_max {
                 self.set_clock_forward(node, behind.as_micros() as u64)?;
             }
         }

@@ -55,7 +55,7 @@ impl std::error::Error for Failure {}
 /// # Errors
 /// The first violation.
 pub fn simulate(seed: u64, prints: bool) -> Result<Report, Failure> {
-    simulate_swarm(seed, Swarm::draw(seed), prints)
+    simulate_swarm(seed, Swarm::draw(seed).with_wrong_times(seed).with_late_copies(seed), prints)
 }
 
 /// Like [`simulate`], with a node that lies.
@@ -71,7 +71,8 @@ pub fn simulate_liar(seed: u64, prints: bool) -> Result<Report, Failure> {
 /// # Errors
 /// The first violation.
 pub fn simulate_cosigned(seed: u64, prints: bool) -> Result<Report, Failure> {
-    simulate_swarm(seed, Swarm::draw_cosigned(seed), prints).map_err(|it| Failure { option: " --cosigned", ..it })
+    simulate_swarm(seed, Swarm::draw_cosigned(seed).with_wrong_times(seed).with_late_copies(seed), prints)
+        .map_err(|it| Failure { option: " --cosigned", ..it })
 }
 
 /// Like [`simulate`], with quorums that change.
@@ -143,6 +144,7 @@ fn end(world: &mut World, seed: u64, served: Checked, outlasts_timeouts: bool) -
         }
         recovery => recovery?,
     };
+    world.endure_outage()?;
     if outlasts_timeouts {
         world.outlast_timeouts()?;
     }

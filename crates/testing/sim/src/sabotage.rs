@@ -46,6 +46,10 @@
 //! | a starting node does not compare its disk with its peers' memory, or compares only the log and not the vote | a node whose disk was rolled back takes no part |
 //! | a starting node continues after the first answer | `rolled_back_disks_are_refused` |
 //! | peers are not informed how far a log is synced | a node whose disk was rolled back takes no part |
+//! | a leader with a stalled disk does not hand over | a healthy quorum serves writes |
+//! | a node with a stalled disk keeps its clients | a node with a stalled disk sends its clients on |
+//! | a co-signer with a stalled disk complains about its leader | `a_followers_hung_disk_changes_no_leader` |
+//! | a resigning leader waits for a successor with a stalled disk | `a_cosigner_with_a_hung_disk_delays_no_turn` |
 //! | **blocks** | |
 //! | a follower does not check a block, the digests of its parts, or a signature | an index and a view name one entry |
 //! | the leader forwards records from its host without checking them | an index and a view name one entry; `corrupt_ledger_reads_only_delay_followers` |
@@ -57,6 +61,8 @@
 //! | calls see a different time than their block's | a block's calls see its own facts |
 //! | a follower accepts blocks from far ahead of its clock | no block is acknowledged whose time is far ahead |
 //! | a follower continues to follow a leader whose blocks it rejects because of their time | `leaders_with_fast_clocks_are_replaced` |
+//! | a node uses its local time for blocks or requests, and not the network's | no single clock stops writes |
+//! | a voter co-signs a block whose time is a minute ahead | no single clock stops writes; `a_hurrying_liar_stops_writes_only_with_protocol_6` |
 //! | **execution** | |
 //! | a write set is applied twice; a new leader ignores inherited blocks; a layer is dropped too late; the worker is not informed of a truncation | no input stops a node (assertions in worker and layers) |
 //! | the result of a dropped block is used | no input stops a node |
@@ -78,6 +84,7 @@
 //! | IDs are ignored; the first ID of a block is forgotten; a retry in the same block is executed twice; a node remembers only its own clients' IDs | a request is answered in one way |
 //! | IDs are forgotten at a restart or too early | a request is done at most once |
 //! | IDs expire by block time alone | `retries_run_once_when_the_next_leaders_clock_is_far_ahead` |
+//! | the leader ignores the expiry; a follower does not forward it | a request is executed at most once; a request has one response |
 //! | IDs of a truncated block are remembered | `abandoned_requests_of_lost_blocks_are_not_reported_as_done` |
 //!
 //! The simulation does not detect a broken check if a second check makes it harmless. Unit tests cover these cases: that
@@ -97,4 +104,12 @@ pub enum Sabotage {
     ForgetsVotes,
     /// The enclave sends responses before the worker has handled earlier messages.
     AnswersOvertakeTheWorker,
+    /// The enclave never tells the node the time of its host, so the node keeps the time of its start.
+    ComparesNoClocks,
+    /// Sessions do not pass on the expiry of a request.
+    DropsExpiries,
+    /// The enclave gives the disk no deadline.
+    WaitsForDiskForever,
+    /// Messages about co-signed reads take only direct channels.
+    RelaysNoReads,
 }

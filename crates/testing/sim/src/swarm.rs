@@ -3,11 +3,13 @@
 //! A run with all faults at once explores little, because nothing makes progress. So each seed enables only some kinds
 //! (swarm testing: Groce et al., ISSTA 2012).
 
+mod clocks;
 mod cosigned;
 mod decisions;
 mod disks;
 mod faults;
 mod links;
+mod outages;
 mod product;
 mod workload;
 
@@ -20,10 +22,12 @@ use crate::consortium::RESERVE;
 use crate::prng::Prng;
 use crate::sabotage::Sabotage;
 
+pub use self::clocks::ClockFault;
 pub use self::decisions::Decision;
 pub use self::disks::DiskFaults;
 pub use self::faults::{Direction, Fault, Target};
 pub use self::links::{LinkFaults, Manner};
+pub use self::outages::Outage;
 pub use self::workload::Workload;
 
 /// A range of microseconds, both ends included.
@@ -62,6 +66,8 @@ pub enum RuleSet {
     Released,
     /// The same, and voters co-sign.
     ReleasedCosigned,
+    /// Co-signatures and signed requests with protocol 6, whose voters accept a time that is a minute ahead.
+    SignedWithProtocol6,
 }
 
 /// Everything that a seed determines before a run.
@@ -103,6 +109,8 @@ pub struct Swarm {
     pub sabotage: Option<Sabotage>,
     /// The times of elections; `None` for the defaults. Seeds never draw others.
     pub times: Option<Times>,
+    /// Whether clients have the true time, and nodes compare their clocks: see [`crate::wrong_clocks`].
+    pub has_true_time: bool,
     /// The maximum initial clock error, in microseconds.
     pub skew_max: u64,
     /// The maximum clock drift, in microseconds per second.
@@ -117,6 +125,8 @@ pub struct Swarm {
     pub faults_last: u64,
     /// Faults and their times.
     pub faults: Vec<(u64, Fault)>,
+    /// The fault that follows the recovery from the others.
+    pub outage: Option<Outage>,
     /// The number of machines that members can add. They are off at first.
     pub new_nodes: u64,
     /// How many of them in a million start some time after they are proposed.
@@ -150,6 +160,8 @@ impl Swarm {
         }
         .with_decisions(seed)
         .with_low_disks(seed)
+        .with_stalled_disks(seed)
+        .with_outage(seed)
         .with_snapshots(seed)
         .with_rates(seed)
     }
@@ -189,6 +201,7 @@ impl Swarm {
         let (prng, faults_last) = (&mut prng, drawn.faults_last);
         let nodes = *prng.pick(&[4, 5, 5, 5, 7]);
         let mut faults = faults(prng, nodes, faults_last);
+        faults.extend(drawn.stalled_disks());
         faults.retain(|(_, fault)| !matches!(fault, Fault::RollBack { .. } | Fault::Forge { .. }));
         let mut decisions = vec![(0, Decision::SetQuorums { commit: Some(2), two_owners: prng.chance(300_000) })];
         for _ in 0..prng.between(1, 5) {
@@ -209,6 +222,7 @@ impl Swarm {
         let (prng, faults_last) = (&mut prng, drawn.faults_last);
         let nodes = *prng.pick(&[6, 6, 7, 7, 9, 12]);
         let mut faults = faults(prng, nodes, faults_last);
+        faults.extend(drawn.stalled_disks());
         faults.retain(|(_, fault)| !matches!(fault, Fault::RollBack { .. } | Fault::Forge { .. }));
         for _ in 0..prng.below(4) {
             let (target, lasts) =
@@ -334,6 +348,7 @@ impl Swarm {
             liars_max: nodes.saturating_sub(1) as usize / 3,
             sabotage: None,
             times: None,
+            has_true_time: false,
             skew_max: 0,
             drift_max_ppm: 0,
             retained_bytes_max: 0,
@@ -341,6 +356,7 @@ impl Swarm {
             snapshots_damaged_ppm: 0,
             faults_last: 0,
             faults: Vec::new(),
+            outage: None,
             new_nodes: 0,
             new_nodes_start_ppm: 0,
             decisions: Vec::new(),

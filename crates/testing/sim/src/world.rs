@@ -19,10 +19,10 @@ use crate::check::epochs::SentKeys;
 use crate::check::history::History;
 use crate::check::questions::Questions;
 use crate::check::truth::Truth;
-use crate::client::Client;
-use crate::clock::{Clock, Instant};
+use crate::client::{Client, LateCopies};
+use crate::clock::{Clock, HostClocks, Instant};
 use crate::consortium::{Consortium, Organisation};
-use crate::disk::Disk;
+use crate::disk::{Disk, Stall};
 use crate::governor::Governor;
 use crate::hosted::Step;
 use crate::machine::{Fate, Machine, Process};
@@ -51,6 +51,9 @@ pub struct World {
     pub(crate) trace: Trace,
     pub(crate) network: Network,
     pub(crate) machines: BTreeMap<NodeId, Machine>,
+    pub(crate) stalls: BTreeMap<NodeId, Stall>,
+    /// The co-signer that sends no messages about reads.
+    pub(crate) withholds_reads: Option<NodeId>,
     /// The keys of all nodes so far.
     pub(crate) node_keys: Vec<NodeKey>,
     /// The key with which each actor signs its requests now.
@@ -58,6 +61,7 @@ pub struct World {
     pub(crate) clients: Vec<Client>,
     pub(crate) truth: Truth,
     pub(crate) history: History,
+    pub(crate) late_copies: LateCopies,
     pub(crate) sent_keys: SentKeys,
     pub(crate) questions: Questions,
     pub(crate) nonces: Nonces,
@@ -78,6 +82,7 @@ pub struct World {
     pub(crate) healed_at: Option<Instant>,
     /// The latest block time that any node has written.
     pub(crate) latest_block: Time,
+    pub(crate) host_clocks: HostClocks,
 }
 
 /// An event in the queue.
@@ -107,6 +112,10 @@ pub(crate) enum ScheduledEvent {
     Fault(Fault),
     /// A partition ends.
     Unblock(Vec<(NodeId, NodeId)>),
+    /// A disk that hangs continues.
+    DiskResumes(NodeId),
+    /// A host checks whether a read still hangs.
+    ReadOverdue(NodeId),
     /// A machine loses power.
     PowerFails(NodeId),
     /// The second half of a rollback: the disk is replaced.
@@ -130,6 +139,8 @@ pub(crate) enum Local {
     PeerGone(NodeId),
     /// A timeout of the node.
     Wake(Instant),
+    /// The node reads the time of its host, and tells its peers.
+    CompareClocks { repeats: bool },
     /// The disk finishes a step.
     DiskStep,
     /// The disk has space again.
@@ -195,10 +206,13 @@ impl World {
             node_keys: machines.values().map(|machine| machine.key.clone()).collect(),
             signers: organisations.map(|organisation| (organisation.id(), organisation.clone())).collect(),
             machines,
+            stalls: BTreeMap::new(),
+            withholds_reads: None,
             clients,
             truth: Truth::new(&consortium),
             governor: Governor::new(Prng::new(seed, "governor")),
             history: History::default(),
+            late_copies: LateCopies::default(),
             liar: None,
             liars: BTreeMap::new(),
             have_lies_ended: false,
@@ -216,6 +230,7 @@ impl World {
             tokens: 0,
             healed_at: None,
             latest_block: Time(0),
+            host_clocks: HostClocks::default(),
             slots,
             consortium,
             swarm,
@@ -289,6 +304,9 @@ impl World {
             ScheduledEvent::Decide(_) => {}
             ScheduledEvent::Fault(fault) => self.inject(fault)?,
             ScheduledEvent::Unblock(pairs) => self.unblock(&pairs),
+            ScheduledEvent::DiskResumes(_) if self.healed_at.is_some() => {}
+            ScheduledEvent::DiskResumes(node) => self.resume_disk(node),
+            ScheduledEvent::ReadOverdue(node) => self.report_overdue_read(node)?,
             ScheduledEvent::PowerFails(node) => self.lose_power(node),
             ScheduledEvent::RollBack(node) => self.roll_back(node),
         }
@@ -326,6 +344,7 @@ impl World {
             Local::PeerGone(peer) if self.network.stands(node, peer) => Ok(()),
             Local::PeerGone(peer) => self.event(node, Event::PeerClosed(peer)),
             Local::Wake(at) => self.wake(node, at),
+            Local::CompareClocks { repeats } => self.compare_clocks(node, repeats),
             Local::DiskStep => self.disk_step(node),
             Local::DiskSpaceAgain => self.report_disk_space(node, false),
             Local::WorkerTurn => self.worker_turn(node),

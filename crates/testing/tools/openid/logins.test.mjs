@@ -83,6 +83,7 @@ newProviderKey();
 writeRules("readers");
 let ca = newCertificate("gateway").cert;
 const options = ["--rpc-port", "0", "--tessera-port", "0", "--users", path("users.toml"), "--tls", path("gateway")];
+options.push("--access-log", path("access.log"));
 const env = { ...process.env, SSL_CERT_FILE: path("provider.crt") };
 const gateway = spawn("synod", ["gateway", "--json", ...options], { env, stdio: ["ignore", "pipe", "inherit"] });
 process.on("exit", () => gateway.kill());
@@ -189,4 +190,24 @@ test("rules, keys and certificates change without a restart", async () => {
   const closed = once(socket, "close");
   execFileSync("synod", ["bench", "erc20", "--transactions", "1"], { stdio: "pipe" });
   assert.match(String((await closed)[1]), /the login has ended/);
+});
+
+test("the access log names the users and their refusals, but no token or transaction", () => {
+  const text = readFileSync(path("access.log"), "utf8");
+  // Each JWT begins with these letters.
+  assert.ok(!text.includes("eyJ") && !text.includes(SIGNED.slice(2, 40)) && !text.includes(SENDER.slice(2)));
+  const lines = text.trim().split("\n").map((line) => JSON.parse(line));
+  const seen = new Set(lines.map(({ front, user, methods, reason }) => JSON.stringify([front, user, methods, reason])));
+  for (const expected of [
+    ["ethereum", "trader", { eth_sendRawTransaction: 1 }, null],
+    ["ethereum", "colleague", { eth_sendRawTransaction: 1 }, "rules"],
+    ["ethereum", "colleague", { eth_newBlockFilter: 700 }, null],
+    ["ethereum", "guest", {}, "rules"],
+    ["ethereum", null, {}, "login"],
+    ["tessera", "reader", { eth_sendRawPrivateTransaction: 1 }, "rules"],
+    ["websocket", null, {}, "login"],
+    ["websocket", "reader", { eth_subscribe: 1 }, "rules"],
+  ]) {
+    assert.ok(seen.has(JSON.stringify(expected)), JSON.stringify(expected));
+  }
 });

@@ -54,12 +54,18 @@ spec:
             {{- with $gateway.api }}
             - --api={{ join "," . }}
             {{- end }}
+            {{- if $gateway.accessLog }}
+            - --access-log=-
+            {{- end }}
             {{- range $gateway.extraArgs }}
             - {{ quote . }}
             {{- end }}
           {{- $env := $gateway.extraEnv }}
           {{- if $gateway.providerCaConfigMap }}
           {{- $env = append $env (dict "name" "SSL_CERT_FILE" "value" "/etc/synod/provider/ca.crt") }}
+          {{- end }}
+          {{- if eq (.Values.logFormat | default "text") "json" }}
+          {{- $env = append $env (dict "name" "SYNOD_LOG_FORMAT" "value" "json") }}
           {{- end }}
           {{- with $env }}
           env: {{ toJson . }}

@@ -64,6 +64,9 @@ spec:
           args: [node, run, --dir, /data/node]
           env:
             - {name: SYNOD_LOG, value: {{ quote $node.logLevel }}}
+            {{- if eq (.Values.logFormat | default "text") "json" }}
+            - {name: SYNOD_LOG_FORMAT, value: json}
+            {{- end }}
             # For commands in `kubectl exec`.
             - {name: SYNOD_NODES, value: /data/network.json}
           ports:

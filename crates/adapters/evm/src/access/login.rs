@@ -16,6 +16,7 @@ use alloy_primitives::{Address, B256, hex};
 use synod_crypto::sha256;
 use synod_kv::{Lookup, MapName, State, Tx};
 use synod_types::codec::field::Array;
+use synod_types::tolerances::LOGIN_SECONDS_MAX;
 use synod_types::{ActorId, Decode, Digest, Encode, Seqno, Time, encode_fields};
 use synod_worker::CallContext;
 
@@ -184,9 +185,6 @@ encode_fields! { Login { account: Array::<20>, digest: Array::<32>, chain_id, no
 
 /// The logins of all instances, in the order of their expiry.
 const LOGINS: MapName = MapName::from_static("evm.logins");
-
-/// The longest life of a login or a signed query: a day, and five minutes for clocks that are ahead.
-pub(crate) const LOGIN_SECONDS_MAX: u64 = 86_400 + 300;
 
 /// The first byte of the secret of each login with a consent. Another token has it only by chance, and a changed token is invalid.
 const CONTRACT_MARK: u8 = 0xc0;

@@ -4,12 +4,12 @@
 
 use alloy_primitives::{Address, B256, U256, keccak256};
 use serde::Deserialize;
+use synod_types::tolerances::LOGIN_SECONDS_MAX;
 
 use super::error::RpcError;
 use super::params::Quantity64;
 use super::reader::Reader;
 use super::viewer::Viewer;
-use crate::access::login::LOGIN_SECONDS_MAX;
 use crate::formats::hex::{self, Word};
 use crate::formats::signed;
 

@@ -16,7 +16,7 @@ use synod_types::{NodeId, Threshold};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Client, lock};
+use super::{Client, Delivery, lock};
 use crate::{Request, Response};
 
 /// What a client knows about its organisation's nodes.
@@ -84,7 +84,7 @@ impl Client {
         self.listed_own_nodes().is_some_and(|own| !own.contains(&node))
     }
 
-    async fn own_nodes_by(&self, give_up_at: Instant) -> Option<BTreeSet<NodeId>> {
+    pub(super) async fn own_nodes_by(&self, give_up_at: Instant) -> Option<BTreeSet<NodeId>> {
         let state = &self.inner.own_nodes;
         if !state.is_wanted.load(Ordering::Relaxed) || self.known().0.all().len() == 1 {
             return None;
@@ -121,7 +121,8 @@ impl Client {
         for (place, node) in nodes.all().iter().cloned().enumerate() {
             // Its own connection, so that it neither waits behind requests nor delays them.
             let client = self.on_lane(usize::MAX);
-            asked.spawn(async move { (place, client.ask(&node, Request::get("/node/status"), "", give_up_at).await) });
+            let request = Request::get("/node/status");
+            asked.spawn(async move { (place, client.ask(&node, request, &Delivery::default(), give_up_at).await) });
         }
         let mut claims = vec![None; nodes.all().len()];
         let mut has_answer = false;

@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep_until};
 use super::{Client, PAUSE_FIRST};
 use crate::{
     ClientError, DamagedFile, LinkError, NodeProtocol, NodeStatus, NodeWorker, Outcome, Request, Response, StateUsage,
+    WrongClock,
 };
 
 impl Client {
@@ -22,6 +23,8 @@ impl Client {
                 self.inner.sign_for.note_protocol(*node, protocol(response).in_force);
             }
         }
+        let responses = answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
+        self.inner.sign_for.time().learn(responses, answers.len());
         let statuses: Vec<_> =
             answers.into_iter().map(|(node, answer)| (node, answer.and_then(|response| status(&response)))).collect();
         self.inner.sign_for.learn(&statuses, self.identity().pinned_network);
@@ -82,6 +85,23 @@ impl Client {
         let shown: Status =
             serde_json::from_slice(&response.body).map_err(|_| LinkError::MalformedResponse("a malformed status"))?;
         Ok(shown.damaged_files)
+    }
+
+    /// The nodes whose clocks `node` finds wrong. A node of release 0.2.0 or earlier names none.
+    ///
+    /// # Errors
+    /// If the node does not respond, or refuses.
+    pub async fn wrong_clocks(&self, node: NodeId) -> Result<Vec<WrongClock>, LinkError> {
+        #[derive(Deserialize)]
+        struct Status {
+            #[serde(default)]
+            wrong_clocks: Vec<WrongClock>,
+        }
+        let response = self.send_to(node, &Request::get("/node/status")).await?;
+        status(&response)?;
+        let shown: Status =
+            serde_json::from_slice(&response.body).map_err(|_| LinkError::MalformedResponse("a malformed status"))?;
+        Ok(shown.wrong_clocks)
     }
 
     /// The application state that the client's actor uses; for a member, that of all actors.

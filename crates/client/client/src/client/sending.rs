@@ -10,28 +10,44 @@ use synod_types::{Digest, NodeId};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
+use super::doubt::{OpenCopies, is_inconclusive};
 use super::signing::lacks_signature;
 use super::{Client, PAUSE_FIRST, lock};
+use crate::connection::ExtraHeaders;
 use crate::hedge::Failed;
 use crate::nodes::Node;
 use crate::{ClientError, LinkError, Method, Request, Response};
 
+/// What all attempts of a request share.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Delivery {
+    headers: ExtraHeaders,
+    /// `None` for a read.
+    copies: Option<OpenCopies>,
+    /// Whether the client stays with its own nodes, whatever the path.
+    needs_own_nodes: bool,
+}
+
+impl Delivery {
+    pub(super) fn to_own_nodes() -> Self {
+        Self { needs_own_nodes: true, ..Self::default() }
+    }
+}
+
 impl Client {
     /// Sends a request to the preferred node, then to the others in turn, until one responds or the time is up. A write
-    /// without an id gets one, so that retries execute it only once.
+    /// without an id gets one, and each write gets an [expiry](Self::expiring), so that it runs only once.
     ///
     /// Reads see a state that is at most two seconds old, unless the request names a transaction with [`Request::at_least`].
     ///
-    /// Refusals are returned as responses, except for those that allow a retry (status 429 and 503).
+    /// Refusals are returned as responses, except for those that allow a retry (status 429 and 503), and for those
+    /// of a write that may have run in an earlier attempt.
     ///
     /// # Errors
     /// If no node responds in time, or no node passes [attestation](Self::require).
-    pub async fn send(&self, mut request: Request) -> Result<Response, ClientError> {
-        if request.id.is_none() && request.method != Method::Get {
-            request.id = Some(lock(&self.inner.ids).next_id());
-        }
+    pub async fn send(&self, request: Request) -> Result<Response, ClientError> {
         let (retry_for, still_waiting) = (self.retry_for(), self.inner.options.still_waiting);
-        let answer = self.send_until(request, Instant::now() + retry_for);
+        let answer = self.send_by(request, Instant::now() + retry_for);
         let Some(still_waiting) = still_waiting else { return answer.await };
         let mut answer = pin!(answer);
         match timeout(NOTICE_AFTER, &mut answer).await {
@@ -43,12 +59,63 @@ impl Client {
         }
     }
 
-    fn retry_for(&self) -> Duration {
+    pub(super) fn retry_for(&self) -> Duration {
         let is_encapsulated = self.known().0.all().iter().any(|node| node.entry.is_encapsulated);
         self.inner.options.retry_for.min(if is_encapsulated { ENCAPSULATED_RETRY_TIME_MAX } else { Duration::MAX })
     }
 
-    async fn send_until(&self, mut request: Request, give_up_at: Instant) -> Result<Response, ClientError> {
+    /// Gives a write its ID and its expiry. All copies that may run have the same expiry.
+    async fn send_by(&self, mut request: Request, give_up_at: Instant) -> Result<Response, ClientError> {
+        let began_at = Instant::now();
+        let is_write = request.method != Method::Get;
+        let has_new_id = is_write && request.id.is_none();
+        if has_new_id {
+            request.id = Some(lock(&self.inner.ids).next_id());
+        }
+        let mut delivery = Delivery { copies: is_write.then(OpenCopies::default), ..Delivery::default() };
+        let (result, is_in_doubt) = loop {
+            delivery.headers.expiry = match self.expiry {
+                _ if !is_write => None,
+                Some(given) => Some(given),
+                None => self.new_expiry(has_new_id, began_at, give_up_at).await?,
+            };
+            let result = self.send_until(request.clone(), delivery.clone(), give_up_at).await;
+            let is_in_doubt = delivery.copies.as_ref().is_some_and(OpenCopies::any);
+            if !result.as_ref().is_err_and(ClientError::has_expired) {
+                break (result, is_in_doubt);
+            }
+            self.inner.latest.forget();
+            let again_at = Instant::now() + EXPIRED_PAUSE;
+            if is_in_doubt || self.expiry.is_some() || again_at >= give_up_at {
+                // The caller may have sent this ID before.
+                break (result, is_in_doubt || !has_new_id);
+            }
+            sleep_until(again_at).await;
+        };
+        match result {
+            Ok(response) if is_in_doubt && is_inconclusive(&response) => {
+                let source = LinkError::Busy(response.summary());
+                Err(ClientError::NoNodeAnswered { within: Duration::ZERO, node: self.preferred(), source }.in_doubt())
+            }
+            Ok(response) => {
+                // A request that names a transaction may have read any later state. A caller's ID may get the response of long ago.
+                let is_recent = has_new_id && response.is_success() && request.at_least.is_none();
+                if let Some(txid) = response.txid.filter(|_| is_recent) {
+                    self.inner.latest.note(txid, began_at);
+                }
+                Ok(response)
+            }
+            Err(error) if is_in_doubt => Err(error.in_doubt()),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(super) async fn send_until(
+        &self,
+        mut request: Request,
+        mut delivery: Delivery,
+        give_up_at: Instant,
+    ) -> Result<Response, ClientError> {
         let (mut pause, mut refusing) = (PAUSE_FIRST, BTreeSet::new());
         // The reason of a node that takes part explains more than the silence of another.
         let mut reason = None;
@@ -56,20 +123,27 @@ impl Client {
         let began_at = Instant::now();
         let named = request.at_least;
         // A caller that names a transaction accepts any state that has it. The mark must not have that effect.
-        let headers = if named.is_none() { RECENT_HEADER } else { "" };
+        delivery.headers.is_recent = named.is_none();
         loop {
             if self.inner.options.reads_own_writes {
                 request.at_least = named.into_iter().chain(self.mark()).max_by_key(|txid| txid.seqno);
             }
             let signed_for = self.inner.sign_for.get();
-            let own = self.own_nodes_for(&request, give_up_at).await;
+            let own = match delivery.needs_own_nodes {
+                true => self.own_nodes_by(give_up_at).await,
+                false => self.own_nodes_for(&request, give_up_at).await,
+            };
             let Failed { place, node, error } =
-                match self.send_hedged(&request, headers, own.as_ref(), give_up_at).await {
+                match self.send_hedged(&request, &delivery, own.as_ref(), give_up_at).await {
                     Ok(response) if self.must_sign_again(&response, signed_for).await => continue,
                     Ok(response) => return Ok(response),
                     Err(failed) => failed,
                 };
             self.switch_node(place);
+            if self.inner.sign_for.time().is_doubted_by(&error) {
+                // If the time is up, the error below says so.
+                let _ = timeout_at(give_up_at, self.learn_time_again(&error)).await;
+            }
             if let LinkError::Busy(reason) = &error
                 && began_at.elapsed() >= NOTICE_AFTER
                 && let Some(report) = report_refusal.take()
@@ -88,6 +162,9 @@ impl Client {
             match error {
                 LinkError::Refused { message, hint } if is_hopeless => {
                     return Err(ClientError::Refused { node, status: 403, message, hint });
+                }
+                source if source.has_expired() && delivery.headers.expiry.is_some() => {
+                    return Err(ClientError::NoNodeAnswered { within: Duration::ZERO, node, source });
                 }
                 source if is_hopeless || again_at >= give_up_at => {
                     let (node, source) = reason.filter(|_| !is_reason(&source)).unwrap_or((node, source));
@@ -109,9 +186,9 @@ impl Client {
         let (nodes, _) = self.known();
         let known = nodes.all().iter().find(|known| known.entry.id == node).ok_or(LinkError::NotKnown { node })?;
         let signed_for = self.inner.sign_for.get();
-        let mut response = self.ask(known, request.clone(), "", self.answer_until()).await?;
+        let mut response = self.ask(known, request.clone(), &Delivery::default(), self.answer_until()).await?;
         if self.must_sign_again(&response, signed_for).await {
-            response = self.ask(known, request.clone(), "", self.answer_until()).await?;
+            response = self.ask(known, request.clone(), &Delivery::default(), self.answer_until()).await?;
         }
         self.note_from(node, &response);
         Ok(response)
@@ -129,6 +206,14 @@ impl Client {
         self.inner.sign_for.get().is_some_and(|network| Some(network) != signed_for)
     }
 
+    /// Asks the nodes for the time, unless another request has just done so.
+    async fn learn_time_again(&self, error: &LinkError) {
+        let _alone = self.inner.learning.lock().await;
+        if self.inner.sign_for.time().is_doubted_by(error) {
+            Box::pin(self.statuses()).await;
+        }
+    }
+
     /// Sends a request to every node at once. After the first response, the others have one more second, or twice the
     /// time of the first response, so that a silent node costs little.
     ///
@@ -139,7 +224,7 @@ impl Client {
         let mut asked = JoinSet::new();
         for (place, node) in nodes.all().iter().enumerate() {
             let (client, node, request) = (self.clone(), node.clone(), request.clone());
-            asked.spawn(async move { (place, client.ask(&node, request, "", until).await) });
+            asked.spawn(async move { (place, client.ask(&node, request, &Delivery::default(), until).await) });
         }
         let mut answers: Vec<_> = nodes.all().iter().map(|node| (node.entry.id, Err(LinkError::TimedOut))).collect();
         while let Ok(Some(answer)) = timeout_at(until, asked.join_next()).await {
@@ -158,23 +243,27 @@ impl Client {
         answers
     }
 
-    /// Sends a request with further `headers` to a node, and waits until `give_up_at` or the response timeout.
+    /// Sends a request to a node, and waits until `give_up_at` or the response timeout.
     pub(crate) async fn ask(
         &self,
         node: &Node,
         request: Request,
-        headers: &'static str,
+        delivery: &Delivery,
         give_up_at: Instant,
     ) -> Result<Response, LinkError> {
         let asked_at = Instant::now();
         let until = give_up_at.min(self.answer_until());
         // A dial that takes too long says nothing about the open connections.
         let connection = timeout_at(until, node.connection(self)).await.map_err(|_| LinkError::TimedOut)??;
-        let Ok(answer) = timeout_at(until, connection.send_with(request, headers)).await else {
+        delivery.copies.iter().for_each(OpenCopies::note_sent);
+        let Ok(answer) = timeout_at(until, connection.send_with(request, delivery.headers)).await else {
             node.disconnect_lane(self.lane);
             return Err(LinkError::TimedOut);
         };
-        answer.inspect(|_| node.answered(asked_at))
+        let response = answer?;
+        node.answered(asked_at);
+        delivery.copies.iter().for_each(|copies| copies.note_response(&response));
+        Ok(response)
     }
 
     pub(crate) fn answer_until(&self) -> Instant {
@@ -206,8 +295,8 @@ fn is_reason(error: &LinkError) -> bool {
     matches!(error, LinkError::Busy(_) | LinkError::Outdated(_))
 }
 
-/// Asks for recent state even if the request has `synod-at-least`. Earlier releases ignore it.
-const RECENT_HEADER: &str = "synod-recent: true\r\n";
+/// The pause before a write gets a new expiry, because the first one was stale.
+const EXPIRED_PAUSE: Duration = Duration::from_millis(100);
 
 /// How long a read is retried if all nodes say that their state is outdated: longer than the slowest election that members can choose.
 const OUTDATED_TIME_MAX: Duration = Duration::from_secs(9);

@@ -14,12 +14,13 @@ use synod_ledger::{BATCH_REQUESTS_MAX, RequestBatch, SignedMessage};
 use synod_types::{Digest, NodeId, Threshold, Time};
 
 use super::lock;
+use super::signing_time::SigningTime;
 use crate::link::RequestEncoder;
 use crate::{Identity, LinkError, Method, NodeStatus, Request, RequestIds, Response};
 
-/// The network for which writes must be signed, if any. All links of a client share it.
+/// The network for which writes must be signed, if any, and its time. All links of a client share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SignFor(Arc<Mutex<Learned>>);
+pub(crate) struct SignFor(Arc<Mutex<Learned>>, Arc<SigningTime>);
 
 #[derive(Debug, Default)]
 struct Learned {
@@ -31,6 +32,10 @@ struct Learned {
 impl SignFor {
     pub(crate) fn get(&self) -> Option<Digest> {
         lock(&self.0).network
+    }
+
+    pub(super) fn time(&self) -> &SigningTime {
+        &self.1
     }
 
     pub(crate) fn note_protocol(&self, node: NodeId, in_force: u32) {
@@ -97,7 +102,7 @@ impl Signer {
 
     fn add_write(&mut self, network: Digest, request: &Request, headers: &str) {
         let id = request.id.unwrap_or_else(|| self.ids.next_id());
-        let signed_at = crate::now();
+        let signed_at = self.network.time().now();
         let message = SignedMessage {
             method: request.method.name().into(),
             target: request.path.clone(),

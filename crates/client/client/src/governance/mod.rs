@@ -188,7 +188,7 @@ impl Governance {
     /// Submits a request and waits until it is committed.
     ///
     /// # Errors
-    /// If no node responds, or the request is refused. Nothing was written then.
+    /// If the request is refused: nothing was written then. If no node confirms it, it may still be executed.
     pub async fn submit(
         &self,
         request: &synod_governance::Request,

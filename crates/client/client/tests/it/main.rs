@@ -4,6 +4,7 @@
 
 mod common;
 mod dialling;
+mod expiry;
 mod governance;
 mod hedging;
 mod own_nodes;

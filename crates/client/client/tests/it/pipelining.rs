@@ -170,7 +170,7 @@ async fn requests_carry_the_high_water_mark_and_time_out() {
     client.send(Request::put("/app/log/1", "a")).await.unwrap();
     client.send(Request::get("/app/log/1")).await.unwrap();
     let seen = server.seen();
-    assert_eq!((seen[0].header("synod-at-least"), seen[1].header("synod-at-least")), (None, Some("2.7")));
+    assert_eq!((seen[0].header("synod-at-least"), seen[1].header("synod-at-least")), (Some("1.1"), Some("2.7")));
     assert_eq!(seen[1].header("synod-request-id"), None);
 
     let silent = Server::start(&world, |_| Reaction::Ignore).await;

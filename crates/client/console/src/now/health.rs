@@ -59,6 +59,7 @@ fn fault(node: &Node<'_>) -> Option<&'static str> {
         (None, _) => "is not in the network file",
         (Some(Err(_)), _) => "does not respond",
         (_, Some(Err(_))) => "does not prove that it follows the rules",
+        (Some(Ok(NodeStatus { disk_stalled: true, .. })), _) => "has a disk that does not respond",
         (Some(Ok(NodeStatus { disk_low: true, .. })), _) => "is low on disk space",
         (Some(Ok(NodeStatus { memory_low: true, .. })), _) => "is low on memory",
         (Some(Ok(NodeStatus { missing_records: Some(_), .. })), _) => "still fetches older records",

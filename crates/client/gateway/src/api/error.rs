@@ -119,8 +119,12 @@ impl From<Refused> for ApiError {
     fn from(refused: Refused) -> Self {
         match refused {
             Refused::Token(_) => Self::new(401, "TokenNotValid", refused, "log in at your organisation's provider"),
-            Refused::Forbidden(_) => Self::new(403, "Forbidden", refused, "ask the gateway's operator for a rule"),
+            Refused::Forbidden(_) | Refused::NoRule { .. } => {
+                Self::new(403, "Forbidden", refused, "ask the gateway's operator for a rule")
+            }
             Refused::TooManyRequests(_) => Self::new(429, "TooManyRequests", refused, "wait for earlier responses"),
+            Refused::NotLogged => Self::new(503, "AccessLogFailed", refused, "tell the gateway's operator"),
+            Refused::Overloaded => Self::new(503, "GatewayOverloaded", refused, "send fewer requests at once"),
         }
     }
 }

@@ -7,6 +7,7 @@ mod actors;
 mod bitcoin;
 mod certification;
 mod error;
+mod expiry;
 mod feed;
 mod governance;
 mod log;
@@ -25,11 +26,12 @@ use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::{Method, StatusCode};
 use serde::de::DeserializeOwned;
 use synod_client::governance::Governance;
-use synod_client::{Request, Response};
+use synod_client::{Client, Expiry, Request, Response};
 
 pub(crate) use self::error::ApiError;
 pub use self::openapi::openapi;
 use self::route::Route;
+use crate::access_log::{Asked, Reason};
 use crate::answer::{Answer, json};
 use crate::{GatewayState, request};
 
@@ -93,6 +95,7 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         statements::routes,
         bitcoin::routes,
         feed::routes,
+        expiry::routes,
     ];
     parts.into_iter().flat_map(|routes| routes()).collect()
 });
@@ -122,11 +125,17 @@ pub(crate) async fn answer(request: request::Request<'_>, state: &GatewayState) 
     };
     let answered = async {
         if let Some(part) = route.part.filter(|part| !state.api.contains(part)) {
+            request.visit.write(Asked::method(&route.rule_name()), Some(Reason::Disabled)).await?;
             let hint = format!("its operator can enable it: synod gateway --api {}", part.name());
             return Err(ApiError::new(403, "PartDisabled", "this part of the API is off at this gateway", hint));
         }
-        request.check(&route.rule_name())?;
-        let context = Context { state, user: request.subject(), headers: &request.head.headers };
+        if route.name == expiry::OPERATION {
+            request.visit.decide(Asked::method(&route.rule_name()), Ok(())).await?;
+        } else {
+            request.admit(&route.rule_name()).await?;
+        }
+        let headers = &request.head.headers;
+        let context = Context { state, user: request.subject(), headers, expiry: expiry::in_headers(headers)? };
         let query = [parameters, request.head.uri.query().unwrap_or_default()].join("&");
         let is_write = route.method != GET && !["dry_run", "prepare_statement"].contains(&route.name);
         let handled = (route.handler)(context, query, request.body.clone()).await;
@@ -142,12 +151,19 @@ struct Context<'a> {
     /// The subject of the user's login.
     user: Option<&'a str>,
     headers: &'a HeaderMap,
+    /// The caller's expiry of a write.
+    expiry: Option<Expiry>,
 }
 
 impl<'a> Context<'a> {
     /// Sends a request in a turn of the user. A refusal is an error.
     async fn send(self, request: Request) -> Result<Response, ApiError> {
-        ApiError::check(self.state.turns.send(self.user, request).await?)
+        ApiError::check(self.state.turns.send_expiring(self.user, request, self.expiry).await?)
+    }
+
+    /// `client`, with the caller's expiry for its writes.
+    fn expiring(self, client: &Client) -> Client {
+        self.expiry.map_or_else(|| client.clone(), |expiry| client.expiring(expiry))
     }
 
     /// The connections for governance.

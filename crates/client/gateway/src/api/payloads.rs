@@ -103,7 +103,7 @@ async fn create_payload(cx: Context<'_>, write: Write, Json(new): Json<NewPayloa
     let salt: [u8; PAYLOAD_SALT_SIZE] = request_id.as_ref().map_or_else(random_bytes, |id| id.derive("salt"));
     let ledger_id = request_id.and_then(|id| id.derive("payload").first_chunk().copied()).map(synod_types::RequestId);
     let content = [&salt[..], &new.content.0].concat();
-    let client = &cx.state.client;
+    let client = cx.expiring(&cx.state.client);
     let (record, txid) = client.create_payload_with_id(&holders, &content, ledger_id).await?;
     if let Err(error) = client.write_payload(record.id, &holders, content.into()).await {
         if ledger_id.is_some()

@@ -228,7 +228,7 @@ async fn submit_statement(
 
 async fn submit(cx: Context<'_>, request: Request, id: Option<RequestId>) -> Result<Submitted, ApiError> {
     let request = with_id(synod_client::Request::post("/gov/requests", request.to_bytes()), id);
-    let response = ApiError::check(cx.governance().client().send(request).await?)?;
+    let response = ApiError::check(cx.expiring(cx.governance().client()).send(request).await?)?;
     Submitted::new(response.txid, parse(&response.body)?)
 }
 

@@ -5,7 +5,7 @@ use serde_json::json;
 use serde_json::value::RawValue;
 use synod_client::{ClientError, Request, Response};
 use synod_evm::jsonrpc::{self, SENDING, mentions};
-use synod_types::TxId;
+use synod_types::{Expiry, Seqno, TxId};
 
 use crate::ethereum::settled::is_settled;
 use crate::turns::Turns;
@@ -23,11 +23,14 @@ pub(crate) struct ForwardedResponse {
 /// duplicate.
 pub(crate) async fn forward(turns: &Turns, user: Option<&str>, endpoint: &str, body: Bytes) -> ForwardedResponse {
     let mut request = Request::post(format!("/app/evm/{endpoint}"), body.clone());
+    let mut expiry = None;
     if is_settled(&body) {
         // Every state has this transaction, so the node need not confirm that it is recent.
         request.at_least = Some(TxId::default());
+        // The request only reads, so the client need not ask a leader for an expiry either.
+        expiry = Some(Expiry::of_new_request(Seqno(0)));
     }
-    match turns.send(user, request).await {
+    match turns.send_expiring(user, request, expiry).await {
         Ok(response) if response.is_success() => ForwardedResponse { body: response.body, txid: response.txid },
         Ok(response) => ForwardedResponse { body: refusal(&body, &response), txid: None },
         Err(error) => {

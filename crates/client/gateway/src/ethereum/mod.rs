@@ -29,6 +29,7 @@ use self::filters::Upstream;
 use self::forward::ForwardedResponse;
 use self::refusals::too_large;
 use crate::GatewayState;
+use crate::access_log::{Asked, Reason, Visit};
 use crate::answer::{Answer, json, with_txid};
 use crate::users::{Refused, User};
 
@@ -38,23 +39,33 @@ pub(crate) async fn json_rpc(
     endpoint: &str,
     body: Bytes,
     state: &GatewayState,
+    visit: &Visit<'_>,
 ) -> Result<Answer, Refused> {
     let upstream = Upstream { turns: &state.turns, user: user.map(|user| &*user.subject), endpoint };
-    match user {
-        Some(user) if body.len() > INLINE_CHECK_BYTES_MAX => {
-            let (user, endpoint, body) = (user.clone(), endpoint.to_owned(), body.clone());
-            state.turns.compute(upstream.user, move || user.check(&endpoint, &body)).await?;
-        }
-        Some(user) => user.check(endpoint, &body)?,
-        None => {}
-    }
-    if let Some(refusal) = principals::refusal(state, upstream.user, &body).await {
+    let is_logged = visit.is_logged();
+    let (asked, decision) = if body.len() > INLINE_CHECK_BYTES_MAX && (user.is_some() || is_logged) {
+        let (user, endpoint, body) = (user.cloned(), endpoint.to_owned(), body.clone());
+        state.turns.compute(upstream.user, move || examine(user.as_ref(), &endpoint, &body, is_logged)).await
+    } else {
+        examine(user, endpoint, &body, is_logged)
+    };
+    if decision.is_ok()
+        && let Some(refusal) = principals::refusal(state, upstream.user, &body).await
+    {
+        visit.write(asked, Some(Reason::PastedKey)).await?;
         return Ok(json(StatusCode::OK, refusal));
     }
+    visit.decide(asked, decision).await?;
     let Some(body) = state.payloads.attach(body) else { return Ok(too_large()) };
     state.requests.fetch_add(1, Ordering::Relaxed);
     let ForwardedResponse { body, txid } = batch::answer(state, upstream, body).await;
     Ok(with_txid(json(StatusCode::OK, body), txid))
+}
+
+/// The methods in a body if they are logged, and whether the user's rules allow them.
+fn examine(user: Option<&User>, endpoint: &str, body: &[u8], is_logged: bool) -> (Asked, Result<(), Refused>) {
+    let asked = if is_logged { Asked::json_rpc(endpoint, body) } else { Asked::default() };
+    (asked, user.map_or(Ok(()), |user| user.check(endpoint, body)))
 }
 
 pub(crate) const ETHEREUM_PATHS: &str =

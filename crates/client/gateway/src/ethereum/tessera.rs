@@ -23,11 +23,11 @@ use crate::lock;
 use crate::request::Request;
 use crate::users::Refused;
 
-pub(crate) fn answer(request: &Request<'_>, payloads: &Payloads) -> Result<Answer, Refused> {
+pub(crate) async fn answer(request: &Request<'_>, payloads: &Payloads) -> Result<Answer, Refused> {
     if (&request.head.method, request.path) != (&Method::POST, "/storeraw") {
         return Ok(text(StatusCode::NOT_FOUND, "this port serves POST /storeraw and GET /upcheck\n"));
     }
-    request.check(SEND_QUORUM)?;
+    request.admit(SEND_QUORUM).await?;
     Ok(match payloads.store(request.subject().unwrap_or_default(), &request.body) {
         Ok(key) => answer::json(StatusCode::OK, key.to_string().into()),
         Err(reason) => text(StatusCode::BAD_REQUEST, reason),

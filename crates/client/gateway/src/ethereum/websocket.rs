@@ -16,7 +16,7 @@ use hyper_util::rt::TokioIo;
 use serde_json::value::RawValue;
 use synod_evm::jsonrpc::Request;
 use synod_types::limits::REQUEST_BODY_BYTES_MAX;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_tungstenite::WebSocketStream;
@@ -25,21 +25,27 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
-use super::refusals::{refusal, refused_answer};
+use super::examine;
+use super::refusals::refused_answer;
+use crate::access_log::{Asked, Origin, Visit};
 use crate::answer::{Answer, BODY_TIME_MAX, text};
 use crate::ethereum::batch::member;
 use crate::ethereum::endpoint::endpoint;
 use crate::ethereum::filters::{Upstream, parameter};
 use crate::ethereum::subscriptions::{Ended, Subscription};
 use crate::ethereum::{ETHEREUM_PATHS, json_rpc};
-use crate::quota::CONNECTIONS_MAX;
-use crate::quota::{Permit, Quota};
+use crate::idle::IdleConnections;
+use crate::listener::{Overloaded, Place};
+use crate::quota::{CONNECTIONS_MAX, Permit, Quota};
 use crate::request::authenticate;
 use crate::users::Refused;
 use crate::{GatewayState, lock};
 
-/// The most WebSockets of a gateway. They stay open, so they get only half of its connections.
-pub(crate) const WEBSOCKETS_MAX: usize = CONNECTIONS_MAX / 2;
+/// How long a handshake waits for an idle WebSocket to end, if the gateway has as many as it may.
+const WEBSOCKET_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// The pause between two searches for an idle WebSocket.
+const EVICTION_PAUSE: Duration = Duration::from_millis(10);
 
 /// The most requests in flight on one WebSocket. Further ones wait in the socket.
 const WEBSOCKET_REQUESTS_MAX: usize = 32;
@@ -64,6 +70,33 @@ const UNSUBSCRIBE: &str = "eth_unsubscribe";
 const SUBSCRIBE_IN_GROUP: &str = "priv_subscribe";
 const UNSUBSCRIBE_IN_GROUP: &str = "priv_unsubscribe";
 
+/// The open WebSockets. One without requests and subscriptions is idle, and a new one may take its place.
+pub(crate) struct WebSockets {
+    quota: Quota,
+    idle: IdleConnections,
+}
+
+impl WebSockets {
+    pub(crate) fn new(max: usize) -> Self {
+        Self { quota: Quota::new(max), idle: IdleConnections::new(max) }
+    }
+
+    /// The permit for a new one. `None` if the user has its share, or none is idle.
+    async fn make_room(&self, user: Option<&str>) -> Option<Permit> {
+        let search = async {
+            while !self.quota.is_exhausted_by(user) {
+                if let Some(permit) = self.quota.take(user, 1) {
+                    return Some(permit);
+                }
+                self.idle.close_one();
+                tokio::time::sleep(EVICTION_PAUSE).await;
+            }
+            None
+        };
+        timeout(WEBSOCKET_WAIT_MAX, search).await.ok()?
+    }
+}
+
 /// A WebSocket whose handshake is not complete.
 pub(crate) struct Upgrade {
     upgrading: OnUpgrade,
@@ -73,6 +106,7 @@ pub(crate) struct Upgrade {
 
 /// What the handshake has said about the client.
 struct Caller {
+    origin: Origin,
     headers: HeaderMap,
     path: String,
     endpoint: String,
@@ -80,31 +114,39 @@ struct Caller {
     user: Option<String>,
 }
 
-/// The response to a handshake.
-pub(crate) fn accept(
+/// The response to a handshake, and the WebSocket if it is accepted.
+pub(crate) async fn accept(
     state: &GatewayState,
     upgrading: OnUpgrade,
     headers: &HeaderMap,
     path: &str,
-) -> Result<(Answer, Upgrade), Box<Answer>> {
-    let (user, _, rest) = authenticate(state, headers, path).map_err(refusal)?;
-    let endpoint = endpoint(rest, headers).ok_or_else(|| text(StatusCode::NOT_FOUND, ETHEREUM_PATHS))?;
+    place: &Place,
+    visit: &Visit<'_>,
+) -> Result<(Answer, Option<Upgrade>), Refused> {
+    let (user, _, rest) = authenticate(state, headers, path, visit)?;
+    let Some(endpoint) = endpoint(rest, headers) else {
+        return Ok((text(StatusCode::NOT_FOUND, ETHEREUM_PATHS), None));
+    };
     let key = headers.get(header::SEC_WEBSOCKET_KEY);
     let key = key.filter(|_| headers.get(header::SEC_WEBSOCKET_VERSION).is_some_and(|version| version == "13"));
-    let key = key.ok_or_else(|| text(StatusCode::BAD_REQUEST, "use version 13 of WebSocket\n"))?;
+    let Some(key) = key else {
+        return Ok((text(StatusCode::BAD_REQUEST, "use version 13 of WebSocket\n"), None));
+    };
     let user = user.map(|user| user.subject);
-    let permit = state.websockets.take(user.as_deref(), 1);
-    let _permit = permit.ok_or_else(|| text(StatusCode::TOO_MANY_REQUESTS, "too many open WebSockets\n"))?;
+    place.set_idle(user.clone());
+    let Some(_permit) = state.websockets.make_room(user.as_deref()).await else {
+        return Ok((text(StatusCode::TOO_MANY_REQUESTS, "too many open WebSockets\n"), None));
+    };
+    place.set_active().await.map_err(|Overloaded| Refused::Overloaded)?;
+    visit.decide(Asked::method("websocket_open"), Ok(())).await?;
     let mut answer = text(StatusCode::SWITCHING_PROTOCOLS, "");
     *answer.headers_mut() = HeaderMap::from_iter([
         (header::CONNECTION, HeaderValue::from_static("upgrade")),
         (header::UPGRADE, HeaderValue::from_static("websocket")),
         (header::SEC_WEBSOCKET_ACCEPT, derive_accept_key(key.as_bytes()).try_into().expect("base64 is a valid value")),
     ]);
-    Ok((
-        answer,
-        Upgrade { upgrading, caller: Caller { headers: headers.clone(), path: path.into(), endpoint, user }, _permit },
-    ))
+    let caller = Caller { origin: visit.origin, headers: headers.clone(), path: path.into(), endpoint, user };
+    Ok((answer, Some(Upgrade { upgrading, caller, _permit })))
 }
 
 impl Upgrade {
@@ -179,10 +221,26 @@ impl Connection {
     /// Dropping this future ends all requests and subscriptions.
     async fn read(self: Arc<Self>, mut source: impl Stream<Item = Result<Message, Error>> + Unpin) -> Option<()> {
         let (mut requests, mut subscriptions) = (JoinSet::new(), JoinSet::new());
+        let eviction = Arc::new(Notify::new());
+        let mut idle = None;
         loop {
+            if !requests.is_empty() || !subscriptions.is_empty() {
+                idle = None;
+            } else if idle.is_none() {
+                idle = Some(self.state.websockets.idle.enter(self.caller.user.clone(), &eviction));
+            }
             let may_overlap = (1..WEBSOCKET_REQUESTS_MAX).contains(&requests.len());
             let permit = may_overlap.then(|| self.take(&self.state.concurrent_requests)).flatten();
             tokio::select! {
+                // An evicted connection must not begin a request that it cannot finish.
+                biased;
+                () = eviction.notified() => return self.give_way().await,
+                Some(responded) = requests.join_next() => {
+                    if let Some(started) = responded.ok()? {
+                        subscriptions.spawn(Arc::clone(&self).notify(started));
+                    }
+                }
+                Some(_) = subscriptions.join_next() => {}
                 message = timeout(2 * PING_EVERY, source.next()), if requests.is_empty() || permit.is_some() => {
                     let message = message.ok()??.ok()?;
                     if message.is_text() || message.is_binary() {
@@ -192,21 +250,29 @@ impl Connection {
                     }
                 }
                 () = tokio::time::sleep(QUOTA_PAUSE), if may_overlap && permit.is_none() => {}
-                Some(responded) = requests.join_next() => {
-                    if let Some(started) = responded.ok()? {
-                        subscriptions.spawn(Arc::clone(&self).notify(started));
-                    }
-                }
-                Some(_) = subscriptions.join_next() => {}
             }
         }
     }
 
+    /// Ends an evicted connection. The writer ends first, unless the client does not read.
+    async fn give_way(&self) -> Option<()> {
+        let frame = CloseFrame {
+            code: CloseCode::Again,
+            reason: "the connection was idle, and another needs its place".into(),
+        };
+        self.out.try_send(Message::Close(Some(frame)).into()).ok()?;
+        tokio::time::sleep(EVICTION_PAUSE).await;
+        None
+    }
+
     /// Responds to one message. A new subscription must not notify before this response.
     async fn respond(self: Arc<Self>, body: Bytes, permit: Option<Permit>) -> Option<Started> {
-        let (answer, started, user_permit) = match self.answer(body.clone()).await {
+        let visit = Visit::new(self.state.access_log.as_deref(), self.caller.origin);
+        // Also if the token has expired since the handshake.
+        self.caller.user.iter().for_each(|subject| visit.set_user(subject));
+        let (answer, started, user_permit) = match self.answer(body.clone(), &visit).await {
             Ok(answered) => answered,
-            Err(refused) => (refused_answer(&body, &refused), None, None),
+            Err(refused) => (refused_answer(&body, &visit.refuse(Asked::default(), refused).await), None, None),
         };
         drop(body);
         let messages = if answer.is_empty() { Vec::new() } else { vec![Message::Text(answer.try_into().ok()?)] };
@@ -231,12 +297,17 @@ impl Connection {
         }
     }
 
-    async fn answer(&self, body: Bytes) -> Result<(Bytes, Option<Started>, Option<Permit>), Refused> {
+    async fn answer(
+        &self,
+        body: Bytes,
+        visit: &Visit<'_>,
+    ) -> Result<(Bytes, Option<Started>, Option<Permit>), Refused> {
         let (state, Caller { headers, path, endpoint, .. }) = (&self.state, &self.caller);
-        let (user, permit, _) = authenticate(state, headers, path)?;
+        let (user, permit, _) = authenticate(state, headers, path, visit)?;
         let (answer, started) = match serde_json::from_slice(&body).map(Request::parse) {
             Ok(Ok(Request { id: Some(id), method, params })) if method == SUBSCRIBE || method == SUBSCRIBE_IN_GROUP => {
-                user.as_ref().map_or(Ok(()), |user| user.check(endpoint, &body))?;
+                let (asked, decision) = examine(user.as_ref(), endpoint, &body, visit.is_logged());
+                visit.decide(asked, decision).await?;
                 match state.subscriptions.subscribe(self.upstream(), &method, params.map_or("[]", RawValue::get)).await
                 {
                     Ok(subscription) => {
@@ -249,11 +320,12 @@ impl Connection {
             Ok(Ok(Request { id: Some(id), method, params }))
                 if method == UNSUBSCRIBE || method == UNSUBSCRIBE_IN_GROUP =>
             {
+                visit.decide(Asked::json_rpc(endpoint, &body), Ok(())).await?;
                 let name = parameter::<String>(params.map_or("[]", RawValue::get), usize::from(method != UNSUBSCRIBE));
                 let existed = name.map(|name| lock(&self.subscriptions).remove(&name).is_some().to_string());
                 (member(id.get(), existed).into(), None)
             }
-            _ => (json_rpc(user.as_ref(), endpoint, body.clone(), state).await?.into_body(), None),
+            _ => (json_rpc(user.as_ref(), endpoint, body.clone(), state, visit).await?.into_body(), None),
         };
         Ok((answer, started, permit))
     }

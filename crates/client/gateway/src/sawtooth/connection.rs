@@ -1,12 +1,10 @@
 //! A connection to the component port: a transaction processor, a subscriber of events, or both.
 
 use std::io::{self, ErrorKind};
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use prost::Message as _;
-use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -21,15 +19,18 @@ use super::messages::{
 };
 use super::processors::Job;
 use super::zmtp::{Socket, invalid};
+use crate::access_log::{AccessLog, Asked, Origin, Reason, Visit};
+use crate::listener::Place;
 
 /// How long a Sawtooth processor may take for a transaction, without the time that it waits for the nodes. All other batches of the
 /// gateway wait meanwhile.
 const PROCESS_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// The silence after which TCP checks whether the peer still exists. Otherwise it would keep its connection for ever.
-const KEEPALIVE_AFTER: Duration = Duration::from_secs(60);
-
-struct Connection {
+struct Connection<'p> {
+    place: &'p Place,
+    access_log: Option<&'p AccessLog>,
+    /// Whether it has registered or subscribed. It then keeps its place, because processors and subscribers are often silent for long.
+    is_active: bool,
     socket: Socket<TcpStream>,
     sawtooth: Arc<Sawtooth>,
     /// The sender in this connection's registrations.
@@ -40,27 +41,45 @@ struct Connection {
     subscription: Option<Subscription>,
 }
 
-pub(super) async fn serve(stream: TcpStream, peer: SocketAddr, sawtooth: Arc<Sawtooth>) {
-    let _ = stream.set_nodelay(true);
-    let _ = SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE_AFTER));
+pub(super) async fn serve(
+    stream: TcpStream,
+    place: Place,
+    sawtooth: Arc<Sawtooth>,
+    access_log: Option<Arc<AccessLog>>,
+) {
     let (jobs, incoming) = mpsc::channel(1);
     let served = async {
         let (socket, sawtooth, jobs) = (Socket::accept(stream).await?, Arc::clone(&sawtooth), jobs.clone());
-        Connection { socket, sawtooth, jobs, job: None, deadline: Instant::now(), subscription: None }
-            .run(incoming)
-            .await
+        Connection {
+            place: &place,
+            access_log: access_log.as_deref(),
+            is_active: false,
+            socket,
+            sawtooth,
+            jobs,
+            job: None,
+            deadline: Instant::now(),
+            subscription: None,
+        }
+        .run(incoming)
+        .await
     };
-    let served: io::Result<()> = served.await;
+    let served: io::Result<()> = tokio::select! {
+        biased;
+        // ZeroMQ connects again by itself.
+        () = place.evicted() => Ok(()),
+        served = served => served,
+    };
     sawtooth.processors.remove(&jobs);
     match served {
         Err(error) if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::TimedOut | ErrorKind::Other) => {
-            eprintln!("warning: closing the connection of the processor or subscriber at {peer}: {error}");
+            eprintln!("warning: closing the connection of the processor or subscriber at {}: {error}", place.client);
         }
         _ => {}
     }
 }
 
-impl Connection {
+impl Connection<'_> {
     async fn run(mut self, mut jobs: mpsc::Receiver<Job>) -> io::Result<()> {
         loop {
             let (is_idle, poll_at) = (self.job.is_none(), self.subscription.as_ref().map(Subscription::poll_at));
@@ -79,6 +98,7 @@ impl Connection {
     }
 
     async fn on_message(&mut self, Message { kind, correlation_id, content }: Message) -> io::Result<()> {
+        self.admit(kind).await?;
         let ledger = &self.sawtooth.ledger;
         let response = match kind {
             kind::REGISTER => self.register(decode(content)?).encode_to_vec(),
@@ -122,6 +142,28 @@ impl Connection {
             _ => return Err(invalid(format!("messages of type {kind} are not supported; use the REST API"))),
         };
         self.send(kind + 1, correlation_id, response).await
+    }
+
+    /// Updates the connection's place, and writes the access log. The messages of a registered processor about its job get no line.
+    async fn admit(&mut self, kind: u32) -> io::Result<()> {
+        let (method, stays) = match kind {
+            kind::REGISTER => ("sawtooth_register", true),
+            kind::SUBSCRIBE => ("sawtooth_subscribe", true),
+            kind::EVENTS_GET => ("sawtooth_events", false),
+            _ => return Ok(()),
+        };
+        if !self.is_active && stays {
+            self.is_active = self.place.set_active().await.is_ok();
+        } else if !self.is_active {
+            self.place.set_idle(None);
+        }
+        let refusal = (stays && !self.is_active).then_some(Reason::Limit);
+        let origin = Origin { client: self.place.client, forwarded_for: None, front: "sawtooth_component" };
+        Visit::new(self.access_log, origin).write(Asked::method(method), refusal).await.map_err(io::Error::other)?;
+        match refusal {
+            Some(_) => Err(io::Error::other("there are too many processors and subscribers")),
+            None => Ok(()),
+        }
     }
 
     fn register(&self, request: Register) -> Registered {

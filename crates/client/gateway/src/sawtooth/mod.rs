@@ -20,8 +20,7 @@ pub(crate) mod rest;
 mod schedule;
 mod zmtp;
 
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
 
 use synod_client::Client;
 use tokio::net::TcpListener;
@@ -31,8 +30,10 @@ pub(crate) use self::executor::run;
 use self::ledger::Ledger;
 use self::processors::Processors;
 use self::queue::Queue;
-use crate::lock;
-use crate::quota::ACCEPT_PAUSE;
+use crate::access_log::AccessLog;
+use crate::capacity::Capacity;
+use crate::listener::Listener;
+use crate::log::Warnings;
 
 /// What the two ports share.
 pub(crate) struct Sawtooth {
@@ -42,22 +43,11 @@ pub(crate) struct Sawtooth {
     warnings: Warnings,
 }
 
-/// Limits the warnings that clients can cause to one a second.
-#[derive(Default)]
-struct Warnings(Mutex<Option<Instant>>);
-
-impl Warnings {
-    fn warn(&self, what: &str, why: &impl ToString) {
-        let mut last = lock(&self.0);
-        if last.is_none_or(|last| last.elapsed() >= Duration::from_secs(1)) {
-            *last = Some(Instant::now());
-            eprintln!("warning: {what}: {}", why.to_string().escape_debug());
-        }
-    }
-}
-
 /// The most processors and subscribers of a gateway for Sawtooth. Each subscriber polls the nodes.
 const CONNECTIONS_MAX: usize = 64;
+
+/// The further connections to a gateway's port for Sawtooth's processors, which have neither registered nor subscribed. New ones take the place of the oldest.
+const UNREGISTERED_MAX: usize = 16;
 
 impl Sawtooth {
     pub(crate) fn new(client: Client) -> Self {
@@ -71,17 +61,12 @@ impl Sawtooth {
 }
 
 /// Serves processors and subscribers, until the task is dropped.
-pub(crate) async fn serve(listener: TcpListener, sawtooth: Arc<Sawtooth>) {
+pub(crate) async fn serve(listener: TcpListener, sawtooth: Arc<Sawtooth>, access_log: Option<Arc<AccessLog>>) {
+    let listener = Listener::new(listener, Capacity { active: CONNECTIONS_MAX, spare: UNREGISTERED_MAX });
     let mut connections = JoinSet::new();
     loop {
-        let accepted = listener.accept().await;
+        let (stream, place) = listener.accept().await;
         while connections.try_join_next().is_some() {}
-        match accepted {
-            Ok((stream, peer)) if connections.len() < CONNECTIONS_MAX => {
-                connections.spawn(connection::serve(stream, peer, Arc::clone(&sawtooth)));
-            }
-            // ZeroMQ connects again by itself.
-            Ok(_) | Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
-        }
+        connections.spawn(connection::serve(stream, place, Arc::clone(&sawtooth), access_log.clone()));
     }
 }

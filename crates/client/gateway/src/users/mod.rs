@@ -56,9 +56,18 @@ pub(crate) enum Refused {
     /// The rules do not allow the request: status 403.
     #[error("{0}")]
     Forbidden(String),
+    /// The token is valid, but no rule applies to its user: status 403.
+    #[error("no rule of the gateway applies to this user{hint}")]
+    NoRule { subject: String, hint: String },
     /// The user with this subject has too many requests in flight: status 429.
     #[error("this user has too many requests in flight; send batches instead")]
     TooManyRequests(String),
+    /// The port has as many active connections as it may: status 503.
+    #[error("the gateway has too many requests in flight, and has not begun this one; try again")]
+    Overloaded,
+    /// The access log has not taken the line of the request: status 503.
+    #[error("the gateway cannot write its access log, and has not begun this request")]
+    NotLogged,
 }
 
 impl Users {

@@ -165,7 +165,7 @@ const KEYS_AGE_MAX: Duration = Duration::from_secs(60);
 const FETCH_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// By how much the clocks of provider and gateway may differ.
-const CLOCK_SKEW_MAX: Duration = Duration::from_secs(5);
+const CLOCK_SKEW_MAX: Duration = synod_types::tolerances::PROVIDER_CLOCK_SKEW_MAX;
 
 #[cfg(test)]
 mod tests {

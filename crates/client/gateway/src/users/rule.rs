@@ -114,10 +114,11 @@ impl User {
         };
         let hint = overage_hint(rules, claims).unwrap_or_default();
         let rules: Vec<_> = rules.iter().filter(applies).map(with_accounts).collect();
+        let subject = claims["sub"].as_str().unwrap_or_default().into();
         if rules.is_empty() {
-            return Err(Refused::Forbidden(format!("no rule of the gateway applies to this user{hint}")));
+            return Err(Refused::NoRule { subject, hint });
         }
-        Ok(Self { subject: claims["sub"].as_str().unwrap_or_default().into(), rules, hint })
+        Ok(Self { subject, rules, hint })
     }
 
     /// Checks that the user may call `method`, for some account.

@@ -59,6 +59,11 @@ pub struct GatewayArgs {
     /// reaches the provider through the proxy in HTTPS_PROXY, unless NO_PROXY lists it.
     #[arg(long, value_name = "FILE")]
     pub users: Option<PathBuf>,
+    /// Append a line of JSON to this file for each request: the client, the user, the methods, and whether they were allowed. It holds
+    /// no parameters, tokens or keys. While it cannot be written, all requests get status 503. With -, the lines go to standard
+    /// output, and the URLs to standard error.
+    #[arg(long, value_name = "FILE")]
+    pub access_log: Option<PathBuf>,
     /// Serve HTTPS with the certificates PATH.crt and the key PATH.key. Changes apply without a restart.
     #[arg(long, value_name = "PATH")]
     pub tls: Option<PathBuf>,
@@ -73,6 +78,8 @@ pub struct GatewayArgs {
     /// Keep the console's token in this file, so that its URL stays the same. Creates the file if it does not exist.
     #[arg(long, value_name = "FILE", requires = "console")]
     pub console_token_file: Option<PathBuf>,
+    #[command(flatten)]
+    pub log: super::LogFormatArgs,
     #[command(flatten)]
     pub abis: AbiArgs,
     #[command(flatten)]

@@ -90,7 +90,12 @@ pub enum NodeCommand {
     /// Each node also has "worker": {"running", "stalled", "seccomp", "landlock", "restarts"}, or null.
     /// A warning appears if the worker, the process that runs adapters, is down or not jailed.
     ///
+    /// A node whose disk hangs has "disk_stalled": true, or "stalled_files" with the kinds of files that do not respond.
+    ///
     /// A node that has found damage in its ledger has "damaged_files": [{"name", "repaired"}].
+    ///
+    /// If the system clock of a node's machine is wrong, a warning names the node, and the JSON has
+    /// "wrong_clocks": [{"node", "seconds_ahead"}].
     ///
     /// A connected node has "links": [{"peer", "round_trip_us", "sent_bytes_per_second", "lag_entries"}].
     Status(NetworkArgs),
@@ -157,7 +162,7 @@ pub struct NodeResealArgs {
 /// The options of a node.
 #[derive(Debug, Args)]
 pub struct NodeRunArgs {
-    /// The node's directory: node.toml, slot.key, slot.crt, service.crt, ledger/.
+    /// The node's directory, which contains node.toml, or that of its organisation.
     #[arg(long)]
     pub dir: PathBuf,
     /// Stop when standard input closes, which happens when the supervisor exits.
@@ -166,4 +171,6 @@ pub struct NodeRunArgs {
     /// Also store files that the node changes on this disk of a virtual machine, whose directories are in memory.
     #[arg(long, value_name = "FILE", hide = true)]
     pub vm_disk: Option<PathBuf>,
+    #[command(flatten)]
+    pub log: super::LogFormatArgs,
 }

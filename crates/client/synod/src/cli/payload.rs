@@ -25,6 +25,25 @@ pub enum PayloadCommand {
     /// Names the holders' nodes that have not confirmed that their file is gone, as list does too. With --json, they are in
     /// "unconfirmed_nodes", which is absent if no node could ask them.
     Delete(PayloadArgs),
+    /// Remove the files on your node of which you are not a holder, such as those of its former owner.
+    ///
+    /// Run it on the node's machine, with an identity of the node's owner. The node may be running. Other nodes keep their copies.
+    /// Without --yes, it only lists the IDs. With --json: {"payloads": [ID], "removed"}.
+    Prune(PayloadPruneArgs),
+}
+
+/// The node whose files to remove.
+#[derive(Debug, Args)]
+pub struct PayloadPruneArgs {
+    /// The network.
+    #[command(flatten)]
+    pub network: NetworkArgs,
+    /// The node's directory, or that of its organisation.
+    #[arg(long)]
+    pub dir: PathBuf,
+    /// Remove the files. They may be the last copies.
+    #[arg(long)]
+    pub yes: bool,
 }
 
 /// The payload to store.

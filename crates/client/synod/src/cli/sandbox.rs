@@ -110,6 +110,8 @@ pub struct SandboxArgs {
     /// For tests: every node writes all data between its host and its enclave to DIR/node-N/boundary.
     #[arg(long)]
     pub record_boundary: bool,
+    #[command(flatten)]
+    pub log: super::LogFormatArgs,
 }
 
 impl SandboxArgs {

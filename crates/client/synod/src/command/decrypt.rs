@@ -1,7 +1,6 @@
 //! `synod audit`: reads the epochs that an auditor was granted, and gives auditors shares of the keys.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -9,7 +8,8 @@ use serde_json::{Value, json};
 use synod_crypto::{NodeKey, SessionKeys, VerifyingKey};
 use synod_daemon::disclosure;
 use synod_daemon::file::{Access, write_new};
-use synod_daemon::node_dir::{NODE_CONFIG, read_certificate};
+use synod_daemon::ledger_files::locate;
+use synod_daemon::node_dir::read_certificate;
 use synod_daemon::recovery::seal_auditor_shares;
 use synod_describe::events;
 use synod_governance::bounded::Blob;
@@ -105,9 +105,9 @@ impl Granted {
 
     /// The keys that the operator of the node in `dir` can get.
     fn of_operator(dir: &Path) -> Result<Self, Failure> {
-        let (mut granted, dir) = (Self::default(), fs::canonicalize(dir).map_err(unreadable(dir))?);
-        let is_node = |dir: &&Path| dir.join(NODE_CONFIG).exists();
-        let Some(node) = dir.ancestors().take(2).find(is_node) else { return Ok(granted) };
+        let mut granted = Self::default();
+        let Some(node) = locate(dir)?.node else { return Ok(granted) };
+        let node = &std::path::absolute(&*node).map_err(unreadable(&node))?;
         let keys = match wait_for(disclosure::request_session_keys(node)) {
             Ok(keys) => Some(keys),
             // Public governance needs no keys.

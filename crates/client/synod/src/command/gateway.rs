@@ -6,20 +6,23 @@ use std::path::Path;
 use serde_json::json;
 use synod_console::{Abis, Options};
 use synod_daemon::file;
+use synod_daemon::log::{self, LogFormat};
 use synod_files::{FileError, LARGE_FILE_BYTES_MAX, SMALL_FILE_BYTES_MAX};
 use synod_gateway::{
-    Access, ApiPart, Bitcoind, Gateway, GatewayError, Origins, Port, Protocol, ServerCertificate, Token, Users,
+    Access, AccessLog, ApiPart, Bitcoind, Gateway, GatewayError, Origins, Port, Protocol, ServerCertificate, Token,
+    Users,
 };
 
 use crate::cli::{AbiArgs, GatewayArgs};
 use crate::failure::{Failure, Hint};
-use crate::{output, signals};
+use crate::output;
 
 /// Serves until the process is stopped.
 ///
 /// # Errors
 /// If the port is in use or the network file is unusable.
 pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
+    log::redact_panics();
     let origin = |text: String| {
         Origins::parse(&text).unwrap_or_else(|why| Origins::One(never_matches("--allow-origin", text, why)))
     };
@@ -100,15 +103,43 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
     let gateway = gateway.with_api(&api).requiring(requirement).with_users(users).with_tls(certificate);
     let gateway = gateway.with_bitcoind(bitcoind).following(args.network.network).acting_as(args.network.identity);
     let gateway = gateway.following_recoveries(args.trust.constitution.is_none());
-    print_urls(&gateway, json)?;
+    let gateway = gateway.with_access_log(args.access_log.as_deref().map(open_access_log).transpose()?);
+    let serve = async {
+        if args.access_log.as_deref().is_some_and(is_standard_output) {
+            // The URLs contain tokens, which must stay out of the access log.
+            urls(&gateway, false).lines().for_each(|line| eprintln!("{line}"));
+        } else if json || log::format() == LogFormat::Json {
+            // Supervisors often merge both outputs.
+            output::announcement(urls(&gateway, true));
+        } else {
+            output::announcement(urls(&gateway, false));
+            eprintln!("press Ctrl-C to stop");
+        }
+        gateway.serve().await;
+    };
     tokio::select! {
-        () = gateway.serve() => {}
-        () = signals::stop() => {}
+        // This listens for the signals before anybody learns the URLs.
+        biased;
+        () = synod_host::terminated() => {}
+        () = serve => {}
     }
     Ok(())
 }
 
-fn print_urls(gateway: &Gateway, json: bool) -> Result<(), Failure> {
+fn open_access_log(path: &Path) -> Result<AccessLog, Failure> {
+    let opened = if is_standard_output(path) { AccessLog::to_standard_output() } else { AccessLog::open(path) };
+    opened.map_err(|error| {
+        let message = format!("cannot open the access log {}: {error}", path.display());
+        Failure::new(message, "set --access-log to a file in a directory that the gateway may write")
+    })
+}
+
+fn is_standard_output(path: &Path) -> bool {
+    path == Path::new("-") || path == Path::new("/dev/stdout")
+}
+
+/// The URLs of the gateway's ports, as text or as a line of JSON.
+fn urls(gateway: &Gateway, json: bool) -> String {
     let urls = [
         ("url", "Ethereum JSON-RPC", gateway.url_of(Protocol::Ethereum)),
         ("tessera_url", "Tessera's API", gateway.url_of(Protocol::Tessera)),
@@ -118,15 +149,10 @@ fn print_urls(gateway: &Gateway, json: bool) -> Result<(), Failure> {
         ("console_url", "console", gateway.console_url()),
     ];
     if json {
-        return output::json(
-            &urls.into_iter().map(|(field, _, url)| (field, json!(url))).collect::<serde_json::Value>(),
-        );
+        let object: serde_json::Value = urls.into_iter().map(|(field, _, url)| (field, json!(url))).collect();
+        return output::json_line(&object);
     }
-    output::text(
-        &urls.into_iter().filter_map(|(_, what, url)| Some(format!("{what} at {}\n", url?))).collect::<String>(),
-    )?;
-    eprintln!("press Ctrl-C to stop");
-    Ok(())
+    urls.into_iter().filter_map(|(_, what, url)| Some(format!("{what} at {}\n", url?))).collect()
 }
 
 /// Warns of the value of an option, and returns it. It allows nothing, so the gateway can start.

@@ -151,7 +151,7 @@ impl TemplateNode {
         let platform = platform::of_node(dir)?;
         let genesis = first_record(&config.directory)?;
         let (genesis_public, _) = check_genesis(&SealedBlock::from_bytes(&genesis.payload).hint(hint)?).hint(hint)?;
-        let nodes = node_keys(&config.directory, genesis_public.keys.nodes.clone())?;
+        let nodes = node_keys(dir, genesis_public.keys.nodes.clone())?;
         let key = read_certificate(&dir.join("slot.crt"), hint)?.verifying_key().ok();
         Ok(Self {
             slot: nodes.iter().find(|(_, known)| Some(*known) == key.as_ref()).map(|(slot, _)| *slot),
@@ -216,7 +216,8 @@ fn network_with(file: &Path, line: &NodeLine) -> Result<(PathBuf, String), Failu
         return Err(Failure::new(what, "choose another slot with --id, or remove that node from the file"));
     }
     let mut line = line.clone();
-    let base = file.parent().and_then(|base| std::path::absolute(base).ok());
+    // A relative path lets both move together.
+    let base = std::path::absolute(&file).ok().and_then(|file| file.parent().map(Path::to_owned));
     if let (Some(dir), Some(base)) = (&line.dir, base)
         && let Ok(below) = dir.strip_prefix(base)
     {

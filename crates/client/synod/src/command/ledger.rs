@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use bytes::Bytes;
 use serde_json::json;
 use synod_daemon::file::{Access, write};
-use synod_daemon::ledger_files::files;
+use synod_daemon::ledger_files::{files, locate};
 use synod_ledger::{BlockKind, Report, SealedBlock, VerifiedEntry, Verifier};
 use synod_node::AuditRefused;
 use synod_types::chunk::{file_name, parse_file_name};
@@ -135,8 +135,8 @@ pub fn walk_blocks(
 /// If that is missing or damaged.
 pub fn genesis(dir: &Path) -> Result<(SealedBlock, Digest), Failure> {
     let (name, mut first) = (file_name(LogIndex(1)), None);
-    let path = if dir.is_file() { dir.to_owned() } else { dir.join(&name) };
-    let hint = "name the directory `ledger` of a node, or a copy with its first file";
+    let path = if dir.is_file() { dir.to_owned() } else { locate(dir)?.directory.join(&name) };
+    let hint = "name the directory of a node, or a copy with its first file";
     let bytes = fs::read(&path).map_err(cannot_read(&path, hint))?;
     let keep_first = |entry: &VerifiedEntry<'_>| {
         first = first.take().or_else(|| Some((entry.block?.clone(), entry.tip.network)));

@@ -1,5 +1,6 @@
 //! `synod node status`, and the entry point of `synod node run`.
 
+pub(super) mod clocks;
 mod cosigners;
 mod damage;
 mod links;
@@ -11,7 +12,7 @@ use std::process::ExitCode;
 use serde::Serialize;
 use synod_client::{
     CertificateExpiring, Client, CosignerDigests, DamagedFile, Growth, Identity, LinkError, NodeEntry, NodeLink,
-    NodeProtocol, NodeStatus, NodeWorker, Request, SettingsRefused, StateUsage, Trend, now,
+    NodeProtocol, NodeStatus, NodeWorker, Request, SettingsRefused, StateUsage, Trend, WrongClock, now,
 };
 use synod_crypto::Certificate;
 use synod_describe::margins::{Margins, Statuses};
@@ -43,6 +44,9 @@ pub struct Nodes {
     /// The pause, if the network is paused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pause: Option<Pause>,
+    /// The nodes whose system clocks are wrong.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub wrong_clocks: Vec<WrongClock>,
     /// The error of nodes that refuse this client.
     #[serde(skip)]
     pub refusal: Option<Refusal>,
@@ -75,6 +79,10 @@ pub struct NodeLine {
     last: Option<String>,
     committed: Option<String>,
     disk_low: Option<bool>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    disk_stalled: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    stalled_files: Vec<String>,
     memory_low: Option<bool>,
     growth: Option<Growth>,
     protocol: Option<NodeProtocol>,
@@ -113,6 +121,8 @@ impl NodeLine {
             last: answer.map(|status| status.last.clone()),
             committed: answer.map(|status| status.committed.clone()),
             disk_low: answer.map(|status| status.disk_low),
+            disk_stalled: answer.is_some_and(|status| status.disk_stalled),
+            stalled_files: answer.map(|status| status.stalled_files.clone()).unwrap_or_default(),
             memory_low: answer.map(|status| status.memory_low),
             growth: answer.and_then(|status| status.growth),
             protocol: None,
@@ -130,6 +140,20 @@ impl NodeLine {
             has_unknown_issuer: status.as_ref().is_err_and(is_unknown_issuer),
             status: answer.cloned(),
         }
+    }
+
+    /// A warning if the node's disk, or another of its volumes, does not respond.
+    fn stall_warning(&self) -> Option<String> {
+        let fault = match &self.stalled_files[..] {
+            _ if self.disk_stalled => "has stalled, so the node cannot serve".to_owned(),
+            [] => return None,
+            files => format!("does not respond for these files: {}", files.join(", ")),
+        };
+        Some(format!(
+            "warning: the disk of node {} {fault}\n\
+             hint: check that disk or its mount; the node returns by itself, and a restart does not help",
+            self.id
+        ))
     }
 
     fn text(&self) -> String {
@@ -183,6 +207,9 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
         node.worker = client.worker(NodeId(node.id)).await.ok().flatten();
         node.damaged_files = client.damaged_files(NodeId(node.id)).await.unwrap_or_default();
     }
+    let responding: Vec<_> =
+        nodes.nodes.iter().filter(|node| node.role.is_some()).map(|node| NodeId(node.id)).collect();
+    nodes.wrong_clocks = clocks::ask(&client, &responding).await;
     nodes.state = usage(&client, &nodes).await;
     let constitution = match nodes.most_recent() {
         Some(node) => key_holders::constitution(&client, node).await,
@@ -226,9 +253,15 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
     {
         eprintln!("{warning}");
     }
+    for clock in &nodes.wrong_clocks {
+        eprintln!("warning: {}\nhint: {}", clocks::describe(clock), clocks::HINT);
+    }
     certificate_hints(&nodes.certificates).for_each(|hint| eprintln!("hint: {hint}"));
     for node in &nodes.nodes {
         if let Some(warning) = node.worker.and_then(|worker| worker::warning(node.id, worker)) {
+            eprintln!("{warning}");
+        }
+        if let Some(warning) = node.stall_warning() {
             eprintln!("{warning}");
         }
         for file in &node.damaged_files {
@@ -289,7 +322,7 @@ pub async fn ask(client: &Client) -> Nodes {
     let certificates = latest.map(|status| status.certificates_expiring.clone()).unwrap_or_default();
     let pause = latest.and_then(|status| status.pause);
     let nodes = entries.iter().zip(statuses).map(|(entry, (_, status))| NodeLine::new(entry, status)).collect();
-    Nodes { nodes, state: None, certificates, keys: None, margins: None, pause, refusal }
+    Nodes { nodes, state: None, certificates, keys: None, margins: None, pause, wrong_clocks: Vec::new(), refusal }
 }
 
 /// Warns of adapters whose settings in the constitution are not in force.
@@ -477,12 +510,6 @@ impl Nodes {
             role("leader") + role("follower") + role("validator") + role("replica") + role("removed") + role("joining");
         role("leader") == 1 && settled + given_up >= self.nodes.len()
     }
-}
-
-/// Whether the node in `dir` runs. Its file `pid` outlives a crash, and in a container the next process gets the same id.
-pub fn is_running(dir: &std::path::Path) -> bool {
-    let lock = std::fs::File::open(dir.join("ledger/lock"));
-    lock.is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(std::fs::TryLockError::WouldBlock)))
 }
 
 #[cfg(test)]

@@ -1,4 +1,6 @@
-//! `synod payload put|get|list|delete`.
+//! `synod payload put|get|list|delete|prune`.
+
+mod prune;
 
 use std::fs::File;
 use std::io::Read as _;
@@ -26,6 +28,7 @@ pub async fn payload(command: PayloadCommand, json: bool) -> Result<(), Failure>
         PayloadCommand::Get(args) => get(args).await,
         PayloadCommand::List(network) => list(&network, json).await,
         PayloadCommand::Delete(args) => delete(&args, json).await,
+        PayloadCommand::Prune(args) => prune::prune(&args, json).await,
     }
 }
 
@@ -80,15 +83,21 @@ async fn check_still_held(client: &Client, id: u64) -> Result<(), Failure> {
     Err(Failure::new(format!("no holder of payload {id} owns a node"), hint))
 }
 
-async fn list(network: &NetworkArgs, json: bool) -> Result<(), Failure> {
-    let (client, mut all) = (network.client()?, Vec::<PayloadRecord>::new());
+/// All payloads of which the client's actor is the author or a holder.
+async fn readable(client: &Client) -> Result<Vec<PayloadRecord>, Failure> {
+    let mut all = Vec::<PayloadRecord>::new();
     loop {
         let page = client.payloads_after(all.last().map_or(0, |last| last.id)).await?;
         if page.is_empty() {
-            break;
+            return Ok(all);
         }
         all.extend(page);
     }
+}
+
+async fn list(network: &NetworkArgs, json: bool) -> Result<(), Failure> {
+    let client = network.client()?;
+    let all = readable(&client).await?;
     let has_deleted = all.iter().any(|record| record.deleted_by.is_some());
     let erasures = if has_deleted { confirm_erasures(&client).await } else { None };
     let all: Vec<_> = all.into_iter().map(|record| Shown::new(record, erasures.as_ref())).collect();

@@ -1,6 +1,7 @@
 //! `synod node renew` and `synod node reseal`: give a node a key that this build can read.
 
 use synod_daemon::admission::NextKey;
+use synod_daemon::node_dir::NodeDir;
 use synod_daemon::{platform, vm};
 
 use crate::cli::{NodeRenewArgs, NodeResealArgs};
@@ -41,7 +42,7 @@ pub fn reseal(args: &NodeResealArgs) -> Result<(), Failure> {
         ),
         false => eprintln!("the keys in {dir} are already sealed for this version"),
     }
-    if super::node::is_running(&args.dir) {
+    if NodeDir::new(&args.dir).is_running() {
         eprintln!(
             "warning: the node is still running; start it with this version next time, because no other can read its keys"
         );

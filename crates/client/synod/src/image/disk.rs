@@ -114,7 +114,10 @@ pub fn make(disk: &Path, settings: &Settings, size_gib: u64) -> Result<(), Failu
     let file = create_private(&draft).map_err(unwritable(&draft))?;
     file.set_len(size_gib << 30).map_err(unwritable(&draft))?;
     settings.write(&draft)?;
-    let NodeConfig { directory, network, .. } = &settings.node;
+    let NodeConfig { directory, archive, network, .. } = &settings.node;
+    if let Some(archive) = archive {
+        synod_host::follow_archive(directory, archive).map_err(unwritable(directory))?;
+    }
     move_ledger(directory, (&draft, disk), *network).map_err(|error| {
         let _ = fs::remove_file(&draft);
         let hint = format!("stop the node first; synod ledger verify {} checks its ledger", directory.display());

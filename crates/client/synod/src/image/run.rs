@@ -19,7 +19,7 @@ use super::build::{COMMAND_LINE, INITRD, KERNEL};
 use super::disk;
 use crate::cli::{Accelerator, ImageRunArgs};
 use crate::failure::{Failure, Hint, cannot_run};
-use crate::{output, signals};
+use crate::output;
 
 /// Runs the VM of a node until it is stopped or fails.
 ///
@@ -27,7 +27,7 @@ use crate::{output, signals};
 /// If QEMU is missing, or the VM ends by itself.
 pub async fn run(args: &ImageRunArgs) -> Result<(), Failure> {
     let machine = Machine::prepare(args)?;
-    let stopped = signals::stop();
+    let stopped = synod_host::terminated();
     tokio::pin!(stopped);
     let (mut child, mut output) = tokio::select! {
         started = machine.start() => started?,
@@ -68,7 +68,7 @@ async fn print(output: &mut Output) -> Result<(), Failure> {
 async fn print_line(output: &mut Output) -> Result<bool, Failure> {
     let mut line = Vec::new();
     let size = output.read_until(b'\n', &mut line).await.hint("check the machine's processes")?;
-    output::bytes(&line)?;
+    output::in_background(line);
     Ok(size > 0)
 }
 

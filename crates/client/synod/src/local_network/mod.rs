@@ -24,6 +24,7 @@ use std::path::{Path, PathBuf};
 
 use synod_client::{IdentityFiles, NETWORK_FILE, NETWORK_ID_FILE, Network, NetworkFile, NodeEntry, NodeLine};
 use synod_daemon::file::{Access, keep_old, write, write_failure};
+use synod_daemon::ledger_files::locate;
 use synod_daemon::node_dir::{LEDGER, NODE_CONFIG, SERVICE_CERTIFICATE};
 use synod_governance::document::Document;
 use synod_host::NodeConfig;
@@ -132,7 +133,9 @@ impl NetworkDir {
             Some(earlier) => earlier,
             None => new_addresses(nodes.len())?,
         };
-        let network = network_of(&nodes[0].path.join(LEDGER))?;
+        // Invalid settings are replaced below.
+        let ledger = locate(&nodes[0].path).map_or_else(|_| nodes[0].path.join(LEDGER), |found| found.directory);
+        let network = network_of(&ledger)?;
         for (node, place) in nodes.iter().zip(&listen_addresses) {
             let file = node.path.join(NODE_CONFIG);
             let earlier = valid_config(&file)?;

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use synod_client::governance::Governance;
 use synod_client::{Client, ClientOptions, NETWORK_FILE, Network, NodeEntry, Request};
 use synod_console::Abis;
-use synod_daemon::platform;
+use synod_daemon::{log, platform};
 use synod_gateway::{Gateway, GatewayError, Origins, Port, Token};
 use synod_types::limits::NODES_MAX;
 use synod_worker::AdapterKit;
@@ -129,15 +129,20 @@ async fn work(
         }
         Ok::<_, Failure>(())
     };
+    // One listener for both waits, so that no signal is lost between them.
+    let mut stopped = std::pin::pin!(signals::stop());
     tokio::select! {
+        biased;
+        () = &mut stopped => return Ok(ExitCode::from(exec::STOPPED)),
         ready = start => ready?,
-        () = signals::stop() => return Ok(ExitCode::from(exec::STOPPED)),
     }
     if let Some(command) = &args.exec {
+        // The command writes to the same outputs.
+        log::flush();
         return exec::exec(command, dir, &urls).await;
     }
     show::show(dir, &network, &urls, args.dir.is_none(), json)?;
-    signals::stop().await;
+    stopped.await;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -16,14 +16,16 @@ use crate::output;
 /// Prints nodes, service identity, accounts, URLs and the location of keys.
 ///
 /// # Errors
-/// If the service's certificate is unreadable, or standard output is not writable.
+/// If the service's certificate is unreadable.
 pub fn show(dir: &NetworkDir, network: &Network, urls: &Urls, is_temporary: bool, json: bool) -> Result<(), Failure> {
     let service = Certificate::from_der(network.service.to_vec()).hint("create a new network in another --dir")?;
     let digest = service.spki_digest().to_hex();
-    if json {
-        return output::json(&as_json(dir, network, urls, &digest));
-    }
-    output::text(&as_text(dir, network, urls, &digest, is_temporary))
+    output::announcement(if json {
+        output::json_line(&as_json(dir, network, urls, &digest))
+    } else {
+        as_text(dir, network, urls, &digest, is_temporary)
+    });
+    Ok(())
 }
 
 fn as_json(dir: &NetworkDir, network: &Network, urls: &Urls, digest: &str) -> serde_json::Value {

@@ -183,8 +183,17 @@ fn last_error(log: &Path, status: ExitStatus) -> String {
     // A killed node wrote no error; the last one is from an earlier run.
     let end = status.code().and_then(|_| read().ok()).unwrap_or_default();
     let end = String::from_utf8_lossy(&end);
-    let error = end.lines().rev().find_map(|line| line.strip_prefix("error: "));
+    let error = end.lines().rev().find_map(error_in);
     error.map(|error| format!(": {error}")).unwrap_or_default()
+}
+
+/// The error that has ended a node, if this line of its log has it, in either format.
+fn error_in(line: &str) -> Option<String> {
+    let Ok(object) = serde_json::from_str::<serde_json::Value>(line) else {
+        return line.strip_prefix("error: ").map(str::to_owned);
+    };
+    let is_failure = object["level"] == "ERROR" && object["target"] == "synod";
+    object["message"].as_str().filter(|_| is_failure).map(str::to_owned)
 }
 
 fn spawn(node: &LocalNode) -> io::Result<Child> {
@@ -192,6 +201,7 @@ fn spawn(node: &LocalNode) -> io::Result<Child> {
     Command::new(std::env::current_exe()?)
         .args(["node", "run", "--supervised", "--dir"])
         .arg(node.path())
+        .args(["--log-format", synod_daemon::log::format().name()])
         .stdin(Stdio::piped())
         .stdout(log.try_clone()?)
         .stderr(log)

@@ -77,7 +77,7 @@ fn failures_have_hints() {
         "cannot read /nowhere",
         "check the path",
     );
-    check_failure(&["node", "run", "--dir", "/nowhere"], "/nowhere", "synod sandbox");
+    check_failure(&["node", "run", "--dir", "/nowhere"], "/nowhere", "node's directory");
     check_failure(&["image", "run", "--dir", "/nowhere"], "/nowhere", "complete node directory");
     check_failure(&["image", "export", "--disk", "/nowhere", "--out", "/nowhere"], "/nowhere", "check the path");
 }

@@ -57,6 +57,15 @@ fn running(dir: &Path) -> (Child, u32) {
 }
 
 #[test]
+fn a_sandbox_and_its_nodes_end_with_the_terminal() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut child, node) = running(dir.path());
+    kill("-HUP", [child.id()]);
+    assert!(child.wait().unwrap().success());
+    assert!(!runs(node));
+}
+
+#[test]
 fn exec_returns_the_status_of_its_command() {
     let dir = tempfile::tempdir().unwrap();
     let line = "synod log put --key 7 --message hello && synod log get --key 7 && test -f \"$SYNOD_NODES\" \

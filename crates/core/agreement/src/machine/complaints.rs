@@ -42,7 +42,7 @@ impl Agreement {
     /// Says that the leader does not serve this voter. Repeat that for as long as it holds.
     pub fn complain(&mut self, replica: &impl Replica) {
         let Some(voters) = self.base().voters().filter(|_| self.is_voter(replica)) else { return };
-        if self.leader().is_none() || replica.now() < self.complaints.repeat_at {
+        if self.leader().is_none() || replica.is_disk_late() || replica.now() < self.complaints.repeat_at {
             return;
         }
         let signature = Complaint::text(voters.network(), self.view()).sign(replica.key());

@@ -52,7 +52,9 @@ impl Agreement {
         let proof = self.claimable.as_ref().filter(is_held).or(self.record.lock.as_ref()).cloned();
         let entry = proof.as_ref().map_or(self.base().entry, |proof| proof.proposal.entry());
         let earlier = self.campaign.votes.take();
-        if !self.turn.may_stand || !self.is_voter(replica) || !replica.may_lead(round.view, entry) {
+        // A campaign that has begun continues: if all disks are that slow, the next voter would not be quicker.
+        let is_unfit = earlier.is_none() && replica.is_disk_stalled();
+        if is_unfit || !self.turn.may_stand || !self.is_voter(replica) || !replica.may_lead(round.view, entry) {
             return self.skip_view(replica);
         }
         let claim = Claim { by: voters.digest(), round, entry };

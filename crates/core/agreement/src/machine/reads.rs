@@ -5,8 +5,12 @@
 //! If later voters have certified the write, the reader reaches their handover in this way, and then asks them.
 //!
 //! Reads that begin while a question is open share the next one.
+//!
+//! If the voters with a channel are too few, or have not sufficed recently, the reader also asks the others through *detours*. It uses
+//! all of them at once, so a node that drops the question or the answer does not even delay the read.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use synod_ledger::Cosigners;
 use synod_types::{LogIndex, NodeId, Time};
@@ -27,7 +31,14 @@ pub(super) struct Reads {
     /// The lowest answer of each voter. A later one is lower if an election has released a lock.
     bounds: BTreeMap<NodeId, LogIndex>,
     ask_at: Time,
+    /// Whether the open question has been sent.
+    is_sent: bool,
+    /// Until when questions take detours at once.
+    detours_until: Time,
 }
+
+/// How long questions take detours after one was late. A liar that withholds its own answer delays one read in this time.
+const DETOURS_FOR: Duration = Duration::from_secs(10);
 
 impl Reads {
     pub fn new(number: u64) -> Self {
@@ -81,7 +92,8 @@ impl Agreement {
         while !self.reads.asked.is_empty() || !self.reads.waiting.is_empty() {
             if self.reads.asked.is_empty() {
                 let asked = std::mem::take(&mut self.reads.waiting);
-                self.reads = Reads { asked, base, ..Reads::new(self.reads.number.wrapping_add(1)) };
+                let Reads { number, detours_until, .. } = self.reads;
+                self.reads = Reads { asked, base, detours_until, ..Reads::new(number.wrapping_add(1)) };
             }
             if replica.may_sign() && self.is_voter(replica) {
                 self.reads.note_bound(self.id, self.reads.number, self.read_bound());
@@ -91,11 +103,30 @@ impl Agreement {
             if !(self.reads.base..=base).contains(&committed) || !voters.suffice(is_reached) {
                 if self.poll_timer(replica, self.reads.ask_at) {
                     self.reads.ask_at = self.schedule_repetition(replica);
-                    voters.nodes().for_each(|voter| self.send(voter, Message::Read(self.reads.number)));
+                    self.ask_for_bounds(replica, voters);
                 }
                 return;
             }
             self.outputs.push_back(Output::ReadsConfirmed(std::mem::take(&mut self.reads.asked)));
+        }
+    }
+
+    /// Sends the open question to all voters.
+    fn ask_for_bounds(&mut self, replica: &impl Replica, voters: &Cosigners) {
+        let own = self.id;
+        let is_direct = |voter| voter == own || replica.is_connected(voter);
+        let is_late = std::mem::replace(&mut self.reads.is_sent, true);
+        if is_late {
+            self.reads.detours_until = replica.now().after(DETOURS_FOR);
+        }
+        let takes_detours = replica.now() < self.reads.detours_until || !voters.suffice(is_direct);
+        for voter in voters.nodes() {
+            let question = Message::Read(self.reads.number);
+            if takes_detours && !is_direct(voter) {
+                self.outputs.push_back(Output::Detour(voter, question));
+            } else {
+                self.send(voter, question);
+            }
         }
     }
 }

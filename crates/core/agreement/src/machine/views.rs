@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_ledger::Cosigners;
-use synod_types::{NodeId, Time, View};
+use synod_types::{LogIndex, NodeId, Time, View};
 
 use super::complaints::Supply;
 use super::{Agreement, Output, includes_honest};
@@ -31,6 +31,10 @@ pub(super) struct Turn {
     /// When the leader must resign.
     ends_at: Option<Time>,
     resigning_since: Option<Time>,
+    /// As leader: an earlier base, and when the successor should have it.
+    successor_check: (LogIndex, Time),
+    /// Whether the successor has failed the last such check.
+    is_successor_behind: bool,
 }
 
 impl Turn {
@@ -213,8 +217,11 @@ impl Agreement {
         if self.turn.has_certificate {
             self.turn.end_by(replica.now().after(replica.turn_length()));
         }
-        if self.leader() == Some(self.id) && replica.is_resigning() {
-            self.turn.end_by(replica.now());
+        if self.leader() == Some(self.id) {
+            self.check_successor(replica);
+            if replica.is_resigning() {
+                self.turn.end_by(replica.now());
+            }
         }
         let Some(end) = self.turn.ends_at else { return false };
         match self.leader() == Some(self.id) {
@@ -223,16 +230,31 @@ impl Agreement {
         }
     }
 
+    fn successor(&self) -> Option<NodeId> {
+        self.owner(View(self.view().0.saturating_add(1)))
+    }
+
+    /// Notes whether the successor lags by more than a resignation may take, as it does if its disk hangs. Waiting for it would then only
+    /// delay all writes.
+    fn check_successor(&mut self, replica: &impl Replica) {
+        let (index, due) = self.turn.successor_check;
+        if replica.now() >= due {
+            self.turn.is_successor_behind = self.successor().is_some_and(|next| replica.is_catching_up(next, index));
+            self.turn.successor_check = (self.base().entry.index, replica.now().after(self.stretched_timeout(replica)));
+        }
+    }
+
     /// A leader first has its log certified and copied to its successor, so that no request must be executed again. Returns whether
     /// that is done, or has taken too long.
     fn poll_resignation(&mut self, replica: &impl Replica) -> bool {
-        let Some(successor) = self.owner(View(self.view().0.saturating_add(1))) else { return false };
+        let Some(successor) = self.successor() else { return false };
         if self.turn.resigning_since.is_none() {
             self.outputs.push_back(Output::Resign(successor));
         }
         let since = *self.turn.resigning_since.get_or_insert(replica.now());
         let base = self.base().entry.index;
-        let is_done = replica.last() <= base && !replica.is_catching_up(successor, base);
+        let awaits_successor = !self.turn.is_successor_behind && replica.is_catching_up(successor, base);
+        let is_done = replica.last() <= base && !awaits_successor;
         is_done || self.poll_timer(replica, since.after(self.stretched_timeout(replica)))
     }
 }

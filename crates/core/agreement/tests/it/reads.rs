@@ -43,3 +43,26 @@ fn a_voter_reports_its_lock() {
     voter.restart();
     assert!(voter.receive(3, Message::Read(9)).contains(&Message::ReadBound(9, LogIndex(3))));
 }
+
+#[test]
+fn a_read_takes_detours_if_channels_are_too_few() {
+    let mut voter = Voter::new();
+    voter.log.cut_off = vec![3, 4];
+    ask(&mut voter, 7);
+    assert_eq!(voter.detours, [3, 4]);
+}
+
+#[test]
+fn a_silent_voter_delays_only_one_read() {
+    let mut voter = Voter::new();
+    voter.log.cut_off = vec![4];
+    let number = ask(&mut voter, 7);
+    voter.receive(2, Message::ReadBound(number, LogIndex(1)));
+    assert_eq!(voter.detours, [], "the voters with a channel could suffice");
+    voter.wait(1);
+    assert_eq!(voter.detours, [4]);
+    voter.receive(4, Message::ReadBound(number, LogIndex(1)));
+    assert_eq!(voter.confirmed_reads, [7]);
+    ask(&mut voter, 8);
+    assert_eq!(voter.detours, [4, 4]);
+}

@@ -66,6 +66,8 @@ pub struct Log {
     pub committed: u64,
     pub last: u64,
     pub is_recent: bool,
+    /// The peers without a channel.
+    pub cut_off: Vec<u64>,
     key: NodeKey,
 }
 
@@ -74,15 +76,24 @@ pub struct Voter {
     pub log: Log,
     pub is_disk_stuck: bool,
     pub confirmed_reads: Vec<u64>,
+    /// The receivers of the messages that have taken detours.
+    pub detours: Vec<u64>,
     disk: Vec<u8>,
 }
 
 impl Voter {
     /// A voter that knows of no co-signatures.
     pub fn without_base() -> Self {
-        let log = Log { now: Time(1), committed: 1, last: 5, is_recent: true, key: key(OWN) };
+        let log = Log { now: Time(1), committed: 1, last: 5, is_recent: true, cut_off: Vec::new(), key: key(OWN) };
         let agreement = Agreement::new(NodeId(OWN), Record::default(), LogIndex(1), 0);
-        Self { agreement, log, is_disk_stuck: false, confirmed_reads: Vec::new(), disk: Vec::new() }
+        Self {
+            agreement,
+            log,
+            is_disk_stuck: false,
+            confirmed_reads: Vec::new(),
+            detours: Vec::new(),
+            disk: Vec::new(),
+        }
     }
 
     /// A follower in view 1, whose base is entry 1.
@@ -121,6 +132,7 @@ impl Voter {
         while let Some(output) = self.agreement.poll_output() {
             match output {
                 Output::Send(_, message) | Output::Broadcast(message) => sent.push(message),
+                Output::Detour(to, _) => self.detours.push(to.0),
                 Output::ReadsConfirmed(reads) => self.confirmed_reads.extend(reads),
                 Output::Certified(_) | Output::Resign(_) => {}
             }
@@ -176,8 +188,14 @@ impl Replica for Log {
     fn may_sign(&self) -> bool {
         true
     }
-    fn is_connected(&self, _: NodeId) -> bool {
-        true
+    fn is_disk_stalled(&self) -> bool {
+        false
+    }
+    fn is_disk_late(&self) -> bool {
+        false
+    }
+    fn is_connected(&self, peer: NodeId) -> bool {
+        !self.cut_off.contains(&peer.0)
     }
     fn witnesses_needed(&self, _: NodeId, _: &Base) -> Option<usize> {
         Some(2)

@@ -208,7 +208,7 @@ impl Leases {
         };
         let candidates = holders.iter().filter(may_restart);
         let due = candidates.filter_map(|(node, _, lease)| Some((lease.as_ref()?.next_step_at(length), *node)));
-        due.filter(|(at, _)| *at <= now).min().map(|(_, node)| node)
+        due.filter(|(at, _)| *at <= cx.network_time(now)).min().map(|(_, node)| node)
     }
 
     /// Whether the next restart must wait for the repair of a share of the vault. So does a leader that has just started, and has
@@ -243,7 +243,7 @@ impl Leases {
     /// Deposes a leader that does not renew its own lease. A correct leader may be late while it waits for other nodes.
     fn watch_leader(&mut self, now: Time, cx: &Context, length: Duration, holders: &[Holder]) -> Option<Duty> {
         let consensus = cx.consensus()?;
-        let is_valid = |lease: &Lease| now < Time(lease.since).after(length);
+        let is_valid = |lease: &Lease| cx.network_time(now) < Time(lease.since).after(length);
         let has_expired = |leader: &NodeId| {
             holders.iter().any(|(node, _, lease)| node == leader && !lease.as_ref().is_some_and(is_valid))
         };

@@ -120,6 +120,7 @@ impl Accountability {
             calls,
             speculations: Vec::new(),
             signed: None,
+            expiry: None,
         })
     }
 

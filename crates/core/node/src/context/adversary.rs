@@ -65,8 +65,23 @@ impl Context {
     }
 
     /// The time for this leader's next block.
-    pub fn claimed_time(&self, now: Time) -> Time {
-        if self.adversary.lie == Some(Lie::StopTime) { self.log.chain.last().tip.time } else { now }
+    pub fn claimed_time(&self, view: View, time: Time) -> Time {
+        match self.adversary.lie {
+            Some(Lie::StopTime) => self.log.chain.last().tip.time,
+            _ => self.hurried_time(view, time),
+        }
+    }
+
+    /// The time for a block of this leader in `view`. A liar that hurries tries several limits, one in each view.
+    pub fn hurried_time(&self, view: View, time: Time) -> Time {
+        use synod_types::tolerances::{BLOCK_TIME_AHEAD_MAX, COSIGNED_TIME_AHEAD_MAX};
+
+        if self.adversary.lie != Some(Lie::HurryTime) {
+            return time;
+        }
+        let limits = [BLOCK_TIME_AHEAD_MAX, BLOCK_TIME_AHEAD_MAX * 3 / 4, COSIGNED_TIME_AHEAD_MAX];
+        // The margin allows for voters whose clocks are slightly behind.
+        time.after(limits[view.0 as usize % limits.len()] - std::time::Duration::from_millis(500))
     }
 
     /// Changes the first write set of the next block, also in this node's own state.

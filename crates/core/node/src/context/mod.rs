@@ -8,7 +8,9 @@
 //! | file | changes |
 //! |---|---|
 //! | `appends.rs` | the end of the log, and the vote record |
+//! | `clocks.rs` | the network's time |
 //! | `commits.rs` | the committed entry, the governance tables, and the keys |
+//! | `disk.rs` | how long the node has waited for its disk |
 //! | `engine.rs` | the engine's stage and settings |
 //! | `gate.rs` | what nodes hold beside their logs |
 //! | `peers.rs`, `routes.rs` | what is known of the peers, and the ways to them |
@@ -18,7 +20,9 @@
 #[cfg(feature = "adversary")]
 pub mod adversary;
 mod appends;
+mod clocks;
 mod commits;
+pub mod disk;
 mod engine;
 mod entries;
 mod gate;
@@ -44,6 +48,8 @@ use synod_types::{Encode, NodeId, Time, limits};
 
 pub use self::engine::Engine;
 pub use self::start::SnapshotLog;
+use crate::clocks::Clocks;
+use crate::context::disk::DiskWatch;
 use crate::context::peers::Channels;
 use crate::context::routes::Routes;
 use crate::context::write_ahead::RecordAhead;
@@ -59,9 +65,11 @@ pub struct Context {
     engine: Engine,
     log: Log,
     record_ahead: Option<RecordAhead>,
+    disk: DiskWatch,
     verifier: RequestVerifier,
     governance: GovernanceTables,
     channels: Channels,
+    clocks: Clocks,
     /// The ways to peers through other nodes.
     routes: Routes,
     /// What this node and its peers hold beside their logs.

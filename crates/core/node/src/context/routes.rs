@@ -2,6 +2,9 @@
 //!
 //! A leader that has no channel to a follower tries one *proxy* after the other with its heartbeats. The follower responds the same
 //! way, and both then use that proxy until they have a channel again.
+//!
+//! With co-signatures, any node may have to ask any voter before it answers a read. Such a question goes through all proxies at once,
+//! and each answer returns the way that its question came. Neither changes the proxy of other messages.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,8 +20,8 @@ use crate::event::Action;
 use crate::peer::PeerMessage;
 use crate::peer::relayed::{FANOUT, Hop, Relayed, branches};
 
-/// How many bytes a second a co-signer passes on for a follower, in the control lane and in the others together. That carries the
-/// acknowledgements and signatures of several hundred blocks.
+/// How many bytes a second a co-signer passes on for a follower, for each kind of traffic. That carries the acknowledgements and
+/// signatures of several hundred blocks.
 const RELAYED_BYTES_PER_SECOND_MAX: u64 = 512 << 10;
 
 /// How much of that budget a follower may use in advance.
@@ -33,8 +36,31 @@ pub struct Routes {
     proxies: BTreeMap<NodeId, NodeId>,
     /// How many proxies were tried for each such peer.
     tried: BTreeMap<NodeId, usize>,
-    /// Until when each sender has used its budget: for the control lane (`true`), and for the others.
-    spent_until: BTreeMap<(NodeId, bool), Time>,
+    /// Until when each sender has used each of its budgets.
+    spent_until: BTreeMap<(NodeId, Traffic), Time>,
+    /// While the node handles a relayed message about a read: its origin, and its proxy.
+    return_path: Option<(NodeId, NodeId)>,
+}
+
+/// The messages that share a budget at a proxy.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Traffic {
+    /// Clients cause any number of these, which must not displace signatures.
+    Reads,
+    /// The rest of the control lane.
+    Control,
+    /// The other lanes.
+    Writes,
+}
+
+impl Traffic {
+    fn of(lane: Lane, message: &[u8]) -> Self {
+        match lane {
+            Lane::Control if PeerMessage::is_about_a_read(message) => Self::Reads,
+            Lane::Control => Self::Control,
+            Lane::Light | Lane::Bulk => Self::Writes,
+        }
+    }
 }
 
 impl Routes {
@@ -80,11 +106,33 @@ impl Context {
         if self.channels.is_open(to) || message.len() + Relayed::OVERHEAD_BYTES > PEER_MESSAGE_BYTES_MAX {
             return false;
         }
-        let Some(proxy) = self.proxy(to).or_else(|| self.next_proxy(to, lane)) else { return false };
-        let tag = self.tag(to, sha256(&[message]));
-        let hops = [Hop { node: proxy, below: 1, tag: None }, Hop { node: to, below: 0, tag }];
-        self.relay(self.id, lane, &hops, message);
+        let return_path = self.routes.return_path.filter(|(origin, proxy)| *origin == to && self.may_be_proxy(*proxy));
+        let known = return_path.map(|(_, proxy)| proxy).or_else(|| self.proxy(to));
+        let Some(proxy) = known.or_else(|| self.next_proxy(to, lane)) else { return false };
+        self.send_through(&[proxy], to, lane, message);
         true
+    }
+
+    /// Sends a copy of a small message through each node that may be a proxy.
+    pub fn send_through_all(&mut self, to: NodeId, message: &PeerMessage) {
+        assert!(message.may_be_relayed(), "proxies can read the message");
+        #[cfg(feature = "adversary")]
+        let Some(message) = self.distort(to, message) else { return };
+        let proxies: Vec<_> = self.peers().into_iter().filter(|node| *node != to && self.may_be_proxy(*node)).collect();
+        self.send_through(&proxies, to, message.lane(), &message.to_bytes().into());
+    }
+
+    fn send_through(&mut self, proxies: &[NodeId], to: NodeId, lane: Lane, message: &Bytes) {
+        let tag = self.tag(to, sha256(&[message]));
+        for &proxy in proxies {
+            let hops = [Hop { node: proxy, below: 1, tag: None }, Hop { node: to, below: 0, tag }];
+            self.relay(self.id, lane, &hops, message);
+        }
+    }
+
+    /// Sets the origin and the proxy of the message that the node is about to answer, or ends that with `None`.
+    pub const fn set_return_path(&mut self, path: Option<(NodeId, NodeId)>) {
+        self.routes.return_path = path;
     }
 
     /// The proxy that a leader tries with its next small message for `peer`.
@@ -119,7 +167,7 @@ impl Context {
         if *origin != sender {
             return false;
         }
-        let spent_until = self.routes.spent_until.entry((sender, *lane == Lane::Control)).or_default();
+        let spent_until = self.routes.spent_until.entry((sender, Traffic::of(*lane, message))).or_default();
         if *spent_until > now.after(RELAY_BURST) {
             return false;
         }

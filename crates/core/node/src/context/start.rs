@@ -9,6 +9,8 @@ use rand_chacha::rand_core::SeedableRng;
 use synod_ledger::KeyHistory;
 use synod_types::{NodeId, Time, TxId};
 
+use crate::clocks::Clocks;
+use crate::context::disk::DiskWatch;
 use crate::context::peers::Channels;
 use crate::context::routes::Routes;
 use crate::context::{Context, Engine};
@@ -40,9 +42,11 @@ impl Context {
             engine: Engine::Idle,
             log,
             record_ahead: None,
+            disk: DiskWatch::default(),
             verifier: RequestVerifier::default(),
             governance,
             channels: Channels::default(),
+            clocks: Clocks::new(id),
             routes: Routes::default(),
             inventory: Arc::default(),
             repeat_copies_at: Time(0),

@@ -108,7 +108,7 @@ impl Cosigning {
                 self.begin_dry_run(now, cx, (number, actor), request);
                 continue;
             };
-            let env = env_after(&cx.log().chain.committed().tip, now);
+            let env = env_after(&cx.log().chain.committed().tip, cx.network_time(now));
             let reply = match carry_out(cx.governance().committed(), &env, actor, request) {
                 Err(refusal) => {
                     self.complaints.note_served(&actor.id);
@@ -134,7 +134,8 @@ impl Cosigning {
         }
         let seed = cx.random();
         let tip = &cx.log().chain.committed().tip;
-        let env = BlockEnv { view: tip.entry_view, first_seqno: tip.seqno.next(), time: now.max(tip.time), seed };
+        let time = cx.network_time(now).max(tip.time);
+        let env = BlockEnv { view: tip.entry_view, first_seqno: tip.seqno.next(), time, seed };
         let calls = request.calls.iter().map(|input| Call { adapter: request.adapter, actor, input: input.clone() });
         let execute = Execute { state_quota: cx.governance().state_quota(), ..Execute::one(env, calls.collect()) };
         self.unverified.running = Some((number, Answer { txid: cx.log().history.committed(), replies: Vec::new() }));

@@ -10,6 +10,7 @@ use synod_governance::gate::Gate;
 use synod_governance::{Event, NodeEntry, ProposalId, Refused, Request, Status, Tables};
 use synod_ledger::BlockKind;
 use synod_types::boundary::EntryKind;
+use synod_types::tolerances::COSIGNED_TIME_AHEAD_MAX;
 use synod_types::{ConfigurationChange, ConfigurationStep, Decode, LogIndex, NodeId, Time};
 
 use crate::context::Context;
@@ -69,6 +70,14 @@ fn refuses_restart(cx: &Context, parent: &Position, gate: &Gate, node: NodeId, e
         return Context::restart_stops_network(gate, node, entry);
     }
     cx.must_keep_running(gate, node, entry)
+}
+
+/// Whether the entry `position` advances the time of `parent` too far beyond the network's `time`.
+///
+/// The next leaders could not take that time back. Until it had come, the signatures of all clients would look expired.
+pub fn hurries_time(time: Time, parent: &Position, position: &Position) -> bool {
+    parent.mode.certifies_only_close_times()
+        && position.tip.time > time.after(COSIGNED_TIME_AHEAD_MAX).max(parent.tip.time)
 }
 
 /// Whether the gate refuses the `accepted` proposal. A lying leader would order the ballot all the same.

@@ -88,6 +88,11 @@ impl Cosigning {
         self.complaints.note_waiting(now, actor, PATIENCE.max(timeouts(cx, PATIENCE_TIMEOUTS)))
     }
 
+    /// Notes a refusal for `actor` that this node has confirmed. It ends the actor's wait, as a result does.
+    pub fn note_served(&mut self, actor: &ActorId) {
+        self.complaints.note_served(actor);
+    }
+
     /// Complains about the leader under protocol 5.
     pub fn complain(&mut self, now: Time, cx: &mut Context) {
         let Some(view) = cx.consensus().map(|consensus| consensus.view()) else { return };

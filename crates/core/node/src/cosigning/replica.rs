@@ -6,6 +6,7 @@ use synod_agreement::{Base, Entry, Proposal, Readiness, Replica};
 use synod_consensus::{Consensus, Role};
 use synod_crypto::{NodeKey, VerifyingKey};
 use synod_ledger::{BlockKind, Cosigned, Cosigners};
+use synod_types::tolerances::BLOCK_TIME_BEHIND_MAX;
 use synod_types::{LogIndex, NodeId, Threshold, Time, View};
 
 use super::discretion;
@@ -33,9 +34,6 @@ pub trait Executions {
     /// Whether this node has sealed or executed all uncommitted blocks up to the entry `index`.
     fn has_executed(&self, cx: &Context, index: LogIndex) -> bool;
 }
-
-/// How far the time of a new block may be behind a voter's clock. Otherwise, a leader could keep deadlines from passing.
-const BLOCK_TIME_BEHIND_MAX: Duration = Duration::from_secs(60);
 
 /// The most views after the committed entry that count as used when turns begin. The other voters may have to time out in each
 /// of them, so a higher view of the engine is taken for a lie. If it is true, a view without commits gets a second leader, and
@@ -94,6 +92,14 @@ impl Replica for LocalReplica<'_> {
 
     fn may_sign(&self) -> bool {
         self.promises.may_cosign()
+    }
+
+    fn is_disk_stalled(&self) -> bool {
+        self.cx.disk().is_stalled() && self.cx.voters().len() > 1
+    }
+
+    fn is_disk_late(&self) -> bool {
+        self.cx.disk().is_late()
     }
 
     fn is_connected(&self, peer: NodeId) -> bool {
@@ -164,7 +170,7 @@ impl Replica for LocalReplica<'_> {
         // Times never decrease along the log. The record of a certificate repeats the last one.
         let has_own_time = |position: &Position| position.kind().is_some_and(|kind| kind != BlockKind::Certificate);
         let first = self.chain().uncommitted().find(|it| added.contains(&it.tip.index) && has_own_time(it));
-        first.is_none_or(|first| self.now.since(first.tip.time) <= BLOCK_TIME_BEHIND_MAX)
+        first.is_none_or(|first| self.cx.network_time(self.now).since(first.tip.time) <= BLOCK_TIME_BEHIND_MAX)
     }
 
     fn endorses(&self, Proposal { statement, round }: &Proposal) -> bool {
@@ -175,7 +181,8 @@ impl Replica for LocalReplica<'_> {
         }
         let pairs = self.chain().positions().zip(self.chain().uncommitted());
         pairs.filter(|(_, position)| added.contains(&position.tip.index)).all(|(parent, position)| {
-            discretion::endorses(self.cx, &self.promises.of_peers, self.is_continuous, parent, position)
+            !discretion::hurries_time(self.cx.network_time(self.now), parent, position)
+                && discretion::endorses(self.cx, &self.promises.of_peers, self.is_continuous, parent, position)
         })
     }
 

@@ -120,6 +120,7 @@ impl Turns {
         while let Some(output) = self.agreement.poll_output() {
             match output {
                 Output::Send(to, message) => cx.send(to, &PeerMessage::Agreement(Box::new(message))),
+                Output::Detour(to, message) => cx.send_through_all(to, &PeerMessage::Agreement(Box::new(message))),
                 Output::Broadcast(message) => self.broadcast(cx, &PeerMessage::Agreement(Box::new(message))),
                 Output::Certified(certificate) => cosigning.receive(cx, certificate, Signatures::Verified),
                 #[cfg(feature = "adversary")]

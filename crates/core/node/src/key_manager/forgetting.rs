@@ -77,7 +77,7 @@ impl KeyManager {
             return Some(round.ask_at.min(round.deadline));
         }
         let ended = cx.log().chain.committed().epochs.get(forgotten + 1)?.time;
-        Some(ended.after(cx.governance().key_lifetime()).max(*not_before))
+        Some(cx.local_time(ended.after(cx.governance().key_lifetime())).max(*not_before))
     }
 
     /// Asks for shares again, or gives up. Call it at the time of [`Self::old_keys_deadline`].
@@ -133,7 +133,7 @@ impl KeyManager {
 
     fn forget_keys(&mut self, now: Time, cx: &mut Context) {
         let (epochs, lifetime) = (&cx.log().chain.committed().epochs, cx.governance().key_lifetime());
-        self.forgetting.forgotten = epochs[1..].partition_point(|next| next.time.after(lifetime) <= now);
+        self.forgetting.forgotten = epochs[1..].partition_point(|next| cx.local_time(next.time.after(lifetime)) <= now);
         let upto = Epoch(u32::try_from(self.forgetting.forgotten).expect("epochs are numbered with 32 bits"));
         cx.forget_session_keys(upto);
         cx.emit(Action::OldKeys(OldKeys::Forgotten { upto }));

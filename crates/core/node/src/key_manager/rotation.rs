@@ -17,28 +17,29 @@ pub fn epoch_begins_at(cx: &Context, is_idle_leader: bool) -> Option<Time> {
         && cx.log().has_committed_epoch()
         && !cx.awaits_handover()
         && cx.participants_are_listed();
-    epoch_ends_at(cx).filter(|_| may_begin)
+    epoch_ends_at(cx).filter(|_| may_begin).map(|end| cx.local_time(end))
 }
 
 /// As leader, begins the next epoch if it is due. Returns whether it has proposed a block.
 #[must_use]
 pub fn begin_epoch_if_due(now: Time, cx: &mut Context, is_idle_leader: bool) -> bool {
+    let time = cx.network_time(now);
     // The time is the cheaper check, and this runs after each event.
-    if !is_epoch_over(now, cx) || epoch_begins_at(cx, is_idle_leader).is_none() {
+    if !is_epoch_over(time, cx) || epoch_begins_at(cx, is_idle_leader).is_none() {
         return false;
     }
     let epoch = cx.log().chain.last().tip.epoch.next();
     let keys = generate(epoch, cx.generator());
     cx.add_session_keys(keys.clone());
     let last = cx.log().chain.last();
-    let block = cx.log().seals.seal_epoch_start(last, cx.log().moment(last.tip.open_view, now), keys);
+    let block = cx.log().seals.seal_epoch_start(last, cx.log().moment(last.tip.open_view, time), keys);
     cx.propose(block);
     true
 }
 
-/// Whether the next epoch should begin as soon as the worker is idle.
-pub fn is_epoch_over(now: Time, cx: &Context) -> bool {
-    epoch_ends_at(cx).is_some_and(|at| at <= now)
+/// Whether the next epoch should begin as soon as the worker is idle, at the network's `time`.
+pub fn is_epoch_over(time: Time, cx: &Context) -> bool {
+    epoch_ends_at(cx).is_some_and(|at| at <= time)
 }
 
 fn epoch_ends_at(cx: &Context) -> Option<Time> {

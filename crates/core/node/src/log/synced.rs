@@ -86,6 +86,11 @@ impl Synced {
         self.numbers.1
     }
 
+    /// The ticket of the oldest write that is not on disk.
+    pub fn oldest_pending(&self) -> Option<Ticket> {
+        self.under_way.front().map(|((ticket, _), _)| *ticket)
+    }
+
     /// The ticket of the last append.
     pub const fn last_ticket(&self) -> Ticket {
         self.last_ticket

@@ -9,19 +9,17 @@
 //!   blocks at the same index. A single invalid block may be a transient fault; the leader sends the block again after
 //!   the next heartbeat.
 //! - Block times too far in the future: contracts depend on block time, and block time never decreases. The follower
-//!   ignores the leader until its own clock has caught up.
+//!   ignores the leader until its own time has caught up, or else for longer than an election takes. It then looks
+//!   again, because it may have [corrected its time](crate::clocks).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use synod_types::tolerances::BLOCK_TIME_AHEAD_MAX;
 use synod_types::{LogIndex, NodeId, Time, View};
 
 use crate::context::Context;
 use crate::event::{Action, EntryFault, Report};
-
-/// How far the time of a block may be ahead of this node's clock. Generous compared to normal clock skew, small
-/// compared to the times that contracts and epochs depend on.
-pub const BLOCK_TIME_AHEAD_MAX: Duration = Duration::from_secs(60);
 
 /// How long to ignore a leader, in maximum election timeouts. The leader needs two minimum timeouts to step down; the
 /// election takes one timeout, or two after a split vote.
@@ -69,14 +67,10 @@ impl IgnoredLeader {
         (self.leader, self.until) = (Some((leader, view)), now.after(self.duration));
     }
 
-    /// Whether `block_time` is too far ahead of `now`. If so, ignores the leader of `view`.
-    pub fn refuses_time(&mut self, now: Time, leader: NodeId, view: View, block_time: Time) -> bool {
-        let is_too_far_ahead = block_time > now.after(BLOCK_TIME_AHEAD_MAX);
-        if is_too_far_ahead {
-            let until = Time(block_time.0 - BLOCK_TIME_AHEAD_MAX.as_micros() as u64);
-            (self.leader, self.until) = (Some((leader, view)), until);
-        }
-        is_too_far_ahead
+    /// Notes that a block from the leader of `view` has this [`excess_time`].
+    pub fn refuse_time(&mut self, now: Time, leader: NodeId, view: View, excess: Duration) {
+        self.leader = Some((leader, view));
+        self.until = now.after(excess.min(self.duration));
     }
 
     /// Tells the operator of a refused entry, unless the same fault was reported recently.
@@ -101,6 +95,15 @@ impl IgnoredLeader {
     }
 }
 
+/// By how much a block's time is too far ahead of the network's `time`; `None` if it is acceptable.
+///
+/// No leader can go back behind the time of the block's `parent`, so that time is always acceptable. Otherwise, a founder with a fast
+/// clock would leave a network that cannot begin.
+pub fn excess_time(time: Time, parent: Time, block: Time) -> Option<Duration> {
+    let latest = time.after(BLOCK_TIME_AHEAD_MAX);
+    (block > latest.max(parent)).then(|| block.since(latest))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -115,12 +118,19 @@ mod tests {
     }
 
     #[test]
+    fn only_a_block_that_advances_the_time_can_be_too_far_ahead() {
+        let block = Time(1).after(BLOCK_TIME_AHEAD_MAX);
+        assert_eq!(excess_time(Time(1), Time(0), block), None);
+        assert_eq!(excess_time(Time(0), Time(0), block), Some(Duration::from_micros(1)));
+        assert_eq!(excess_time(Time(0), block, block), None);
+    }
+
+    #[test]
     fn leaders_with_future_block_times_are_ignored() {
-        let mut ignored_leader = IgnoredLeader::default();
-        let block_time = Time(1).after(BLOCK_TIME_AHEAD_MAX);
-        assert!(!ignored_leader.refuses_time(Time(1), LEADER, VIEW, block_time));
-        check(&ignored_leader, &[(Time(0), LEADER, VIEW, false)]);
-        assert!(ignored_leader.refuses_time(Time(0), LEADER, VIEW, block_time));
+        let mut ignored_leader = IgnoredLeader::new(Duration::from_micros(10));
+        ignored_leader.refuse_time(Time(0), LEADER, VIEW, Duration::from_secs(3_600));
+        check(&ignored_leader, &[(Time(29), LEADER, VIEW, true), (Time(30), LEADER, VIEW, false)]);
+        ignored_leader.refuse_time(Time(0), LEADER, VIEW, Duration::from_micros(1));
         check(
             &ignored_leader,
             &[

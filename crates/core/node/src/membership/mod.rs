@@ -32,7 +32,7 @@ use crate::event::Action;
 use crate::log::chain::Position;
 use crate::membership::reconfigure::{ReconfigurationInput, Step};
 use crate::peer::PeerMessage;
-use crate::types::{Availability, StopReason};
+use crate::types::{Availability, Refusal, StopReason};
 
 /// Whether this node still belongs to the network, and what it has announced to the host.
 #[derive(Default)]
@@ -70,7 +70,8 @@ impl Membership {
         if !is_known || !(voters.contains(&cx.id()) || is_settled_learner(cx)) {
             return Availability::Joining;
         }
-        continuity.pause_refusal(cx).map_or(Availability::Available, Availability::GovernanceOnly)
+        let disk_refusal = cx.turns_clients_away().then_some(Refusal::DiskStalled);
+        continuity.pause_refusal(cx).or(disk_refusal).map_or(Availability::Available, Availability::GovernanceOnly)
     }
 
     /// Emits [`Action::Availability`] if the availability has changed.

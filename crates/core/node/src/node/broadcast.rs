@@ -68,11 +68,17 @@ impl Node {
         if !own.tag.is_some_and(|tag| self.cx.is_tagged(origin, message, &tag)) {
             return;
         }
+        let is_about_a_read = PeerMessage::is_about_a_read(message);
         let Some(message) = PeerMessage::from_bytes(message).ok().filter(PeerMessage::may_be_relayed) else { return };
         // Only appends travel down a tree. A former proxy must not repeat anything else.
         let is_append = matches!(message, PeerMessage::Consensus(_)) && message.lane() == Lane::Bulk;
         if self.cx.channels().is_open(origin) && !is_append {
             return;
+        }
+        if is_about_a_read {
+            self.cx.set_return_path(Some((origin, relay)));
+            self.dispatch(now, origin, message);
+            return self.cx.set_return_path(None);
         }
         if self.cx.note_proxy(origin, relay) {
             self.requests.inbox.recall_from(origin);

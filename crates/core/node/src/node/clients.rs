@@ -38,6 +38,8 @@ impl Node {
         } else if matches!(origin, Origin::Peer(..)) && !self.leader.is_leading() {
             // The sender keeps the request and sends it to the next leader.
             Some(Refusal::NoLeader)
+        } else if matches!(origin, Origin::Client(_)) && self.cx.turns_clients_away() {
+            Some(Refusal::DiskStalled)
         } else if !request.fits_a_message() {
             // A request that exceeds a message exceeds a block too.
             Some(Refusal::TooLarge)
@@ -77,12 +79,12 @@ impl Node {
         for lane in self.requests.inbox.take_to_forward() {
             let (mut light, mut heavy) = (Vec::new(), Vec::new());
             for waiting in lane {
-                let Origin::Client(_) = waiting.origin else {
-                    self.requests.respond(waiting, Err(Refusal::NoLeader));
+                if let Some(refusal) = self.refusal_to_forward(&waiting) {
+                    self.requests.respond(waiting, Err(refusal));
                     continue;
-                };
+                }
                 let requests = if knows_light && waiting.priority == Priority::Light { &mut light } else { &mut heavy };
-                requests.push(self.requests.inbox.forwarded(now, (leader, view), waiting));
+                requests.push(self.note_forwarded(now, (leader, view), waiting));
             }
             self.send_requests(leader, Priority::Light, light);
             self.send_requests(leader, Priority::Heavy, heavy);
@@ -95,13 +97,17 @@ impl Node {
         if self.requests.inbox.has_forwarded() {
             return;
         }
-        let taken = self.requests.inbox.take_to_forward().into_iter().flatten();
-        let (mut own, others): (Vec<_>, Vec<_>) = taken.partition(|it| matches!(it.origin, Origin::Client(_)));
-        others.into_iter().for_each(|waiting| self.requests.respond(waiting, Err(Refusal::NoLeader)));
+        let mut own = Vec::new();
+        for waiting in self.requests.inbox.take_to_forward().into_iter().flatten() {
+            match self.refusal_to_forward(&waiting) {
+                Some(refusal) => self.requests.respond(waiting, Err(refusal)),
+                None => own.push(waiting),
+            }
+        }
         let Some(count) = batches(own.iter().map(|it| &it.request).collect()).next().map(|it| it.len()) else { return };
         self.requests.inbox.put_back(own.drain(count..));
-        let requests = own.into_iter().map(|waiting| self.requests.inbox.forwarded(now, (leader, view), waiting));
-        let message = forwarding(&self.cx, Priority::Heavy, requests.collect());
+        let requests = own.into_iter().map(|waiting| self.note_forwarded(now, (leader, view), waiting)).collect();
+        let message = forwarding(&self.cx, Priority::Heavy, requests);
         self.cx.send(leader, &message);
         self.requests.inbox.retry_together();
     }
@@ -125,13 +131,16 @@ impl Node {
     pub(super) fn on_forward_reply(&mut self, now: Time, from: NodeId, Response { token, result }: Response) {
         let is_cosigned = self.cx.log().chain.expects_certificates_at_either_end();
         match result {
-            Err(Refusal::NoLeader | Refusal::Stopping | Refusal::NodeRemoved) => {}
+            Err(Refusal::NoLeader | Refusal::Stopping | Refusal::NodeRemoved | Refusal::DiskStalled) => {}
             Ok(answer) if is_cosigned => self.cosigning.note_answered(&self.requests, token, answer),
+            Err(Refusal::Expired) if is_cosigned && !self.confirms_expiry(token) => {}
             Err(refusal) if is_cosigned && doubts(&self.cx, &mut self.requests, token, refusal) => {}
             result => {
                 let Some(waiting) = self.requests.inbox.take_forwarded(from, token) else { return };
                 // This node has confirmed these refusals, so a client cannot use them to end turns.
-                if is_cosigned && !matches!(result, Err(Refusal::RequestIdReused | Refusal::NoSuchAdapter)) {
+                if matches!(result, Err(Refusal::RequestIdReused | Refusal::NoSuchAdapter | Refusal::Expired)) {
+                    self.cosigning.note_served(&waiting.request.actor);
+                } else if is_cosigned {
                     self.note_waiting(now, waiting.request.actor);
                 }
                 self.requests.respond(waiting, result);
@@ -139,9 +148,44 @@ impl Node {
         }
     }
 
+    /// Whether `request` must not be executed after the end of this node's log.
+    pub(super) fn has_expired(&self, request: &ClientRequest) -> bool {
+        let last = self.cx.log().chain.last();
+        request.expiry.is_some_and(|expiry| !self.requests.table.is_current(expiry, last.tip.seqno, last.age))
+    }
+
+    /// Whether this node's own log shows that the forwarded request `number` has expired. Otherwise it is forwarded again.
+    fn confirms_expiry(&self, number: u64) -> bool {
+        self.requests.inbox.forwarded_request(number).is_some_and(|request| self.has_expired(request))
+    }
+
+    /// Why `waiting` is not forwarded. Before protocol 7, the leader does not learn its expiry, so this node has to check it.
+    fn refusal_to_forward(&mut self, waiting: &Waiting) -> Option<Refusal> {
+        let Waiting { origin: Origin::Client(_), request, .. } = waiting else { return Some(Refusal::NoLeader) };
+        if self.cx.governance().mode().forwards_expiries() {
+            return None;
+        }
+        // This node may merely lag behind the transaction in the expiry.
+        let is_ahead = request.expiry.is_some_and(|expiry| expiry.after > self.cx.log().chain.last().tip.seqno);
+        if is_ahead || !self.has_expired(request) {
+            return None;
+        }
+        let key = self.requests.table.key(request.actor, request.request_id);
+        self.requests.table.find(key).is_none().then_some(Refusal::Expired)
+    }
+
+    /// Notes that `waiting` is sent to the leader, and returns what the leader gets.
+    fn note_forwarded(&mut self, now: Time, to: (NodeId, View), waiting: Waiting) -> ClientRequest {
+        let mut request = self.requests.inbox.forwarded(now, to, waiting);
+        if !self.cx.governance().mode().forwards_expiries() {
+            request.expiry = None;
+        }
+        request
+    }
+
     /// Complains about the leader if it has not served `actor` for too long.
     fn note_waiting(&mut self, now: Time, actor: ActorId) {
-        if !self.cosigning.note_waiting(now, &self.cx, actor) {
+        if self.cx.disk().is_late() || !self.cosigning.note_waiting(now, &self.cx, actor) {
             return;
         }
         match self.runs_agreement() {
@@ -158,6 +202,9 @@ impl Node {
                 if !self.cx.is_running() =>
             {
                 Err(if self.membership.is_removed() { Refusal::NodeRemoved } else { Refusal::Starting })
+            }
+            Query::Receipt(..) | Query::Certificate(_) | Query::ReadIndex if self.cx.turns_clients_away() => {
+                Err(Refusal::DiskStalled)
             }
             Query::TransactionAt(seqno) => {
                 let view = self.cx.log().history.view(seqno).ok_or(Refusal::NotCommitted);
@@ -251,6 +298,15 @@ impl Node {
         }
         self.reads.expire(now, &mut self.cx, &mut self.requests, Refusal::NoLeader);
         self.turns.agreement.retain_reads(|context| self.reads.awaits_confirmation(context));
+    }
+
+    /// Ends the waits of all clients, because the disk has stalled. Their writes may have been executed, and may still commit.
+    pub(super) fn send_clients_on(&mut self) {
+        self.reads.expire(Time(u64::MAX), &mut self.cx, &mut self.requests, Refusal::DiskStalled);
+        self.turns.agreement.retain_reads(|context| self.reads.awaits_confirmation(context));
+        if !self.requests.inbox.is_idle() {
+            self.refuse_all(Refusal::NoLeader);
+        }
     }
 
     /// Refuses all waiting requests and reads.

@@ -14,6 +14,7 @@ use crate::governance::audit::offence_of;
 use crate::log::certification::Uncertified;
 use crate::log::chain::Position;
 use crate::log::sealing::{CheckRefused, decode};
+use crate::membership::ignored_leader::excess_time;
 use crate::node::Node;
 use crate::peer::ConsensusMessage;
 
@@ -199,7 +200,9 @@ impl Node {
                             return Err(Refused(fault));
                         }
                     };
-                    if self.ignored_leader.refuses_time(now, from, view, position.tip.time) {
+                    self.cx.note_block_time(now, position.tip.time);
+                    if let Some(excess) = excess_time(self.cx.network_time(now), parent.tip.time, position.tip.time) {
+                        self.ignored_leader.refuse_time(now, from, view, excess);
                         self.ignored_leader.report_refusal(
                             now,
                             &mut self.cx,

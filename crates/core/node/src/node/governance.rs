@@ -33,7 +33,7 @@ impl Node {
     ) {
         let tip = &self.cx.log().chain.last().tip;
         let (base, view) = (TxId::new(tip.tx_view, tip.seqno), tip.open_view);
-        let env = env_after(tip, now);
+        let env = env_after(tip, self.cx.network_time(now));
         let time = env.time;
         let request = &waiting.request;
         let outcome = match carry_out(self.cx.governance().state(), &env, actor, request) {
@@ -127,7 +127,7 @@ impl Node {
         let last = self.cx.log().chain.last();
         let reporter = (last.tip.network, self.cx.id(), last.sealer.node_key());
         let report = bonds::report(tables, reporter, terms, deposits).expect(READABLE);
-        let is_due = self.leader.is_leading() && tables.are_bonds_due(now).expect(READABLE);
+        let is_due = self.leader.is_leading() && tables.are_bonds_due(self.cx.network_time(now)).expect(READABLE);
         let due: Vec<_> = report.into_iter().chain(is_due.then_some(Request::AdvanceBonds)).collect();
         self.request_one_of(now, &due);
     }

@@ -238,8 +238,11 @@ impl Node {
         }
         self.apply_inherited();
         let salt = self.cx.random();
+        let time = self.cx.network_time(now);
+        #[cfg(feature = "adversary")]
+        let time = self.cx.hurried_time(view, time);
         let block =
-            self.cx.log().seals.seal_view_start(self.cx.log().chain.last(), self.cx.log().moment(view, now), salt);
+            self.cx.log().seals.seal_view_start(self.cx.log().chain.last(), self.cx.log().moment(view, time), salt);
         self.cx.propose(block);
         self.leader.term = Some(Leadership {
             view,
@@ -324,9 +327,10 @@ impl Node {
         let base = self.leader.unsealed().map_or(last.txid(), |block| block.upto);
         let cosigners = last.certification.cosigners().cloned();
         let view = self.leader.term.as_ref().expect("only a leader executes").view;
+        let time = self.cx.network_time(now);
         #[cfg(feature = "adversary")]
-        let now = self.cx.claimed_time(now);
-        let env = BlockEnv { view, first_seqno: base.seqno.next(), time: now.max(last.tip.time), seed };
+        let time = self.cx.claimed_time(view, time);
+        let env = BlockEnv { view, first_seqno: base.seqno.next(), time: time.max(last.tip.time), seed };
         let settings = self.configure(env);
         let uses_reserve = self.needs_low_disks(now);
         if !uses_reserve {
@@ -445,6 +449,7 @@ impl Node {
         #[cfg(feature = "adversary")]
         let done = done.filter(|_| !self.cx.forgets(&waiting.request));
         match (in_block, done) {
+            (None, None) if self.has_expired(&waiting.request) => self.refuse(waiting, Refusal::Expired),
             (None, None) if adapter != AdapterId::GOVERNANCE && self.cx.governance().is_paused() => {
                 self.refuse(waiting, Refusal::NetworkPaused);
             }

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use synod_consensus::Promise;
-use synod_governance::protocol::CLOUDS;
 use synod_types::boundary::{FreeSpace, LogRecord};
 use synod_types::{LogIndex, NodeId, Time, Untrusted};
 
+use crate::clocks::ClockReport;
 use crate::cosigning::witnesses::Claim;
 use crate::event::{Action, Report};
 use crate::key_manager::{KeysReceived, forgetting};
@@ -19,17 +19,28 @@ use crate::resume::LocalState;
 
 impl Node {
     /// Tells the peers that the system clock shows `host`, and returns the time that this node's clock should approach with a
-    /// [`crate::Slew`]. Call it regularly, and poll the actions afterwards.
+    /// [`crate::Slew`]. Call it before the first event and then regularly, and poll the actions afterwards.
     pub fn compare_clocks(&mut self, now: Time, host: Time) -> Time {
-        for peer in self.cx.peers() {
-            if !self.stopped && self.cx.channels().protocol(peer).is_some_and(|protocol| protocol >= CLOUDS) {
-                self.cx.send(peer, &PeerMessage::HostTime(host));
+        let target = self.cx.note_own_host_time(now, host);
+        if !self.stopped {
+            for peer in self.cx.peers() {
+                self.cx.send_host_time(now, peer);
             }
         }
-        self.host_clocks.agree(now, host, &self.cx.known_nodes().voters)
+        target
     }
 
-    pub(super) fn on_peer_connected(&mut self, peer: NodeId) {
+    /// The time that this node gives a block at the local time `now`: its own, corrected by the clocks of the voters' hosts.
+    pub const fn network_time(&self, now: Time) -> Time {
+        self.cx.network_time(now)
+    }
+
+    /// What the comparison of clocks has found, if that may have changed since the last call.
+    pub fn take_clock_report(&mut self) -> Option<ClockReport> {
+        self.cx.take_clock_report()
+    }
+
+    pub(super) fn on_peer_connected(&mut self, now: Time, peer: NodeId) {
         self.cx.open_channel(peer);
         self.requests.inbox.recall_from(peer);
         if membership::notify_if_removed(&mut self.cx, peer) {
@@ -42,6 +53,8 @@ impl Node {
         if self.promises.unconfirmed_peers.is_none() || is_unconfirmed || awaits_confirmations {
             self.cx.send(peer, &PeerMessage::Resume);
         }
+        // This precedes the answer for which a starting peer waits, so that it corrects its time before it leads or votes.
+        self.cx.send_host_time(now, peer);
         // A peer that is starting needs this too, because this node may have stopped before it could announce its log
         // end. An unconfirmed peer gets it after its answer.
         if !is_unconfirmed {
@@ -111,6 +124,7 @@ impl Node {
             | PeerMessage::Synced { .. }
                 if self.cx.has_unlisted_key(from) => {}
             PeerMessage::Synced { .. } if self.may_be_invented(from) => {}
+            PeerMessage::Consensus(_) if self.cx.disk().is_absent() => {}
             PeerMessage::Consensus(message) => self.receive_consensus(now, from, message),
             PeerMessage::Forward(requests) => self.admit_forwarded(now, from, Priority::Heavy, requests),
             PeerMessage::ForwardLight(requests) => self.admit_forwarded(now, from, Priority::Light, requests),
@@ -182,7 +196,7 @@ impl Node {
             PeerMessage::Copies(_) if self.cx.is_unlisted(from) => {}
             PeerMessage::Copies(copies) => self.cx.note_copies(from, copies),
             PeerMessage::HostTime(_) if self.cx.is_unlisted(from) => {}
-            PeerMessage::HostTime(host) => self.host_clocks.note_peer(now, from, host),
+            PeerMessage::HostTime(host) => self.cx.note_peer_host_time(now, from, host),
             PeerMessage::Proof(proof) => {
                 self.accountability.on_proof(now, &mut self.cx, &mut self.validation, from, *proof);
                 self.accountability.repeat_search(&mut self.cx, from);

@@ -21,7 +21,6 @@ use synod_worker::{Apply, ToWorker};
 
 use crate::accountability::Accountability;
 use crate::accountability::validation::Validation;
-use crate::clocks::HostClocks;
 use crate::context::Context;
 use crate::continuity::Continuity;
 use crate::cosigning::Cosigning;
@@ -236,7 +235,6 @@ impl Start {
             turns: Turns::new(id, None, position.tip.index, 0),
             health: Health::default(),
             ignored_leader: IgnoredLeader::default(),
-            host_clocks: HostClocks::default(),
             unlisted_peers: UnlistedPeers::default(),
             snapshots: Schedule::default(),
             keys: KeyManager::default(),

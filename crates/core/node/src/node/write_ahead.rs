@@ -9,7 +9,7 @@ use synod_types::{NodeId, Time, View};
 
 use crate::context::Context;
 use crate::log::sealing::Unverified;
-use crate::membership::ignored_leader::BLOCK_TIME_AHEAD_MAX;
+use crate::membership::ignored_leader::excess_time;
 
 #[derive(Default)]
 pub struct WriteAhead {
@@ -22,6 +22,7 @@ pub struct WriteAhead {
 struct WrittenAhead {
     view: View,
     from: NodeId,
+    received_at: Time,
     message: Bytes,
     block: Unverified,
 }
@@ -47,11 +48,11 @@ impl WriteAhead {
             return false;
         }
         let Some(block) = cx.log().seals.check_ahead(record, parent) else { return false };
-        if block.header().time > now.after(BLOCK_TIME_AHEAD_MAX) {
+        if excess_time(cx.network_time(now), parent.tip.time, block.header().time).is_some() {
             return false;
         }
         cx.write_ahead(record.clone());
-        let append = WrittenAhead { view: record.view, from, message: message.clone(), block };
+        let append = WrittenAhead { view: record.view, from, received_at: now, message: message.clone(), block };
         self.pending = Some(Box::new(append));
         true
     }
@@ -60,7 +61,10 @@ impl WriteAhead {
     pub fn finish(&mut self, cx: &mut Context) -> Option<(NodeId, Bytes)> {
         let append = self.pending.take()?;
         match append.block.verify() {
-            Ok(position) => cx.note_checked(position),
+            Ok(position) => {
+                cx.note_block_time(append.received_at, position.tip.time);
+                cx.note_checked(position);
+            }
             Err(_) => self.failed_in = Some(append.view),
         }
         Some((append.from, append.message))

@@ -104,6 +104,7 @@ mod tests {
             calls,
             speculations: Vec::new(),
             signed: None,
+            expiry: None,
         }
     }
 

@@ -258,6 +258,7 @@ mod tests {
             calls: vec![Bytes::new()],
             speculations: Vec::new(),
             signed: None,
+            expiry: None,
         };
         let mut inbox = Inbox::default();
         inbox.admit(Time(0), Origin::Client(0), request, None).unwrap();

@@ -66,6 +66,7 @@ mod tests {
             calls: calls.iter().map(|call| Bytes::from(call.to_bytes())).collect(),
             speculations: Vec::new(),
             signed: None,
+            expiry: None,
         };
         deletions.admit(None, &request, &["log".to_owned(), NAME.to_owned()])
     }

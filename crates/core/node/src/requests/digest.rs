@@ -63,6 +63,7 @@ mod tests {
             calls,
             speculations: Vec::new(),
             signed: None,
+            expiry: None,
         }
     }
 

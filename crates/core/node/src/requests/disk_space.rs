@@ -108,6 +108,7 @@ mod tests {
             calls: vec![Bytes::new()],
             speculations: Vec::new(),
             signed: None,
+            expiry: None,
         };
         let mut inbox = Inbox::default();
         inbox.distrusts_peers = true;

@@ -19,6 +19,7 @@ fn request(actor: u8, token: u64, size: usize) -> ClientRequest {
         calls: vec![Bytes::from(vec![0; size])],
         speculations: Vec::new(),
         signed: None,
+        expiry: None,
     }
 }
 

@@ -16,6 +16,7 @@ fn request(token: u64, size: usize) -> ClientRequest {
         calls: vec![Bytes::from(vec![0; size])],
         speculations: Vec::new(),
         signed: None,
+        expiry: None,
     }
 }
 

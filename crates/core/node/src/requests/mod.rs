@@ -6,6 +6,7 @@ pub mod disk_space;
 pub mod fair_queue;
 pub mod inbox;
 mod index;
+pub mod pauses;
 pub mod priority;
 pub mod quota;
 pub mod signatures;

@@ -7,22 +7,16 @@ mod signers;
 mod verifier;
 
 use std::collections::HashSet;
-use std::time::Duration;
 
 use synod_kv::State;
 use synod_ledger::{Content, SignedRequest};
 use synod_types::limits::RETRY_TIME_MAX;
+use synod_types::tolerances::{SIGNATURE_AGE_MAX, SIGNATURE_AHEAD_MAX};
 use synod_types::{ActorId, Digest, RequestId, Time};
 use synod_worker::{Method, OwnedRequest, Source};
 
 pub use self::verifier::{RequestVerifier, SignatureClaim, Verdicts};
 use crate::requests::table::WINDOW;
-
-/// How far a client's clock may be ahead of the leader's.
-pub const SIGNATURE_AHEAD_MAX: Duration = Duration::from_secs(10);
-
-/// How long after its signature a request may be ordered. The client's clock may lag by what the request does not spend waiting.
-pub const SIGNATURE_AGE_MAX: Duration = Duration::from_secs(19);
 
 const _: () = assert!(
     SIGNATURE_AHEAD_MAX.as_secs() + RETRY_TIME_MAX.as_secs() + SIGNATURE_AGE_MAX.as_secs() < WINDOW.as_secs(),

@@ -2,7 +2,10 @@
 //!
 //! Every write has a request ID. A retry, perhaps through another node after a leader was lost, finds its ID here and
 //! gets the response of the first attempt. The table depends only on the ledger, so it is the same on all nodes at the
-//! same entry. IDs expire after [`WINDOW`]. A later retry would execute again, so clients give up well before.
+//! same entry. IDs are forgotten after [`WINDOW`]. A later copy would execute again, so each request has an [`Expiry`].
+//!
+//! A request is executed only after the transaction that its expiry names, and only while the table has all requests behind that
+//! transaction. So the table has every earlier execution of the request. This argument needs no clock, and no honest expiry.
 //!
 //! The age of an ID is measured in block times, but only by differences from a single clock: see [`ageing`].
 
@@ -13,7 +16,8 @@ use std::time::Duration;
 
 use synod_ledger::{RequestRecord, Tip};
 use synod_types::limits::RETRY_TIME_MAX;
-use synod_types::{ActorId, RequestId, Seqno, Time, TxId, encode_fields};
+use synod_types::tolerances::{AGEING_STEP_MAX, REQUEST_ID_MEMORY};
+use synod_types::{ActorId, Expiry, RequestId, Seqno, Time, TxId, encode_fields};
 
 use crate::requests::digest::RequestDigest;
 use crate::requests::inbox::REQUEST_TIMEOUT;
@@ -23,12 +27,7 @@ use crate::types::ClientRequest;
 /// The age at which request IDs expire. A client sends the last retry [`RETRY_TIME_MAX`] after the first attempt. It
 /// may wait for [`REQUEST_TIMEOUT`] at a follower and again at the leader, so it is ordered at most 50 s after the
 /// first attempt. The rest allows for clock errors.
-pub const WINDOW: Duration = Duration::from_secs(60);
-
-/// The most by which IDs age from one block to the next. Two such steps and the retries fit into [`WINDOW`], so a
-/// leader's clock may jump forward twice within it. With longer gaps between blocks, IDs age more slowly than real
-/// time, but then there are few of them.
-const AGEING_STEP_MAX: Duration = Duration::from_secs(5);
+pub const WINDOW: Duration = REQUEST_ID_MEMORY;
 
 const _: () = assert!(
     WINDOW.as_secs() >= RETRY_TIME_MAX.as_secs() + 2 * REQUEST_TIMEOUT.as_secs() + 2 * AGEING_STEP_MAX.as_secs(),
@@ -84,6 +83,8 @@ pub struct RequestTable {
     index: RequestIndex,
     /// Oldest first.
     blocks: VecDeque<Block>,
+    /// The last transaction of a forgotten request. `None` after a snapshot, which does not record it.
+    forgotten: Option<Seqno>,
 }
 
 /// The requests of a block.
@@ -91,6 +92,8 @@ struct Block {
     age: Duration,
     /// The number of its first request. Numbers wrap around: far fewer than 2^32 requests fit into memory.
     first: u32,
+    /// The last transaction of a request in this block or an earlier one.
+    last: Seqno,
     requests: Arc<[(RequestKey, Known)]>,
 }
 
@@ -119,7 +122,12 @@ encode_fields! {
 impl RequestTable {
     /// An empty table. Clients must not know `seed`: they could choose IDs that make lookups slow.
     pub fn new(seed: &[u8; 32]) -> Self {
-        Self { actors: HashMap::new(), index: RequestIndex::new(seed), blocks: VecDeque::new() }
+        Self {
+            actors: HashMap::new(),
+            index: RequestIndex::new(seed),
+            blocks: VecDeque::new(),
+            forgotten: Some(Seqno(0)),
+        }
     }
 
     /// The key of a request.
@@ -160,10 +168,38 @@ impl RequestTable {
         (known.asked == RequestDigest::of(request)).then_some(known.seqno)
     }
 
+    /// Whether a request with this expiry may be executed after a log that ends with the transaction `last`, and has this `age`.
+    pub fn is_current(&self, expiry: Expiry, last: Seqno, age: Duration) -> bool {
+        // A request that ran before the transaction in its expiry could be forgotten while it is still current.
+        if expiry.after > last {
+            return false;
+        }
+        if expiry.after < self.forgotten_up_to(last, age) {
+            return false;
+        }
+        let next = self.blocks.get(self.blocks.partition_point(|block| block.last <= expiry.after));
+        next.is_none_or(|block| age.saturating_sub(block.age) <= expiry.lifetime().min(WINDOW))
+    }
+
+    /// A transaction behind which the table has all requests.
+    fn forgotten_up_to(&self, last: Seqno, age: Duration) -> Seqno {
+        if let Some(forgotten) = self.forgotten {
+            return forgotten;
+        }
+        if age <= WINDOW {
+            return Seqno(0);
+        }
+        let oldest = self.blocks.iter().find_map(|block| block.requests.first());
+        oldest.map_or(last, |(_, known)| Seqno(known.seqno.0.saturating_sub(1)))
+    }
+
     /// Adds the requests of the next block, which has the age `age`.
     pub fn push(&mut self, age: Duration, requests: impl IntoIterator<Item = (RequestKey, Known)>) {
         let first = self.blocks.back().map_or(FIRST_NUMBER, |last| last.first.wrapping_add(last.requests.len() as u32));
-        let block = Block { age, first, requests: requests.into_iter().collect() };
+        let requests: Arc<[_]> = requests.into_iter().collect();
+        let before = self.blocks.back().map_or(Seqno(0), |block| block.last);
+        let last = requests.last().map_or(before, |(_, known)| known.seqno);
+        let block = Block { age, first, last, requests };
         self.index.insert(first, block.keys());
         self.blocks.push_back(block);
     }
@@ -181,7 +217,12 @@ impl RequestTable {
 
     /// An empty table with the same seed and these actors, to add the blocks of a snapshot to.
     pub fn emptied(&self, actors: &[ActorId]) -> Self {
-        Self { actors: actors.iter().copied().zip(0..).collect(), index: self.index.emptied(), blocks: VecDeque::new() }
+        Self {
+            actors: actors.iter().copied().zip(0..).collect(),
+            index: self.index.emptied(),
+            blocks: VecDeque::new(),
+            forgotten: None,
+        }
     }
 
     /// The number of actors in [`Self::emptied`], and of those that followed.
@@ -212,6 +253,9 @@ impl RequestTable {
     pub fn forget(&mut self, age: Duration) {
         while let Some(block) = self.blocks.pop_front_if(|block| age.saturating_sub(block.age) > WINDOW) {
             self.index.remove(block.first, block.keys());
+            if !block.requests.is_empty() {
+                self.forgotten = Some(block.last);
+            }
         }
     }
 }
@@ -240,6 +284,51 @@ mod tests {
         assert_eq!(table.find(first), Some(known(2)));
         table.forget(WINDOW + Duration::from_micros(1));
         assert_eq!(table.find(first), None);
+    }
+
+    /// Runs a request in every block, with every expiry. The restored table has lost what it had forgotten.
+    #[test]
+    fn no_forgotten_request_is_current() {
+        let mut table = RequestTable::new(&[0; 32]);
+        for block in 1..40 {
+            let (age, last) = (Duration::from_secs(4 * block), Seqno(3 * block));
+            let newest = key(&mut table, 1, block as u8);
+            table.push(age, [(newest, known(last.0))]);
+            table.forget(age);
+            let committed = table.committed(0);
+            let mut restored = table.emptied(&committed.actors);
+            committed.blocks.iter().for_each(|(age, requests)| restored.push(*age, requests.iter().copied()));
+            for table in [&mut table, &mut restored] {
+                assert!(table.is_current(Expiry::of_possible_retry(last), last, age));
+                for earlier in 1..=block {
+                    let key = key(table, 1, earlier as u8);
+                    let is_current = |after| table.is_current(Expiry { after: Seqno(after), seconds: 255 }, last, age);
+                    assert!(table.find(key).is_some() || !(0..3 * earlier).any(is_current), "{earlier} at {block}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_lifetime_begins_with_the_next_block() {
+        let mut table = RequestTable::new(&[0; 32]);
+        for (seconds, seqno) in [(0, 2), (100, 5)] {
+            let key = key(&mut table, 1, seqno as u8);
+            table.push(Duration::from_secs(seconds), [(key, known(seqno))]);
+            table.forget(Duration::from_secs(seconds));
+        }
+        for (expiry, age, expected) in [
+            ("2+25", 125, true),
+            ("2+25", 126, false),
+            ("2+255", 160, true),
+            ("2+255", 161, false),
+            ("1+60", 100, false),
+            ("5+0", 1_000, true),
+            ("6+60", 100, false),
+        ] {
+            let is_current = table.is_current(expiry.parse().unwrap(), Seqno(5), Duration::from_secs(age));
+            assert_eq!(is_current, expected, "{expiry} at {age}");
+        }
     }
 
     #[test]

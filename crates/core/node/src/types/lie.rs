@@ -39,6 +39,8 @@ pub enum Lie {
     RefuseBallots,
     /// As leader, gives its blocks the time of the one before.
     StopTime,
+    /// As leader, gives its blocks times that are as far ahead as voters may accept.
+    HurryTime,
     /// As leader, sends one voter no blocks and no certificates. Confirms every read at once.
     HideWrites,
     /// As leader, pauses the network once, as after a stop of all nodes.
@@ -74,6 +76,7 @@ impl Lie {
             "raise-view" => Self::RaiseView,
             "refuse-ballots" => Self::RefuseBallots,
             "stop-time" => Self::StopTime,
+            "hurry-time" => Self::HurryTime,
             "hide-writes" => Self::HideWrites,
             "false-pause" => Self::FalsePause,
             "skip-gate" => Self::SkipGate,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_ledger::{RequestRecord, SignedRequest};
-use synod_types::{ActorId, AdapterId, Decode, RequestId, Seqno, Time, TxId, encode_variants};
+use synod_types::{ActorId, AdapterId, Decode, Expiry, RequestId, Seqno, Time, TxId, encode_variants};
 use synod_worker::Reply;
 
 /// A write, authenticated and planned, not yet authorized.
@@ -28,6 +28,8 @@ pub struct ClientRequest {
     pub speculations: Vec<Bytes>,
     /// The request from which the calls were planned, if its actor has signed it.
     pub signed: Option<Arc<SignedRequest>>,
+    /// When no copy may be executed any more. `None` for a node's own requests, and for those that were forwarded before protocol 7.
+    pub expiry: Option<Expiry>,
 }
 
 impl ClientRequest {
@@ -143,6 +145,12 @@ pub enum Refusal {
     /// The time of the signature is too far from that of the block.
     #[error("the request was signed too long ago, or in the future")]
     SignatureNotCurrent = 20,
+    /// The request is past its expiry, so the ledger may have forgotten an earlier copy.
+    #[error("the request has expired; this copy was not executed")]
+    Expired = 21,
+    /// The node's disk has stalled. Only its own clients get this refusal, so it is in no message between nodes.
+    #[error("the disk of this node has stalled")]
+    DiskStalled = 22,
 }
 
 impl Refusal {
@@ -159,7 +167,8 @@ encode_variants! {
     Refusal {
         TooManyPending, NotAuthorized, NoLeader, CallCountNotAllowed, NotCommitted, LedgerUnreadable, Stopping, NoSuchAdapter,
         TooLarge, RequestIdReused, NodeRemoved, Starting, Reauthenticate, DiskSpaceLow, KeysUnavailable,
-        NetworkPaused, NotCertified, CertificatePending, SignatureRequired, SignatureInvalid, SignatureNotCurrent
+        NetworkPaused, NotCertified, CertificatePending, SignatureRequired, SignatureInvalid, SignatureNotCurrent,
+        Expired, DiskStalled
     }
 }
 

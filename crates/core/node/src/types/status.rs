@@ -24,6 +24,8 @@ pub struct Status {
     pub epoch: Epoch,
     /// Whether less disk space is free than the operator's reserve.
     pub disk_low: bool,
+    /// Whether a write or a read of the disk has missed its deadline.
+    pub disk_stalled: bool,
     /// Whether less memory is free than the operator's reserve.
     pub memory_low: bool,
     /// The pause, while the network waits for a vote after a stop of all nodes.

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use synod_node::{EntryFault, REQUEST_ID_WINDOW, Role};
-use synod_types::NodeId;
+use synod_governance::protocol::LATEST;
+use synod_ledger::SealedBlock;
+use synod_node::{EntryFault, Event, REQUEST_ID_WINDOW, Role};
+use synod_types::{Decode, NodeId, Time};
 
 use crate::harness::{Cluster, put};
 
@@ -81,4 +83,71 @@ fn followers_with_slow_clocks_lag_until_the_clock_is_corrected() {
     cluster.run_for(Duration::from_secs(2));
     assert_eq!(cluster.status(slow).committed, first.txid);
     assert_eq!(cluster.status(slow).leader, cluster.status(leader).leader);
+}
+
+/// Lets all nodes compare their clocks. Only the host of `wrong` is `seconds` ahead.
+fn compare_clocks(cluster: &mut Cluster, wrong: NodeId, seconds: i64) {
+    for node in cluster.nodes() {
+        for peer in cluster.nodes().filter(|peer| *peer != node) {
+            cluster.event(node, Event::PeerProtocol { peer, protocol: LATEST });
+        }
+    }
+    // The first call only delivers those events.
+    for node in cluster.nodes().chain(cluster.nodes()) {
+        let error = if node == wrong { seconds * 1_000_000 } else { 0 };
+        cluster.compare_clocks(node, Time(cluster.now().0.checked_add_signed(error).unwrap()));
+    }
+}
+
+/// Checks that the last block of `node` has the true time.
+fn assert_true_time(cluster: &Cluster, node: NodeId) {
+    let time = SealedBlock::from_shared(&cluster.log(node).last().unwrap().payload).unwrap().header.time;
+    assert!(time.0.abs_diff(cluster.now().0) < 2_000_000, "{time:?} at {:?}", cluster.now());
+}
+
+#[test]
+fn a_node_with_a_wrong_clock_leads_with_the_true_time() {
+    let first = Cluster::new(3).run_until_leader();
+    for seconds in [5, 35, 70, 3_600, 100_000_000].into_iter().flat_map(|seconds| [seconds, -seconds]) {
+        let mut cluster = Cluster::with_clock(3, first, seconds);
+        compare_clocks(&mut cluster, first, seconds);
+        assert_eq!(cluster.run_until_leader(), first);
+        cluster.write(first, 1, put(7, "written")).unwrap();
+        assert_true_time(&cluster, first);
+        assert_eq!(cluster.refused_entries, []);
+    }
+}
+
+#[test]
+fn a_follower_whose_clock_has_stood_still_catches_up() {
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.run_until_leader();
+    let frozen = cluster.nodes().find(|node| *node != leader).unwrap();
+    compare_clocks(&mut cluster, frozen, 0);
+    let frozen_at = cluster.now();
+    cluster.skip(Duration::from_secs(3_600), |node, now| if node == frozen { frozen_at } else { now });
+    let leader = cluster.run_until_leader();
+    cluster.submit(leader, 1_000, 1, put(7, "written"));
+    cluster.run_for(Duration::from_secs(1));
+    assert_eq!(cluster.read(frozen, 7), None);
+    compare_clocks(&mut cluster, frozen, -3_600);
+    cluster.run_for(Duration::from_secs(10));
+    assert_eq!(cluster.read(frozen, 7), Some("written".into()));
+}
+
+#[test]
+fn a_network_works_while_its_last_block_is_far_ahead() {
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.run_until_leader();
+    cluster.write(leader, 1, put(7, "ahead")).unwrap();
+    cluster.run_idle();
+    let nodes: Vec<_> = cluster.nodes().collect();
+    for node in &nodes {
+        cluster.stop(*node);
+        cluster.set_clock_forward(*node, -3_600);
+    }
+    nodes.into_iter().for_each(|node| cluster.start(node));
+    let leader = cluster.run_until_leader();
+    cluster.write(leader, 2, put(7, "corrected")).unwrap();
+    assert_eq!(cluster.refused_entries, []);
 }

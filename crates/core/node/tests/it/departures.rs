@@ -127,6 +127,7 @@ fn a_late_content_makes_the_count_of_its_node_worthless() {
         calls: vec![Request::AnnounceDeparture(List::default()).to_bytes().into()],
         speculations: Vec::new(),
         signed: None,
+        expiry: None,
     };
     removal.send(removal.old, Event::Requests(vec![request]));
 

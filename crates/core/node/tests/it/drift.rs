@@ -86,7 +86,8 @@ impl Year {
         }
         assert_eq!(leaders.len(), 3);
         let now = self.cluster.now();
-        Ok(Duration::from_micros((0..3).map(|at| clock(&self.slews, at, now).0.abs_diff(now.0)).max().unwrap()))
+        let errors = self.cluster.nodes().map(|node| self.cluster.network_time(node).0.abs_diff(now.0));
+        Ok(Duration::from_micros(errors.max().unwrap()))
     }
 
     fn steer(&mut self) {

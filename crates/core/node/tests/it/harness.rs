@@ -387,6 +387,12 @@ impl Cluster {
         }
     }
 
+    /// The network's time as `node` knows it.
+    pub fn network_time(&self, node: NodeId) -> Time {
+        let machine = &self.machines[&node];
+        machine.node.as_ref().unwrap().network_time(machine.clock(self.now))
+    }
+
     /// Calls [`Node::compare_clocks`], and delivers the messages.
     pub fn compare_clocks(&mut self, node: NodeId, host: Time) -> Time {
         let machine = self.machines.get_mut(&node).unwrap();

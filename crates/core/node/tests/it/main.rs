@@ -11,6 +11,7 @@ mod departures;
 mod disk_space;
 mod drift;
 mod epochs;
+mod expiry;
 mod floods;
 mod forgetting;
 mod forwarding;

@@ -143,10 +143,22 @@ fn read_key(path: &Path) -> Result<PlatformKey, Failure> {
 /// If the path is not usable.
 pub fn key_file(node: &Path) -> Result<PathBuf, Failure> {
     let node = std::path::absolute(node).hint("choose another directory with --dir")?;
-    Ok(node.with_file_name("platform.key"))
+    let beside = node.file_name().map(|_| node.with_file_name(KEY_FILE));
+    if let Some(file) = beside.as_ref().filter(|file| file.exists()) {
+        return Ok(file.clone());
+    }
+    // The path may end in `..`, or in a link to a node that has moved together with its key.
+    let beside_target = node.canonicalize().map(|target| target.with_file_name(KEY_FILE));
+    match (beside, beside_target) {
+        (Some(_), Ok(file)) if file.exists() => Ok(file),
+        (Some(file), _) => Ok(file),
+        (None, file) => file.hint("choose another directory with --dir"),
+    }
 }
 
-pub(super) fn endorsements_file(node: &Path) -> Result<PathBuf, Failure> {
+const KEY_FILE: &str = "platform.key";
+
+pub(crate) fn endorsements_file(node: &Path) -> Result<PathBuf, Failure> {
     Ok(key_file(node)?.with_extension("crt"))
 }
 

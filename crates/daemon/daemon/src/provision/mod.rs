@@ -130,7 +130,7 @@ pub async fn ask_running_nodes(dir: &NodeDir) -> Result<LedgerKeys, Failure> {
     let platform = Arc::new(platform::of_node(dir)?);
     let config = dir.config().hint("set --dir to the directory of a node")?;
     let slots = SlotKey::read_all(dir, &platform)?;
-    let nodes = SlotKey::lock_all(&slots, config.network, &platform, &ledger_files::stored(&config.directory)?)?;
+    let nodes = SlotKey::lock_all(&slots, config.network, &platform, &ledger_files::stored(dir)?)?;
     let (mut reason, mut is_removed) = (String::new(), false);
     for address in std::iter::once(&config.peer_address).chain(config.peers.values()) {
         for node in &nodes {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use synod_crypto::slot::slot_of;
 use synod_crypto::{Certificate, NodeKey};
-use synod_enclave::{LockedNode, StoredLedger};
+use synod_enclave::{LockedNode, StartingNode, StoredLedger};
 use synod_tee::Platform;
 use synod_types::{Digest, NodeId};
 
@@ -61,6 +61,12 @@ impl SlotKey {
         Ok(Self::read_all(dir, platform)?.pop().expect("a node has at least one key"))
     }
 
+    /// Checks that TLS accepts the key together with its certificate.
+    pub fn check_certificate(&self) -> Result<(), Failure> {
+        let checked = StartingNode::new(&self.certificate, &self.key).map(drop);
+        checked.hint("restore slot.key and slot.crt of this node; they belong together")
+    }
+
     /// One locked node for each of these keys.
     pub fn lock_all(
         slots: &[Self],
@@ -70,6 +76,7 @@ impl SlotKey {
     ) -> Result<Vec<Arc<LockedNode>>, Failure> {
         let all: Vec<_> = slots.iter().map(|slot| slot.key.clone()).collect();
         let lock = |slot: &Self| {
+            slot.check_certificate()?;
             let (certificate, key) = (slot.certificate.clone(), slot.key.clone());
             let node = LockedNode::new(network, certificate, key, &all, Arc::clone(platform), ledger);
             Ok(Arc::new(node.hint(VERIFY)?.in_slot(slot.replaces)))

@@ -29,6 +29,7 @@ use super::steps::{self, wait_at_most, wait_for};
 use super::{INIT, PLATFORM_KEY_ITEM, clock, data_disk, dhcp, drivers, guest_device, quarantine, serial_proposal};
 use crate::failure::{Failure, Hint};
 use crate::file::{Access, write};
+use crate::log::{self, LogFormat};
 use crate::node_dir::{IN_VM, NodeDir, PROPOSAL};
 use crate::platform;
 
@@ -51,6 +52,8 @@ pub fn init() -> ! {
 /// Takes all [`steps`], and waits for the end of the node. Sets `provider` as soon as it is known.
 fn boot(power: &Arc<Power>, provider: &mut Option<Provider>) -> Result<ExitStatus, Failure> {
     prepare_kernel().hint(OWN_IMAGE)?;
+    // The host may stop reading the serial port.
+    log::start(LogFormat::Text);
     eprintln!("{} {}", steps::STARTED, env!("CARGO_PKG_VERSION"));
     let unloaded = drivers::load_common();
     power.watch();
@@ -83,9 +86,9 @@ fn prepare_kernel() -> io::Result<()> {
     for (kind, path) in [("devtmpfs", "/dev"), ("proc", "/proc"), ("sysfs", "/sys")] {
         mount(kind, path, kind, MountFlags::NOSUID | MountFlags::NOEXEC, None)?;
     }
-    let log = File::options().write(true).open("/dev/ttyS0")?;
-    dup2_stdout(&log)?;
-    dup2_stderr(&log)?;
+    let serial_port = File::options().write(true).open("/dev/ttyS0")?;
+    dup2_stdout(&serial_port)?;
+    dup2_stderr(&serial_port)?;
     // The host could send keys on the serial line that make the kernel show its state.
     fs::write("/proc/sys/kernel/sysrq", "0")?;
     // The default allows fewer connections than a node accepts.

@@ -19,6 +19,7 @@ use rustix::system::{RebootCommand, reboot};
 use super::shutdown::{self, Shutdown};
 use super::steps::{HALTED, REBOOTING};
 use crate::failure::{DISK_FAILED, REFUSED, REMOVED};
+use crate::log;
 
 /// What a VM does last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,6 +114,7 @@ impl Power {
 }
 
 fn shut_down(command: RebootCommand) {
+    log::flush();
     rustix::fs::sync();
     let _ = reboot(command);
 }

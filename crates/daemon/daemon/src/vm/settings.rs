@@ -14,7 +14,7 @@ use synod_host::NodeConfig;
 use synod_types::NodeId;
 
 use super::settings_files::{
-    ENDORSEMENTS, Files, NODE_FILES, OPERATOR_FILES, OWN_KEY, check_collateral, read_decrypted_files, write_files,
+    Files, NODE_FILES, OPERATOR_FILES, OWN_KEY, check_collateral, read_decrypted_files, write_files,
 };
 use crate::admission::Applicant;
 use crate::failure::{Failure, unreadable};
@@ -75,7 +75,7 @@ impl Settings {
         {
             return Err(unreadable(&node.join(missing))(ErrorKind::NotFound.into()));
         }
-        let path = node.with_file_name(ENDORSEMENTS);
+        let path = crate::platform::endorsements_file(node)?;
         let endorsements =
             match (synod_files::text(&path, synod_files::SMALL_FILE_BYTES_MAX), synod_files::chain(&path)) {
                 // Intel's collateral contains certificates too.

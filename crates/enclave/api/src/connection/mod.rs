@@ -6,6 +6,9 @@ pub mod writes;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use synod_node::Arrivals;
+use synod_transport::Lock;
+use synod_types::Expiry;
 use tokio::sync::Semaphore;
 
 use crate::admission::worker_turns::WorkerTurns;
@@ -40,6 +43,7 @@ pub struct Connection {
     pub was_brief: AtomicBool,
     /// Limits the jobs of all connections of the actor.
     pub actor_turns: WorkerTurns,
+    arrivals: Lock<Arrivals>,
 }
 
 impl Connection {
@@ -55,9 +59,15 @@ impl Connection {
             brief_reads: Arc::new(Semaphore::new(POOL_BRIEF_READS_MAX)),
             was_brief: AtomicBool::new(false),
             actor_turns: service.admission.worker_turns.of(client.actor()),
+            arrivals: Lock::new(service.node.connect()),
             service,
             client,
             purpose,
         })
+    }
+
+    /// The expiry for a write that arrives now without one.
+    pub fn default_expiry(&self) -> Expiry {
+        self.service.node.default_expiry(&mut self.arrivals.lock())
     }
 }

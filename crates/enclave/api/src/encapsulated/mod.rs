@@ -146,7 +146,7 @@ async fn receive(
         Err(failure) => return refuse(failure),
     };
     if let Some(probe) = Probe::at(&target) {
-        return Ok(Received::Other(probe.reply(readiness::is_ready(service)).await));
+        return Ok(Received::Other(probe.reply(readiness::is_ready(service), readiness::fault(service)).await));
     }
     match (facts.method, target.as_str()) {
         (Some(Method::Post), PATH) => {}

@@ -58,6 +58,7 @@ impl From<Refusal> for Failure {
                 "KeysUnavailable",
                 "retry later or at another node, with the same request id; synod node status shows which nodes respond",
             ),
+            Refusal::DiskStalled => (503, "DiskStalled", "retry at another node with the same request id"),
             Refusal::Stopping => (503, "Stopping", "retry at another node with the same request id"),
             Refusal::NodeRemoved => (
                 503,
@@ -100,6 +101,12 @@ impl From<Refusal> for Failure {
                 503,
                 "SignatureNotCurrent",
                 "check the client's clock, and that the time is in microseconds; then sign again and retry with the same request id",
+            ),
+            // A retry of a client that sends no expiry gets a new one from the node.
+            Refusal::Expired => (
+                503,
+                "RequestExpired",
+                "an earlier attempt may have been executed; within 30 s of the first one, retry with the same request id and a new synod-expiry, or none",
             ),
             Refusal::TooLarge => (413, "TooLarge", "split the request"),
             Refusal::NoSuchAdapter => (

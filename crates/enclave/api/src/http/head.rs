@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use httparse::Status;
 use synod_governance::view::EventPlace;
-use synod_types::{RequestId, TxId, limits};
+use synod_types::{Expiry, RequestId, TxId, limits};
 use synod_worker::Method;
 
 use crate::http::error::Failure;
@@ -49,6 +49,8 @@ pub struct Facts {
 pub struct ReadOptions {
     /// `synod-request-id`: identifies retries of the same request.
     pub request_id: Option<RequestId>,
+    /// `synod-expiry`: when no copy of the write may be executed any more.
+    pub expiry: Option<Expiry>,
     /// `synod-at-least`: respond after this transaction is applied.
     pub at_least: Option<TxId>,
     /// `synod-consistency: linearizable`.
@@ -75,6 +77,10 @@ impl ReadOptions {
         } else if name.eq_ignore_ascii_case(b"synod-at-least") {
             let txid = text.parse().map_err(|_| header_refused("synod-at-least is not view.seqno, such as 2.14"))?;
             self.at_least = Some(txid);
+        } else if name.eq_ignore_ascii_case(b"synod-expiry") {
+            let expiry =
+                text.parse().map_err(|_| header_refused("synod-expiry is not seqno+seconds, such as 14+60"))?;
+            self.expiry = Some(expiry);
         } else if name.eq_ignore_ascii_case(b"synod-consistency") {
             if text != "linearizable" {
                 return Err(header_refused("synod-consistency is not `linearizable`"));
@@ -315,12 +321,13 @@ mod tests {
     fn a_head_is_parsed_with_all_its_options() {
         let text = "PUT /app/log/7?x=1 HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\nsynod-At-Least: 2.14\r\n\
                     Synod-Request-Id: a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5\r\nsynod-consistency: linearizable\r\n\
-                    Last-Event-ID: 2.14/3\r\nSynod-Recent: true\r\n\
+                    Last-Event-ID: 2.14/3\r\nSynod-Recent: true\r\nSynod-Expiry: 14+60\r\n\
                     Expect: 100-continue\r\nConnection: foo, Close\r\n\r\nhello";
         let head = parse_ok(text);
         assert_eq!((head.target, head.size, head.refused), ("/app/log/7?x=1", text.len() - 5, None));
         let options = ReadOptions {
             request_id: Some(RequestId([0xa5; 16])),
+            expiry: Some(Expiry { after: Seqno(14), seconds: 60 }),
             at_least: Some("2.14".parse().unwrap()),
             linearizable: true,
             recent: true,
@@ -383,6 +390,7 @@ mod tests {
             ("GET / HTTP/1.1\r\nhost: a\r\nsynod-at-least: 2\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nhost: a\r\nsynod-request-id: 00\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nhost: a\r\nsynod-consistency: eventual\r\n\r\n", 400),
+            ("PUT / HTTP/1.1\r\nhost: a\r\nsynod-expiry: 60\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nhost: a\r\nsynod-recent: maybe\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nhost: a\r\nlast-event-id: yesterday\r\n\r\n", 400),
         ] {

@@ -90,9 +90,10 @@ impl ClientListener {
         })
     }
 
-    /// Ends expired waits, drops expired keys, and updates the gauge of sessions. Called about once a second.
+    /// Ends expired waits, looks for a pause, drops expired keys, and updates the gauge of sessions. Called about once a second.
     pub fn tick(&self, now: Instant) {
         self.service.committed.waits.expire(now);
+        self.service.node.tick();
         self.service.telemetry.metrics.sessions.set(self.table.lock().count() as u64);
         self.encapsulation.keys.expire(now);
     }

@@ -11,6 +11,7 @@ use synod_governance::statement::may_propose;
 use synod_ledger::{CertifiedReceipt, RootProof};
 use synod_node::{ClaimedCall, Query, QueryAnswer, Refusal};
 use synod_transport::Permit;
+use synod_types::boundary::FileKind;
 use synod_types::{AdapterId, Decode, Digest, Encode, Time, TxId};
 use synod_worker::{ContentType, Reply};
 
@@ -86,7 +87,9 @@ impl Exchange {
                     let content = payloads.read(id, &record);
                     (content.map_or_else(|| PayloadRefusal::ContentMissing.reply(), with), service.committed.latest())
                 };
-                self.read_in(&service.pools.payloads, read).await
+                let read = self.read_in(&service.pools.payloads, read);
+                let read = service.telemetry.stalled_files.unless_stalled(FileKind::Payloads, read).await;
+                read.unwrap_or_else(|| Err(synod_node::Refusal::DiskStalled.into()))
             }
             PayloadRoute::Write => {
                 let written = payloads.write(actor, id, record, body).await;

@@ -37,6 +37,7 @@ impl Exchange {
             calls,
             speculations,
             signed: self.signed.clone(),
+            expiry: self.expiry,
         };
         Submission { result: self.send(request), at: Instant::now() }
     }

@@ -84,7 +84,7 @@ where
         service.telemetry.metrics.failures.count();
         Some(failure.reply())
     };
-    respond_once(io, protocol, readiness::is_ready(service), reply).await
+    respond_once(io, protocol, readiness::is_ready(service), readiness::fault(service), reply).await
 }
 
 /// How long a client without a session may stay connected: a slow line's request head, and the response.

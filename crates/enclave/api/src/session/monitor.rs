@@ -46,5 +46,5 @@ where
         let message = "the certificate of a monitor allows only GET /node/metrics, /liveness and /readiness";
         Some(Failure::new(403, "MetricsOnly", message, hint).reply())
     };
-    respond_once(io, protocol, readiness::is_ready(service), reply).await
+    respond_once(io, protocol, readiness::is_ready(service), readiness::fault(service), reply).await
 }

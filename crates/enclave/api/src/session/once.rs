@@ -19,7 +19,7 @@ use crate::probe::Probe;
 use crate::session::SESSIONLESS_TIME_MAX;
 use crate::session::h2::answer_at_once;
 
-/// Responds to the first request head and closes the connection. Probes get their answer from `is_ready`. For other
+/// Responds to the first request head and closes the connection. Probes get their answer from `is_ready` and `fault`. For other
 /// requests, `reply` gets whether the method is GET, and the target.
 ///
 /// # Errors
@@ -28,6 +28,7 @@ pub async fn respond_once<S>(
     io: S,
     protocol: Protocol,
     is_ready: impl Future<Output = bool>,
+    fault: Option<&'static str>,
     reply: impl FnOnce(bool, &str) -> Option<Reply>,
 ) -> io::Result<()>
 where
@@ -35,8 +36,8 @@ where
 {
     let exchange = async {
         match protocol {
-            Protocol::Http1 => http1(io, is_ready, reply).await,
-            Protocol::Http2 => http2(io, is_ready, reply).await,
+            Protocol::Http1 => http1(io, is_ready, fault, reply).await,
+            Protocol::Http2 => http2(io, is_ready, fault, reply).await,
         }
     };
     timeout(SESSIONLESS_TIME_MAX, exchange).await?
@@ -45,6 +46,7 @@ where
 async fn http1<S>(
     mut io: S,
     is_ready: impl Future<Output = bool>,
+    fault: Option<&'static str>,
     reply: impl FnOnce(bool, &str) -> Option<Reply>,
 ) -> io::Result<()>
 where
@@ -53,7 +55,9 @@ where
     let mut input = BytesMut::new();
     let reply = loop {
         match parse(&input) {
-            Ok(Some(head)) => break answer(head.facts.method == Some(Method::Get), head.target, is_ready, reply).await,
+            Ok(Some(head)) => {
+                break answer(head.facts.method == Some(Method::Get), head.target, is_ready, fault, reply).await;
+            }
             Ok(None) => {}
             Err(failure) => break Some(failure.reply()),
         }
@@ -73,6 +77,7 @@ where
 async fn http2<S>(
     io: S,
     is_ready: impl Future<Output = bool>,
+    fault: Option<&'static str>,
     reply: impl FnOnce(bool, &str) -> Option<Reply>,
 ) -> io::Result<()>
 where
@@ -85,7 +90,7 @@ where
     if let Some(first) = connection.accept().await {
         let (request, mut respond) = first.map_err(io::Error::other)?;
         let (is_get, target) = (request.method() == http::Method::GET, request.uri().path());
-        let Some(reply) = answer(is_get, target, is_ready, reply).await else { return Ok(()) };
+        let Some(reply) = answer(is_get, target, is_ready, fault, reply).await else { return Ok(()) };
         answer_at_once(Response { reply, txid: None }, &mut respond).map_err(io::Error::other)?;
         connection.graceful_shutdown();
     }
@@ -100,10 +105,11 @@ async fn answer(
     is_get: bool,
     target: &str,
     is_ready: impl Future<Output = bool>,
+    fault: Option<&'static str>,
     reply: impl FnOnce(bool, &str) -> Option<Reply>,
 ) -> Option<Reply> {
     match Probe::at(target) {
-        Some(probe) => Some(probe.reply(is_ready).await),
+        Some(probe) => Some(probe.reply(is_ready, fault.filter(|_| is_get)).await),
         None => reply(is_get, target),
     }
 }

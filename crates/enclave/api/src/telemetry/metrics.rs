@@ -55,6 +55,7 @@ impl Metrics {
         self.last.set(status.last.seqno.0);
         self.committed.set(status.committed.seqno.0);
         self.epoch.set(status.epoch.0.into());
+        self.disk_stalled.set(status.disk_stalled.into());
         self.paused.set(status.pause.is_some().into());
     }
 }
@@ -176,6 +177,8 @@ metrics! {
     Gauge paused "synod_paused" "1 while the network waits for a vote after a stop of all nodes, else 0.";
     Gauge actor_expiry "synod_actor_expiry_timestamp_seconds" "When the first registered certificate of an actor expires.";
     Gauge disk_low "synod_disk_low" "1 while less is free on this node's disk than its reserve, else 0.";
+    Gauge disk_stalled "synod_disk_stalled" "1 while a write or a read that this node needs has waited for its disk for some seconds, else 0.";
+    Gauge files_stalled "synod_files_stalled" "Kinds of files, such as payloads or the archive, on which an operation does not return.";
     Gauge state_differs "synod_state_differs" "1 once the state of this node has differed from that of the leader, else 0.";
     Gauge state_confirmed "synod_state_confirmed_entry" "The log entry of the last snapshot whose digest equals the one in the ledger, or 0.";
     Gauge records_missing "synod_ledger_missing_records" "Older records that a node has still to fetch after it has joined from a snapshot.";

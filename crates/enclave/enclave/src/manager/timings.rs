@@ -138,6 +138,7 @@ mod tests {
             calls: vec![Bytes::new()],
             speculations: Vec::new(),
             signed: None,
+            expiry: None,
         };
         vec![request; count]
     }

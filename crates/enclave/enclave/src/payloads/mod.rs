@@ -25,7 +25,7 @@ use synod_governance::Tables;
 use synod_jail::QueryFailed;
 use synod_peers::{Peer, PeerNetwork};
 use synod_transport::{Lock, Quota, TaskThread};
-use synod_types::boundary::SealedFiles;
+use synod_types::boundary::{FileKind, SealedFiles};
 use synod_types::{ActorId, NodeId, Seqno};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -123,14 +123,15 @@ impl Payloads {
         written.unwrap_or(Err(Refusal::ContentNotStored))
     }
 
-    /// Runs `job` in the turn of `actor`; `None` if it panics. One thread does all work on the files, so no two jobs overlap.
+    /// Runs `job` in the turn of `actor`; `None` if it panics, or the files stall. One thread does all work on the files, so no two jobs overlap.
     async fn on_disk<T: Send + 'static>(
         self: &Arc<Self>,
         actor: ActorId,
         job: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> Option<T> {
         let payloads = Arc::clone(self);
-        self.service.pools.payloads.run(actor, (), move || job(&payloads)).await
+        let job = self.service.pools.payloads.run(actor, (), move || job(&payloads));
+        self.service.telemetry.stalled_files.unless_stalled(FileKind::Payloads, job).await?
     }
 
     /// The record of a payload, if `actor` may read it and this node must store it.

@@ -12,6 +12,7 @@ mod panics;
 mod removal;
 mod serving;
 mod shares;
+mod stalled_disk;
 mod world;
 
 use bytes::Bytes;

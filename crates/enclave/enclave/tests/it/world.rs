@@ -140,6 +140,7 @@ impl Network {
             enclave: Mutex::default(),
             early: Mutex::default(),
             held: Mutex::default(),
+            stalled: Mutex::default(),
             outlets: Mutex::default(),
             log: Mutex::new((setup.ledger.records)(LogIndex(1)).flatten().map(open).collect()),
             vote: Mutex::new(setup.vote.clone().map(open)),

@@ -17,6 +17,7 @@ mod supervision;
 #[cfg(test)]
 mod tests;
 mod watchdog;
+mod worker_log;
 
 use std::io;
 use std::sync::mpsc::Sender;

@@ -6,10 +6,12 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, ExitStatus};
 use std::sync::OnceLock;
+use std::thread::JoinHandle;
 
 use synod_transport::Lock;
 
 use super::watchdog::Watchdog;
+use super::worker_log;
 use crate::child::own_program;
 use crate::confinement::{ATTEMPTS, Confinement};
 use crate::pipes::{Descriptors, Pipes};
@@ -32,6 +34,8 @@ pub enum Launcher {
 #[derive(Default)]
 pub struct Process {
     child: Option<Lock<Child>>,
+    /// The thread that logs what the process prints.
+    log: Lock<Option<JoinHandle<()>>>,
     pub confinement: Confinement,
     /// Why the manager has killed it.
     offence: OnceLock<String>,
@@ -64,12 +68,16 @@ impl Launcher {
             Self::Process => {
                 let (own, theirs) = UnixStream::pair()?;
                 descriptors.send(own)?;
+                let (output, log) = worker_log::start()?;
                 let child = own_program("synod-worker", WORKER_ARGUMENT)?
                     .stdin(OwnedFd::from(theirs))
+                    .stdout(output.try_clone()?)
+                    .stderr(output)
                     // Ctrl-C must reach only the node, which needs the worker for its last responses.
                     .process_group(0)
                     .spawn()?;
                 process.child = Some(Lock::new(child));
+                process.log = Lock::new(Some(log));
             }
             #[cfg(any(test, feature = "testing"))]
             Self::Threads(kits) => {
@@ -125,7 +133,13 @@ impl Process {
 
     fn reap(&self) -> Option<ExitStatus> {
         self.kill();
-        self.child.as_ref()?.lock().wait().ok()
+        let status = self.child.as_ref()?.lock().wait().ok()?;
+        // The worker's last lines say why it has ended. It cannot start processes, so its pipe is closed now.
+        let log = self.log.lock().take();
+        if let Some(log) = log {
+            let _ = log.join();
+        }
+        Some(status)
     }
 }
 

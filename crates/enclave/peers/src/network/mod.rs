@@ -1,5 +1,6 @@
 //! The connections of a running node to other nodes: it accepts and dials them, and authenticates and attests each peer.
 
+mod clones;
 mod dial;
 mod evidence;
 mod keys;
@@ -21,7 +22,8 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use crate::channels::{Claim, Peers};
+use crate::channels::{Claim, Peers, is_replaced};
+use crate::network::clones::{End, ShortChannels};
 use crate::network::dial::{dial_all, probe_isolated_peers};
 use crate::nodes::{NodeKeys, Peer, PeerStatus};
 use crate::provider::KeyProvider;
@@ -85,6 +87,7 @@ pub struct PeerNetwork {
     refusal_logged: Lock<Option<Instant>>,
     /// The slots whose key renewals were checked a moment ago.
     renewals_checked: Lock<Vec<(NodeId, Instant)>>,
+    short_channels: Lock<ShortChannels>,
 }
 
 /// An accepted connection whose peer is authenticated, and not yet attested.
@@ -144,6 +147,7 @@ impl PeerNetwork {
             open_channels: AtomicUsize::new(0),
             refusal_logged: Lock::default(),
             renewals_checked: Lock::default(),
+            short_channels: Lock::default(),
         });
         channels.spawn(Arc::clone(&network.attester).keep_renewing());
         channels.spawn(dial_all(Arc::clone(&network)));
@@ -240,7 +244,32 @@ impl PeerNetwork {
             }
             _ => tracing::info!(target: LOG_TARGET, peer = %node, "peer closed the connection"),
         }
+        if let (Err(error), PeerStatus::Listed) = (&result, status) {
+            self.warn_of_clones(node, error);
+        }
         result
+    }
+
+    /// Warns if the channels to `peer` keep ending with errors like this one.
+    fn warn_of_clones(&self, peer: NodeId, error: &io::Error) {
+        use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+        let end = if is_replaced(error) {
+            End::Replaced
+        } else if peer < self.own.node && matches!(error.kind(), UnexpectedEof | ConnectionReset | BrokenPipe) {
+            End::Dropped
+        } else {
+            return;
+        };
+        if !self.short_channels.lock().note(Instant::now(), peer, end) {
+            return;
+        }
+        let cause = match end {
+            End::Replaced => {
+                "connections of this peer keep replacing each other; a clone of it probably runs with the same key"
+            }
+            End::Dropped => "the peer keeps dropping new connections; a clone of this node may run with the same key",
+        };
+        tracing::warn!(target: LOG_TARGET, %peer, hint = clones::HINT, "{cause}");
     }
 }
 

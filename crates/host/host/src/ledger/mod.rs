@@ -55,6 +55,7 @@ pub use error::LedgerError;
 pub(crate) use error::doing;
 pub use gap::{Gap, GapWriter, has_gap};
 use listing::Listing;
+pub use open::is_locked;
 pub use read::{ArchiveRead, RecordReader, Records, UnindexedRead};
 pub use repair::{DamagedPart, LedgerFiles};
 
@@ -377,7 +378,7 @@ pub fn file_system_space(directory: &Path) -> io::Result<Space> {
 
 /// The maximum size of a chunk file. It holds the largest record, and is small enough to be read as a whole when a node
 /// starts.
-const CHUNK_BYTES_MAX: usize = BLOCK_BYTES_MAX + (1 << 20);
+pub(crate) const CHUNK_BYTES_MAX: usize = BLOCK_BYTES_MAX + (1 << 20);
 
 /// The size at which the buffer is written within a group.
 const BUFFER_BYTES_MAX: usize = 4 << 20;

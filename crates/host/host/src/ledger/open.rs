@@ -1,6 +1,7 @@
 //! Opens a ledger directory. The records that a start needs are read once, and only a torn tail is truncated.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -41,21 +42,54 @@ impl Ledger {
         let mut ledger = Self::empty(directory, network, fsync, storage);
         remove_incomplete(directory)?;
         let gap_end = gap::recover(directory, fsync)?;
-        let paths = chunk_paths(directory)?;
-        let needed_from = ledger.newest_snapshot()?;
+        ledger.read_files(gap_end, Access::Write, &|| ())?;
+        sync_all(directory, &ledger.files, fsync)?;
+        gap_end.into_iter().for_each(|end| ledger.note_gap(end));
+        Ok(ledger)
+    }
+
+    /// Checks the files in `directory` as [`Self::open`] does, but changes nothing and takes no lock. Calls `progress` for each file.
+    /// The ledger must have no [gap](super::has_gap). Returns the index of its next record.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub fn inspect(directory: &Path, network: Digest, progress: &dyn Fn()) -> Result<Option<LogIndex>, LedgerError> {
+        let unlocked = File::open(directory).map_err(doing("open", directory))?;
+        let storage = Storage::Directory { _lock: unlocked, vote_writer: VoteWriter::default() };
+        let mut ledger = Self::empty(directory, network, Fsync::Never, storage);
+        ledger.read_files(None, Access::Read, progress)?;
+        // The files that a node changes in place.
+        let last = ledger.files.last().map(|file| file.place.path.clone());
+        for path in last.into_iter().chain([directory.join(LOCK)]).filter(|path| path.exists()) {
+            OpenOptions::new().append(true).open(&path).map_err(doing("write", &path))?;
+        }
+        Ok(ledger.next_index())
+    }
+
+    /// Lists and checks the chunk files. With [`Access::Write`], truncates a torn tail.
+    fn read_files(
+        &mut self,
+        gap_end: Option<LogIndex>,
+        access: Access,
+        progress: &dyn Fn(),
+    ) -> Result<(), LedgerError> {
+        let network = self.network;
+        let paths = chunk_paths(&self.directory)?;
+        let needed_from = self.newest_snapshot()?;
         let last = paths.len().saturating_sub(1);
         let next_indexes: Vec<_> = paths.iter().skip(1).map(|(first_index, _)| *first_index).collect();
         for (number, (first_index, path)) in paths.into_iter().enumerate() {
-            let expected = ledger.next_index().filter(|_| Some(first_index) != gap_end);
+            progress();
+            let expected = self.next_index().filter(|_| Some(first_index) != gap_end);
             let is_unread = |next: &&LogIndex| **next <= needed_from && Some(**next) != gap_end;
             if let Some(next_index) = next_indexes.get(number).filter(is_unread) {
                 let archived = ChunkFile::later(Place::file(path.clone()), 0, first_index, *next_index);
                 if archived.is_archived() {
-                    ledger.files.push(archived.into());
+                    self.files.push(archived.into());
                     continue;
                 }
                 let size = archived.size()?;
-                ledger.files.push(unread(
+                self.files.push(unread(
                     (Place::file(path), size),
                     *next_index,
                     expected.unwrap_or(first_index),
@@ -70,16 +104,15 @@ impl Ledger {
             let bytes = Bytes::from(bytes?);
             let (file, tail) = check(Place::file(path), bytes, first_index, expected, network)?;
             match tail.map_err(|damage| file.damaged(damage))? {
-                Tail::Whole => ledger.files.push(file.into()),
+                Tail::Whole => self.files.push(file.into()),
                 Tail::Torn { offset } if number != last => {
                     return Err(LedgerError::FileCutShort { path: file.place.path, offset });
                 }
-                Tail::Torn { offset } => ledger.files.extend(cut(file, offset)?.map(Arc::new)),
+                Tail::Torn { .. } if access == Access::Read => self.files.push(file.into()),
+                Tail::Torn { offset } => self.files.extend(cut(file, offset)?.map(Arc::new)),
             }
         }
-        sync_all(directory, &ledger.files, fsync)?;
-        gap_end.into_iter().for_each(|end| ledger.note_gap(end));
-        Ok(ledger)
+        Ok(())
     }
 
     pub(super) fn open_device(path: &Path, network: Digest, fsync: Fsync, access: Access) -> Result<Self, LedgerError> {
@@ -149,13 +182,18 @@ impl Ledger {
 }
 
 pub(super) fn lock(directory: &Path) -> Result<File, LedgerError> {
-    let path = directory.join("lock");
+    let path = directory.join(LOCK);
     let file = OpenOptions::new().create(true).append(true).open(&path).map_err(doing("open", &path))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(LedgerError::DirectoryInUse { path: directory.into() }),
         Err(TryLockError::Error(error)) => Err(doing("lock", &path)(error)),
     }
+}
+
+/// Whether a process uses the ledger in `directory`.
+pub fn is_locked(directory: &Path) -> bool {
+    File::open(directory.join(LOCK)).is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }
 
 /// Removes incomplete files that a crash left.
@@ -268,8 +306,14 @@ fn sync_all(directory: &Path, files: &[Arc<ChunkFile>], fsync: Fsync) -> Result<
     vote::sync(directory, fsync)?;
     sync::directory(directory, fsync)?;
     // The directory itself may be new, so sync its parent.
-    directory
-        .parent()
-        .filter(|parent| !parent.as_os_str().is_empty())
-        .map_or(Ok(()), |parent| sync::directory(parent, fsync))
+    let Some(parent) = directory.parent().filter(|parent| !parent.as_os_str().is_empty()) else { return Ok(()) };
+    match sync::directory(parent, fsync) {
+        // The node's user may pass through the root of a volume without the right to list it.
+        Err(LedgerError::Io { source, .. }) if source.kind() == ErrorKind::PermissionDenied => {
+            sync::file_system(directory, fsync)
+        }
+        synced => synced,
+    }
 }
+
+const LOCK: &str = "lock";

@@ -11,6 +11,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::disk::{self, Job};
 use crate::disk_space::SpaceMonitor;
+use crate::file_watch::FileWatch;
 use crate::ledger_reads::LedgerReads;
 use crate::network::Sink;
 
@@ -71,7 +72,14 @@ impl World {
             ToEnclave::FreeSpace(_) => {}
             message => sink(message),
         });
-        disk::run(self.ledger.take().unwrap(), monitor, LedgerReads::start(&sink).unwrap(), jobs, &sink)
+        disk::run(
+            self.ledger.take().unwrap(),
+            monitor,
+            LedgerReads::start(&sink, FileWatch::default()).unwrap(),
+            jobs,
+            &sink,
+            &FileWatch::default(),
+        )
     }
 
     fn all(&mut self) -> Vec<LogRecord> {
@@ -362,7 +370,7 @@ fn files_without_an_index_are_read_on_another_thread() {
     world.write(records(1..=40, 1));
     let (sender, results) = std::sync::mpsc::channel();
     let sink: Sink = Arc::new(move |message| sender.send((std::thread::current().id(), message)).unwrap());
-    let mut reads = LedgerReads::start(&sink).unwrap();
+    let mut reads = LedgerReads::start(&sink, FileWatch::default()).unwrap();
     let ledger = world.ledger();
     for range in [indexes(2, 40, usize::MAX), LedgerRange::Covering(record(2, 1).first_seqno)] {
         ledger.limit_indexes(1);

@@ -2,6 +2,7 @@
 //!
 //! There may be many, so they have a directory of their own, and none stays open.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::FileExt;
@@ -30,10 +31,15 @@ pub struct PayloadDirectory {
 impl PayloadDirectory {
     /// The payloads beside the ledger in the directory `ledger`. Removes incomplete files that a crash has left.
     pub fn open(ledger: &Path, fsync: Fsync, reserve_mib: Option<u64>) -> Self {
-        let directory = ledger.join("payloads");
-        let paths = fs::read_dir(&directory).into_iter().flatten().flatten().map(|entry| entry.path());
+        let files = Self::unopened(ledger, fsync, reserve_mib);
+        let paths = fs::read_dir(&files.directory).into_iter().flatten().flatten().map(|entry| entry.path());
         paths.filter(|path| path.extension().is_some_and(|end| end == INCOMPLETE)).for_each(|path| remove(&path));
-        Self { ledger: ledger.into(), directory, fsync, reserve_mib }
+        files
+    }
+
+    /// Like [`Self::open`], but leaves the incomplete files of a running node alone.
+    fn unopened(ledger: &Path, fsync: Fsync, reserve_mib: Option<u64>) -> Self {
+        Self { ledger: ledger.into(), directory: ledger.join("payloads"), fsync, reserve_mib }
     }
 
     fn path(&self, id: u64) -> PathBuf {
@@ -47,6 +53,28 @@ impl PayloadDirectory {
 
     fn incomplete(&self, id: u64) -> PathBuf {
         self.path(id).with_added_extension(INCOMPLETE)
+    }
+}
+
+/// The IDs of the payloads with a file beside the ledger in the directory `ledger`. The node may be running.
+///
+/// # Errors
+/// If the ledger's directory is missing or unreadable.
+pub fn stored_payloads(ledger: &Path) -> io::Result<BTreeSet<u64>> {
+    fs::metadata(ledger)?;
+    let ids = PayloadDirectory::unopened(ledger, Fsync::Always, None).list()?;
+    Ok(ids.danger_unchecked("the host has listed its own files").into_iter().collect())
+}
+
+/// Removes a file of [`stored_payloads`] durably.
+///
+/// # Errors
+/// If the directory is not writable.
+pub fn remove_payload(ledger: &Path, id: u64) -> io::Result<()> {
+    let files = PayloadDirectory::unopened(ledger, Fsync::Always, None);
+    match fs::remove_file(files.path(id)) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+        _ => sync::directory(&files.directory, Fsync::Always).map_err(io::Error::other),
     }
 }
 

@@ -51,6 +51,25 @@ fn a_gateway_sends_requests_to_proven_nodes_only() {
     assert!(answer.contains(r#""result":"0x"#), "{answer}");
 }
 
+/// First the gateway can raise its limit on open files, and then it cannot.
+#[test]
+fn forgotten_connections_do_not_use_up_open_files() {
+    let sandbox = Sandbox::with_arguments(&["--nodes", "1"]);
+    for (limit, has_room_for_all) in [("-Sn 128", true), ("-n 128", false)] {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &format!(r#"ulimit {limit} && exec "$0" "$@""#)]).arg(synod());
+        let (_gateway, url) = Gateway::start_with(shell, &sandbox, &[]);
+        let address = url.trim_start_matches("http://");
+        let mut forgotten: Vec<_> = (0..200).map(|_| TcpStream::connect(address).unwrap()).collect();
+        assert!(ask(address, "/", address).contains(r#""result":"0x"#), "{limit}");
+        assert!(exchange(address, "GET /liveness HTTP/1.1", "").starts_with("HTTP/1.1 200 "), "{limit}");
+
+        let oldest = &mut forgotten[0];
+        let asked = oldest.write_all(b"GET /liveness HTTP/1.1\r\n\r\n").and_then(|()| oldest.read_exact(&mut [0]));
+        assert_eq!(asked.is_ok(), has_room_for_all, "{limit}");
+    }
+}
+
 #[test]
 fn users_log_in_with_openid_connect() {
     let tools = quoted(&synod_tools::openid());
@@ -113,7 +132,11 @@ pub struct Gateway(Child);
 impl Gateway {
     /// Returns it with its URL.
     pub fn start(sandbox: &Sandbox, options: &[&str]) -> (Self, String) {
-        let mut gateway = Command::new(synod());
+        Self::start_with(Command::new(synod()), sandbox, options)
+    }
+
+    /// Like [`Self::start`], with a command that runs `synod`.
+    fn start_with(mut gateway: Command, sandbox: &Sandbox, options: &[&str]) -> (Self, String) {
         gateway.args(["gateway", "--json", "--rpc-port", "0"]).args(options);
         gateway.env("SOFTHSM2_CONF", sandbox.dir.join("softhsm.conf"));
         gateway.env("SYNOD_NODES", &sandbox.network_file).stdout(Stdio::piped());

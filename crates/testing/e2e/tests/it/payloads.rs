@@ -174,3 +174,24 @@ fn a_standing_rule_removes_no_last_copy() {
     delete(second);
     assert_eq!(leave().succeeded().json()["status"], "Accepted");
 }
+
+#[test]
+fn the_new_owner_of_a_node_removes_the_files_of_the_former_one() {
+    let sandbox = Sandbox::start();
+    let [first, second, third] = &sandbox.nodes[..] else { panic!("a sandbox has three nodes") };
+    let foreign = put(&sandbox, &[first, third], b"not for member 2");
+    let shared = put(&sandbox, &[second, third], b"for member 2 too");
+    sandbox.decide(
+        "action = \"replace_node\"\nnode = 3\nowner = \"member-2\"\n[[action]]\naction = \"remove_member\"\nid = \"member-3\"",
+    );
+    let prune = |options: &str| shell(&sandbox, &format!("synod payload prune --dir node-3 {options}"));
+    assert!(prune("--yes --identity members/member-1").stderr.contains("does not own node 3"));
+    assert_eq!(prune("--identity members/member-2").succeeded().stdout, format!("{foreign}\n"));
+    assert!(file(third, foreign).exists());
+    prune("--yes --identity members/member-2").succeeded();
+    assert_eq!(
+        [file(third, foreign), file(third, shared), file(first, foreign)].map(|file| file.exists()),
+        [false, true, true]
+    );
+    sandbox.stop();
+}

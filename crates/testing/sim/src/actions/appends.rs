@@ -54,6 +54,8 @@ impl World {
             .map_err(|error| Violation { claim: "nodes file blocks", seen: format!("node {node}: {error}") })?;
         let header = &block.header;
         self.latest_block = self.latest_block.max(header.time);
+        let stored = self.host_clocks.stored.entry(node).or_default();
+        let stored_before = std::mem::replace(stored, header.time.max(*stored));
         let process = self.machines[&node].process.as_ref();
         // A later leader may send a node its own old blocks.
         let is_sealing = |process: &Process| process.node.status().view == header.view && header.signer == node;
@@ -63,8 +65,8 @@ impl World {
             return violated("transactions are sealed only with committed session keys", seen);
         }
         let executed = process.and_then(|process| process.executed.get(&header.first_seqno));
-        if header.signer != node && header.time > self.machines[&node].clock.shows(self.now).after(BLOCK_TIME_AHEAD_MAX)
-        {
+        let known = stored_before.max(process.map_or(stored_before, |process| process.block_time));
+        if header.signer != node && header.time > self.network_time(node).after(BLOCK_TIME_AHEAD_MAX).max(known) {
             let seen = format!("node {node}, entry {}, made by node {}", record.index, header.signer);
             return violated("no block with a time far ahead is acknowledged", seen);
         }
@@ -94,6 +96,9 @@ impl World {
 
     /// Finishes a step of the disk. The node may crash before each step.
     pub(crate) fn disk_step(&mut self, node: NodeId) -> Checked {
+        if self.holds_disk_step(node) {
+            return Ok(());
+        }
         self.probes.disk_steps += 1;
         let name = self.machines[&node].disk.next_step_name();
         self.trace.note(self.now, node, name, &[]);

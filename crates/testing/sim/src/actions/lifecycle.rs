@@ -1,5 +1,7 @@
 //! Stops nodes, starts them again, and connects them to their peers.
 
+use std::time::Duration;
+
 use synod_node::{Action, StopReason};
 use synod_types::{LogIndex, NodeId};
 
@@ -7,6 +9,7 @@ use crate::check::{Checked, violated};
 use crate::disk::Ending;
 use crate::governor::READABLE;
 use crate::machine::{Fate, StartFacts};
+use crate::sabotage::Sabotage;
 use crate::world::{Local, ScheduledEvent, World};
 
 impl World {
@@ -60,10 +63,11 @@ impl World {
         };
         let (now, consortium) = (self.now, self.consortium.clone());
         let clock = crate::world::clock(&self.swarm, &mut self.chance);
-        let is_healed = self.healed_at.is_some();
+        let clock = self.clock_at_start(node, clock);
+        let keeps_its_clock = self.healed_at.is_some() && !self.swarm.has_true_time;
         self.take_accepted_key(node);
         let machine = self.machines.get_mut(&node).expect("the cluster has this slot");
-        if !is_healed {
+        if !keeps_its_clock {
             machine.clock = clock;
         }
         let started = machine.start(now, (&consortium, &self.node_keys), facts);
@@ -80,6 +84,9 @@ impl World {
         if self.truth.sole_voter() == Some(node) {
             self.truth.forget_unseen(&self.machines);
         }
+        if self.swarm.sabotage == Some(Sabotage::WaitsForDiskForever) {
+            self.process(node).expect("it has just started").node.set_disk_deadline(Duration::MAX);
+        }
         self.probes.starts += 1;
         self.probes.torn_tails += u64::from(torn);
         self.trace.note(self.now, node, "starts", &[("torn", u64::from(torn))]);
@@ -93,6 +100,7 @@ impl World {
             }
         }
         self.perform_actions(node)?;
+        self.compare_clocks(node, true)?;
         self.continue_to_lie(node)
     }
 

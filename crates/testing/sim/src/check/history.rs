@@ -134,6 +134,7 @@ impl History {
             calls,
             speculations: Vec::new(),
             signed: None,
+            expiry: None,
         }
     }
 
@@ -255,6 +256,7 @@ pub const fn is_unavailable(refusal: Refusal) -> bool {
         Refusal::NoLeader
             | Refusal::NodeRemoved
             | Refusal::Stopping
+            | Refusal::DiskStalled
             | Refusal::LedgerUnreadable
             | Refusal::KeysUnavailable
             | Refusal::TooManyPending

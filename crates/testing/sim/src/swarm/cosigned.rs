@@ -46,11 +46,12 @@ impl Swarm {
         let (clients, operations) = (drawn.workload.clients.min(3), drawn.workload.operations.min(8));
         let think = Delay { min: 0, max: 3 * faults_last / operations as u64 };
         let workload = Workload { clients, operations, think, ..drawn.workload };
-        let calm = Self { rules, workload, faults_last, snapshot_interval, ..Self::calm(nodes) };
+        let calm = Self { rules, workload, faults_last, snapshot_interval, outage: drawn.outage, ..Self::calm(nodes) };
         let mut swarm = if prng.chance(250_000) {
             calm
         } else {
-            let (faults, liars_max) = (faults(prng, nodes, faults_last), calm.liars_max);
+            let (mut faults, liars_max) = (faults(prng, nodes, faults_last), calm.liars_max);
+            faults.extend(drawn.stalled_disks());
             Self { nodes, rules, workload, faults, liars_max, new_nodes: 0, decisions: Vec::new(), ..drawn }
         };
         // A node with an old disk may co-sign twice, and so counts as a liar.
@@ -64,6 +65,7 @@ impl Swarm {
             let at = if swarm.rules == RuleSet::ReleasedCosigned { faults_last / 2 } else { 0 };
             swarm.decisions.push((at, Decision::ShortenTurns));
         }
+        swarm.spare_quorum_for_outage();
         swarm.split_upgrade(seed);
         swarm.decisions.sort_by_key(|(at, _)| *at);
         swarm

@@ -2,7 +2,7 @@
 
 use synod_node::Lie;
 
-use super::Delay;
+use super::{ClockFault, Delay};
 use crate::prng::Prng;
 
 /// A fault at some time.
@@ -28,6 +28,20 @@ pub enum Fault {
         target: Target,
         /// The duration.
         lasts: u64,
+    },
+    /// A node pauses for about as long as nodes remember request IDs, or longer.
+    LongPause {
+        /// The affected nodes.
+        target: Target,
+        /// The duration.
+        lasts: u64,
+        /// Whether its clock stands still too.
+        stops_clock: bool,
+    },
+    /// One more copy of the next request arrives late, at any node.
+    LateCopy {
+        /// The delay.
+        by: u64,
     },
     /// Some nodes are disconnected from the others.
     Partition {
@@ -55,8 +69,26 @@ pub enum Fault {
         /// The size of the jump.
         by: u64,
     },
+    /// The system clock of one machine becomes wrong.
+    WrongClock {
+        /// The node on that machine.
+        target: Target,
+        /// How it happens.
+        kind: ClockFault,
+        /// How far the clock is ahead; negative if it is behind.
+        seconds: i64,
+    },
+    /// The wrong system clock is set right.
+    CorrectClock,
     /// Disks run low on space for a while.
     LowDisk {
+        /// The affected nodes.
+        target: Target,
+        /// The duration.
+        lasts: u64,
+    },
+    /// Disks hang for a while.
+    StalledDisk {
         /// The affected nodes.
         target: Target,
         /// The duration.

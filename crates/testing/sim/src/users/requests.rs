@@ -173,6 +173,7 @@ impl User<'_> {
             calls,
             speculations: Vec::new(),
             signed: None,
+            expiry: None,
         }
     }
 

@@ -120,6 +120,8 @@ pub struct Server {
     pub address: SocketAddr,
     pub seen: Arc<Mutex<Vec<Seen>>>,
     pub connections: Arc<AtomicUsize>,
+    /// The error with which each connection has ended, if any.
+    pub endings: Arc<Mutex<Vec<Option<std::io::ErrorKind>>>>,
 }
 
 impl Server {
@@ -134,17 +136,24 @@ impl Server {
     ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let acceptor = TlsAcceptor::from(Arc::new(server_config(signer, world)));
-        let server =
-            Self { address: listener.local_addr().unwrap(), seen: Arc::default(), connections: Arc::default() };
+        let server = Self {
+            address: listener.local_addr().unwrap(),
+            seen: Arc::default(),
+            connections: Arc::default(),
+            endings: Arc::default(),
+        };
+        let endings = Arc::clone(&server.endings);
         let (seen, connections, handler) =
             (Arc::clone(&server.seen), Arc::clone(&server.connections), Arc::new(handler));
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 let (acceptor, seen, handler) = (acceptor.clone(), Arc::clone(&seen), Arc::clone(&handler));
+                let endings = Arc::clone(&endings);
                 connections.fetch_add(1, Ordering::Relaxed);
                 tokio::spawn(async move {
                     if let Ok(stream) = acceptor.accept(stream).await {
-                        let _ = serve(stream, &seen, &*handler).await;
+                        let ended = serve(stream, &seen, &*handler).await;
+                        endings.lock().unwrap().push(ended.err().map(|error| error.kind()));
                     }
                 });
             }
@@ -177,11 +186,20 @@ async fn serve(
     handler: &Handler,
 ) -> std::io::Result<()> {
     let (mut input, mut kept) = (BytesMut::new(), Vec::new());
+    let mut is_stuck = false;
     loop {
         while let Some(mut seen) = take(&mut input) {
             seen.name = stream.get_ref().1.server_name().map(Into::into);
-            let deed = handler(&seen);
-            log.lock().unwrap().push(seen);
+            let deed = if asks_for_latest(&seen) && is_stuck {
+                // Responses keep their order.
+                Reaction::Ignore
+            } else if asks_for_latest(&seen) {
+                Reaction::Answer(200, "synod-txid: 1.1\r\n", Vec::new())
+            } else {
+                let deed = handler(&seen);
+                log.lock().unwrap().push(seen);
+                deed
+            };
             match deed {
                 Reaction::Answer(status, headers, body) => {
                     let mut out = std::mem::take(&mut kept);
@@ -194,13 +212,18 @@ async fn serve(
                     return stream.shutdown().await;
                 }
                 Reaction::Close => return stream.shutdown().await,
-                Reaction::Ignore => {}
+                Reaction::Ignore => is_stuck = true,
             }
         }
         if stream.read_buf(&mut input).await? == 0 {
             return Ok(());
         }
     }
+}
+
+/// Whether a client needs a transaction for the expiry of a write. The server names its first one, and does not record that.
+fn asks_for_latest(seen: &Seen) -> bool {
+    seen.head.starts_with("GET /node/commit ")
 }
 
 fn answer(status: u16, headers: &str, body: &[u8]) -> Vec<u8> {

@@ -42,7 +42,7 @@ struct Call<'a> {
 
 pub(crate) async fn answer(request: &Request<'_>, base_url: &str, sawtooth: &Sawtooth) -> Result<Answer, Refused> {
     let is_submission = (&request.head.method, request.path) == (&Method::POST, "/batches");
-    request.check(if is_submission { "sawtooth_submit" } else { "sawtooth_read" })?;
+    request.admit(if is_submission { "sawtooth_submit" } else { "sawtooth_read" }).await?;
     let decode = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
     let pairs =
         request.head.uri.query().unwrap_or_default().split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));

@@ -258,7 +258,8 @@ fn declared_committed(record: &LogRecord) -> Option<Seqno> {
     Some(block.ok()?.header.committed)
 }
 
-fn last_transaction(chunk: &Chunk) -> Option<TxId> {
+/// The last transaction in a file.
+pub fn last_transaction(chunk: &Chunk) -> Option<TxId> {
     let block = chunk.records.iter().rfind(|record| record.count > 0)?;
     Some(TxId::new(block.view, Seqno(block.first_seqno.0.saturating_add(u64::from(block.count) - 1))))
 }

@@ -5,6 +5,7 @@
 mod copy;
 mod download;
 mod gaps;
+mod stale;
 
 use std::fs::{self, File};
 use std::io;
@@ -12,8 +13,8 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use synod_client::Network;
-use synod_daemon::ledger_files::{files, ledger_dir};
-use synod_daemon::node_dir::{DISK, NODE_CONFIG};
+use synod_daemon::ledger_files::{Location, files, is_same_directory, locate};
+use synod_daemon::node_dir::{DISK, NodeDir};
 use synod_types::chunk::parse_file_name;
 use synod_types::{LogIndex, View};
 
@@ -29,14 +30,18 @@ use crate::waiting_node::WaitingNode;
 /// # Errors
 /// If the node has no ledger files or does not continue the copy, or one of the directories is not usable.
 pub fn backup(args: &BackupArgs, json: bool) -> Result<(), Failure> {
+    if args.dir.to_string_lossy().contains("://") {
+        let what = format!("{} is a URL, and a backup needs a directory", args.dir.display());
+        return Err(Failure::new(what, "back up into a directory and upload that, or mount the storage"));
+    }
     let node = match (&args.node, &args.network) {
-        (Some(node), _) => node.clone(),
+        (Some(node), _) => NodeDir::find(node).to_path_buf(),
         (None, Some(network)) => local_node(network)?,
         (None, None) => return Err(Failure::new("no node was named", "set --node to a node's directory")),
     };
     let Copy { files_written: files, bytes_written: bytes, last, replaced, .. } = match &args.vm {
         Some(address) => wait_for(copy_from_vm(address, &node, &args.dir))?,
-        None => copy_from_directory(&node, &args.dir)?,
+        None => copy_from_directory(&node, &args.dir, args.network.as_deref())?,
     };
     if let Some(replaced) = replaced {
         eprintln!("a new leader has replaced records at the end of the copy; they are kept in {}", replaced.display());
@@ -53,12 +58,17 @@ pub fn backup(args: &BackupArgs, json: bool) -> Result<(), Failure> {
     Ok(())
 }
 
-fn copy_from_directory(node: &Path, dir: &Path) -> Result<Copy, Failure> {
+fn copy_from_directory(node: &Path, dir: &Path, network_file: Option<&Path>) -> Result<Copy, Failure> {
     if node.join(DISK).exists() {
         let hint = "stop the VM, and export the ledger: synod image export --disk DIR/disk --out COPY";
         return Err(Failure::new("this node runs in a VM, which has its ledger", hint));
     }
     files(node)?;
+    let source = locate(node)?;
+    if [Some(&source.directory), source.archive.as_ref()].into_iter().flatten().any(|own| is_same_directory(own, dir)) {
+        return Err(not_a_copy(dir));
+    }
+    stale::check(node, &source, network_file)?;
     let _locks = lock(dir)?;
     update_with_retries(node, dir)
 }
@@ -79,11 +89,11 @@ fn local_node(network: &Path) -> Result<PathBuf, Failure> {
 /// Creates the copy's directory, and keeps other backups and nodes out of it.
 fn lock(dir: &Path) -> Result<Vec<File>, Failure> {
     fs::create_dir_all(dir).map_err(unwritable(dir))?;
+    let Location { directory, node, .. } = locate(dir)?;
     // A recovery fills the ledger of a new node, which has not voted yet.
-    let has_run = dir.join("vote").exists() && dir.join("..").join(NODE_CONFIG).exists();
-    if ledger_dir(dir) != dir || has_run {
-        let what = format!("{} is the directory of a node, or its ledger", dir.display());
-        return Err(Failure::new(what, "name the copy's own directory first, and the node with --node"));
+    let has_run = node.is_some() && synod_host::has_vote(dir);
+    if directory != dir || has_run {
+        return Err(not_a_copy(dir));
     }
     let mut locks = vec![File::open(dir).map_err(unreadable(dir))?];
     locks.extend(File::open(dir.join("lock")).ok());
@@ -92,6 +102,11 @@ fn lock(dir: &Path) -> Result<Vec<File>, Failure> {
         return Err(Failure::new(what, "wait until it has ended, or choose another directory"));
     }
     Ok(locks)
+}
+
+fn not_a_copy(dir: &Path) -> Failure {
+    let what = format!("{} is the directory of a node, its ledger or its archive", dir.display());
+    Failure::new(what, "name the copy's own directory first, and the node with --node")
 }
 
 /// Why an attempt has ended early.

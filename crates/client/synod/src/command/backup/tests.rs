@@ -174,3 +174,23 @@ fn a_node_that_has_run_is_never_the_target() {
     let _other_backup = lock(&copy).unwrap();
     assert!(run(&copy, &net.path().join("node-1")).unwrap_err().contains("another backup"));
 }
+
+#[test]
+fn a_backup_follows_a_moved_ledger_and_refuses_the_old_one() {
+    let (net, moved, copy) = (made_for_test(1), ledger("111|12"), tempfile::tempdir().unwrap());
+    let node = NodeDir::new(net.path().join("node-1"));
+    let config = synod_host::NodeConfig { directory: moved.path().into(), ..node.config().unwrap() };
+    node.write_config(&config).unwrap();
+    let refused = run(copy.path(), &node.join("ledger")).unwrap_err();
+    assert!(refused.contains("an earlier ledger"), "{refused}");
+    assert!(content(copy.path()).is_empty());
+    run(copy.path(), &node).unwrap();
+    assert_eq!(views(copy.path()), "11112");
+    assert!(run(moved.path(), &node).unwrap_err().contains("its ledger"));
+}
+
+#[test]
+fn a_url_is_no_directory() {
+    let refused = run(Path::new("s3://bucket/copy"), ledger("1").path()).unwrap_err();
+    assert!(refused.contains("is a URL"), "{refused}");
+}

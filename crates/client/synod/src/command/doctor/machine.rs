@@ -1,44 +1,49 @@
-//! The checks of a node's files and disk.
+//! The checks of a node's key, its worker, and the limits of its process.
 
-use std::io::{self, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use synod_client::now;
 use synod_crypto::Certificate;
 use synod_daemon::node_dir::{DISK, NEXT_SLOT_KEY_FILE, NodeDir, OPERATOR_KEY};
 use synod_daemon::platform;
-use synod_host::{NodeConfig, free_and_reserved_mib};
+use synod_daemon::rehearsal::{self, Confinement, Keys};
+use synod_host::NodeConfig;
+use synod_host::rehearsal::{Limits, Memory};
 
 use super::{Finding, Outcome};
 use crate::output;
 
-/// Whether this build can read the node's key on this machine, and others cannot.
-pub(super) fn key(dir: &NodeDir) -> Finding {
+/// Whether this build can use the node's key on this machine, and others cannot read it. Also returns the usable keys.
+pub(super) fn key(dir: &NodeDir) -> (Finding, Keys) {
     if dir.join(OPERATOR_KEY).exists() || dir.join(DISK).exists() {
-        return Finding::new("key", Outcome::Skipped, "the node keeps its key in its VM", "see synod image doctor");
+        let finding =
+            Finding::new("key", Outcome::Skipped, "the node keeps its key in its VM", "see synod image doctor");
+        return (finding, Keys::default());
     }
-    if let Err(failure) = platform::check_key(dir) {
-        if platform::can_read_next_key(dir) {
-            let hint = "submit the proposal of synod node renew; the node waits until members accept it";
-            return Finding::new("key", Outcome::Failed, "this build can read only the node's next key", hint);
+    let keys = match rehearsal::read_keys(dir) {
+        Ok(keys) => keys,
+        Err(failure) => {
+            let mut hint = failure.hint().to_owned();
+            if dir.join(NEXT_SLOT_KEY_FILE.0).exists() {
+                hint += "; the node also has a next key, which only the version that has created it can read";
+            }
+            return (Finding::new("key", Outcome::Failed, failure.message(), hint), Keys::default());
         }
-        let hint = if dir.join(NEXT_SLOT_KEY_FILE.0).exists() {
-            "the node has a next key: let members accept its proposal, and run the version that has created that key"
-        } else {
-            failure.hint()
-        };
-        return Finding::new("key", Outcome::Failed, failure.message(), hint);
-    }
+    };
     let is_exposed =
         |path: &std::path::PathBuf| path.metadata().is_ok_and(|file| file.permissions().mode() & 0o007 != 0);
-    match platform::key_file(dir).ok().filter(is_exposed) {
+    let finding = match platform::key_file(dir).ok().filter(is_exposed) {
         Some(path) => {
             Finding::new("key", Outcome::Warning, format!("all users can read {}", path.display()), "chmod 600 it")
         }
+        None if keys.current.is_none() => {
+            let hint = "submit the proposal of synod node renew; the node waits until members accept it";
+            Finding::new("key", Outcome::Warning, "this build can read only the node's next key", hint)
+        }
         None => Finding::ok("key", "this build can read it"),
-    }
+    };
+    (finding, keys)
 }
 
 /// The certificates of the platform.
@@ -63,66 +68,82 @@ pub(super) fn validity(name: &str, chain: &[Certificate], hint: &str) -> Finding
     }
 }
 
-/// The free space, and the time of a sync.
-pub(super) fn disk(config: &NodeConfig) -> Finding {
-    let directory = config.directory.ancestors().find(|path| path.is_dir()).unwrap_or(Path::new("."));
-    let failed = |message: String, hint| Finding::new("disk", Outcome::Failed, message, hint);
-    if let Ok(reason) = std::fs::read_to_string(config.directory.join("refused")) {
-        let reason = reason.lines().next().unwrap_or_default();
-        return failed(format!("the ledger is quarantined: {reason}"), "see Troubleshooting in the manual");
-    }
-    let ((free_mib, reserve_mib), sync) = match free_and_reserved_mib(directory, config.disk_reserve_mib)
-        .and_then(|space| Ok((space, sync_time(directory)?)))
-    {
-        Ok(measured) => measured,
-        Err(error) => {
-            return failed(
-                format!("cannot write to {}: {error}", directory.display()),
-                "run this as the node's user, and check the disk",
-            );
+/// Whether a worker starts, and enters its jail.
+pub(super) fn worker() -> Finding {
+    match rehearsal::start_worker() {
+        Ok(Confinement { seccomp: true, .. }) => Finding::ok("worker", "it starts, and is jailed"),
+        Ok(_) => {
+            let hint = "use a kernel with seccomp filters, and allow the node the system calls seccomp and landlock_*";
+            Finding::new("worker", Outcome::Warning, "it starts, but is not jailed", hint)
         }
-    };
-    let message = format!("{free_mib} MiB are free, and a sync takes {:.1} ms", sync.as_secs_f64() * 1e3);
-    if free_mib < reserve_mib {
-        failed(
-            format!("{message}; the reserve is {reserve_mib} MiB"),
-            "add space: with too many full nodes, the network refuses writes",
-        )
-    } else if free_mib < reserve_mib.saturating_mul(2) {
-        Finding::new(
-            "disk",
-            Outcome::Warning,
-            message,
-            "add space: the node writes no snapshots with less than twice its reserve",
-        )
-    } else if config.unsafe_no_fsync {
-        Finding::new(
-            "disk",
-            Outcome::Warning,
-            "unsafe_no_fsync is set",
-            "remove it, or a power failure loses committed transactions",
-        )
-    } else if sync > SYNC_TIME_USUAL_MAX {
-        Finding::new("disk", Outcome::Warning, message, "use a faster disk: each write waits for a sync")
-    } else {
-        Finding::ok("disk", message)
+        Err(failure) => Finding::failed("worker", &failure),
     }
 }
 
-/// The median of some syncs of a file without a name.
-fn sync_time(directory: &Path) -> io::Result<Duration> {
-    let mut file = tempfile::tempfile_in(directory)?;
-    let sync = |_| {
-        let begun = Instant::now();
-        file.write_all(&[0; 4096]).and_then(|()| file.sync_data()).map(|()| begun.elapsed())
-    };
-    let mut times = (0..5).map(sync).collect::<Result<Vec<_>, _>>()?;
-    times.sort();
-    Ok(times[2])
+/// The limits of this process, which a node inherits if the same shell or container starts it.
+pub(super) fn limits(config: &NodeConfig) -> Vec<Finding> {
+    let limits = synod_host::rehearsal::limits(config);
+    let mut findings = vec![files(limits)];
+    match limits.address_bytes {
+        Some(bytes) => findings.push(address_space(bytes)),
+        // With that limit, the trial could abort this process.
+        None => findings.extend(rehearsal::start_threads().err().map(|failure| Finding::failed("limits", &failure))),
+    }
+    findings.extend(limits.memory.map(memory));
+    findings
+}
+
+fn files(Limits { files, files_needed, file_bytes, .. }: Limits) -> Finding {
+    if let Some(bytes) = file_bytes {
+        let message = format!("a file may have only {bytes} bytes, and those of the ledger grow larger");
+        return Finding::new(
+            "limits",
+            Outcome::Failed,
+            message,
+            "remove the limit: ulimit -f, or LimitFSIZE= in systemd",
+        );
+    }
+    let message = format!("the process may have {files} open files");
+    let hint = "raise the hard limit on open files: LimitNOFILE= in systemd, --ulimit nofile= in Docker";
+    match files_needed {
+        _ if files < FILES_MIN => {
+            Finding::new("limits", Outcome::Failed, format!("{message}, and a node needs {FILES_MIN}"), hint)
+        }
+        Some(needed) => {
+            Finding::new("limits", Outcome::Warning, format!("{message}, and connections_max needs {needed}"), hint)
+        }
+        None => Finding::ok("limits", message),
+    }
+}
+
+fn address_space(bytes: u64) -> Finding {
+    let outcome = if bytes < ADDRESS_BYTES_MIN { Outcome::Failed } else { Outcome::Warning };
+    let message =
+        format!("the address space is limited to {} MiB, and a node reserves far more than it uses", bytes >> 20);
+    Finding::new("limits", outcome, message, "remove ulimit -v or LimitAS=, and limit the memory of the cgroup instead")
+}
+
+fn memory(Memory { free_mib, total_mib, reserve_mib }: Memory) -> Finding {
+    let message = format!("{free_mib} of {total_mib} MiB are free");
+    let hint = "add memory, or raise the limit of the container, the unit or its slice";
+    if total_mib < MEMORY_MIB_MIN {
+        Finding::new("memory", Outcome::Failed, format!("{message}, and a node needs {MEMORY_MIB_MIN} MiB"), hint)
+    } else if free_mib < reserve_mib {
+        let hint = format!("{hint}; or lower memory_reserve_mib");
+        Finding::new("memory", Outcome::Failed, format!("{message}; the reserve is {reserve_mib} MiB"), hint)
+    } else {
+        Finding::ok("memory", message)
+    }
 }
 
 /// A renewal through a CA may take some weeks.
 const EXPIRY_NOTICE: Duration = Duration::from_secs(30 * 86_400);
 
-/// Solid-state disks sync in less, also over a network.
-const SYNC_TIME_USUAL_MAX: Duration = Duration::from_millis(20);
+/// An idle node has some 60 open files, and clients may take half of the limit.
+const FILES_MIN: usize = 128;
+
+/// An idle node on two cores reserves this much address space.
+const ADDRESS_BYTES_MIN: u64 = 2 << 30;
+
+/// An idle node and its worker use some 100 MiB.
+const MEMORY_MIB_MIN: u64 = 128;

@@ -1,18 +1,28 @@
-//! `synod doctor`: looks for the usual reasons why a node does not start, or does not take part. Changes nothing.
+//! `synod doctor`: looks for the usual reasons why a node does not start, or does not take part.
+//!
+//! It tries the steps of a start with the node's own code. Apart from a trial file in each directory, which it removes, it changes nothing.
 
+mod clocks;
+mod deadline;
 mod machine;
 mod network;
+mod permissions;
+mod standing;
+mod storage;
 
 use std::process::ExitCode;
 
 use serde::Serialize;
 use serde_json::json;
-use synod_client::NETWORK_FILE;
-use synod_daemon::node_dir::{NO_NETWORK, NODE_CONFIG, NodeDir};
+use synod_client::{NETWORK_FILE, NodeEntry};
+use synod_daemon::node_dir::{DISK, NO_NETWORK, NODE_CONFIG, NodeDir};
+use synod_daemon::platform;
+use synod_daemon::rehearsal::host_failure;
+use synod_host::NodeConfig;
 
 use crate::cli::DoctorArgs;
-use crate::command::onboarding::{NODE, OWN_APPLICATION};
-use crate::failure::{Failure, Hint};
+use crate::command::onboarding::OWN_APPLICATION;
+use crate::failure::Failure;
 use crate::output;
 
 /// The result of one check. Programs rely on the field names.
@@ -42,6 +52,10 @@ impl Finding {
         Self { check, result, message: message.into(), hint: Some(hint.into()) }
     }
 
+    fn failed(check: &'static str, failure: &synod_daemon::failure::Failure) -> Self {
+        Self::new(check, Outcome::Failed, failure.message(), failure.hint())
+    }
+
     fn text(&self) -> String {
         let result = match self.result {
             Outcome::Ok => "ok",
@@ -59,18 +73,55 @@ impl Finding {
 /// # Errors
 /// If the directory has no usable `node.toml`.
 pub async fn doctor(args: DoctorArgs, json: bool) -> Result<ExitCode, Failure> {
-    let inner = args.dir.join(NODE);
-    let dir = NodeDir::new(if inner.join(NODE_CONFIG).exists() { inner } else { args.dir.clone() });
-    // An organisation without a node has its application in its own directory.
-    if args.dir.join(OWN_APPLICATION).exists() && !dir.join(NODE_CONFIG).exists() {
+    let named = args.dir.clone();
+    let found = deadline::run(&args.dir, move |_| {
+        let dir = NodeDir::find(&named);
+        // An organisation without a node has its application in its own directory.
+        let has_node = dir.join(NODE_CONFIG).exists() || !named.join(OWN_APPLICATION).exists();
+        has_node.then(|| (dir.config(), dir))
+    });
+    let Some((config, dir)) = found? else {
         let file = args.network.unwrap_or_else(|| args.dir.join(NETWORK_FILE));
         return report(&network::running_nodes(None, Some(&file), args.identity.as_deref(), false).await, false, json);
-    }
-    let config = dir.config().hint("set --dir to the directory of a node, or correct its node.toml")?;
-    let is_running = super::node::is_running(&dir);
-    let beside = std::path::absolute(&*dir).hint("set --dir")?.with_file_name(NETWORK_FILE);
+    };
+    let config = config.map_err(|error| host_failure(&error))?;
+    let beside = platform::key_file(&dir)?.with_file_name(NETWORK_FILE);
     let network_file = args.network.or(beside.exists().then_some(beside));
+    let (network_file, identity) = (network_file.as_deref(), args.identity.as_deref());
 
+    let mut findings = settings(&config);
+    // This also raises the limit on open files for the other checks.
+    let limits = machine::limits(&config);
+    let (key, keys) = machine::key(&dir);
+    findings.push(key);
+    findings.extend(machine::certificates(&dir));
+    let is_running = if dir.join(DISK).exists() {
+        findings.push(Finding::new(
+            "disk",
+            Outcome::Skipped,
+            "the node keeps its ledger in its VM",
+            "see synod image doctor",
+        ));
+        NodeEntry::pid_in(&dir).is_some()
+    } else {
+        findings.push(storage::node_directory(&dir));
+        let (of_ledger, is_running) = storage::ledger(&dir, &config);
+        findings.extend(of_ledger);
+        findings.extend(limits);
+        findings.push(machine::worker());
+        is_running
+    };
+    findings.extend(network::ports(&config, is_running).await);
+    findings.extend(network::peers(&dir, &config).await);
+    let standing = standing::ask((&dir, &config, keys), network_file, identity).await;
+    findings.extend(standing.findings);
+    // A node that waits for a vote serves no status.
+    let takes_part = is_running && !standing.awaits_vote;
+    findings.extend(network::running_nodes(Some((&dir, &config)), network_file, identity, takes_part).await);
+    report(&findings, is_running, json)
+}
+
+fn settings(config: &NodeConfig) -> Vec<Finding> {
     let mut findings = vec![match config.network {
         NO_NETWORK => Finding::new(
             "settings",
@@ -80,16 +131,9 @@ pub async fn doctor(args: DoctorArgs, json: bool) -> Result<ExitCode, Failure> {
         ),
         network => Finding::ok("settings", format!("of the network {network}")),
     }];
-    findings.push(machine::key(&dir));
-    findings.extend(machine::certificates(&dir));
-    findings.push(machine::disk(&config));
-    findings.extend(network::ports(&config, is_running).await);
-    findings.extend(network::peers(&dir, &config).await);
-    findings.extend(
-        network::running_nodes(Some((&dir, &config)), network_file.as_deref(), args.identity.as_deref(), is_running)
-            .await,
-    );
-    report(&findings, is_running, json)
+    let warnings = synod_host::rehearsal::warnings(config).into_iter();
+    findings.extend(warnings.map(|warning| Finding::new("settings", Outcome::Warning, warning, "correct node.toml")));
+    findings
 }
 
 fn report(findings: &[Finding], is_running: bool, json: bool) -> Result<ExitCode, Failure> {

@@ -1,7 +1,6 @@
 //! The checks of a node's ports, its peers, and what the running nodes say.
 
 use std::io;
-use std::net::{TcpListener, ToSocketAddrs as _};
 use std::path::Path;
 use std::time::Duration;
 
@@ -10,7 +9,8 @@ use synod_client::{Client, ClientOptions, Network, NodeStatus, Request, now};
 use synod_crypto::Certificate;
 use synod_crypto::slot::slot_of;
 use synod_daemon::node_dir::{NodeDir, SLOT_CERTIFICATE};
-use synod_host::{NodeConfig, dial};
+use synod_daemon::rehearsal::host_failure;
+use synod_host::{NodeConfig, dial, rehearsal};
 use synod_types::NodeId;
 use tokio::time::timeout;
 
@@ -19,30 +19,33 @@ use super::{Finding, Outcome};
 
 /// Whether a stopped node could listen, or a running one does.
 pub(super) async fn ports(config: &NodeConfig, is_running: bool) -> Vec<Finding> {
-    let check = async |(name, address): (&str, &String)| {
-        let result = match is_running {
-            true => connect(address).await.map(|()| "open"),
-            false => address
-                .to_socket_addrs()
-                .and_then(|mut all| all.try_for_each(|one| TcpListener::bind(one).map(drop)))
-                .map(|()| "free"),
-        };
-        let error = match result {
-            Ok(state) => return Finding::ok("ports", format!("{name} {address} is {state}")),
-            Err(error) => error,
-        };
-        let (outcome, hint) = match error.kind() {
-            _ if is_running => (Outcome::Failed, "restart the node: node.toml has changed since its start"),
-            // A node has no file `pid` before it has the keys.
-            io::ErrorKind::AddrInUse => {
-                (Outcome::Warning, "unless this node is starting, stop the other program, or change the port")
+    let mut findings = Vec::new();
+    // A node listens at both addresses at once.
+    let mut listeners = Vec::new();
+    for (name, address) in [("client_address", &config.client_address), ("peer_address", &config.peer_address)] {
+        let finding = if is_running {
+            match connect(address).await {
+                Ok(()) => Finding::ok("ports", format!("{name} {address} is open")),
+                Err(error) => {
+                    let hint = "restart the node: node.toml has changed since its start";
+                    Finding::new("ports", Outcome::Failed, format!("{name} {address}: {error}"), hint)
+                }
             }
-            io::ErrorKind::PermissionDenied => (Outcome::Failed, "use a port above 1023"),
-            _ => (Outcome::Failed, "use an address of this machine, or 0.0.0.0"),
+        } else {
+            match rehearsal::listen(address) {
+                Ok(sockets) => {
+                    listeners.push(sockets);
+                    Finding::ok("ports", format!("{name} {address} is free"))
+                }
+                Err(error) => {
+                    let failure = host_failure(&error);
+                    Finding::new("ports", Outcome::Failed, format!("{name}: {}", failure.message()), failure.hint())
+                }
+            }
         };
-        Finding::new("ports", outcome, format!("{name} {address}: {error}"), hint)
-    };
-    join_all([("client_address", &config.client_address), ("peer_address", &config.peer_address)].map(check)).await
+        findings.push(finding);
+    }
+    findings
 }
 
 /// Whether something listens at the address of each peer.
@@ -103,7 +106,9 @@ pub(super) async fn running_nodes(
         "issue a new one with synod identity new --issuer; for the CA, see synod identity renew",
     )];
     let own = node.and_then(|(dir, _)| own_slot(dir));
-    findings.push(clock(&client, own).await);
+    let (of_this_machine, of_nodes) = tokio::join!(clock(&client, own), super::clocks::of_nodes(&client, own));
+    findings.push(of_this_machine);
+    findings.extend(of_nodes);
     let Some((_, config)) = node else {
         findings.push(access(&client).await);
         return findings;
@@ -222,7 +227,7 @@ async fn connect(address: &str) -> io::Result<()> {
 }
 
 /// `None` before the node has got the keys once.
-fn own_slot(dir: &NodeDir) -> Option<NodeId> {
+pub(super) fn own_slot(dir: &NodeDir) -> Option<NodeId> {
     slot_of(synod_files::certificate(&dir.join(SLOT_CERTIFICATE)).ok()?.der()).ok()
 }
 
@@ -230,4 +235,4 @@ fn own_slot(dir: &NodeDir) -> Option<NodeId> {
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// `synod doctor` accepts this difference between clocks, in seconds. Nodes report whole ones.
-const OFFSET_SECONDS_MAX: u64 = 2;
+const OFFSET_SECONDS_MAX: u64 = synod_types::tolerances::NODE_CLOCK_ERROR_MAX.as_secs();

@@ -20,6 +20,8 @@ fn line(role: Option<&str>) -> NodeLine {
         epoch: 1,
         disk_low: true,
         memory_low: false,
+        disk_stalled: false,
+        stalled_files: Vec::new(),
         pause: None,
         growth: None,
         certificates_expiring: Vec::new(),
@@ -34,7 +36,16 @@ fn line(role: Option<&str>) -> NodeLine {
 }
 
 fn nodes(nodes: Vec<NodeLine>) -> Nodes {
-    Nodes { nodes, state: None, certificates: Vec::new(), keys: None, margins: None, pause: None, refusal: None }
+    Nodes {
+        nodes,
+        state: None,
+        certificates: Vec::new(),
+        keys: None,
+        margins: None,
+        pause: None,
+        wrong_clocks: Vec::new(),
+        refusal: None,
+    }
 }
 
 fn expiring(holder: &str, name: &str, expires: u64) -> CertificateExpiring {
@@ -66,6 +77,8 @@ fn certificates_come_from_the_most_advanced_node() {
             epoch: 1,
             disk_low: false,
             memory_low: false,
+            disk_stalled: false,
+            stalled_files: Vec::new(),
             pause: None,
             growth: None,
             certificates_expiring: told,

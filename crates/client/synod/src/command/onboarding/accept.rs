@@ -74,7 +74,7 @@ pub fn accept(args: &NetworkAcceptArgs, json: bool) -> Result<(), Failure> {
         );
         return Ok(());
     };
-    if crate::command::node::is_running(node) {
+    if node.is_running() {
         eprintln!("the node runs already");
         return Ok(());
     }

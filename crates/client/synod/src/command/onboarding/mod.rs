@@ -14,7 +14,7 @@ mod invite;
 use std::path::{Path, PathBuf};
 
 use synod_client::NETWORK_ID_FILE;
-use synod_daemon::node_dir::{NO_NETWORK, NodeDir};
+use synod_daemon::node_dir::{NO_NETWORK, NODE, NodeDir};
 use synod_types::Digest;
 
 pub use self::accept::accept;
@@ -79,9 +79,6 @@ fn file_for(dir: &Path, name: &str, kind: &str) -> PathBuf {
     let file = format!("{}.{kind}.toml", name.trim_start_matches('-'));
     if dir == Path::new(".") { file.into() } else { dir.join(file) }
 }
-
-/// The directory of the node, in that of its organisation.
-pub const NODE: &str = "node";
 
 /// The identity for commands and gateways.
 const DESK: &str = "desk";

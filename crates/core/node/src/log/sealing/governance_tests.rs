@@ -114,6 +114,7 @@ impl World {
             calls: vec![self.proposal.clone()],
             speculations: Vec::new(),
             signed: None,
+            expiry: None,
         };
         let facts = ActorFacts { id: self.member, kind: ActorKind::Member };
         let outcome = carry_out(&self.parent.tables, &env, facts, &request).unwrap();

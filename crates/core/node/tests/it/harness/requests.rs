@@ -23,6 +23,7 @@ impl Cluster {
             calls: vec![call],
             speculations: Vec::new(),
             signed: None,
+            expiry: None,
         }
     }
 

@@ -112,6 +112,7 @@ async fn the_status_lists_settings_that_an_adapter_refused() {
             committed,
             epoch: synod_types::Epoch(1),
             disk_low: false,
+            disk_stalled: false,
             memory_low: false,
             pause: None,
             protocol: synod_node::Protocols { in_force: 1, known_by_all: 2 },

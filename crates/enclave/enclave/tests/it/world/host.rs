@@ -21,6 +21,8 @@ pub struct MemoryHost {
     pub(super) early: Mutex<Vec<ToEnclave>>,
     /// Messages from peers that are held back.
     pub(super) held: Mutex<Option<Vec<ToEnclave>>>,
+    /// While the disk hangs: the appends and reads that wait for it.
+    pub(super) stalled: Mutex<Option<Vec<ToHost>>>,
     /// The receiver of each connection's bytes.
     pub(super) outlets: Mutex<HashMap<ConnectionId, Outlet>>,
     pub(super) log: Mutex<Vec<LogRecord>>,
@@ -57,6 +59,17 @@ impl MemoryHost {
     pub fn let_go(&self) {
         let mut held = self.held.lock().unwrap();
         held.take().into_iter().flatten().for_each(|message| self.send(message));
+    }
+
+    /// Lets the disk hang.
+    pub fn stall_disk(&self) {
+        *self.stalled.lock().unwrap() = Some(Vec::new());
+    }
+
+    /// Lets the disk do what has waited for it, in order.
+    pub fn resume_disk(self: &Arc<Self>) {
+        let mut stalled = self.stalled.lock().unwrap();
+        stalled.take().into_iter().flatten().for_each(|job| self.perform(job));
     }
 
     /// From another node.
@@ -113,6 +126,15 @@ impl MemoryHost {
     }
 
     pub(super) fn take(self: &Arc<Self>, message: ToHost) {
+        if matches!(message, ToHost::Append(_) | ToHost::ReadLedger { .. })
+            && let Some(waiting) = &mut *self.stalled.lock().unwrap()
+        {
+            return waiting.push(message);
+        }
+        self.perform(message);
+    }
+
+    fn perform(self: &Arc<Self>, message: ToHost) {
         match message {
             ToHost::Write { connection, bytes } => {
                 self.seen.lock().unwrap().extend_from_slice(&bytes);

@@ -64,6 +64,9 @@ fn a_call_that_ends_the_worker_fails_alone() {
     load.wait_for_progress();
     assert_stored_once(&sandbox, load.stop());
     assert_eq!(pids(&sandbox), before);
+    let logs: String = sandbox.nodes.iter().map(|node| node.log()).collect();
+    let is_last_word = |line: &str| line.contains("synod_enclave::worker::output: ") && line.contains("stack overflow");
+    assert!(logs.lines().any(is_last_word), "a worker's last words reach its node's log: {logs}");
 }
 
 #[test]

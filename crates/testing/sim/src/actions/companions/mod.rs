@@ -206,6 +206,7 @@ impl World {
             calls: vec![call],
             speculations: Vec::new(),
             signed: None,
+            expiry: None,
         };
         self.history.note_submitted(&request);
         request

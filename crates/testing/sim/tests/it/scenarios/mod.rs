@@ -2,7 +2,9 @@
 
 mod accountability;
 mod catching_up;
+mod clocks;
 mod cosigning;
+mod detours;
 mod disks;
 mod health;
 mod hostile;
@@ -14,6 +16,7 @@ mod relays;
 mod requests;
 mod roll_backs;
 mod rotation;
+mod stalled_disks;
 mod wide_area;
 
 /// Two clients with rights. Client 0 is an unknown actor.

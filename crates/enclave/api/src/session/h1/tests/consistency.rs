@@ -69,6 +69,7 @@ async fn linearizable_reads_share_a_later_read_index() {
         calls: vec![Bytes::from_static(b"a=1")],
         speculations: Vec::new(),
         signed: None,
+        expiry: None,
     };
     let (_, last) = world.execute(&request);
     world.publish(last);

@@ -131,6 +131,7 @@ async fn reads_pause_while_the_client_does_not_read() {
                 calls: vec![Bytes::from_static(b"b=1")],
                 speculations: Vec::new(),
                 signed: None,
+                expiry: None,
             };
             let (_, last) = world.execute(&request);
             world.publish(last);

@@ -1,0 +1,123 @@
+//! Gives each write an [`Expiry`], so that no late copy runs after the nodes have forgotten its ID.
+//!
+//! An expiry names a recent transaction, which the client takes from the response to a write, or asks for. The client's clock
+//! decides only when to ask again. If that is too late, the write is refused, and gets a new expiry.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use synod_types::{Expiry, Seqno, TxId};
+use tokio::time::Instant;
+
+use super::sending::Delivery;
+use super::{Client, lock};
+use crate::{ClientError, Request};
+
+/// The latest transaction that the client knows, and when it has asked.
+#[derive(Debug, Default)]
+pub(super) struct Latest(Mutex<Option<(TxId, Instant)>>);
+
+impl Latest {
+    /// Notes the transaction in the response to a request of `asked_at`.
+    pub fn note(&self, txid: TxId, asked_at: Instant) {
+        let mut latest = lock(&self.0);
+        *latest = (*latest).max(Some((txid, asked_at)));
+    }
+
+    pub fn forget(&self) {
+        *lock(&self.0) = None;
+    }
+
+    fn recent(&self) -> Option<Seqno> {
+        let (txid, asked_at) = (*lock(&self.0))?;
+        (asked_at.elapsed() <= LATEST_AGE_MAX).then_some(txid.seqno)
+    }
+}
+
+impl Client {
+    /// This client, whose writes all have this expiry. A write that is repeated with its first ID and its first expiry runs at most
+    /// once, however late that happens.
+    ///
+    /// ```no_run
+    /// # async fn example(client: synod_client::Client) -> Result<(), synod_client::ClientError> {
+    /// use synod_client::{Expiry, Request, RequestIds};
+    ///
+    /// let write = Request::put("/app/log/7", "hello").id(RequestIds::new().next_id());
+    /// let client = client.expiring(Expiry::of_new_request(client.recent_seqno().await?));
+    /// if client.send(write.clone()).await.is_err() {
+    ///     client.send(write).await?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn expiring(&self, expiry: Expiry) -> Self {
+        Self { expiry: Some(expiry), ..self.clone() }
+    }
+
+    /// A transaction that was the latest one some seconds ago, for an [`Expiry`].
+    ///
+    /// # Errors
+    /// If no node responds in time, or a node refuses this client.
+    pub async fn recent_seqno(&self) -> Result<Seqno, ClientError> {
+        self.recent_seqno_by(Instant::now() + self.retry_for()).await
+    }
+
+    /// The expiry for a write that has begun at `began_at`. `None` if a node refuses to name a transaction: it then explains its
+    /// refusal of the write too.
+    pub(super) async fn new_expiry(
+        &self,
+        has_new_id: bool,
+        began_at: Instant,
+        give_up_at: Instant,
+    ) -> Result<Option<Expiry>, ClientError> {
+        let latest = match self.recent_seqno_by(give_up_at).await {
+            Ok(latest) => latest,
+            Err(ClientError::Refused { .. }) => return Ok(None),
+            Err(error) => return Err(error),
+        };
+        if has_new_id {
+            return Ok(Some(Expiry::of_new_request(latest)));
+        }
+        // The ID of the caller's earlier attempt has aged meanwhile.
+        let full = Expiry::of_possible_retry(latest);
+        let lifetime = full.lifetime().saturating_sub(Duration::from_secs(began_at.elapsed().as_secs()));
+        Ok(Some(Expiry { seconds: lifetime.max(LIFETIME_MIN).as_secs() as u8, ..full }))
+    }
+
+    async fn recent_seqno_by(&self, give_up_at: Instant) -> Result<Seqno, ClientError> {
+        match self.inner.latest.recent() {
+            Some(recent) => Ok(recent),
+            // Few writes have to ask, so this state stays out of the others' futures.
+            None => Box::pin(self.ask_for_latest(give_up_at)).await,
+        }
+    }
+
+    /// A node that is cut off names an old transaction, so the client prefers a linearizable read. Any answer is safe, though.
+    async fn ask_for_latest(&self, give_up_at: Instant) -> Result<Seqno, ClientError> {
+        let asked_at = Instant::now();
+        let request = Request::get("/node/commit");
+        let linearizable = Request { linearizable: true, ..request.clone() };
+        let patience = LINEARIZABLE_TIME_MAX.min(give_up_at.saturating_duration_since(asked_at) / 2);
+        let quiet = Self { report_refusal: None, ..self.clone() };
+        let response = match quiet.send_until(linearizable, Delivery::to_own_nodes(), asked_at + patience).await {
+            Ok(response) if response.is_success() => response,
+            _ => self.send_until(request, Delivery::to_own_nodes(), give_up_at).await?,
+        };
+        let Some(txid) = response.txid.filter(|_| response.is_success()) else {
+            return Err(ClientError::refused(self.preferred(), &response));
+        };
+        // It replaces a higher one too, which a recovery may have lost.
+        *lock(&self.inner.latest.0) = Some((txid, Instant::now()));
+        Ok(txid.seqno)
+    }
+}
+
+/// How long a transaction serves for new expiries. They are shorter by its age.
+const LATEST_AGE_MAX: Duration = Duration::from_secs(5);
+
+/// How long the client waits for a linearizable read of the latest transaction: an election, or the hedges past two silent nodes.
+const LINEARIZABLE_TIME_MAX: Duration = Duration::from_secs(3);
+
+/// The shortest lifetime of a write: enough to reach a leader.
+const LIFETIME_MIN: Duration = Duration::from_secs(5);

@@ -1,0 +1,104 @@
+//! The time with which a client signs, so that it works with a wrong clock.
+//!
+//! Nodes state the network's time in their status, which a client reads before its first signature. It corrects its own time only as
+//! far as more than a third of the nodes ask. A liar alone could otherwise collect signatures that become valid once their request IDs
+//! are forgotten. A client that lists only one node has to believe it.
+
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use serde::Deserialize;
+use synod_types::tolerances::CLIENT_CLOCK_ERROR_MAX;
+use synod_types::{Threshold, Time};
+
+use super::lock;
+use crate::{LinkError, Response};
+
+/// The network's time, and when it was learned. It continues by the monotonic clock, so a jump of the system clock does no harm.
+#[derive(Debug, Default)]
+pub(super) struct SigningTime(Mutex<Option<(Instant, Time)>>);
+
+impl SigningTime {
+    /// The time for a signature. It is that of the system clock, unless enough nodes have stated theirs.
+    pub(super) fn now(&self) -> Time {
+        lock(&self.0).map_or_else(crate::now, |(learned_at, time)| time.after(learned_at.elapsed()))
+    }
+
+    /// Learns from the `statuses` of those of all `nodes` that have responded.
+    pub(super) fn learn<'r>(&self, statuses: impl Iterator<Item = &'r Response>, nodes: usize) {
+        let stated = statuses.filter_map(stated_time).collect();
+        if let Some(time) = corrected(crate::now(), stated, nodes) {
+            *lock(&self.0) = Some((Instant::now(), time));
+        }
+    }
+
+    /// Whether `error` suggests that the time has become wrong, as it does while a machine is suspended.
+    pub(super) fn is_doubted_by(&self, error: &LinkError) -> bool {
+        let is_refused = matches!(error, LinkError::Busy(reason) if reason.contains("(SignatureNotCurrent,"));
+        is_refused && lock(&self.0).is_some_and(|(learned_at, _)| learned_at.elapsed() >= LEARN_AGAIN_AFTER)
+    }
+}
+
+/// The time in a status. Releases up to 0.2.0 state none.
+fn stated_time(response: &Response) -> Option<Time> {
+    #[derive(Deserialize)]
+    struct Status {
+        time: u64,
+    }
+    let status: Status = serde_json::from_slice(&response.body).ok()?;
+    Some(Time(0).after(Duration::from_secs(status.time)))
+}
+
+/// The `own` time, or a better one if enough of all `nodes` find it wrong in the same direction. `None` if too few have `stated` one.
+fn corrected(own: Time, mut stated: Vec<Time>, nodes: usize) -> Option<Time> {
+    // One of two is more than a third, but may be the liar.
+    let witnesses = Threshold::SigningNetwork.of(nodes).max(nodes.min(2));
+    stated.sort_unstable();
+    let at_most = *stated.get(witnesses - 1)?;
+    let at_least = stated[stated.len() - witnesses];
+    // A status has whole seconds, and has waited for the others. So a clock that is nearly right is the better one.
+    let margin = CLIENT_CLOCK_ERROR_MAX / 2;
+    if own.since(at_most) > margin {
+        return Some(at_most);
+    }
+    if at_least.since(own) > margin {
+        return Some(at_least);
+    }
+    Some(own)
+}
+
+/// The pause before refusals make a client ask for the time again. Many of its requests may be refused at once.
+const LEARN_AGAIN_AFTER: Duration = Duration::from_secs(2);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const fn at(seconds: u64) -> Time {
+        Time(seconds * 1_000_000)
+    }
+
+    #[test]
+    fn one_of_two_nodes_does_not_correct_the_time() {
+        assert_eq!(corrected(at(1_000), vec![at(1_000), at(1_120)], 2), Some(at(1_000)));
+        assert_eq!(corrected(at(1_000), vec![at(1_120), at(1_120)], 2), Some(at(1_120)));
+    }
+
+    #[test]
+    fn only_more_than_a_third_of_the_nodes_correct_the_time() {
+        let rows: [(&[u64], Option<u64>); 8] = [
+            (&[998, 999, 999, 1_003], Some(1_000)),
+            (&[1_035, 1_035, 1_035], Some(1_035)),
+            (&[900, 900, 900, 9_000], Some(900)),
+            (&[1, 1_035, 1_035, 1_035], Some(1_035)),
+            (&[1_000, 1_000, 9_000], Some(1_000)),
+            (&[1, 1_000], Some(1_000)),
+            (&[9_000], None),
+            (&[], None),
+        ];
+        for (stated, expected) in rows {
+            let times = stated.iter().copied().map(at).collect();
+            assert_eq!(corrected(at(1_000), times, 4), expected.map(at), "{stated:?}");
+        }
+    }
+}

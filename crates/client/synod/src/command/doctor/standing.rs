@@ -1,0 +1,120 @@
+//! Compares a node's files with the constitution: members may have replaced its key or its organisation's, or have yet to.
+
+use std::path::Path;
+use std::time::Duration;
+
+use synod_client::governance::{Governance, GovernanceError};
+use synod_client::{Client, Network};
+use synod_crypto::{Algorithms, chain, sha256};
+use synod_daemon::node_dir::NodeDir;
+use synod_daemon::platform;
+use synod_daemon::rehearsal::Keys;
+use synod_governance::Constitution;
+use synod_host::NodeConfig;
+use synod_types::ActorId;
+use tokio::time::timeout;
+
+use super::{Finding, Outcome};
+use crate::command::constitution_text::parse_constitution;
+
+/// What the running nodes know of this one.
+#[derive(Default)]
+pub(super) struct Standing {
+    pub findings: Vec<Finding>,
+    /// Whether the node has no listed key, but one on which members may still vote.
+    pub awaits_vote: bool,
+}
+
+/// Asks the network. Other checks report a network file that is unusable, and nodes that do not respond.
+pub(super) async fn ask(
+    (dir, config, keys): (&NodeDir, &NodeConfig, Keys),
+    network_file: Option<&Path>,
+    identity: Option<&Path>,
+) -> Standing {
+    let only = |finding| Standing { findings: vec![finding], awaits_vote: false };
+    let network = network_file.and_then(|file| Network::load_as(file, identity).ok());
+    let Some(client) = network.and_then(|network| Client::new(network).ok()) else { return Standing::default() };
+    // A request for governance waits for a node, and this one does not.
+    let statuses = timeout(ANSWER_TIME_MAX, client.statuses()).await.unwrap_or_default();
+    if statuses.iter().all(|(_, status)| matches!(status, Err(synod_client::LinkError::NotConnected { .. }))) {
+        return Standing::default();
+    }
+    let view = match timeout(ANSWER_TIME_MAX, Governance::new(&client).constitution()).await {
+        Ok(Ok(response)) => response.view,
+        Ok(Err(GovernanceError::Refused(refusal))) if refusal.code == "NotAuthorized" => {
+            let hint = "unless members have yet to admit you, they have removed your organisation or replaced its CA; \
+                        then use an identity of the new CA";
+            let is_new = super::network::own_slot(dir).is_none();
+            let outcome = if is_new { Outcome::Warning } else { Outcome::Failed };
+            return only(Finding::new("access", outcome, format!("the nodes refuse this identity: {refusal}"), hint));
+        }
+        _ => return Standing::default(),
+    };
+    if view.network != config.network.to_hex() {
+        let message = format!("it is for the network {}, and node.toml for {}", view.network, config.network);
+        return only(Finding::new(
+            "network file",
+            Outcome::Failed,
+            message,
+            "set --nodes, or correct `network` in node.toml",
+        ));
+    }
+    let Ok(constitution) = parse_constitution(&view.toml, "") else { return Standing::default() };
+    let mut standing = membership(dir, keys, &constitution);
+    standing.findings.extend(platform_issuer(dir, keys, &constitution));
+    standing
+}
+
+fn membership(dir: &NodeDir, keys: Keys, constitution: &Constitution) -> Standing {
+    let is_listed = |key: ActorId| constitution.nodes.values().any(|node| sha256(&[&node.public_key]).0 == key.0);
+    let slot = super::network::own_slot(dir);
+    let finding = |outcome, message: &str, hint: &str| Finding::new("membership", outcome, message, hint);
+    let (finding, awaits_vote) = match (keys.current.map(is_listed), keys.next.map(is_listed)) {
+        (None, None) => return Standing::default(),
+        (Some(true), None) | (_, Some(true)) => {
+            (Finding::ok("membership", "the constitution lists the node's key"), false)
+        }
+        _ if slot.is_some_and(|slot| !constitution.nodes.contains_key(&slot)) => (
+            finding(Outcome::Failed, "members have removed this node", "create a new node with synod node init"),
+            false,
+        ),
+        (current, Some(false)) => {
+            let hint = "synod proposal list shows whether the proposal of synod node renew is open";
+            (
+                finding(Outcome::Warning, "members have not accepted the node's next key yet", hint),
+                current != Some(true),
+            )
+        }
+        (Some(false), None) if slot.is_some() => {
+            let hint = "install the new slot.key and slot.crt, or create another key with synod node renew";
+            (finding(Outcome::Failed, "members have replaced the node's key", hint), false)
+        }
+        (Some(false), None) => {
+            let hint = "synod proposal list shows whether its proposal is open";
+            (finding(Outcome::Warning, "members have not admitted the node yet", hint), true)
+        }
+    };
+    Standing { findings: vec![finding], awaits_vote }
+}
+
+/// A node runs with a certificate of a retired CA. But it cannot renew its key, which an upgrade may need.
+fn platform_issuer(dir: &NodeDir, keys: Keys, constitution: &Constitution) -> Option<Finding> {
+    // Other keys are in a VM, and the CA of a new organisation is not listed yet.
+    let slot = super::network::own_slot(dir).filter(|_| keys.current.or(keys.next).is_some())?;
+    constitution.nodes.get(&slot)?;
+    let certificates = synod_files::chain(&platform::key_file(dir).ok()?.with_extension("crt")).ok()?;
+    let presented: Vec<_> = certificates.iter().map(|certificate| certificate.der().to_vec()).collect();
+    if constitution
+        .actors
+        .iter()
+        .any(|(_, actor)| chain::leads_to(actor.certificate.as_slice(), &presented, Algorithms::All))
+    {
+        return None;
+    }
+    let hint =
+        "if members have replaced your CA, run synod node vouch with the new one before you renew the node's key";
+    Some(Finding::new("certificates", Outcome::Warning, "platform.crt is from a retired or unknown CA", hint))
+}
+
+/// How long `synod doctor` waits for the constitution. A network without a leader has none to give.
+const ANSWER_TIME_MAX: Duration = Duration::from_secs(5);

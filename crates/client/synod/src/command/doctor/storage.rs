@@ -1,0 +1,136 @@
+//! The checks of the directories in which a node writes: its own, its ledger's, and its archive.
+
+use std::path::Path;
+use std::time::Duration;
+
+use synod_daemon::failure::Failure;
+use synod_daemon::ledger_presence::{self, Presence};
+use synod_daemon::node_dir::{NodeDir, SERVICE_CERTIFICATE};
+use synod_daemon::rehearsal::host_failure;
+use synod_host::{HostError, LedgerError, NodeConfig, free_and_reserved_mib, has_vote, is_locked, rehearsal};
+use synod_types::LogIndex;
+
+use super::{Finding, Outcome, deadline, permissions};
+
+/// Whether the node can write in its own directory, where it keeps its key, its peers and its process ID.
+pub(super) fn node_directory(dir: &NodeDir) -> Finding {
+    let path = dir.to_path_buf();
+    let written = deadline::run(dir, move |progress| rehearsal::write(&path, progress).map_err(trial_failure));
+    match written.flatten() {
+        Ok(_) => Finding::ok("directory", format!("{} is writable", dir.display())),
+        Err(failure) => Finding::failed("directory", &failure),
+    }
+}
+
+/// The findings on the ledger, its disk and its archive, and whether the node runs.
+pub(super) fn ledger(dir: &NodeDir, config: &NodeConfig) -> (Vec<Finding>, bool) {
+    let own = (dir.clone(), config.clone());
+    let checked = deadline::run(&config.directory, move |progress| {
+        let (dir, config) = own;
+        // Nodes of release 0.2.0 do not lock their own directory.
+        let is_running = dir.is_locked() || (is_locked(&config.directory) && dir.join("pid").exists());
+        let findings = vec![
+            files(&dir, &config, is_running, progress).unwrap_or_else(|failure| Finding::failed("ledger", &failure)),
+            disk(&config, progress).unwrap_or_else(|failure| Finding::failed("disk", &failure)),
+        ];
+        (findings, is_running)
+    });
+    match checked {
+        Ok((mut findings, is_running)) => {
+            findings.extend(archive(config));
+            // Only now is it certain that all directories respond.
+            if findings.iter().all(|finding| finding.result != Outcome::Failed) {
+                findings.extend(permissions::of_owner(dir, config, is_running));
+            }
+            (findings, is_running)
+        }
+        Err(failure) => (vec![Finding::failed("disk", &failure)], dir.is_locked()),
+    }
+}
+
+fn files(dir: &NodeDir, config: &NodeConfig, is_running: bool, progress: &dyn Fn()) -> Result<Finding, Failure> {
+    let directory = &config.directory;
+    let shown = directory.display();
+    match (is_running, is_locked(directory)) {
+        (false, true) => return Err(host_failure(&LedgerError::DirectoryInUse { path: directory.clone() }.into())),
+        (true, false) if directory.is_dir() || !directory.exists() => {
+            let what = format!("the node runs, but not with the ledger that node.toml names, {shown}");
+            return Err(Failure::new(what, "restore `directory`; to move a ledger, stop the node before you copy it"));
+        }
+        _ => {}
+    }
+    let presence = Presence::of(dir, config)?;
+    if presence == Presence::Missing {
+        return Err(ledger_presence::missing(dir, config));
+    }
+    if let Some(recording) = config.record_boundary.as_deref().and_then(Path::parent) {
+        rehearsal::write(recording, progress).map_err(trial_failure)?;
+    }
+    let next_index = rehearsal::open_ledger(config, progress).map_err(|error| host_failure(&error))?;
+    if !is_running {
+        crate::formats::check_ledger(directory)?;
+    }
+    // A node that recovers a network begins with a backup.
+    if next_index > Some(LogIndex(2)) && !has_vote(directory) && dir.join(SERVICE_CERTIFICATE).exists() {
+        let hint = "restore the file `vote`; a node cannot start from a backup, so otherwise add a new node and remove this one";
+        return Err(Failure::new(format!("the ledger in {shown} has no vote record"), hint));
+    }
+    if presence == Presence::Found {
+        return Ok(Finding::ok("ledger", format!("it is in {shown}")));
+    }
+    if directory.is_symlink() && !directory.exists() {
+        return Err(Failure::new(format!("{shown} is a link to nothing"), "mount its volume, or correct the link"));
+    }
+    Ok(match directory.parent().filter(|parent| !parent.exists()) {
+        Some(parent) => {
+            let message = format!("{} does not exist, and the node would create it", parent.display());
+            Finding::new("ledger", Outcome::Warning, message, "if it is a volume, mount it first")
+        }
+        None => Finding::ok("ledger", format!("the node will begin it in {shown}")),
+    })
+}
+
+/// The free space, and the time of a sync.
+fn disk(config: &NodeConfig, progress: &dyn Fn()) -> Result<Finding, Failure> {
+    let directory = config.directory.ancestors().find(|path| path.is_dir()).unwrap_or(Path::new("."));
+    let sync = rehearsal::write(directory, progress).map_err(trial_failure)?;
+    let (free_mib, reserve_mib) = free_and_reserved_mib(directory, config.disk_reserve_mib)
+        .map_err(|source| trial_failure(LedgerError::Io { doing: "measure", path: directory.into(), source }))?;
+    let message = format!("{free_mib} MiB are free, and a sync takes {:.1} ms", sync.as_secs_f64() * 1e3);
+    let warning = |message: &str, hint| Finding::new("disk", Outcome::Warning, message, hint);
+    Ok(if free_mib < reserve_mib {
+        let hint = "add space: with too many full nodes, the network refuses writes";
+        Finding::new("disk", Outcome::Failed, format!("{message}; the reserve is {reserve_mib} MiB"), hint)
+    } else if free_mib < reserve_mib.saturating_mul(2) {
+        warning(&message, "add space: the node writes no snapshots with less than twice its reserve")
+    } else if config.unsafe_no_fsync {
+        warning("unsafe_no_fsync is set", "remove it, or a power failure loses committed transactions")
+    } else if sync > SYNC_TIME_USUAL_MAX {
+        warning(&message, "use a faster disk: each write waits for a sync")
+    } else {
+        Finding::ok("disk", message)
+    })
+}
+
+/// `None` for a node that has never had an archive.
+fn archive(config: &NodeConfig) -> Option<Finding> {
+    let own = config.clone();
+    let path = config.archive.as_deref().unwrap_or(Path::new("the archive"));
+    let opened = deadline::run(path, move |progress| rehearsal::open_archive(&own, progress).map_err(trial_failure));
+    match opened.flatten() {
+        Ok(0) if config.archive.is_none() => None,
+        Ok(count) => Some(Finding::ok("archive", format!("{} is usable, and has {count} file(s)", path.display()))),
+        Err(failure) => Some(Finding::failed("archive", &failure)),
+    }
+}
+
+/// The hints of a start speak of its quarantine, and of what it has acknowledged. A trial has neither.
+fn trial_failure(error: LedgerError) -> Failure {
+    match error {
+        LedgerError::SyncFailed { .. } => Failure::new(error, "check the disk, and use a file system that can sync"),
+        other => Failure::new(synod_host::explained(&other), host_failure(&HostError::from(other)).hint()),
+    }
+}
+
+/// Solid-state disks sync in less, also over a network.
+const SYNC_TIME_USUAL_MAX: Duration = Duration::from_millis(20);

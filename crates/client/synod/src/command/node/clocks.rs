@@ -1,0 +1,73 @@
+//! What `synod node status` and `synod doctor` say about wrong clocks.
+
+use std::collections::BTreeSet;
+
+use futures_util::future::join_all;
+use synod_client::{Client, WrongClock};
+use synod_types::NodeId;
+
+/// What to do about a wrong clock.
+pub const HINT: &str = "synchronise the clock of that machine, such as with chrony; the node needs no restart";
+
+/// Asks these `nodes` which clocks are wrong.
+pub async fn ask(client: &Client, nodes: &[NodeId]) -> Vec<WrongClock> {
+    let report = async |node: &NodeId| Some((*node, client.wrong_clocks(*node).await.ok()?));
+    let reports: Vec<_> = join_all(nodes.iter().map(report)).await.into_iter().flatten().collect();
+    confirmed(&reports)
+}
+
+/// The clocks that are wrong by the nodes' `reports`. A node must name itself, or most of the others must name it. So one node
+/// cannot accuse another in a network of three or more.
+fn confirmed(reports: &[(NodeId, Vec<WrongClock>)]) -> Vec<WrongClock> {
+    let named: BTreeSet<u64> = reports.iter().flat_map(|(_, clocks)| clocks).map(|clock| clock.node).collect();
+    let confirm = |node: u64| {
+        let mut witnesses = 0;
+        let mut accusations = Vec::new();
+        for (reporter, clocks) in reports {
+            let clock = clocks.iter().copied().find(|clock| clock.node == node);
+            if reporter.0 != node {
+                witnesses += 1;
+                accusations.extend(clock);
+            } else if clock.is_some() {
+                return clock;
+            }
+        }
+        accusations.sort_by_key(|clock| clock.seconds_ahead);
+        (2 * accusations.len() > witnesses).then(|| accusations[accusations.len() / 2])
+    };
+    named.into_iter().filter_map(confirm).collect()
+}
+
+/// The sentence that names the node.
+pub fn describe(clock: &WrongClock) -> String {
+    let direction = if clock.seconds_ahead < 0 { "behind" } else { "ahead of" };
+    let seconds = clock.seconds_ahead.unsigned_abs();
+    format!("the system clock of node {} is {seconds} s {direction} the network's time", clock.node)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `reports` has the findings of the nodes 1, 2 and so on.
+    fn sentences(reports: &[&[(u64, i64)]]) -> Vec<String> {
+        let clock = |(node, seconds): &(u64, i64)| {
+            serde_json::from_value(serde_json::json!({ "node": node, "seconds_ahead": seconds })).unwrap()
+        };
+        let reports = reports.iter().map(|clocks| clocks.iter().map(clock).collect());
+        confirmed(&Vec::from_iter((1..).map(NodeId).zip(reports))).iter().map(describe).collect()
+    }
+
+    #[test]
+    fn a_node_is_named_by_itself_or_by_most_others() {
+        assert_eq!(
+            sentences(&[&[], &[(2, 35)], &[]]),
+            ["the system clock of node 2 is 35 s ahead of the network's time"]
+        );
+        assert_eq!(
+            sentences(&[&[(3, -70)], &[(3, -70)], &[]]),
+            ["the system clock of node 3 is 70 s behind the network's time"]
+        );
+        assert!(sentences(&[&[(2, 35), (2, 35)], &[], &[]]).is_empty());
+    }
+}

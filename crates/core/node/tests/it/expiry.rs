@@ -1,0 +1,104 @@
+//! A request runs once, however late a copy arrives.
+
+use std::time::Duration;
+
+use synod_governance::protocol::{LIFETIMES, REQUEST_EXPIRY};
+use synod_node::{Answer, ClientRequest, Event, REQUEST_ID_WINDOW, Refusal};
+use synod_types::{AdapterId, Expiry, NodeId, RequestId, Seqno};
+
+use crate::harness::{Cluster, put};
+use crate::organisation::{founder_of, network};
+use crate::turns::settled;
+
+fn cluster(protocol: u32, is_cosigned: bool) -> (Cluster, NodeId, Vec<NodeId>) {
+    let mut cluster = Cluster::with_constitution(if is_cosigned { 4 } else { 3 }, |constitution| {
+        constitution.protocol = Some(protocol);
+        constitution.cosigning = is_cosigned.then_some(true);
+    });
+    let (leader, followers) = settled(&mut cluster);
+    (cluster, leader, followers)
+}
+
+/// A write that expires as the clients' do.
+fn new_write(cluster: &Cluster, node: NodeId) -> ClientRequest {
+    let expiry = Some(Expiry::of_new_request(cluster.status(node).committed.seqno));
+    ClientRequest { expiry, request_id: RequestId([0xee; 16]), ..cluster.write_of(TOKEN, put(7, "once")) }
+}
+
+fn send(cluster: &mut Cluster, node: NodeId, request: &ClientRequest) -> Result<Answer, Refusal> {
+    cluster.event(node, Event::Requests(vec![request.clone()]));
+    cluster.answer(request.token)
+}
+
+/// Writes until the ledger has aged by at least `time`. Request IDs begin with `first_id`.
+fn age(cluster: &mut Cluster, node: NodeId, first_id: u8, time: Duration) {
+    for step in 0..=time.as_secs() / 4 {
+        cluster.run_for(Duration::from_secs(4));
+        cluster.write(node, first_id + step as u8, put(7, "later")).unwrap();
+    }
+}
+
+#[test]
+fn a_copy_gets_the_first_response_or_is_refused() {
+    for (protocol, is_cosigned) in [(REQUEST_EXPIRY, false), (REQUEST_EXPIRY, true), (LIFETIMES, false)] {
+        let (mut cluster, leader, followers) = cluster(protocol, is_cosigned);
+        let write = new_write(&cluster, leader);
+        let first = send(&mut cluster, followers[0], &write).unwrap();
+        age(&mut cluster, leader, 10, REQUEST_ID_WINDOW / 2);
+        assert_eq!(send(&mut cluster, followers[1], &write), Ok(first));
+        age(&mut cluster, leader, 100, REQUEST_ID_WINDOW);
+        cluster.run_idle();
+        for node in cluster.nodes() {
+            assert_eq!(send(&mut cluster, node, &write), Err(Refusal::Expired), "protocol {protocol} at {node}");
+            assert_eq!(cluster.read(node, 7), Some("later".into()));
+        }
+    }
+}
+
+#[test]
+fn the_leader_judges_for_a_follower_that_lags() {
+    let (mut cluster, leader, followers) = cluster(REQUEST_EXPIRY, false);
+    let write = new_write(&cluster, leader);
+    cluster.partition(&[followers[0]], &[leader, followers[1]]);
+    send(&mut cluster, leader, &write).unwrap();
+    age(&mut cluster, leader, 10, REQUEST_ID_WINDOW);
+    cluster.event(followers[0], Event::Requests(vec![write]));
+    cluster.heal();
+    assert!(cluster.answer(TOKEN).is_err());
+    assert_eq!(cluster.read(leader, 7), Some("later".into()));
+}
+
+#[test]
+fn governance_requests_expire_too() {
+    let (mut cluster, leader, followers) = cluster(REQUEST_EXPIRY, false);
+    let proposal = founder_of(&cluster).propose(network(&cluster, leader), 1, Vec::new());
+    let request =
+        ClientRequest { adapter: AdapterId::GOVERNANCE, calls: vec![proposal], ..new_write(&cluster, leader) };
+    age(&mut cluster, leader, 10, REQUEST_ID_WINDOW + Duration::from_secs(8));
+    assert_eq!(send(&mut cluster, followers[0], &request), Err(Refusal::Expired));
+}
+
+#[test]
+fn neither_idle_time_nor_a_wrong_clock_ends_a_request() {
+    let mut cluster = Cluster::new(1);
+    let leader = cluster.run_until_leader();
+    let write = new_write(&cluster, leader);
+    cluster.run_idle();
+    cluster.skip(2 * REQUEST_ID_WINDOW, |_, now| now);
+    cluster.write(leader, 1, put(7, "earlier")).unwrap();
+    cluster.set_clock_forward(leader, 3_600);
+    cluster.write(leader, 2, put(7, "earlier")).unwrap();
+    assert!(send(&mut cluster, leader, &write).is_ok());
+}
+
+#[test]
+fn an_expiry_after_a_future_transaction_is_refused() {
+    let (mut cluster, leader, followers) = cluster(REQUEST_EXPIRY, true);
+    let write = ClientRequest { expiry: Some(Expiry::of_new_request(Seqno(u64::MAX))), ..new_write(&cluster, leader) };
+    for node in [leader, followers[0]] {
+        assert_eq!(send(&mut cluster, node, &write), Err(Refusal::Expired));
+    }
+}
+
+/// Above all tokens that the harness uses.
+const TOKEN: u64 = 1 << 40;
