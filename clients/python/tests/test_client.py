@@ -26,7 +26,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 from synod import Client, PemSigner, Service, SynodError, claims, models
-from synod._http import _aged
+from synod._http import _aged, _load
 
 DIR, FIXTURES = Path(os.environ["SYNOD_DIR"]), Path(os.environ["FIXTURES"])
 FIRST_URL = os.environ["MEMBER_1_URL"]
@@ -228,6 +228,18 @@ class Data(Case):
     def test_nodes_have_a_status_and_evidence(self):
         self.assertEqual(len([node.status.role for node in participant.list_nodes()]), 3)
         self.assertEqual(participant.get_evidence().network, constitution.network)
+
+    def test_a_status_names_hung_disks_and_wrong_clocks(self) -> None:
+        released = {"role": "leader", "view": 1, "leader": 1, "last": "1.1", "committed": "1.1", "epoch": 0}
+        released |= {"disk_low": False, "memory_low": False, "paused": False}
+        status = _load(models.NodeStatus, released)
+        self.assertEqual((status.disk_stalled, status.stalled_files, status.wrong_clocks), (False, [], []))
+        self.assertIn(status, {status})
+
+        faults = {"disk_stalled": True, "stalled_files": ["ledger"], "wrong_clocks": [{"node": 2, "seconds_ahead": -7}]}
+        status = _load(models.NodeStatus, released | faults)
+        self.assertEqual((status.disk_stalled, status.stalled_files), (True, ["ledger"]))
+        self.assertEqual(status.wrong_clocks, [models.WrongClock(node=2, seconds_ahead=-7)])
 
 
 class Connections(Case):

@@ -998,6 +998,8 @@ export interface components {
             /** @description The last transaction that it knows to be committed. */
             committed: string;
             disk_low: boolean;
+            /** @description Whether a write or a read that it needs has waited for its disk for some seconds. */
+            disk_stalled?: boolean;
             /** Format: uint32 */
             epoch: number;
             /** @description The last transaction in its log. */
@@ -1009,8 +1011,12 @@ export interface components {
             paused: boolean;
             /** @description Such as `leader`, `follower` or `joining`. */
             role: string;
+            /** @description The kinds of files on which an operation does not return: `ledger`, `history`, `snapshots`, `payloads` or `archive`. */
+            stalled_files?: string[];
             /** Format: int64 */
             view: number;
+            /** @description The machines whose system clocks it finds wrong: its own, or those of connected peers. */
+            wrong_clocks?: components["schemas"]["WrongClock"][];
         };
         /** @description What the ledger has of a payload. Digest and size include the salt. */
         Payload: {
@@ -1252,6 +1258,16 @@ export interface components {
             members: number;
             /** Format: uint32 */
             rejecting: number;
+        };
+        /** @description A node whose machine has a wrong system clock. */
+        WrongClock: {
+            /** Format: int64 */
+            node: number;
+            /**
+             * Format: int64
+             * @description By how many seconds the clock is ahead of the network's time; negative if it is behind.
+             */
+            seconds_ahead: number;
         };
     };
     responses: {

@@ -153,7 +153,10 @@ test("malformed receipts of events are refused", async () => {
 });
 
 test("nodes have a status and evidence", async () => {
-  assert.equal((await participant.listNodes()).length, 3);
+  const nodes = await participant.listNodes();
+  assert.equal(nodes.length, 3);
+  const { disk_stalled, stalled_files, wrong_clocks } = nodes[0].status;
+  assert.ok(typeof disk_stalled === "boolean" && Array.isArray(stalled_files) && Array.isArray(wrong_clocks));
   assert.equal((await participant.getEvidence()).network, network);
 });
 

@@ -222,9 +222,9 @@ def _load(kind: Any, value: Any) -> Any:
     if origin is list:
         return [_load(arguments[0], item) for item in value]
     if isinstance(kind, type) and dataclasses.is_dataclass(kind):
-        optional = {field.name: None for field in dataclasses.fields(kind) if field.default is None}
-        given = {**optional, **value}
-        return kind(**{name: _load(inner, given[name]) for name, inner in _fields(kind).items()})
+        # A missing field gets its default. Without one, the constructor raises a TypeError.
+        given = {**value}
+        return kind(**{name: _load(inner, given[name]) for name, inner in _fields(kind).items() if name in given})
     if kind is bytes:
         return base64.b64decode(value, validate=True)
     if kind in (str, int, bool) and not isinstance(value, kind):

@@ -3,7 +3,7 @@
 Digests and the IDs of actors and networks are 64 hexadecimal digits. Times are microseconds since 1970.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Literal, TypedDict
 
 Choice = Literal["accept", "reject"]
@@ -99,6 +99,15 @@ class EventProof:
 
 
 @dataclass(frozen=True)
+class WrongClock:
+    """A node whose machine has a wrong system clock."""
+
+    node: int
+    seconds_ahead: int
+    """By how many seconds the clock is ahead of the network's time; negative if it is behind."""
+
+
+@dataclass(frozen=True)
 class NodeStatus:
     """What a node says about itself."""
 
@@ -115,6 +124,13 @@ class NodeStatus:
     memory_low: bool
     paused: bool
     """Whether the network waits for a vote after a stop of all nodes."""
+    # A gateway of release 0.2.0 lacks the following fields. The lists stay out of the hash, so that a status has one.
+    disk_stalled: bool = False
+    """Whether a write or a read that it needs has waited for its disk for some seconds."""
+    stalled_files: list[str] = field(default_factory=list, hash=False)
+    """The kinds of files on which an operation does not return, such as `ledger` or `archive`."""
+    wrong_clocks: list[WrongClock] = field(default_factory=list, hash=False)
+    """The machines whose system clocks it finds wrong: its own, or those of connected peers."""
 
 
 @dataclass(frozen=True)

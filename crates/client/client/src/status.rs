@@ -32,6 +32,9 @@ pub struct NodeStatus {
     /// The kinds of files on which an operation does not return: `ledger`, `history`, `snapshots`, `payloads` or `archive`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stalled_files: Vec<String>,
+    /// The machines whose system clocks the node finds wrong: its own, or those of connected peers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub wrong_clocks: Vec<WrongClock>,
     /// Whether the free memory is below the operator's reserve.
     #[serde(default)]
     pub memory_low: bool,

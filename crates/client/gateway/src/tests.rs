@@ -209,6 +209,28 @@ async fn unknown_methods_and_paths_get_instructions() {
 }
 
 #[tokio::test]
+async fn the_list_of_nodes_names_hung_disks_and_wrong_clocks() {
+    let faults = json!({
+        "disk_stalled": true, "stalled_files": ["ledger"], "wrong_clocks": [{"node": 2, "seconds_ahead": -70}],
+    });
+    let none = json!({"disk_stalled": false, "stalled_files": [], "wrong_clocks": []});
+    // A node of release 0.2.0 reports none of these fields.
+    for (mut reported, expected) in [(faults.clone(), faults), (json!({}), none)] {
+        let usual = json!({"id": 1, "role": "follower", "view": 1, "last": "1.1", "committed": "1.1"});
+        reported.as_object_mut().unwrap().extend(usual.as_object().unwrap().clone());
+        let world = World::new();
+        let node = Server::start(&world, move |_| Reaction::Answer(200, "", reported.to_string().into())).await;
+        let gateway = Gateway::bind(ANY_PORT, world.network(&[&node]), Access::default()).await.unwrap();
+        let mut stream = TcpStream::connect(gateway.ports[0].1.address).await.unwrap();
+        tokio::spawn(gateway.with_api(&[ApiPart::Nodes]).serve());
+        let list = ask_for(&mut stream, "GET /v1/nodes", "", b"").await.json();
+        for (field, value) in expected.as_object().unwrap() {
+            assert_eq!(&list["nodes"][0]["status"][field], value, "{list}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_port_in_use_is_reported() {
     let world = World::new();
     let node = Server::start(&world, accept()).await;

@@ -92,16 +92,7 @@ impl Client {
     /// # Errors
     /// If the node does not respond, or refuses.
     pub async fn wrong_clocks(&self, node: NodeId) -> Result<Vec<WrongClock>, LinkError> {
-        #[derive(Deserialize)]
-        struct Status {
-            #[serde(default)]
-            wrong_clocks: Vec<WrongClock>,
-        }
-        let response = self.send_to(node, &Request::get("/node/status")).await?;
-        status(&response)?;
-        let shown: Status =
-            serde_json::from_slice(&response.body).map_err(|_| LinkError::MalformedResponse("a malformed status"))?;
-        Ok(shown.wrong_clocks)
+        Ok(self.status(node).await?.wrong_clocks)
     }
 
     /// The application state that the client's actor uses; for a member, that of all actors.

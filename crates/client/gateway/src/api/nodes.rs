@@ -48,9 +48,49 @@ struct Status {
     committed: String,
     epoch: u32,
     disk_low: bool,
+    // The gateway always sends the next three fields. The schema makes them optional, because gateways of release 0.2.0 lack them.
+    /// Whether a write or a read that it needs has waited for its disk for some seconds.
+    #[schemars(skip_serializing_if = "std::ops::Not::not")]
+    disk_stalled: bool,
+    /// The kinds of files on which an operation does not return: `ledger`, `history`, `snapshots`, `payloads` or `archive`.
+    #[schemars(skip_serializing_if = "Vec::is_empty")]
+    stalled_files: Vec<String>,
+    /// The machines whose system clocks it finds wrong: its own, or those of connected peers.
+    #[schemars(skip_serializing_if = "Vec::is_empty")]
+    wrong_clocks: Vec<WrongClock>,
     memory_low: bool,
     /// Whether the network waits for a vote after a stop of all nodes.
     paused: bool,
+}
+
+/// A node whose machine has a wrong system clock.
+#[derive(Serialize, JsonSchema)]
+struct WrongClock {
+    node: u64,
+    /// By how many seconds the clock is ahead of the network's time; negative if it is behind.
+    seconds_ahead: i64,
+}
+
+impl From<NodeStatus> for Status {
+    fn from(status: NodeStatus) -> Self {
+        let clocks = status.wrong_clocks.iter();
+        Self {
+            wrong_clocks: clocks
+                .map(|clock| WrongClock { node: clock.node, seconds_ahead: clock.seconds_ahead })
+                .collect(),
+            role: status.role,
+            view: status.view,
+            leader: status.leader,
+            last: status.last,
+            committed: status.committed,
+            epoch: status.epoch,
+            disk_low: status.disk_low,
+            disk_stalled: status.disk_stalled,
+            stalled_files: status.stalled_files,
+            memory_low: status.memory_low,
+            paused: status.pause.is_some(),
+        }
+    }
 }
 
 /// The evidence of all nodes, and the rules that judge it.
@@ -80,21 +120,10 @@ struct Attestation {
 }
 
 async fn list_nodes(cx: Context<'_>, _: NoParameters, (): ()) -> Result<NodeList, ApiError> {
-    let status = |NodeStatus { role, view, leader, last, committed, epoch, disk_low, memory_low, pause, .. }| Status {
-        role,
-        view,
-        leader,
-        last,
-        committed,
-        epoch,
-        disk_low,
-        memory_low,
-        paused: pause.is_some(),
-    };
     let nodes = cx.state.client.statuses().await.into_iter().map(|(id, answer)| Node {
         id: id.0,
         problem: answer.as_ref().err().map(ToString::to_string),
-        status: answer.ok().map(status),
+        status: answer.ok().map(Status::from),
     });
     Ok(NodeList { nodes: nodes.collect() })
 }
