@@ -73,6 +73,62 @@ async fn unfinished_requests_do_not_block_others() {
     }
 }
 
+/// The upload is the oldest connection, and a newer one stalls in its body. Then the port overflows.
+#[tokio::test]
+async fn an_upload_that_progresses_is_not_evicted() {
+    let world = World::new();
+    let node = Server::start(&world, accept()).await;
+    let [address, _] = start(&world, &node).await;
+    let mut upload = begin_upload(address).await;
+    let mut stalled = Vec::new();
+    for _ in 2..CAPACITY.total() {
+        stalled.push(begin_upload(address).await);
+    }
+    let mut other = TcpStream::connect(address).await.unwrap();
+    upload.write_all(&CALL[..1]).await.unwrap();
+    // The gateway reads that byte before this call has returned from the node.
+    assert_eq!(ask(&mut other, "POST", "", CALL).await.status, 200);
+
+    let mut newcomer = TcpStream::connect(address).await.unwrap();
+    assert_eq!(ask(&mut newcomer, "POST", "", CALL).await.status, 200);
+    assert_eq!(finish_upload(upload, &CALL[1..]).await, "HTTP/1.1 200");
+    assert_eq!(rest_of(&mut stalled[0]).await, b"");
+}
+
+#[tokio::test]
+async fn bare_connections_do_not_evict_an_upload() {
+    let world = World::new();
+    let node = Server::start(&world, accept()).await;
+    let [address, _] = start(&world, &node).await;
+    let upload = begin_upload(address).await;
+    let mut bare = Vec::new();
+    for _ in 0..2 * CAPACITY.total() {
+        bare.push(TcpStream::connect(address).await.unwrap());
+    }
+    let mut last = TcpStream::connect(address).await.unwrap();
+    assert_eq!(ask_for(&mut last, "GET /liveness", "", b"").await.status, 200);
+    assert_eq!(finish_upload(upload, CALL).await, "HTTP/1.1 200");
+}
+
+/// Sends the head of a request with [`CALL`], and returns once the gateway waits for the body.
+async fn begin_upload(address: SocketAddr) -> TcpStream {
+    let size = CALL.len();
+    let head = format!("POST / HTTP/1.1\r\nhost: 127.0.0.1\r\ncontent-length: {size}\r\nexpect: 100-continue\r\n\r\n");
+    let mut stream = connect_and_send(address, head.as_bytes()).await;
+    let mut interim = [0; 25];
+    stream.read_exact(&mut interim).await.unwrap();
+    assert_eq!(&interim, b"HTTP/1.1 100 Continue\r\n\r\n");
+    stream
+}
+
+/// Sends the `rest` of a body, and returns the start of the response.
+async fn finish_upload(mut stream: TcpStream, rest: &[u8]) -> String {
+    stream.write_all(rest).await.unwrap();
+    let mut start = [0; 12];
+    stream.read_exact(&mut start).await.expect("the connection is still open");
+    String::from_utf8_lossy(&start).into()
+}
+
 #[tokio::test]
 async fn a_silent_connection_ends_without_a_crowd() {
     let world = World::new();

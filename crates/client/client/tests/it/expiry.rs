@@ -51,6 +51,17 @@ async fn writes_expire_after_a_recent_transaction() {
     assert_eq!(expiries(&server), ["1+60", "7+60", "7+25", "3+9", "none", "1+60"]);
 }
 
+/// The response to a caller's ID may be that of an attempt long ago, so its transaction need not be recent.
+#[tokio::test]
+async fn a_repeated_response_does_not_shorten_later_writes() {
+    virtual_time::start();
+    let (server, client) = node(&World::new(), |_| done()).await;
+    client.send(write().id(RequestIds::new().next_id())).await.unwrap();
+    client.send(write()).await.unwrap();
+    client.send(write()).await.unwrap();
+    assert_eq!(expiries(&server), ["1+25", "1+60", "7+60"], "only the response to a new ID names a recent transaction");
+}
+
 #[tokio::test]
 async fn a_write_in_doubt_keeps_its_expiry() {
     virtual_time::start();
