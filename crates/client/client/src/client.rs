@@ -1,6 +1,5 @@
 //! A client of a whole network: selects a node, retries at others, and reads its own writes.
 
-mod doubt;
 mod expiry;
 mod own_nodes;
 mod queries;
@@ -41,7 +40,8 @@ pub struct ClientOptions {
     pub connections: usize,
     /// How long one node may take to respond. A slow node is hedged with another one much earlier.
     pub response_timeout: Duration,
-    /// How long a request is retried. Beyond [`RETRY_TIME_MAX`], a write may expire, and earlier releases may execute it twice.
+    /// How long a request is retried. Beyond [`RETRY_TIME_MAX`], a write may expire, its signatures may be
+    /// too old, and earlier releases may execute it twice.
     pub retry_for: Duration,
     /// Whether each request asks for a state that includes everything this client has seen.
     pub reads_own_writes: bool,

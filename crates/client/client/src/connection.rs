@@ -10,6 +10,7 @@ use std::task::{Context, Poll, ready};
 use synod_types::Expiry;
 use tokio::sync::{mpsc, oneshot};
 
+use crate::write_state::WriteState;
 use crate::{Link, LinkError, Request, Response};
 
 /// A connection to one node, shared by many tasks.
@@ -42,6 +43,7 @@ impl ExtraHeaders {
 struct Job {
     request: Request,
     headers: ExtraHeaders,
+    write: Option<Arc<WriteState>>,
     answer: oneshot::Sender<Result<Response, LinkError>>,
 }
 
@@ -70,14 +72,19 @@ impl Connection {
     /// # Errors
     /// If the connection breaks first. The outcome of the request is then unknown.
     pub async fn send(&self, request: Request) -> Result<Response, LinkError> {
-        self.send_with(request, ExtraHeaders::default()).await
+        self.send_with(request, ExtraHeaders::default(), None).await
     }
 
-    /// Like [`Self::send`], with further `headers`.
-    pub(crate) async fn send_with(&self, request: Request, headers: ExtraHeaders) -> Result<Response, LinkError> {
+    /// Like [`Self::send`], with further `headers`. A request that is one attempt of a `write` is signed within its window.
+    pub(crate) async fn send_with(
+        &self,
+        request: Request,
+        headers: ExtraHeaders,
+        write: Option<Arc<WriteState>>,
+    ) -> Result<Response, LinkError> {
         let (answer, wait) = oneshot::channel();
         let _guard = LoadGuard::new(&self.load);
-        self.jobs.send(Job { request, headers, answer }).await.map_err(|_| LinkError::Closed)?;
+        self.jobs.send(Job { request, headers, write, answer }).await.map_err(|_| LinkError::Closed)?;
         wait.await.unwrap_or(Err(LinkError::Closed))
     }
 
@@ -153,7 +160,8 @@ impl Driver {
                     for job in self.fresh.drain(..) {
                         self.headers.clear();
                         job.headers.write(&mut self.headers);
-                        self.link.push_with(&job.request, &self.headers);
+                        let window = job.write.as_ref().map(|write| &write.signing_window);
+                        self.link.push_with(&job.request, &self.headers, window);
                         self.waiting.push_back(job.answer);
                     }
                 }

@@ -20,6 +20,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
+use crate::signing_window::SigningWindow;
 use crate::socket::Socket;
 use crate::{Request, Response, https, response};
 
@@ -161,7 +162,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + std::fmt::Debug> Transport for S
 /// Stands in for [`Request::encode_with`], to add a signature.
 pub(crate) trait RequestEncoder: Send + std::fmt::Debug {
     /// May keep the request until [`Self::flush`].
-    fn encode(&mut self, request: &Request, headers: &str, out: &mut BytesMut);
+    fn encode(&mut self, request: &Request, headers: &str, window: Option<&SigningWindow>, out: &mut BytesMut);
 
     fn flush(&mut self, out: &mut BytesMut);
 }
@@ -281,13 +282,13 @@ impl Link {
 
     /// Queues a request; [`Link::exchange`] sends it.
     pub fn push(&mut self, request: &Request) {
-        self.push_with(request, "");
+        self.push_with(request, "", None);
     }
 
-    /// Like [`Self::push`], with further `headers`, each with its line break.
-    pub(crate) fn push_with(&mut self, request: &Request, headers: &str) {
+    /// Like [`Self::push`], with further `headers`, each with its line break. A signature gets a time in `window`.
+    pub(crate) fn push_with(&mut self, request: &Request, headers: &str, window: Option<&SigningWindow>) {
         match &mut self.encoder {
-            Some(encoder) => encoder.encode(request, headers, &mut self.output),
+            Some(encoder) => encoder.encode(request, headers, window, &mut self.output),
             None => request.encode_with(headers, &mut self.output),
         }
         self.in_flight += 1;

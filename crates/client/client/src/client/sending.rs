@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -10,12 +11,14 @@ use synod_types::{Digest, NodeId};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
-use super::doubt::{OpenCopies, is_inconclusive};
 use super::signing::lacks_signature;
+use super::signing_time::refuses_time;
 use super::{Client, PAUSE_FIRST, lock};
 use crate::connection::ExtraHeaders;
+use crate::doubt::is_inconclusive;
 use crate::hedge::Failed;
 use crate::nodes::Node;
+use crate::write_state::WriteState;
 use crate::{ClientError, LinkError, Method, Request, Response};
 
 /// What all attempts of a request share.
@@ -23,7 +26,7 @@ use crate::{ClientError, LinkError, Method, Request, Response};
 pub(crate) struct Delivery {
     headers: ExtraHeaders,
     /// `None` for a read.
-    copies: Option<OpenCopies>,
+    write: Option<Arc<WriteState>>,
     /// Whether the client stays with its own nodes, whatever the path.
     needs_own_nodes: bool,
 }
@@ -72,7 +75,7 @@ impl Client {
         if has_new_id {
             request.id = Some(lock(&self.inner.ids).next_id());
         }
-        let mut delivery = Delivery { copies: is_write.then(OpenCopies::default), ..Delivery::default() };
+        let mut delivery = Delivery { write: is_write.then(Arc::default), ..Delivery::default() };
         let (result, is_in_doubt) = loop {
             delivery.headers.expiry = match self.expiry {
                 _ if !is_write => None,
@@ -80,7 +83,7 @@ impl Client {
                 None => self.new_expiry(has_new_id, began_at, give_up_at).await?,
             };
             let result = self.send_until(request.clone(), delivery.clone(), give_up_at).await;
-            let is_in_doubt = delivery.copies.as_ref().is_some_and(OpenCopies::any);
+            let is_in_doubt = delivery.write.as_ref().is_some_and(|write| write.copies.any());
             if !result.as_ref().is_err_and(ClientError::has_expired) {
                 break (result, is_in_doubt);
             }
@@ -166,6 +169,9 @@ impl Client {
                 source if source.has_expired() && delivery.headers.expiry.is_some() => {
                     return Err(ClientError::NoNodeAnswered { within: Duration::ZERO, node, source });
                 }
+                source if self.has_missed_signing_window(&delivery, &source) => {
+                    return Err(ClientError::NoNodeAnswered { within: Duration::ZERO, node, source });
+                }
                 source if is_hopeless || again_at >= give_up_at => {
                     let (node, source) = reason.filter(|_| !is_reason(&source)).unwrap_or((node, source));
                     return Err(ClientError::NoNodeAnswered { within: self.retry_for(), node, source });
@@ -204,6 +210,12 @@ impl Client {
             Box::pin(self.statuses()).await;
         }
         self.inner.sign_for.get().is_some_and(|network| Some(network) != signed_for)
+    }
+
+    /// Whether the time has been corrected so far that this write can get no valid signature any more.
+    fn has_missed_signing_window(&self, delivery: &Delivery, error: &LinkError) -> bool {
+        let now = self.inner.sign_for.time().now();
+        refuses_time(error) && delivery.write.as_ref().is_some_and(|write| write.signing_window.is_missed(now))
     }
 
     /// Asks the nodes for the time, unless another request has just done so.
@@ -255,14 +267,15 @@ impl Client {
         let until = give_up_at.min(self.answer_until());
         // A dial that takes too long says nothing about the open connections.
         let connection = timeout_at(until, node.connection(self)).await.map_err(|_| LinkError::TimedOut)??;
-        delivery.copies.iter().for_each(OpenCopies::note_sent);
-        let Ok(answer) = timeout_at(until, connection.send_with(request, delivery.headers)).await else {
+        delivery.write.iter().for_each(|write| write.copies.note_sent());
+        let sending = connection.send_with(request, delivery.headers, delivery.write.clone());
+        let Ok(answer) = timeout_at(until, sending).await else {
             node.disconnect_lane(self.lane);
             return Err(LinkError::TimedOut);
         };
         let response = answer?;
         node.answered(asked_at);
-        delivery.copies.iter().for_each(|copies| copies.note_response(&response));
+        delivery.write.iter().for_each(|write| write.copies.note_response(&response));
         Ok(response)
     }
 

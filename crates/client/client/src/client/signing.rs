@@ -16,6 +16,7 @@ use synod_types::{Digest, NodeId, Threshold, Time};
 use super::lock;
 use super::signing_time::SigningTime;
 use crate::link::RequestEncoder;
+use crate::signing_window::SigningWindow;
 use crate::{Identity, LinkError, Method, NodeStatus, Request, RequestIds, Response};
 
 /// The network for which writes must be signed, if any, and its time. All links of a client share it.
@@ -100,9 +101,10 @@ impl Signer {
         Self { identity, chain, network, node, ids: RequestIds::default(), waiting: Vec::new(), texts: Vec::new() }
     }
 
-    fn add_write(&mut self, network: Digest, request: &Request, headers: &str) {
+    fn add_write(&mut self, network: Digest, request: &Request, headers: &str, window: Option<&SigningWindow>) {
         let id = request.id.unwrap_or_else(|| self.ids.next_id());
-        let signed_at = self.network.time().now();
+        let now = self.network.time().now();
+        let signed_at = window.map_or(now, |window| window.time_for(now));
         let message = SignedMessage {
             method: request.method.name().into(),
             target: request.path.clone(),
@@ -118,10 +120,10 @@ impl Signer {
 }
 
 impl RequestEncoder for Signer {
-    fn encode(&mut self, request: &Request, headers: &str, out: &mut BytesMut) {
+    fn encode(&mut self, request: &Request, headers: &str, window: Option<&SigningWindow>, out: &mut BytesMut) {
         let may_write = request.method != Method::Get && request.path.starts_with("/app/");
         match may_write.then(|| self.network.get()).flatten() {
-            Some(network) => self.add_write(network, request, headers),
+            Some(network) => self.add_write(network, request, headers, window),
             None if self.waiting.is_empty() => return request.encode_with(headers, out),
             None => self.waiting.push(Waiting { request: request.clone(), headers: headers.into(), signed: None }),
         }

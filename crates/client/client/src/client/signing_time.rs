@@ -1,8 +1,10 @@
 //! The time with which a client signs, so that it works with a wrong clock.
 //!
 //! Nodes state the network's time in their status, which a client reads before its first signature. It corrects its own time only as
-//! far as more than a third of the nodes ask. A liar alone could otherwise collect signatures that become valid once their request IDs
-//! are forgotten. A client that lists only one node has to believe it.
+//! far as more than a third of the nodes ask, and at least two. A liar alone could otherwise collect signatures that become valid once
+//! their request IDs are forgotten. So a client that lists only one node signs by its own clock.
+//!
+//! A correction may come between two attempts of a write. A [window](crate::signing_window) keeps their signatures close together even then.
 
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -27,16 +29,21 @@ impl SigningTime {
     /// Learns from the `statuses` of those of all `nodes` that have responded.
     pub(super) fn learn<'r>(&self, statuses: impl Iterator<Item = &'r Response>, nodes: usize) {
         let stated = statuses.filter_map(stated_time).collect();
-        if let Some(time) = corrected(crate::now(), stated, nodes) {
+        // If this began at the system clock again, one node could undo a correction by agreeing with that clock.
+        if let Some(time) = corrected(self.now(), stated, nodes) {
             *lock(&self.0) = Some((Instant::now(), time));
         }
     }
 
     /// Whether `error` suggests that the time has become wrong, as it does while a machine is suspended.
     pub(super) fn is_doubted_by(&self, error: &LinkError) -> bool {
-        let is_refused = matches!(error, LinkError::Busy(reason) if reason.contains("(SignatureNotCurrent,"));
-        is_refused && lock(&self.0).is_some_and(|(learned_at, _)| learned_at.elapsed() >= LEARN_AGAIN_AFTER)
+        refuses_time(error) && lock(&self.0).is_some_and(|(learned_at, _)| learned_at.elapsed() >= LEARN_AGAIN_AFTER)
     }
+}
+
+/// Whether a node has refused the time of a signature.
+pub(super) fn refuses_time(error: &LinkError) -> bool {
+    matches!(error, LinkError::Busy(reason) if reason.contains("(SignatureNotCurrent,"))
 }
 
 /// The time in a status. Releases up to 0.2.0 state none.
@@ -51,8 +58,8 @@ fn stated_time(response: &Response) -> Option<Time> {
 
 /// The `own` time, or a better one if enough of all `nodes` find it wrong in the same direction. `None` if too few have `stated` one.
 fn corrected(own: Time, mut stated: Vec<Time>, nodes: usize) -> Option<Time> {
-    // One of two is more than a third, but may be the liar.
-    let witnesses = Threshold::SigningNetwork.of(nodes).max(nodes.min(2));
+    // One node is more than a third of one or two, but may be the liar.
+    let witnesses = Threshold::SigningNetwork.of(nodes).max(2);
     stated.sort_unstable();
     let at_most = *stated.get(witnesses - 1)?;
     let at_least = stated[stated.len() - witnesses];

@@ -9,5 +9,6 @@ mod governance;
 mod hedging;
 mod own_nodes;
 mod pipelining;
+mod signing_time;
 mod time_provider;
 mod virtual_time;

@@ -2,14 +2,13 @@
 //!
 //! A node's refusal concerns one copy. Another copy may have been executed, or may still be on its way.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use crate::Response;
 
-/// Counts the copies of a write that were sent and not refused. Clones share the count.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct OpenCopies(Arc<AtomicU32>);
+/// Counts the copies of a write that were sent and not refused.
+#[derive(Debug, Default)]
+pub(crate) struct OpenCopies(AtomicU32);
 
 impl OpenCopies {
     pub fn note_sent(&self) {
@@ -29,7 +28,7 @@ impl OpenCopies {
 }
 
 /// Whether `response` refuses a write for a reason that need not hold for its other copies, or cannot tell their result.
-pub(super) fn is_inconclusive(response: &Response) -> bool {
+pub(crate) fn is_inconclusive(response: &Response) -> bool {
     match response.status {
         _ if response.txid.is_some() => false,
         401 | 403 | 423 | 507 => true,

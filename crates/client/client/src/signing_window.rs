@@ -1,0 +1,30 @@
+//! The times with which the attempts of one write may be signed: from its first signature on, for [`RETRY_TIME_MAX`].
+//!
+//! Nodes remember a request ID for as long as any signature in such a window is valid. A signature does not cover the expiry of its
+//! write, so this window is what keeps a liar from submitting a second attempt after the ID is forgotten.
+
+use std::sync::OnceLock;
+
+use synod_types::Time;
+use synod_types::limits::RETRY_TIME_MAX;
+
+/// The window of one write. It has the time of the first signature.
+#[derive(Debug, Default)]
+pub(crate) struct SigningWindow(OnceLock<Time>);
+
+impl SigningWindow {
+    /// The time for a signature that is made `now`. The first call opens the window.
+    pub fn time_for(&self, now: Time) -> Time {
+        let first = *self.0.get_or_init(|| now);
+        now.clamp(first, first.after(RETRY_TIME_MAX))
+    }
+
+    /// Whether the window is so far from `now` that no retry can get a valid signature.
+    pub fn is_missed(&self, now: Time) -> bool {
+        if self.0.get().is_none() {
+            return false;
+        }
+        let nearest = self.time_for(now);
+        now.since(nearest).max(nearest.since(now)) > RETRY_TIME_MAX
+    }
+}
