@@ -8,6 +8,7 @@
 
 mod file;
 mod methods;
+mod refusals;
 mod visit;
 mod writer;
 
@@ -23,6 +24,7 @@ use tokio::sync::oneshot;
 
 use self::file::LogFile;
 pub(crate) use self::methods::Asked;
+use self::refusals::Refusals;
 pub(crate) use self::visit::{Origin, Reason, Visit};
 use self::writer::{Condition, Job, Writer};
 use crate::lock;
@@ -34,8 +36,7 @@ pub struct AccessLog {
     /// `None` once the log is closing.
     jobs: Option<SyncSender<Job>>,
     condition: Arc<Condition>,
-    /// The start of the current minute, and its refusals without a user.
-    anonymous_refusals: Mutex<(Instant, u32)>,
+    refusals: Mutex<Refusals>,
     /// Its sender is dropped when the thread ends.
     ended: Mutex<Receiver<()>>,
 }
@@ -69,8 +70,8 @@ impl AccessLog {
             writer.run(&inbox);
             drop(is_running);
         })?;
-        let anonymous_refusals = Mutex::new((Instant::now(), 0));
-        Ok(Self { jobs: Some(jobs), condition, anonymous_refusals, ended: Mutex::new(ended) })
+        let refusals = Mutex::new(Refusals::new(Instant::now()));
+        Ok(Self { jobs: Some(jobs), condition, refusals, ended: Mutex::new(ended) })
     }
 
     /// Whether requests are refused, because the last write has failed or hangs.
@@ -102,23 +103,14 @@ impl AccessLog {
         }
     }
 
-    /// Like [`Self::write`], for a refused client that has not logged in. Anyone can send such requests, so beyond a limit they are only counted.
-    async fn write_anonymous_refusal(&self, fields: serde_json::Value) -> Result<(), NotWritten> {
-        if self.is_failing() || self.has_room_for_anonymous_refusal() {
+    /// Like [`Self::write`], for a refused request of `user`. Beyond a [limit](refusals), such requests are only counted.
+    async fn write_refusal(&self, user: Option<&str>, fields: serde_json::Value) -> Result<(), NotWritten> {
+        let gets_line = self.is_failing() || lock(&self.refusals).admit(Instant::now(), user);
+        if gets_line {
             return self.write(fields).await;
         }
         self.condition.omitted.fetch_add(1, Ordering::Relaxed);
         Ok(())
-    }
-
-    fn has_room_for_anonymous_refusal(&self) -> bool {
-        let (since, count) = &mut *lock(&self.anonymous_refusals);
-        if since.elapsed() >= Duration::from_secs(60) {
-            *since = Instant::now();
-            *count = 0;
-        }
-        *count = count.saturating_add(1);
-        *count <= ANONYMOUS_REFUSALS_PER_MINUTE_MAX
     }
 }
 
@@ -137,9 +129,6 @@ const ACCESS_LOG_QUEUE_MAX: usize = 8_192;
 
 /// How long a request waits for its line in the access log. A busy disk takes far less, and clients wait longer.
 const ACCESS_LOG_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The refusals without a login that get a line of their own in the access log. A flood of them then takes some 300 MB a day.
-const ANONYMOUS_REFUSALS_PER_MINUTE_MAX: u32 = 1_000;
 
 #[cfg(test)]
 mod tests;

@@ -14,6 +14,7 @@ use tokio::net::TcpStream;
 use super::*;
 use crate::test_server::{Reaction, Server, World};
 use crate::tests::{ANY_PORT, ask_for};
+use crate::users::Refused;
 use crate::{Access, ApiPart, Gateway, Port, Protocol, Token};
 
 /// Stands for every token, key and value of a client.
@@ -227,21 +228,38 @@ async fn nothing_is_served_while_the_file_hangs() {
 }
 
 #[tokio::test]
-async fn a_flood_of_anonymous_refusals_is_counted() {
+async fn a_flood_of_refusals_is_counted() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("access.log");
     let log = AccessLog::open(&path).unwrap();
+    // This minute does not end during the test.
+    let now = Instant::now() + Duration::from_secs(3_600);
+    *lock(&log.refusals) = Refusals::new(now);
+    while lock(&log.refusals).admit(now, None) {}
+    for _ in 1..refusals::USER_REFUSALS_PER_MINUTE_MAX {
+        assert!(lock(&log.refusals).admit(now, Some("mallory")));
+    }
+
+    let no_rule = |subject: &str| Refused::NoRule { subject: subject.into(), hint: String::new() };
     let origin = Origin { client: ANY_PORT, forwarded_for: None, front: "ethereum" };
-    lock(&log.anonymous_refusals).1 = ANONYMOUS_REFUSALS_PER_MINUTE_MAX - 1;
-    for user in [None, None, None, Some("alice")] {
+    for (user, decision) in [
+        (None, Err(no_rule("mallory"))),
+        (None, Err(no_rule("mallory"))),
+        (None, Err(Refused::TooManyRequests("mallory".into()))),
+        (Some("mallory"), Err(Refused::Forbidden(String::new()))),
+        (None, Err(Refused::Token(String::new()))),
+        (None, Err(no_rule("alice"))),
+        (Some("mallory"), Ok(())),
+    ] {
         let visit = Visit::new(Some(&log), origin);
         user.into_iter().for_each(|user| visit.set_user(user));
-        visit.write(Asked::default(), Some(Reason::Rules)).await.unwrap();
+        assert_ne!(visit.decide(Asked::default(), decision).await, Err(Refused::NotLogged));
     }
     drop(log);
     let lines = lines_of(&path);
     let of_event = |event: &'static str| lines.iter().filter(move |line| line["event"] == event);
-    assert_eq!(Vec::from_iter(of_event("request").map(|line| line["user"].as_str())), [None, Some("alice")]);
-    assert_eq!(of_event("omitted").map(|line| line["requests"].as_u64().unwrap()).sum::<u64>(), 2);
+    let requests = Value::from_iter(of_event("request").map(|line| json!([line["user"], line["allowed"]])));
+    assert_eq!(requests, json!([["mallory", false], ["alice", false], ["mallory", true]]));
+    assert_eq!(of_event("omitted").map(|line| line["requests"].as_u64().unwrap()).sum::<u64>(), 4);
     assert_eq!(lines.last().unwrap()["event"], "stopped");
 }

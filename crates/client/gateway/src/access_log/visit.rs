@@ -120,8 +120,8 @@ impl<'l> Visit<'l> {
             "allowed": refusal.is_none(),
             "reason": refusal,
         });
-        let written = if refusal.is_some() && self.user.get().is_none() {
-            log.write_anonymous_refusal(fields).await
+        let written = if refusal.is_some() {
+            log.write_refusal(self.user.get().map(String::as_str), fields).await
         } else {
             log.write(fields).await
         };
