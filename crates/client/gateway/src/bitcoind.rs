@@ -16,11 +16,14 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
+use crate::reload::BackgroundReader;
+
 /// An organisation's node of Bitcoin. It needs no wallet and no index.
 #[derive(Debug)]
 pub struct Bitcoind {
     url: Uri,
     cookie: PathBuf,
+    reader: BackgroundReader,
     client: Client<HttpConnector, Full<Bytes>>,
 }
 
@@ -39,7 +42,12 @@ impl Bitcoind {
     pub fn new(url: &str, cookie: PathBuf) -> Result<Self, String> {
         let url = url.parse::<Uri>().ok().filter(|parsed| parsed.scheme_str() == Some("http") && !url.contains('@'));
         let url = url.ok_or("the URL of bitcoind must begin with http://, and contain no login")?;
-        Ok(Self { url, cookie, client: Client::builder(TokioExecutor::new()).build_http() })
+        Ok(Self {
+            url,
+            cookie,
+            reader: BackgroundReader::default(),
+            client: Client::builder(TokioExecutor::new()).build_http(),
+        })
     }
 
     /// Calls a method. An error is a sentence.
@@ -72,7 +80,9 @@ impl Bitcoind {
     }
 
     async fn post(&self, body: String) -> Result<Bytes, String> {
-        let login = synod_files::secret(&self.cookie).map_err(|error| error.to_string())?;
+        let cookie = self.cookie.clone();
+        let read = self.reader.read(move || synod_files::secret(&cookie).map_err(|error| error.to_string())).await;
+        let login = read.map_err(|hung| format!("cannot read {}: {hung}", self.cookie.display()))??;
         let request =
             Request::post(&self.url).header(AUTHORIZATION, format!("Basic {}", BASE64_STANDARD.encode(login.trim())));
         let request = request.body(Full::from(body)).expect("Base64 fits a header");

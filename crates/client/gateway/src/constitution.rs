@@ -10,6 +10,8 @@ use synod_client::attestation::Requirement;
 use synod_client::governance::GovernanceError;
 use synod_client::{Client, Network, NodeEntry};
 
+use crate::reload::BackgroundReader;
+
 /// The arguments of [`Network::load_as`].
 #[derive(Clone, Copy)]
 pub(crate) struct NetworkFile<'a> {
@@ -19,6 +21,7 @@ pub(crate) struct NetworkFile<'a> {
 
 /// Keeps the requirement up to date: members admit nodes and code while the gateway runs.
 pub(crate) async fn follow(client: &Client, recoveries: Option<NetworkFile<'_>>) {
+    let reader = BackgroundReader::default();
     let mut has_warned = false;
     let mut verified_nodes = client.nodes();
     while let Some(requirement) = client.requirement() {
@@ -27,7 +30,7 @@ pub(crate) async fn follow(client: &Client, recoveries: Option<NetworkFile<'_>>)
         let listed = client.nodes();
         let mut agreed = Requirement::try_agreed(client, requirement.assurance).await;
         if let Some(file) = recoveries.filter(|_| agreed.is_err())
-            && let Some(recovered) = file.client_of_other_nodes(&verified_nodes).await
+            && let Some(recovered) = file.client_of_other_nodes(&reader, &verified_nodes).await
             && let Ok(reported) = Requirement::try_agreed(&recovered, requirement.assurance).await
             && could_be_recovery(&requirement, &reported)
         {
@@ -64,10 +67,10 @@ fn could_be_recovery(old: &Requirement, new: &Requirement) -> bool {
 
 impl NetworkFile<'_> {
     /// A client without a requirement, if the file lists none of the `known` nodes.
-    async fn client_of_other_nodes(self, known: &[NodeEntry]) -> Option<Client> {
+    async fn client_of_other_nodes(self, reader: &BackgroundReader, known: &[NodeEntry]) -> Option<Client> {
         let path = self.path.to_owned();
         let identity = self.identity.map(Path::to_owned);
-        let loaded = tokio::task::spawn_blocking(move || Client::new(Network::load_as(path, identity.as_deref())?));
+        let loaded = reader.read(move || Client::new(Network::load_as(path, identity.as_deref())?));
         // The task that follows the file reports its errors.
         let Ok(Ok(client)) = loaded.await else { return None };
         let is_known = |node: &NodeEntry| known.iter().any(|old| old.id == node.id && old.url == node.url);

@@ -298,7 +298,7 @@ impl Gateway {
         };
         let follow_the_certificate = async {
             if let Some(certificate) = &self.certificate {
-                reload::forever(|| async { certificate.reload() }).await;
+                reload::forever(|| certificate.reload()).await;
             }
         };
         let follow_the_file = async {

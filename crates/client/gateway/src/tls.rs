@@ -11,11 +11,13 @@ use synod_client::{ClientError, Identity};
 use tokio_rustls::TlsAcceptor;
 
 use crate::GatewayError;
+use crate::reload::BackgroundReader;
 
 /// The certificate of a gateway's ports. The gateway follows changes of its files.
 #[derive(Debug)]
 pub struct ServerCertificate {
     path: PathBuf,
+    reader: BackgroundReader,
     current: RwLock<Arc<CertifiedKey>>,
 }
 
@@ -26,11 +28,16 @@ impl ServerCertificate {
     /// If they are not usable.
     pub fn load(path: PathBuf) -> Result<Self, GatewayError> {
         let key = Self::read(&path)?;
-        Ok(Self { path, current: RwLock::new(Arc::new(key)) })
+        Ok(Self { path, reader: BackgroundReader::default(), current: RwLock::new(Arc::new(key)) })
     }
 
-    pub(crate) fn reload(&self) -> Result<(), GatewayError> {
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(Self::read(&self.path)?);
+    pub(crate) async fn reload(&self) -> Result<(), GatewayError> {
+        let path = self.path.clone();
+        let key = self.reader.read(move || Self::read(&path)).await.map_err(|hung| {
+            let reason = hung.to_string();
+            GatewayError::Tls(ClientError::FileNotValid { what: "certificate", path: self.path.clone(), reason })
+        })??;
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(key);
         Ok(())
     }
 

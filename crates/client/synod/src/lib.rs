@@ -179,7 +179,7 @@ fn run(mut command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode
             return Err(Failure::new("synod image needs Linux", "run it on a Linux machine, or in a container"));
         }
         Command::Image(command) => wait_for(image::image(command, json))?,
-        Command::Gateway(args) => wait_for(command::gateway::gateway(args, json))?,
+        Command::Gateway(args) => runtime::serve(command::gateway::gateway(args, json))?,
         Command::Log(command) => wait_for(command::log::log(command, json))?,
         Command::Contract(command) => wait_for(command::contract::contract(command, json))?,
         Command::Evm(command) => wait_for(command::evm::evm(command, json))?,

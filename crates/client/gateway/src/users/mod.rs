@@ -29,10 +29,12 @@ use crate::GatewayError;
 use crate::access::{bearer, split_first_segment};
 use crate::quota::CONNECTIONS_MAX;
 use crate::quota::{Permit, Quota};
+use crate::reload::BackgroundReader;
 
 /// Who may use a gateway. The gateway follows changes of the file.
 pub struct Users {
     path: PathBuf,
+    reader: BackgroundReader,
     current: RwLock<(Arc<Settings>, Arc<Provider>)>,
     /// The requests in flight, and the open WebSockets.
     requests: Quota,
@@ -80,6 +82,7 @@ impl Users {
         let provider = Provider::discover(&settings.issuer).await?;
         Ok(Self {
             path,
+            reader: BackgroundReader::default(),
             current: RwLock::new((settings.into(), provider.into())),
             requests: Quota::new(CONNECTIONS_MAX),
         })
@@ -92,7 +95,11 @@ impl Users {
 
     /// Reads the file again.
     pub(crate) async fn reload(&self) -> Result<(), GatewayError> {
-        let (settings, (old, mut provider)) = (Settings::read(&self.path)?, self.current());
+        let path = self.path.clone();
+        let read = self.reader.read(move || Settings::read(&path)).await;
+        let settings =
+            read.map_err(|hung| GatewayError::UsersNotValid { path: self.path.clone(), reason: hung.to_string() })??;
+        let (old, mut provider) = self.current();
         if settings.issuer != old.issuer {
             provider = Provider::discover(&settings.issuer).await?.into();
         }

@@ -7,6 +7,7 @@ use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
 use synod_e2e::{Sandbox, decide, synod, wait_until};
+use synod_tools::kill;
 
 use crate::confidential::quoted;
 use crate::share_keys::{hsm_uri, softhsm};
@@ -68,6 +69,27 @@ fn forgotten_connections_do_not_use_up_open_files() {
         let asked = oldest.write_all(b"GET /liveness HTTP/1.1\r\n\r\n").and_then(|()| oldest.read_exact(&mut [0]));
         assert_eq!(asked.is_ok(), has_room_for_all, "{limit}");
     }
+}
+
+/// A pipe without data takes the place of each file, so that its next read hangs.
+#[test]
+fn a_gateway_serves_and_stops_while_its_files_hang() {
+    let sandbox = Sandbox::with_arguments(&["--nodes", "1"]);
+    let shell = |line: &str| sandbox.shell(&format!("cd $SYNOD_DIR && {line}")).succeeded();
+    shell("cp network.json gateway.json && synod identity new --name gateway --out tls");
+    let [nodes, tls] = ["gateway.json", "tls"].map(|name| sandbox.dir.join(name).display().to_string());
+    let (mut gateway, url) = Gateway::start(&sandbox, &["--nodes", &nodes, "--tls", &tls]);
+    let _writers = ["tls.crt", "gateway.json"].map(|name| {
+        shell(&format!("mkfifo pipe && mv pipe {name}"));
+        // This returns once the gateway has opened the other end.
+        fs::File::options().write(true).open(sandbox.dir.join(name)).unwrap()
+    });
+
+    let call = r#"{"jsonrpc": "2.0", "id": 1, "method": "eth_chainId"}"#;
+    let answer = shell(&format!("curl --silent --insecure --noproxy '*' --max-time 60 --data '{call}' {url}")).stdout;
+    assert!(answer.contains(r#""result":"0x"#), "{answer}");
+    kill("-TERM", [gateway.0.id()]);
+    assert!(wait_until("the end of the gateway", || gateway.0.try_wait().unwrap()).success());
 }
 
 #[test]
