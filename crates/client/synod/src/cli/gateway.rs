@@ -61,7 +61,7 @@ pub struct GatewayArgs {
     pub users: Option<PathBuf>,
     /// Append a line of JSON to this file for each request: the client, the user, the methods, and whether they were allowed. It holds
     /// no parameters, tokens or keys. While it cannot be written, all requests get status 503. With -, the lines go to standard
-    /// output, and the URLs to standard error.
+    /// output, and the URLs to standard error, without their tokens.
     #[arg(long, value_name = "FILE")]
     pub access_log: Option<PathBuf>,
     /// Serve HTTPS with the certificates PATH.crt and the key PATH.key. Changes apply without a restart.
@@ -75,7 +75,8 @@ pub struct GatewayArgs {
     /// who has it can read what this identity may read, and vote if it is a member.
     #[arg(long)]
     pub console: bool,
-    /// Keep the console's token in this file, so that its URL stays the same. Creates the file if it does not exist.
+    /// Keep the console's token in this file, so that its URL stays the same. Creates the file if it does not exist. Required
+    /// with --access-log - or --log-format json, because the gateway then prints no token.
     #[arg(long, value_name = "FILE", requires = "console")]
     pub console_token_file: Option<PathBuf>,
     #[command(flatten)]

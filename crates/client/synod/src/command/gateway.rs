@@ -1,6 +1,7 @@
 //! `synod gateway`.
 
 use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use serde_json::json;
@@ -41,6 +42,15 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
     if !args.console && !args.abis.files.is_empty() {
         return Err(Failure::new("only the console uses --abi", "add --console"));
     }
+    let output_is_access_log = args.access_log.as_deref().is_some_and(is_an_output);
+    // With --json, a program has asked for the URLs as data.
+    let hides_tokens = output_is_access_log || (log::format() == LogFormat::Json && !json);
+    if hides_tokens && args.console && args.console_token_file.is_none() {
+        return Err(Failure::new(
+            "the console's token cannot be printed, because the gateway's output is an access log or a JSON log",
+            "add --console-token-file FILE; the gateway then creates that file with a token",
+        ));
+    }
     let abis = load_abis(&args.abis)?;
     if (args.users.is_some() || args.console) && args.tls.is_none() && !args.listen.is_loopback() {
         eprintln!("warning: access tokens arrive unencrypted; add --tls, unless a proxy protects them");
@@ -72,11 +82,13 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
             args.sawtooth_component
         );
     }
+    let mut tokens = Vec::from_iter(rpc_token.clone());
     if args.console {
         let token = args.console_token_file.as_deref().map(load_token).transpose()?.unwrap_or_else(Token::generate);
         if rpc_token.as_ref() == Some(&token) {
             return Err(Failure::new("the console has the token that wallets get", "use another --console-token-file"));
         }
+        tokens.push(token.clone());
         gateway = gateway.with_console(Some(token), Options { abis, sandbox: None });
     }
     let requirement = args.trust.requirement(&network).await?;
@@ -105,14 +117,15 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
     let gateway = gateway.following_recoveries(args.trust.constitution.is_none());
     let gateway = gateway.with_access_log(args.access_log.as_deref().map(open_access_log).transpose()?);
     let serve = async {
+        let hidden = if hides_tokens { &tokens[..] } else { &[] };
         if args.access_log.as_deref().is_some_and(is_standard_output) {
-            // The URLs contain tokens, which must stay out of the access log.
-            urls(&gateway, false).lines().for_each(|line| eprintln!("{line}"));
+            // Standard output has only the lines of the access log.
+            urls(&gateway, false, hidden).lines().for_each(|line| eprintln!("{line}"));
         } else if json || log::format() == LogFormat::Json {
             // Supervisors often merge both outputs.
-            output::announcement(urls(&gateway, true));
+            output::announcement(urls(&gateway, true, hidden));
         } else {
-            output::announcement(urls(&gateway, false));
+            output::announcement(urls(&gateway, false, hidden));
             eprintln!("press Ctrl-C to stop");
         }
         gateway.serve().await;
@@ -138,8 +151,21 @@ fn is_standard_output(path: &Path) -> bool {
     path == Path::new("-") || path == Path::new("/dev/stdout")
 }
 
-/// The URLs of the gateway's ports, as text or as a line of JSON.
-fn urls(gateway: &Gateway, json: bool) -> String {
+/// Whether `path` is the same file as standard output or standard error. Collectors of logs merge these two.
+fn is_an_output(path: &Path) -> bool {
+    let file_id = |path: &Path| path.metadata().ok().map(|file| (file.dev(), file.ino()));
+    let outputs = ["/dev/stdout", "/dev/stderr"].map(|output| file_id(Path::new(output)));
+    is_standard_output(path) || file_id(path).is_some_and(|id| outputs.contains(&Some(id)))
+}
+
+/// `url` with the word `TOKEN` in place of each of these `tokens`.
+fn without_tokens(url: &str, tokens: &[Token]) -> String {
+    let is_token = |segment: &str| tokens.iter().any(|token| token.expose_secret() == segment);
+    Vec::from_iter(url.split('/').map(|segment| if is_token(segment) { "TOKEN" } else { segment })).join("/")
+}
+
+/// The URLs of the gateway's ports without the `hidden` tokens, as text or as a line of JSON.
+fn urls(gateway: &Gateway, json: bool, hidden: &[Token]) -> String {
     let urls = [
         ("url", "Ethereum JSON-RPC", gateway.url_of(Protocol::Ethereum)),
         ("tessera_url", "Tessera's API", gateway.url_of(Protocol::Tessera)),
@@ -148,6 +174,7 @@ fn urls(gateway: &Gateway, json: bool) -> String {
         ("corda_url", "Corda's uniqueness service", gateway.url_of(Protocol::Corda)),
         ("console_url", "console", gateway.console_url()),
     ];
+    let urls = urls.map(|(field, what, url)| (field, what, url.map(|url| without_tokens(&url, hidden))));
     if json {
         let object: serde_json::Value = urls.into_iter().map(|(field, _, url)| (field, json!(url))).collect();
         return output::json_line(&object);

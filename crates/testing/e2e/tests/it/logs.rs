@@ -95,31 +95,50 @@ fn the_last_error_is_json_too() {
 #[test]
 fn an_access_log_on_standard_output_has_no_token() {
     let sandbox = Sandbox::with_arguments(&["--nodes", "1"]);
-    let [port, _] = free_ports();
-    let token = "0123456789abcdefghij";
-    std::fs::write(sandbox.dir.join("token"), token).unwrap();
-    let mut command = Command::new(synod());
-    command.args([
-        "gateway",
-        "--access-log",
-        "-",
-        "--token-file",
-        "token",
-        "--nodes",
-        ".",
-        "--rpc-port",
-        &port.to_string(),
-    ]);
-    let mut gateway = Process(command.current_dir(&sandbox.dir).stdout(Stdio::piped()).spawn().unwrap());
-    wait_until("the gateway", || TcpStream::connect(("127.0.0.1", port)).ok());
-    assert!(ask(&format!("127.0.0.1:{port}"), &format!("/{token}"), "localhost").contains(r#""result":"0x"#));
-    gateway.stop();
-
-    let printed = io::read_to_string(gateway.0.stdout.take().unwrap()).unwrap();
+    let [printed, said] = outputs_of_a_gateway(&sandbox, &["--access-log", "-"]);
     let events = printed.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()["event"].take());
     assert_eq!(Vec::from_iter(events), ["started", "request", "stopped"]);
-    assert!(!printed.contains(token), "{printed}");
+    assert!(said.contains("/TOKEN\n") && said.contains("/console/TOKEN/\n"), "{said}");
+    assert!(!(printed + &said).contains(TOKEN), "{said}");
     assert!(!sandbox.nodes[0].log().contains("eth_chainId"), "nodes log no requests");
+}
+
+#[test]
+fn a_gateway_prints_its_tokens_into_no_collected_log() {
+    let sandbox = Sandbox::with_arguments(&["--nodes", "1"]);
+    for (options, shows_tokens) in [
+        (&["--log-format", "json"][..], false),
+        (&["--access-log", "-", "--json"], false),
+        (&["--access-log", "/dev/stderr"], false),
+        (&["--access-log", "access.log"], true),
+        (&["--log-format", "json", "--json"], true),
+    ] {
+        let outputs = outputs_of_a_gateway(&sandbox, options).concat();
+        assert_eq!(outputs.contains(TOKEN), shows_tokens, "{options:?}: {outputs}");
+        assert_eq!(outputs.contains("/console/TOKEN/"), !shows_tokens, "{options:?}: {outputs}");
+    }
+    let arguments = ["gateway", "--rpc-port", "0", "--console", "--access-log", "-", "--nodes", "."];
+    let refused = Command::new(synod()).args(arguments).current_dir(&sandbox.dir).output().unwrap();
+    assert!(!refused.status.success() && String::from_utf8_lossy(&refused.stderr).contains("--console-token-file"));
+}
+
+/// The gateway's token, and the start of the console's.
+const TOKEN: &str = "0123456789abcdefghij";
+
+/// Standard output and standard error of a gateway with a console, which serves one request.
+fn outputs_of_a_gateway(sandbox: &Sandbox, options: &[&str]) -> [String; 2] {
+    let [port, _] = free_ports();
+    std::fs::write(sandbox.dir.join("token"), TOKEN).unwrap();
+    std::fs::write(sandbox.dir.join("console-token"), format!("{TOKEN}console")).unwrap();
+    let mut command = Command::new(synod());
+    command.args(["gateway", "--token-file", "token", "--console", "--console-token-file", "console-token"]);
+    command.args(["--nodes", ".", "--rpc-port", &port.to_string()]).args(options).current_dir(&sandbox.dir);
+    let mut gateway = Process(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap());
+    wait_until("the gateway", || TcpStream::connect(("127.0.0.1", port)).ok());
+    assert!(ask(&format!("127.0.0.1:{port}"), &format!("/{TOKEN}"), "localhost").contains(r#""result":"0x"#));
+    gateway.stop();
+    let printed = io::read_to_string(gateway.0.stdout.take().unwrap()).unwrap();
+    [printed, io::read_to_string(gateway.0.stderr.take().unwrap()).unwrap()]
 }
 
 /// Parses the complete lines of a log.
