@@ -16,6 +16,7 @@ pub mod answers;
 pub mod discretion;
 mod oversight;
 mod progress;
+mod record_writes;
 pub mod replica;
 pub mod reserve;
 mod single_phase;

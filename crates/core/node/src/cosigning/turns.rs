@@ -22,6 +22,7 @@ use synod_types::boundary::Ticket;
 use synod_types::{Decode, LogIndex, NodeId, Time, View};
 
 use super::discretion::Discarded;
+use super::record_writes::RecordWrites;
 use super::replica::{LocalReplica, may_lead, position_of};
 use super::{Cosigning, Signatures};
 use crate::context::Context;
@@ -34,8 +35,7 @@ use crate::peer::PeerMessage;
 pub struct Turns {
     pub agreement: Agreement,
     pub discarded: Discarded,
-    /// The last write of its record, until that is on disk.
-    writing: Option<Ticket>,
+    writes: RecordWrites,
     /// The last entry that the node has begun to execute for a signature, and when.
     executing: (LogIndex, Time),
     /// The last view in which the log was truncated, and how often.
@@ -56,7 +56,7 @@ impl Turns {
         Self {
             agreement,
             discarded: Discarded::default(),
-            writing: None,
+            writes: RecordWrites::default(),
             executing: Default::default(),
             truncations: Default::default(),
         }
@@ -113,9 +113,10 @@ impl Turns {
         {
             cx.note_agreement(record);
             if must_write {
-                self.writing = Some(cx.write_agreement());
+                self.writes.note_change();
             }
         }
+        self.writes.write_if_due(|| cx.write_agreement());
         let mut confirmed = Vec::new();
         while let Some(output) = self.agreement.poll_output() {
             match output {
@@ -150,7 +151,7 @@ impl Turns {
 
     /// The write `ticket` and all earlier ones are on disk.
     pub fn on_persisted(&mut self, ticket: Ticket) {
-        if self.writing.take_if(|writing| *writing <= ticket).is_some() {
+        if self.writes.on_persisted(ticket) {
             self.agreement.on_written();
         }
     }
