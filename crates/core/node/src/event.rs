@@ -152,7 +152,7 @@ pub enum Action {
     Reexecute(Reexecution),
     /// Ask the platform for evidence with this binding, then send [`Event::Attested`].
     Attest(Binding),
-    /// Remove the snapshots of this entry and all later ones, before the next action.
+    /// Remove the snapshots of this entry and all later ones, before the next [`Action::Append`].
     RemoveSnapshots {
         /// The entry.
         from: LogIndex,

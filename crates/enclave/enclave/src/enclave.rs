@@ -335,6 +335,7 @@ impl Enclave {
             snapshots: stored_snapshots,
             sessions: to_sessions.clone(),
             commit_batch: CommitBatch::default(),
+            branch_removal: None,
         };
         let shared = Arc::clone(&sessions);
         let delivering =
@@ -342,16 +343,13 @@ impl Enclave {
         let managing = spawn_task(&sessions.manager_thread, &host, manager.run(manager_inbox));
         spawn("shutdown", &Arc::clone(&host), move || {
             // The host knows of a panic already.
-            let Ok(stop) = block_on(managing) else { return };
+            let Ok((reason, restart)) = block_on(managing) else { return };
             supervisor::stop(&handle);
             // Let the sessions send their last responses. If they are gone, there is nothing to send.
             let _ = to_sessions.send(ToSessions::Stop);
             let _ = block_on(delivering);
             sessions.finish();
-            host(match stop {
-                Some(stop) => ToHost::Stopped { reason: stop.to_string(), restart: stop.restart() },
-                None => ToHost::Stopped { reason: "all other threads have ended".into(), restart: Restart::Allowed },
-            });
+            host(ToHost::Stopped { reason, restart });
         })?;
         Ok(Self { id: own.node, port })
     }

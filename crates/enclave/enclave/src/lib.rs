@@ -36,7 +36,7 @@
 //! | `shutdown` | ends the other threads after the node has stopped |
 //! | `files` | read and write the worker's files with history; only if the node takes snapshots |
 //!
-//! Temporary threads get the shared report and fresh ones for peers, and read or verify a copy of the ledger.
+//! Temporary threads get the shared report and fresh ones for peers, read or verify a copy of the ledger, and remove a dead branch.
 //!
 //! # Pools
 //!

@@ -2,6 +2,7 @@
 
 mod clocks;
 mod commit_batch;
+mod dead_branch;
 mod inbox;
 mod timings;
 
@@ -16,19 +17,20 @@ use synod_jail::{PendingReexecution, Work};
 use synod_node::{Action, Availability, Event, Node, Refusal, Report, Response, Role, Snapshot, StopReason};
 use synod_peers::{Peers, StoredSnapshots};
 use synod_transport::{Clock, HostSink, TaskThread, ToManager};
-use synod_types::boundary::ToHost;
+use synod_types::boundary::{Restart, ToHost};
 use synod_types::tolerances::CLOCK_COMPARISON_INTERVAL;
 use synod_types::{Time, TxId};
 use synod_worker::ToWorker;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 
 pub use self::commit_batch::CommitBatch;
+use self::dead_branch::BranchRemoval;
 use self::inbox::{Inbox, serve_sockets};
 use self::timings::{BlockProbe, Timings, observe_ended};
 use crate::link_meter::LinkMeter;
 use crate::publisher::Publisher;
 use crate::sessions::ToSessions;
-use crate::snapshots::{self, FullSnapshot};
+use crate::snapshots::FullSnapshot;
 
 /// How often the node gets fresh randomness. An old copy of its generator in memory then predicts no keys.
 const RESEED_INTERVAL: Duration = Duration::from_secs(1);
@@ -64,6 +66,8 @@ pub struct Manager {
     pub sessions: UnboundedSender<ToSessions>,
     /// The commits that the worker does not know yet.
     pub commit_batch: CommitBatch,
+    /// Set once the node drops a dead branch of its log.
+    pub branch_removal: Option<BranchRemoval>,
 }
 
 impl Manager {
@@ -72,14 +76,14 @@ impl Manager {
         TaskThread::start_with_io("manager", TASKS_BETWEEN_TURNS)
     }
 
-    /// Runs until the node stops, and returns the reason; `None` if all senders are gone.
-    pub async fn run(mut self, inbox: UnboundedReceiver<ToManager>) -> Option<StopReason> {
+    /// Runs until the node stops, and returns the reason, and whether it may start again.
+    pub async fn run(mut self, inbox: UnboundedReceiver<ToManager>) -> (String, Restart) {
         let mut inbox = Inbox::new(inbox);
         self.node.set_probe(BlockProbe { service: Arc::clone(&self.service), last: Instant::now() });
         let mut timings = Timings::default();
         // The node's first actions name the nodes in consensus.
         if let ControlFlow::Break(reason) = self.act(&mut timings) {
-            return Some(reason);
+            return (reason.to_string(), reason.restart());
         }
         let mut reseeded = Instant::now();
         let mut steer_at = self.clock.now();
@@ -87,7 +91,9 @@ impl Manager {
         loop {
             let deadlines = [self.node.poll_timeout(), self.commit_batch.deadline()];
             let until = deadlines.into_iter().flatten().fold(steer_at, Time::min);
-            let messages = inbox.receive(until.since(self.clock.now())).await?;
+            let Some(messages) = inbox.receive(until.since(self.clock.now())).await else {
+                return ("all other threads have ended".into(), Restart::Allowed);
+            };
             if self.clock.now() >= steer_at {
                 self.steer_clock();
                 steer_at = self.clock.now().after(CLOCK_COMPARISON_INTERVAL);
@@ -98,7 +104,10 @@ impl Manager {
             }
             link_meter.measure(&mut self.node, &self.peers, &self.service.telemetry.links);
             if let ControlFlow::Break(reason) = self.handle_all(messages, &mut timings).await {
-                return Some(reason);
+                return (reason.to_string(), reason.restart());
+            }
+            if let Some(failure) = self.branch_removal.as_ref().and_then(|removal| removal.failure(Instant::now())) {
+                return (failure.into(), Restart::Allowed);
             }
         }
     }
@@ -177,7 +186,10 @@ impl Manager {
                     // Send the block first: a follower needs longer than this node's disk.
                     self.peers.flush();
                     timings.appended(&append, self.node.status().role == Role::Leader);
-                    (self.host)(ToHost::Append(append));
+                    match &self.branch_removal {
+                        None => (self.host)(ToHost::Append(append)),
+                        Some(removal) => removal.append_afterwards(append),
+                    }
                 }
                 Action::ReadLedger { ticket, range } => (self.host)(ToHost::ReadLedger { ticket, range }),
                 Action::Open(opening) => drop(self.errands.send(Box::new(|| opening.run()))),
@@ -187,7 +199,9 @@ impl Manager {
                     let _ = self.errands.send(Box::new(move || service.attester.attest(binding)));
                 }
                 Action::Reexecute(blocks) => to_worker.push(Work::Reexecution(blocks, self.to_reexecution.clone())),
-                Action::RemoveSnapshots { from } => snapshots::remove_from(&self.snapshots, from),
+                Action::RemoveSnapshots { from } => {
+                    self.branch_removal = Some(BranchRemoval::begin(self.snapshots.clone(), from, &self.host));
+                }
                 Action::Report(report) => self.tell_operator(report),
                 Action::Worker(message) => {
                     let calls = match &message {

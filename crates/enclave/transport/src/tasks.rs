@@ -47,11 +47,15 @@ impl TaskThread {
     fn start_with(name: &str, runtime: Runtime) -> io::Result<Self> {
         let (handle, end) = (runtime.handle().clone(), Arc::<Notify>::default());
         let ended = Arc::clone(&end);
-        let thread = thread::Builder::new().name(name.into()).spawn(move || runtime.block_on(ended.notified()))?;
+        let thread = thread::Builder::new().name(name.into()).spawn(move || {
+            runtime.block_on(ended.notified());
+            // Dropping the runtime would wait for its blocking work, which may read from a hung disk.
+            runtime.shutdown_background();
+        })?;
         Ok(Self { runtime: handle, end, thread: Lock::new(Some(thread)) })
     }
 
-    /// Drops all tasks and waits until they are gone. Must not be called on the thread itself.
+    /// Drops all tasks and waits until they are gone, but not for their blocking work. Must not be called on the thread itself.
     pub fn stop(&self) {
         self.end.notify_one();
         if let Some(thread) = self.thread.lock().take() {
@@ -125,6 +129,20 @@ mod tests {
     use tokio::sync::oneshot;
 
     use super::*;
+
+    #[test]
+    fn a_thread_stops_while_its_blocking_work_hangs() {
+        let thread = TaskThread::start("copies").unwrap();
+        let (begin, begun) = std::sync::mpsc::channel();
+        let (_hanging, hang) = std::sync::mpsc::channel::<()>();
+        thread.runtime().spawn_blocking(move || {
+            begin.send(()).unwrap();
+            hang.recv()
+        });
+        begun.recv().unwrap();
+        thread.stop();
+        assert!(thread.thread.lock().is_none());
+    }
 
     #[tokio::test]
     async fn handshakes_run_on_their_own_thread() {
