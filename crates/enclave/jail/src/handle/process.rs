@@ -35,7 +35,9 @@ pub enum Launcher {
 pub struct Process {
     child: Option<Lock<Child>>,
     /// The thread that logs what the process prints.
-    log: Lock<Option<JoinHandle<()>>>,
+    log: Lock<Option<JoinHandle<Option<String>>>>,
+    /// What the process has printed first, once it has ended.
+    first_line: OnceLock<String>,
     pub confinement: Confinement,
     /// Why the manager has killed it.
     offence: OnceLock<String>,
@@ -56,7 +58,12 @@ impl Launcher {
                     return Ok((process, pipes));
                 }
                 Err(_) if process.reap().is_some_and(|status| status.signal() == Some(libc::SIGSYS)) => {}
-                Err(_) => return Err(io::Error::other(format!("it has ended at once: {}", process.end()))),
+                Err(_) => {
+                    let cause = process.end();
+                    // A command such as `synod doctor` has no log that would show it.
+                    let printed = process.first_line.get().map(|line| format!(": {line}")).unwrap_or_default();
+                    return Err(io::Error::other(format!("it has ended at once: {cause}{printed}")));
+                }
             }
         }
         Err(io::Error::other("a filter of system calls kills it"))
@@ -136,8 +143,8 @@ impl Process {
         let status = self.child.as_ref()?.lock().wait().ok()?;
         // The worker's last lines say why it has ended. It cannot start processes, so its pipe is closed now.
         let log = self.log.lock().take();
-        if let Some(log) = log {
-            let _ = log.join();
+        if let Some(Ok(Some(line))) = log.map(JoinHandle::join) {
+            self.first_line.get_or_init(|| line);
         }
         Some(status)
     }
@@ -152,4 +159,16 @@ impl Drop for Process {
 /// The error of work whose worker has ended.
 pub fn lost() -> io::Error {
     io::Error::new(io::ErrorKind::BrokenPipe, "the worker has ended")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The program of these tests is no worker, and says that it does not know the argument.
+    #[test]
+    fn a_failed_launch_quotes_the_worker() {
+        let Err(error) = Launcher::Process.launch(&[]) else { panic!("a worker has started") };
+        assert!(error.to_string().contains(WORKER_ARGUMENT.trim_start_matches('-')), "{error}");
+    }
 }

@@ -5,10 +5,17 @@
 use std::io::{self, BufRead, BufReader, PipeWriter, Read};
 use std::thread::{self, JoinHandle};
 
-/// Starts a thread that logs the lines of a new pipe. It ends when all copies of the returned end are closed.
-pub(super) fn start() -> io::Result<(PipeWriter, JoinHandle<()>)> {
+/// Starts a thread that logs the lines of a new pipe. It ends when all copies of the returned end are closed, and returns the first line.
+pub(super) fn start() -> io::Result<(PipeWriter, JoinHandle<Option<String>>)> {
     let (reader, writer) = io::pipe()?;
-    let thread = thread::Builder::new().name("worker log".into()).spawn(move || read_lines(reader, log))?;
+    let thread = thread::Builder::new().name("worker log".into()).spawn(move || {
+        let mut first_line = None;
+        read_lines(reader, |line| {
+            first_line.get_or_insert_with(|| line.to_owned());
+            log(line);
+        });
+        first_line
+    })?;
     Ok((writer, thread))
 }
 
