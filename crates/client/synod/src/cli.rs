@@ -206,11 +206,6 @@ impl Command {
             _ => None,
         }
     }
-
-    /// Whether SIGHUP leaves the command running. Log rotations send it to services. All other commands end with their terminal.
-    pub const fn survives_hangup(&self) -> bool {
-        matches!(self, Self::Node(NodeCommand::Run(_)) | Self::Gateway(_) | Self::Image(ImageCommand::Run(_)))
-    }
 }
 
 /// What to do with a network.

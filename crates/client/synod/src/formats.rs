@@ -38,8 +38,10 @@ enum Format {
 /// If one has another format than this version. The command itself reports all other problems.
 pub fn check(command: &Command, json: bool) -> Result<(), Failure> {
     let search = |dir: &Path| {
-        let warn = || eprintln!("warning: still reading the ledger of {}; {}", dir.display(), stall::HINT);
-        stall::warn_if_slow(warn, || ledgers(dir).iter().find_map(|ledger| unsupported(ledger)))
+        let shown = dir.display().to_string();
+        let _slow =
+            stall::warn_if_slow(move || eprintln!("warning: still reading the ledger of {shown}; {}", stall::HINT));
+        ledgers(dir).iter().find_map(|ledger| unsupported(ledger))
     };
     let Some(found) = directories(command).into_iter().find_map(search) else { return Ok(()) };
     let reason = found.reason();

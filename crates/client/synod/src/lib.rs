@@ -41,7 +41,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use synod_daemon::node_dir::NodeDir;
-use synod_daemon::{RunOptions, disclosure, log, vm};
+use synod_daemon::{RunOptions, disclosure, log, stall, vm};
 use synod_worker::AdapterKit;
 
 use crate::cli::{
@@ -58,10 +58,8 @@ pub use crate::adapters::kits;
 /// Call this first in `main`, always with the same adapters: sandboxes and virtual machines start the program again for each node.
 /// The process of a node ends inside this function.
 pub fn main(kits: &[AdapterKit]) -> ExitCode {
-    // A supervisor may send the signal to all processes of a node.
-    if synod_daemon::is_worker_process() {
-        signals::survive_hangup();
-    }
+    // This comes first, because the signal ends the process until then.
+    signals::survive_hangup_if_service();
     if let Some(status) = synod_daemon::run_if_worker(kits, &adapters::companions()).or_else(vm::run_if_shutdown) {
         return status;
     }
@@ -72,15 +70,15 @@ pub fn main(kits: &[AdapterKit]) -> ExitCode {
     if let Some(status) = synod_daemon::run_if_decryptor(synod_keystore::decrypt) {
         return status;
     }
+    if let Some(status) = command::doctor::run_if_trial() {
+        return status;
+    }
     let arguments: Vec<_> = std::env::args_os().collect();
     let Cli { json, command } = match Cli::try_parse_from(&arguments) {
         Ok(cli) => cli,
         Err(error) => return misuse::report(&error, &arguments),
     };
     let command = command.unwrap_or_else(Command::sandbox);
-    if command.survives_hangup() {
-        signals::survive_hangup();
-    }
     if let Some(format) = command.log_format() {
         log::start(format);
         synod_gateway::log_with(|message| eprintln!("{message}"));
@@ -105,7 +103,7 @@ fn run_node(options: &RunOptions, kits: &[AdapterKit]) -> ! {
     let status =
         synod_daemon::run(options, kits, &adapters::companions()).map_or_else(|failure| failure.report(), |()| 0);
     log::flush();
-    signal_hook::low_level::exit(status.into())
+    (options.exit)(status.into())
 }
 
 /// Lets each command for an existing node take the directory of its organisation too.
@@ -126,6 +124,8 @@ fn find_node(command: &mut Command) {
         },
         _ => return,
     };
+    let shown = dir.display().to_string();
+    let _slow = stall::warn_if_slow(move || eprintln!("warning: still reading {shown}; {}", stall::HINT));
     *dir = NodeDir::find(dir).to_path_buf();
 }
 
@@ -145,9 +145,10 @@ fn run(mut command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode
         Command::Bench(command) => return wait_for(command::bench::bench(command, json)),
 
         // A node has its own runtimes and threads.
-        Command::Node(NodeCommand::Run(NodeRunArgs { dir, supervised, vm_disk, .. })) => {
-            run_node(&RunOptions { dir: NodeDir::new(dir), supervised, vm_disk }, kits)
-        }
+        Command::Node(NodeCommand::Run(NodeRunArgs { dir, supervised, vm_disk, .. })) => run_node(
+            &RunOptions { dir: NodeDir::new(dir), supervised, vm_disk, exit: signal_hook::low_level::exit },
+            kits,
+        ),
         Command::Node(NodeCommand::Init(args)) => command::init::init(&args, json)?,
         Command::Node(NodeCommand::Join(args)) => command::join::join(&args, json)?,
         Command::Node(NodeCommand::Vouch(args)) => command::vouch::vouch(&args)?,

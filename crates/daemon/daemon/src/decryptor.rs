@@ -36,10 +36,15 @@ pub fn install() {
     assert!(is_first, "the process of a node has no other decryptor");
 }
 
+/// Whether a node has started this process to decrypt a file.
+pub fn is_decryptor_process() -> bool {
+    std::env::args_os().skip(1).eq([ARGUMENT])
+}
+
 /// Decrypts one file with `decrypt`, if a node has started this process for that. A program that calls [`run`](crate::run()) must call
 /// this first.
 pub fn run_if_decryptor(decrypt: Decryptor) -> Option<ExitCode> {
-    if !std::env::args_os().skip(1).eq([ARGUMENT]) {
+    if !is_decryptor_process() {
         return None;
     }
     Some(match run_child(decrypt) {

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use tempfile::{NamedTempFile, PersistError};
 
 use crate::failure::{Failure, already_exists, unreadable};
+use crate::stall;
 
 /// The read permissions of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +24,7 @@ pub enum Access {
 /// # Errors
 /// If the file is not writable.
 pub fn write(path: &Path, content: &[u8], access: Access) -> Result<(), Failure> {
-    write_whole(path, content, access, NamedTempFile::persist)
+    stall::watched(|| write_whole(path, content, access, NamedTempFile::persist))
         .map_err(|error| write_failure(format!("cannot write {}", path.display()), &error))
 }
 

@@ -16,6 +16,7 @@ use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_types::{Decode, LogIndex, NodeId};
 
 use crate::failure::{Failure, Hint, cannot_read};
+use crate::ledger_origin;
 use crate::node_dir::{LEDGER, NODE_CONFIG, NodeDir};
 
 /// Where the files of a ledger are.
@@ -25,7 +26,7 @@ pub struct Location {
     pub directory: PathBuf,
     /// The archive of its node.
     pub archive: Option<PathBuf>,
-    /// The node whose directory was named, or contains the named one.
+    /// The node whose directory was named, or contains the named one, or that has left the named ledger.
     pub node: Option<NodeDir>,
     /// The ledger that `node.toml` names, if `directory` is an earlier one of that node.
     pub superseded_by: Option<PathBuf>,
@@ -50,7 +51,7 @@ pub fn locate(path: &Path) -> Result<Location, Failure> {
     }
     let inner = path.join(LEDGER);
     let directory = if inner.is_dir() { inner } else { path.to_owned() };
-    let node = enclosing_node(&directory);
+    let node = enclosing_node(&directory).or_else(|| node_that_left(&directory));
     let (mut archive, mut superseded_by) = (None, None);
     if let Some(node) = &node
         && let Ok(config) = node.config()
@@ -72,6 +73,17 @@ fn enclosing_node(directory: &Path) -> Option<NodeDir> {
         let mut parents = path.ancestors().skip(1).take(DEPTH_IN_NODE_MAX);
         parents.find(|parent| parent.join(NODE_CONFIG).exists()).map(NodeDir::new)
     })
+}
+
+/// The node that has run with `directory`, and whose settings now name another one.
+fn node_that_left(directory: &Path) -> Option<NodeDir> {
+    let origin = ledger_origin::read(directory)?;
+    if !is_same_directory(&origin.ledger, directory) {
+        return None;
+    }
+    let node = NodeDir::new(origin.node);
+    let current = node.config().ok()?.directory;
+    (!is_same_directory(&current, directory)).then_some(node)
 }
 
 /// Whether both paths lead to one directory, through whatever links and mounts.

@@ -2,6 +2,8 @@
 //!
 //! The host creates a missing directory, because a new node has none. A node that has had a ledger would then begin an empty one on the
 //! wrong disk, and its peers would report a rollback. Such a node has `service.crt`, which is written only after the genesis block.
+//!
+//! A genesis block in `ledger/` does not show that the node is new: release 0.2.0 left it there if `directory` named another place.
 
 use std::path::Path;
 use std::{fs, io};
@@ -14,7 +16,7 @@ use crate::failure::{Failure, REFUSED, unwritable};
 use crate::host_failure::host_failure;
 use crate::ledger_files::{first_record, records};
 use crate::log;
-use crate::node_dir::{LEDGER, NodeDir, SERVICE_CERTIFICATE};
+use crate::node_dir::{LEDGER, NEVER_STARTED, NodeDir, SERVICE_CERTIFICATE};
 
 /// What a node finds in the directory of its ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +46,7 @@ impl Presence {
             Self::Found
         } else if !dir.join(SERVICE_CERTIFICATE).exists() {
             Self::NewNode
-        } else if !has_vote(&default) && records(&default).is_ok_and(|records| records.take(2).count() == 1) {
+        } else if dir.join(NEVER_STARTED).exists() && has_only_genesis(&default) {
             Self::OnlyGenesis
         } else {
             Self::Missing
@@ -61,6 +63,18 @@ impl Presence {
             return Err(failure);
         }
         tracing::warn!(target: log::RUN, hint = failure.hint(), "{}; beginning an empty one", failure.message());
+        Ok(())
+    }
+
+    /// Notes that the node has opened its ledger, so that it misses that ledger from now on.
+    pub(crate) fn settle(self, dir: &NodeDir, host: &mut Host) -> Result<(), Failure> {
+        if self == Self::OnlyGenesis {
+            move_genesis(dir, host)?;
+        }
+        let mark = dir.join(NEVER_STARTED);
+        if mark.exists() {
+            fs::remove_file(&mark).map_err(unwritable(&mark))?;
+        }
         Ok(())
     }
 
@@ -81,20 +95,24 @@ pub fn missing(dir: &NodeDir, config: &NodeConfig) -> Failure {
     if is_empty(&default) {
         return Failure::new(what, MOUNT);
     }
+    let condition = if has_only_genesis(&default) { "has never run, and has only" } else { "last ran with" };
     let hint = format!(
-        "mount its volume, or correct `directory` in node.toml; if the node last ran with {}, move those files there",
+        "mount its volume, or correct `directory` in node.toml; if the node {condition} {}, move those files there",
         default.display()
     );
     Failure::new(what, hint)
 }
 
 /// Moves the block of [`Presence::OnlyGenesis`] to the ledger. A founder has the only copy.
-pub(crate) fn move_genesis(dir: &NodeDir, host: &mut Host) -> Result<(), Failure> {
+fn move_genesis(dir: &NodeDir, host: &mut Host) -> Result<(), Failure> {
     let default = dir.join(LEDGER);
     host.begin(&first_record(&default)?).map_err(|error| host_failure(&error))?;
-    // If it stayed, the node would look new whenever its volume is missing.
     let file = default.join(file_name(LogIndex(1)));
     fs::remove_file(&file).map_err(unwritable(&file))
+}
+
+fn has_only_genesis(directory: &Path) -> bool {
+    !has_vote(directory) && records(directory).is_ok_and(|records| records.take(2).count() == 1)
 }
 
 fn is_empty(directory: &Path) -> bool {

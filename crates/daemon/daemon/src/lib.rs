@@ -32,6 +32,7 @@ pub mod file;
 pub mod founder;
 mod host_failure;
 pub mod ledger_files;
+mod ledger_origin;
 pub mod ledger_presence;
 mod metadata;
 pub mod node_dir;
@@ -47,6 +48,6 @@ pub mod terminal;
 mod testing;
 pub mod vm;
 
-pub use decryptor::run_if_decryptor;
+pub use decryptor::{is_decryptor_process, run_if_decryptor};
 pub use run::{RunOptions, run, run_if_worker};
 pub use synod_enclave::is_worker_process;

@@ -25,6 +25,7 @@ use synod_types::{Decode, Digest, NodeId};
 
 use crate::failure::{Failure, Hint};
 use crate::file::{Access, write};
+use crate::stall;
 
 /// The directory of one node. It may not exist yet.
 #[derive(Clone, Debug)]
@@ -48,7 +49,7 @@ impl NodeDir {
     /// # Errors
     /// If the file is unreadable or not valid.
     pub fn config(&self) -> Result<NodeConfig, HostError> {
-        let config = NodeConfig::load(&self.join(NODE_CONFIG))?;
+        let config = stall::watched(|| NodeConfig::load(&self.join(NODE_CONFIG)))?;
         if std::env::var_os(CONTAINER_CONTEXT).is_none() {
             return Ok(config);
         }
@@ -107,6 +108,7 @@ impl NodeDir {
     pub fn write_network(&self, ledger: &Path, service_certificate: &str, genesis: &LogRecord) -> Result<(), Failure> {
         let block = SealedBlock::from_bytes(&genesis.payload).expect("the genesis block was parsed before");
         begin_ledger(ledger, block.header.network, genesis).hint("choose another directory for the ledger")?;
+        write(&self.join(NEVER_STARTED), b"The node removes this file at its first start.\n", Access::Public)?;
         write(&self.join(SERVICE_CERTIFICATE), service_certificate.as_bytes(), Access::Public)
     }
 
@@ -217,6 +219,9 @@ pub const NODE: &str = "node";
 
 /// The name of a new node's ledger directory. Only `node.toml` knows that of an existing node.
 pub const LEDGER: &str = "ledger";
+
+/// Marks a node that has a genesis block, but has not opened its ledger yet. The operator may still choose another `directory`.
+pub(crate) const NEVER_STARTED: &str = "never-started";
 
 /// What members need to know of a node that creates its own keys, in its directory.
 pub const REQUEST: &str = "new-node.toml";

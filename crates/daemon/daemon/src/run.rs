@@ -12,7 +12,7 @@ use std::{fs, thread};
 use synod_companion::CompanionKit;
 use synod_enclave::{Enclave, EnclaveError, Launcher, Setup, SnapshotSettings, StartingNode};
 use synod_governance::protocol;
-use synod_host::{Acceptor, Host, HostError, LedgerError, NodeConfig, terminated};
+use synod_host::{Acceptor, Host, HostError, LedgerError, NodeConfig, last_access, terminated};
 use synod_types::LogIndex;
 use synod_types::boundary::{Listener, Restart, ToHost};
 use synod_worker::AdapterKit;
@@ -25,11 +25,11 @@ use crate::agreed::Agreed;
 use crate::failure::{Failure, Hint, REFUSED, cannot_read, hint_for_system_error, unwritable};
 use crate::file::{Access, write};
 use crate::host_failure::{THREADS, WORKER, host_failure};
-use crate::ledger_presence::{self, Presence};
+use crate::ledger_presence::Presence;
 use crate::node_dir::{ADOPTED_COLLATERAL, DISK, NEXT_SLOT_KEY_FILE, NodeDir, OPERATOR_KEY, SLOT_CERTIFICATE};
 use crate::provision::{self, Fetcher, NEXT_KEY, Repairer, Scanner, SlotKey, is_caused_by_gap};
 use crate::setup::{Orders, Routes};
-use crate::{decryptor, log, platform, stall, vm};
+use crate::{decryptor, ledger_origin, log, platform, stall, vm};
 
 /// Which node to run, and under what supervisor.
 #[derive(Clone, Debug)]
@@ -40,6 +40,8 @@ pub struct RunOptions {
     pub supervised: bool,
     /// The disk of a virtual machine, whose directories are in memory. The node also stores there the files that it changes.
     pub vm_disk: Option<PathBuf>,
+    /// Ends the process with a status, while its threads are still at work.
+    pub exit: fn(i32) -> !,
 }
 
 /// Serves as a node's worker, if a node has started this process for that. A program that calls [`run`] must call this first, with the
@@ -63,6 +65,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     synod_tee::protect_memory().hint("the node needs Linux")?;
     decryptor::install();
     let dir = &options.dir;
+    let opening = warn_if_slow_to_open(dir);
     let load = || dir.config().map_err(|error| host_failure(&error));
     load()?;
     if options.vm_disk.is_none() && dir.join(DISK).exists() {
@@ -80,23 +83,19 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         vm::store(dir, &load()?, disk)?;
     }
     let config = load()?;
-    let ledger = config.directory.display();
-    let warn = || tracing::warn!(target: log::RUN, %ledger, hint = stall::HINT, "still opening the ledger");
-    let (presence, (mut host, repaired)) = stall::warn_if_slow(warn, || {
-        let presence = Presence::of(dir, &config)?;
-        presence.check(dir, &config)?;
-        Ok::<_, Failure>((presence, open_host(dir, &config)?))
-    })?;
+    let presence = Presence::of(dir, &config)?;
+    presence.check(dir, &config)?;
+    let (mut host, repaired) = open_host(dir, &config)?;
     let _lock = dir.lock();
-    if presence == Presence::OnlyGenesis {
-        ledger_presence::move_genesis(dir, &mut host)?;
-    }
+    presence.settle(dir, &mut host)?;
+    ledger_origin::record(dir, &config.directory);
     let platform = Arc::new(platform::of_node(dir)?);
     let (orders, order_port) = Orders::new(dir, options.vm_disk.as_deref(), &platform, kits);
     let slot = SlotKey::read_current(dir, &platform)?;
     let routes =
         is_unattended.then(|| Routes::new(dir, slot.key.verifying_key().actor_id(), &host, order_port.clone()));
     let Supervision { starting, is_asked_to_stop } = Supervision::start(options, &host, slot, routes.transpose()?)?;
+    drop(opening);
     let fetch_first = |host: &Host| fetch_and_start_again(Fetcher::of(dir, &platform, host), &is_asked_to_stop);
     let repair_first = |host: &mut Host, failure: Failure| {
         let repairer = Repairer::new(dir, &platform, host.ledger_files());
@@ -111,22 +110,22 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     };
     // The addresses of other nodes may have been added.
     let config = load()?;
-    Agreed::check(dir, &config.directory, &keys)?;
+    stall::watched(|| Agreed::check(dir, &config.directory, &keys))?;
     if let Some(disk) = &options.vm_disk {
-        vm::store(dir, &config, disk)?;
+        stall::watched(|| vm::store(dir, &config, disk))?;
     }
     let (clients, peers) = (config.client_address.clone(), config.peer_address.clone());
     let known = config.peers.iter().map(|(slot, address)| (*slot, address.clone())).collect();
     let vote = host.vote().hint("check the disk of the ledger's directory")?;
     // A renewal may have replaced the key.
-    let tls_key = SlotKey::read_current(dir, &platform)?.key.verifying_key().actor_id();
-    let operator = Routes::new(dir, tls_key, &host, order_port)?.into_running();
+    let tls_key = stall::watched(|| SlotKey::read_current(dir, &platform))?.key.verifying_key().actor_id();
+    let operator = stall::watched(|| Routes::new(dir, tls_key, &host, order_port))?.into_running();
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let to_host = host.port();
     let sockets = host.port();
     let setup = Setup {
         platform: Arc::clone(&platform),
-        slot_certificate: synod_files::pem_text(&dir.join(SLOT_CERTIFICATE))?.to_string(),
+        slot_certificate: stall::watched(|| synod_files::pem_text(&dir.join(SLOT_CERTIFICATE)))?.to_string(),
         slot_key: read(dir, "slot.key")?,
         keys,
         peers: known,
@@ -189,8 +188,8 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     // It ends with the process, which a repair survives at any step.
     let scan = move || scanner.run(|file, is_repaired| port.report_damaged_file(file, is_repaired));
     thread::Builder::new().name("ledger scan".into()).spawn(scan).hint(THREADS)?;
+    let _pid = stall::watched(|| PidFile::write(dir))?;
     drop(starting);
-    let _pid = PidFile::write(dir)?;
     tracing::info!(target: log::RUN, node = %enclave.id(), pid = std::process::id(), cores, %clients, %peers, "the node is running");
 
     let port = enclave.port();
@@ -205,12 +204,21 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     if restarts.load(Ordering::Relaxed) && options.vm_disk.is_none() {
         return Err(start_again());
     }
-    let hint = if dir.join(NEXT_SLOT_KEY_FILE.0).exists() {
+    let next_key = dir.join(NEXT_SLOT_KEY_FILE.0);
+    let hint = if last_access(move || fs::metadata(&next_key).map(drop)).is_ok() {
         NEXT_KEY
     } else {
         "start the node again; if it stops again, see its log"
     };
     Err(Failure::new(format!("the node stopped: {reason}"), hint))
+}
+
+/// For the steps before the node answers probes.
+fn warn_if_slow_to_open(dir: &Path) -> stall::PendingWarning {
+    let dir = dir.display().to_string();
+    stall::warn_if_slow(move || {
+        tracing::warn!(target: log::RUN, %dir, hint = stall::HINT, "still opening the node's files and its ledger");
+    })
 }
 
 fn start_platform(dir: &NodeDir, vm_disk: Option<PathBuf>) -> Result<(), Failure> {
@@ -298,25 +306,47 @@ impl Supervision {
         let node = StartingNode::new(&slot.certificate, &slot.key).ok();
         let runtime = Builder::new_current_thread().enable_all().build().hint(THREADS)?;
         let (starting, started) = oneshot::channel();
-        if let Some(node) = node {
+        let clients = {
             let _context = runtime.enter();
             let acceptor = host.acceptor(Listener::Client).hint(THREADS)?;
-            runtime.spawn(async move {
-                tokio::select! {
-                    biased;
-                    _ = started => {}
-                    () = serve_clients(acceptor, node, routes) => {}
+            async move {
+                match node {
+                    Some(node) => serve_clients(acceptor, node, routes).await,
+                    None => std::future::pending().await,
                 }
-            });
-        }
-        let ((ask, is_asked_to_stop), supervised) = (watch::channel(false), options.supervised);
+            }
+        };
+        let stalls = stall::report_during_start(host.file_watch());
+        runtime.spawn(async move {
+            tokio::select! {
+                biased;
+                _ = started => {}
+                () = stalls => {}
+                () = clients => {}
+            }
+        });
+        let (ask, is_asked_to_stop) = watch::channel(false);
+        let RunOptions { supervised, exit, .. } = *options;
         let listen = move || {
             runtime.block_on(stop(supervised));
             ask.send_replace(true);
+            runtime.shutdown_background();
+            exit_when_overdue(exit)
         };
         thread::Builder::new().name("supervision".into()).spawn(listen).hint(THREADS)?;
         Ok(Self { starting, is_asked_to_stop })
     }
+}
+
+/// Ends the process of a node that was asked to stop, whatever its threads wait for. That is as safe as a crash.
+fn exit_when_overdue(exit: fn(i32) -> !) {
+    thread::sleep(EXIT_TIME_MAX);
+    let what = format!("the node has not stopped within {} s, and exits anyway", EXIT_TIME_MAX.as_secs());
+    let hint =
+        "no acknowledged write is lost; unless the node was applying its ledger, check its disks with synod doctor";
+    let status = Failure::new(what, hint).report();
+    log::flush();
+    exit(status.into())
 }
 
 /// Serves the client port of a starting node. Never returns.
@@ -329,7 +359,7 @@ async fn serve_clients(mut acceptor: Acceptor, node: StartingNode, routes: Optio
             let client = permit.unless_evicted(node.accept(stream)).await?.ok()?;
             match routes {
                 Some(routes) => routes.serve(client, permit).await.ok(),
-                None => permit.unless_evicted(client.respond(|_, _| None)).await?.ok(),
+                None => permit.unless_evicted(client.respond(stall::is_start_stalled(), |_, _| None)).await?.ok(),
             }
         });
     }
@@ -360,7 +390,7 @@ async fn stop(supervised: bool) {
 
 fn read(dir: &Path, name: &str) -> Result<Vec<u8>, Failure> {
     let path = dir.join(name);
-    fs::read(&path).map_err(cannot_read(&path, "set --dir to a complete node directory"))
+    stall::watched(|| fs::read(&path)).map_err(cannot_read(&path, "set --dir to a complete node directory"))
 }
 
 /// The file with the id of the node's process. Removed when the node stops.
@@ -377,11 +407,15 @@ impl PidFile {
 impl Drop for PidFile {
     fn drop(&mut self) {
         // Readers check whether the process exists, so a remaining file is harmless.
-        let _ = fs::remove_file(&self.0);
+        let path = self.0.clone();
+        let _ = last_access(move || fs::remove_file(&path));
     }
 }
 
 const PID: &str = "pid";
+
+/// How long a node may take to exit after a request to stop, also during its start. The deadlines of an orderly stop add up to less.
+const EXIT_TIME_MAX: Duration = Duration::from_secs(40);
 
 /// How long clients of a starting node wait in the kernel's queue. Most starts take less, and then serve them. Afterwards, probes and
 /// the setup routes get their answer, and other clients are closed.

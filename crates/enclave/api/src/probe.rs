@@ -32,3 +32,6 @@ impl Probe {
         Reply::new(status, ContentType::Text, Bytes::from_static(fault.unwrap_or_default().as_bytes()))
     }
 }
+
+/// The body of the answers while the node waits for its disk.
+pub const DISK_STALLED: &str = "the disk has stalled\n";

@@ -9,6 +9,7 @@ use std::time::Duration;
 use synod_node::{Query, QueryAnswer};
 use tokio::time::{sleep, timeout};
 
+use crate::probe::DISK_STALLED;
 use crate::service::Service;
 
 /// Whether the node is ready, according to the next check that ends.
@@ -25,7 +26,7 @@ pub async fn is_ready(service: &Service) -> bool {
 
 /// A fault of the node's machine that probes name.
 pub fn fault(service: &Service) -> Option<&'static str> {
-    (service.telemetry.metrics.disk_stalled.get() == 1).then_some("the disk has stalled\n")
+    (service.telemetry.metrics.disk_stalled.get() == 1).then_some(DISK_STALLED)
 }
 
 /// Checks readiness whenever a probe waits, until the task is dropped.

@@ -18,6 +18,7 @@ use crate::http::Protocol;
 use crate::http::error::Failure;
 use crate::http::head::{Head, parse_any_size};
 use crate::http::response::Response;
+use crate::probe::DISK_STALLED;
 use crate::session::once::respond_once;
 
 /// Answers probes before the enclave runs: while the node waits for keys, copies a ledger or applies its own. It is alive, and not
@@ -62,9 +63,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> StartingConnection<S> {
     ///
     /// # Errors
     /// If the connection breaks, or the client takes too long.
-    pub async fn respond(self, reply: impl FnOnce(bool, &str) -> Option<Reply>) -> io::Result<()> {
+    pub async fn respond(
+        self,
+        is_disk_stalled: bool,
+        reply: impl FnOnce(bool, &str) -> Option<Reply>,
+    ) -> io::Result<()> {
         let protocol = self.protocol();
-        respond_once(self.0, protocol, ready(false), None, reply).await
+        respond_once(self.0, protocol, ready(false), is_disk_stalled.then_some(DISK_STALLED), reply).await
     }
 
     /// Answers an authenticated HTTP/1.1 client. `reply` gets method, target and body, and may take any time.

@@ -23,7 +23,7 @@ pub struct FileWatch(Arc<Lock<Operations>>);
 #[derive(Debug, Default)]
 struct Operations {
     checks: u64,
-    /// The files of each operation, and the number of checks before it began. Each thread has at most one of each kind.
+    /// The files of each operation, and the number of checks before it began. Each thread has only a few.
     begun: Vec<(FileKind, u64)>,
 }
 
@@ -49,11 +49,10 @@ impl FileWatch {
     }
 
     /// Tells the enclave and the operator when files stall and when they respond again, until the task is dropped.
-    pub async fn report(self, sink: Sink) {
+    pub(crate) async fn report(self, sink: Sink) {
         let mut reported = BTreeSet::new();
         loop {
-            tokio::time::sleep(CHECK_INTERVAL).await;
-            let stalled = self.check();
+            let stalled = self.next_check().await;
             for &files in stalled.symmetric_difference(&reported) {
                 let is_stalled = stalled.contains(&files);
                 if is_stalled {
@@ -66,6 +65,12 @@ impl FileWatch {
             }
             reported = stalled;
         }
+    }
+
+    /// Waits for the next check, and returns the files that have stalled. Only one task at a time may call this.
+    pub async fn next_check(&self) -> BTreeSet<FileKind> {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        self.check()
     }
 
     /// The files with an operation that has lasted too long. Call it every [`CHECK_INTERVAL`].

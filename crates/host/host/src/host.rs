@@ -27,6 +27,7 @@ use crate::connection_limits::ConnectionLimits;
 use crate::disk::{self, Job};
 use crate::disk_space::SpaceMonitor;
 use crate::file_watch::FileWatch;
+use crate::last_access::last_access;
 use crate::ledger::device::is_device;
 use crate::ledger::{Gap, Ledger, LedgerFiles, RecordReader, Records, is_locked};
 use crate::ledger_reads::LedgerReads;
@@ -172,6 +173,7 @@ impl Host {
     /// # Errors
     /// If it is not writable.
     pub fn begin(&mut self, genesis: &LogRecord) -> Result<(), HostError> {
+        let _operation = self.watch.begin(FileKind::Ledger);
         Ok(self.ledger.begin(genesis)?)
     }
 
@@ -228,6 +230,7 @@ impl Host {
     /// # Errors
     /// If the disk fails, or the records do not continue the ledger.
     pub fn write(&mut self, append: &Append) -> Result<(), HostError> {
+        let _operation = self.watch.begin(FileKind::Ledger);
         Ok(self.ledger.write(std::slice::from_ref(append))?)
     }
 
@@ -236,6 +239,7 @@ impl Host {
     /// # Errors
     /// If the vote record is unreadable.
     pub fn may_copy(&self) -> Result<bool, HostError> {
+        let _operation = self.watch.begin(FileKind::Ledger);
         Ok(self.ledger.may_copy()?)
     }
 
@@ -246,6 +250,7 @@ impl Host {
     /// # Errors
     /// If the disk fails, the records do not continue the ledger, or the node [may not copy](Self::may_copy).
     pub fn write_copy(&mut self, append: &Append) -> Result<(), HostError> {
+        let _operation = self.watch.begin(FileKind::Ledger);
         Ok(self.ledger.write_copy(append)?)
     }
 
@@ -254,6 +259,7 @@ impl Host {
     /// # Errors
     /// If the disk fails.
     pub fn discard_unchecked_copy(&mut self) -> Result<(), HostError> {
+        let _operation = self.watch.begin(FileKind::Ledger);
         Ok(self.ledger.discard_unchecked_copy()?)
     }
 
@@ -262,6 +268,7 @@ impl Host {
     /// # Errors
     /// If the disk fails.
     pub fn sync(&mut self) -> Result<(), HostError> {
+        let _operation = self.watch.begin(FileKind::Ledger);
         Ok(self.ledger.sync()?)
     }
 
@@ -297,11 +304,13 @@ impl Host {
         if is_device(directory) {
             return self.history();
         }
-        Arc::new(SealedDirectory::new(directory, Kind::History, self.config.fsync(), *disk_reserve_mib).for_copy())
+        let files = SealedDirectory::new(directory, Kind::History, self.config.fsync(), *disk_reserve_mib).for_copy();
+        self.watch.around(Arc::new(files), FileKind::History, FileKind::Snapshots)
     }
 
     /// Opens the files with payloads. Call this once.
     pub fn payloads(&self) -> Arc<dyn SealedFiles> {
+        let _operation = self.watch.begin(FileKind::Payloads);
         self.watch.around(self.ledger.payloads(self.config.disk_reserve_mib), FileKind::Payloads, FileKind::Payloads)
     }
 
@@ -321,7 +330,13 @@ impl Host {
     /// # Errors
     /// If it cannot be read.
     pub fn vote(&self) -> Result<Option<Untrusted<Bytes>>, HostError> {
+        let _operation = self.watch.begin(FileKind::Ledger);
         Ok(self.ledger.vote()?.map(Untrusted::new))
+    }
+
+    /// The operations on the host's files. Until [`Self::run`], the caller reports those that stall.
+    pub fn file_watch(&self) -> FileWatch {
+        self.watch.clone()
     }
 
     /// The port for messages from the enclave.
@@ -427,7 +442,11 @@ impl Host {
         }
         drop::<mpsc::Sender<()>>(archiving);
         if let Some(recorder) = recorder {
-            recorder.flush();
+            // The recording only serves tests.
+            let _ = last_access(move || {
+                recorder.flush();
+                Ok(())
+            });
         }
         match end {
             End { reason, restart: Restart::Refused } => Err(HostError::SlotRefused { reason }),

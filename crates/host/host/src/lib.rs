@@ -35,6 +35,7 @@ mod error;
 mod file_watch;
 mod host;
 mod kernel_queue;
+mod last_access;
 mod ledger;
 mod ledger_reads;
 mod lock;
@@ -62,7 +63,9 @@ pub use config::NodeConfig;
 pub use connection_limits::Permit;
 pub use disk_space::free_and_reserved_mib;
 pub use error::{HostError, explained};
+pub use file_watch::FileWatch;
 pub use host::{Host, HostPort, terminated};
+pub use last_access::last_access;
 pub use ledger::device::LEDGER_START;
 pub use ledger::{
     DamagedPart, Gap, GapWriter, LedgerError, LedgerFiles, RecordReader, Records, begin_ledger, copy_ledger,

@@ -12,6 +12,7 @@ use std::time::SystemTime;
 
 use crate::HostError;
 use crate::error::explained;
+use crate::last_access::last_access;
 use crate::ledger::{device, doing};
 
 /// Fails if `directory` is quarantined.
@@ -37,7 +38,9 @@ pub fn quarantine_if_final(directory: &Path, error: &HostError) {
     if !error.is_final() || matches!(error, HostError::Quarantined { .. }) {
         return;
     }
-    if let Err(error) = quarantine(directory, &explained(error)) {
+    let marked = directory.to_owned();
+    let reason = explained(error);
+    if let Err(error) = last_access(move || quarantine(&marked, &reason)) {
         // On a failing disk, this may fail too. The exit status reports the same.
         tracing::error!(%error, directory = %directory.display(), "cannot quarantine the directory");
     }
@@ -99,6 +102,16 @@ mod tests {
         assert!(time.len() == 20 && humantime::parse_rfc3339(time).is_ok(), "{time}");
         fs::remove_file(path.join(NAME)).unwrap();
         check(path).unwrap();
+    }
+
+    /// Opening a named pipe without a reader hangs, as a disk can.
+    #[test]
+    fn a_mark_that_hangs_does_not_keep_the_node() {
+        let directory = tempfile::tempdir().unwrap();
+        let mark = directory.path().join(NAME);
+        assert!(std::process::Command::new("mkfifo").arg(&mark).status().unwrap().success());
+        quarantine_if_final(directory.path(), &HostError::SlotRefused { reason: "node 2 saw more".into() });
+        assert!(fs::read_to_string(&mark).unwrap().contains("node 2 saw more"), "the write continues");
     }
 
     #[test]

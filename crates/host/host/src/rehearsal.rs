@@ -1,6 +1,7 @@
 //! The steps of [`Host::open`](crate::Host::open), one by one and without a lasting effect, for `synod doctor`.
 //!
 //! Steps that take a `progress` call it after each access to the disk, so that the caller can tell a slow disk from a hung one.
+//! Only [`write()`] writes, so only that step waits for a frozen file system.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -61,14 +62,12 @@ pub fn open_ledger(config: &NodeConfig, progress: &dyn Fn()) -> Result<Option<Lo
     for entry in entries(directory)? {
         progress();
         let path = entry.path();
-        match entry.file_type() {
-            Ok(kind) if kind.is_dir() && entry.file_name() == "payloads" => drop(write(&path, progress)?),
-            Ok(kind) if kind.is_file() => match File::open(&path) {
-                // A running node removes files.
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(doing("open", &path)(error).into()),
-                _ => {}
-            },
-            _ => {}
+        if entry.file_type().is_ok_and(|kind| kind.is_file())
+            && let Err(error) = File::open(&path)
+            // A running node removes files.
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            return Err(doing("open", &path)(error).into());
         }
     }
     if is_locked(directory) || has_gap(directory) {
@@ -85,7 +84,7 @@ pub fn open_ledger(config: &NodeConfig, progress: &dyn Fn()) -> Result<Option<Lo
     }
 }
 
-/// Checks that the archived files are readable, and that the archive takes more. Returns their number.
+/// Checks the place of the archive, and that the archived files are readable. Returns their number.
 ///
 /// # Errors
 /// If not.
@@ -104,9 +103,6 @@ pub fn open_archive(config: &NodeConfig, progress: &dyn Fn()) -> Result<usize, L
         // The operator may have made the link, with a relative path.
         let file = if file.is_relative() { config.directory.join(file) } else { file };
         File::open(&file).map_err(doing("open the archived file", &file))?;
-    }
-    if let Some(archive) = &config.archive {
-        write(archive, progress)?;
     }
     Ok(links.len())
 }

@@ -33,7 +33,7 @@ use crate::clock::now;
 use crate::failure::{Failure, Hint, unwritable};
 use crate::file::{Access, write};
 use crate::node_dir::{NEXT_SLOT_CERTIFICATE, NEXT_SLOT_KEY_FILE, NodeDir, PROPOSAL, SERVICE_CERTIFICATE};
-use crate::{ledger_files, log, platform, vm};
+use crate::{ledger_files, log, platform, stall, vm};
 
 pub use self::older_records::{Fetcher, is_caused_by_gap};
 pub use self::repair::Repairer;
@@ -52,14 +52,16 @@ pub fn unlock(
     platform: &Arc<Platform>,
     stop: impl Future<Output = ()>,
 ) -> Result<Option<LedgerKeys>, Failure> {
-    let slots = SlotKey::read_all(dir, platform)?;
+    let slots = stall::watched(|| SlotKey::read_all(dir, platform))?;
     let runtime = Builder::new_current_thread().enable_all().build().hint("let the process open files and sockets")?;
-    let renewal = PendingRenewal::read(dir, &slots, host)?;
+    let renewal = stall::watched(|| PendingRenewal::read(dir, &slots, host))?;
     let requests = KeyRequests::new(dir, &slots, host, platform)?;
     // A node that restarts during a long copy must know its slot, to renew its key.
     let before_copy = |slot: &SlotKey, provision: &Provision| {
-        install(dir, slot, provision, platform)?;
-        vm_disk.map_or(Ok(()), |disk| vm::store(dir, &dir.written_config()?, disk))
+        stall::watched(|| {
+            install(dir, slot, provision, platform)?;
+            vm_disk.map_or(Ok(()), |disk| vm::store(dir, &dir.written_config()?, disk))
+        })
     };
     let found = runtime.block_on(async {
         let acceptor = host.acceptor(Listener::Peer).hint("let the process open files and sockets")?;
@@ -74,9 +76,10 @@ pub fn unlock(
         host.discard_unchecked_copy().hint("check the ledger's directory")?;
         return Ok(None);
     };
-    install(dir, &slots[slot], &provision, platform)?;
+    stall::watched(|| install(dir, &slots[slot], &provision, platform))?;
     // Only now, because a copy must come from a peer that the operator has configured.
-    dir.add_reported_peers(provision.peers.iter().filter(|(peer, _)| *peer != provision.slot).cloned())?;
+    let peers = provision.peers.iter().filter(|(peer, _)| *peer != provision.slot).cloned();
+    stall::watched(|| dir.add_reported_peers(peers))?;
     tracing::info!(target: log::PROVISION, slot = %provision.slot, "got the network's keys");
     Ok(Some(provision.keys))
 }
@@ -96,8 +99,11 @@ pub fn stored_ledger(host: &Host) -> StoredLedger {
 }
 
 fn record_source(reader: RecordReader) -> RecordSource {
-    Arc::new(move |from: LogIndex| match reader.starting_at(from) {
-        Ok(records) => Box::new(records.map(|record| record.map_err(io::Error::other))) as Stored<_>,
+    Arc::new(move |from: LogIndex| match stall::watched(|| reader.starting_at(from)) {
+        Ok(mut records) => {
+            let records = std::iter::from_fn(move || stall::watched(|| records.next()));
+            Box::new(records.map(|record| record.map_err(io::Error::other))) as Stored<_>
+        }
         Err(error) => Box::new(std::iter::once(Err(io::Error::other(error)))),
     })
 }

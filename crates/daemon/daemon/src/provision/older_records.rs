@@ -17,8 +17,8 @@ use super::renewal::PendingRenewal;
 use super::requests::hint;
 use super::{SlotKey, VERIFY, record_source};
 use crate::failure::{Failure, Hint};
-use crate::log;
 use crate::node_dir::NodeDir;
+use crate::{log, stall};
 
 /// Fetches the records that a ledger lacks.
 pub struct Fetcher {
@@ -75,10 +75,12 @@ impl Fetcher {
     /// Fails only for a cause on this machine.
     async fn fill(&self, report: &impl Fn(u64)) -> Result<(), Failure> {
         let (genesis, end) = (self.record(LogIndex(1))?, self.record(self.gap.end())?);
-        let mut writer = self.gap.writer(self.config()?.disk_reserve_mib).hint(DISK)?;
+        let reserve_mib = self.config()?.disk_reserve_mib;
+        let mut writer = stall::watched(|| self.gap.writer(reserve_mib)).hint(DISK)?;
         let stored = record_source(writer.reader());
         if stored(LogIndex(1)).next().is_none() {
-            writer.write(&Append { records: vec![genesis.clone()], ..Append::default() }).hint(DISK)?;
+            stall::watched(|| writer.write(&Append { records: vec![genesis.clone()], ..Append::default() }))
+                .hint(DISK)?;
         }
         let mut older = OlderRecords::new(&genesis, stored(LogIndex(2)), end).hint(VERIFY)?;
         let mut delay = RETRY_DELAY_MIN;
@@ -89,7 +91,7 @@ impl Fetcher {
             for node in SlotKey::lock_all(&slots, config.network, &self.platform, &empty)? {
                 for (peer, address) in config.peers.iter().filter(|(_, address)| **address != config.peer_address) {
                     let Err(error) = ask(&node, address, &mut older, &mut writer, report).await? else {
-                        return writer.finish().hint(DISK);
+                        return stall::watched(|| writer.finish()).hint(DISK);
                     };
                     let hint = hint(&error, &self.dir)
                         .unwrap_or("list a node of this version with the whole ledger under [peers]");
@@ -122,7 +124,7 @@ async fn ask(
 ) -> Result<Result<(), synod_enclave::ProvisionError>, Failure> {
     let (mut written, mut logged) = (Ok(()), Instant::now());
     let append = |append: Append, missing: u64| {
-        written = writer.write(&append);
+        written = stall::watched(|| writer.write(&append));
         // Only a closed gap counts as none.
         report(missing.max(1));
         if logged.elapsed() >= PROGRESS_EVERY {

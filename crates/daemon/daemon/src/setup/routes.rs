@@ -25,7 +25,7 @@ use crate::admission::proposal_as_new_node;
 use crate::failure::{Failure, Hint};
 use crate::node_dir::{NodeDir, PROPOSAL};
 use crate::provision::approvals::Approvals;
-use crate::{log, platform};
+use crate::{log, platform, stall};
 
 /// The setup routes of one node.
 pub struct Routes {
@@ -100,7 +100,7 @@ impl Routes {
                 let public = is_get.then(|| self.public(target)).flatten();
                 public.or_else(|| target.starts_with(path::STATUS).then(operator_only))
             };
-            return permit.unless_evicted(client.respond(reply)).await.unwrap_or(Ok(()));
+            return permit.unless_evicted(client.respond(stall::is_start_stalled(), reply)).await.unwrap_or(Ok(()));
         }
         permit.authenticate();
         let _turn = self.operator_requests.acquire().await;

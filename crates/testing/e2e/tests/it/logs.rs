@@ -41,6 +41,21 @@ fn sighup_ends_neither_a_node_nor_its_worker() {
     assert_eq!([node.pid(), node.worker_pid()], processes);
 }
 
+/// The help waits for its reader, so the process never gets beyond its command line.
+#[test]
+fn services_catch_sighup_before_they_parse_arguments() {
+    for arguments in [&["node", "run", "--help"][..], &["gateway", "--help"]] {
+        let (_reader, output) = full_output();
+        let process = Process::start(Command::new(synod()).args(arguments), output);
+        wait_until("a handler for SIGHUP", || {
+            let status = std::fs::read_to_string(format!("/proc/{}/status", process.0.id())).unwrap();
+            let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap();
+            // SIGHUP is the lowest bit.
+            (u64::from_str_radix(caught.trim(), 16).unwrap() & 1 == 1).then_some(())
+        });
+    }
+}
+
 #[test]
 fn a_gateway_outlasts_its_outputs_and_sighup() {
     let sandbox = Sandbox::with_arguments(&["--nodes", "1"]);

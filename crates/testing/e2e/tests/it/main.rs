@@ -28,6 +28,7 @@ mod gateway;
 mod governance;
 mod governance_load;
 mod guides;
+mod hung_disks;
 mod interrupted_copies;
 mod json_api;
 mod key_renewal;

@@ -50,6 +50,47 @@ fn a_new_node_takes_its_genesis_block_to_its_volume() {
     assert!(!home.path().join("volume").exists());
 }
 
+/// Release 0.2.0 left the genesis block in `ledger/` if a node joined with another `directory`.
+#[test]
+fn a_stale_genesis_block_hides_no_missing_volume() {
+    let home = tempfile::tempdir().unwrap();
+    let at = |line: &str| shell(line, home.path(), &[]);
+    let [client, peer] = free_ports();
+    at(&format!("synod network apply --name north --host 127.0.0.1 --client-port {client} --peer-port {peer}"))
+        .succeeded();
+    at("synod network found --name alone && synod network accept alone.invitation.toml --yes --no-run").succeeded();
+    at(r#"cp -a node/ledger volume && sed -i 's|^directory.*|directory = "../volume"|' node/node.toml"#).succeeded();
+    let mut node = RunningNode::start(home.path());
+    wait_until("the node runs", || node.said().contains("the node is running").then_some(()));
+    node.stop();
+
+    at("test -f node/ledger/*.chunk && mv volume unmounted").succeeded();
+    let doctor = at("synod doctor --dir .");
+    assert!(doctor.status == 1 && doctor.stdout.contains("mount its volume"), "{doctor:?}");
+    let refused = at("synod node run --dir .");
+    assert!(refused.status == 1 && refused.stderr.contains("mount its volume"), "{refused:?}");
+    assert!(!home.path().join("volume").exists());
+}
+
+#[test]
+fn a_backup_refuses_a_volume_that_its_node_has_left() {
+    let stopped = Sandbox::with_arguments(&["--nodes", "1"]).stop();
+    let dir = stopped.dir.clone();
+    let at = |line: &str| shell(line, &dir, &[]);
+    at("mv node-1/ledger first").succeeded();
+    stopped.nodes[0].configure([("directory", "../first".into())]);
+    let stopped = stopped.resume().stop();
+    at("synod backup of-current --node first").succeeded();
+
+    at("cp -a first second && cp -a first snapshot").succeeded();
+    stopped.nodes[0].configure([("directory", "../second".into())]);
+    let sandbox = stopped.resume();
+    let refused = at("synod backup stale --node first");
+    assert!(refused.status == 1 && refused.stderr.contains("an earlier ledger"), "{refused:?}");
+    at("synod backup of-snapshot --node snapshot && synod backup of-running --node second").succeeded();
+    sandbox.stop();
+}
+
 #[test]
 fn the_logs_name_a_clone_as_the_cause() {
     let sandbox = Sandbox::start();

@@ -9,6 +9,7 @@ mod network;
 mod permissions;
 mod standing;
 mod storage;
+mod trial;
 
 use std::process::ExitCode;
 
@@ -24,6 +25,8 @@ use crate::cli::DoctorArgs;
 use crate::command::onboarding::OWN_APPLICATION;
 use crate::failure::Failure;
 use crate::output;
+
+pub use self::trial::run_if_trial;
 
 /// The result of one check. Programs rely on the field names.
 #[derive(Serialize)]

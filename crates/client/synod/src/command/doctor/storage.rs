@@ -7,15 +7,15 @@ use synod_daemon::failure::Failure;
 use synod_daemon::ledger_presence::{self, Presence};
 use synod_daemon::node_dir::{NodeDir, SERVICE_CERTIFICATE};
 use synod_daemon::rehearsal::host_failure;
-use synod_host::{HostError, LedgerError, NodeConfig, free_and_reserved_mib, has_vote, is_locked, rehearsal};
+use synod_host::{LedgerError, NodeConfig, free_and_reserved_mib, has_vote, is_locked, rehearsal};
 use synod_types::LogIndex;
 
-use super::{Finding, Outcome, deadline, permissions};
+use super::{Finding, Outcome, deadline, permissions, trial};
 
 /// Whether the node can write in its own directory, where it keeps its key, its peers and its process ID.
 pub(super) fn node_directory(dir: &NodeDir) -> Finding {
     let path = dir.to_path_buf();
-    let written = deadline::run(dir, move |progress| rehearsal::write(&path, progress).map_err(trial_failure));
+    let written = deadline::run(dir, move |progress| trial::write(&path, progress));
     match written.flatten() {
         Ok(_) => Finding::ok("directory", format!("{} is writable", dir.display())),
         Err(failure) => Finding::failed("directory", &failure),
@@ -64,9 +64,13 @@ fn files(dir: &NodeDir, config: &NodeConfig, is_running: bool, progress: &dyn Fn
         return Err(ledger_presence::missing(dir, config));
     }
     if let Some(recording) = config.record_boundary.as_deref().and_then(Path::parent) {
-        rehearsal::write(recording, progress).map_err(trial_failure)?;
+        trial::write(recording, progress)?;
     }
     let next_index = rehearsal::open_ledger(config, progress).map_err(|error| host_failure(&error))?;
+    let payloads = directory.join("payloads");
+    if payloads.is_dir() {
+        trial::write(&payloads, progress)?;
+    }
     if !is_running {
         crate::formats::check_ledger(directory)?;
     }
@@ -93,9 +97,9 @@ fn files(dir: &NodeDir, config: &NodeConfig, is_running: bool, progress: &dyn Fn
 /// The free space, and the time of a sync.
 fn disk(config: &NodeConfig, progress: &dyn Fn()) -> Result<Finding, Failure> {
     let directory = config.directory.ancestors().find(|path| path.is_dir()).unwrap_or(Path::new("."));
-    let sync = rehearsal::write(directory, progress).map_err(trial_failure)?;
+    let sync = trial::write(directory, progress)?;
     let (free_mib, reserve_mib) = free_and_reserved_mib(directory, config.disk_reserve_mib)
-        .map_err(|source| trial_failure(LedgerError::Io { doing: "measure", path: directory.into(), source }))?;
+        .map_err(|source| trial::failure(LedgerError::Io { doing: "measure", path: directory.into(), source }))?;
     let message = format!("{free_mib} MiB are free, and a sync takes {:.1} ms", sync.as_secs_f64() * 1e3);
     let warning = |message: &str, hint| Finding::new("disk", Outcome::Warning, message, hint);
     Ok(if free_mib < reserve_mib {
@@ -116,19 +120,17 @@ fn disk(config: &NodeConfig, progress: &dyn Fn()) -> Result<Finding, Failure> {
 fn archive(config: &NodeConfig) -> Option<Finding> {
     let own = config.clone();
     let path = config.archive.as_deref().unwrap_or(Path::new("the archive"));
-    let opened = deadline::run(path, move |progress| rehearsal::open_archive(&own, progress).map_err(trial_failure));
+    let opened = deadline::run(path, move |progress| {
+        let count = rehearsal::open_archive(&own, progress).map_err(trial::failure)?;
+        if let Some(archive) = &own.archive {
+            trial::write(archive, progress)?;
+        }
+        Ok(count)
+    });
     match opened.flatten() {
         Ok(0) if config.archive.is_none() => None,
         Ok(count) => Some(Finding::ok("archive", format!("{} is usable, and has {count} file(s)", path.display()))),
         Err(failure) => Some(Finding::failed("archive", &failure)),
-    }
-}
-
-/// The hints of a start speak of its quarantine, and of what it has acknowledged. A trial has neither.
-fn trial_failure(error: LedgerError) -> Failure {
-    match error {
-        LedgerError::SyncFailed { .. } => Failure::new(error, "check the disk, and use a file system that can sync"),
-        other => Failure::new(synod_host::explained(&other), host_failure(&HostError::from(other)).hint()),
     }
 }
 
