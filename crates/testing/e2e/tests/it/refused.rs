@@ -23,7 +23,8 @@ fn rolled_back_nodes_stay_stopped_until_cleared() {
     follower.kill();
     let refused = format!("node {} stopped because its disk was rolled back", follower.id);
     wait_until("the supervisor gives the node up", || sandbox.said().contains(&refused).then_some(()));
-    assert!(sandbox.said().contains("it will not be restarted\nhint: see the end of"), "{}", sandbox.said());
+    let hint = "it will not be restarted\nhint: see the end of";
+    wait_until("the hint follows", || sandbox.said().contains(hint).then_some(()));
     let log = fs::read_to_string(dir.join("log")).expect("a node has a log");
     assert!(log.contains("was rolled back"), "{log}");
     write(&sandbox, 5);
