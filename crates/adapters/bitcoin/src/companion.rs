@@ -41,6 +41,7 @@ struct Custodian {
     logged: Option<Fault>,
     /// What the node was told last.
     funded_keys: Vec<VaultKey>,
+    address_key: Option<VaultKey>,
     repaired_voters: Option<Vec<[u8; 65]>>,
     actions: VecDeque<Action>,
 }
@@ -55,6 +56,7 @@ fn start(identity: &Identity) -> Vec<Box<dyn Companion>> {
         unsent: VecDeque::new(),
         logged: None,
         funded_keys: Vec::new(),
+        address_key: None,
         repaired_voters: None,
         actions: VecDeque::new(),
     })]
@@ -70,7 +72,7 @@ impl Companion for Custodian {
                 // There are none until members have configured custody.
                 if let Some(duties) = &duties {
                     self.set_gauges(now, duties);
-                    self.report_funded_keys(duties);
+                    self.report_keys(duties);
                     self.unsent = self.calls(facts, duties);
                 }
                 self.report_repairs(duties.as_ref());
@@ -107,14 +109,18 @@ impl Custodian {
     }
 
     /// Tells the gate which keys must stay able to sign.
-    fn report_funded_keys(&mut self, duties: &Duties) {
+    fn report_keys(&mut self, duties: &Duties) {
         if self.funded_keys != duties.funded_keys {
             self.funded_keys.clone_from(&duties.funded_keys);
             self.actions.push_back(Action::ReportHolding(Holding::VaultKeys(duties.funded_keys.clone())));
         }
+        if self.address_key != duties.address_key {
+            self.address_key.clone_from(&duties.address_key);
+            self.actions.push_back(Action::ReportHolding(Holding::AddressKey(duties.address_key.clone())));
+        }
     }
 
-    /// Tells the gate whether leases may restart the next node. This follows the funded keys, which the gate must know by then.
+    /// Tells the gate whether leases may restart the next node. This follows the keys, which the gate must know by then.
     fn report_repairs(&mut self, duties: Option<&Duties>) {
         let repaired_voters = match duties {
             None => Some(Vec::new()),

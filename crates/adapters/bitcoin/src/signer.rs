@@ -34,6 +34,8 @@ pub struct Duties {
     pub alerts: u64,
     /// The keys under which funds lie, or are about to.
     pub funded_keys: Vec<VaultKey>,
+    /// The key of new deposit addresses, if it can sign.
+    pub address_key: Option<VaultKey>,
     /// Whether the `voters` have all the shares that a repair can give them, also those of keys without funds.
     pub are_shares_repaired: bool,
     generation: Option<Ceremony>,
@@ -60,6 +62,7 @@ impl Duties {
             vault_age: vault.map_or(0, |vault| vault.age(view, now)),
             alerts: alerts::alerts(view, now, settings).len() as u64,
             funded_keys: funded_keys(view),
+            address_key: keys::for_addresses(view).map(|(_, key)| vault_key(&key.ceremony)),
             are_shares_repaired: repairs::are_complete(view),
             generation: keys::generation(view).map(|generation| generation.ceremony),
             repair: repair.map(|(key, repair)| (keys::key(view, key).ceremony, repair)),
@@ -90,10 +93,12 @@ fn funded_keys(view: &impl Lookup) -> Vec<VaultKey> {
         }
     }
     let numbers: BTreeSet<u32> = places.into_iter().map(|place| addresses::at(view, place).key).collect();
-    let ceremonies = numbers.into_iter().rev().take(FUNDED_KEYS_MAX).map(|number| keys::key(view, number).ceremony);
-    ceremonies
-        .map(|ceremony| VaultKey { holders: ceremony.holders().to_vec(), threshold: ceremony.threshold() })
-        .collect()
+    let newest = numbers.into_iter().rev().take(FUNDED_KEYS_MAX);
+    newest.map(|number| vault_key(&keys::key(view, number).ceremony)).collect()
+}
+
+fn vault_key(ceremony: &Ceremony) -> VaultKey {
+    VaultKey { holders: ceremony.holders().to_vec(), threshold: ceremony.threshold() }
 }
 
 /// The most funded keys that a node learns of: those of the vault, of the next vault, and of the deposits in both queues.
@@ -152,6 +157,7 @@ encode_fields! {
         vault_age,
         alerts,
         funded_keys: List(FUNDED_KEYS_MAX),
+        address_key,
         are_shares_repaired,
         generation,
         repair,

@@ -24,6 +24,8 @@ pub struct Inventory {
     pub duties: Option<PayloadDuties>,
     /// The keys of the vault under which funds lie, or are about to.
     pub vault_keys: Vec<VaultKey>,
+    /// The key of the current deposit addresses. Funds may reach it at any time.
+    pub address_key: Option<VaultKey>,
     /// The keys of the voters for which the vault has repaired every share that it can; `None` during a repair, and before the
     /// first report.
     pub repaired_voters: Option<Vec<[u8; 65]>>,
@@ -43,6 +45,8 @@ pub enum Holding {
     Duties(PayloadDuties),
     /// The funded keys of the network.
     VaultKeys(Vec<VaultKey>),
+    /// See [`Inventory::address_key`].
+    AddressKey(Option<VaultKey>),
     /// See [`Inventory::repaired_voters`].
     RepairedVoters(Option<Vec<[u8; 65]>>),
     /// The adapters in this node's program.
@@ -123,6 +127,7 @@ impl Inventory {
             Holding::Payloads(payloads) => self.copies.entry(own).or_default().payloads = Some(payloads),
             Holding::Duties(duties) => self.duties = Some(duties),
             Holding::VaultKeys(keys) => self.vault_keys = keys,
+            Holding::AddressKey(key) => self.address_key = key,
             Holding::RepairedVoters(voters) => self.repaired_voters = voters,
             Holding::Adapters(names) => self.copies.entry(own).or_default().adapters = names,
         }
@@ -158,14 +163,12 @@ impl Inventory {
     ///
     /// A key that lacks shares already does not count: only the council can move its funds, whatever happens to the nodes.
     pub fn locks_vault(&self, gate: &Gate, lost: &BTreeSet<NodeId>, running: &BTreeSet<NodeId>) -> bool {
-        self.vault_keys.iter().any(|key| {
-            let threshold = usize::from(key.threshold);
-            let holders = nodes_with_keys(gate, &key.holders);
-            if holders.len() < threshold || holders.is_disjoint(lost) {
-                return false;
-            }
-            holders.difference(lost).filter(|node| running.contains(*node)).count() < threshold
-        })
+        self.vault_keys.iter().any(|key| key.is_locked_by(gate, lost, running))
+    }
+
+    /// Like [`Self::locks_vault`], for the key to which the next deposits go. Members may give that key up, but a lease must not.
+    pub fn locks_addresses(&self, gate: &Gate, lost: &BTreeSet<NodeId>, running: &BTreeSet<NodeId>) -> bool {
+        self.address_key.as_ref().is_some_and(|key| key.is_locked_by(gate, lost, running))
     }
 
     /// Whether the vault has repaired the shares of all nodes that have a new key.
@@ -212,6 +215,18 @@ impl PayloadGroup {
     /// Whether this has every payload of `other`. An author may never send a content, so equal gaps must be enough.
     pub(super) fn covers(&self, other: &Self) -> bool {
         self.holders == other.holders && (self.gaps.is_none() || self.gaps == other.gaps)
+    }
+}
+
+impl VaultKey {
+    /// Whether the key can sign now, but no longer with the `running` nodes if the nodes `lost` lose their shares.
+    fn is_locked_by(&self, gate: &Gate, lost: &BTreeSet<NodeId>, running: &BTreeSet<NodeId>) -> bool {
+        let threshold = usize::from(self.threshold);
+        let holders = nodes_with_keys(gate, &self.holders);
+        if holders.len() < threshold || holders.is_disjoint(lost) {
+            return false;
+        }
+        holders.difference(lost).filter(|node| running.contains(*node)).count() < threshold
     }
 }
 

@@ -189,7 +189,7 @@ impl Leases {
         }
         let all_are_ready = (&gate.active() & gate.voters()).is_subset(&ready);
         let may_restart = |(node, entry, _): &&Holder| {
-            if cx.restart_risks_vault(&gate, *node, &ready) {
+            if cx.needs_share_of(&gate, *node, &ready) {
                 return false;
             }
             // A node that is down needs no restart, and may be the reason for the wait. Its lease ends as usual.
@@ -302,7 +302,7 @@ fn must_keep_running(cx: &Context, holders: &[Holder], node: NodeId) -> bool {
 fn may_suspend(cx: &Context, node: NodeId, joined: &BTreeSet<NodeId>) -> bool {
     let gate = listed_gate(cx);
     let is_spare = gate.can_spare(node) && committed_gate(cx).joined_can_spare(node, joined);
-    is_spare && !cx.inventory().locks_vault(&gate, &BTreeSet::from([node]), &gate.active())
+    is_spare && !cx.needs_share_of(&gate, node, &gate.active())
 }
 
 /// The node with an open challenge.

@@ -40,13 +40,14 @@ impl Context {
     /// Whether the other `running` nodes could not sign for the vault, or repair the shares of `node`, if it lost its key.
     ///
     /// Every restart risks that, whatever the platform claims: an update of its firmware can make a sealed key unreadable.
-    pub fn restart_risks_vault(&self, gate: &Gate, node: NodeId, running: &BTreeSet<NodeId>) -> bool {
-        self.inventory.locks_vault(gate, &BTreeSet::from([node]), running)
+    pub fn needs_share_of(&self, gate: &Gate, node: NodeId, running: &BTreeSet<NodeId>) -> bool {
+        let lost = BTreeSet::from([node]);
+        self.inventory.locks_vault(gate, &lost, running) || self.inventory.locks_addresses(gate, &lost, running)
     }
 
     /// Whether a restart of `node` would do harm even if all other nodes ran.
     pub fn must_keep_running(&self, gate: &Gate, node: NodeId, entry: &NodeEntry) -> bool {
-        self.restart_risks_vault(gate, node, &gate.active()) || Self::restart_stops_network(gate, node, entry)
+        self.needs_share_of(gate, node, &gate.active()) || Self::restart_stops_network(gate, node, entry)
     }
 
     /// Whether a restart of `node` could stop the network even if all other nodes ran.

@@ -45,6 +45,11 @@ pub fn endorses(
     let gate = || Tables::new(&parent.tables).gate().expect(READABLE).among(parent.certification.voters());
     let is_harmful = |event: &Event| match *event {
         Event::Paused { .. } => is_continuous,
+        Event::LeaseEnded { node }
+            if parent.mode.distrusts_sealing() && cx.needs_share_of(&gate(), node, &gate().active()) =>
+        {
+            true
+        }
         Event::LeaseEnded { node } | Event::BondMissing { node, .. } => {
             // Governance also counts on admitted voters that have not joined.
             !gate().can_spare(node) || cx.inventory().locks_vault(&gate(), &[node].into(), &gate().active())
@@ -65,11 +70,12 @@ pub fn endorses(
 
 /// Whether this voter objects to the challenge that would restart `node`.
 fn refuses_restart(cx: &Context, parent: &Position, gate: &Gate, node: NodeId, entry: &NodeEntry) -> bool {
-    // Honest leaders of release 0.2.0 trust a platform that seals keys, and would lose each of their turns.
-    if entry.seals_keys() && !parent.mode.distrusts_sealing() {
-        return Context::restart_stops_network(gate, node, entry);
+    if parent.mode.distrusts_sealing() {
+        return cx.must_keep_running(gate, node, entry);
     }
-    cx.must_keep_running(gate, node, entry)
+    // Honest leaders of release 0.2.0 trust a platform that seals keys, and keep only funded keys. They would lose each of their turns.
+    let locks_vault = !entry.seals_keys() && cx.inventory().locks_vault(gate, &[node].into(), &gate.active());
+    locks_vault || Context::restart_stops_network(gate, node, entry)
 }
 
 /// Whether the entry `position` advances the time of `parent` too far beyond the network's `time`.

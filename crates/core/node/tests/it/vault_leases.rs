@@ -96,6 +96,45 @@ fn a_vault_without_a_spare_share_outlives_the_leases() {
 }
 
 #[test]
+fn the_key_of_the_deposit_addresses_is_kept_before_the_first_deposit() {
+    let mut cluster = with_vault(3, CAUTIOUS_LEASES);
+    let (leader, _) = settled(&mut cluster);
+    let holders = points(&[1, 2, 3]);
+    for node in cluster.nodes() {
+        let key = VaultKey { holders: holders.clone(), threshold: 3 };
+        cluster.event(node, Event::Holding(Holding::AddressKey(Some(key))));
+        cluster.event(node, Event::Holding(Holding::RepairedVoters(Some(holders.clone()))));
+    }
+    assert_no_restart(&mut cluster, leader);
+}
+
+#[test]
+fn no_lease_ends_whose_node_holds_a_needed_share_of_the_addresses() {
+    let mut cluster = with_vault(5, CAUTIOUS_LEASES);
+    let (leader, _) = settled(&mut cluster);
+    cluster.stop(NodeId(5));
+    cluster.run_until(|cluster| (challenged(cluster, leader) == [NodeId(5)]).then_some(()));
+    for node in cluster.nodes() {
+        let key = VaultKey { holders: points(&[1, 2, 3, FORMER_KEY, 5]), threshold: 4 };
+        cluster.event(node, Event::Holding(Holding::AddressKey(Some(key))));
+    }
+    cluster.run_for(LEASE);
+    assert!(!Tables::new(&cluster.tables(leader)).node(NodeId(5)).unwrap().unwrap().is_suspended());
+}
+
+/// Under protocol 5, followers depose a leader that does not renew its own lease.
+#[test]
+fn a_leader_whose_lease_waits_for_a_repair_is_not_deposed() {
+    let mut cluster = with_vault(4, LIFETIMES - 1);
+    let leader = cluster.run_until_leader();
+    cluster.run_idle();
+    let view = cluster.status(leader).view;
+    report_to_all(&mut cluster, &[1, 2, 3, 4], None);
+    (0..3).for_each(|_| assert_no_restart(&mut cluster, leader));
+    assert_eq!(cluster.status(leader).view, view);
+}
+
+#[test]
 fn a_node_that_never_fetches_its_share_loses_its_lease() {
     let mut cluster = with_vault(5, CAUTIOUS_LEASES);
     let (leader, followers) = settled(&mut cluster);

@@ -52,6 +52,17 @@ fn shares_count_as_repaired_only_after_the_last_repair() {
 }
 
 #[test]
+fn nodes_learn_who_holds_the_key_of_the_addresses() {
+    let (mut world, mut voters) = (world(), [1, 2, 3, 4]);
+    renew(&mut world, &mut voters, 1);
+    world.run();
+    let duties = world.duties(&world.state);
+    let key = duties.address_key.unwrap();
+    assert!(duties.voters.0.iter().all(|(_, voter)| key.holders.contains(voter)));
+    assert_eq!((key.holders.len(), key.threshold), (4, 3));
+}
+
+#[test]
 fn a_key_that_the_vault_has_left_is_repaired_too() {
     let (mut world, mut voters) = (world(), [1, 2, 3, 4]);
     let first_address = world.address(2);
