@@ -10,10 +10,10 @@ use crate::key_manager::forgetting::RoundEnded;
 use crate::node::{Node, speculation};
 use crate::peer::PeerMessage;
 use crate::peer::batch::{Item, batches};
-use crate::requests::Responses;
 use crate::requests::inbox::{Lane, Origin, REQUEST_TIMEOUT, SignedBy, Waiting};
 use crate::requests::priority::Priority;
-use crate::requests::table::RequestKey;
+use crate::requests::table::{RequestKey, RequestTable};
+use crate::requests::{Requests, Responses};
 use crate::types::{ClientRequest, Query, QueryAnswer, Refusal, Response, TxStatus};
 
 impl Node {
@@ -133,12 +133,12 @@ impl Node {
         match result {
             Err(Refusal::NoLeader | Refusal::Stopping | Refusal::NodeRemoved | Refusal::DiskStalled) => {}
             Ok(answer) if is_cosigned => self.cosigning.note_answered(&self.requests, token, answer),
-            Err(Refusal::Expired) if is_cosigned && !self.confirms_expiry(token) => {}
+            Err(Refusal::Expired) if is_cosigned => self.check_claim_of_expiry(from, token),
             Err(refusal) if is_cosigned && doubts(&self.cx, &mut self.requests, token, refusal) => {}
             result => {
                 let Some(waiting) = self.requests.inbox.take_forwarded(from, token) else { return };
                 // This node has confirmed these refusals, so a client cannot use them to end turns.
-                if matches!(result, Err(Refusal::RequestIdReused | Refusal::NoSuchAdapter | Refusal::Expired)) {
+                if matches!(result, Err(Refusal::RequestIdReused | Refusal::NoSuchAdapter)) {
                     self.cosigning.note_served(&waiting.request.actor);
                 } else if is_cosigned {
                     self.note_waiting(now, waiting.request.actor);
@@ -154,9 +154,21 @@ impl Node {
         request.expiry.is_some_and(|expiry| !self.requests.table.is_current(expiry, last.tip.seqno, last.age))
     }
 
-    /// Whether this node's own log shows that the forwarded request `number` has expired. Otherwise it is forwarded again.
-    fn confirms_expiry(&self, number: u64) -> bool {
-        self.requests.inbox.forwarded_request(number).is_some_and(|request| self.has_expired(request))
+    /// Answers the forwarded request `number`, which its `leader` calls expired. If this node's log contradicts that, the request
+    /// stays and is forwarded again.
+    fn check_claim_of_expiry(&mut self, leader: NodeId, number: u64) {
+        let Requests { inbox, table, .. } = &mut self.requests;
+        let Some(request) = inbox.forwarded_request(number) else { return };
+        let refusal = match judge_expiry(&self.cx, table, request) {
+            ExpiryVerdict::Expired => Refusal::Expired,
+            // This refusal leaves the outcome open, because the leader may have executed the request.
+            ExpiryVerdict::BeyondTheLog => Refusal::NoLeader,
+            ExpiryVerdict::CurrentOrExecuted => return,
+        };
+        let Some(waiting) = inbox.take_forwarded(leader, number) else { return };
+        // A client can choose any expiry, and must not be able to end turns with it.
+        self.cosigning.note_served(&waiting.request.actor);
+        self.requests.respond(waiting, Err(refusal));
     }
 
     /// Why `waiting` is not forwarded. Before protocol 7, the leader does not learn its expiry, so this node has to check it.
@@ -165,13 +177,8 @@ impl Node {
         if self.cx.governance().mode().forwards_expiries() {
             return None;
         }
-        // This node may merely lag behind the transaction in the expiry.
-        let is_ahead = request.expiry.is_some_and(|expiry| expiry.after > self.cx.log().chain.last().tip.seqno);
-        if is_ahead || !self.has_expired(request) {
-            return None;
-        }
-        let key = self.requests.table.key(request.actor, request.request_id);
-        self.requests.table.find(key).is_none().then_some(Refusal::Expired)
+        let verdict = judge_expiry(&self.cx, &mut self.requests.table, request);
+        (verdict == ExpiryVerdict::Expired).then_some(Refusal::Expired)
     }
 
     /// Notes that `waiting` is sent to the leader, and returns what the leader gets.
@@ -252,12 +259,13 @@ impl Node {
         self.reads.read_response(&mut self.cx, &mut self.requests, waiting, seqno);
     }
 
-    /// Refuses a request that was ordered. An application request gets the refusal after the entries that it depends on
-    /// are committed.
+    /// Refuses a request that was ordered, after the entries that the refusal depends on are committed. Some refusals also wait
+    /// until the [leader is confirmed](crate::reads::refused).
     pub(super) fn refuse(&mut self, waiting: Waiting, refusal: Refusal) {
-        match Lane::of(&waiting.request) {
-            Lane::Applications => self.respond_after_commit(waiting, Err(refusal)),
-            Lane::Governance => self.reads.refuse_as_leader(&mut self.cx, &mut self.requests, waiting, Err(refusal)),
+        if Lane::of(&waiting.request) == Lane::Governance || refusal == Refusal::Expired {
+            self.reads.refuse_as_leader(&mut self.cx, &mut self.requests, waiting, Err(refusal));
+        } else {
+            self.respond_after_commit(waiting, Err(refusal));
         }
     }
 
@@ -348,5 +356,32 @@ fn forwarding(cx: &Context, priority: Priority, requests: Vec<ClientRequest>) ->
         PeerMessage::ForwardLight(requests)
     } else {
         PeerMessage::Forward(requests)
+    }
+}
+
+/// What a follower's own log says about the expiry of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ExpiryVerdict {
+    /// The request was not executed, and never will be.
+    Expired,
+    /// The log lacks the transaction in the expiry. This node lags, or the client has made the transaction up.
+    BeyondTheLog,
+    /// The leader owes the request a result.
+    CurrentOrExecuted,
+}
+
+fn judge_expiry(cx: &Context, table: &mut RequestTable, request: &ClientRequest) -> ExpiryVerdict {
+    let Some(expiry) = request.expiry else { return ExpiryVerdict::CurrentOrExecuted };
+    let last = cx.log().chain.last();
+    if expiry.after > last.tip.seqno {
+        return ExpiryVerdict::BeyondTheLog;
+    }
+    if table.is_current(expiry, last.tip.seqno, last.age) {
+        return ExpiryVerdict::CurrentOrExecuted;
+    }
+    let key = table.key(request.actor, request.request_id);
+    match table.find(key) {
+        Some(_) => ExpiryVerdict::CurrentOrExecuted,
+        None => ExpiryVerdict::Expired,
     }
 }

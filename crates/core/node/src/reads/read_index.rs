@@ -34,7 +34,7 @@ pub enum ReadIndexCaller {
         /// The query's token.
         token: u64,
     },
-    /// A governance request that this leader refuses. See [`crate::reads::refused`].
+    /// A request that this leader refuses. See [`crate::reads::refused`].
     Refused(Box<RefusedRequest>),
 }
 

@@ -1,9 +1,10 @@
-//! Governance requests that the leader refuses. The leader sends the refusal only after consensus has confirmed its
-//! leadership.
+//! Governance requests that the leader refuses, and expired writes. The leader sends the refusal only after consensus has
+//! confirmed its leadership.
 //!
 //! A sealed request is answered when a quorum has stored its block. A refusal is in no block. A deposed leader that has
 //! not noticed its successor would refuse requests with outdated tables, for example those of an actor that was added
-//! meanwhile. So a refusal waits like a linearizable read: until a majority has confirmed the leader, and until the
+//! meanwhile. It would also call a write expired whose expiry names a transaction of its successor.
+//! So a refusal waits like a linearizable read: until a majority has confirmed the leader, and until the
 //! entries behind the decision are committed. If the node loses its leadership first, the request goes to the next
 //! leader.
 

@@ -95,9 +95,34 @@ fn neither_idle_time_nor_a_wrong_clock_ends_a_request() {
 fn an_expiry_after_a_future_transaction_is_refused() {
     let (mut cluster, leader, followers) = cluster(REQUEST_EXPIRY, true);
     let write = ClientRequest { expiry: Some(Expiry::of_new_request(Seqno(u64::MAX))), ..new_write(&cluster, leader) };
-    for node in [leader, followers[0]] {
-        assert_eq!(send(&mut cluster, node, &write), Err(Refusal::Expired));
+    assert_eq!(send(&mut cluster, leader, &write), Err(Refusal::Expired));
+    // A follower that lags would see the same, while a lying leader executes the write.
+    assert_eq!(send(&mut cluster, followers[0], &write), Err(Refusal::NoLeader));
+}
+
+/// A follower complains about a leader if an actor always has a request in flight, and never gets a result.
+#[test]
+fn a_stream_of_expired_writes_ends_no_turn() {
+    let (mut cluster, leader, followers) = cluster(REQUEST_EXPIRY, true);
+    let write = ClientRequest { expiry: Some(Expiry { after: Seqno(0), seconds: 1 }), ..new_write(&cluster, leader) };
+    age(&mut cluster, leader, 10, Duration::from_secs(4));
+    let view = cluster.status(leader).view;
+    let submit = |cluster: &mut Cluster, number: u64| {
+        let follower = followers[number as usize % followers.len()];
+        cluster.event(follower, Event::Requests(vec![ClientRequest { token: TOKEN + number, ..write.clone() }]));
+    };
+    let in_flight = 12;
+    for number in 0..in_flight {
+        submit(&mut cluster, number);
+        cluster.step();
     }
+    for number in 0..600 {
+        assert_eq!(cluster.answer(TOKEN + number), Err(Refusal::Expired));
+        submit(&mut cluster, number + in_flight);
+        cluster.skip(Duration::from_millis(10), |_, now| now);
+        cluster.nodes().for_each(|node| cluster.event(node, Event::Timeout));
+    }
+    assert_eq!(cluster.status(leader).view, view);
 }
 
 /// Above all tokens that the harness uses.

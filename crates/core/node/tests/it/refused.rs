@@ -1,11 +1,11 @@
-//! Refusals of governance requests, by a leader that may be deposed or that cannot seal transactions.
+//! Refusals of governance requests and of expired writes, by a leader that may be deposed or that cannot seal transactions.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use synod_governance::{Action, AddNode};
-use synod_node::{REQUEST_TIMEOUT, Refusal, Role};
-use synod_types::NodeId;
+use synod_node::{ClientRequest, Event, REQUEST_TIMEOUT, Refusal, Role};
+use synod_types::{Expiry, NodeId};
 
 use crate::harness::{Cluster, put};
 use crate::membership::{new_node, others, removal, run_until_removed, run_until_voter};
@@ -66,6 +66,19 @@ fn deposed_leaders_send_no_outdated_refusals() {
         assert_eq!(body(&ballot), (200, r#"{"proposal":2,"status":"Accepted"}"#.into()));
         assert_eq!(body(&proposal), (200, r#"{"proposal":3,"status":"Open"}"#.into()));
     }
+}
+
+#[test]
+fn a_deposed_leader_calls_no_current_write_expired() {
+    let (mut cluster, deposed, next) = with_a_deposed_leader();
+    let latest = cluster.write(next, 1, put(1, "first")).unwrap().txid.seqno;
+    assert_eq!(cluster.status(deposed).role, Role::Leader, "it has heard of nothing");
+    let expiry = Some(Expiry::of_new_request(latest));
+    let write = ClientRequest { expiry, ..cluster.write_of(1_000, put(1, "second")) };
+    cluster.event(deposed, Event::Requests(vec![write]));
+    cluster.run_until(|cluster| (cluster.status(deposed).role != Role::Leader).then_some(()));
+    cluster.reconnect();
+    assert!(cluster.answer(1_000).is_ok());
 }
 
 #[test]
