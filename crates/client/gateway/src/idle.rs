@@ -21,7 +21,7 @@ pub struct IdleConnections {
 
 #[derive(Default)]
 struct Waiting {
-    /// By the subject of their last request, the longest waiting first. No entry is empty.
+    /// By the subject of their last request, the longest silent first. No entry is empty.
     of_users: HashMap<Option<String>, BTreeMap<u64, Waiter>>,
     last: u64,
 }
@@ -54,7 +54,7 @@ impl IdleConnections {
         Idle { waiting: Arc::clone(&self.waiting), user, number }
     }
 
-    /// Closes the connection that has waited longest. If users exceed their share, it is one of the user with most. Connections without
+    /// Closes the connection that has been silent longest. If users exceed their share, it is one of the user with most. Connections without
     /// a login count as one user. Returns whether any had waited long enough.
     pub fn close_one(&self) -> bool {
         let mut waiting = lock(&self.waiting);
@@ -88,6 +88,22 @@ impl Waiting {
     }
 }
 
+impl Idle {
+    /// Lets the other connections of its user go first, because a part of its body has arrived. The connection keeps its age. Otherwise,
+    /// a client could hold all places by sending a byte on each now and then.
+    pub fn note_progress(&mut self) {
+        let mut waiting = lock(&self.waiting);
+        waiting.last += 1;
+        let number = waiting.last;
+        if let Some(own) = waiting.of_users.get_mut(&self.user)
+            && let Some(waiter) = own.remove(&self.number)
+        {
+            own.insert(number, waiter);
+            self.number = number;
+        }
+    }
+}
+
 impl Drop for Idle {
     fn drop(&mut self) {
         lock(&self.waiting).remove(&self.user, self.number);
@@ -112,6 +128,18 @@ mod tests {
         let _flood: Vec<_> = (0..5).map(|_| idle.enter(None, &greedy)).collect();
         assert!(!idle.close_one());
         assert!(modest.notified().now_or_never().is_none());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_trickle_of_bytes_does_not_hold_all_places() {
+        let idle = IdleConnections::new(4 * USER_SHARES);
+        let close = Arc::new(Notify::new());
+        let mut uploads: Vec<_> = (0..5).map(|_| idle.enter(None, &close)).collect();
+        tokio::time::advance(IDLE_AFTER).await;
+        uploads.iter_mut().for_each(Idle::note_progress);
+        assert!(idle.close_one());
+        drop(uploads);
+        assert!(lock(&idle.waiting).of_users.is_empty());
     }
 
     #[tokio::test(start_paused = true)]

@@ -46,7 +46,7 @@ pub(crate) struct Place {
 
 #[derive(Default)]
 struct State {
-    _idle: Option<Idle>,
+    idle: Option<Idle>,
     _active: Option<OwnedSemaphorePermit>,
 }
 
@@ -103,7 +103,14 @@ impl Place {
     /// Notes that the connection waits for its client from now on. `user` is the subject of its last login.
     pub(crate) fn set_idle(&self, user: Option<String>) {
         let idle = self.shared.idle.enter(user, &self.close);
-        *lock(&self.state) = State { _idle: Some(idle), _active: None };
+        *lock(&self.state) = State { idle: Some(idle), _active: None };
+    }
+
+    /// Notes that a part of a body has arrived, so that silent connections are evicted first.
+    pub(crate) fn note_progress(&self) {
+        if let Some(idle) = &mut lock(&self.state).idle {
+            idle.note_progress();
+        }
     }
 
     /// Protects the connection from eviction, until it is idle again.
@@ -111,7 +118,7 @@ impl Place {
         *lock(&self.state) = State::default();
         let permit = timeout(OVERLOAD_WAIT_MAX, Arc::clone(&self.shared.active).acquire_owned()).await;
         let permit = permit.map_err(|_| Overloaded)?.expect("the semaphore is never closed");
-        *lock(&self.state) = State { _idle: None, _active: Some(permit) };
+        *lock(&self.state) = State { idle: None, _active: Some(permit) };
         Ok(())
     }
 

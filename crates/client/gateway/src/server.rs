@@ -218,10 +218,8 @@ impl Connection {
         let (user, permit, path) = authenticate(&self.state, &head.headers, path, visit)?;
         *held = Held { user: user.as_ref().map(|user| user.subject.clone()), permit };
         // Without logins, the clients that have passed the gateway's token count as one user, apart from bare connections.
-        let uploader = held.user.clone().unwrap_or_default();
-        let note_progress = || self.place.set_idle(Some(uploader.clone()));
-        note_progress();
-        let body = match read(body, note_progress).await {
+        self.place.set_idle(Some(held.user.clone().unwrap_or_default()));
+        let body = match read(body, || self.place.note_progress()).await {
             Ok(body) => body,
             Err(answer) if is_api => return Ok(ApiError::unread(answer.status()).into()),
             Err(answer) => return Ok(answer),
