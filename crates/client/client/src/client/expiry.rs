@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::sending::Delivery;
 use super::{Client, lock};
-use crate::{ClientError, Request};
+use crate::{ClientError, LinkError, Request};
 
 /// The latest transaction that the client knows, and when it has asked.
 #[derive(Debug, Default)]
@@ -79,10 +79,11 @@ impl Client {
         if has_new_id {
             return Ok(Some(Expiry::of_new_request(latest)));
         }
-        // The ID of the caller's earlier attempt has aged meanwhile.
-        let full = Expiry::of_possible_retry(latest);
-        let lifetime = full.lifetime().saturating_sub(Duration::from_secs(began_at.elapsed().as_secs()));
-        Ok(Some(Expiry { seconds: lifetime.max(LIFETIME_MIN).as_secs() as u8, ..full }))
+        let Some(expiry) = expiry_of_retry(latest, began_at.elapsed()) else {
+            let (within, source) = (began_at.elapsed(), LinkError::Busy("the retry is too late to be safe".into()));
+            return Err(ClientError::NoNodeAnswered { within, node: self.preferred(), source }.in_doubt());
+        };
+        Ok(Some(expiry))
     }
 
     async fn recent_seqno_by(&self, give_up_at: Instant) -> Result<Seqno, ClientError> {
@@ -113,11 +114,29 @@ impl Client {
     }
 }
 
+/// The expiry of a possible retry that has `waited` for the `latest` transaction. The ID of the caller's earlier attempt has aged
+/// meanwhile. `None` if the nodes may have forgotten it.
+fn expiry_of_retry(latest: Seqno, waited: Duration) -> Option<Expiry> {
+    let full = Expiry::of_possible_retry(latest);
+    let seconds = full.seconds.checked_sub(u8::try_from(waited.as_secs()).ok()?)?;
+    (seconds > 0).then_some(Expiry { seconds, ..full })
+}
+
 /// How long a transaction serves for new expiries. They are shorter by its age.
 const LATEST_AGE_MAX: Duration = Duration::from_secs(5);
 
 /// How long the client waits for a linearizable read of the latest transaction: an election, or the hedges past two silent nodes.
 const LINEARIZABLE_TIME_MAX: Duration = Duration::from_secs(3);
 
-/// The shortest lifetime of a write: enough to reach a leader.
-const LIFETIME_MIN: Duration = Duration::from_secs(5);
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_retry_loses_the_time_that_it_has_waited() {
+        for (waited, lifetime) in [(0, Some(25)), (22, Some(3)), (24, Some(1)), (25, None), (29, None), (300, None)] {
+            let expiry = expiry_of_retry(Seqno(7), Duration::from_secs(waited));
+            assert_eq!(expiry.map(|expiry| expiry.seconds), lifetime, "after {waited} s");
+        }
+    }
+}
