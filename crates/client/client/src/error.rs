@@ -138,6 +138,13 @@ impl ClientError {
         Self::NoNodeAnswered { within, node, source }
     }
 
+    /// Whether a node has refused a retry with the error `code`, after an attempt that may have run. That attempt may be the cause, for
+    /// example if it revokes the client's own certificate.
+    pub fn is_refused_retry(&self, code: &str) -> bool {
+        let Self::NoNodeAnswered { source: LinkError::Busy(reason), .. } = self else { return false };
+        reason.ends_with(IN_DOUBT) && reason.contains(&format!("({code}, status "))
+    }
+
     /// Whether a file may be the right one, but could not be decrypted.
     pub fn is_about_encryption(&self) -> bool {
         matches!(self, Self::FileNotValid { reason, .. } if reason.starts_with(ENCRYPTED_FILE) || reason.starts_with(LEGACY_KEY))

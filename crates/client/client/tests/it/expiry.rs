@@ -106,7 +106,9 @@ async fn only_a_write_that_has_not_run_is_declined() {
         let (server, _) = node(&world, react).await;
         let options = ClientOptions { retry_for: Duration::from_secs(3), ..ClientOptions::default() };
         let client = Client::with_options(world.network(&[&server]), options).unwrap();
-        let text = text(&client.send(write()).await.unwrap_err());
+        let error = client.send(write()).await.unwrap_err();
+        assert_eq!(error.is_refused_retry(later), may_have_run, "{later}");
+        let text = text(&error);
         assert_eq!(text.contains("may still be executed"), may_have_run, "{text}");
         assert_eq!(text.contains("declined"), !may_have_run, "{text}");
     }

@@ -42,7 +42,7 @@ pub async fn revoke(args: RevokeArgs, json: bool) -> Result<(), Failure> {
         None => Request::Revoke(der.clone()),
     };
     let txid = match session.governance.submit(&request).await {
-        Err(GovernanceError::Refused(refusal)) if names_own && refusal.code == REVOKED => {
+        Err(error) if names_own && is_revoked(&error) => {
             eprintln!("hint: use another certificate from now on: the list revokes the one of this command");
             None
         }
@@ -81,6 +81,15 @@ fn sub_ca_chain(
     }
     let chain = chain.into_iter().map(|der| Blob::new(der).expect("a certificate fits")).collect();
     List::new(chain).map(Some).hint("revoke a CA nearer to the actor instead")
+}
+
+/// Whether a node says that the certificate of this command is revoked.
+fn is_revoked(error: &GovernanceError) -> bool {
+    match error {
+        GovernanceError::Refused(refusal) => refusal.code == REVOKED,
+        GovernanceError::Client(error) => error.is_refused_retry(REVOKED),
+        _ => false,
+    }
 }
 
 /// The error code for revoked certificates.

@@ -78,6 +78,9 @@ impl Session {
                 refusal.to_string(),
                 format!("{OWN_REMOVAL}. Otherwise, {}", GovernanceError::Refused(refusal).hint()),
             )),
+            Err(GovernanceError::Client(error)) if error.is_refused_retry("NotAuthorized") => {
+                Err(Failure::new(error, OWN_REMOVAL))
+            }
             Err(error) => Err(self.explain(error).await),
         }
     }

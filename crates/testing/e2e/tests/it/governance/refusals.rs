@@ -56,8 +56,7 @@ fn only_current_members_vote_and_only_once() {
     world.run(&world.member(1), &["ballot", "submit", &removal, "accept"]).succeeded();
     // Its own ballot decides, so the response may not reach it.
     let own = world.run(&world.member(3), &["ballot", "submit", &removal, "accept"]);
-    let admits_doubt = ["it may have succeeded", "may have run"].iter().any(|words| own.stderr.contains(words));
-    assert!(own.status == 0 || admits_doubt, "{own:?}");
+    assert!(own.status == 0 || own.stderr.contains("it may have succeeded"), "{own:?}");
     world.refused(&world.member(3), &["ballot", "submit", &id, "reject"], "NotAuthorized");
     // Its ballot does not count any more: both others have to accept.
     let shown = world.run(&world.member(1), &["proposal", "show", &id, "--json"]).succeeded().json();
