@@ -11,6 +11,9 @@ from history import Entry, Operation
 def check(history: list[Operation], ledger: list[Entry]) -> list[str]:
     return [*registers(history), *exactly_once(history, ledger), *ledger_order(history, ledger)]
 
+#: The longest time between two writes of a client that is served.
+WRITE_INTERVAL_SECONDS_MAX = 5
+
 
 def writes_without_reads(history: list[Operation], seconds_max: float) -> Iterator[str]:
     """No client writes for longer than this while all its reads fail: reads must find the same ways as writes."""
@@ -18,7 +21,9 @@ def writes_without_reads(history: list[Operation], seconds_max: float) -> Iterat
         done = sorted((it for it in history if it.client == client and it.outcome == "ok"), key=lambda it: it.end)
         for kind, operations in groupby(done, key=lambda it: it.kind):
             ends = [it.end for it in operations]
-            if kind == "write" and ends[-1] - ends[0] > seconds_max:
+            # A client that could not write either has only waited for the end of an outage.
+            served = sum(min(later - earlier, WRITE_INTERVAL_SECONDS_MAX) for earlier, later in pairwise(ends))
+            if kind == "write" and served > seconds_max:
                 yield f"writes without reads: {client} only wrote from {ends[0]:.2f} s to {ends[-1]:.2f} s"
 
 

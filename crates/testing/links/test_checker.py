@@ -52,6 +52,10 @@ class Checker(unittest.TestCase):
         self.assertEqual(violations(2.5), ["writes without reads: x only wrote from 3.00 s to 20.00 s"])
         self.assertEqual(violations(2.5, 10.5), [])
 
+    def test_an_outage_between_two_writes_passes(self) -> None:
+        writes = [Operation("x", "write", 1, str(end), 0, end, "ok") for end in (1, 30)]
+        self.assertEqual(list(checker.writes_without_reads(writes, 15)), [])
+
     def test_zones_agree_with_a_search(self) -> None:
         dice = random.Random(1)
         for _ in range(3000):
