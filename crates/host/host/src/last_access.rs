@@ -21,5 +21,5 @@ pub fn last_access(access: impl Fn() -> io::Result<()> + Clone + Send + 'static)
     })
 }
 
-/// How long a node that stops waits for each small file, such as the mark of a quarantine. A slower disk counts as stalled anyway.
+/// How long a node that stops waits for each small file, such as that of its process ID. A slower disk counts as stalled anyway.
 const LAST_ACCESS_TIME_MAX: Duration = Duration::from_secs(5);

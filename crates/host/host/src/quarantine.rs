@@ -12,7 +12,6 @@ use std::time::SystemTime;
 
 use crate::HostError;
 use crate::error::explained;
-use crate::last_access::last_access;
 use crate::ledger::{device, doing};
 
 /// Fails if `directory` is quarantined.
@@ -34,13 +33,13 @@ pub fn check(directory: &Path) -> Result<(), HostError> {
 }
 
 /// Quarantines the directory if `error` is final.
+///
+/// This waits for the disk without a deadline, because some supervisors restart a node after any exit. A signal still ends the process.
 pub fn quarantine_if_final(directory: &Path, error: &HostError) {
     if !error.is_final() || matches!(error, HostError::Quarantined { .. }) {
         return;
     }
-    let marked = directory.to_owned();
-    let reason = explained(error);
-    if let Err(error) = last_access(move || quarantine(&marked, &reason)) {
+    if let Err(error) = quarantine(directory, &explained(error)) {
         // On a failing disk, this may fail too. The exit status reports the same.
         tracing::error!(%error, directory = %directory.display(), "cannot quarantine the directory");
     }
@@ -102,16 +101,6 @@ mod tests {
         assert!(time.len() == 20 && humantime::parse_rfc3339(time).is_ok(), "{time}");
         fs::remove_file(path.join(NAME)).unwrap();
         check(path).unwrap();
-    }
-
-    /// Opening a named pipe without a reader hangs, as a disk can.
-    #[test]
-    fn a_mark_that_hangs_does_not_keep_the_node() {
-        let directory = tempfile::tempdir().unwrap();
-        let mark = directory.path().join(NAME);
-        assert!(std::process::Command::new("mkfifo").arg(&mark).status().unwrap().success());
-        quarantine_if_final(directory.path(), &HostError::SlotRefused { reason: "node 2 saw more".into() });
-        assert!(fs::read_to_string(&mark).unwrap().contains("node 2 saw more"), "the write continues");
     }
 
     #[test]
