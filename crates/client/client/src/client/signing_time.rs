@@ -16,28 +16,34 @@ use synod_types::{Threshold, Time};
 use super::lock;
 use crate::{LinkError, Response};
 
-/// The network's time, and when it was learned. It continues by the monotonic clock, so a jump of the system clock does no harm.
+/// What the client has learned about the network's time.
 #[derive(Debug, Default)]
-pub(super) struct SigningTime(Mutex<Option<(Instant, Time)>>);
+pub(super) struct SigningTime {
+    /// The time, and when it was learned. It continues by the monotonic clock, so a jump of the system clock does no harm.
+    learned: Mutex<Option<(Instant, Time)>>,
+    /// When the nodes were last asked, even if too few have responded.
+    asked_at: Mutex<Option<Instant>>,
+}
 
 impl SigningTime {
     /// The time for a signature. It is that of the system clock, unless enough nodes have stated theirs.
     pub(super) fn now(&self) -> Time {
-        lock(&self.0).map_or_else(crate::now, |(learned_at, time)| time.after(learned_at.elapsed()))
+        lock(&self.learned).map_or_else(crate::now, |(learned_at, time)| time.after(learned_at.elapsed()))
     }
 
     /// Learns from the `statuses` of those of all `nodes` that have responded.
     pub(super) fn learn<'r>(&self, statuses: impl Iterator<Item = &'r Response>, nodes: usize) {
+        *lock(&self.asked_at) = Some(Instant::now());
         let stated = statuses.filter_map(stated_time).collect();
         // If this began at the system clock again, one node could undo a correction by agreeing with that clock.
         if let Some(time) = corrected(self.now(), stated, nodes) {
-            *lock(&self.0) = Some((Instant::now(), time));
+            *lock(&self.learned) = Some((Instant::now(), time));
         }
     }
 
-    /// Whether `error` suggests that the time has become wrong, as it does while a machine is suspended.
+    /// Whether `error` suggests that the time is wrong, as it is after a machine was suspended, or if too few nodes have stated it.
     pub(super) fn is_doubted_by(&self, error: &LinkError) -> bool {
-        refuses_time(error) && lock(&self.0).is_some_and(|(learned_at, _)| learned_at.elapsed() >= LEARN_AGAIN_AFTER)
+        refuses_time(error) && lock(&self.asked_at).is_some_and(|asked_at| asked_at.elapsed() >= LEARN_AGAIN_AFTER)
     }
 }
 
@@ -83,6 +89,15 @@ mod tests {
 
     const fn at(seconds: u64) -> Time {
         Time(seconds * 1_000_000)
+    }
+
+    #[test]
+    fn a_time_that_too_few_nodes_have_stated_is_asked_for_again() {
+        let time = SigningTime::default();
+        time.learn(std::iter::empty(), 4);
+        let asked_at = lock(&time.asked_at).unwrap();
+        *lock(&time.asked_at) = asked_at.checked_sub(LEARN_AGAIN_AFTER);
+        assert!(time.is_doubted_by(&LinkError::Busy("too old (SignatureNotCurrent, status 503)".into())));
     }
 
     #[test]
