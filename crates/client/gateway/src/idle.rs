@@ -59,7 +59,9 @@ impl IdleConnections {
     pub fn close_one(&self) -> bool {
         let mut waiting = lock(&self.waiting);
         let oldest_of_users = waiting.of_users.iter().filter_map(|(user, own)| {
-            let (number, waiter) = own.first_key_value()?;
+            // Progress moves a connection back, so an old one may follow a young one.
+            let first_old = own.iter().find(|(_, waiter)| waiter.since.elapsed() >= IDLE_AFTER);
+            let (number, waiter) = first_old.or_else(|| own.first_key_value())?;
             let excess = own.len().saturating_sub(self.share);
             Some((user, excess, *number, waiter.since))
         });
@@ -136,9 +138,10 @@ mod tests {
         let close = Arc::new(Notify::new());
         let mut uploads: Vec<_> = (0..5).map(|_| idle.enter(None, &close)).collect();
         tokio::time::advance(IDLE_AFTER).await;
+        let young = idle.enter(None, &close);
         uploads.iter_mut().for_each(Idle::note_progress);
         assert!(idle.close_one());
-        drop(uploads);
+        drop((uploads, young));
         assert!(lock(&idle.waiting).of_users.is_empty());
     }
 
