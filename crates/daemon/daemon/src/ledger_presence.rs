@@ -95,7 +95,8 @@ pub fn missing(dir: &NodeDir, config: &NodeConfig) -> Failure {
     if is_empty(&default) {
         return Failure::new(what, MOUNT);
     }
-    let condition = if has_only_genesis(&default) { "has never run, and has only" } else { "last ran with" };
+    let condition =
+        if has_only_genesis(&default) { "has not joined its network yet, and has only" } else { "last ran with" };
     let hint = format!(
         "mount its volume, or correct `directory` in node.toml; if the node {condition} {}, move those files there",
         default.display()
