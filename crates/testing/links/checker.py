@@ -11,6 +11,7 @@ from history import Entry, Operation
 def check(history: list[Operation], ledger: list[Entry]) -> list[str]:
     return [*registers(history), *exactly_once(history, ledger), *ledger_order(history, ledger)]
 
+
 #: The longest time between two writes of a client that is served.
 WRITE_INTERVAL_SECONDS_MAX = 5
 
