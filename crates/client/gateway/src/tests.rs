@@ -96,6 +96,24 @@ async fn one_connection_serves_many_calls() {
 }
 
 #[tokio::test]
+async fn a_write_takes_the_headers_of_a_node_and_names_its_expiry() {
+    let world = World::new();
+    let expired = br#"{"error":{"code":"RequestExpired","message":"no"}}"#;
+    let node = Server::start(&world, |_| Reaction::Answer(503, "", expired.to_vec())).await;
+    let gateway = Gateway::bind("127.0.0.1:0".parse().unwrap(), world.network(&[&node]), Access::default());
+    let gateway = gateway.await.unwrap().with_api(&[crate::ApiPart::Log]);
+    let mut stream = TcpStream::connect(gateway.ports[0].1.address).await.unwrap();
+    tokio::spawn(gateway.serve());
+    let id = "07".repeat(16);
+    for (id, status, words) in [("7", 400, "32 hexadecimal digits"), (id.as_str(), 503, "the write has expired")] {
+        let headers = format!("content-type: application/json\r\nsynod-expiry: 3+60\r\nsynod-request-id: {id}\r\n");
+        let answer = ask_for(&mut stream, "PUT /v1/log/1", &headers, br#"{"message":"m"}"#).await;
+        assert!(answer.status == status && answer.body.contains(words), "{}", answer.body);
+    }
+    assert_eq!(node.seen().last().unwrap().header("synod-request-id"), Some(id.as_str()));
+}
+
+#[tokio::test]
 async fn transactions_of_a_lost_node_are_retried_under_the_same_id() {
     let world = World::new();
     let lost = Server::start(&world, |_| Reaction::Close).await;

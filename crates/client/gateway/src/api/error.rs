@@ -137,6 +137,10 @@ impl From<ClientError> for ApiError {
             ClientError::InvalidResponse { .. } => (502, "InvalidResponse"),
             _ => (503, "NoNodeAnswered"),
         };
+        if error.is_refused_retry("RequestExpired") {
+            let hint = "read its result instead of repeating it; a new write needs a new value from GET /v1/expiry";
+            return Self::new(status, code, "the write has expired", hint);
+        }
         Self::new(status, code, &error, error.hint())
     }
 }

@@ -136,8 +136,11 @@ pub(crate) async fn answer(request: request::Request<'_>, state: &GatewayState) 
         }
         let headers = &request.head.headers;
         let context = Context { state, user: request.subject(), headers, expiry: expiry::in_headers(headers)? };
-        let query = [parameters, request.head.uri.query().unwrap_or_default()].join("&");
+        let mut query = [parameters, request.head.uri.query().unwrap_or_default()].join("&");
         let is_write = route.method != GET && !["dry_run", "prepare_statement"].contains(&route.name);
+        if is_write {
+            values::add_request_id(&mut query, headers)?;
+        }
         let handled = (route.handler)(context, query, request.body.clone()).await;
         handled.map_err(|error| if is_write { error.of_write() } else { error })
     };

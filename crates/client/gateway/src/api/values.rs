@@ -83,6 +83,21 @@ pub(super) struct Write {
     pub request_id: Option<RequestId>,
 }
 
+/// Adds the ID in the header `synod-request-id` to a `query` without one. Nodes take that header, so callers expect it to work here too.
+pub(super) fn add_request_id(query: &mut String, headers: &hyper::HeaderMap) -> Result<(), ApiError> {
+    let Some(header) = headers.get("synod-request-id") else { return Ok(()) };
+    if query.split('&').any(|parameter| parameter.starts_with("request_id=")) {
+        return Ok(());
+    }
+    let digits = header.to_str().unwrap_or_default().to_lowercase();
+    if synod_types::RequestId::from_hex(&digits).is_none() {
+        return Err(ApiError::invalid("the header synod-request-id is not 32 hexadecimal digits"));
+    }
+    query.push_str("&request_id=");
+    query.push_str(&digits);
+    Ok(())
+}
+
 /// Gives a write the caller's ID, if there is one.
 pub(super) fn with_id(request: Request, id: Option<RequestId>) -> Request {
     Request { id: id.and_then(|id| synod_types::RequestId::from_hex(&id.0.to_lowercase())), ..request }
