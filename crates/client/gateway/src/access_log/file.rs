@@ -14,22 +14,31 @@ pub(super) struct LogFile {
     file: File,
     /// The end of the last line, if the file has taken only its beginning.
     rest: Vec<u8>,
+    /// Whether the operator has been told that the next file cannot be opened.
+    is_rotation_reported: bool,
 }
 
 impl LogFile {
     pub fn open(path: &Path) -> io::Result<Self> {
         let file = File::options().append(true).create(true).mode(0o600).open(path)?;
         let metadata = file.metadata()?;
+        // A slip in the options must not add lines to a token or a key.
+        if byte_at(path, &metadata, 0).is_some_and(|first| first != b'{') {
+            return Err(io::Error::other("the file has other content"));
+        }
         if metadata.is_file() && metadata.mode() & 0o006 != 0 {
             let path = path.display();
             eprintln!("warning: all users of this machine can read or change the access log\nhint: chmod o-rw {path}");
         }
-        let rest = if ends_within_line(path, &metadata) { b"\n".to_vec() } else { Vec::new() };
-        Ok(Self { path: Some(path.into()), file, rest })
+        // An earlier process may have left an incomplete line.
+        let last = byte_at(path, &metadata, metadata.len().saturating_sub(1));
+        let rest = if last.is_some_and(|last| last != b'\n') { b"\n".to_vec() } else { Vec::new() };
+        Ok(Self { path: Some(path.into()), file, rest, is_rotation_reported: false })
     }
 
     pub fn standard_output() -> io::Result<Self> {
-        Ok(Self { path: None, file: io::stdout().as_fd().try_clone_to_owned()?.into(), rest: Vec::new() })
+        let file = io::stdout().as_fd().try_clone_to_owned()?.into();
+        Ok(Self { path: None, file, rest: Vec::new(), is_rotation_reported: false })
     }
 
     /// Makes the file ready for the next line.
@@ -57,7 +66,16 @@ impl LogFile {
                 Ok(())
             }
             // A renamed file still keeps the lines, until the rotation has created the next one.
-            Err(_) if own.nlink() > 0 => Ok(()),
+            Err(error) if own.nlink() > 0 => {
+                if !std::mem::replace(&mut self.is_rotation_reported, true) {
+                    eprintln!(
+                        "warning: the access log continues in its renamed file, because {} cannot be opened: {error}\n\
+                         hint: keep the renamed file until the gateway can create the new one",
+                        path.display()
+                    );
+                }
+                Ok(())
+            }
             Err(error) => Err(error),
         }
     }
@@ -98,13 +116,14 @@ impl LogFile {
     }
 }
 
-/// Whether an earlier process has left an incomplete line.
-fn ends_within_line(path: &Path, metadata: &Metadata) -> bool {
-    if !metadata.is_file() || metadata.len() == 0 {
-        return false;
+/// A byte of the file at `path`. `None` if it has none there, or is a pipe or a device.
+fn byte_at(path: &Path, metadata: &Metadata, offset: u64) -> Option<u8> {
+    if !metadata.is_file() {
+        return None;
     }
-    let mut last = [0];
-    File::open(path).and_then(|file| file.read_exact_at(&mut last, metadata.len() - 1)).is_ok() && last != *b"\n"
+    let mut byte = [0];
+    File::open(path).and_then(|file| file.read_exact_at(&mut byte, offset)).ok()?;
+    Some(byte[0])
 }
 
 /// The pause after a non-blocking output was full.

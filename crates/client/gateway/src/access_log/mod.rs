@@ -48,7 +48,7 @@ impl AccessLog {
     /// Appends to the file at `path`. Only the owner can read a new file. If the file is renamed or removed, the log continues in a new one.
     ///
     /// # Errors
-    /// If the file cannot be opened.
+    /// If the file cannot be opened, or has other content.
     pub fn open(path: &Path) -> io::Result<Self> {
         Self::start(LogFile::open(path)?)
     }

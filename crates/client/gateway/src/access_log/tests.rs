@@ -156,6 +156,14 @@ async fn the_registration_of_a_processor_gets_a_line() {
     assert_eq!(scene.last(), json!(["sawtooth_component", {"sawtooth_register": 1}, null]));
 }
 
+#[test]
+fn a_file_with_other_content_gets_no_line() {
+    let token = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&token, SECRET).unwrap();
+    assert!(AccessLog::open(token.path()).is_err());
+    assert_eq!(fs::read_to_string(&token).unwrap(), SECRET);
+}
+
 #[tokio::test]
 async fn no_line_is_lost_in_a_rotation() {
     let scene = Scene::new(|path| fs::write(path, "{}").unwrap()).await;

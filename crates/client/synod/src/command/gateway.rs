@@ -143,7 +143,7 @@ fn open_access_log(path: &Path) -> Result<AccessLog, Failure> {
     let opened = if is_standard_output(path) { AccessLog::to_standard_output() } else { AccessLog::open(path) };
     opened.map_err(|error| {
         let message = format!("cannot open the access log {}: {error}", path.display());
-        Failure::new(message, "set --access-log to a file in a directory that the gateway may write")
+        Failure::new(message, "set --access-log to a file of its own in a directory that the gateway may write")
     })
 }
 
