@@ -83,6 +83,10 @@ pub fn start(format: LogFormat) {
     let json = (format == LogFormat::Json).then_some(JsonLayer(write_event));
     // A program with adapters of its own may have a subscriber already.
     let _ = tracing_subscriber::registry().with(levels).with(own_targets()).with(text).with(json).try_init();
+    if std::env::var(LEVELS_VARIABLE).is_ok_and(|names| parse_levels(&names).is_none()) {
+        let hint = "use error, warn, info or debug, or a target with its level, such as synod_enclave=debug";
+        tracing::warn!(target: LOG, hint, "{LEVELS_VARIABLE} names no level; logging at the level info");
+    }
     panic::set_hook(Box::new(|info| {
         eprintln!("error: {info}");
         flush();
@@ -97,9 +101,20 @@ pub(crate) fn start_in_worker() {
 }
 
 fn chosen_levels() -> Targets {
-    let named = std::env::var("SYNOD_LOG").ok().and_then(|names| names.parse().ok());
+    let named = std::env::var(LEVELS_VARIABLE).ok().and_then(|names| parse_levels(&names));
     named.unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO))
 }
+
+/// `None` unless `names` has a level for some of our targets. A misspelt level would count as a target, and silence the log.
+fn parse_levels(names: &str) -> Option<Targets> {
+    let levels: Targets = names.parse().ok()?;
+    let is_ours = |(target, _): (&str, LevelFilter)| target.starts_with("synod") || "synod".starts_with(target);
+    let has_effect = levels.default_level().is_some() || levels.iter().any(is_ours);
+    has_effect.then_some(levels)
+}
+
+/// The variable with the levels of the log.
+const LEVELS_VARIABLE: &str = "SYNOD_LOG";
 
 /// Libraries describe the requests that they parse, and the host can read the log.
 fn own_targets() -> Targets {
@@ -219,3 +234,18 @@ pub(crate) const APPROVALS: &str = "synod::provision::approvals";
 pub(crate) const ENDORSEMENTS: &str = "synod::endorsements";
 /// The orders of the operator for a waiting node.
 pub(crate) const SETUP: &str = "synod::setup";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_misspelt_level_does_not_silence_the_log() {
+        for names in ["off", "debug", "synod_enclave=debug", "warn,synod::provision=trace"] {
+            assert!(parse_levels(names).is_some(), "{names}");
+        }
+        for names in ["inof", "synod=inof", "verbose"] {
+            assert!(parse_levels(names).is_none(), "{names}");
+        }
+    }
+}
