@@ -65,7 +65,7 @@ impl NodeDir {
         self.is_locked() || self.config().is_ok_and(|config| is_locked(&config.directory))
     }
 
-    /// Whether a node has [locked](Self::lock) the directory.
+    /// Whether a node has locked the directory.
     pub fn is_locked(&self) -> bool {
         File::open(&self.0).is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))
     }
