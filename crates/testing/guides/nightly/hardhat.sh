@@ -19,5 +19,5 @@ it("sets the time", async () => {
   assert.equal(Number(block.timestamp), 4_000_000_000);
 });
 JS
-follow develop/ethereum 'hardhat test' --dev '--dev --rpc-port 0' | tee hardhat.txt
+follow develop/unit-tests 'hardhat test' --dev '--dev --rpc-port 0' | tee hardhat.txt
 grep '1 passing' hardhat.txt
