@@ -20,13 +20,14 @@ const DOCUMENTS: [&str; PRESETS.len()] = [
     include_str!("presets/entry_point.json"),
 ];
 
-/// The documents of the first five presets under revision 3. They open the transfers and approvals of ERC-721 and ERC-1155 without a trial.
+/// The documents of the first five presets under revision 3. They open the transfers and approvals of ERC-721 and ERC-1155 without a trial,
+/// and lack getters that the SDK of Safe calls.
 const DOCUMENTS_OF_REVISION_3: [&str; 5] = [
     include_str!("presets/erc20.json"),
     include_str!("presets/revision_3/erc721.json"),
     include_str!("presets/revision_3/erc1155.json"),
     include_str!("presets/erc3643.json"),
-    include_str!("presets/safe.json"),
+    include_str!("presets/revision_3/safe.json"),
 ];
 
 /// The code hashes of Safe's published builds: for each release, the proxy, the singleton, and the singleton for layer 2.
@@ -68,7 +69,7 @@ mod tests {
     fn the_presets_are_unchanged() {
         for (revision, names, expected) in [
             (Revision::Third, &PRESETS[..5], "3d69a3f740e9cae268cf660132b71c74aa11c98f26af9288fd4bd311b0068707"),
-            (Revision::Fourth, &PRESETS[..], "64e13e3a433daa07ee161e31a9d34bf0a8c46ac95f6917399d897ec905b15bd3"),
+            (Revision::Fourth, &PRESETS[..], "293bf8ceb172a00c72c591ebc264b0ac61f26df6dbef75b36580be24cfe8363e"),
         ] {
             let document = |name: &&str| Rules::of_preset(name).compile_in(revision).unwrap().document;
             let documents: String = names.iter().map(document).collect();
