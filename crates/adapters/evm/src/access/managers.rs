@@ -3,17 +3,20 @@
 //! A creation transaction makes its submitter the manager. A contract from CREATE or CREATE2 inherits its creator's manager only if
 //! that organisation has submitted the transaction. So an organisation gains no power over a wallet that it deploys through a factory
 //! that it does not manage, and the manager of a factory gains none over what others create. All other contracts manage themselves.
+//!
+//! Revision 4 changes two cases. The submitter manages a contract from a public deployer, if the sender has a [claim](Claim) to it. And a
+//! bundler of ERC-4337 manages nothing that the operations of its users create, not even with its own factory.
 
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
 use revm::context::result::ResultAndState;
-use revm::state::{AccountInfo, Bytecode};
+use revm::state::{Account, AccountInfo, Bytecode};
 use synod_types::codec::field::{Array, Text};
 use synod_types::{ActorId, encode_variants};
 
-use crate::access_rules::entry_point::is_entry_point;
-use crate::access_rules::gate::{Effects, Gate};
+use crate::access_rules::entry_point::{has_account_code, is_entry_point};
+use crate::access_rules::gate::{Claim, Creation, Effects, Gate};
 use crate::access_rules::records::{ChangeRefused, Editor, Management, Records};
 use crate::access_rules::revision::Revision;
 use crate::access_rules::table::Principal;
@@ -21,6 +24,7 @@ use crate::access_rules::{RULES_BYTES_MAX, Rules, RulesError, SAFE_CODE_HASHES};
 use crate::error::StateError;
 use crate::execution::registry;
 use crate::meter;
+use crate::state::predeploys::CREATEX;
 
 /// A change by the organisation that manages a contract. The ledger stores the encoding.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -119,21 +123,31 @@ impl AccessChanges {
         // This includes creators that leave no code, such as deployment scripts.
         let mut managed = BTreeSet::new();
         let outermost = result.created_address().map(|contract| (None, contract));
-        let inner = self.effects.creations.iter().map(|(creator, contract)| (Some(*creator), *contract));
-        for (creator, contract) in outermost.into_iter().chain(inner) {
+        let inner = self.effects.creations.iter().map(|creation| (Some(creation), creation.contract));
+        let is_fourth = self.revision >= Revision::Fourth;
+        let is_for_users = is_fourth && self.effects.has_handled_operations;
+        for (creation, contract) in outermost.into_iter().chain(inner) {
             let Some(account) = state.get(&contract).filter(|account| account.is_created()) else { continue };
             let records = editor.records();
-            let is_inherited = match creator {
-                Some(creator) => managed.contains(&creator) || records.management(creator)?.manager == manager,
+            let is_inherited = match creation {
                 None => true,
+                Some(_) if is_for_users => false,
+                Some(Creation { claim: Claim::Address, .. }) => true,
+                // The constructor of a wallet also names its guardians, and that of a factory its admin.
+                Some(Creation { claim: Claim::InitCode, .. }) => !state.values().any(is_smart_account),
+                Some(Creation { creator, claim: Claim::None, .. }) => {
+                    managed.contains(creator) || records.management(*creator)?.manager == manager
+                }
             };
             // A vote may have decided about the address in advance.
             let is_decided = records.recorded_management(contract)?.is_some();
             let manages_itself = self.manages_itself(records, &account.info)?;
             // An EntryPoint's constructor creates a helper that makes any call for anybody. If it managed itself, a rival could freeze it.
             let creator_account =
-                creator.and_then(|creator| state.get(&creator)).filter(|creator| creator.is_created());
-            if !is_decided && creator_account.is_some_and(|creator| self.is_entry_point(&creator.info)) {
+                creation.and_then(|creation| state.get(&creation.creator)).filter(|creator| creator.is_created());
+            let is_helper = creator_account.is_some_and(|creator| self.is_entry_point(&creator.info));
+            // CreateX serves everyone, like the predeployed contracts.
+            if !is_decided && (is_helper || is_fourth && contract == CREATEX) {
                 editor.set_management(contract, Management { manager: Principal::NONE, is_pinned: false });
                 continue;
             }
@@ -146,7 +160,9 @@ impl AccessChanges {
             }
             editor.set_management(contract, Management { manager, is_pinned: false });
             if self.starts_closed {
-                let closed = Rules::closed(manager).compile_in(self.revision).expect("an actor is a valid reader");
+                let closed = Rules::closed(manager, self.revision)
+                    .compile_in(self.revision)
+                    .expect("an actor is a valid reader");
                 editor.set_table(contract, Some(&closed));
             }
         }
@@ -167,4 +183,9 @@ impl AccessChanges {
         let code = contract.code.as_ref().map(Bytecode::original_byte_slice).unwrap_or_default();
         self.revision >= Revision::Fourth && is_entry_point(code)
     }
+}
+
+/// Whether a transaction has met the code of an account of ERC-4337 at `account`.
+fn is_smart_account(account: &Account) -> bool {
+    account.info.code.as_ref().is_some_and(|code| has_account_code(code.original_byte_slice()))
 }

@@ -10,6 +10,8 @@ use crate::error::StateError;
 /// Who calls or reads, and what the decisions about it have depended on.
 pub(crate) struct Caller {
     account: Option<Address>,
+    /// Whether the decision may depend on the accounts that have named `account` as their reader, which are hidden.
+    is_proven: bool,
     organisation: Option<ActorId>,
     /// Whether the organisation is a regulator. Regulators send no transactions, so this is set only in reads.
     is_regulator: bool,
@@ -29,6 +31,7 @@ impl Caller {
         let account = account.filter(|account| !account.is_zero());
         Self {
             account,
+            is_proven: true,
             organisation: None,
             is_regulator: false,
             now,
@@ -36,6 +39,11 @@ impl Caller {
             has_used_time: false,
             listed_count: 0,
         }
+    }
+
+    /// An account that has proven nothing. It has only the rights that the public table gives it.
+    pub(crate) fn unproven(account: Address, now: u64) -> Self {
+        Self { is_proven: false, ..Self::new(Some(account), now) }
     }
 
     /// The same account, together with the organisation that asks or submits.
@@ -72,10 +80,13 @@ impl Caller {
         self.has_used_account = true;
         let Some(account) = self.account else { return Ok(false) };
         // A contract is its own reader: a Safe changes its owners by calling itself.
-        Ok(is_listed(account.into())
-            || account == contract
-            || parties().any(|party| party == account)
-            || self.is_named_by_any(records, parties(), account.into())?
+        if is_listed(account.into()) || account == contract || parties().any(|party| party == account) {
+            return Ok(true);
+        }
+        if !self.is_proven {
+            return Ok(false);
+        }
+        Ok(self.is_named_by_any(records, parties(), account.into())?
             || self.stands_in_for_contract(records, contract, account.into())?)
     }
 

@@ -149,8 +149,15 @@ impl Rules {
     }
 
     /// The rules of a contract that only `reader` may use.
-    pub(crate) fn closed(reader: Principal) -> Self {
-        Self { readers: vec![reader.to_string()], ..Self::default() }
+    ///
+    /// A proxy asks its new implementation or its beacon before a tool could give them rules. So revision 4 leaves these two getters open.
+    pub(crate) fn closed(reader: Principal, revision: Revision) -> Self {
+        let open: &[&str] = match revision {
+            Revision::Third => &[],
+            Revision::Fourth => &["proxiableUUID()", "implementation()"],
+        };
+        let functions = open.iter().map(|function| ((*function).to_owned(), Entry::Allow(vec![EVERYONE.into()])));
+        Self { readers: vec![reader.to_string()], functions: functions.collect(), ..Self::default() }
     }
 
     /// The table of these rules, with the preset of the latest revision. What the ledger records needs [`Self::compile_in`].

@@ -59,10 +59,31 @@ pub(crate) enum Link {
 /// What a run may have changed about managers and rules. It includes frames that have reverted.
 #[derive(Debug, Default)]
 pub(crate) struct Effects {
-    /// Each CREATE and CREATE2 in order: the creator, and the address of its new contract.
-    pub(crate) creations: Vec<(Address, Address)>,
+    /// Each CREATE and CREATE2, in order.
+    pub(crate) creations: Vec<Creation>,
+    /// Whether an EntryPoint has been asked to run the operations of users.
+    pub(crate) has_handled_operations: bool,
     /// Whether the registry has emitted a log.
     pub(crate) has_changes: bool,
+}
+
+/// One CREATE or CREATE2.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Creation {
+    pub(crate) creator: Address,
+    pub(crate) contract: Address,
+    pub(crate) claim: Claim,
+}
+
+/// What shows that a contract from a public deployer, such as the CREATE2 proxy, is that of the transaction's sender.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Claim {
+    /// Nothing does, or the creator is no public deployer.
+    None,
+    /// The init code contains the sender, usually as an argument of the constructor.
+    InitCode,
+    /// The salt contains the sender, or the address does not depend on the code, so that no other party can rely on it.
+    Address,
 }
 
 /// A call that is about to run.
@@ -84,6 +105,29 @@ pub(crate) enum Refusal {
     Caller(Selector),
     /// An argument is not among the listed addresses.
     Argument(Selector),
+}
+
+impl Refusal {
+    /// The reason with which the call of `contract` by `caller` reverts. Contracts can store it, so it must not change.
+    pub(crate) fn reason(self, caller: Address, contract: Address) -> String {
+        match self {
+            Self::Caller(selector) => format!("access rules: {caller:#x} may not call {selector} of {contract:#x}"),
+            Self::Argument(selector) => format!(
+                "access rules: {caller:#x} has called {selector} of {contract:#x} with an address that is not listed"
+            ),
+        }
+    }
+
+    /// Reads what [`Self::reason`] has written: the refusal, the caller and the contract.
+    pub(crate) fn parse(reason: &str) -> Option<(Self, Address, Address)> {
+        let mut numbers = reason.split(' ').filter(|word| word.starts_with("0x"));
+        let caller = numbers.next()?.parse().ok()?;
+        let selector = numbers.next()?.parse().ok()?;
+        let contract = numbers.next()?.parse().ok()?;
+        let refusals = [Self::Caller(selector), Self::Argument(selector)];
+        let refusal = refusals.into_iter().find(|refusal| refusal.reason(caller, contract) == reason)?;
+        Some((refusal, caller, contract))
+    }
 }
 
 impl<'a> Gate<'a> {

@@ -30,6 +30,7 @@ use crate::meter::Meter;
 use crate::state::code_cache::CodeCache;
 use crate::state::log_index;
 use crate::state::maps::Maps;
+use crate::state::predeploys::deploys_createx;
 use crate::state::settle::settle;
 use crate::state::store::{self, Store};
 
@@ -201,7 +202,10 @@ impl Chain {
         let DecodedTransaction { signed: SignedTransaction { sender, .. }, envelope, .. } = transaction;
         let hash = transaction.hash;
         let facts = Facts::of(envelope);
-        self.check_policy(envelope, block)?;
+        match self.check_policy(envelope, block) {
+            Err(TxRefused::Unprotected) if deploys_createx(envelope, *sender) && store::revision(&*tx) >= 4 => {}
+            checked => checked?,
+        }
 
         let fees = if self.instance.is_live() { Fees::Free } else { Fees::Signed };
         let mut env = signed::tx_env(envelope, *sender, fees, runtime.meter);

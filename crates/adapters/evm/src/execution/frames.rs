@@ -14,8 +14,10 @@ use revm::interpreter::{
 use revm::state::EvmState;
 
 use super::marks::{Marks, Step};
-use super::{paymasters, registry};
-use crate::access_rules::gate::{Frame, Link, Refusal};
+use super::{deployers, paymasters, registry};
+use crate::access_rules::entry_point;
+use crate::access_rules::gate::{Claim, Creation, Frame, Link};
+use crate::access_rules::revision::Revision;
 use crate::error::StateError;
 use crate::formats::abi;
 use crate::state::predeploys::MULTICALL3;
@@ -34,7 +36,10 @@ pub(crate) fn intercept<'m>(
     // The journal has already counted this frame.
     let depth = context.journal().depth();
     let link = link_of(context, inputs, depth);
-    context.chain_mut().gate.as_mut().expect(HAS_GATE).enter(depth, link);
+    let handles_operations = entry_point::handles_operations(&inputs.input.as_bytes(context));
+    let gate = context.chain_mut().gate.as_mut().expect(HAS_GATE);
+    gate.enter(depth, link);
+    gate.effects.has_handled_operations |= handles_operations;
     let gate = context.chain().gate.as_ref().expect(HAS_GATE);
     if registry::is_called(inputs) && gate.is_public_state() {
         return registry::call(context, inputs).map(Some);
@@ -66,17 +71,12 @@ pub(crate) fn intercept<'m>(
     marks.count_check(&caller);
     marks.note_decision(&caller, inputs.caller == origin);
     let Some(refusal) = refusal else { return Ok(None) };
-
-    let CallInputs { caller, target_address: contract, .. } = inputs;
-    let reason = match refusal {
-        Refusal::Caller(selector) => format!("access rules: {caller:#x} may not call {selector} of {contract:#x}"),
-        Refusal::Argument(selector) => {
-            format!(
-                "access rules: {caller:#x} has called {selector} of {contract:#x} with an address that is not listed"
-            )
-        }
-    };
-    Ok(Some(reverted(inputs, &reason)))
+    let gate = marks.gate.as_ref().expect(HAS_GATE);
+    // An operation must not turn the simulation of its bundle into a preview, which checks no signature.
+    if !gate.effects.has_handled_operations && gate.records.entry_point_table()? == Some(table) {
+        marks.has_refused_preview = true;
+    }
+    Ok(Some(reverted(inputs, &refusal.reason(inputs.caller, inputs.target_address))))
 }
 
 /// A refusal uses no gas.
@@ -127,7 +127,10 @@ pub(crate) fn create<const IS_CREATE2: bool, D: Database>(context: Step<'_, '_, 
         && let Some(gate) = &mut host.chain.gate
     {
         gate.enter(depth + 1, Link::Inner);
-        gate.effects.creations.push((inputs.caller(), inputs.created_address(creator.info.nonce)));
+        let is_direct = depth == 1 && gate.options.revision >= Revision::Fourth;
+        let claim = if is_direct { deployers::claim(&host.tx, host.cfg.chain_id, inputs) } else { Claim::None };
+        let contract = inputs.created_address(creator.info.nonce);
+        gate.effects.creations.push(Creation { creator: inputs.caller(), contract, claim });
     }
     outcome
 }

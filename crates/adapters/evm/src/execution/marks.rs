@@ -52,6 +52,8 @@ pub(crate) struct Marks<'m> {
     pub(crate) has_seen_time: bool,
     /// Whether the answer before the latest CALL would be an account's acceptance of a signature: see [`super::paymasters`].
     pub(crate) follows_acceptance: bool,
+    /// Whether the preset of EntryPoints has refused a call outside a bundle. It leaves little but their previews closed.
+    pub(crate) has_refused_preview: bool,
     /// The contracts that have emitted a [guarded](crate::execution::guarded) log. Only confidential runs note them.
     pub(crate) guarded: BTreeSet<Address>,
     /// Whether the code with this hash guards its logs, so that a run searches each code once.
@@ -76,6 +78,7 @@ impl<'m> Marks<'m> {
             has_seen_number: false,
             has_seen_time: false,
             follows_acceptance: false,
+            has_refused_preview: false,
             guarded: BTreeSet::new(),
             searched: BTreeMap::new(),
             public: None,

@@ -8,6 +8,7 @@
 
 mod buffers;
 pub(crate) mod constant_gas;
+mod deployers;
 pub(crate) mod evm;
 pub(crate) mod frames;
 pub(crate) mod guarded;

@@ -19,20 +19,14 @@ use revm::state::EvmState;
 
 use super::constant_gas;
 use super::marks::{Marks, Step};
+use crate::access_rules::entry_point::PAYMASTER_VALIDATIONS;
 use crate::formats::abi;
 
 /// Why the paymaster is not called. The EntryPoint passes this on in its error AA33.
 pub(crate) const NOT_SIGNED: &str =
     "access rules: a paymaster runs only after the account has accepted the signature itself";
 
-/// The function of version 0.6, and that of later versions.
-static VALIDATIONS: LazyLock<[Selector; 2]> = LazyLock::new(|| {
-    [
-        "validatePaymasterUserOp((address,uint256,bytes,bytes,uint256,uint256,uint256,uint256,uint256,bytes,bytes),bytes32,uint256)",
-        "validatePaymasterUserOp((address,uint256,bytes,bytes,bytes32,uint256,bytes32,bytes,bytes),bytes32,uint256)",
-    ]
-    .map(abi::selector)
-});
+static VALIDATIONS: LazyLock<[Selector; 2]> = LazyLock::new(|| PAYMASTER_VALIDATIONS.map(abi::selector));
 
 /// CALL on an instance that protects EntryPoints. It notes the answer to the caller's previous call.
 pub(crate) fn call<const HAS_CONSTANT_GAS: bool, D: Database>(step: Step<'_, '_, D>) -> Result<(), InstructionResult> {

@@ -3,6 +3,7 @@
 //! On other chains, they were deployed by transactions without replay protection, which live instances refuse. They are
 //! therefore part of genesis. `contracts/` contains their sources.
 
+use alloy_consensus::Transaction as _;
 use alloy_eips::eip2935::{HISTORY_STORAGE_ADDRESS, HISTORY_STORAGE_CODE};
 use alloy_primitives::{Address, Bytes, address, bytes, keccak256};
 use serde::Deserialize;
@@ -14,15 +15,19 @@ use super::settle::put_account;
 use crate::error::StateError;
 use crate::formats::account::Account;
 use crate::formats::hex;
+use crate::formats::signed::Envelope;
 
 /// The deterministic deployment proxy: the call data is a salt and init code for CREATE2.
-const CREATE2_PROXY: Address = address!("0x4e59b44847b379578588920cA78FbF26c0B4956C");
+pub(crate) const CREATE2_PROXY: Address = address!("0x4e59b44847b379578588920cA78FbF26c0B4956C");
 static CREATE2_PROXY_CODE: Bytes = bytes!(
     "0x7fffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffe03601600081602082378035828234f58015156039578182fd5b8082525050506014600cf3"
 );
 
 /// The same code, at the address from which Safe deploys its contracts.
-const SAFE_SINGLETON_FACTORY: Address = address!("0x914d7Fec6aaC8cd542e72Bca78B30650d45643d7");
+pub(crate) const SAFE_SINGLETON_FACTORY: Address = address!("0x914d7Fec6aaC8cd542e72Bca78B30650d45643d7");
+
+/// The deployer that Hardhat Ignition uses. Its licence keeps it out of genesis, so users [deploy it](deploys_createx).
+pub(crate) const CREATEX: Address = address!("0xba5Ed099633D3B313e4D5F7bdc1305d3c28ba5Ed");
 
 /// Many calls in one.
 pub(crate) const MULTICALL3: Address = address!("0xcA11bde05977b3631167028862bE2a173976CA11");
@@ -52,6 +57,13 @@ pub const BONDS_ADDRESS: Address = address!("0xb0d000000000000000000000000000000
 
 /// The address of the [registry](crate::execution::registry). Live instances have it from revision 3 on.
 pub(crate) const REGISTRY: Address = address!("0x0000000000000000000000000000000000005052");
+
+/// Whether this is one of the presigned transactions that create [`CREATEX`] on every chain, and so have no chain ID.
+///
+/// Live instances accept them from revision 4 on. Their replay is the purpose of their signer.
+pub(crate) fn deploys_createx(transaction: &Envelope, sender: Address) -> bool {
+    transaction.is_create() && sender.create(transaction.nonce()) == CREATEX
+}
 
 /// Adds the contracts whose addresses are missing in `alloc`.
 pub(crate) fn add(alloc: &mut Alloc) {
