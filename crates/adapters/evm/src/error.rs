@@ -14,6 +14,12 @@ pub(crate) enum StateError {
     /// An old record is on disk, and cannot be read from there.
     #[error(transparent)]
     History(#[from] HistoryError),
+    /// A call that runs on the public part of the state has needed more.
+    #[error(
+        "on a confidential network, a call with overrides or a preview of an EntryPoint cannot read the storage of existing contracts; \
+         leave out the overrides"
+    )]
+    Hidden,
 }
 
 impl revm::database_interface::DBErrorMarker for StateError {}
@@ -69,6 +75,7 @@ impl From<StateError> for HttpError {
     fn from(error: StateError) -> Self {
         let (status, code, hint) = match error {
             StateError::Damaged(_) => (500, "StateDamaged", "compare this node's software version with the others'"),
+            StateError::Hidden => (403, "Forbidden", "ask without overrides"),
             StateError::History(HistoryError::BudgetExceeded) => (400, "TooMuchHistory", "ask for less at once"),
             StateError::History(HistoryError::Unreadable) => {
                 (500, "HistoryUnreadable", "ask another node; the log of this node names the file")

@@ -13,7 +13,7 @@ use synod_worker::{
 
 use crate::access::Credential;
 use crate::access::audit::AUDIT_BODY_BYTES_MAX;
-use crate::access::login::Token;
+use crate::access::login::{LOGIN_TOKENS_MAX, Token};
 use crate::call::{Action, Call};
 use crate::chain::{Chain, Runtime};
 use crate::error::HttpError;
@@ -144,7 +144,9 @@ fn plan(actor: &ActorFacts, request: &Request<'_>) -> Result<Plan, HttpError> {
         (Method::Get, []) if name.is_empty() => Ok(query(&Query::Instances)),
         (_, _) if name.is_empty() => Err(not_found()),
         (Method::Post, []) => Ok(rpc(Credential::None)),
-        (Method::Post, ["t", login]) => Ok(rpc(Credential::Token(Token::parse(login).ok_or_else(token_malformed)?))),
+        (Method::Post, ["t", tokens]) => {
+            Ok(rpc(Credential::Tokens(Token::parse_joined(tokens).ok_or_else(token_malformed)?)))
+        }
         (Method::Post, ["audit"]) if request.body.len() > AUDIT_BODY_BYTES_MAX => {
             let message = format!("the request of an auditor has at most {AUDIT_BODY_BYTES_MAX} bytes");
             Err(HttpError::new(413, "BodyTooLarge", message, "split the request"))
@@ -179,7 +181,9 @@ fn not_found() -> HttpError {
 }
 
 fn token_malformed() -> HttpError {
-    HttpError::new(403, "TokenMalformed", "the login token is malformed", "use the result of synod_login")
+    const _: () = assert!(LOGIN_TOKENS_MAX == 32, "the hint names this number");
+    let hint = "use the result of synod_login; for several accounts, join up to 32 results without a separator";
+    HttpError::new(403, "TokenMalformed", "the login token is malformed", hint)
 }
 
 fn query(query: &Query) -> Plan {

@@ -56,6 +56,7 @@ use std::sync::Arc;
 
 use synod_worker::AdapterKit;
 
+pub use crate::access::login::{LOGIN_TOKEN_DIGITS, LOGIN_TOKENS_MAX};
 pub use crate::access::siwe::LOGIN_STATEMENT;
 pub use crate::formats::claims::{Origin, claims};
 pub use crate::formats::event_proof::{EventProof, MalformedEvent};

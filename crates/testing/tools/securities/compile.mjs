@@ -7,13 +7,14 @@ import solc from "solc";
 /** @typedef {{type: string, components?: Parameter[]}} Parameter */
 /** @typedef {{type: string, name: string, inputs: Parameter[]}} AbiEntry */
 
-const SOURCES = ["Contracts.sol", "Libraries.sol", "Mistakes.sol"];
+const SOURCES = ["Contracts.sol", "Libraries.sol", "Mistakes.sol", "Upgrades.sol"];
 
 /** The files of published artifacts whose names would be ambiguous, or whose folders have another layout. */
 const RENAMED = {
   EntryPoint6: "entry-point-6/artifacts/EntryPoint.json",
   EntryPoint7: "entry-point-7/artifacts/EntryPoint.json",
   EntryPoint8: "entry-point-8/artifacts/EntryPoint.json",
+  EntryPointSimulations7: "entry-point-7/artifacts/EntryPointSimulations.json",
   SimpleAccountFactory7: "entry-point-7/artifacts/SimpleAccountFactory.json",
   WETH9: "canonical-weth/build/contracts/WETH9.json",
 };

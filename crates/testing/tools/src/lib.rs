@@ -85,7 +85,15 @@ pub fn quorum() -> &'static Path {
 /// # Panics
 /// If npm is missing or cannot install them.
 pub fn securities() -> PathBuf {
-    let inputs = ["package.json", "package-lock.json", "compile.mjs", "Contracts.sol", "Libraries.sol", "Mistakes.sol"];
+    let inputs = [
+        "package.json",
+        "package-lock.json",
+        "compile.mjs",
+        "Contracts.sol",
+        "Libraries.sol",
+        "Mistakes.sol",
+        "Upgrades.sol",
+    ];
     install("securities", &["npm"], &inputs, |folder| {
         let mut compile = command("node");
         compile.arg("compile.mjs").current_dir(folder);

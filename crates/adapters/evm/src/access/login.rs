@@ -9,6 +9,9 @@
 //! consent for a contract from revision 4 on: the message's digest 32 B, and the signature; otherwise nothing
 //! ```
 //! An entry stays until it expires, so that its message cannot be used again.
+//!
+//! Tools use several signers at one URL, so a request may present several tokens, one directly after the other. The state knows nothing
+//! of that: each login expires and ends by itself.
 
 use std::fmt;
 
@@ -108,9 +111,14 @@ impl Login {
 }
 
 impl Token {
-    /// Reads the form of [`Self::expose_secret`].
-    pub(crate) fn parse(text: &str) -> Option<Self> {
-        Self::from_bytes(&hex::decode(text).ok()?).ok()
+    /// Reads one to [`LOGIN_TOKENS_MAX`] tokens in the form of [`Self::expose_secret`], without separators.
+    pub(crate) fn parse_joined(text: &str) -> Option<Vec<Self>> {
+        let bytes = hex::decode(text).ok()?;
+        let tokens = bytes.chunks(LOGIN_TOKEN_DIGITS / 2);
+        if !(1..=LOGIN_TOKENS_MAX).contains(&tokens.len()) {
+            return None;
+        }
+        tokens.map(|token| Self::from_bytes(token).ok()).collect()
     }
 
     /// The token as 80 hexadecimal digits.
@@ -182,6 +190,13 @@ impl fmt::Debug for Token {
 encode_fields! { Token { key, secret } }
 
 encode_fields! { Login { account: Array::<20>, digest: Array::<32>, chain_id, not_before, expires } }
+
+/// The length of a login's token, in hexadecimal digits.
+pub const LOGIN_TOKEN_DIGITS: usize = 80;
+
+/// The most logins that one request presents: more than Hardhat's twenty accounts. Nodes check each of them for every request, and a URL
+/// with all of them has 2.5 KiB.
+pub const LOGIN_TOKENS_MAX: usize = 32;
 
 /// The logins of all instances, in the order of their expiry.
 const LOGINS: MapName = MapName::from_static("evm.logins");

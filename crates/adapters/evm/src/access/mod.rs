@@ -25,8 +25,8 @@ use synod_types::Digest;
 pub(crate) enum Credential {
     /// Nothing.
     None,
-    /// The token of a login, not yet checked.
-    Token(login::Token),
+    /// The tokens of one or more logins, not yet checked.
+    Tokens(Vec<login::Token>),
     /// The claim to be an auditor, with the SHA-256 of the body. The first call of the request checks and records it.
     Audit(Digest),
 }

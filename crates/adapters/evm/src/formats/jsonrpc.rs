@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use synod_types::limits::REQUEST_CALLS_MAX;
@@ -125,6 +126,26 @@ pub enum Mistimed {
     NonceTooHigh,
     /// The transaction does not fit into the ledger's current block.
     BlockFull,
+}
+
+/// The code of the error for a call that has reverted.
+pub(crate) const REVERTED: i64 = 3;
+
+/// Whether the response to a method that sends a transaction says that it is committed.
+///
+/// That is so for a result, and for a revert: nodes report that for a failed transaction whose estimate could not try it.
+pub fn is_committed(response: &RawValue) -> bool {
+    #[derive(Deserialize)]
+    struct Response {
+        result: Option<IgnoredAny>,
+        error: Option<ErrorObject>,
+    }
+    #[derive(Deserialize)]
+    struct ErrorObject {
+        code: i64,
+    }
+    let Ok(Response { result, error }) = serde_json::from_str(response.get()) else { return false };
+    result.is_some() || error.is_some_and(|error| error.code == REVERTED)
 }
 
 impl Mistimed {

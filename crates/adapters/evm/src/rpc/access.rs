@@ -1,5 +1,7 @@
 //! The methods `access_*`, with which organisations read, check and set the access rules of contracts.
 
+use std::collections::BTreeSet;
+
 use alloy_primitives::Address;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -9,7 +11,7 @@ use super::json::Json;
 use super::params::{AddressParam, Params};
 use super::reader::Reader;
 use super::simulation::check_gas;
-use super::{advice, check, trial};
+use super::{advice, check, trial, upgrades};
 use crate::access::managers::{COMPILATION_BYTE_GAS, COMPILATION_GAS, ManagerCall, NO_ACCESS_RULES};
 use crate::access_rules::records::Options;
 use crate::access_rules::settings::{NONE, parse_manager};
@@ -91,13 +93,28 @@ fn prepare_rules(reader: &Reader<'_>, contract: Address, rules: &RawValue) -> Re
     if reader.store.running_code_hash(contract)?.is_none() {
         return Err(RpcError::invalid_params(format!("{contract} is not a contract: it has no code")));
     }
-    let missing = advice::missing_entries(reader, contract, &rules)?;
+    let for_upgrades = upgrades::entries(reader, contract)?;
+    let missing = advice::missing_entries(reader, contract, &without(&rules, &for_upgrades)?)?;
     trial::open_safe_functions(reader, contract, &mut rules)?;
+    upgrades::add(&mut rules, &for_upgrades)?;
     let rules = rules.expanded()?;
     let mut warnings = advice::standard_mismatches(reader, contract, &rules)?;
     warnings.extend(advice::conflicting_events(&rules)?);
     warnings.extend(advice::warnings(reader, &options, contract, Some(&rules))?);
     Ok(json!({"rules": rules, "missing": missing, "warnings": warnings}))
+}
+
+/// `rules` without their entries for the functions and events of `others`. A manager may repeat what an earlier answer has added.
+fn without(rules: &Rules, others: &Rules) -> Result<Rules, RulesError> {
+    let subjects: BTreeSet<_> = others.own_subjects()?.into_iter().map(|(_, subject)| subject).collect();
+    let mut rest = rules.clone();
+    for (signature, subject) in rules.own_subjects()? {
+        if subjects.contains(&subject) {
+            rest.functions.remove(signature);
+            rest.events.remove(signature);
+        }
+    }
+    Ok(rest)
 }
 
 fn options(reader: &Reader<'_>) -> Result<Options, RpcError> {

@@ -5,6 +5,7 @@ use synod_types::limits::{REQUEST_BODY_BYTES_MAX, REQUEST_CALLS_MAX};
 use synod_types::{Digest, Time, encode_fields, encode_variants};
 
 use crate::access::Credential;
+use crate::access::login::{LOGIN_TOKENS_MAX, Token};
 use crate::formats::instance::NAME_SIZE_MAX;
 
 /// A planned body.
@@ -36,6 +37,10 @@ pub(crate) enum Work {
     CallHash(Digest),
     /// The receipt of the transaction with this hash, if the next call takes it.
     CallReceipt(Digest),
+    /// Like `CallHash`, but an error if the transaction has failed, and its gas limit is an [untried estimate](super::estimate).
+    CallUntried(Digest),
+    /// The replies of the next calls, which end the logins of the batch: one for each token.
+    Revocations,
     /// A read of a committed snapshot.
     Read {
         /// The method.
@@ -54,15 +59,24 @@ impl Batch {
             Work::Read { method, params } if QUICK_AT_HEAD.contains(&method.as_str()) => !is_at_head(params.as_deref()),
             Work::Read { method, .. } => !QUICK.contains(&method.as_str()),
             // A receipt may hold megabytes of logs.
-            Work::CallReceipt(_) => true,
-            Work::Call | Work::CallHash(_) | Work::Answer(_) => false,
+            Work::CallReceipt(_) | Work::CallUntried(_) => true,
+            Work::Call | Work::CallHash(_) | Work::Revocations | Work::Answer(_) => false,
         };
         self.asks_contract() || self.items.len() > QUICK_ITEMS_MAX || self.items.iter().any(is_long)
     }
 
-    /// Whether a contract must judge the batch's login again.
+    /// Whether a contract must judge one of the batch's logins again.
     pub(crate) fn asks_contract(&self) -> bool {
-        matches!(&self.credential, Credential::Token(token) if token.may_ask_contract())
+        matches!(&self.credential, Credential::Tokens(tokens) if tokens.iter().any(Token::may_ask_contract))
+    }
+
+    /// The number of calls whose replies belong to `item`.
+    pub(crate) fn call_count(&self, item: &Item) -> usize {
+        match (&item.work, &self.credential) {
+            (Work::Call | Work::CallHash(_) | Work::CallReceipt(_) | Work::CallUntried(_), _) => 1,
+            (Work::Revocations, Credential::Tokens(tokens)) => tokens.len(),
+            (Work::Revocations | Work::Read { .. } | Work::Answer(_), _) => 0,
+        }
     }
 
     /// Whether any request reads, apart from the receipts of the batch's own transactions.
@@ -106,7 +120,7 @@ encode_fields! {
 encode_variants! {
     Credential {
         0 => None,
-        1 => Token(token),
+        1 => Tokens(tokens: List(LOGIN_TOKENS_MAX)),
         2 => Audit(digest),
     }
     Work {
@@ -115,6 +129,8 @@ encode_variants! {
         2 => Answer(member: Text(REQUEST_BODY_BYTES_MAX)),
         3 => CallReceipt(hash),
         4 => CallHash(hash),
+        5 => CallUntried(hash),
+        6 => Revocations,
     }
 }
 

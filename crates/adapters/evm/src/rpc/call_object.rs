@@ -57,9 +57,17 @@ impl CallObject {
         Self { to: Some(AddressParam(to)), input: Some(hex::Data(input)), ..Self::default() }
     }
 
-    /// The viewer of the batch, with the account that has signed the query if there is one.
+    /// The viewer whose login is for `from`, or else the first one of the batch.
+    pub(super) fn logged_in_viewer(&self, reader: &Reader<'_>) -> Result<Viewer, RpcError> {
+        match self.from {
+            Some(AddressParam(from)) => reader.viewer_for(from),
+            None => reader.viewer(),
+        }
+    }
+
+    /// Like [`Self::logged_in_viewer`], with the account that has signed the query if there is one.
     pub(super) fn viewer(&self, reader: &Reader<'_>) -> Result<Viewer, RpcError> {
-        let Some(auth) = &self.auth else { return reader.viewer() };
+        let Some(auth) = &self.auth else { return self.logged_in_viewer(reader) };
         // The signature does not cover these lists, and they could change which code runs.
         let (Some(from), Some(to), None, None) = (self.from, self.to, &self.access_list, &self.authorization_list)
         else {
@@ -85,7 +93,9 @@ impl CallObject {
         };
         match viewer.account {
             account if viewer.sees_all || account == Some(from) => Ok((from, None)),
-            Some(account) => Err(RpcError::unauthorized(format!("`from` is {from}, but the login is for {account}"))),
+            Some(account) => Err(RpcError::unauthorized(format!(
+                "`from` is {from}, but the login is for {account}; log that account in too, and append its token to the URL"
+            ))),
             None => Ok((viewer.default_sender(), Some(from))),
         }
     }

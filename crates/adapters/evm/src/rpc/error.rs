@@ -6,7 +6,7 @@ use synod_kv::HistoryError;
 
 use super::json::Json;
 use crate::error::StateError;
-use crate::formats::jsonrpc::{BodyError, Mistimed, RequestError};
+use crate::formats::jsonrpc::{self, BodyError, Mistimed, RequestError};
 use crate::formats::refusal::TxRefused;
 
 /// An error object of JSON-RPC 2.0, with Ethereum's codes (EIP-1474) and go-ethereum's messages.
@@ -41,7 +41,7 @@ const CLIENT_LIMIT: i64 = -38026;
 /// Besu's code for all errors of privacy groups.
 const PRIVACY: i64 = -50100;
 /// A contract reverted.
-const REVERTED: i64 = 3;
+const REVERTED: i64 = jsonrpc::REVERTED;
 
 impl RpcError {
     /// An error with a code that only one method has.
@@ -94,6 +94,11 @@ impl RpcError {
     /// Tools show the reason only if the error looks like a revert. For the code alone, viem reports a missing resource.
     pub(crate) fn sender_unproven(reason: &str) -> Self {
         Self { code: UNAUTHORIZED, ..Self::reverted(crate::formats::abi::revert_data(reason)) }
+    }
+
+    /// Whether this is [`Self::sender_unproven`].
+    pub(crate) const fn is_sender_unproven(&self) -> bool {
+        self.code == UNAUTHORIZED && self.data.is_some()
     }
 
     /// The request's token proves no account. The message is the same for all reasons.
@@ -193,6 +198,7 @@ impl From<StateError> for RpcError {
     fn from(error: StateError) -> Self {
         match error {
             StateError::History(HistoryError::BudgetExceeded) => too_much(),
+            StateError::Hidden => Self::unauthorized(error.to_string()),
             other => Self::new(INTERNAL, format!("internal error: {other}")),
         }
     }

@@ -11,12 +11,13 @@ use synod_types::Seqno;
 use synod_worker::Reply;
 use synod_worker::feed::{Page, Subscriber, filter_refused};
 
+use super::allowance::Allowance;
 use super::error::{INTERNAL, RpcError};
 use super::json::Json;
 use super::reader::{BATCH_GAS_MAX, BATCH_READS_MAX, Reader};
 use super::render;
 use super::viewer::Viewer;
-use super::visible::{Allowance, Visible};
+use super::visible::Visible;
 use crate::NAME;
 use crate::chain::{Chain, Runtime};
 use crate::error::{HttpError, StateError};
@@ -52,7 +53,7 @@ pub(crate) fn add_events(
         let viewer = Viewer::new(&chain.instance, subscriber.actor.id);
         let own_view = state.with_budget(Arc::new(ReadBudget::new(steps)));
         let store = chain.store(&own_view, runtime);
-        let reader = Reader::new((&name, &chain.instance), store, subscriber.now, subscriber.actor, Ok(viewer));
+        let reader = Reader::new((&name, &chain.instance), store, subscriber.now, subscriber.actor, Ok(viewer.into()));
         let groups = Groups::of(&name);
         let keys = party::keys_of(state, subscriber.actor.id);
         let unindexed_groups = if contracts.is_empty() {
@@ -60,7 +61,7 @@ pub(crate) fn add_events(
         } else {
             contracts.iter().filter_map(|address| groups.contract(state, &keys, *address)).collect()
         };
-        let events = Events { visible: Visible { reader: &reader, viewer }, contracts, unindexed_groups, steps_kept };
+        let events = Events { visible: Visible::of_one(&reader, viewer), contracts, unindexed_groups, steps_kept };
         events.add_all(state.budget(), page).map_err(|error| refusal(&error))?;
     }
     Ok(())
@@ -92,8 +93,8 @@ fn refusal(error: &RpcError) -> Reply {
         return HttpError::new(500, "HistoryUnreadable", &error.message, "ask another node").reply();
     }
     let message = "the events of the next transaction take too long to check";
-    HttpError::new(422, "ChangeTooExpensive", message, "read this page with other contracts in `only`, or with none")
-        .reply()
+    let hint = "read this page with fewer contracts in `only`; without `only`, name the contracts that you need";
+    HttpError::new(422, "ChangeTooExpensive", message, hint).reply()
 }
 
 /// The events of one instance, for one subscriber.
@@ -168,7 +169,8 @@ impl Events<'_> {
 
     fn add_transaction(&self, block: &Block, at: Position, page: &mut Page) -> Result<(), RpcError> {
         // Each transaction has its own allowance, so that the result does not depend on where a page begins.
-        let (mut receipt, mut log_indexes) = self.visible.logs(at, &self.contracts, &mut Allowance::default())?;
+        let (mut receipt, mut log_indexes) =
+            self.visible.logs(at, &self.contracts, &mut Allowance::for_logs(self.visible.reader))?;
         let mut group = None;
         let is_marker = receipt.gas_used == 0 && receipt.logs.is_empty();
         if is_marker && let Some((id, private)) = self.private_receipt(receipt.hash, at)? {

@@ -6,6 +6,7 @@
 use alloy_primitives::{Address, B256, Log};
 use serde::Deserialize;
 
+use super::allowance::Allowance;
 use super::error::{RpcError, too_large, too_much};
 use super::json::{Json, is_too_large};
 use super::params::{AddressParam, BlockId};
@@ -13,7 +14,7 @@ use super::reader::Reader;
 use super::render;
 use super::signed_query::{self, Auth, hash, number};
 use super::viewer::Viewer;
-use super::visible::{Allowance, Visible};
+use super::visible::Visible;
 use crate::error::StateError;
 use crate::formats::block::Position;
 use crate::formats::hex::Word;
@@ -101,17 +102,36 @@ impl Wanted {
 /// The logs that `filter` asks for, as a JSON array.
 pub(crate) fn get_logs(reader: &Reader<'_>, json: &mut Json, mut filter: Filter) -> Result<(), RpcError> {
     let mut wanted = wanted(filter.address.take(), filter.topics.take().unwrap_or_default())?;
-    let visible = Visible { reader, viewer: viewer(reader, &filter, &wanted)? };
+    let visible = visible(reader, &filter, &wanted)?;
     wanted.addresses.sort_unstable();
     let conditions = wanted.conditions(visible.viewer);
     let query = check(reader, &filter, wanted)?;
-    Found::write(reader, json, |found| {
-        visible.padded(|| match query {
+    let written = Found::write(reader, json, |found| {
+        visible.padded(|| match &query {
             None => Ok(()),
-            Some(query) if conditions.is_empty() => scan(&visible, &query, found),
-            Some(query) => search(&visible, &query, &conditions, found),
+            Some(query) if conditions.is_empty() => scan(&visible, query, found),
+            Some(query) => search(&visible, query, &conditions, found),
         })
-    })
+    });
+    written.map_err(|error| with_smaller_query(error, query.as_ref()))
+}
+
+/// Adds to the error of a limit what to ask for instead.
+///
+/// Indexers recognise such errors by their words. Subsquid and Ponder know those of Infura, which these repeat. The suggested range is
+/// simply the first half, so it does not show which block has many hidden logs.
+fn with_smaller_query(mut error: RpcError, query: Option<&Query>) -> RpcError {
+    const TOO_MUCH: &str = "query returned more than";
+    let Some(Query { range: (from, to), wanted }) = query.filter(|_| error.is_limit()) else { return error };
+    if from < to {
+        if !error.message.starts_with(TOO_MUCH) {
+            error.message += &format!("; {TOO_MUCH} one request may read");
+        }
+        error.message += &format!(". Try with this block range [{from:#x}, {:#x}].", from.midpoint(*to));
+    } else if wanted.addresses.is_empty() {
+        error.message += "; for this block, name the contracts in `address`";
+    }
+    error
 }
 
 /// Like [`get_logs`] in a privacy group. It has no index, and reads the group's receipts. The range begins at `first` by default.
@@ -125,20 +145,21 @@ pub(super) fn get_group_logs(
     wanted.addresses.sort_unstable();
     filter.from_block = filter.from_block.or(filter.block_hash.is_none().then_some(first));
     let (visible, query) = (Visible::of(reader)?, check(reader, &filter, wanted)?);
-    Found::write(reader, json, |found| {
-        let Some(Query { range: (from, to), wanted }) = query else { return Ok(()) };
-        let mut next = Position { block: from, index: 0 };
-        while let Some(at) = reader.store.first_receipt(next, to)? {
-            found.collect(&visible, at.block, [at.index], &wanted)?;
+    let written = Found::write(reader, json, |found| {
+        let Some(Query { range: (from, to), wanted }) = &query else { return Ok(()) };
+        let mut next = Position { block: *from, index: 0 };
+        while let Some(at) = reader.store.first_receipt(next, *to)? {
+            found.collect(&visible, at.block, [at.index], wanted)?;
             next = Position { index: at.index + 1, ..at };
         }
         Ok(())
-    })
+    });
+    written.map_err(|error| with_smaller_query(error, query.as_ref()))
 }
 
-/// The viewer of the batch, with the account that has signed the query if there is one.
-fn viewer(reader: &Reader<'_>, filter: &Filter, wanted: &Wanted) -> Result<Viewer, RpcError> {
-    let Some(auth) = &filter.auth else { return reader.viewer() };
+/// What the account that has signed the query may read, or else the logins of the batch.
+fn visible<'a>(reader: &'a Reader<'a>, filter: &Filter, wanted: &Wanted) -> Result<Visible<'a>, RpcError> {
+    let Some(auth) = &filter.auth else { return Visible::of(reader) };
     let (Some(from), Some(BlockId::Number(first)), Some(BlockId::Number(last))) =
         (filter.from, filter.from_block, filter.to_block)
     else {
@@ -146,7 +167,8 @@ fn viewer(reader: &Reader<'_>, filter: &Filter, wanted: &Wanted) -> Result<Viewe
     };
     let addresses = hash(wanted.addresses.iter().map(Address::into_word));
     let topics = hash(wanted.topics.iter().map(|any_of| hash(any_of.iter().copied())));
-    auth.verify(reader, signed_query::LOG_QUERY, from.0, &[addresses, topics, number(first), number(last)])
+    let fields = [addresses, topics, number(first), number(last)];
+    Ok(Visible::of_one(reader, auth.verify(reader, signed_query::LOG_QUERY, from.0, &fields)?))
 }
 
 /// `None` if the range is empty because there is no block yet.
@@ -247,7 +269,7 @@ impl Found {
         indexes: impl IntoIterator<Item = u32>,
         wanted: &Wanted,
     ) -> Result<(), RpcError> {
-        let mut allowance = Allowance::default();
+        let mut allowance = Allowance::for_logs(visible.reader);
         for index in indexes {
             let at = Position { block, index };
             let (receipt, log_indexes) = visible.logs(at, &wanted.addresses, &mut allowance)?;

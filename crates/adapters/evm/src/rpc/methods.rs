@@ -12,11 +12,11 @@ use super::params::{AddressParam, BlockId, Params, Quantity, Quantity64, SLOTS_M
 use super::reader::Reader;
 use super::render::{self, Transactions};
 use super::visible::{
-    TransactionId, Visible, VisibleBlock, VisibleReceipt, VisibleTransaction, has_partial_header, indexed,
+    Need, TransactionId, Visible, VisibleBlock, VisibleReceipt, VisibleTransaction, has_partial_header, indexed,
 };
 use super::{
-    access, config, event_proofs, fees, logs, next, privacy, private_contracts, raw, simulate, simulate_blocks, trace,
-    trie,
+    access, config, estimate, event_proofs, fees, logs, next, privacy, private_contracts, raw, simulate,
+    simulate_blocks, slots, trace, trie,
 };
 use crate::access::{audit, siwe};
 use crate::formats::block::Block;
@@ -60,7 +60,7 @@ pub(crate) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
         }
         "eth_estimateGas" => {
             let overrides = overrides(reader, params)?;
-            json.quantity(simulate::estimate_gas(reader, params.required(0)?, tag(params, 1)?, overrides)?);
+            json.quantity(estimate::estimate_gas(reader, params.required(0)?, tag(params, 1)?, overrides)?);
         }
         "eth_createAccessList" => create_access_list(reader, params, json)?,
         "eth_fillTransaction" if reader.instance.is_live() => {
@@ -104,10 +104,11 @@ pub(crate) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
     Ok(())
 }
 
-/// The overrides of a call. They could replace the code, the lists of readers or the time that protect a contract's data.
+/// The overrides of a call. They could replace the code, the lists of readers or the time that protect a contract's data. So from
+/// revision 4 on, such a call is [blind](super::blind), and earlier revisions refuse it.
 fn overrides(reader: &Reader<'_>, params: &Params<'_>) -> Result<Overrides, RpcError> {
     let overrides = Overrides { state: params.optional(2)?, block: params.optional(3)? };
-    if reader.viewer()?.sees_all || overrides.is_empty() {
+    if reader.viewer()?.sees_all || overrides.is_empty() || reader.has_revision_4() {
         Ok(overrides)
     } else {
         Err(RpcError::unauthorized("calls cannot override the state or the block on a confidential network"))
@@ -126,7 +127,7 @@ fn account(reader: &Reader<'_>, params: &Params<'_>) -> Result<crate::formats::a
 
 fn get_balance(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     let AddressParam(address) = params.required(0)?;
-    let info = reader.viewer()?.info(&reader.state(tag(params, 1)?)?, address)?;
+    let info = reader.viewer_for(address)?.info(&reader.state(tag(params, 1)?)?, address)?;
     json.quantity256(info.map_or(U256::ZERO, |info| info.balance));
     Ok(())
 }
@@ -142,7 +143,7 @@ fn get_code(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result
 fn get_storage(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     let (AddressParam(address), Quantity(slot)) = (params.required(0)?, params.required(1)?);
     let state = reader.state(tag(params, 2)?)?;
-    let word = reader.viewer()?.slot(&state, address, slot)?;
+    let word = slots::read(reader, &state, address, slot)?;
     json.data(&word.to_be_bytes::<32>());
     Ok(())
 }
@@ -154,12 +155,12 @@ fn get_storage_values(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json)
         1..=SLOTS_MAX => {}
         _ => return Err(RpcError::client_limit(format!("too many slots (max {SLOTS_MAX})"))),
     }
-    let (state, viewer) = (reader.state(tag(params, 1)?)?, reader.viewer()?);
+    let state = reader.state(tag(params, 1)?)?;
     let mut values = Vec::new();
     for (hex::Key(address), slots) in slots {
         let read = |Quantity(slot)| -> Result<U256, RpcError> {
             reader.count_read(0)?;
-            viewer.slot(&state, address, slot)
+            slots::read(reader, &state, address, slot)
         };
         values.push((address, slots.into_iter().map(read).collect::<Result<Vec<_>, _>>()?));
     }
@@ -198,7 +199,9 @@ fn get_block(reader: &Reader<'_>, id: BlockId, params: &Params<'_>, json: &mut J
     };
     let visible = Visible::of(reader)?;
     if has_partial_header(reader.instance, &block) {
-        let VisibleBlock { block, transactions } = visible.block(&block)?;
+        // Wallets read the fees from the latest block, and must get it whatever it contains.
+        let need = if id == BlockId::Latest && !full { Need::Header } else { Need::Transactions };
+        let VisibleBlock { block, transactions } = visible.block(&block, need)?;
         let hashes: Vec<_> = transactions.iter().map(|(index, _, hash)| (*index, *hash)).collect();
         let listed = if full { Transactions::Full(&transactions) } else { Transactions::Hashes(&hashes) };
         render::block(json, reader.instance, &block, &listed)?;
@@ -213,7 +216,7 @@ fn get_block(reader: &Reader<'_>, id: BlockId, params: &Params<'_>, json: &mut J
 fn get_header(reader: &Reader<'_>, id: BlockId, json: &mut Json) -> Result<(), RpcError> {
     match reader.block(id)? {
         Some(block) if has_partial_header(reader.instance, &block) => {
-            let shown = Visible::of(reader)?.block(&block)?.block;
+            let shown = Visible::of(reader)?.block(&block, Need::Header)?.block;
             json.object(|json| render::header(json, &shown));
         }
         Some(block) => json.object(|json| render::header(json, &block)),

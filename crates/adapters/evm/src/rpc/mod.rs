@@ -9,21 +9,24 @@
 //! | layer | files |
 //! |---|---|
 //! | planning and dispatch | `plan`, `quorum`, `methods` |
-//! | methods | `access`, `advice`, `check`, `config`, `event_proofs`, `feed`, `fees`, `logs`, `next`, `privacy`, `private_contracts`, `raw`, `simulate`, `record_date`, `simulate_blocks`, `trace`, `trial`, and `pending` for gateways |
-//! | parts of responses | `render`, `trie`, `outer_call`, `transfers` |
+//! | methods | `access`, `advice`, `blind`, `check`, `config`, `estimate`, `event_proofs`, `feed`, `fees`, `logs`, `next`, `privacy`, `private_contracts`, `raw`, `simulate`, `record_date`, `simulate_blocks`, `trace`, `trial`, `upgrades`, and `pending` for gateways |
+//! | parts of responses | `render`, `trie`, `outer_call`, `refusals`, `transfers` |
 //! | unsigned calls | `multicall`, `simulation`, `call_object`, `authorizations`, `signed_query`, `overrides` |
-//! | one snapshot, as one viewer sees it | `visible`, `rules`, `public_events`, `rule_calls`, `scratch`, `reader`, `emitters`, `viewer` |
+//! | one snapshot, as one viewer sees it | `visible`, `allowance`, `rules`, `public_events`, `rule_calls`, `scratch`, `slots`, `reader`, `emitters`, `viewer` |
 //! | messages | `batch`, `params`, `error`, `json` |
 
 mod access;
 mod advice;
+mod allowance;
 mod authorizations;
 pub(crate) mod batch;
+mod blind;
 mod call_object;
 mod check;
 mod config;
 mod emitters;
 pub(crate) mod error;
+mod estimate;
 mod event_proofs;
 pub(crate) mod feed;
 mod fees;
@@ -44,6 +47,7 @@ mod quorum;
 mod raw;
 mod reader;
 mod record_date;
+mod refusals;
 pub(crate) mod render;
 mod rule_calls;
 mod rules;
@@ -52,10 +56,12 @@ mod signed_query;
 mod simulate;
 mod simulate_blocks;
 mod simulation;
+mod slots;
 mod trace;
 mod transfers;
 mod trial;
 mod trie;
+mod upgrades;
 mod viewer;
 mod visible;
 
@@ -72,7 +78,7 @@ use batch::{Batch, Item, Work};
 use error::{RpcError, not_executed, refused_by_worker};
 use params::Params;
 use reader::{Reader, write};
-use viewer::Viewer;
+use viewer::{Proof, Viewer};
 use visible::Visible;
 
 /// Combines the response: executes the reads, and takes the replies of calls in order.
@@ -84,20 +90,19 @@ pub(crate) fn finish(
     replies: Vec<Reply>,
 ) -> Reply {
     let mut replies = replies.into_iter();
-    let viewer = Viewer::new(instance, actor.id).authenticate(instance, store, batch, &mut replies);
-    let reader = Reader::new((&batch.instance, instance), store, batch.now, actor, viewer);
+    let proof = Proof::of(instance, store, actor.id, batch, &mut replies);
+    let reader = Reader::new((&batch.instance, instance), store, batch.now, actor, proof);
     // A contract may have judged its login again.
     reader.spend_gas(store.meter.take());
     let mut out = String::with_capacity(batch.items.len() * 120);
     for item in &batch.items {
+        let mut own_replies = replies.by_ref().take(batch.call_count(item));
         // Notifications have no response, so their reads can be skipped.
         let Some(id) = &item.id else {
-            if matches!(item.work, Work::Call | Work::CallHash(_) | Work::CallReceipt(_)) {
-                replies.next();
-            }
+            own_replies.for_each(drop);
             continue;
         };
-        let member = member(&reader, item, &mut replies);
+        let member = member(&reader, item, &mut own_replies);
         out.push_str(if out.is_empty() { "" } else { "," });
         out.push_str("{\"jsonrpc\":\"2.0\",\"id\":");
         out.push_str(id);
@@ -132,11 +137,30 @@ fn member(reader: &Reader<'_>, item: &Item, replies: &mut impl Iterator<Item = R
             Some(reply) => return call_member(&reply),
             None => Err(not_executed()),
         },
+        Work::CallUntried(hash) => match replies.next() {
+            Some(reply) if is_taken(&reply) => match estimate::failure_of_untried(reader, hash.0.into()) {
+                Some(failure) => Err(failure),
+                None => return hash_member(&hash.0),
+            },
+            Some(reply) => return call_member(&reply),
+            None => Err(not_executed()),
+        },
+        Work::Revocations => return revocation_member(replies.collect()),
         Work::Read { method, params } => read(reader, method, params.as_deref()),
     };
     match outcome {
         Ok(result) => format!("\"result\":{result}"),
         Err(error) => error.member(),
+    }
+}
+
+/// The answer to `synod_revoke`: `true` if it has ended a login, and no other one may still hold.
+fn revocation_member(replies: Vec<Reply>) -> String {
+    let refused_by_worker = replies.iter().find(|reply| reply.status != 200);
+    let has_ended_login = replies.iter().find(|reply| reply.writes);
+    match refused_by_worker.or(has_ended_login).or(replies.first()) {
+        Some(reply) => call_member(reply),
+        None => not_executed().member(),
     }
 }
 
@@ -148,7 +172,7 @@ fn is_taken(reply: &Reply) -> bool {
 /// The receipt of the transaction with this hash, which is committed.
 fn receipt(reader: &Reader<'_>, hash: B256) -> Result<String, RpcError> {
     // The submitter needs no login, so an expired one does not keep the receipt from it.
-    let visible = Visible { reader, viewer: Viewer::new(reader.instance, reader.actor.id) };
+    let visible = Visible::of_one(reader, Viewer::new(reader.instance, reader.actor.id));
     write(reader, |json| methods::get_receipt(&visible, hash, json))
 }
 

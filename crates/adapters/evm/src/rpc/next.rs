@@ -11,11 +11,11 @@ use synod_types::Seqno;
 
 use super::call_object::CallObject;
 use super::error::RpcError;
+use super::estimate::estimate_gas;
 use super::json::Json;
 use super::params::{BlockId, Quantity64};
 use super::reader::Reader;
 use super::render::{self, Transactions};
-use super::simulate::estimate_gas;
 use super::simulation::check_gas;
 use crate::chain::gas_cap;
 use crate::error::StateError;
@@ -41,7 +41,7 @@ pub(super) fn pending_block(reader: &Reader<'_>, json: &mut Json) -> Result<(), 
 pub(super) fn fill_transaction(reader: &Reader<'_>, object: CallObject, json: &mut Json) -> Result<(), RpcError> {
     check_gas(reader)?;
     // A nonce is public, so `from` needs no proof.
-    let (instance, (proven, unproven)) = (reader.instance, object.sender(reader.viewer()?)?);
+    let (instance, (proven, unproven)) = (reader.instance, object.sender(object.logged_in_viewer(reader)?)?);
     let sender = unproven.unwrap_or(proven);
     let nonce = match object.nonce {
         Some(Quantity64(nonce)) => nonce,

@@ -2,8 +2,12 @@
 //!
 //! Steps and inner calls show the storage of contracts, and what contracts tell each other. So such a trace is the outermost
 //! call in the form of `callTracer`. It adds to the receipt only what the contract has told its caller.
+//!
+//! Indexers expect a trace for each transaction of a block. So a transaction of others has one too, which only repeats what the viewer
+//! reads of the transaction and its receipt. That of a blank transaction is blank.
 
-use alloy_primitives::{Bytes, Log, TxKind, U256};
+use alloy_consensus::Transaction as _;
+use alloy_primitives::{Address, Bytes, Log, TxKind, U256};
 use alloy_rpc_types_trace::geth::{
     CallFrame, CallLogFrame, GethDebugBuiltInTracerType as BuiltIn, GethDebugTracerType, GethDebugTracingOptions,
 };
@@ -12,11 +16,15 @@ use revm::context::result::ExecutionResult;
 
 use super::error::{RpcError, too_large};
 use super::json::{ANSWER_BYTES_MAX, Json};
+use super::reader::Reader;
+use super::refusals;
+use crate::formats::receipt::Receipt;
+use crate::formats::signed::Envelope;
 
 /// The options of such a trace.
 #[derive(Clone, Copy)]
 pub(super) struct OuterCall {
-    with_logs: bool,
+    pub(super) with_logs: bool,
 }
 
 impl OuterCall {
@@ -35,6 +43,7 @@ impl OuterCall {
     /// Writes the call `tx`, with the `logs` that the reader may see. Only its caller may see the output.
     pub(super) fn write(
         self,
+        reader: &Reader<'_>,
         json: &mut Json,
         (tx, result): (&TxEnv, &ExecutionResult),
         logs: &[Log],
@@ -50,12 +59,6 @@ impl OuterCall {
             TxKind::Call(to) => ("CALL", Some(to)),
             TxKind::Create => ("CREATE", result.created_address()),
         };
-        let log = |log: &Log| CallLogFrame {
-            address: Some(log.address),
-            topics: Some(log.topics().to_vec()),
-            data: Some(log.data.data.clone()),
-            ..CallLogFrame::default()
-        };
         let frame = CallFrame {
             typ: typ.into(),
             from: tx.caller,
@@ -64,16 +67,54 @@ impl OuterCall {
             input: tx.data.clone(),
             gas: U256::from(tx.gas_limit),
             gas_used: U256::from(result.tx_gas_used()),
-            revert_reason: output.as_ref().filter(|_| error.is_some()).and_then(reason),
-            logs: logs.iter().filter(|_| self.with_logs).map(log).collect(),
+            revert_reason: output.as_ref().filter(|_| error.is_some()).and_then(|output| reason(reader, output)),
+            logs: self.log_frames(logs),
             output,
             error,
             ..CallFrame::default()
         };
         json.serialized(&frame, ANSWER_BYTES_MAX).ok_or_else(too_large)
     }
+
+    /// Writes the transaction of another sender and submitter, without running it. `receipt` has only what the viewer may read.
+    pub(super) fn write_foreign(
+        self,
+        json: &mut Json,
+        (sender, transaction): (Address, &Envelope),
+        receipt: Option<Receipt>,
+    ) -> Result<(), RpcError> {
+        let has_failed = receipt.as_ref().is_some_and(|receipt| !receipt.success);
+        let (typ, to) = match transaction.kind() {
+            TxKind::Call(to) => ("CALL", Some(to)),
+            TxKind::Create => ("CREATE", (!has_failed).then(|| sender.create(transaction.nonce()))),
+        };
+        let frame = CallFrame {
+            typ: typ.into(),
+            from: sender,
+            to,
+            value: Some(transaction.value()),
+            input: transaction.input().clone(),
+            gas: U256::from(transaction.gas_limit()),
+            logs: receipt.map(|receipt| self.log_frames(&receipt.logs)).unwrap_or_default(),
+            // Only its owners learn whether it has reverted or run out of gas.
+            error: has_failed.then(|| "execution failed".to_owned()),
+            ..CallFrame::default()
+        };
+        json.serialized(&frame, ANSWER_BYTES_MAX).ok_or_else(too_large)
+    }
+
+    fn log_frames(self, logs: &[Log]) -> Vec<CallLogFrame> {
+        let frame = |log: &Log| CallLogFrame {
+            address: Some(log.address),
+            topics: Some(log.topics().to_vec()),
+            data: Some(log.data.data.clone()),
+            ..CallLogFrame::default()
+        };
+        if self.with_logs { logs.iter().map(frame).collect() } else { Vec::new() }
+    }
 }
 
-fn reason(output: &Bytes) -> Option<String> {
-    RpcError::reverted(output.clone()).message.strip_prefix("execution reverted: ").map(str::to_owned)
+fn reason(reader: &Reader<'_>, output: &Bytes) -> Option<String> {
+    let error = refusals::explain(reader, RpcError::reverted(output.clone()));
+    error.message.strip_prefix("execution reverted: ").map(str::to_owned)
 }

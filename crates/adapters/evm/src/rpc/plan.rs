@@ -1,5 +1,6 @@
 //! Plans a JSON-RPC body: all work that needs no state, mainly signature recovery.
 
+use alloy_consensus::Transaction as _;
 use alloy_primitives::{Address, keccak256};
 use bytes::Bytes;
 use serde_json::value::RawValue;
@@ -8,6 +9,7 @@ use synod_worker::{Plan, Then};
 
 use super::batch::{Batch, Item, Work};
 use super::error::RpcError;
+use super::estimate;
 use super::params::{AddressParam, BlockId, Params};
 use super::privacy::RawTransaction;
 use crate::access::contract_login::{ContractLogin, LOGIN_SIGNATURE_BYTES_MAX};
@@ -22,9 +24,7 @@ use crate::formats::refusal::TxRefused;
 use crate::formats::signed::{self, Malleable, SignedTransaction};
 use crate::privacy::quorum;
 use crate::privacy::transaction::PrivateTransaction;
-
-/// One planned request: its place in the answer, and the call it needs.
-type Planned = (Item, Option<Action>);
+use crate::state::predeploys::deploys_createx;
 
 /// Plans the body of a request to `instance`.
 pub(crate) fn plan(
@@ -34,56 +34,91 @@ pub(crate) fn plan(
     request: &synod_worker::Request<'_>,
 ) -> Plan {
     let synod_worker::Request { body, now, .. } = *request;
-    let plan_request = |json| plan_request(actor, &credential, json);
-    let (is_single, planned) = match Body::parse(body) {
-        Ok(Body { items, is_batch }) => (!is_batch, items.into_iter().map(plan_request).collect()),
+    let mut planner = Planner { instance, actor, credential: &credential, calls: Vec::new(), has_revoked: false };
+    if matches!(credential, Credential::Audit(_)) {
+        planner.add_call(Action::Audit(Bytes::copy_from_slice(body)));
+    }
+    let (is_single, items) = match Body::parse(body) {
+        Ok(Body { items, is_batch }) => (!is_batch, items.into_iter().map(|json| planner.item(json)).collect()),
         Err(error) => (true, vec![answer(None, &error.into())]),
     };
-    let (items, actions): (Vec<_>, Vec<_>) = planned.into_iter().unzip();
-    let call = |action| Bytes::from(Call { instance: instance.to_owned(), action }.to_bytes());
-    let audit = matches!(credential, Credential::Audit(_)).then(|| Action::Audit(Bytes::copy_from_slice(body)));
-    let calls: Vec<Bytes> = [audit].into_iter().chain(actions).flatten().map(call).collect();
+    let calls = planner.calls;
     let token = Bytes::from(Batch { instance: instance.to_owned(), credential, is_single, now, items }.to_bytes());
     if calls.is_empty() { Plan::Read(token) } else { Plan::Execute { calls, then: Then::Finish(token) } }
 }
 
-fn plan_request(actor: ActorId, credential: &Credential, json: &RawValue) -> Planned {
-    let Request { id, method, params } = match Request::parse(json) {
-        Ok(request) => request,
-        Err(error @ RequestError::NoMethod { id }) => return answer(id, &error.into()),
-        Err(error) => return answer(None, &error.into()),
-    };
-    let id = id.map(|id| id.get().to_owned());
-    let params = params.map(RawValue::get);
-    match plan_call(actor, credential, &method, params) {
-        Ok(Some(action)) => {
-            let work = match &action {
-                Action::Transact(signed) if method == SEND_SYNC => Work::CallReceipt(Digest(keccak256(&signed.raw).0)),
-                Action::Transact(signed) => Work::CallHash(Digest(keccak256(&signed.raw).0)),
-                _ => Work::Call,
-            };
-            (Item { id, work }, Some(action))
+/// Collects the calls that the requests of one body need.
+struct Planner<'a> {
+    instance: &'a str,
+    actor: ActorId,
+    credential: &'a Credential,
+    calls: Vec<Bytes>,
+    /// Whether an earlier request of the body ends its logins.
+    has_revoked: bool,
+}
+
+impl Planner<'_> {
+    fn item(&mut self, json: &RawValue) -> Item {
+        let Request { id, method, params } = match Request::parse(json) {
+            Ok(request) => request,
+            Err(error @ RequestError::NoMethod { id }) => return answer(id, &error.into()),
+            Err(error) => return answer(None, &error.into()),
+        };
+        let work = self.work(&method, params.map(RawValue::get));
+        Item { id: id.map(|id| id.get().to_owned()), work: work.unwrap_or_else(|error| Work::Answer(error.member())) }
+    }
+
+    /// Methods that send transactions must also be in [`sender`].
+    fn work(&mut self, method: &str, params: Option<&str>) -> Result<Work, RpcError> {
+        match method {
+            SEND | SEND_SYNC => self.send(method, params),
+            "synod_revoke" => self.revoke(),
+            _ => match plan_call(self.actor, method, params)? {
+                Some(action) => {
+                    self.add_call(action);
+                    Ok(Work::Call)
+                }
+                None => Ok(Work::Read { method: method.to_owned(), params: params.map(str::to_owned) }),
+            },
         }
-        Ok(None) => {
-            let work = Work::Read { method: method.into_owned(), params: params.map(str::to_owned) };
-            (Item { id, work }, None)
+    }
+
+    fn send(&mut self, method: &str, params: Option<&str>) -> Result<Work, RpcError> {
+        let hex::Data(raw) = Params::parse(params)?.required(0)?;
+        let (signed, gas_limit) = recover(raw.0)?;
+        let hash = Digest(keccak256(&signed.raw).0);
+        self.add_call(Action::Transact(signed));
+        Ok(match method {
+            SEND_SYNC => Work::CallReceipt(hash),
+            _ if estimate::is_untried(gas_limit) => Work::CallUntried(hash),
+            _ => Work::CallHash(hash),
+        })
+    }
+
+    fn revoke(&mut self) -> Result<Work, RpcError> {
+        let Credential::Tokens(tokens) = self.credential else {
+            return Err(RpcError::unauthorized(
+                "synod_revoke takes no parameter; send it to the URL that ends with /t/TOKEN",
+            ));
+        };
+        // A repetition would find no login, and multiply the calls of the body.
+        if std::mem::replace(&mut self.has_revoked, true) {
+            return Err(RpcError::token_invalid());
         }
-        Err(error) => (Item { id, work: Work::Answer(error.member()) }, None),
+        for token in tokens {
+            self.add_call(Action::Revoke(token.clone()));
+        }
+        Ok(Work::Revocations)
+    }
+
+    fn add_call(&mut self, action: Action) {
+        self.calls.push(Call { instance: self.instance.to_owned(), action }.to_bytes().into());
     }
 }
 
-/// The call that a method needs, if it needs one. Methods that send transactions must also be in [`sender`].
-fn plan_call(
-    actor: ActorId,
-    credential: &Credential,
-    method: &str,
-    params: Option<&str>,
-) -> Result<Option<Action>, RpcError> {
+/// The call that one of the other methods needs, if it needs one.
+fn plan_call(actor: ActorId, method: &str, params: Option<&str>) -> Result<Option<Action>, RpcError> {
     match method {
-        SEND | SEND_SYNC => {
-            let hex::Data(raw) = Params::parse(params)?.required(0)?;
-            Ok(Some(Action::Transact(recover(raw.0)?)))
-        }
         "eth_getTransactionCount" => {
             let params = Params::parse(params)?;
             let AddressParam(address) = params.required(0)?;
@@ -98,12 +133,6 @@ fn plan_call(
         }
         SET_RULES | SET_MANAGER => super::access::plan_call(method, &Params::parse(params)?).map(Some),
         "synod_attestEvents" => Ok(Some(Action::AttestEvents)),
-        "synod_revoke" => match credential {
-            Credential::Token(token) => Ok(Some(Action::Revoke(token.clone()))),
-            Credential::None | Credential::Audit(_) => Err(RpcError::unauthorized(
-                "synod_revoke takes no parameter; send it to the URL that ends with /t/TOKEN",
-            )),
-        },
         _ => super::privacy::plan_call(method, params),
     }
 }
@@ -134,7 +163,7 @@ pub enum Sender {
 /// Recovers the sender as a node does. `params` is JSON. Gateways rely on this to list all methods that send transactions.
 pub fn sender(method: &str, params: Option<&str>) -> Sender {
     let recover: fn(Bytes) -> Option<Address> = match method {
-        SEND | SEND_SYNC => |raw| Some(recover(raw).ok()?.sender),
+        SEND | SEND_SYNC => |raw| Some(recover(raw).ok()?.0.sender),
         SEND_EEA => |raw| PrivateTransaction::decode(&raw).ok()?.sender().ok(),
         SEND_QUORUM => |raw| quorum::sender(&raw).ok(),
         _ => return Sender::NoTransaction,
@@ -143,24 +172,24 @@ pub fn sender(method: &str, params: Option<&str>) -> Sender {
     raw.ok().and_then(|RawTransaction(raw)| recover(raw.0)).map_or(Sender::Invalid, Sender::Account)
 }
 
-/// Decodes a transaction for a live instance and recovers its sender.
-fn recover(raw: Bytes) -> Result<SignedTransaction, TxRefused> {
+/// Decodes a transaction for a live instance and recovers its sender. Also returns its gas limit.
+fn recover(raw: Bytes) -> Result<(SignedTransaction, u64), TxRefused> {
     // Transactions with attached blobs do not decode, and get the same error.
     if raw.first() == Some(&BLOB) {
         return Err(TxRefused::Blob);
     }
     let envelope = signed::decode(&raw)?;
-    if alloy_consensus::Transaction::chain_id(&envelope).is_none() {
+    let sender = signed::recover(&envelope, Malleable::Refused);
+    if envelope.chain_id().is_none() && !sender.as_ref().is_ok_and(|sender| deploys_createx(&envelope, *sender)) {
         return Err(TxRefused::Unprotected);
     }
-    let sender = signed::recover(&envelope, Malleable::Refused)?;
-    Ok(SignedTransaction { sender, raw })
+    Ok((SignedTransaction { sender: sender?, raw }, envelope.gas_limit()))
 }
 
 /// The type byte of a transaction with blobs (EIP-4844).
 const BLOB: u8 = 3;
 
-fn answer(id: Option<&RawValue>, error: &RpcError) -> Planned {
+fn answer(id: Option<&RawValue>, error: &RpcError) -> Item {
     let id = id.map_or("null", RawValue::get).to_owned();
-    (Item { id: Some(id), work: Work::Answer(error.member()) }, None)
+    Item { id: Some(id), work: Work::Answer(error.member()) }
 }

@@ -12,7 +12,8 @@ use super::emitters::Emitters;
 use super::error::{RpcError, too_large, too_much};
 use super::json::{ANSWER_BYTES_MAX, Json, is_too_large};
 use super::params::BlockId;
-use super::viewer::Viewer;
+use super::viewer::{Proof, Viewer};
+use crate::access_rules::revision::Revision;
 use crate::error::StateError;
 use crate::execution::public_calls::read_sender;
 use crate::formats::block::{Block, Position};
@@ -56,7 +57,7 @@ pub(crate) struct Reader<'a> {
     pub(crate) now: Time,
     pub(crate) actor: ActorFacts,
     /// An invalid credential fails only the methods that depend on it, so that tools can still connect and log in.
-    viewer: Result<Viewer, RpcError>,
+    proof: Result<Proof, RpcError>,
     /// The remaining gas for the batch's calls, estimates and rules.
     pub(crate) gas_left: Cell<u64>,
     /// The remaining number of records that the batch may read, see [`Reader::count_read`].
@@ -89,7 +90,7 @@ impl<'a> Reader<'a> {
         store: Store<'a, State>,
         now: Time,
         actor: ActorFacts,
-        viewer: Result<Viewer, RpcError>,
+        proof: Result<Proof, RpcError>,
     ) -> Self {
         Self {
             name,
@@ -97,7 +98,7 @@ impl<'a> Reader<'a> {
             store,
             now,
             actor,
-            viewer,
+            proof,
             gas_left: Cell::new(BATCH_GAS_MAX),
             reads_left: Cell::new(BATCH_READS_MAX),
             written: Cell::new(0),
@@ -116,7 +117,7 @@ impl<'a> Reader<'a> {
         let instance =
             Instance { kind: Kind::Live { empty_blocks: 0, policy: Policy::Transparent }, ..self.instance.clone() };
         let store = Store { maps: &maps, codes: &CodeCache::default(), ..self.store };
-        let viewer = Ok(Viewer::new(&instance, self.actor.id));
+        let proof = Ok(Viewer::new(&instance, self.actor.id).into());
         let public_store = Store { codes: store.codes, ..self.store };
         let public_viewer = Viewer::new(self.instance, self.actor.id);
         let sender = read_sender(store::revision(self.store.view), id, public_viewer.default_sender());
@@ -125,7 +126,7 @@ impl<'a> Reader<'a> {
             gas_left: self.gas_left.clone(),
             reads_left: self.reads_left.clone(),
             written: self.written.clone(),
-            ..Reader::new((self.name, &instance), store, self.now, self.actor, viewer)
+            ..Reader::new((self.name, &instance), store, self.now, self.actor, proof)
         };
         let result = read(&group);
         self.gas_left.set(group.gas_left.get());
@@ -134,9 +135,31 @@ impl<'a> Reader<'a> {
         result
     }
 
-    /// Who reads.
+    /// Who reads. With several logins, this is the first.
     pub(crate) fn viewer(&self) -> Result<Viewer, RpcError> {
-        self.viewer.clone()
+        Ok(self.proof()?.viewer)
+    }
+
+    /// One viewer for each login, or the one without a login.
+    pub(super) fn viewers(&self) -> Result<impl Iterator<Item = Viewer>, RpcError> {
+        let proof = self.proof()?;
+        Ok(proof.viewer.and_others(&proof.further_accounts))
+    }
+
+    /// The viewer whose login is for `account`, or else the first.
+    pub(super) fn viewer_for(&self, account: Address) -> Result<Viewer, RpcError> {
+        let own = self.viewers()?.find(|viewer| viewer.account == Some(account));
+        own.map_or_else(|| self.viewer(), Ok)
+    }
+
+    /// What the batch's credential proves.
+    pub(super) fn proof(&self) -> Result<&Proof, RpcError> {
+        self.proof.as_ref().map_err(RpcError::clone)
+    }
+
+    /// Whether members have chosen revision 4 or a later one. Until then, answers stay as release 0.2.0 gives them.
+    pub(super) fn has_revision_4(&self) -> bool {
+        Revision::of(store::revision(self.store.view)) >= Some(Revision::Fourth)
     }
 
     /// Refuses a `method` that shows the storage of contracts, or all their logs, unless the viewer may read everything.

@@ -1,5 +1,6 @@
 //! A state in memory on top of a committed one, for calls, simulations and traces.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use alloy_consensus::Header;
@@ -11,7 +12,9 @@ use revm::primitives::hardfork::SpecId;
 use revm::state::{AccountInfo, Bytecode, EvmState};
 use synod_kv::State;
 
+use super::slots;
 use super::viewer::Viewer;
+use crate::access_rules::entry_point::is_entry_point;
 use crate::error::StateError;
 use crate::formats::live_header::parent_slot;
 use crate::state::settle::is_removed;
@@ -21,6 +24,10 @@ use crate::state::store::Store;
 pub(super) struct Scratch<'a> {
     pub(super) store: Store<'a, State>,
     viewer: Viewer,
+    /// Whether hidden storage is unreadable: see [`super::blind`].
+    pub(super) is_blind: bool,
+    /// The results of [`Self::is_public_entry_point`], so that a call searches each code once.
+    entry_points: RefCell<BTreeMap<Address, bool>>,
     /// `None` for a removed account.
     pub(super) accounts: BTreeMap<Address, Option<Changed>>,
     /// The hashes of simulated blocks.
@@ -38,7 +45,14 @@ pub(super) struct Changed {
 
 impl<'a> Scratch<'a> {
     pub(super) const fn new(store: Store<'a, State>, viewer: Viewer) -> Self {
-        Self { store, viewer, accounts: BTreeMap::new(), block_hashes: BTreeMap::new() }
+        Self {
+            store,
+            viewer,
+            is_blind: false,
+            entry_points: RefCell::new(BTreeMap::new()),
+            accounts: BTreeMap::new(),
+            block_hashes: BTreeMap::new(),
+        }
     }
 
     /// The state as the EVM reads it.
@@ -53,6 +67,48 @@ impl<'a> Scratch<'a> {
             self.accounts.insert(address, Some(Changed { info, slots: BTreeMap::new(), keeps_storage: true }));
         }
         Ok(self.accounts.entry(address).or_default().get_or_insert_default())
+    }
+
+    /// Adds the balance of the account of another login.
+    pub(super) fn show_balance_of(&mut self, login: Viewer) -> Result<(), StateError> {
+        if let Some(account) = login.account
+            && let Some(info) = login.info(&self.store, account)?
+        {
+            self.change(account)?.info = info;
+        }
+        Ok(())
+    }
+
+    /// Whether `address` is an EntryPoint with its preset, under which everyone reads all that it stores: deposits and nonces.
+    pub(super) fn is_public_entry_point(&self, address: Address) -> Result<bool, StateError> {
+        if let Some(known) = self.entry_points.borrow().get(&address) {
+            return Ok(*known);
+        }
+        let is_public = self.judge_entry_point(address)?;
+        self.entry_points.borrow_mut().insert(address, is_public);
+        Ok(is_public)
+    }
+
+    fn judge_entry_point(&self, address: Address) -> Result<bool, StateError> {
+        // The latest rules decide, as for each call.
+        let latest = Store { before: None, ..self.store };
+        let records = latest.records();
+        let Some(preset) = records.entry_point_table()? else { return Ok(false) };
+        // The code of an account that delegates to an EntryPoint (EIP-7702) is no EntryPoint, and its storage may have other data.
+        let Some(code_hash) = latest.account(address)?.and_then(|account| account.code_hash) else { return Ok(false) };
+        let has_other_table = records.table(address, code_hash)?.is_some_and(|table| table != preset);
+        Ok(!has_other_table && is_entry_point(latest.code(code_hash)?.original_byte_slice()))
+    }
+
+    fn committed_slot(&self, address: Address, slot: U256) -> Result<U256, StateError> {
+        if !self.is_blind {
+            return self.store.slot(address, slot);
+        }
+        match slots::public(&self.store, address, slot)? {
+            Some(word) => Ok(word),
+            None if self.is_public_entry_point(address)? => self.store.slot(address, slot),
+            None => Err(StateError::Hidden),
+        }
     }
 
     /// Keeps the changes of a run, like [`crate::state::settle`].
@@ -97,7 +153,7 @@ impl DatabaseRef for Scratch<'_> {
     fn storage_ref(&self, address: Address, slot: U256) -> Result<U256, StateError> {
         match self.accounts.get(&address) {
             Some(Some(changed)) if changed.slots.contains_key(&slot) => Ok(changed.slots[&slot]),
-            Some(Some(Changed { keeps_storage: true, .. })) | None => self.store.slot(address, slot),
+            Some(Some(Changed { keeps_storage: true, .. })) | None => self.committed_slot(address, slot),
             Some(_) => Ok(U256::ZERO),
         }
     }

@@ -1,8 +1,8 @@
-//! `eth_call`, `eth_estimateGas` and `eth_createAccessList`: simulated transactions.
+//! `eth_call` and `eth_createAccessList`: simulated transactions.
 //!
 //! On a confidential instance, contracts protect their views with `msg.sender`, so a caller must prove its `from`. Tools
 //! also send `from` without any proof. Such a call runs from an [address without a key](super::viewer::Viewer::default_sender),
-//! and is refused if a contract looks at the sender. Such an estimate is a constant, because gas is free.
+//! and is refused if a contract looks at the sender.
 
 use alloy_consensus::TxType;
 use alloy_eips::eip2930::AccessList;
@@ -17,11 +17,8 @@ use super::multicall::KeepSender;
 use super::overrides::Overrides;
 use super::params::{BlockId, Quantity64};
 use super::reader::Reader;
-use super::record_date;
-use super::simulation::{Simulation, TRANSFER_GAS, call_gas_max, is_recent, output};
-
-/// The allowed overestimate in thousandths, as in geth. It also covers small differences from the later transaction.
-const ESTIMATE_ERROR_PER_MILLE: u64 = 15;
+use super::simulation::{Simulation, call_gas_max, is_recent, output};
+use super::{blind, record_date, refusals};
 
 /// `eth_call`: the output of the call.
 pub(crate) fn call(
@@ -30,12 +27,25 @@ pub(crate) fn call(
     block: BlockId,
     overrides: Overrides,
 ) -> Result<Bytes, RpcError> {
-    if is_at_record_date(reader, block)? {
-        return record_date::call(reader, object, block);
+    let called = if overrides.is_empty() && is_at_record_date(reader, block)? {
+        record_date::call(reader, object, block)
+    } else {
+        Simulation::new(reader, object, block, overrides, call_gas_max(reader.instance)).and_then(run)
+    };
+    called.map_err(|error| refusals::explain(reader, error))
+}
+
+fn run(mut simulation: Simulation<'_>) -> Result<Bytes, RpcError> {
+    if !simulation.scratch.is_blind {
+        let mut keep_sender = KeepSender::of(&simulation)?;
+        let result =
+            if keep_sender.is_enabled { simulation.view(Some(&mut keep_sender))? } else { simulation.view(None)? };
+        if !simulation.has_refused_preview.get() {
+            return output(result);
+        }
+        simulation.scratch.is_blind = true;
     }
-    let simulation = Simulation::new(reader, object, block, overrides, call_gas_max(reader.instance))?;
-    let mut keep_sender = KeepSender::of(&simulation)?;
-    output(if keep_sender.is_enabled { simulation.view(Some(&mut keep_sender))? } else { simulation.view(None)? })
+    output(blind::view(&simulation)?)
 }
 
 /// Whether the state after the block `id` is too old for an ordinary call of this reader, and the instance has access rules.
@@ -45,48 +55,6 @@ fn is_at_record_date(reader: &Reader<'_>, id: BlockId) -> Result<bool, RpcError>
         return Ok(false);
     }
     Ok(reader.store.records().options()?.is_some() && !is_recent(reader, id)?)
-}
-
-/// `eth_estimateGas`: a gas limit slightly above the minimum for success.
-pub(crate) fn estimate_gas(
-    reader: &Reader<'_>,
-    object: CallObject,
-    block: BlockId,
-    overrides: Overrides,
-) -> Result<u64, RpcError> {
-    let simulation = Simulation::new(reader, object, block, overrides, reader.instance.limits.gas_limit)?;
-    let mut high = simulation.tx.gas_limit;
-    if simulation.unproven().is_some() {
-        // Tools add a margin, and the result must stay within the limit.
-        let ample = high.min(reader.instance.limits.gas_limit / 2);
-        return Ok(if simulation.is_plain_transfer()? { TRANSFER_GAS } else { ample });
-    }
-    if simulation.is_plain_transfer()? && high >= TRANSFER_GAS {
-        simulation.ask(TRANSFER_GAS)?;
-        return Ok(TRANSFER_GAS);
-    }
-    let gas = match simulation.ask(high)? {
-        ExecutionResult::Success { gas, .. } => gas,
-        ExecutionResult::Revert { output, .. } => return Err(RpcError::reverted(output)),
-        ExecutionResult::Halt { reason: revm::context::result::HaltReason::OutOfGas(_), .. } => {
-            return Err(RpcError::server(format!("gas required exceeds allowance ({high})")));
-        }
-        ExecutionResult::Halt { reason, .. } => return Err(RpcError::halted(&reason)),
-    };
-
-    // Less than the used gas never suffices. Refunds, and the 64th that each call retains (EIP-150), may require more.
-    let mut low = gas.tx_gas_used().saturating_sub(1);
-    let likely = (gas.total_gas_spent() + CALL_STIPEND).saturating_mul(64) / 63;
-    if likely < high {
-        if simulation.succeeds(likely)? { high = likely } else { low = likely }
-    }
-    // Each iteration halves the gap or better, so there are at most 64.
-    while low + 1 < high && (high - low) * 1_000 > high * ESTIMATE_ERROR_PER_MILLE {
-        // The minimum is usually close to the used gas, so try low values first.
-        let middle = (low + (high - low) / 2).min(low.saturating_mul(2).max(1));
-        if simulation.succeeds(middle)? { high = middle } else { low = middle }
-    }
-    Ok(high)
 }
 
 /// `eth_createAccessList`: the accounts and slots that the call uses, and its result with that list.
@@ -114,6 +82,3 @@ pub(super) fn create_access_list(
         simulation.tx.tx_type = simulation.tx.tx_type.max(TxType::Eip2930 as u8);
     }
 }
-
-/// The additional gas of the callee in a call with value.
-const CALL_STIPEND: u64 = 2_300;

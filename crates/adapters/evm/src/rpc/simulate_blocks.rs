@@ -141,7 +141,12 @@ pub(super) fn simulate(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json
         check_recent(reader, id)?;
         vec![only_next(requests, request.trace_transfers, &base, reader.now.seconds())?]
     };
-    let current = Simulation::in_block(reader, Scratch::new(store, reader.viewer()?), &parent.header);
+    let mut scratch = Scratch::new(store, reader.viewer()?);
+    // Each logged-in account may send, so each needs its balance.
+    for viewer in reader.viewers()?.skip(1) {
+        scratch.show_balance_of(viewer)?;
+    }
+    let current = Simulation::in_block(reader, scratch, &parent.header);
     let trie = StateTrie::load(reader, store.before)?;
     let mut simulator = Simulator { request, current, trie, gas_left: call_gas_max(reader.instance) };
     json.list(|json| {
@@ -280,7 +285,7 @@ impl Simulator<'_> {
                 format!("block gas limit reached: remaining: {room}, required: {asked}"),
             ));
         }
-        let (sender, unproven) = object.sender(reader.viewer()?)?;
+        let (sender, unproven) = object.sender(object.logged_in_viewer(reader)?)?;
         if let Some(from) = unproven {
             return Err(RpcError::unauthorized(format!(
                 "{from} is not proven; log in with synod_login, or omit `from`"

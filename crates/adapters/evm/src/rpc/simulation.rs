@@ -1,5 +1,6 @@
 //! A call with its state and its block, ready to run any number of times. Calls, estimates, traces and simulated blocks use it.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use alloy_consensus::Header;
@@ -50,6 +51,8 @@ pub(super) struct Simulation<'a> {
     pub(super) tx: TxEnv,
     /// The `from` that the caller has not proven. The call then runs from the default sender of the viewer.
     unproven: Option<Address>,
+    /// Whether a run has met the closed preview of an EntryPoint.
+    pub(super) has_refused_preview: Cell<bool>,
     /// Set within a privacy group that may call public contracts.
     public: Option<PublicContracts<'a>>,
     /// `None` within a privacy group, whose state has no access rules.
@@ -134,6 +137,7 @@ impl<'a> Simulation<'a> {
             refusal: is_beyond.then_some(BEYOND_LIMITS),
         });
         let mut scratch = Scratch::new(store, viewer);
+        scratch.is_blind = !viewer.sees_all && !overrides.is_empty();
         let mut header = header(reader, &mut scratch, id)?;
         if must_be_recent || is_limited && !is_beyond {
             // On a quiet chain, a recently replaced block may be old. Access that has expired since must not return.
@@ -164,7 +168,18 @@ impl<'a> Simulation<'a> {
         let state = overrides.state.unwrap_or_default();
         let precompiles = state.precompiles(fork)?;
         state.apply(&mut scratch)?;
-        Ok(Self { reader, scratch, block, cfg, precompiles, tx, unproven, public, gate_source: GateSource::of(reader) })
+        Ok(Self {
+            reader,
+            scratch,
+            block,
+            cfg,
+            precompiles,
+            tx,
+            unproven,
+            has_refused_preview: Cell::new(false),
+            public,
+            gate_source: GateSource::of(reader),
+        })
     }
 
     /// A call with which a node examines `contract`. If the viewer manages it, its table does not apply: the viewer could remove that anyway.
@@ -194,6 +209,7 @@ impl<'a> Simulation<'a> {
             precompiles: Precompiles::new(fork),
             tx: TxEnv::default(),
             unproven: None,
+            has_refused_preview: Cell::new(false),
             public: None,
             gate_source: GateSource::of(reader),
         }
@@ -208,7 +224,12 @@ impl<'a> Simulation<'a> {
     /// The gate for one run; `None` if the state has no access rules.
     pub(super) fn gate(&self) -> Result<Option<Gate<'_>>, StateError> {
         let Some(GateSource { store, initiator, now }) = &self.gate_source else { return Ok(None) };
-        Gate::new(store.records(), *initiator, *now)
+        let mut gate = Gate::new(store.records(), *initiator, *now)?;
+        // A blind call has no data to protect. And with the code of a chosen caller, a table's decision would show whom that account has named.
+        if let Some(gate) = gate.as_mut().filter(|_| self.scratch.is_blind) {
+            gate.options.is_enforced = false;
+        }
+        Ok(gate)
     }
 
     /// Runs the call as `eth_call` does. An inspector may direct its frames, but must show nothing of them to the viewer.
@@ -300,7 +321,10 @@ impl<'a> Simulation<'a> {
             }
             None => evm::run(database, cfg, block, precompiles, tx, marks),
         };
-        self.reader.spend_gas(meter.take().max(TRANSFER_GAS));
+        // A run that ends with an error of the state does not report its gas.
+        let unreported_gas = if matches!(outcome, Err(RunError::Database(_))) { gas_limit } else { 0 };
+        self.reader.spend_gas(meter.take().max(TRANSFER_GAS) + unreported_gas);
+        self.has_refused_preview.set(marks.has_refused_preview);
         if let Some(from) = self.unproven
             && (marks.has_seen_sender || !self.tx.value.is_zero())
         {

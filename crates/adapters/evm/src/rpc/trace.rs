@@ -57,9 +57,9 @@ pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
     match method {
         "debug_traceTransaction" => {
             let found = Visible::of(reader)?.transaction(TransactionId::Hash(params.required::<Word>(0)?.0))?;
-            let VisibleTransaction { block, index, stored, .. } =
+            let VisibleTransaction { block, index, stored, hash, .. } =
                 found.ok_or_else(|| RpcError::server("transaction not found"))?;
-            trace_transaction(reader, (&block, index, &stored), &options, json)
+            trace_transaction(reader, &block, (index, &stored, hash), &options, json)
         }
         "debug_traceCall" => {
             let (overrides, block): (Overrides, _) = (params.optional(2)?.unwrap_or_default(), tag(params, 1)?);
@@ -70,7 +70,7 @@ pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
             let simulation = Simulation::new(reader, params.required(0)?, block, overrides, gas_max)?;
             let Some(outer) = outer else { return trace(&simulation, &options.options, json).map(drop) };
             let (outcome, logs) = simulation.observe()?.map_err(|error| simulation.refused(error))?;
-            outer.write(json, (&simulation.tx, &outcome.result), &logs, true)
+            outer.write(reader, json, (&simulation.tx, &outcome.result), &logs, true)
         }
         _ => {
             let block = reader.block(params.required(0)?)?.ok_or_else(|| RpcError::server("block not found"))?;
@@ -117,17 +117,11 @@ fn trace_block(reader: &Reader<'_>, block: &Block, options: &Asked, json: &mut J
         transactions.into_iter().try_for_each(|(index, stored, hash)| {
             json.object(|json| {
                 json.name("txHash").data(hash.as_slice());
-                if options.outer.is_some() && own_receipt(reader, block, index)?.is_none() {
-                    json.name("error").text(NOT_OWN);
-                    return Ok(());
-                }
-                trace_transaction(reader, (block, index, &stored), options, json.name("result"))
+                trace_transaction(reader, block, (index, &stored, hash), options, json.name("result"))
             })
         })
     })
 }
-
-const NOT_OWN: &str = "on a confidential network, only its submitter, its sender and auditors may trace a transaction";
 
 /// The receipt of a visible transaction, if the viewer is its submitter or its sender, or sees all.
 fn own_receipt(reader: &Reader<'_>, block: &Block, index: u32) -> Result<Option<Receipt>, RpcError> {
@@ -138,13 +132,22 @@ fn own_receipt(reader: &Reader<'_>, block: &Block, index: u32) -> Result<Option<
 
 fn trace_transaction(
     reader: &Reader<'_>,
-    (block, index, stored): (&Block, u32, &SignedTransaction),
+    block: &Block,
+    (index, stored, hash): (u32, &SignedTransaction, B256),
     Asked { options, outer }: &Asked,
     json: &mut Json,
 ) -> Result<(), RpcError> {
     let (instance, viewer) = (reader.instance, reader.viewer()?);
-    let receipt = own_receipt(reader, block, index)?.ok_or_else(|| RpcError::unauthorized(NOT_OWN))?;
     let envelope = signed::decode(&stored.raw).map_err(|_| StateError::Damaged("transaction"))?;
+    // No signed transaction has the sender zero. Each lookup of a foreign receipt is padded, so a blank transaction saves it.
+    let is_blank = outer.is_some() && stored.sender.is_zero();
+    let own_receipt = if is_blank { None } else { own_receipt(reader, block, index)? };
+    let Some(receipt) = own_receipt else {
+        let outer = outer.expect("a viewer that sees all owns each transaction");
+        let needs_receipt = outer.with_logs || !is_blank;
+        let visible = if needs_receipt { Visible::of(reader)?.receipt(hash)? } else { None };
+        return outer.write_foreign(json, (stored.sender, &envelope), visible.map(|visible| visible.receipt));
+    };
     let store = Store { before: Some(receipt.seqno.unwrap_or(block.begins)), ..reader.store };
     // The transaction has seen all balances.
     let scratch = Scratch::new(store, Viewer { sees_all: true, ..viewer });
@@ -176,8 +179,9 @@ fn trace_transaction(
         None => trace(&simulation, options, json)?,
         Some(outer) => {
             let result = simulation.inspect(&mut NoOpInspector)?.result;
-            let logs = Visible::of(reader)?.own_logs(&receipt)?;
-            outer.write(json, (&simulation.tx, &result), &logs, viewer.account == Some(stored.sender))?;
+            let visible = Visible::of(reader)?;
+            let logs = visible.own_logs(&receipt)?;
+            outer.write(reader, json, (&simulation.tx, &result), &logs, visible.has_login(stored.sender))?;
             result
         }
     };

@@ -265,7 +265,7 @@ const EMPTY: B256 = B256::ZERO;
 
 const HOLDER: Address = address!("0x000000000000000000000000000000000000c0c1");
 const OTHER_HOLDER: Address = address!("0x000000000000000000000000000000000000c0c2");
-const RIVAL: Address = address!("0x000000000000000000000000000000000000c0c3");
+pub(super) const RIVAL: Address = address!("0x000000000000000000000000000000000000c0c3");
 
 /// An ID that no real token is likely to have.
 const TOKEN_ID: U256 = uint!(0xc0c0_c0c0_c0c0_c0c0_U256);

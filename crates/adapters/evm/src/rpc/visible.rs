@@ -9,18 +9,19 @@
 //!
 //! Indexers join each log to its transaction. So the reader of a log gets transaction and receipt *blank*: with hash, position and status only.
 //!
-//! A hidden record is `None` here, or missing from a list, like one that does not exist.
+//! A hidden record is `None` here, or missing from a list, like one that does not exist. [`super::allowance`] says what happens if the rules
+//! of a block take too much work.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use alloy_consensus::proofs::ordered_trie_root_encoded;
 use alloy_consensus::{Header, SignableTransaction as _, TxLegacy};
 use alloy_eips::eip2718::Encodable2718 as _;
 use alloy_primitives::{Address, B256, Bloom, Log, Signature, U256, keccak256};
-use synod_types::{ActorId, Seqno};
-use synod_worker::{Readers, may_read};
+use synod_types::Seqno;
 
+use super::allowance::Allowance;
 use super::error::RpcError;
 use super::params::{Params, Quantity64};
 use super::reader::Reader;
@@ -37,6 +38,8 @@ use crate::formats::signed::{Envelope, SignedTransaction};
 pub(super) struct Visible<'a> {
     pub(super) reader: &'a Reader<'a>,
     pub(super) viewer: Viewer,
+    /// The accounts of further logins. A record is visible if one of the logins may read it.
+    further_accounts: &'a [Address],
 }
 
 /// How a request names a transaction.
@@ -95,16 +98,24 @@ pub(super) fn has_partial_header(instance: &Instance, block: &Block) -> bool {
         && (instance.is_confidential() || block.transactions > 0)
 }
 
-/// The parts of a reader set that depend on the viewer's account.
-enum Rule<'a> {
-    Account(Address),
-    CanReadTx(&'a Parties, Option<Seqno>),
+/// What a request needs of a block.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Need {
+    /// The list may lack undecided transactions. The full bloom shows that.
+    Header,
+    Transactions,
 }
 
 impl<'a> Visible<'a> {
-    /// The transactions, receipts and logs that the viewer of the batch may read.
+    /// The transactions, receipts and logs that the logins of the batch may read.
     pub(super) fn of(reader: &'a Reader<'a>) -> Result<Self, RpcError> {
-        Ok(Self { reader, viewer: reader.viewer()? })
+        let proof = reader.proof()?;
+        Ok(Self { reader, viewer: proof.viewer, further_accounts: &proof.further_accounts })
+    }
+
+    /// Those that `viewer` may read.
+    pub(super) const fn of_one(reader: &'a Reader<'a>, viewer: Viewer) -> Self {
+        Self { reader, viewer, further_accounts: &[] }
     }
 
     /// One transaction.
@@ -115,7 +126,7 @@ impl<'a> Visible<'a> {
                 && let receipt = self.reader.receipt(at)?
                 && !self.may_read_transaction(&receipt)?
             {
-                let (receipt, _) = self.without_hidden_logs(receipt, &[], &mut Allowance::default())?;
+                let (receipt, _) = self.without_hidden_logs(receipt, &[], &mut Allowance::for_logs(self.reader))?;
                 let (stored, hash) = (blank_transaction(self.reader.instance), receipt.hash);
                 let blank = VisibleTransaction { block, index: at.index, stored, hash, is_blank: true };
                 return Ok((!receipt.logs.is_empty()).then_some(blank));
@@ -130,7 +141,7 @@ impl<'a> Visible<'a> {
     /// The receipt of one transaction.
     pub(super) fn receipt(&self, hash: B256) -> Result<Option<VisibleReceipt>, RpcError> {
         let lookup = || match self.find(TransactionId::Hash(hash))? {
-            Some((block, at)) => self.receipt_at(block, at.index, &mut Allowance::default()),
+            Some((block, at)) => self.receipt_at(block, at.index, &mut Allowance::for_logs(self.reader)),
             None => Ok(None),
         };
         // Tools ask for the receipt of each transaction that they send. Its gas shows them the size of any hidden logs anyway.
@@ -177,8 +188,8 @@ impl<'a> Visible<'a> {
     ///
     /// go-ethereum refuses a block unless its transactions and their root are both empty, or neither. Indexers skip blocks by
     /// their bloom.
-    pub(super) fn block(&self, block: &Block) -> Result<VisibleBlock, RpcError> {
-        self.padded(|| self.recompute(block))
+    pub(super) fn block(&self, block: &Block, need: Need) -> Result<VisibleBlock, RpcError> {
+        self.padded(|| self.recompute(block, need))
     }
 
     /// Passes the receipts of [`Self::transactions`] to `visit`, one at a time, because each may take megabytes.
@@ -187,11 +198,21 @@ impl<'a> Visible<'a> {
         block: &Rc<Block>,
         mut visit: impl FnMut(VisibleReceipt) -> Result<(), RpcError>,
     ) -> Result<(), RpcError> {
-        let mut allowance = Allowance::default();
-        let load = |listed: Listed| {
-            self.receipt_at(Rc::clone(block), listed.index, &mut allowance)?.map_or(Ok(()), &mut visit)
-        };
-        self.padded(|| self.list(block)?.into_iter().try_for_each(load))
+        let mut allowance = Allowance::for_logs(self.reader);
+        self.padded(|| {
+            // Before revision 4, the list's allowance decides which receipts are missing.
+            let indexes: Vec<u32> = if self.reader.has_revision_4() {
+                (0..block.transactions).collect()
+            } else {
+                self.list(block)?.iter().map(|listed| listed.index).collect()
+            };
+            for index in indexes {
+                if let Some(receipt) = self.receipt_at(Rc::clone(block), index, &mut allowance)? {
+                    visit(receipt)?;
+                }
+            }
+            Ok(())
+        })
     }
 
     /// The receipt at `at` with the visible logs of `contracts`, and the indexes of these logs. `contracts` is sorted. If
@@ -215,22 +236,19 @@ impl<'a> Visible<'a> {
         allowance: &mut Allowance,
     ) -> Result<(Receipt, Vec<u64>), RpcError> {
         let parties = receipt.parties.filter(|_| !self.viewer.sees_all);
-        let is_own = self.is_own(&receipt);
         let (mut indexes, mut emitter, mut next_index) = (Vec::new(), None, 0);
         for (place, log) in (receipt.first_log..).zip(std::mem::take(&mut receipt.logs)) {
             if emitter.replace(log.address) != Some(log.address) {
                 next_index = place;
             }
             let emission = Emission { is_guarded: receipt.guarded.contains(&log.address), seqno: receipt.seqno };
-            let check = |relation| rules::can_read_log(self.reader, self.viewer, relation, &log, emission);
-            let is_visible = match parties {
+            let is_visible = match &parties {
                 _ if !contracts.is_empty() && contracts.binary_search(&log.address).is_err() => false,
                 None => true,
-                Some(Parties { sender, .. }) if is_own => check(Relation::Own { sender })?,
-                Some(Parties { submitter, .. }) if contracts.is_empty() => {
-                    allowance.spend(self.reader, submitter, || check(Relation::Foreign))?
+                Some(parties) => {
+                    let allowance = contracts.is_empty().then_some(&mut *allowance);
+                    self.may_read_log(parties, &log, emission, allowance)?
                 }
-                Some(_) => check(Relation::Foreign)?,
             };
             if is_visible {
                 receipt.logs.push(log);
@@ -241,19 +259,43 @@ impl<'a> Visible<'a> {
         Ok((receipt, indexes))
     }
 
+    /// Whether one of the logins may read `log`, of a transaction with these `parties`. Its owners use no allowance.
+    fn may_read_log(
+        &self,
+        parties: &Parties,
+        log: &Log,
+        emission: Emission,
+        mut allowance: Option<&mut Allowance>,
+    ) -> Result<bool, RpcError> {
+        self.any_viewer(|viewer| {
+            let check = |relation| rules::can_read_log(self.reader, viewer, relation, log, emission);
+            match &mut allowance {
+                _ if viewer.owns(parties) => check(Relation::Own { sender: parties.sender }),
+                Some(allowance) => allowance.spend(self.reader, parties.submitter, || check(Relation::Foreign)),
+                None => check(Relation::Foreign),
+            }
+        })
+    }
+
     /// Those of the logs of a simulated call that the viewer may read. It has not sent a transaction, so only rules count.
     pub(super) fn simulated_logs(&self, logs: &[Log], guarded: &BTreeSet<Address>) -> Result<Vec<Log>, RpcError> {
-        let visible = |log: &Log| {
-            let emission = Emission { is_guarded: guarded.contains(&log.address), seqno: None };
-            let is_visible = rules::can_read_log(self.reader, self.viewer, Relation::Simulated, log, emission);
-            is_visible.map(|is_visible| is_visible.then(|| log.clone())).transpose()
-        };
-        self.padded(|| logs.iter().filter_map(visible).collect())
+        self.padded(|| {
+            let mut visible = Vec::new();
+            for log in logs {
+                let emission = Emission { is_guarded: guarded.contains(&log.address), seqno: None };
+                if self
+                    .any_viewer(|viewer| rules::can_read_log(self.reader, viewer, Relation::Simulated, log, emission))?
+                {
+                    visible.push(log.clone());
+                }
+            }
+            Ok(visible)
+        })
     }
 
     /// The visible logs of a transaction that [is the viewer's own](Self::is_own).
     pub(super) fn own_logs(&self, receipt: &Receipt) -> Result<Vec<Log>, RpcError> {
-        Ok(self.without_hidden_logs(receipt.clone(), &[], &mut Allowance::default())?.0.logs)
+        Ok(self.without_hidden_logs(receipt.clone(), &[], &mut Allowance::for_logs(self.reader))?.0.logs)
     }
 
     /// Whether the viewer has submitted or sent the transaction of `receipt`, or nothing of it is hidden.
@@ -293,49 +335,81 @@ impl<'a> Visible<'a> {
             return Ok(hashes.map(|(index, hash)| Listed { index, hash, is_blank: false }).collect());
         }
         let mut listed = Vec::new();
-        let (mut for_list, mut for_logs) = (Allowance::default(), Allowance::default());
+        let mut for_list = Allowance::for_list(self.reader);
+        let mut for_logs = Allowance::for_list(self.reader);
         for index in 0..block.transactions {
+            let undecided_before = for_list.undecided_count + for_logs.undecided_count;
             let receipt = self.reader.receipt(Position { block: block.header.number, index })?;
             let hash = receipt.hash;
             let is_blank = !self.is_listed(&receipt, &mut for_list)?;
-            if !is_blank || !self.without_hidden_logs(receipt, &[], &mut for_logs)?.0.logs.is_empty() {
+            let is_visible = !is_blank || !self.without_hidden_logs(receipt, &[], &mut for_logs)?.0.logs.is_empty();
+            let is_undecided = for_list.undecided_count + for_logs.undecided_count > undecided_before;
+            if is_visible || is_undecided && self.lists_undecided(Need::Transactions)? {
                 listed.push(Listed { index, hash, is_blank });
             }
         }
         Ok(listed)
     }
 
+    /// Whether the viewer gets the transaction of `receipt` whole.
     fn is_listed(&self, receipt: &Receipt, allowance: &mut Allowance) -> Result<bool, RpcError> {
         match self.hidden_parties(receipt) {
-            Some(parties) if self.viewer.account != Some(parties.recipient) => {
+            Some(parties) if !self.has_login(parties.recipient) => {
                 allowance.spend(self.reader, parties.submitter, || self.may_read_transaction(receipt))
             }
             _ => Ok(true),
         }
     }
 
-    fn recompute(&self, block: &Block) -> Result<VisibleBlock, RpcError> {
-        // A list of transactions and a search for logs each have their own allowance, and the header must agree with both.
-        let (mut for_list, mut for_logs) = (Allowance::default(), Allowance::default());
+    /// Whether a transaction whose records are [undecided](super::allowance) is in the list, as a blank one.
+    ///
+    /// That shows its hash. Each further login multiplies the work, so a reader could use them to exhaust the allowance of any submitter.
+    fn lists_undecided(&self, need: Need) -> Result<bool, RpcError> {
+        if !self.reader.has_revision_4() {
+            return Ok(false);
+        }
+        if self.further_accounts.is_empty() {
+            return Ok(true);
+        }
+        match need {
+            Need::Header => Ok(false),
+            Need::Transactions => {
+                Err(RpcError::limit("the rules of this block take too long to check for several logins; ask with one"))
+            }
+        }
+    }
+
+    fn recompute(&self, block: &Block, need: Need) -> Result<VisibleBlock, RpcError> {
+        // Before revision 4, a list of transactions and a search for logs each have their own allowance. The header must agree with both.
+        let mut for_list = Allowance::for_list(self.reader);
+        let mut for_logs = Allowance::for_list(self.reader);
         let mut transactions = Vec::new();
         let mut receipts = Vec::new();
         let mut logs_bloom = Bloom::ZERO;
         let mut permutations = 0;
         for index in 0..block.transactions {
+            let undecided_before = for_list.undecided_count + for_logs.undecided_count;
             let at = Position { block: block.header.number, index };
             let (receipt, _) = self.without_hidden_logs(self.reader.receipt(at)?, &[], &mut for_logs)?;
+            let hash = receipt.hash;
             let bloom = receipt.bloom();
             logs_bloom |= bloom;
             permutations += receipt.logs.iter().map(|log| 1 + log.topics().len() as u64).sum::<u64>();
             let is_blank = !self.is_listed(&receipt, &mut for_list)?;
+            let is_undecided = for_list.undecided_count + for_logs.undecided_count > undecided_before;
             if !is_blank || !receipt.logs.is_empty() {
-                let hash = receipt.hash;
                 let stored = self.load(block, &Listed { index, hash, is_blank })?;
                 let encoded = self.without_hidden_gas(receipt).encode_2718(&stored.raw, None, &bloom);
                 permutations += ((stored.raw.len() + encoded.len()) as u64).div_ceil(KECCAK_BLOCK_BYTES);
                 receipts.push(encoded);
                 transactions.push((index, stored, hash));
+            } else if is_undecided && self.lists_undecided(need)? {
+                // The root of the receipts leaves it out, because it would show its status.
+                transactions.push((index, blank_transaction(self.reader.instance), hash));
             }
+        }
+        if for_logs.undecided_count > 0 && self.reader.has_revision_4() {
+            logs_bloom = Bloom::repeat_byte(u8::MAX);
         }
         // Last, so that the logs of others cannot make a block unreadable.
         self.reader.spend_gas(permutations * KECCAK_BLOCK_WORK);
@@ -376,22 +450,34 @@ impl<'a> Visible<'a> {
     /// The parties of a transaction, unless the viewer may read all of it without asking a contract.
     fn hidden_parties<'p>(&self, receipt: &'p Receipt) -> Option<&'p Parties> {
         let parties = receipt.parties.as_ref().filter(|_| !self.viewer.sees_all)?;
-        let owners = [Readers::Actor(parties.submitter), Readers::Rule(Rule::Account(parties.sender))];
-        let is_owner = self.is_in(owners).expect("only the rules of contracts can fail");
+        let is_owner = self.viewers().any(|viewer| viewer.owns(parties));
         (!is_owner).then_some(parties)
     }
 
     fn may_read_transaction(&self, receipt: &Receipt) -> Result<bool, RpcError> {
         let Some(parties) = self.hidden_parties(receipt) else { return Ok(true) };
-        self.is_in([Rule::Account(parties.recipient), Rule::CanReadTx(parties, receipt.seqno)].map(Readers::Rule))
+        if self.has_login(parties.recipient) {
+            return Ok(true);
+        }
+        self.any_viewer(|viewer| rules::can_read_tx(self.reader, viewer, parties, receipt.seqno))
     }
 
-    fn is_in<'p>(&self, reader_set: impl IntoIterator<Item = Readers<Rule<'p>>>) -> Result<bool, RpcError> {
-        let Self { reader, viewer } = *self;
-        may_read(reader.store.view, viewer.actor, reader_set, |rule| match rule {
-            Rule::Account(account) => Ok(viewer.account == Some(account)),
-            Rule::CanReadTx(parties, seqno) => rules::can_read_tx(reader, viewer, parties, seqno),
-        })
+    /// Whether the request has proven `account`.
+    pub(super) fn has_login(&self, account: Address) -> bool {
+        self.viewers().any(|viewer| viewer.account == Some(account))
+    }
+
+    fn any_viewer(&self, mut may_read: impl FnMut(Viewer) -> Result<bool, RpcError>) -> Result<bool, RpcError> {
+        for viewer in self.viewers() {
+            if may_read(viewer)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn viewers(&self) -> impl Iterator<Item = Viewer> {
+        self.viewer.and_others(self.further_accounts)
     }
 }
 
@@ -402,28 +488,3 @@ fn blank_transaction(instance: &Instance) -> SignedTransaction {
     let envelope = Envelope::from(unsigned.into_signed(Signature::new(U256::from(5), U256::ONE, false)));
     SignedTransaction { sender: Address::ZERO, raw: envelope.encoded_2718().into() }
 }
-
-/// The gas that rules have used in one block, of contracts that the request has not named.
-///
-/// Each submitter has its own. So expensive rules hide only that submitter's records, and the block stays readable.
-#[derive(Default)]
-pub(super) struct Allowance(BTreeMap<ActorId, u64>);
-
-impl Allowance {
-    /// Runs `check`, or denies the read if the allowance of `submitter` is used up.
-    fn spend(
-        &mut self,
-        reader: &Reader<'_>,
-        submitter: ActorId,
-        check: impl FnOnce() -> Result<bool, RpcError>,
-    ) -> Result<bool, RpcError> {
-        let (spent, before) = (self.0.entry(submitter).or_default(), reader.gas_left.get());
-        let is_allowed = *spent < ALLOWANCE_GAS_FULL && check()?;
-        *spent += before - reader.gas_left.get();
-        Ok(is_allowed)
-    }
-}
-
-/// The gas that rules may use for one submitter's transactions in one block, unless a request names their
-/// contracts: enough for two thousand ordinary rules.
-const ALLOWANCE_GAS_FULL: u64 = 40_000_000;

@@ -20,15 +20,15 @@ const DECISION_GAS: u64 = 10_000;
 /// The rights of the actor that asks for a check.
 pub(super) struct Permission<'a> {
     reader: &'a Reader<'a>,
-    viewer: Viewer,
+    viewers: Vec<Viewer>,
     regulators: Vec<ActorId>,
     decisions: RefCell<BTreeMap<Address, bool>>,
 }
 
 impl<'a> Permission<'a> {
     pub(super) fn new(reader: &'a Reader<'a>, options: &Options) -> Result<Self, RpcError> {
-        let viewer = reader.viewer()?;
-        Ok(Self { reader, viewer, regulators: options.regulators.clone(), decisions: RefCell::default() })
+        let viewers = reader.viewers()?.collect();
+        Ok(Self { reader, viewers, regulators: options.regulators.clone(), decisions: RefCell::default() })
     }
 
     /// Whether the asker is a reader of `contract`, or could make itself one as its manager. The contract's own checks may still hide
@@ -37,22 +37,25 @@ impl<'a> Permission<'a> {
         if let Some(decision) = self.decisions.borrow().get(&contract) {
             return Ok(*decision);
         }
-        self.reader.spend_gas(DECISION_GAS);
-        let decision = self.viewer.sees_all || self.is_manager(contract)? || self.is_reader(contract)?;
+        self.reader.spend_gas(DECISION_GAS * self.viewers.len() as u64);
+        let mut decision = false;
+        for viewer in &self.viewers {
+            decision |= viewer.sees_all || self.is_manager(viewer, contract)? || self.is_reader(viewer, contract)?;
+        }
         self.decisions.borrow_mut().insert(contract, decision);
         Ok(decision)
     }
 
-    fn is_manager(&self, contract: Address) -> Result<bool, StateError> {
+    fn is_manager(&self, viewer: &Viewer, contract: Address) -> Result<bool, StateError> {
         let management = self.reader.store.records().management(contract)?;
-        let mut principals = self.viewer.account.map(Principal::from).into_iter().chain([self.viewer.actor.into()]);
+        let mut principals = viewer.account.map(Principal::from).into_iter().chain([viewer.actor.into()]);
         Ok(!management.is_pinned && principals.any(|principal| management.check_manager(principal).is_ok()))
     }
 
-    fn is_reader(&self, contract: Address) -> Result<bool, StateError> {
+    fn is_reader(&self, viewer: &Viewer, contract: Address) -> Result<bool, StateError> {
         let Some(table) = self.reader.store.table_of(contract)? else { return Ok(false) };
         let now = self.reader.now.seconds();
-        let mut caller = Caller::new(self.viewer.account, now).of(self.viewer.actor, &self.regulators);
+        let mut caller = Caller::new(viewer.account, now).of(viewer.actor, &self.regulators);
         // The empty rule admits only readers.
         let no_words = Words { topics: &[], data: &[] };
         caller.is_admitted(self.reader.store.records(), (contract, table), &Rule::default(), no_words)

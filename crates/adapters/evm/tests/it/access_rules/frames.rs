@@ -227,7 +227,7 @@ fn estimates_simulations_and_traces_are_checked() {
         assert!(!world.result(&org(READER), method, params).to_string().contains("may not call"), "{method}");
     }
     let overridden = json!([call, "latest", {desk.to_string(): {"balance": "0x1"}}]);
-    world.assert_unauthorized(&org(READER), "eth_call", overridden, "cannot override");
+    world.assert_unauthorized(&org(READER), "eth_call", overridden, "cannot read the storage");
     assert_eq!(world.call(&auditor(), desk, holders_position()), Ok(POSITION));
 }
 

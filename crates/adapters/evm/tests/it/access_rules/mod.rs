@@ -1,21 +1,27 @@
 //! Access rules beside contracts that check no caller themselves. An organisation and its account have the same number.
 
 mod code_changes;
+mod complete_answers;
 mod constant_gas;
 mod delegated_senders;
 mod deployers;
+mod estimates;
 mod event_proofs;
 mod events;
+mod fixed_addresses;
 mod frames;
 mod logins;
 mod managers;
 mod methods;
 mod multicall;
 mod named_readers;
+mod overrides;
 mod record_dates;
+mod refusals;
 mod registry;
 mod regulators;
 mod settings;
+mod several_logins;
 
 use std::time::Duration;
 

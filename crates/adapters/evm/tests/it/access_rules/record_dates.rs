@@ -113,7 +113,7 @@ fn a_call_on_an_old_state_only_reads() {
     let call = json!({"to": desk, "data": holders_position()});
     world.assert_unauthorized(&reader, "eth_estimateGas", json!([call, date]), "last 30 seconds");
     let overridden = json!([call, date, {desk.to_string(): {"balance": "0x1"}}]);
-    world.assert_unauthorized(&reader, "eth_call", overridden, "cannot override");
+    world.assert_unauthorized(&reader, "eth_call", overridden, "last 30 seconds");
 }
 
 #[test]

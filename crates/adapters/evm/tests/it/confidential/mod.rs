@@ -73,6 +73,13 @@ pub fn text(secret: B256, subject: u8) -> B256 {
     keccak256([secret.0, B256::with_last_byte(subject).0].concat())
 }
 
+impl Client {
+    /// The same organisation with its logins, and then those of `other`.
+    pub fn and(&self, other: &Self) -> Self {
+        Self { path: format!("{}{}", self.path, other.path.rsplit('/').next().unwrap()), actor: self.actor }
+    }
+}
+
 impl World {
     pub fn new() -> Self {
         Self::with(&settings("confidential"))

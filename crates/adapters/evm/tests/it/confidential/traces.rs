@@ -30,15 +30,18 @@ fn a_trace_is_the_outer_call_and_only_the_sender_gets_its_output() {
 }
 
 #[test]
-fn other_readers_of_a_transaction_get_no_trace() {
+fn other_readers_get_a_trace_without_gas_or_output() {
     let mut world = World::new();
     world.send(ADMIN, world.notes, allow(address(1).into_word().into(), org_word(2), true));
     let noted = world.send(1, world.notes, note(1, B256::ZERO));
     let number = world.receipt(&org(2), noted)["blockNumber"].take();
-    world.assert_unauthorized(&org(2), "debug_traceTransaction", json!([noted, calls()]), "only its submitter");
     let [own, foreign, hidden] =
         [1, 2, 3].map(|reader| world.result(&org(reader), "debug_traceBlockByNumber", json!([number, calls()])));
-    assert_eq!((&own[0]["result"]["type"], foreign[0]["error"].is_string(), hidden), (&json!("CALL"), true, json!([])));
+    let mut expected = own[0]["result"].clone();
+    assert_ne!(std::mem::replace(&mut expected["gasUsed"], "0x0".into()), "0x0");
+    assert!(expected.as_object_mut().unwrap().remove("logs").is_some(), "the rule hides the log from this reader");
+    assert_eq!((&foreign[0]["result"], hidden), (&expected, json!([])));
+    assert_eq!(world.result(&org(2), "debug_traceTransaction", json!([noted, calls()])), expected);
 }
 
 #[test]

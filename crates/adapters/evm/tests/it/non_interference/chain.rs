@@ -173,17 +173,23 @@ impl Chain {
 
     /// Proves the party's account for the first hour of the network.
     pub fn log_in(&mut self, party: Party) {
+        self.logins.remove(&party);
+        self.add_login(party, party);
+    }
+
+    /// Adds the account of `owner` to the logins of `party`.
+    pub fn add_login(&mut self, party: Party, owner: Party) {
         let nonce = self.result(party, "synod_nonce", &json!([]));
         let message = format!(
             "dapp.example wants you to sign in with your Ethereum account:\n{}\n\n{LOGIN_STATEMENT}\n\n\
              URI: https://dapp.example\nVersion: 1\nChain ID: {CHAIN_ID}\nNonce: {}\n\
              Issued At: 2023-11-14T22:13:20.000Z\nExpiration Time: 2023-11-14T23:13:20Z",
-            party.address(),
+            owner.address(),
             nonce.as_str().unwrap(),
         );
-        let signature = Wallet::new(party.0).sign(eip191_hash_message(&message));
+        let signature = Wallet::new(owner.0).sign(eip191_hash_message(&message));
         let token = self.result(party, "synod_login", &json!([message, hex::encode_prefixed(signature.as_bytes())]));
-        self.logins.insert(party, format!("main/t/{}", token.as_str().unwrap()));
+        self.logins.entry(party).or_insert_with(|| "main/t/".into()).push_str(token.as_str().unwrap());
     }
 
     /// Commits a transaction in a block of its own, and returns its hash. The transaction may revert.

@@ -24,6 +24,10 @@ struct Customer {
 
 impl Customer {
     fn new(chain: &mut Chain) -> Self {
+        Self::with_balance(chain, BALANCE)
+    }
+
+    fn with_balance(chain: &mut Chain, balance: u64) -> Self {
         let entry_point = chain.deploy(RIVAL, "EntryPoint7", &[]);
         let factory = chain.deploy(ISSUER, "SimpleAccountFactory7", &arguments![entry_point]);
         let creation = Message::new(factory, "createAccount(address,uint256)", &arguments![BUYER.address(), 0]);
@@ -31,7 +35,7 @@ impl Customer {
         chain.send(BUYER, creation);
         let token = chain.deploy(ISSUER, "Share", &[]);
         chain.protect(ISSUER, token, &json!({"preset": "erc20", "readers": [ISSUER.id()]}));
-        chain.send(ISSUER, Message::new(token, "mint(address,uint256)", &arguments![account, BALANCE]));
+        chain.send(ISSUER, Message::new(token, "mint(address,uint256)", &arguments![account, balance]));
         Self { entry_point, account, token }
     }
 
@@ -49,9 +53,31 @@ impl Customer {
 
     /// The call of `handleOps` with one operation that `signer` has signed.
     fn bundle(&self, chain: &mut Chain, signer: Party, nonce: u64, message: Message, paymaster: Bytes) -> Message {
+        self.bundle_with(chain, signer, (nonce, Bytes::new()), message, paymaster)
+    }
+
+    /// Like [`Self::bundle`], with the init code that creates the account.
+    fn bundle_with(
+        &self,
+        chain: &mut Chain,
+        signer: Party,
+        (nonce, init_code): (u64, Bytes),
+        message: Message,
+        paymaster: Bytes,
+    ) -> Message {
         let operation = |signature: Bytes| {
             let input = message.input.clone();
-            let fields = arguments![self.account, nonce, "", input, gas_limits(), 0, 0, paymaster.clone(), signature];
+            let fields = arguments![
+                self.account,
+                nonce,
+                init_code.clone(),
+                input,
+                gas_limits(),
+                0,
+                0,
+                paymaster.clone(),
+                signature
+            ];
             Argument::Tuple(fields.into())
         };
         let hashing =
@@ -156,7 +182,8 @@ fn each_version_keeps_only_its_previews_closed() {
         assert_eq!(chain.result(RIVAL, "access_getRules", &json!([entry_point]))["rules"]["preset"], "entry_point");
         let is_closed = |signature: &&String| {
             let call = call_object(Address::ZERO, &Message::new(entry_point, signature, &[]));
-            chain.rpc(RIVAL, "eth_call", &json!([call])).to_string().contains("access rules: ")
+            // `eth_call` would run a preview without hidden data.
+            chain.rpc(RIVAL, "eth_estimateGas", &json!([call])).to_string().contains("access rules: ")
         };
         let closed = artifact(name).functions.iter().filter(is_closed);
         let closed: Vec<_> = closed.map(|signature| signature.split('(').next().unwrap()).collect();
@@ -175,4 +202,77 @@ fn an_entry_point_is_protected_within_the_simulation_that_deploys_it() {
     let calls = [deployment, preview].map(|message| json!({"to": message.to, "data": message.input}));
     let blocks = chain.result(RIVAL, "eth_simulateV1", &json!([{"blockStateCalls": [{"calls": calls}]}]));
     assert!(blocks[0]["calls"][1]["error"]["message"].as_str().unwrap().contains("access rules: "), "{blocks}");
+}
+
+/// A bundler's preview of a payment: an override gives the EntryPoint the code of `EntryPointSimulations`, with a price of one wei and no signature.
+#[test]
+fn a_bundler_estimates_and_learns_nothing() {
+    let answers = [0, BALANCE].map(|balance| {
+        let mut chain = Chain::new();
+        let customer = Customer::with_balance(&mut chain, balance);
+        let limits = B256::from((U256::from(5_000_000) << 128) | U256::from(5_000_000));
+        let fees = B256::from((U256::ONE << 128) | U256::ONE);
+        let fields = arguments![customer.account, 0, "", customer.payment(30).input, limits, 0, fees, "", ""];
+        let signature = format!("simulateHandleOp({OPERATION},address,bytes)");
+        let simulations = chain.deploy(RIVAL, "EntryPointSimulations7", &[]);
+        let code = chain.result(RIVAL, "eth_getCode", &json!([simulations, "latest"]));
+        let preview = Message::new(
+            customer.entry_point,
+            &signature,
+            &arguments![Argument::Tuple(fields.into()), Address::ZERO, ""],
+        );
+        let overrides = json!({customer.entry_point.to_string(): {"code": code}});
+        chain.result(RIVAL, "eth_call", &json!([call_object(Address::ZERO, &preview), "latest", overrides]))
+    });
+    assert_eq!(answers[0], answers[1]);
+    let result: Bytes = serde_json::from_value(answers[0].clone()).unwrap();
+    let word = |index: usize| U256::from_be_slice(&result[32 * index..][..32]).to::<u64>();
+    // After its offset, the result has the gas of the validation, and the price of the whole operation.
+    assert!(word(1) > 500_000 && word(2) > 2_500_000, "{result}");
+}
+
+/// An operation that asks for a preview must not make the node skip the signatures of its bundle.
+#[test]
+fn the_simulation_of_a_bundle_is_never_a_preview() {
+    let mut chain = Chain::new();
+    let customer = Customer::new(&mut chain);
+    let preview =
+        Message::new(customer.entry_point, "delegateAndRevert(address,bytes)", &arguments![Address::ZERO, ""]);
+    let execute =
+        Message::new(customer.account, "execute(address,uint256,bytes)", &arguments![preview.to, 0, preview.input]);
+    let bundle = customer.bundle(&mut chain, BUYER, 0, execute, Bytes::new());
+    // The stand-in would need more gas than the operation has.
+    chain.result(RIVAL, "eth_call", &json!([call_object(Address::ZERO, &bundle)]));
+}
+
+#[test]
+fn a_bundler_does_not_manage_the_wallets_from_its_factory() {
+    let mut chain = Chain::with_access(&json!({"start_closed": true}));
+    let entry_point = chain.deploy(RIVAL, "EntryPoint7", &[]);
+    let factory = chain.deploy(RIVAL, "SimpleAccountFactory7", &arguments![entry_point]);
+    chain.protect(
+        RIVAL,
+        factory,
+        &json!({"readers": [RIVAL.id()], "functions": {"createAccount(address, uint256)": ["everyone"]}}),
+    );
+    let creation = Message::new(factory, "createAccount(address,uint256)", &arguments![BUYER.address(), 0]);
+    let account = Address::from_word(word_of(&mut chain, &creation));
+    let customer = Customer { entry_point, account, token: Address::ZERO };
+    let nothing = Message { to: account, input: Bytes::new() };
+    let init_code = Bytes::from([&factory[..], &creation.input].concat());
+    for (nonce, init_code) in [(0, init_code), (1, Bytes::new())] {
+        let bundle = customer.bundle_with(&mut chain, BUYER, (nonce, init_code), nothing.clone(), Bytes::new());
+        chain.send(RIVAL, bundle);
+    }
+    assert_eq!(chain.result(RIVAL, "access_getRules", &json!([account]))["manager"], account.to_string());
+}
+
+/// The factory's constructor could name its admin, and a wallet's its guardian.
+#[test]
+fn naming_the_sender_gives_no_power_over_smart_accounts() {
+    let mut chain = Chain::new();
+    let code = [&artifact("SimpleAccountFactory7").bytecode[..], &encode(&arguments![RIVAL.address()])].concat();
+    chain.send(RIVAL, Message { to: CREATE2_PROXY, input: [&B256::ZERO[..], &code].concat().into() });
+    let factory = CREATE2_PROXY.create2_from_code(B256::ZERO, code);
+    assert_eq!(chain.result(RIVAL, "access_getRules", &json!([factory]))["manager"], factory.to_string());
 }

@@ -1,7 +1,7 @@
 //! Non-interference: under each preset of access rules, what a rival observes does not depend on hidden amounts.
 //!
 //! Two networks have the same [contracts](market). Their [histories](history) differ only in hidden amounts, and in which of them
-//! are zero. A rival asks both the same [generated questions](questions), and [all answers](twins) must be equal, including
+//! are zero. A rival with the logins of two accounts asks both the same [generated questions](questions), and [all answers](twins) must be equal, including
 //! revert data and gas. So must the change feed. Only digests may differ, in the ledger's receipts and in proofs of events,
 //! and each of those must [depend on a secret](digests).
 //!
@@ -19,6 +19,7 @@ mod random;
 pub mod safe;
 mod trials;
 mod twins;
+mod upgrades;
 
 use alloy_primitives::Address;
 use serde_json::json;
@@ -147,6 +148,8 @@ fn assert_many_results(twins: &Twins) {
     let minimums = [
         ("eth_call", 50),
         ("eth_call at an old block", 2),
+        ("eth_call with overrides", 2),
+        ("a blank trace", 1),
         ("eth_estimateGas", 50),
         ("eth_simulateV1", 50),
         ("debug_traceCall", 50),

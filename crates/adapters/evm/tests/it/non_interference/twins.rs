@@ -32,6 +32,7 @@ impl Twins {
             chain.submit(ISSUER, ISSUER.address().into(), Bytes::new());
             chain.wait(60);
             chain.log_in(RIVAL);
+            chain.add_login(RIVAL, ACCOMPLICE);
         }
         let random = Random::new(&format!("{seed}, requests"));
         Self { chains, seed: seed.into(), subject: String::new(), random, old_blocks, results: BTreeMap::new() }
@@ -55,7 +56,10 @@ impl Twins {
         starved["gas"] = format!("{:#x}", gas_used - self.random.below(3_000)).into();
         let as_issuer = call_object(ISSUER.address(), &question.message);
         let overrides = json!({question.message.to.to_string(): {"stateDiff": {B256::ZERO.to_string(): B256::ZERO}}});
+        let as_accomplice = call_object(ACCOMPLICE.address(), &question.message);
         let (party, method, params) = self.random.pick(&[
+            (RIVAL, "eth_call", json!([as_accomplice])),
+            (RIVAL, "eth_estimateGas", json!([as_accomplice])),
             (RIVAL, "eth_call", json!([starved])),
             (RIVAL, "eth_call", json!([call, "latest", overrides])),
             (RIVAL, "eth_createAccessList", json!([call])),
@@ -66,10 +70,26 @@ impl Twins {
             (ACCOMPLICE, "eth_estimateGas", json!([as_issuer])),
         ]);
         self.ask(party, method, params);
+        self.ask_as_issuer_by_override(&question.message);
 
         self.subject = format!("{}, followed by {}", before.description, question.description);
         let calls = [call_object(RIVAL.address(), &before.message), call];
         self.ask(RIVAL, "eth_simulateV1", json!([{"blockStateCalls": [{"calls": calls}]}]));
+    }
+
+    /// Gives the issuer, which is a reader of everything, code that forwards the call. Also replaces the callee with code that reads storage.
+    fn ask_as_issuer_by_override(&mut self, message: &Message) {
+        // It calls the address in its first word with the rest of its input, and returns whether that has succeeded, and the gas.
+        const FORWARDER: &str = "0x365f5f37 5f5f 60203603 6020 5f 5f35 5a f1 5f52 5a602052 60405ff3";
+        let input = Bytes::from([&message.to.into_word()[..], &message.input].concat());
+        let call = call_object(RIVAL.address(), &Message { to: ISSUER.address(), input });
+        let overrides = json!({ISSUER.address().to_string(): {"code": FORWARDER.replace(' ', "")}});
+        let answer = self.compare(RIVAL, "eth_call", |_| json!([call, "latest", overrides]));
+        self.count("eth_call with overrides", &answer);
+
+        let read_slot = format!("0x60{:02x}545f5260205ff3", self.random.below(8));
+        let overrides = json!({message.to.to_string(): {"code": read_slot}});
+        self.compare(RIVAL, "eth_call", |_| json!([call_object(RIVAL.address(), message), "latest", overrides]));
     }
 
     /// Asks a question in a real transaction, and returns the rival's receipt.
@@ -99,6 +119,7 @@ impl Twins {
                 let answer = self.compare(RIVAL, method, |chain| json!([chain.transactions[place]]));
                 self.count(method, &answer);
             }
+            self.compare(RIVAL, "debug_traceTransaction", |chain| json!([chain.transactions[place], call_tracer()]));
         }
         let latest = self.ask(RIVAL, "eth_blockNumber", json!([]));
         for number in 1..=quantity(latest["result"].as_str().unwrap()) {
@@ -107,7 +128,10 @@ impl Twins {
             self.ask(RIVAL, "eth_getBlockByNumber", json!([tag, true]));
             self.ask(RIVAL, "eth_getBlockReceipts", json!([tag]));
             if self.old_blocks.contains(&number) {
-                self.ask(RIVAL, "debug_traceBlockByNumber", json!([tag, call_tracer()]));
+                let traces = self.ask(RIVAL, "debug_traceBlockByNumber", json!([tag, call_tracer()]));
+                let traces = traces["result"].as_array().unwrap().iter();
+                let blank_count = traces.filter(|trace| trace["result"]["from"] == json!(Address::ZERO)).count();
+                *self.results.entry("a blank trace".into()).or_default() += blank_count;
                 self.ask(RIVAL, "debug_getRawBlock", json!([tag]));
                 self.ask(RIVAL, "debug_getRawReceipts", json!([tag]));
             }

@@ -139,5 +139,8 @@ fn an_answer_has_at_most_ten_thousand_logs() {
     assert_eq!(logs.as_array().unwrap().len(), 6_000);
     assert_eq!(logs[5_999]["logIndex"], format!("{:#x}", 5_999));
     let (code, message) = network.error("eth_getLogs", json!([{"fromBlock": "0x1"}]));
-    assert_eq!((code, message.as_str()), (-32005, "query returned more than 10000 results, narrow the range"));
+    assert_eq!(
+        (code, message.as_str()),
+        (-32005, "query returned more than 10000 results, narrow the range. Try with this block range [0x1, 0x1].")
+    );
 }

@@ -1,0 +1,119 @@
+//! Adds to a refusal of the access rules which function it is about, and what would allow the call.
+//!
+//! The reason that contracts see has only the selector: it is part of the ledger, and a lookup would slow each refused call. So this happens
+//! when an error leaves the node. A contract can forge such a reason, but all that is added here is public.
+
+use alloy_primitives::{Address, Selector};
+
+use super::error::RpcError;
+use super::reader::Reader;
+use crate::access::managers::COMPILATION_BYTE_GAS;
+use crate::access_rules::Rules;
+use crate::access_rules::gate::Refusal;
+use crate::access_rules::table::{Principal, Subject};
+use crate::error::StateError;
+use crate::formats::abi;
+
+/// `error` with a longer reason, if it is the revert of a refusal.
+pub(super) fn explain(reader: &Reader<'_>, error: RpcError) -> RpcError {
+    let reason = error.message.strip_prefix("execution reverted: ").filter(|_| reader.has_revision_4());
+    let Some((refusal, caller, contract)) = reason.and_then(Refusal::parse) else { return error };
+    let is_anonymous =
+        reader.viewer().is_ok_and(|viewer| viewer.account.is_none() && viewer.default_sender() == caller);
+    // An explanation that cannot be read must not replace the refusal.
+    match explanation(reader, refusal, (caller, is_anonymous), contract) {
+        Ok(reason) => RpcError::reverted(abi::revert_data(&reason)),
+        Err(_) => error,
+    }
+}
+
+/// The error for a call of `contract` that its table refuses to `from`, which is not proven.
+pub(super) fn of_unproven(reader: &Reader<'_>, refusal: Refusal, from: Address, contract: Address) -> RpcError {
+    match explanation(reader, refusal, (from, false), contract) {
+        Ok(reason) if matches!(refusal, Refusal::Caller(_)) => {
+            RpcError::sender_unproven(&format!("{reason}. A named reader must log in first"))
+        }
+        Ok(reason) => RpcError::reverted(abi::revert_data(&reason)),
+        Err(error) => error,
+    }
+}
+
+fn explanation(
+    reader: &Reader<'_>,
+    refusal: Refusal,
+    (caller, is_anonymous): (Address, bool),
+    contract: Address,
+) -> Result<String, RpcError> {
+    let (Refusal::Caller(selector) | Refusal::Argument(selector)) = refusal;
+    let signature = signature_of(reader, contract, selector)?;
+    let mut text = refusal.reason(caller, contract);
+    if let Some(signature) = &signature {
+        text += &format!(". The function is {signature}");
+    }
+    if is_anonymous && matches!(refusal, Refusal::Caller(_)) {
+        text += ". The caller has not logged in (synod_login)";
+    }
+    let function = signature.as_deref().unwrap_or("SIGNATURE");
+    let management = reader.store.records().management(contract)?;
+    let remedy = if management.is_pinned || management.manager == Principal::NONE {
+        "Only a vote of the members can change these rules".to_owned()
+    } else if management.manager == contract.into() {
+        "The contract manages its own rules: log in as the contract, or let it name a reader with setReader".to_owned()
+    } else if management.manager.account().is_some() {
+        format!("Its manager {} can change the rules with setRules of the registry", management.manager)
+    } else if matches!(refusal, Refusal::Argument(_)) {
+        format!(
+            "Its manager can add the address under `only`, in the file from: synod contract show {contract} --rules"
+        )
+    } else if is_anonymous {
+        format!("Its manager can allow that for all with: synod contract protect {contract} --add --open '{function}'")
+    } else {
+        format!(
+            "Its manager can allow that with: synod contract protect {contract} --add --allow '{function}={caller}'"
+        )
+    };
+    Ok(format!("{text}. {remedy}"))
+}
+
+/// The signature that has this selector, if the rules of `contract` list it, or it is well known.
+fn signature_of(reader: &Reader<'_>, contract: Address, selector: Selector) -> Result<Option<String>, RpcError> {
+    if let Some(known) = WELL_KNOWN.iter().find(|signature| abi::selector(signature) == selector) {
+        return Ok(Some((*known).to_owned()));
+    }
+    let Some(table) = reader.store.table_of(contract)? else { return Ok(None) };
+    let document = reader.store.records().document(table)?;
+    reader.spend_gas(COMPILATION_BYTE_GAS * document.len() as u64);
+    let rules: Rules = serde_json::from_str(&document).map_err(|_| StateError::Damaged("access rule"))?;
+    // A call without input has the selector zero.
+    let is_wanted = |subject: &Subject| !matches!(subject, Subject::Event(..)) && subject.selector() == selector;
+    let mut listed = rules.own_subjects()?.into_iter();
+    Ok(listed.find(|(_, subject)| is_wanted(subject)).map(|(signature, _)| signature.to_owned()))
+}
+
+/// The functions of common standards and libraries that their presets leave to the readers.
+const WELL_KNOWN: [&str; 24] = [
+    "totalSupply()",
+    "mint(address,uint256)",
+    "burn(uint256)",
+    "burn(address,uint256)",
+    "burnFrom(address,uint256)",
+    "pause()",
+    "unpause()",
+    "paused()",
+    "owner()",
+    "transferOwnership(address)",
+    "acceptOwnership()",
+    "hasRole(bytes32,address)",
+    "grantRole(bytes32,address)",
+    "revokeRole(bytes32,address)",
+    "ownerOf(uint256)",
+    "tokenURI(uint256)",
+    "balanceOfBatch(address[],uint256[])",
+    "upgradeTo(address)",
+    "upgradeToAndCall(address,bytes)",
+    "UPGRADE_INTERFACE_VERSION()",
+    "getModulesPaginated(address,uint256)",
+    "isModuleEnabled(address)",
+    "getStorageAt(uint256,uint256)",
+    "simulateAndRevert(address,bytes)",
+];

@@ -1,0 +1,100 @@
+//! The storage slots that a viewer may read directly. All others are for the contract's own code.
+
+use alloy_eips::eip2935::HISTORY_STORAGE_ADDRESS;
+use alloy_primitives::{Address, U256, uint};
+use synod_kv::State;
+
+use super::error::RpcError;
+use super::reader::Reader;
+use crate::access_rules::caller::Caller;
+use crate::access_rules::table::{Subject, Words};
+use crate::error::StateError;
+use crate::formats::abi;
+use crate::state::store::Store;
+
+/// The word in a slot of `state`, for `eth_getStorageAt`.
+///
+/// A hidden slot is an error. A tool that forks the state would take a zero for the truth, and report that the contract reverts.
+pub(super) fn read(
+    reader: &Reader<'_>,
+    state: &Store<'_, State>,
+    address: Address,
+    slot: U256,
+) -> Result<U256, RpcError> {
+    if reader.viewer()?.sees_all || SAFE_SLOTS.contains(&slot) && may_read_safe(reader, address)? {
+        return Ok(state.slot(address, slot)?);
+    }
+    public(state, address, slot)?.ok_or_else(|| {
+        let remedy = if SAFE_SLOTS.contains(&slot) {
+            "for the guard and the fallback handler of a Safe, log in as the Safe or as one of its readers"
+        } else {
+            "call a view, or send without a local simulation"
+        };
+        RpcError::unauthorized(format!("the storage of contracts is hidden on a confidential network; {remedy}"))
+    })
+}
+
+/// The word in a slot that every actor may read; `None` if the slot is hidden.
+pub(super) fn public(state: &Store<'_, State>, address: Address, slot: U256) -> Result<Option<U256>, StateError> {
+    if PROXY_SLOTS.contains(&slot) || address == HISTORY_STORAGE_ADDRESS {
+        return state.slot(address, slot).map(Some);
+    }
+    match state.account(address)?.and_then(|account| account.code_hash) {
+        Some(_) => Ok(None),
+        // An account that has ended its delegation (EIP-7702) keeps its storage, which stays hidden in this way.
+        None => Ok(Some(U256::ZERO)),
+    }
+}
+
+/// Whether the table of `safe` lets the viewer call `getStorageAt`, with which a Safe returns any of its slots.
+fn may_read_safe(reader: &Reader<'_>, safe: Address) -> Result<bool, RpcError> {
+    let records = reader.store.records();
+    let (Some(table), Some(options)) = (reader.store.table_of(safe)?, records.options()?) else { return Ok(false) };
+    let function = Subject::Function(abi::selector("getStorageAt(uint256,uint256)").0);
+    let rule = records.rule(table, Some(function))?;
+    for viewer in reader.viewers()? {
+        let mut caller = Caller::new(viewer.account, reader.now.seconds()).of(viewer.actor, &options.regulators);
+        if caller.is_admitted(records, (safe, table), &rule, Words { topics: &[], data: &[] })? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// The slots of ERC-1967 for the implementation and the beacon, and the older one of OpenZeppelin for the implementation.
+pub(super) const IMPLEMENTATION_SLOT: U256 =
+    uint!(0x360894a13ba1a3210667c828492db98dca3e2076cc3735a920a3ca505d382bbc_U256);
+pub(super) const BEACON_SLOT: U256 = uint!(0xa3f0ad74e5423aebfd80d3ef4346578335a9a72aeaee59ff6cb3582b35133d50_U256);
+pub(super) const OLD_IMPLEMENTATION_SLOT: U256 =
+    uint!(0x7050c9e0f4ca769c69bd3a8ef740bc37934f8e2c036e5a723fd8ee048ed3f8c3_U256);
+
+/// The slot of ERC-1967 for the admin, and the older one of OpenZeppelin.
+pub(super) const ADMIN_SLOTS: [U256; 2] = uint!([
+    0xb53127684a568b3173ae13b9f8a6016e243e63b6e8ee1178d6a717850b5d6103_U256,
+    0x10d6a54a4754c8869d6886b5f5d7fbfa5b4522237ea5c60d11bc4e7a1ff9390b_U256,
+]);
+
+/// Tools need these slots to upgrade a proxy. OpenZeppelin's tools read the older ones if the others are empty.
+const PROXY_SLOTS: [U256; 5] =
+    [IMPLEMENTATION_SLOT, BEACON_SLOT, OLD_IMPLEMENTATION_SLOT, ADMIN_SLOTS[0], ADMIN_SLOTS[1]];
+
+/// Where a Safe keeps its fallback handler, its guard, and its guard for modules. It has no getters for them.
+const SAFE_SLOTS: [U256; 3] = uint!([
+    0x6c9a6c4a39284e37ed1cf53d337577d14212a4870fb976a4366c693b939918d5_U256,
+    0x4a204f620c8c5ccdca3fd54d003badd85ba500436a431f0cbda4f558c93c34c8_U256,
+    0xb104e0b93118902c651344349b610029d694cfdec91c589c91ebafbcd0289947_U256,
+]);
+
+#[cfg(test)]
+mod tests {
+    use alloy_primitives::keccak256;
+
+    use super::*;
+
+    #[test]
+    fn the_slots_of_a_safe_are_the_hashes_of_their_names() {
+        let names =
+            ["fallback_manager.handler.address", "guard_manager.guard.address", "module_manager.module_guard.address"];
+        assert_eq!(names.map(|name| U256::from_be_bytes(keccak256(name).0)), SAFE_SLOTS);
+    }
+}

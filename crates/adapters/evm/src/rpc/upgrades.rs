@@ -1,0 +1,164 @@
+//! Keeps a protected proxy upgradeable: adds the entries that its admin and the usual tools need.
+//!
+//! None of them makes an account a reader. An account that may replace a contract's code could read its data anyway, so an entry only lets
+//! through those that the contract itself accepts:
+//!
+//! | contract | entry | open to |
+//! |---|---|---|
+//! | a proxy with an admin (ERC-1967): OpenZeppelin's transparent ones, and that of hardhat-deploy | the admin's functions | that admin |
+//! | a proxy of UUPS, a beacon, a diamond (ERC-2535) | the function that upgrades | everyone, if a trial shows that it checks its caller |
+//! | all | the getters and events that only name code | everyone |
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use alloy_primitives::{Address, B256, Bytes, KECCAK256_EMPTY, U256};
+use memchr::memmem::find;
+use revm::Inspector;
+use revm::bytecode::opcode::CALLER;
+use revm::interpreter::Interpreter;
+use revm::interpreter::interpreter_types::Jumps as _;
+
+use super::advice;
+use super::error::RpcError;
+use super::reader::Reader;
+use super::simulation::Simulation;
+use super::slots::{ADMIN_SLOTS, BEACON_SLOT, IMPLEMENTATION_SLOT, OLD_IMPLEMENTATION_SLOT};
+use super::trial::RIVAL;
+use crate::access_rules::table::Subject;
+use crate::access_rules::{EVERYONE, Entry, Rules};
+use crate::formats::abi;
+
+const UPGRADE_TO: &str = "upgradeTo(address)";
+const UPGRADE_TO_AND_CALL: &str = "upgradeToAndCall(address,bytes)";
+const DIAMOND_CUT: &str = "diamondCut((address,uint8,bytes4[])[],address,bytes)";
+const IMPLEMENTATION: &str = "implementation()";
+
+/// A transparent proxy compares these selectors in forms that no search of its code finds. So its admin gets all of them.
+const ADMIN_FUNCTIONS: [&str; 5] = [UPGRADE_TO, UPGRADE_TO_AND_CALL, "changeAdmin(address)", "admin()", IMPLEMENTATION];
+
+/// The admin of a proxy of ERC-173 is its owner.
+const OWNER_FUNCTIONS: [&str; 2] = ["owner()", "transferOwnership(address)"];
+
+/// From these, tools learn which function upgrades a contract, and which code it has.
+const GETTERS: [&str; 5] = [
+    "UPGRADE_INTERFACE_VERSION()",
+    "facets()",
+    "facetAddresses()",
+    "facetAddress(bytes4)",
+    "facetFunctionSelectors(address)",
+];
+
+/// They repeat what the public slots of a proxy show.
+const EVENTS: [&str; 3] = [
+    "Upgraded(address indexed implementation)",
+    "BeaconUpgraded(address indexed beacon)",
+    "AdminChanged(address previousAdmin, address newAdmin)",
+];
+
+/// The entries that `contract` needs for upgrades; none if it is no proxy or beacon.
+pub(super) fn entries(reader: &Reader<'_>, contract: Address) -> Result<Rules, RpcError> {
+    let first_address = |slots: &[U256]| -> Result<Option<Address>, RpcError> {
+        for slot in slots {
+            let word = reader.store.slot(contract, *slot)?;
+            if !word.is_zero() {
+                return Ok(abi::address(B256::from(word).as_slice(), 0));
+            }
+        }
+        Ok(None)
+    };
+    let implementation = first_address(&[IMPLEMENTATION_SLOT, OLD_IMPLEMENTATION_SLOT])?;
+    let is_proxy = implementation.is_some() || first_address(&[BEACON_SLOT])?.is_some();
+    let admin = first_address(&ADMIN_SLOTS)?.filter(|_| is_proxy);
+    let candidates = [&GETTERS[..], &[UPGRADE_TO, UPGRADE_TO_AND_CALL, DIAMOND_CUT, IMPLEMENTATION]];
+    let in_code = functions_in_code(reader, contract, &candidates.concat())?;
+
+    let mut open: Vec<&str> = GETTERS.into_iter().filter(|getter| in_code.contains(getter)).collect();
+    let is_beacon = !is_proxy && in_code.contains(IMPLEMENTATION) && in_code.contains(UPGRADE_TO);
+    if is_beacon {
+        open.push(IMPLEMENTATION);
+    }
+    // The present code is a valid argument, so only the check of the caller can stop the trial. A beacon accepts any contract.
+    let code = implementation.unwrap_or(contract).into_word();
+    let trials = [
+        (UPGRADE_TO, (is_proxy || is_beacon).then(|| code.to_vec())),
+        (UPGRADE_TO_AND_CALL, is_proxy.then(|| abi::with_bytes(&[code], &[]))),
+        (DIAMOND_CUT, Some(empty_diamond_cut())),
+    ];
+    for (function, arguments) in trials {
+        if let Some(arguments) = arguments.filter(|_| admin.is_none() && in_code.contains(function))
+            && checks_caller(reader, contract, function, &arguments)?
+        {
+            open.push(function);
+        }
+    }
+
+    let mut rules = Rules { functions: allow(open, EVERYONE), ..Rules::default() };
+    if let Some(admin) = admin {
+        // The `owner()` of the implementation is not that of the proxy.
+        let own_code = reader.store.code(reader.store.running_code_hash(contract)?.unwrap_or(KECCAK256_EMPTY))?;
+        let is_own = |function: &&str| find(own_code.original_byte_slice(), &abi::selector(function).0).is_some();
+        let owner_functions = OWNER_FUNCTIONS.into_iter().filter(is_own);
+        rules.functions.extend(allow(ADMIN_FUNCTIONS.into_iter().chain(owner_functions), &admin.to_string()));
+    }
+    if is_proxy {
+        rules.events = allow(EVENTS, EVERYONE);
+    }
+    Ok(rules)
+}
+
+/// Adds those of the `entries` about which `rules` do not decide themselves.
+pub(super) fn add(rules: &mut Rules, entries: &Rules) -> Result<(), RpcError> {
+    let decided: BTreeSet<Subject> = rules.own_subjects()?.into_iter().map(|(_, subject)| subject).collect();
+    for (signature, subject) in entries.own_subjects()? {
+        if decided.contains(&subject) {
+            continue;
+        }
+        match subject {
+            Subject::Event(..) => rules.events.insert(signature.to_owned(), entries.events[signature].clone()),
+            _ => rules.functions.insert(signature.to_owned(), entries.functions[signature].clone()),
+        };
+    }
+    Ok(())
+}
+
+fn allow<'s>(signatures: impl IntoIterator<Item = &'s str>, who: &str) -> BTreeMap<String, Entry> {
+    signatures.into_iter().map(|signature| (signature.to_owned(), Entry::Allow(vec![who.to_owned()]))).collect()
+}
+
+/// Those of the `functions` that `contract` has, or code to which it forwards them.
+fn functions_in_code<'f>(
+    reader: &Reader<'_>,
+    contract: Address,
+    functions: &[&'f str],
+) -> Result<BTreeSet<&'f str>, RpcError> {
+    let listed = Rules { functions: allow(functions.iter().copied(), EVERYONE), ..Rules::default() };
+    let missing = advice::missing_entries(reader, contract, &listed)?;
+    Ok(functions.iter().copied().filter(|function| !missing.iter().any(|missing| missing == function)).collect())
+}
+
+/// Whether a rival's call of `function` fails, after the contract has looked at its caller.
+fn checks_caller(reader: &Reader<'_>, contract: Address, function: &str, arguments: &[u8]) -> Result<bool, RpcError> {
+    let input = Bytes::from([abi::selector(function).as_slice(), arguments].concat());
+    let mut simulation = Simulation::examination(reader, contract, input)?;
+    simulation.tx.caller = RIVAL;
+    let mut caller_reads = CallerReads::default();
+    let result = simulation.view(Some(&mut caller_reads))?;
+    Ok(caller_reads.has_read_rival && !result.is_success())
+}
+
+/// The arguments of a cut that changes no facet, and calls no initialiser.
+fn empty_diamond_cut() -> Vec<u8> {
+    let [cuts_offset, input_offset] = [3, 4].map(|index| B256::from(U256::from(32 * index)));
+    [cuts_offset, B256::ZERO, input_offset, B256::ZERO, B256::ZERO].concat()
+}
+
+#[derive(Default)]
+struct CallerReads {
+    has_read_rival: bool,
+}
+
+impl<C> Inspector<C> for CallerReads {
+    fn step(&mut self, interpreter: &mut Interpreter, _: &mut C) {
+        self.has_read_rival |= interpreter.bytecode.opcode() == CALLER && interpreter.input.caller_address == RIVAL;
+    }
+}

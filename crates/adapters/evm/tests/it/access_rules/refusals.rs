@@ -1,0 +1,43 @@
+//! What the error of a refused call says.
+
+use super::*;
+
+#[test]
+fn a_refusal_names_its_function_and_a_command() {
+    let mut world = new_world();
+    let desk = world.protected_desk(&owner_rules());
+    let (rival, caller) = (world.log_in(RIVAL, RIVAL), address(RIVAL));
+    let command = format!("synod contract protect {desk} --add");
+    for (input, function) in [
+        (holders_position(), POSITION_OF),
+        (input("mint(address,uint256)", &[]), "mint(address,uint256)"),
+        (input("unheardOf()", &[]), "SIGNATURE"),
+    ] {
+        let call = json!([{"to": desk, "data": input}]);
+        for method in ["eth_call", "eth_estimateGas"] {
+            let error = world.rpc(&rival, method, call.clone())["error"].take();
+            let advice = format!("{command} --allow '{function}={caller}'");
+            assert_contains(error["message"].as_str().unwrap(), &advice);
+            // Tools decode the data, and ignore the message.
+            assert_contains(error["data"].as_str().unwrap(), &hex::encode(advice));
+        }
+    }
+    let anonymous = world.call(&org(RIVAL), desk, holders_position()).unwrap_err();
+    assert_contains(&anonymous, "The caller has not logged in");
+    assert_contains(&anonymous, &format!("{command} --open '{POSITION_OF}'"));
+
+    let hash = world.send(RIVAL, desk, holders_position());
+    let trace = world.result(&rival, "debug_traceTransaction", json!([hash, {"tracer": "callTracer"}]));
+    assert_contains(trace["revertReason"].as_str().unwrap(), &command);
+
+    world.result(&org(ADMIN), "access_setManager", json!([desk, "none"]));
+    assert_contains(&world.call(&rival, desk, holders_position()).unwrap_err(), "Only a vote");
+}
+
+#[test]
+fn revision_3_keeps_the_short_reason() {
+    let mut world = world_of_revision_3();
+    let desk = world.protected_desk(&owner_rules());
+    let message = world.call(&org(RIVAL), desk, holders_position()).unwrap_err();
+    assert!(message.ends_with(&format!("of {desk:#x}")), "{message}");
+}
