@@ -3,11 +3,12 @@
 //! Filters belong to an endpoint, so one user cannot poll or remove the filters of another login.
 
 use hyper::header::HeaderMap;
+use synod_evm::{LOGIN_TOKEN_DIGITS, LOGIN_TOKENS_MAX};
 
 use crate::access;
 
 /// The path below `/app/evm/` for a request to `[/INSTANCE][/t/TOKEN]` or `/INSTANCE/audit`. The default instance
-/// is `main`. A login token may also be in the header `Authorization` (RFC 6750).
+/// is `main`. TOKEN is that of one login, or those of several, joined. It may also be in the header `Authorization` (RFC 6750).
 pub(crate) fn endpoint(path: &str, headers: &HeaderMap) -> Option<String> {
     let segments: Vec<&str> = path.strip_prefix('/')?.split_terminator('/').collect();
     if !segments.iter().copied().all(is_plain) {
@@ -26,16 +27,17 @@ pub(crate) fn endpoint(path: &str, headers: &HeaderMap) -> Option<String> {
 
 /// The login token in the headers. Tokens of another form belong to a proxy in front of the gateway.
 fn bearer(headers: &HeaderMap) -> Option<&str> {
-    access::bearer(headers).filter(|token| token.len() == LOGIN_TOKEN_BYTES && is_plain(token))
+    let token = access::bearer(headers).filter(|token| is_plain(token))?;
+    let is_one = token.len() == LOGIN_TOKEN_DIGITS;
+    let are_several = token.len() % LOGIN_TOKEN_DIGITS == 0 && token.bytes().all(|byte| byte.is_ascii_hexdigit());
+    (is_one || are_several).then_some(token)
 }
 
+/// Names of instances are shorter than tokens.
 fn is_plain(segment: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
-    (1..=LOGIN_TOKEN_BYTES).contains(&segment.len()) && segment.bytes().all(is_allowed)
+    (1..=LOGIN_TOKENS_MAX * LOGIN_TOKEN_DIGITS).contains(&segment.len()) && segment.bytes().all(is_allowed)
 }
-
-/// The length of a login token. Names of instances are shorter.
-const LOGIN_TOKEN_BYTES: usize = 80;
 
 #[cfg(test)]
 mod tests {
@@ -61,7 +63,14 @@ mod tests {
         let with = |value: &str| endpoint("/", &HeaderMap::from_iter([(AUTHORIZATION, value.parse().unwrap())]));
         let token = "ab".repeat(40);
         assert_eq!(with(&format!("bearer {token}")), Some(format!("main/t/{token}")));
-        for other in [format!("Basic {token}"), format!("Bearer {}", "a/".repeat(40)), "Bearer a.b.c".into()] {
+        assert_eq!(with(&format!("Bearer {token}{token}")), Some(format!("main/t/{token}{token}")));
+        for other in [
+            format!("Basic {token}"),
+            format!("Bearer {}", "z".repeat(160)),
+            format!("Bearer {}", token.repeat(33)),
+            format!("Bearer {}", "a/".repeat(40)),
+            "Bearer a.b.c".into(),
+        ] {
             assert_eq!(with(&other).as_deref(), Some("main"));
         }
     }

@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde_json::value::RawValue;
 use synod_evm::PendingTransaction;
-use synod_evm::jsonrpc::{Body, Mistimed, Request, SEND, SEND_SYNC, SENDING, mentions};
+use synod_evm::jsonrpc::{Body, Mistimed, Request, SEND, SEND_SYNC, SENDING, is_committed, mentions};
 use synod_types::TxId;
 
 use super::Pool;
@@ -140,7 +140,7 @@ impl<'a> Exchange<'a> {
         let executed = self.select(|call, nonce| {
             let queues = lock(&self.pool.queues);
             (queues.has_nonce(nonce) || queues.has_nonce(nonce.saturating_add(1)))
-                && call.answer.as_deref().and_then(result).is_some()
+                && call.answer.as_deref().is_some_and(is_committed)
         });
         let executed = with_senders(self.upstream, executed).await;
         let advanced: HashSet<_> = executed.into_iter().map(|(_, sender, _)| sender).collect();

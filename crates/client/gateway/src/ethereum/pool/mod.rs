@@ -19,13 +19,13 @@ mod under_way;
 use std::sync::{Arc, Mutex};
 
 use serde_json::value::RawValue;
-use synod_evm::jsonrpc::Mistimed;
+use synod_evm::jsonrpc::{Mistimed, is_committed};
 use tokio::time::{Instant, timeout};
 
 use self::queues::{Candidate, Outcome, Outcomes, Queues, Refusal, Sender};
 use self::under_way::UnderWay;
 use crate::ethereum::filters::Upstream;
-use crate::ethereum::retry::{Answers, result};
+use crate::ethereum::retry::Answers;
 use crate::lock;
 use crate::turns::Turns;
 
@@ -93,7 +93,7 @@ impl Pool {
         let Some(Answers { all, txid }) = Answers::ask(upstream, &requests).await else { return false };
         let (mut queues, mut are_executed) = (lock(&self.queues), true);
         for (&(nonce, _), answer) in batch.iter().zip(all) {
-            let is_executed = result(&answer).is_some();
+            let is_executed = is_committed(&answer);
             are_executed &= is_executed;
             if Mistimed::of_response(&answer).is_some_and(Mistimed::is_early) {
                 queues.put_back(sender, nonce);
