@@ -75,10 +75,13 @@ pub struct ContractProtectArgs {
     /// A function that everyone may call, such as 'mint(address,uint256)'. Can be repeated.
     #[arg(long, value_name = "FUNCTION")]
     pub open: Vec<String>,
+    /// A function, and an address or an actor that may call it, such as 'mint(address,uint256)=0x…'. Can be repeated.
+    #[arg(long, value_name = "FUNCTION=CALLER")]
+    pub allow: Vec<String>,
     /// A TOML file with rules, as `synod contract show --rules` prints one. The other options add to it.
     #[arg(long, value_name = "FILE")]
     pub rules: Option<PathBuf>,
-    /// Add the readers and the open functions to the rules in force.
+    /// Add the readers and the functions to the rules in force.
     #[arg(long, conflicts_with_all = ["rules", "preset"])]
     pub add: bool,
     /// Accept functions and events that the contract's code does not contain, such as those of a later upgrade.

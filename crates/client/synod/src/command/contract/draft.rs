@@ -109,6 +109,40 @@ impl Draft {
         Ok(())
     }
 
+    /// Adds the callers of `--allow` to those that each function already has.
+    pub fn add_callers(&mut self, options: &[String], actors: &Actors) -> Result<(), Failure> {
+        for option in options {
+            let hint = "write it as in --allow 'mint(address,uint256)=ADDRESS'";
+            let malformed = || Failure::new("--allow needs a function and a caller, with = between them", hint);
+            let (function, caller) = option.split_once('=').ok_or_else(malformed)?;
+            let caller = actors.resolve(caller.trim());
+            let caller = caller.map_err(|reason| Failure::new(format!("--allow: {reason}"), ACTORS_HINT))?;
+            self.origins.insert(function.to_owned(), "--allow".into());
+            let only_caller = [(function.to_owned(), Entry::Allow(vec![caller.clone()]))];
+            self.check(&Rules { functions: only_caller.into(), ..Rules::default() })?;
+
+            let (signature, mut entry) = self.entry_of(function).unwrap_or((function.into(), Entry::Allow(Vec::new())));
+            let (Entry::Allow(callers) | Entry::Limited { allow: callers, .. }) = &mut entry;
+            if !callers.iter().any(|listed| listed.eq_ignore_ascii_case(&caller)) {
+                callers.push(caller);
+            }
+            self.rules.functions.insert(signature, entry);
+        }
+        Ok(())
+    }
+
+    /// The entry for this valid signature, in the rules or else in their preset.
+    fn entry_of(&self, function: &str) -> Option<(String, Entry)> {
+        // Invalid entries and presets are reported later, with their origins.
+        let preset = Rules { preset: self.rules.preset.clone(), ..Rules::default() }.expanded().unwrap_or_default();
+        let is_valid = |signature: &str| {
+            let functions = [(signature.to_owned(), Entry::Allow(Vec::new()))].into();
+            Rules { functions, ..Rules::default() }.expanded().is_ok()
+        };
+        let mut entries = self.rules.functions.clone().into_iter().chain(preset.functions);
+        entries.find(|(listed, _)| is_valid(listed) && is_same_function(listed, function))
+    }
+
     /// Whether the user has written this entry now.
     pub fn is_new(&self, entry: &str) -> bool {
         self.origins.contains_key(entry)
@@ -198,6 +232,28 @@ mod tests {
     fn names_of_readers_become_ids() {
         let rules = resolve("preset = 'erc20'\nreaders = ['north']\n[functions]\n'f(address a)' = ['a']").unwrap();
         assert_eq!((rules.readers, rules.functions.len()), (vec!["07".repeat(32)], 1));
+    }
+
+    #[test]
+    fn an_allowed_caller_joins_those_of_the_preset() {
+        let actors = Actors([(ActorId([7; 32]), "north".to_owned())].into());
+        let mut draft = Draft::parse("preset = 'erc20'", "rules.toml").unwrap();
+        draft.add_callers(&["balanceOf(address)=north".into(), "mint(address,uint256)=north".into()], &actors).unwrap();
+        let (functions, north) = (draft.resolve(&actors).unwrap().functions, "07".repeat(32));
+        assert_eq!(functions["balanceOf(address owner)"].allowed(), ["owner", &north]);
+        assert_eq!(functions["mint(address,uint256)"].allowed(), [north]);
+
+        let key = "ab".repeat(32);
+        for bad in [
+            "mint(address,uint256)",
+            "mint(adress)=north",
+            "f()=nort",
+            &format!("f()=0x{key}"),
+            &format!("{key}=north"),
+        ] {
+            let error = draft.add_callers(&[bad.into()], &actors).err().unwrap().to_string();
+            assert!(error.contains("--allow") && !error.contains(&key[..10]), "{error}");
+        }
     }
 
     #[test]

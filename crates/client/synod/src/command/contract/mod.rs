@@ -40,6 +40,7 @@ async fn protect(args: &ContractProtectArgs, json: bool) -> Result<(), Failure> 
         draft = Draft::of(before.rules.clone().ok_or_else(missing)?);
     }
     draft.add_options(args)?;
+    draft.add_callers(&args.allow, &contract.actors)?;
     let rules = draft.resolve(&contract.actors)?;
     if rules == Rules::default() {
         let hint = "name a --preset, a --reader or an --open function, here or in the rules file";
