@@ -65,6 +65,8 @@ pub(crate) struct EvmAdapter {
     live: BTreeMap<String, LiveBlock>,
     /// Live instances that close an empty block at the end of the ledger's block.
     empty: BTreeSet<String>,
+    /// Set only on the development chain of a sandbox, where tests impersonate contracts.
+    accepts_contracts_as_senders: bool,
 }
 
 impl Adapter for EvmAdapter {
@@ -172,6 +174,10 @@ impl Adapter for EvmAdapter {
 }
 
 impl EvmAdapter {
+    pub(crate) fn accepting_contracts_as_senders() -> Self {
+        Self { accepts_contracts_as_senders: true, ..Self::default() }
+    }
+
     fn begin_metering(&self, input_size: usize) {
         self.meter.take();
         self.meter.spend(meter::CALL_GAS);
@@ -362,6 +368,9 @@ impl EvmAdapter {
             self.live.remove(name);
         }
         let mut live = LiveBlock::open(chain, tx, runtime, env, name)?;
+        if self.accepts_contracts_as_senders {
+            live.accept_contracts_as_senders();
+        }
         let taken = take(&mut live, tx, runtime);
         // If the block's first transaction was refused, the block was never opened, and the writes of opening are
         // dropped.

@@ -14,6 +14,7 @@
 //!
 //! | layer | modules |
 //! |---|---|
+//! | for the sandbox's development chain, and for no node | `development` |
 //! | the worker's two traits | `adapter`, `frontend` |
 //! | what other nodes execute, expand or check | `speculation`, `abridged`, `genuine` |
 //! | JSON-RPC, and the decisions of members | `rpc`, `settings` |
@@ -38,6 +39,8 @@ pub mod access_rules;
 mod adapter;
 mod call;
 mod chain;
+#[doc(hidden)]
+pub mod development;
 mod error;
 mod execution;
 mod formats;

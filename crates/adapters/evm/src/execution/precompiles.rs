@@ -4,9 +4,10 @@
 //! gas. The prices cannot change, because blocks must have their original results. The [`crate::meter`] counts the real work
 //! instead, and a transaction may spend at most the current mainnet limit on precompiles.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use alloy_primitives::Address;
+use alloy_primitives::{Address, Bytes};
 use revm::context::JournalTr;
 use revm::context::{BlockEnv, Cfg, CfgEnv, ContextTr};
 use revm::handler::{EthPrecompiles, PrecompileProvider, precompile_output_to_interpreter_result};
@@ -47,6 +48,14 @@ const MODEXP: Address = u64_to_address(5);
 
 /// The longest number that it takes, in bytes: far above what [`PRECOMPILES_GAS_MAX`] pays for.
 const MODEXP_BYTES_MAX: u64 = 1 << 20;
+
+/// The address that Hardhat's and Foundry's `console.log` call. It has no code.
+const CONSOLE: Address = Address::new(*b"\0\0\0\0\0\0\0\0\0console.log");
+
+thread_local! {
+    /// The inputs of this thread's calls to [`CONSOLE`]. Only the development chain of a sandbox collects them: a node has `None`.
+    pub(crate) static CONSOLE_CALLS: RefCell<Option<Vec<Bytes>>> = const { RefCell::new(None) };
+}
 
 impl Precompiles {
     /// The precompiles of `fork`.
@@ -117,6 +126,10 @@ where
             return Ok(Some(result));
         }
         let called = inputs.bytecode_address;
+        if called == CONSOLE {
+            CONSOLE_CALLS
+                .with_borrow_mut(|calls| calls.iter_mut().for_each(|calls| calls.push(inputs.input.bytes(context))));
+        }
         let Some(address) = self.moved.get(&called).copied().unwrap_or(Some(called)) else { return Ok(None) };
         let Some(precompile) = self.of_fork.precompiles.get(&address) else { return self.call_public(context, inputs) };
         let (input, gas_limit) = (inputs.input.as_bytes(context), inputs.gas_limit.min(self.gas_left));

@@ -94,6 +94,11 @@ impl LiveBlock {
         })
     }
 
+    /// Turns EIP-3607 off.
+    pub(crate) const fn accept_contracts_as_senders(&mut self) {
+        self.block.cfg.disable_eip3607 = true;
+    }
+
     /// Adds a transaction that the actor of `context` has sent to the instance `name`.
     pub(crate) fn take(
         &mut self,
