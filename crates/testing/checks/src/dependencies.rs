@@ -209,6 +209,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-console",
         ],
     ),
+    ("synod-development", &["synod-types", "synod-crypto", "synod-kv", "synod-worker", "synod-evm", "synod-describe"]),
     (
         "synod-migrate",
         &[
@@ -253,6 +254,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-describe",
             "synod-console",
             "synod-gateway",
+            "synod-development",
             "synod-migrate",
             "synod-bench",
         ],

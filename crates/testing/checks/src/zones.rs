@@ -61,6 +61,15 @@ const UNJAILED: &[&str] = &[
     "crates/enclave/jail/src/handle/direct.rs",
 ];
 
+/// The names that lead to the development chain or to its hooks in the adapter, each with all places that have it.
+const DEVELOPMENT_NAMES: &[(&str, &[&str])] = &[
+    ("synod_development", &["client/synod/src/sandbox/development/"]),
+    // The adapter only declares its module. The sandbox has a module of the same name.
+    ("development", &["adapters/evm/src/lib.rs", "client/development/", "client/synod/src/sandbox/mod.rs"]),
+    ("accepting_contracts_as_senders", &["adapters/evm/src/adapter.rs", "adapters/evm/src/development.rs"]),
+    ("CONSOLE_CALLS", &["adapters/evm/src/execution/precompiles.rs", "adapters/evm/src/development.rs"]),
+];
+
 #[test]
 fn each_row_lists_the_crates_of_its_folder() {
     let listed: BTreeSet<_> = rows().into_iter().flatten().collect();
@@ -163,6 +172,30 @@ fn nodes_run_adapters_only_in_the_worker() {
         });
     }
     assert_eq!(found, UNJAILED, "ask the worker through WorkerHandle, and use none of {WAYS_TO_ADAPTERS:?}");
+}
+
+/// That chain forges senders, edits the state and sets the time. The adapter has the code, but only a sandbox can reach it.
+#[test]
+fn no_node_can_run_the_development_chain() {
+    let workspace = Workspace::load();
+    let users = workspace.direct.iter().filter(|(_, used)| used.iter().any(|name| name == "synod-development"));
+    assert_eq!(Vec::from_iter(users.map(|(name, _)| name.as_str())), ["synod"]);
+
+    let mut found = BTreeSet::new();
+    for zone in ["base", "core", "adapters", "enclave", "host", "daemon", "client"] {
+        sources::visit_production_code(&format!("crates/{zone}"), |file, tokens| {
+            let file = file.trim_start_matches("crates/");
+            for (name, places) in DEVELOPMENT_NAMES {
+                if tokens.iter().any(|token| token.text == *name) {
+                    let listed = places.iter().copied().find(|place| file.starts_with(place));
+                    found.insert(format!("{}: {name}", listed.unwrap_or(file)));
+                }
+            }
+        });
+    }
+    let listed = DEVELOPMENT_NAMES.iter();
+    let listed = listed.flat_map(|(name, places)| places.iter().map(move |place| format!("{place}: {name}"))).collect();
+    assert_eq!(found, listed, "only the sandbox's development chain may use these names");
 }
 
 #[test]

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs a Hardhat test that sets the time, in a sandbox with --dev.
+# Runs a Hardhat test that sets the time, in a sandbox with --dev, on both chains.
 # shellcheck source=../reader.bash
 source "$(dirname "$0")/../reader.bash"
 
@@ -19,5 +19,7 @@ it("sets the time", async () => {
   assert.equal(Number(block.timestamp), 4_000_000_000);
 });
 JS
-follow develop/unit-tests 'hardhat test' --dev '--dev --rpc-port 0' | tee hardhat.txt
+follow develop/unit-tests '--policy confidential' --dev '--dev --rpc-port 0' | tee hardhat.txt
+grep '1 passing' hardhat.txt
+follow develop/unit-tests '@foundry-rs/anvil' --dev '--dev --rpc-port 0' | tee hardhat.txt
 grep '1 passing' hardhat.txt

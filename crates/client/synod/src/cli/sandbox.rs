@@ -99,11 +99,11 @@ pub struct SandboxArgs {
     /// without evm: 0].
     #[arg(long, value_name = "PORT")]
     pub rpc_port: Option<u16>,
-    /// For test suites of contracts: serve the Ethereum URL with Foundry's anvil, which must be in PATH.
+    /// For test suites of contracts: serve the Ethereum URL from a chain in memory, beside the ledger.
     ///
-    /// It has evm_snapshot, evm_mine, time travel, impersonation and unlocked accounts. Its chain is in memory, beside the
-    /// ledger, and has no rules for reading.
-    #[arg(long, conflicts_with_all = ["policy", "constitution"])]
+    /// It has snapshots, time travel, impersonation, unlocked accounts and console.log. With --policy confidential, it runs
+    /// Synod's own adapter, with access rules and logins. Otherwise, it is Foundry's anvil, which must be in PATH.
+    #[arg(long, conflicts_with = "constitution")]
     pub dev: bool,
     #[command(flatten)]
     pub abis: AbiArgs,
@@ -126,5 +126,6 @@ Examples:
   synod                                  # three nodes, until Ctrl-C
   synod sandbox --dir net                # the same, kept in net/; run it again to continue
   synod sandbox --members 5 --participants 0 --dir net      # a network of members only
+  synod sandbox --dev --policy confidential --exec 'npx hardhat test --network dev'
   synod sandbox --exec 'synod bench log --connections 1 --depth 1000'
   synod sandbox --exec 'cast block-number --rpc-url $SYNOD_RPC_URL'";

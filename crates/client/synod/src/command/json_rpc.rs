@@ -1,9 +1,13 @@
-//! Calls JSON-RPC methods of an Ethereum instance, directly at the nodes.
+//! Calls JSON-RPC methods of an Ethereum instance, directly at the nodes or at the development chain of a sandbox.
 
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full};
+use hyper_util::rt::TokioExecutor;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use synod_client::{Client, Request};
-use synod_types::TxId;
+use synod_client::{Client, Network, Request};
+use synod_crypto::Certificate;
+use synod_types::{ActorId, TxId};
 
 use crate::failure::{Failure, Hint, SAME_VERSION};
 
@@ -44,11 +48,50 @@ pub async fn call<T: DeserializeOwned>(
             hint.unwrap_or("check the network with synod node status".into()),
         ));
     }
-    let mut answer: Value = serde_json::from_slice(&response.body).hint(SAME_VERSION)?;
+    answer_of(&response.body, response.txid, explain)
+}
+
+/// Like [`call`], at the `url` of a development chain. Its answers name no transaction, because it has no ledger.
+pub async fn call_development_chain<T: DeserializeOwned>(
+    url: &str,
+    (method, params): (&str, Value),
+    explain: impl FnOnce(RpcError) -> Failure,
+) -> Result<Answer<T>, Failure> {
+    let hint = "start the sandbox again";
+    let body = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
+    let request = hyper::Request::post(url).body(Full::<Bytes>::from(body)).hint(hint)?;
+    let client = hyper_util::client::legacy::Client::builder(TokioExecutor::new()).build_http();
+    let response = client
+        .request(request)
+        .await
+        .map_err(|error| format!("cannot reach the development chain: {error}"))
+        .hint(hint)?;
+    let is_success = response.status().is_success();
+    let body = response.into_body().collect().await.hint(hint)?.to_bytes();
+    if !is_success {
+        let hint = "the development chain has the instance main, and the actors that the sandbox has generated";
+        return Err(Failure::new(String::from_utf8_lossy(&body).trim().to_owned(), hint));
+    }
+    answer_of(&body, None, explain)
+}
+
+/// The actor of the identity in `network`. A chain of certificates ends with the actor's own.
+pub fn actor_of(network: &Network) -> Result<ActorId, Failure> {
+    let hint = "check the identity's certificate";
+    let own = network.identity.certificates().last().ok_or("the identity has no certificate").hint(hint)?;
+    Ok(Certificate::from_der(own.to_vec()).hint(hint)?.actor_id())
+}
+
+fn answer_of<T: DeserializeOwned>(
+    body: &[u8],
+    txid: Option<TxId>,
+    explain: impl FnOnce(RpcError) -> Failure,
+) -> Result<Answer<T>, Failure> {
+    let mut answer: Value = serde_json::from_slice(body).hint(SAME_VERSION)?;
     if let Some((code, message)) = answer["error"]["code"].as_i64().zip(answer["error"]["message"].as_str()) {
         return Err(explain(RpcError { code, message: message.to_owned() }));
     }
-    Ok(Answer { result: serde_json::from_value(answer["result"].take()).hint(SAME_VERSION)?, txid: response.txid })
+    Ok(Answer { result: serde_json::from_value(answer["result"].take()).hint(SAME_VERSION)?, txid })
 }
 
 impl<T> Answer<T> {

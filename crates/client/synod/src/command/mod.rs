@@ -18,7 +18,7 @@ pub mod governance;
 pub mod identity;
 pub mod init;
 pub mod join;
-mod json_rpc;
+pub mod json_rpc;
 pub mod key_holders;
 pub mod ledger;
 pub mod ledger_copy;

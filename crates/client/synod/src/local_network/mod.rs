@@ -6,6 +6,7 @@
 //! DIR/service.crt       the service's certificate, pinned by clients
 //! DIR/genesis.toml      the initial constitution, informational
 //! DIR/accounts.json     development accounts and their keys
+//! DIR/development.url   the URL of Synod's development chain, while it runs
 //! DIR/members/          member-1.crt member-1.key ...
 //! DIR/participants/     participant-1.crt participant-1.key ...
 //! DIR/auditor/admin.key the key for governance data in the ledgers
@@ -16,6 +17,7 @@
 //! Networks created from a constitution file have no accounts, members/ and participants/.
 //! Keys are readable by their owner only.
 
+pub mod development_url;
 pub mod genesis;
 mod ports;
 

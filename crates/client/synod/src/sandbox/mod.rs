@@ -26,6 +26,7 @@ use synod_types::limits::NODES_MAX;
 use synod_worker::AdapterKit;
 
 use self::controls::Controls;
+use self::development::DevelopmentChain;
 use self::supervise::{Killer, Supervisor};
 use crate::cli::SandboxArgs;
 use crate::command::constitution_text::parse_constitution;
@@ -33,7 +34,7 @@ use crate::command::gateway::load_abis;
 use crate::command::node;
 use crate::failure::{Failure, Hint, SAME_VERSION};
 use crate::founding::{Founding, has_ethereum};
-use crate::local_network::{ACCOUNTS, LocalNode, NetworkDir, genesis};
+use crate::local_network::{ACCOUNTS, LocalNode, NetworkDir, development_url, genesis};
 use crate::{output, signals};
 
 /// Runs a network until it is stopped, or until the command of `--exec` ends.
@@ -58,17 +59,16 @@ pub async fn sandbox(args: SandboxArgs, kits: &[AdapterKit], json: bool) -> Resu
         can_run_ethereum && founding.as_ref().map_or_else(|| dir.was_founded_with_ethereum(), Founding::has_ethereum);
     let needs_known_port = args.exec.is_none() && (has_ethereum || args.dev);
     let rpc_port = args.rpc_port.unwrap_or(if needs_known_port { DEFAULT_RPC_PORT } else { 0 });
-    let anvil = if args.dev { Some(development::DevelopmentChain::start(rpc_port).await?) } else { None };
+    development_url::remove(dir.path());
+    let chain = if args.dev { Some(DevelopmentChain::open(rpc_port, &args).await?) } else { None };
     let port = Port::open((Ipv4Addr::LOCALHOST, if args.dev { 0 } else { rpc_port }).into()).await?;
-    if anvil.is_some() {
-        eprintln!("warning: with --dev, anvil serves the Ethereum URL from memory; nothing of it is in the ledger");
-    }
     let nodes = prepare(&dir, &args, founding, kits)?;
     let _reserved_ports = dir.configure(&nodes, &args)?;
     let network = Network::load(dir.path())?;
+    let chain = chain.map(|chain| chain.start(&dir, &network)).transpose()?;
     let killer = Killer::default();
     let gateway = gateway(port, &dir, &network, abis, killer.clone())?;
-    let rpc = anvil.as_ref().map(|anvil| anvil.url.clone()).or_else(|| has_ethereum.then(|| gateway.url()));
+    let rpc = chain.as_ref().map(|chain| chain.url.clone()).or_else(|| has_ethereum.then(|| gateway.url()));
     let rpc_if_added = (rpc.is_none() && may_have_added_ethereum).then(|| gateway.url());
     let urls =
         Urls { rpc, rpc_if_added, console: gateway.console_url().expect("the gateway of a sandbox has a console") };
@@ -182,7 +182,7 @@ fn prepare(
                     "warning: an existing network keeps its settings; members change them with set_cosigning and set_signed_requests"
                 );
             }
-            if args.policy.is_some() {
+            if args.policy.is_some() && !args.dev {
                 eprintln!("warning: --policy has no effect on an existing network; members change it with set_adapter");
             }
             resumed(dir)?

@@ -66,6 +66,36 @@ fn the_development_profile_imitates_hardhat() {
     Finished::from(development_sandbox("node development.test.mjs").output().unwrap()).succeeded();
 }
 
+#[test]
+fn the_confidential_development_chain_imitates_hardhat() {
+    // Otherwise, the times of blocks would depend on the machine's clock.
+    let script = "cast rpc --rpc-url $SYNOD_RPC_URL anvil_setBlockTimestampInterval 1 && node development.test.mjs";
+    let mut sandbox = development_sandbox(script);
+    Finished::from(sandbox.args(["--policy", "confidential"]).output().unwrap()).succeeded();
+}
+
+#[test]
+fn the_confidential_development_chain_applies_access_rules() {
+    let mut sandbox = development_sandbox(r#"node "$TESTS/confidential-development.test.mjs""#);
+    sandbox.env("TESTS", concat!(env!("CARGO_MANIFEST_DIR"), "/../tools/npm"));
+    Finished::from(sandbox.args(["--policy", "confidential"]).output().unwrap()).succeeded();
+}
+
+/// The creation code calls `log(uint256)` with 42 at the address of `console.log`.
+#[test]
+fn both_development_chains_show_console_log() {
+    let code = "0x63f82c50f15f52602a6020525f5f6024601c6a636f6e736f6c652e6c6f675afa00";
+    let script = format!("cast send --rpc-url $SYNOD_RPC_URL --unlocked --from {FIRST_ACCOUNT} --create {code}");
+    for policy in ["transparent", "confidential"] {
+        let output = development_sandbox(&script).args(["--policy", policy]).output().unwrap();
+        let shown = Finished::from(output).succeeded().stderr;
+        assert_eq!(shown.lines().filter(|line| *line == "42").count(), 1, "{policy}: {shown}");
+        assert!(!shown.contains("eth_") && !shown.contains("Block"), "{policy}: {shown}");
+    }
+}
+
+const FIRST_ACCOUNT: &str = "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266";
+
 /// npm's anvil is a script that starts the program. The pipe of the output stays open while that runs.
 #[test]
 fn the_development_profile_ends_anvil_behind_a_script() {

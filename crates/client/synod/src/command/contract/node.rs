@@ -11,12 +11,13 @@ use synod_client::governance::Governance;
 use synod_describe::pasted_keys::looks_like_key;
 use synod_evm::access_rules::Rules;
 use synod_evm::jsonrpc::CHECK_RULES;
-use synod_types::ActorId;
+use synod_types::{ActorId, TxId};
 
 use crate::cli::ContractArgs;
 use crate::command::constitution_text::parse_constitution;
 use crate::command::json_rpc::{self, Answer, METHOD_UNKNOWN, RpcError, UNAUTHORIZED};
 use crate::failure::{Failure, SAME_VERSION};
+use crate::local_network::development_url;
 
 /// The word for no manager, and for no rules.
 pub const NONE: &str = "none";
@@ -30,6 +31,8 @@ pub struct Contract {
     pub actors: Actors,
     client: Client,
     instance: String,
+    /// The URL for this identity at the development chain, if the network is a sandbox that runs one.
+    development_url: Option<String>,
 }
 
 /// The names of the network's actors.
@@ -72,7 +75,13 @@ impl Contract {
         let constitution = parse_constitution(&toml, SAME_VERSION)?;
         let names = constitution.names().into_iter().map(|(id, name)| (id, name.to_owned()));
         let actors = Actors(names.collect());
-        Ok(Self { address: args.address, actors, client, instance: args.instance.clone() })
+        let development_url = match development_url::read(&args.network.network) {
+            Some(url) => {
+                Some(format!("{url}/as/{}/{}", json_rpc::actor_of(&args.network.load()?)?.to_hex(), args.instance))
+            }
+            None => None,
+        };
+        Ok(Self { address: args.address, actors, client, instance: args.instance.clone(), development_url })
     }
 
     /// The rules in force, and the manager. Fails for an address that has neither code nor rules.
@@ -111,7 +120,12 @@ impl Contract {
 
     /// Calls a method that writes. Returns the ID of its transaction.
     pub async fn change(&self, method: &str, argument: Value) -> Result<String, Failure> {
-        Ok(self.call::<bool>(method, json!([self.address, argument])).await?.written()?.to_string())
+        let answer = self.call::<bool>(method, json!([self.address, argument])).await?;
+        if self.development_url.is_some() {
+            // That chain has no ledger. No real transaction has the ID 0.0.
+            return Ok(TxId::default().to_string());
+        }
+        Ok(answer.written()?.to_string())
     }
 
     async fn call<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<Answer<T>, Failure> {
@@ -129,7 +143,10 @@ impl Contract {
             };
             Failure::new(self.actors.with_names(&message), hint)
         };
-        json_rpc::call(&self.client, &self.instance, (method, params), explain).await
+        match &self.development_url {
+            Some(url) => json_rpc::call_development_chain(url, (method, params), explain).await,
+            None => json_rpc::call(&self.client, &self.instance, (method, params), explain).await,
+        }
     }
 }
 

@@ -6,7 +6,6 @@
 use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use alloy_primitives::U64;
@@ -20,8 +19,9 @@ use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use serde_json::{Value, json};
+use synod_development::hardhat::{Nonces, raised_estimate};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::{Mutex, OnceCell, watch};
+use tokio::sync::{Mutex, OnceCell};
 use tokio::time::{sleep, timeout};
 
 /// Any failure ends the client's connection.
@@ -31,18 +31,6 @@ type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 /// waits that long, and Hardhat's own network refuses those.
 const MINING_TIME_MAX: Duration = Duration::from_secs(3);
 
-/// How long a nonce stays reserved for the client that asked for it.
-const NONCE_RESERVED_FOR: Duration = Duration::from_secs(1);
-
-/// Estimates up to this size stay exact: tests of plain transfers compute with them.
-const EXACT_ESTIMATE_GAS: u64 = 40_000;
-
-/// Other estimates are doubled, and get this much more. Contracts that continue after a failed inner call need it.
-const SPARE_GAS: u64 = 200_000;
-
-/// An estimate is not raised above this: the gas limit of Hardhat's own network.
-const RAISED_GAS_MAX: u64 = 30_000_000;
-
 /// The gas of a block, and so of a call. With anvil's default, OpenZeppelin's tests of RSA fail.
 const BLOCK_GAS: u64 = 100_000_000;
 
@@ -51,10 +39,7 @@ pub struct Hardhat {
     url: String,
     client: Client<HttpConnector, Full<Bytes>>,
     prepared: OnceCell<()>,
-    /// Held from a query of the next nonce until the next send begins.
-    nonce: Arc<Mutex<()>>,
-    /// Changes when a send begins.
-    sends: watch::Sender<()>,
+    nonces: Nonces,
     /// Held during a send.
     sending: Mutex<()>,
 }
@@ -67,8 +52,7 @@ impl Hardhat {
             url: format!("http://{anvil}"),
             client: Client::builder(TokioExecutor::new()).build(connector),
             prepared: OnceCell::new(),
-            nonce: Arc::default(),
-            sends: watch::Sender::default(),
+            nonces: Nonces::default(),
             sending: Mutex::default(),
         }
     }
@@ -109,21 +93,17 @@ impl Hardhat {
         self.post(request).await
     }
 
-    /// Hardhat asks for a nonce before it signs. Without the reservation, concurrent sends would all get the same one.
     async fn next_nonce(&self, request: &Value) -> Result<Value> {
-        let reserved = Arc::clone(&self.nonce).lock_owned().await;
+        let turn = self.nonces.turn().await;
         let _sending = self.sending.lock().await;
-        let (response, mut sends) = (self.post(request).await?, self.sends.subscribe());
-        tokio::spawn(async move {
-            let _ = timeout(NONCE_RESERVED_FOR, sends.changed()).await;
-            drop(reserved);
-        });
+        let response = self.post(request).await?;
+        self.nonces.reserve(turn);
         Ok(response)
     }
 
     async fn send(&self, request: &Value) -> Result<Value> {
         let sending = self.sending.lock().await;
-        self.sends.send_replace(());
+        self.nonces.release();
         let response = self.post(request).await?;
         let hash = &response["result"];
         if hash.is_null() || self.call("anvil_getAutomine", json!([])).await? != true {
@@ -174,9 +154,8 @@ fn without_impersonated(mut response: Value) -> Value {
 }
 
 fn raise_estimate(mut response: Value) -> Value {
-    if let Some(gas) = number(&response["result"]).filter(|gas| (EXACT_ESTIMATE_GAS + 1..RAISED_GAS_MAX).contains(gas))
-    {
-        response["result"] = json!(U64::from((2 * gas + SPARE_GAS).min(RAISED_GAS_MAX)));
+    if let Some(gas) = number(&response["result"]) {
+        response["result"] = json!(U64::from(raised_estimate(gas)));
     }
     response
 }
