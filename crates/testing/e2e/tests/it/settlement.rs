@@ -23,6 +23,10 @@ fn the_example_hides_a_trade_from_a_rival() {
     assert!(table.contains("991250"), "{told}");
     let guide = fs::read_to_string(root.join("docs/src/develop/settlement.md")).unwrap();
     assert!(guide.contains(table), "the guide does not show this table:\n{table}");
+
+    // In the same test, because both runs install into one folder.
+    let tested = shell("./run test", &root.join("examples/settlement"), &[]).succeeded().stdout;
+    assert!(tested.contains("an auditor's right ends at its date"), "{tested}");
 }
 
 #[test]
