@@ -8,6 +8,7 @@ export type Signer =
 
 /** A login. Keep `token` and `url` secret: they give read access to the account's data. */
 export interface Session {
+  /** The account, or the first of several. */
   address: Hex;
   /** For the header `Authorization: Bearer TOKEN`. It works only at gateways of the same organisation. */
   token: string;
@@ -24,6 +25,8 @@ export interface LifetimeOptions {
 export interface LoginOptions extends LifetimeOptions {
   /** The site that the message names. By default, the origin of the page, or of the gateway outside a browser. */
   origin?: string;
+  /** Sends the login's requests in place of `fetch`, for example with the header that a gateway with users needs. */
+  gateway?: Gateway;
 }
 
 export interface QueryOptions {
@@ -202,8 +205,14 @@ export class RpcError extends Error {
   data?: unknown;
 }
 
-/** Logs the signer's account in at the gateway with this URL. */
-export function login(url: string, signer: Signer, options?: LoginOptions): Promise<Session>;
+/** The number of accounts that one login can cover. */
+export const LOGIN_ACCOUNTS_MAX: number;
+
+/**
+ * Logs the signer's account in at the gateway with this URL. With several signers, the session covers all their accounts: a call runs
+ * as its `from`, or else as the first account, and logs show what any of them may read.
+ */
+export function login(url: string, signer: Signer | readonly Signer[], options?: LoginOptions): Promise<Session>;
 
 /**
  * Logs a Safe in, of version 1.3 or later and with its usual fallback handler. `owners` must reach its threshold. One after the
@@ -289,4 +298,9 @@ export function encodeSetReader(reader: Principal, until: Expiry): RegistryCall;
 export function encodeEndLogins(): RegistryCall;
 
 /** Sends a JSON-RPC request and returns its result. Throws an `RpcError` if the response is an error. */
-export function request<Result = unknown>(url: string, method: string, params?: unknown[]): Promise<Result>;
+export function request<Result = unknown>(
+  url: string,
+  method: string,
+  params?: unknown[],
+  options?: { headers?: Record<string, string> },
+): Promise<Result>;

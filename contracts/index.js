@@ -8,6 +8,12 @@ const STATEMENT = "Allow this site to read all confidential data of my account o
 /** Well below the maximum of 24 hours, so that a fast clock does not make a login fail. */
 const LIFETIME_SECONDS = 3600;
 
+/** Nodes accept so many joined tokens in one request. */
+export const LOGIN_ACCOUNTS_MAX = 32;
+
+/** A gateway that claims a time far ahead could keep the signed message, and log in then. A day covers a wrong time zone. */
+const CLOCK_BEHIND_MS_MAX = 86_400_000;
+
 /** A busy network creates many blocks while a user confirms a signature. */
 const BLOCK_RANGE = 1000;
 
@@ -81,8 +87,35 @@ export class CheckError extends Error {
 }
 
 export async function login(url, signer, options) {
+  if (Array.isArray(signer)) return loginAll(url, signer, options);
   const account = await accountOf(signer);
   return loginContract(url, account.address, account.signMessage, options);
+}
+
+/**
+ * Logs the signers in one after the other, because a wallet shows one message at a time, and joins their tokens.
+ * @param {string} url
+ * @param {import("./index.js").Signer[]} signers
+ * @param {import("./index.js").LoginOptions} [options]
+ */
+async function loginAll(url, signers, options) {
+  if (signers.length === 0 || signers.length > LOGIN_ACCOUNTS_MAX) {
+    throw new RangeError(`a login covers 1 to ${LOGIN_ACCOUNTS_MAX} accounts, but there are ${signers.length} signers`);
+  }
+  const sessions = [];
+  for (const signer of signers) sessions.push(await login(url, signer, options));
+  const token = sessions.map((session) => session.token).join("");
+  const joined = { ...sessions[0], token, url: withToken(url, token) };
+  // The option `gateway` has a fixed URL, so it cannot try the token.
+  if (sessions.length === 1 || options?.gateway) return joined;
+  try {
+    await request(joined.url, "synod_nonce");
+  } catch (cause) {
+    await Promise.allSettled(sessions.map(revoke));
+    const hint = "upgrade the gateway and the nodes to release 0.3.0 or later, or log each account in separately";
+    throw new Error(`the gateway does not accept a login of several accounts\nhint: ${hint}`, { cause });
+  }
+  return joined;
 }
 
 export async function loginSafe(url, safe, owners, options) {
@@ -104,17 +137,18 @@ export async function loginSafe(url, safe, owners, options) {
   return loginContract(url, safe, sign, options);
 }
 
-export async function loginContract(url, account, sign, { lifetimeSeconds = LIFETIME_SECONDS, origin } = {}) {
+export async function loginContract(url, account, sign, { lifetimeSeconds = LIFETIME_SECONDS, origin, gateway } = {}) {
   refuseKeys(account);
+  checkUrl(url);
   const [address, chainId, nonce] = await Promise.all([
-    checksummed(url, account),
-    request(url, "eth_chainId"),
-    request(url, "synod_nonce"),
+    checksummed(gateway ?? url, account),
+    send(gateway ?? url, "eth_chainId", []),
+    send(gateway ?? url, "synod_nonce", []),
   ]);
   // Wallets warn their users if the message names another site than the page.
   const site = new URL(origin ?? globalThis.location?.href ?? url);
-  const now = new Date();
-  const expires = new Date(now.getTime() + lifetimeSeconds * 1000);
+  const now = networkTime(url, nonce);
+  const expires = new Date(Date.now() + lifetimeSeconds * 1000);
   const message = [
     `${site.host} wants you to sign in with your Ethereum account:`,
     address,
@@ -126,10 +160,35 @@ export async function loginContract(url, account, sign, { lifetimeSeconds = LIFE
     `Chain ID: ${BigInt(chainId)}`,
     `Nonce: ${nonce}`,
     `Issued At: ${now.toISOString()}`,
-    `Expiration Time: ${expires.toISOString()}`,
+    `Expiration Time: ${new Date(now.getTime() + lifetimeSeconds * 1000).toISOString()}`,
   ].join("\n");
-  const token = await request(url, "synod_login", [message, await sign(message)]);
-  return { address, token, url: `${url.replace(/(\/t\/\w+)?\/?$/, "")}/t/${token}`, expires };
+  const token = await send(gateway ?? url, "synod_login", [message, await sign(message)]);
+  return { address, token, url: withToken(url, token), expires };
+}
+
+/**
+ * Nodes judge a login by their own clocks. Their nonce has 32 digits for the organisation, and then their time in microseconds.
+ * @param {string} url
+ * @param {string} nonce
+ */
+function networkTime(url, nonce) {
+  const digits = /^[0-9a-f]{32}([0-9a-f]{13,14})$/.exec(nonce)?.[1];
+  if (!digits) return new Date();
+  const time = new Date(Number(BigInt(`0x${digits}`) / 1000n));
+  // A sandbox on this machine may have travelled in time.
+  const isLocal = ["localhost", "127.0.0.1", "[::1]"].includes(new URL(url, globalThis.location?.href).hostname);
+  if (!isLocal && time.getTime() - Date.now() > CLOCK_BEHIND_MS_MAX) {
+    throw new Error(`the gateway's time is ${time.toISOString()}, more than a day ahead\nhint: correct the clock of this machine`);
+  }
+  return time;
+}
+
+/**
+ * @param {string} url
+ * @param {string} token
+ */
+function withToken(url, token) {
+  return `${url.replace(/(\/t\/\w+)?\/?$/, "")}/t/${token}`;
 }
 
 export async function revoke(session) {
@@ -276,13 +335,11 @@ export function encodeEndLogins() {
   return registryCall("endLogins", []);
 }
 
-export async function request(url, method, params = []) {
-  if (typeof url !== "string") throw new TypeError("the first argument must be the gateway's URL, as a string");
-  // The error of `fetch` would repeat the text, which may be a key in the wrong place.
-  if (!isUrl(url)) throw new TypeError("the gateway's URL is not valid; it should begin with http:// or https://");
+export async function request(url, method, params = [], { headers } = {}) {
+  checkUrl(url);
   const response = await fetch(url, {
     method: "POST",
-    headers: { "content-type": "application/json" },
+    headers: { "content-type": "application/json", ...headers },
     body: JSON.stringify({ jsonrpc: "2.0", id: 1, method, params }),
   });
   // The message omits the URL, which may contain a token.
@@ -290,6 +347,13 @@ export async function request(url, method, params = []) {
   const { result, error } = await response.json();
   if (error) throw new RpcError(method, error);
   return result;
+}
+
+/** @param {unknown} url */
+function checkUrl(url) {
+  if (typeof url !== "string") throw new TypeError("the first argument must be the gateway's URL, as a string");
+  // The error of `fetch` would repeat the text, which may be a key in the wrong place.
+  if (!isUrl(url)) throw new TypeError("the gateway's URL is not valid; it should begin with http:// or https://");
 }
 
 /**
@@ -315,6 +379,7 @@ async function send(gateway, method, params) {
   try {
     return await (gateway.request ? gateway.request({ method, params }) : gateway.send(method, params));
   } catch (error) {
+    if (error instanceof RpcError) throw error;
     // Each library wraps the node's error under a headline of its own, such as "could not coalesce error".
     const inner = error.error ?? error.info?.error ?? error.walk?.() ?? error;
     if (!Number.isInteger(inner.code)) throw error;
@@ -445,9 +510,9 @@ async function walletAccount(wallet) {
 }
 
 /** EIP-4361 requires the checksum of EIP-55, which wallets omit. Browsers lack Keccak, so the node computes the hash. */
-async function checksummed(url, address) {
+async function checksummed(gateway, address) {
   const digits = address.slice(2).toLowerCase();
-  const hash = (await request(url, "web3_sha3", [hex(digits)])).slice(2);
+  const hash = (await send(gateway, "web3_sha3", [hex(digits)])).slice(2);
   return `0x${[...digits].map((digit, at) => (parseInt(hash[at], 16) >= 8 ? digit.toUpperCase() : digit)).join("")}`;
 }
 

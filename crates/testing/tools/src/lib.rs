@@ -101,6 +101,14 @@ pub fn securities() -> PathBuf {
     })
 }
 
+/// The folder whose `node_modules` holds Hardhat 2.
+///
+/// # Panics
+/// If npm is missing or cannot install it.
+pub fn hardhat() -> PathBuf {
+    install("hardhat", &["npm"], &["package.json", "package-lock.json"], |folder| vec![npm_ci(folder)])
+}
+
 /// The folder whose `node_modules` holds an OpenID provider.
 ///
 /// # Panics

@@ -18,6 +18,13 @@ fn unmodified_tools_show_each_reader_its_part() {
     sandbox().shell(&format!("PYTHON={python} {tests}")).succeeded();
 }
 
+#[test]
+fn the_hardhat_plugin_logs_accounts_in() {
+    let tests = node_tests("crates/testing/tools/hardhat");
+    let hardhat = quoted(&synod_tools::hardhat());
+    sandbox().shell(&format!("HARDHAT={hardhat} {tests}")).succeeded();
+}
+
 /// The demo starts its own sandboxes.
 #[test]
 fn the_supply_chain_shows_each_reader_its_part() {

@@ -1,0 +1,81 @@
+// What the plugin does for one of Hardhat's HTTP networks, in both versions of Hardhat.
+import { Router } from "../provider/router.js";
+import { deployCreateX, isAskingForCreateX } from "./createx.js";
+import { cancelEndAtExit, endAtExit } from "./exit.js";
+import { nameRefusedFunction } from "./refusals.js";
+
+/**
+ * @import { Account, Call } from "../provider/logins.js"
+ * @import { Connect, Transport } from "../provider/router.js"
+ * @import { Artifacts, Keccak } from "./refusals.js"
+ *
+ * @typedef {object} Settings
+ * @property {string} url
+ * @property {Record<string, string>} headers
+ * @property {Connect} connect
+ * @property {Transport} wallet Lists Hardhat's accounts and signs for them, so the plugin never sees a key.
+ * @property {string} root The project's folder.
+ * @property {boolean} hasIgnition
+ * @property {Artifacts} artifacts
+ * @property {() => Promise<Keccak>} loadKeccak
+ */
+
+export class Network {
+  #settings;
+  #logins = () => this.router.logins.tokens().map((token) => ({ url: this.router.urlWith(token), headers: this.#settings.headers }));
+
+  /** @param {Settings} settings */
+  constructor(settings) {
+    const { url, headers, connect, wallet } = settings;
+    this.#settings = settings;
+    const accounts = () => {
+      endAtExit(this.#logins);
+      return accountsOf(wallet);
+    };
+    this.router = new Router({ url, headers, connect, accounts });
+  }
+
+  /**
+   * @param {Call} call
+   * @param {() => Promise<unknown>} asConfigured Sends the call as Hardhat would without the plugin.
+   */
+  async request(call, asConfigured) {
+    const { url, connect, root, hasIgnition, artifacts, loadKeccak } = this.#settings;
+    try {
+      const result = await this.router.request(call, asConfigured);
+      if (result === "0x" && hasIgnition && isAskingForCreateX(call) && (await this.router.isSynod())) {
+        return await deployCreateX(await connect(url), root);
+      }
+      return result;
+    } catch (error) {
+      if (error instanceof Error) await nameRefusedFunction(error, artifacts, loadKeccak);
+      throw error;
+    }
+  }
+
+  /** Ends the logins. */
+  async close() {
+    await this.router.logins.end();
+    cancelEndAtExit(this.#logins);
+  }
+}
+
+/**
+ * @param {Transport} wallet
+ * @returns {Promise<Account[]>}
+ */
+async function accountsOf(wallet) {
+  const addresses = /** @type {string[]} */ (await wallet.request({ method: "eth_accounts", params: [] }));
+  /** @type {Promise<unknown>} A hardware wallet shows one message at a time. */
+  let previous = Promise.resolve();
+  return addresses.map((address) => {
+    /** @param {Call} call */
+    const request = async (call) => {
+      if (call.method === "eth_requestAccounts") return [address];
+      const signed = previous.then(() => wallet.request(call));
+      previous = signed.catch(() => {});
+      return signed;
+    };
+    return { address, signer: { request } };
+  });
+}

@@ -1,0 +1,98 @@
+// The logins of several accounts at one gateway. Each begins when it is first needed, and is replaced before it expires.
+import { login } from "../index.js";
+
+/**
+ * @typedef {{ method: string, params?: unknown }} Call
+ * @typedef {(token: string, call: Call) => Promise<unknown>} Send Sends a call with this login, or without one if the token is empty.
+ * @typedef {{ address: string, signer: import("../index.js").Signer }} Account
+ * @typedef {{ token: string, renewAt: number }} Login
+ */
+
+/** A login is replaced after this part of its lifetime. The rest is for requests in flight, and for carrying filters over. */
+const RENEW_AFTER = 0.75;
+
+/** Each login sends three requests at once, and a gateway limits the requests that a user has in flight. */
+const CONCURRENT_LOGINS_MAX = 4;
+
+export class Logins {
+  #url;
+  #send;
+  #lifetimeSeconds;
+  /** @type {Map<Account, Login>} */
+  #current = new Map();
+  /** @type {Map<Account, Promise<Login>>} */
+  #beginning = new Map();
+
+  /**
+   * @param {string} url
+   * @param {Send} send
+   * @param {number} [lifetimeSeconds]
+   */
+  constructor(url, send, lifetimeSeconds) {
+    this.#url = url;
+    this.#send = send;
+    this.#lifetimeSeconds = lifetimeSeconds;
+  }
+
+  /**
+   * The tokens of these accounts, in their order.
+   * @param {Account[]} accounts
+   */
+  async tokensOf(accounts) {
+    const logins = [];
+    for (let start = 0; start < accounts.length; start += CONCURRENT_LOGINS_MAX) {
+      const group = accounts.slice(start, start + CONCURRENT_LOGINS_MAX);
+      logins.push(...(await Promise.all(group.map((account) => this.#loginOf(account)))));
+    }
+    return logins.map(({ token }) => token);
+  }
+
+  /** The tokens of the current logins. */
+  tokens() {
+    return [...this.#current.values()].map(({ token }) => token);
+  }
+
+  /**
+   * Forgets the logins in a joined token, because the network has refused it.
+   * @param {string} joined
+   */
+  forget(joined) {
+    for (const [account, { token }] of this.#current) {
+      if (joined.includes(token)) this.#current.delete(account);
+    }
+  }
+
+  /** Ends all logins. One that the gateway cannot end expires by itself. */
+  async end() {
+    await Promise.allSettled(this.#beginning.values());
+    const tokens = this.tokens();
+    this.#current.clear();
+    await Promise.allSettled(tokens.map((token) => this.#send(token, { method: "synod_revoke", params: [] })));
+  }
+
+  /** @param {Account} account */
+  async #loginOf(account) {
+    const current = this.#current.get(account);
+    if (current && Date.now() < current.renewAt) return current;
+    let beginning = this.#beginning.get(account);
+    if (!beginning) {
+      beginning = this.#begin(account).finally(() => this.#beginning.delete(account));
+      this.#beginning.set(account, beginning);
+    }
+    return beginning;
+  }
+
+  /** @param {Account} account */
+  async #begin(account) {
+    const began = Date.now();
+    const gateway = { request: (/** @type {Call} */ call) => this.#send("", call) };
+    try {
+      const { token, expires } = await login(this.#url, account.signer, { gateway, lifetimeSeconds: this.#lifetimeSeconds });
+      const begun = { token, renewAt: began + (expires.getTime() - began) * RENEW_AFTER };
+      this.#current.set(account, begun);
+      return begun;
+    } catch (cause) {
+      throw new Error(`cannot log ${account.address} in at Synod: ${Object(cause).message}`, { cause });
+    }
+  }
+}

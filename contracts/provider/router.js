@@ -1,0 +1,238 @@
+// Chooses the login of each request. The provider and both Hardhat plugins share it.
+//
+// A request for one of our accounts carries that account's token. So any number of accounts can call, also on release 0.2.0.
+// A request for another account goes out as configured, because a login would make the node refuse it.
+// All other reads carry the joined tokens of as many accounts as fit.
+import { LOGIN_ACCOUNTS_MAX } from "../index.js";
+import { Filters, hasLoginEnded } from "./filters.js";
+import { Logins } from "./logins.js";
+
+/**
+ * @import { Account, Call } from "./logins.js"
+ * @typedef {{ request(call: Call): Promise<unknown> }} Transport
+ * @typedef {(url: string) => Transport | Promise<Transport>} Connect
+ *
+ * @typedef {object} Settings
+ * @property {string} url
+ * @property {Record<string, string>} [headers] Those that the transports send.
+ * @property {Connect} connect
+ * @property {() => Promise<Account[]>} accounts
+ * @property {number} [lifetimeSeconds]
+ */
+
+const METHOD_UNKNOWN = -32601;
+const TOKEN_DIGITS = 80;
+const ZERO_ADDRESS = `0x${"00".repeat(20)}`;
+
+/** The answers to these methods are the same for all readers. Signers need some of them during a login. */
+const WITHOUT_LOGIN = new RegExp(
+  "^(net_|web3_|evm_|hardhat_|anvil_|personal_|wallet_|eth_sign|synod_(nonce|login|revoke)$|" +
+    "eth_(chainId|accounts|requestAccounts|blockNumber|gasPrice|maxPriorityFeePerGas|feeHistory|sendRawTransaction)$)",
+);
+
+/** Members can vote for the confidential policy while a client runs. */
+const TRANSPARENT_MS = 5000;
+
+/** Gateways and nodes can be upgraded while a client runs. */
+const JOINING_REFUSED_MS = 600_000;
+
+/** Each token has its own URL, and so its own transport. This is room for twice the accounts of a login. */
+const TRANSPORTS_MAX = 2 * LOGIN_ACCOUNTS_MAX + 2;
+
+export class Router {
+  #settings;
+  #filters = new Filters((token, call) => this.#send(token, call));
+  /** @type {Map<string, Transport | Promise<Transport>>} */
+  #transports = new Map();
+  #hasWarned = false;
+  #joiningRefusedUntil = 0;
+  #transparentUntil = 0;
+  #isConfidential = false;
+  #accounts = once(() => this.#findAccounts());
+
+  /** @param {Settings} settings */
+  constructor(settings) {
+    this.#settings = settings;
+    this.logins = new Logins(settings.url, (token, call) => this.#send(token, call), settings.lifetimeSeconds);
+  }
+
+  /** Whether the URL is that of a Synod gateway. */
+  isSynod = once(() => this.#detect());
+
+  /**
+   * @template Result
+   * @param {Call} call
+   * @param {() => Promise<Result>} asConfigured Sends the call without our logins.
+   * @returns {Promise<unknown>}
+   */
+  async request(call, asConfigured) {
+    if (!(await this.mayNeedLogin(call.method))) return asConfigured();
+    const token = await this.#tokenFor(call);
+    if (!token) return asConfigured();
+    try {
+      return await this.#filters.send(token, call);
+    } catch (error) {
+      // The node has refused the request before it ran, so it is safe to repeat.
+      if (token.length > TOKEN_DIGITS && isJoiningRefused(error)) {
+        this.#joiningRefusedUntil = Date.now() + JOINING_REFUSED_MS;
+      } else if (hasLoginEnded(error)) {
+        // If the configured token has ended, this throws. New logins would not help then.
+        await this.#send(this.#configuredToken(), { method: "eth_getBlockByNumber", params: ["latest", false] });
+        this.logins.forget(token);
+      } else {
+        throw error;
+      }
+    }
+    return this.#filters.send(await this.#tokenFor(call), call);
+  }
+
+  /**
+   * Whether the answer to this method can depend on a login.
+   * @param {string} method
+   */
+  async mayNeedLogin(method) {
+    if (WITHOUT_LOGIN.test(method) || !(await this.isSynod())) return false;
+    if (this.#isConfidential || Date.now() < this.#transparentUntil) return this.#isConfidential;
+    // If the gateway's rules forbid this question, a login at least does no harm.
+    const answer = await this.#send("", { method: "access_getRules", params: [ZERO_ADDRESS] }).catch(() => undefined);
+    this.#isConfidential = Object(answer).enforced !== false;
+    this.#transparentUntil = Date.now() + TRANSPARENT_MS;
+    return this.#isConfidential;
+  }
+
+  /**
+   * The gateway's URL with this token in place of the configured one. A token in the path leaves the header `Authorization` free.
+   * @param {string} token
+   */
+  urlWith(token) {
+    const url = this.#url();
+    url.pathname = url.pathname.replace(/(\/t\/\w+)?\/?$/, token && `/t/${token}`);
+    return url.href;
+  }
+
+  async #detect() {
+    // An auditor reads everything, and its URL takes no token.
+    if (/\/[\w-]+\/audit\/?$/.test(this.#url().pathname)) return false;
+    const configured = await this.#settings.connect(this.#settings.url);
+    /** @param {string} method */
+    const ask = (method) => configured.request({ method, params: [] });
+    // Every chain answers this. So a server that is down causes the transport's usual error, and is asked again later.
+    await ask("eth_chainId");
+    try {
+      return typeof (await ask("synod_nonce")) === "string";
+    } catch (cause) {
+      if (Object(cause).code === METHOD_UNKNOWN) return false;
+      if (/this user may not call/.test(textOf(cause))) {
+        const hint = "ask its operator to allow synod_nonce, synod_login, synod_revoke and web3_sha3";
+        throw new Error(`the gateway does not let this user log accounts in\nhint: ${hint}`, { cause });
+      }
+      // Other services refuse unknown methods in many ways.
+      if (/^synod\//.test(String(await ask("web3_clientVersion").catch(() => "")))) throw cause;
+      return false;
+    }
+  }
+
+  /** The accounts that need a login. */
+  async #findAccounts() {
+    const accounts = await this.#settings.accounts();
+    // Only the chain of `synod sandbox --dev` lists accounts. It has logged them in, and a token would hide those that a test impersonates.
+    const listed = await this.#send("", { method: "eth_accounts", params: [] }).catch(() => []);
+    const unlocked = /** @type {string[]} */ (listed).map((address) => address.toLowerCase());
+    return accounts.every(({ address }) => unlocked.includes(address.toLowerCase())) ? [] : accounts;
+  }
+
+  /**
+   * Returns an empty text if the call should go out as configured.
+   * @param {Call} call
+   */
+  async #tokenFor(call) {
+    const accounts = await this.#accounts();
+    const first = Array.isArray(call.params) ? call.params[0] : undefined;
+    const isAboutAccount = call.method === "eth_getBalance" || call.method === "eth_getTransactionCount";
+    const subject = String((isAboutAccount ? first : first?.from) ?? ZERO_ADDRESS).toLowerCase();
+    const account = accounts.find(({ address }) => address.toLowerCase() === subject);
+    if (account) return (await this.logins.tokensOf([account])).join("");
+    if (subject !== ZERO_ADDRESS && !isAboutAccount) return "";
+
+    const configured = this.#configuredToken();
+    const capacity = Date.now() < this.#joiningRefusedUntil ? 1 : LOGIN_ACCOUNTS_MAX;
+    const room = Math.max(0, capacity - configured.length / TOKEN_DIGITS);
+    if (accounts.length > room && ["eth_getLogs", "eth_newFilter"].includes(call.method)) this.#warn(accounts[room], capacity);
+    return configured + (await this.logins.tokensOf(accounts.slice(0, room))).join("");
+  }
+
+  /**
+   * @param {Account} omitted
+   * @param {number} capacity
+   */
+  #warn(omitted, capacity) {
+    if (this.#hasWarned) return;
+    this.#hasWarned = true;
+    const limit = capacity === 1 ? "a login covers one account before Synod 0.3.0" : `a login covers ${capacity} accounts`;
+    console.warn(`warning: ${limit}, so logs omit what only ${omitted.address} and later accounts may read`);
+  }
+
+  /** The login that the configured URL or headers already have, or an empty text. */
+  #configuredToken() {
+    const headers = Object.entries(this.#settings.headers ?? {});
+    const authorization = headers.find(([name]) => name.toLowerCase() === "authorization")?.[1] ?? "";
+    const found = /\/t\/((?:[0-9a-f]{80})+)\/?$/i.exec(this.#url().pathname) ?? /^Bearer +((?:[0-9a-f]{80})+)$/i.exec(authorization);
+    return found?.[1] ?? "";
+  }
+
+  #url() {
+    try {
+      return new URL(this.#settings.url, globalThis.location?.href);
+    } catch {
+      // The error of `URL` would repeat the text, which may contain a secret.
+      throw new TypeError("the gateway's URL is not valid; it should begin with http:// or https://");
+    }
+  }
+
+  /** @type {import("./logins.js").Send} */
+  async #send(token, call) {
+    const transport = this.#transports.get(token) ?? this.#settings.connect(this.urlWith(token));
+    // A map keeps the order of insertion, so its first entry is the one that was unused for the longest time.
+    this.#transports.delete(token);
+    this.#transports.set(token, transport);
+    if (this.#transports.size > TRANSPORTS_MAX) this.#transports.delete(this.#transports.keys().next().value ?? "");
+    return (await transport).request(call);
+  }
+}
+
+/**
+ * Whether a gateway or a node of release 0.2.0 has refused joined tokens.
+ * @param {unknown} error
+ */
+function isJoiningRefused(error) {
+  // A contract can revert with any text.
+  return Object(error).data === undefined && /the path must be \/, |the login token is malformed/.test(textOf(error));
+}
+
+/**
+ * The messages of an error and its causes. Hardhat 3 keeps the body of an HTTP error in a cause.
+ * @param {unknown} error
+ * @returns {string}
+ */
+function textOf(error) {
+  if (!(error instanceof Error)) return "";
+  return `${error.message} ${JSON.stringify(Object(error).body) ?? ""} ${textOf(error.cause)}`;
+}
+
+/**
+ * Remembers the result of `compute`, but not a failure.
+ * @template Result
+ * @param {() => Promise<Result>} compute
+ * @returns {() => Promise<Result>}
+ */
+function once(compute) {
+  /** @type {Promise<Result> | undefined} */
+  let result;
+  return () => {
+    result ??= compute().catch((error) => {
+      result = undefined;
+      throw error;
+    });
+    return result;
+  };
+}

@@ -1,0 +1,110 @@
+// The plugin with Hardhat 2. The nightly run has Hardhat 3, and the plugins of others, in ../applications.
+//
+// Needs a confidential sandbox, and the folder of `synod_tools::hardhat` in HARDHAT.
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { json } from "node:stream/consumers";
+import { test } from "node:test";
+import { promisify } from "node:util";
+import { protect, request } from "@synod/contracts";
+import { Wallet } from "ethers";
+import { artifacts, confirmed, deploy, newUsers } from "../../../../contracts/test/network.mjs";
+
+const [issuer, { gateway }] = await newUsers();
+const [first, second] = [Wallet.createRandom(), Wallet.createRandom()];
+const token = await deploy("TellingToken", issuer);
+await protect(issuer.gateway, token.target, { preset: "erc20" });
+await confirmed(token.transfer(first.address, 5));
+await confirmed(token.transfer(second.address, 7));
+
+symlinkSync(`${process.env.HARDHAT}/node_modules/hardhat`, "node_modules/hardhat");
+mkdirSync("artifacts/contracts/Fixtures.sol", { recursive: true });
+writeFileSync("artifacts/contracts/Fixtures.sol/TellingToken.json", JSON.stringify(artifacts.TellingToken));
+writeFileSync("hardhat.config.js", `
+  require("@synod/contracts/hardhat");
+  module.exports = { networks: { consortium: JSON.parse(process.env.NETWORK) } };
+`);
+// Like most scripts, this one ends with process.exit.
+writeFileSync("script.js", `
+  const { provider } = require("hardhat").network;
+  (async () => {
+    const outcomes = [];
+    for (const call of JSON.parse(process.env.CALLS)) outcomes.push(await provider.request(call).catch(({ stack, data }) => ({ stack, data })));
+    console.log(JSON.stringify(outcomes));
+    process.exit(0);
+  })();
+`);
+
+/** Runs the calls in a Hardhat script, and returns their results or errors. */
+async function hardhat(network, calls, name = "consortium") {
+  const NETWORK = JSON.stringify({ accounts: [first.privateKey, second.privateKey], timeout: 120_000, ...network });
+  const env = { ...process.env, CI: "true", HARDHAT_NETWORK: name, NETWORK, CALLS: JSON.stringify(calls) };
+  const { stdout, stderr } = await promisify(execFile)("node", ["script.js"], { env });
+  assert.equal(stderr, "");
+  return JSON.parse(stdout);
+}
+
+/** Starts a server that notes each request, and lets `answer` respond. */
+async function record(t, answer) {
+  const requests = [];
+  const server = createServer(async (incoming, response) => {
+    const body = await json(incoming);
+    requests.push({ method: body.method, path: incoming.url, authorization: incoming.headers.authorization });
+    response.end(await answer(incoming.url, body));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close());
+  return { url: `http://127.0.0.1:${server.address().port}`, requests };
+}
+
+const call = (method, from, name, ...args) => ({
+  method,
+  params: [{ from: from?.address, to: token.target, data: token.interface.encodeFunctionData(name, args) }],
+});
+
+test("each configured account reads and estimates as itself, until Hardhat exits", async (t) => {
+  const headers = { "content-type": "application/json" };
+  const { url, requests } = await record(t, async (path, body) => {
+    return (await fetch(gateway + path, { method: "POST", headers, body: JSON.stringify(body) })).text();
+  });
+  const [ofFirst, ofSecond, logs, overdraft, refusal, symbol] = await hardhat({ url, httpHeaders: { Authorization: "Bearer a.b.c" } }, [
+    call("eth_call", undefined, "balanceOf", first.address),
+    call("eth_call", second, "balanceOf", second.address),
+    { method: "eth_getLogs", params: [{ address: token.target, fromBlock: "0x0" }] },
+    call("eth_sendTransaction", second, "transfer", first.address, 8),
+    call("eth_call", first, "isLarge", second.address),
+    call("eth_call", issuer, "symbol"),
+  ]);
+  assert.deepEqual([ofFirst, ofSecond, ...logs.map(({ data }) => data)].map(Number), [5, 7, 5, 7]);
+  // Hardhat's own estimate has run the transfer, so nothing was sent.
+  assert.match(overdraft.stack, /execution reverted/);
+  assert.ok(!requests.some(({ method }) => method === "eth_sendRawTransaction"));
+  for (const text of [refusal.stack, token.interface.parseError(refusal.data).args[0]]) {
+    assert.match(text, /access rules: .*The function is isLarge\(address\).* 'isLarge\(address\)=0x/);
+  }
+  assert.equal(token.interface.decodeFunctionResult("symbol", symbol)[0], "PLN");
+
+  assert.deepEqual(new Set(requests.map(({ authorization }) => authorization)), new Set(["Bearer a.b.c"]));
+  const tokens = new Set(requests.flatMap(({ path }) => path.match(/[0-9a-f]{80}/g) ?? []));
+  assert.equal(tokens.size, 2);
+  for (const ended of tokens) {
+    assert.ok(!(overdraft.stack + refusal.stack).includes(ended));
+    await assert.rejects(request(`${gateway}/t/${ended}`, "eth_getLogs", [{}]), { code: -32001 });
+  }
+});
+
+test("nothing is signed for another chain", async (t) => {
+  const results = { eth_chainId: "0x1", web3_clientVersion: "Geth/v1.16.0", eth_getLogs: [] };
+  const { url, requests } = await record(t, (_, { id, method }) => {
+    const outcome = method in results ? { result: results[method] } : { error: { code: -32600, message: "unsupported" } };
+    return JSON.stringify({ jsonrpc: "2.0", id, ...outcome });
+  });
+  const logs = { method: "eth_getLogs", params: [{}] };
+  assert.deepEqual(await hardhat({ url }, [logs, logs]), [[], []]);
+  const methods = ["eth_chainId", "synod_nonce", "web3_clientVersion", "eth_getLogs", "eth_getLogs"];
+  assert.deepEqual(requests.map(({ method, path }) => `${method} ${path}`), methods.map((method) => `${method} /`));
+  assert.deepEqual(await hardhat({ url }, [logs], "hardhat"), [[]]);
+});
