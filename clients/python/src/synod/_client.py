@@ -191,13 +191,28 @@ class Client:
 
     # Ethereum
 
-    def login(self, account: str, sign: Callable[[str], bytes], *, instance: str = "main", seconds: int = 3600) -> str:
+    def login(
+        self,
+        account: str | Mapping[str, Callable[[str], bytes]],
+        sign: Callable[[str], bytes] | None = None,
+        *,
+        instance: str = "main",
+        seconds: int = 3600,
+    ) -> str:
         """Logs an account in, and returns the token. Pass that as `login`, or give web3.py `URL/INSTANCE/t/TOKEN`.
 
         `sign` signs a text as `personal_sign` does. With eth-account, that is
         `lambda text: key.sign_message(encode_defunct(text=text)).signature`.
+
+        For one token that covers up to 32 accounts, pass only a dictionary from each account to its `sign`. A call then
+        runs as its `from`, or else as the first account, and logs show what any of them may read.
         """
-        return _login.login(self._http, f"/{_segment(instance)}", account, sign, seconds)
+        path = f"/{_segment(instance)}"
+        if isinstance(account, str) and sign is not None:
+            return _login.login(self._http, path, account, sign, seconds)
+        if isinstance(account, Mapping) and sign is None:
+            return _login.login_all(self._http, path, account, seconds)
+        raise SynodError("ArgumentNotValid", "pass an account and its `sign`, or only a dictionary of them")
 
     # Receipts and nodes
 

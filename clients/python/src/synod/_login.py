@@ -2,7 +2,7 @@
 
 import re
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from ._error import SynodError
@@ -33,6 +33,21 @@ def login(http: Http, path: str, account: str, sign: Callable[[str], bytes], sec
     return _call(http, path, "synod_login", message, f"0x{bytes(sign(message)).hex()}")
 
 
+def login_all(http: Http, path: str, signers: Mapping[str, Callable[[str], bytes]], seconds: int) -> str:
+    """Returns the joined tokens of new logins."""
+    if not 0 < len(signers) <= _ACCOUNTS_MAX:
+        raise SynodError("ArgumentNotValid", f"a login covers 1 to {_ACCOUNTS_MAX} accounts")
+    token = "".join(login(http, path, account, sign, seconds) for account, sign in signers.items())
+    try:
+        _call(http, f"{path}/t/{token}", "synod_nonce")
+    except SynodError:
+        # The cause is left out, because it may quote the path with the token.
+        message = "the gateway does not accept a login of several accounts"
+        hint = "upgrade the gateway and the nodes to release 0.3.0 or later, or log each account in separately"
+        raise SynodError("LoginRefused", message, hint) from None
+    return token
+
+
 def _call(http: Http, path: str, method: str, *params: str) -> str:
     """Calls a method of JSON-RPC whose result is a hexadecimal string."""
     match http.call(dict[str, Any], "POST", path, {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}):
@@ -51,3 +66,5 @@ def _timestamp(seconds: float) -> str:
 _STATEMENT = "Allow this site to read all confidential data of my account on Synod."
 # Nodes accept no longer login.
 _SECONDS_MAX = 24 * 3600
+# Nodes accept so many joined tokens in one request.
+_ACCOUNTS_MAX = 32
