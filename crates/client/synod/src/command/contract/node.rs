@@ -110,6 +110,13 @@ impl Contract {
         let (what, hint) = match ActorId::from_hex(&protection.manager) {
             Some(_) => return Ok(()),
             None if protection.manager == NONE => ("has no manager".to_owned(), by_vote.to_owned()),
+            None if protection.manager == self.address.to_string() => (
+                format!("is managed by {}", super::describe::manager(self.address, &protection.manager, &self.actors)),
+                format!(
+                    "that account calls the registry, as the package @synod/contracts does; or {by_vote}. To manage a contract at a fixed \
+                     address, deploy it with the sender's address in its salt or in the arguments of its constructor"
+                ),
+            ),
             None => (
                 format!("is managed by {}", super::describe::manager(self.address, &protection.manager, &self.actors)),
                 format!("that account calls the registry, as the package @synod/contracts does; or {by_vote}"),
