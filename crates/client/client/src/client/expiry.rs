@@ -118,8 +118,11 @@ impl Client {
 /// meanwhile. `None` if the nodes may have forgotten it.
 fn expiry_of_retry(latest: Seqno, waited: Duration) -> Option<Expiry> {
     let full = Expiry::of_possible_retry(latest);
-    let seconds = full.seconds.checked_sub(u8::try_from(waited.as_secs()).ok()?)?;
-    (seconds > 0).then_some(Expiry { seconds, ..full })
+    let waited_seconds = u8::try_from(waited.as_secs()).unwrap_or(u8::MAX);
+    if waited_seconds >= full.seconds {
+        return None;
+    }
+    Some(Expiry { seconds: full.seconds - waited_seconds, ..full })
 }
 
 /// How long a transaction serves for new expiries. They are shorter by its age.

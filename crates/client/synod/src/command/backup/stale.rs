@@ -66,6 +66,7 @@ fn check_not_running_elsewhere(node: &NodeDir, ledger: &Path, network_file: Opti
 
 /// The last transaction that the node reports as committed. `None` if it cannot be asked: a backup needs no network.
 async fn committed_by(node: &NodeDir, network_file: &Path) -> Option<TxId> {
+    // `synod doctor` reports a damaged certificate or network file. A backup must work all the same, because it may be the rescue.
     let slot = slot_of(synod_files::certificate(&node.join(SLOT_CERTIFICATE)).ok()?.der()).ok()?;
     let client = Client::with_options(Network::load_as(network_file, None).ok()?, ClientOptions::default()).ok()?;
     let status = client.status(slot).await.ok()?;

@@ -102,6 +102,7 @@ fn platform_issuer(dir: &NodeDir, keys: Keys, constitution: &Constitution) -> Op
     // Other keys are in a VM, and the CA of a new organisation is not listed yet.
     let slot = super::network::own_slot(dir).filter(|_| keys.current.or(keys.next).is_some())?;
     constitution.nodes.get(&slot)?;
+    // A platform whose vendor vouches for the node has no such file.
     let certificates = synod_files::chain(&platform::key_file(dir).ok()?.with_extension("crt")).ok()?;
     let presented: Vec<_> = certificates.iter().map(|certificate| certificate.der().to_vec()).collect();
     if constitution
