@@ -22,13 +22,17 @@ pub(crate) fn endpoint(path: &str, headers: &HeaderMap) -> Option<String> {
         [instance, "t", token] => (instance, Some(token)),
         _ => return None,
     };
+    // To ignore too many tokens would answer as if there were none.
+    if token.is_some_and(|token| !is_plain(token)) {
+        return None;
+    }
     Some(token.map_or_else(|| instance.to_owned(), |token| format!("{instance}/t/{token}")))
 }
 
 /// The login token in the headers. Tokens of another form belong to a proxy in front of the gateway.
 fn bearer(headers: &HeaderMap) -> Option<&str> {
-    let token = access::bearer(headers).filter(|token| is_plain(token))?;
-    let is_one = token.len() == LOGIN_TOKEN_DIGITS;
+    let token = access::bearer(headers).filter(|token| !token.is_empty())?;
+    let is_one = token.len() == LOGIN_TOKEN_DIGITS && is_plain(token);
     let are_several = token.len() % LOGIN_TOKEN_DIGITS == 0 && token.bytes().all(|byte| byte.is_ascii_hexdigit());
     (is_one || are_several).then_some(token)
 }
@@ -64,10 +68,10 @@ mod tests {
         let token = "ab".repeat(40);
         assert_eq!(with(&format!("bearer {token}")), Some(format!("main/t/{token}")));
         assert_eq!(with(&format!("Bearer {token}{token}")), Some(format!("main/t/{token}{token}")));
+        assert_eq!(with(&format!("Bearer {}", token.repeat(33))), None);
         for other in [
             format!("Basic {token}"),
             format!("Bearer {}", "z".repeat(160)),
-            format!("Bearer {}", token.repeat(33)),
             format!("Bearer {}", "a/".repeat(40)),
             "Bearer a.b.c".into(),
         ] {

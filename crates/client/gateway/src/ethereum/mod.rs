@@ -69,7 +69,7 @@ fn examine(user: Option<&User>, endpoint: &str, body: &[u8], is_logged: bool) ->
 }
 
 pub(crate) const ETHEREUM_PATHS: &str =
-    "the path must be /, /INSTANCE, /t/TOKEN, /INSTANCE/t/TOKEN or /INSTANCE/audit\n";
+    "the path must be /, /INSTANCE, /t/TOKEN, /INSTANCE/t/TOKEN or /INSTANCE/audit; TOKEN joins at most 32 logins\n";
 
 /// The largest body whose rules are checked on the thread that serves all users, in bytes: some ten signatures.
 const INLINE_CHECK_BYTES_MAX: usize = 2 << 10;

@@ -209,7 +209,13 @@ fn criteria(members: Members) -> Result<Criteria, RpcError> {
 
 /// The number of the last block of a range; `None` for the latest.
 fn block(name: Option<&RawValue>) -> Result<Option<u64>, RpcError> {
-    match name.and_then(|name| serde_json::from_str(name.get()).ok()) {
+    let json = name.map_or("null", RawValue::get);
+    if let Ok(number) = serde_json::from_str(json) {
+        return Ok(Some(number));
+    }
+    let not_a_block = |_| RpcError::new(INVALID_PARAMS, "invalid argument 0: a block is a tag or a number");
+    let text: Option<String> = serde_json::from_str(json).map_err(not_a_block)?;
+    match text.as_deref() {
         None | Some("latest" | "safe" | "finalized" | "pending") => Ok(None),
         Some("earliest") => Ok(Some(0)),
         Some(text) => match quantity(text) {

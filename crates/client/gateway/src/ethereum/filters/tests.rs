@@ -203,6 +203,8 @@ async fn invalid_filters_are_refused_on_install() {
         ("eth_newFilter", json!({}), "non-array args"),
         ("eth_newFilter", json!(["x"]), "invalid argument 0: "),
         ("eth_newFilter", json!([{"fromBlock": "x"}]), "invalid argument 0: \"x\" is not a block"),
+        ("eth_newFilter", json!([{"fromBlock": [1]}]), "invalid argument 0: a block is a tag or a number"),
+        ("eth_newFilter", json!([{"fromBlock": 2, "toBlock": 1}]), "invalid block range params"),
         ("eth_newFilter", json!([{"fromBlock": "0x2", "toBlock": "0x1"}]), "invalid block range params"),
         ("eth_newFilter", json!([{"blockHash": hash}]), "filters report new blocks"),
         ("eth_newFilter", json!([{"address": "bad"}]), "invalid argument 0"),

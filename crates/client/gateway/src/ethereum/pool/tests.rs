@@ -20,6 +20,10 @@ const INVALID: u128 = 666;
 /// The node refuses a transaction with this fee cap when its turn has come.
 const UNFUNDED: u128 = 777;
 
+/// The node commits a transaction with this fee cap, and reports that it has failed.
+const FAILING: u128 = 888;
+const REVERTED: &str = "execution reverted";
+
 /// Two gateways in front of a node.
 struct Scene {
     _node: Server,
@@ -72,6 +76,9 @@ fn hash(raw: &str) -> Value {
 fn answer(seen: &Seen, ledger: &mut Vec<Value>) -> Reaction {
     let mut one = |request: &Value| match execute(request, ledger) {
         Ok(result) => json!({"jsonrpc": "2.0", "id": request["id"], "result": result}),
+        Err(message) if message == REVERTED => {
+            json!({"jsonrpc": "2.0", "id": request["id"], "error": {"code": 3, "message": message}})
+        }
         Err(message) => json!({"jsonrpc": "2.0", "id": request["id"], "error": {"code": -32_003, "message": message}}),
     };
     let answers: Value = match serde_json::from_slice(&seen.body) {
@@ -97,6 +104,10 @@ fn execute(request: &Value, ledger: &mut Vec<Value>) -> Result<Value, String> {
         (nonce, _) if nonce > next => Err(format!("nonce too high: address {SENDER}, tx: {nonce} state: {next}")),
         (nonce, _) if nonce < next => Err(format!("nonce too low: next nonce {next}, tx nonce {nonce}")),
         (_, UNFUNDED) => Err("insufficient funds".into()),
+        (_, FAILING) => {
+            ledger.push(json!(transaction.hash()));
+            Err(REVERTED.into())
+        }
         _ => {
             let hash = json!(transaction.hash());
             ledger.push(hash.clone());
@@ -113,6 +124,16 @@ async fn reordered_transactions_have_run_when_all_are_answered() {
     let mut answers = join_all(all.iter().rev().map(|raw| scene.send(raw))).await;
     answers.reverse();
     assert_eq!((&answers, &scene.executed()), (&hashes, &hashes));
+}
+
+#[tokio::test]
+async fn a_committed_failure_closes_the_gap() {
+    let scene = Scene::new().await;
+    let all = [signed(0, FAILING, 0), signed(1, FAILING, 0), signed(2, 0, 0)];
+    scene.send(&all[2]).await;
+    scene.send(&all[1]).await;
+    assert_eq!(scene.send(&all[0]).await, REVERTED);
+    assert_eq!(scene.executed(), all.each_ref().map(|raw| hash(raw)));
 }
 
 #[tokio::test]
