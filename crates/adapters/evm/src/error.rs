@@ -17,7 +17,7 @@ pub(crate) enum StateError {
     /// A call that runs on the public part of the state has needed more.
     #[error(
         "on a confidential network, a call with overrides or a preview of an EntryPoint cannot read the storage of existing contracts; \
-         leave out the overrides"
+         call without overrides, or deploy the account before its operation is estimated"
     )]
     Hidden,
 }

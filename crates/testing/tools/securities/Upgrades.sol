@@ -15,7 +15,7 @@ contract AdminProxy is TransparentUpgradeableProxy {
     }
 }
 
-/// A token that upgrades its own proxy. With the zero address as its upgrader, it lets anyone do that.
+/// A token that upgrades its own proxy.
 contract UupsShare is ERC20("Share", "SHR"), UUPSUpgradeable {
     error NotTheUpgrader();
 
@@ -26,6 +26,26 @@ contract UupsShare is ERC20("Share", "SHR"), UUPSUpgradeable {
     }
 
     function _authorizeUpgrade(address) internal view override {
-        if (UPGRADER != address(0) && msg.sender != UPGRADER) revert NotTheUpgrader();
+        if (msg.sender != UPGRADER) revert NotTheUpgrader();
+    }
+}
+
+/// A token that records who upgrades it, and lets anyone do that.
+contract CarelessShare is ERC20("Share", "SHR"), UUPSUpgradeable {
+    event UpgradedBy(address upgrader);
+
+    function _authorizeUpgrade(address) internal override {
+        emit UpgradedBy(msg.sender);
+    }
+}
+
+/// A token that anyone can upgrade, but only to code that it does not have yet.
+contract FrozenShare is ERC20("Share", "SHR"), UUPSUpgradeable {
+    error SameCode();
+
+    address private immutable SELF = address(this);
+
+    function _authorizeUpgrade(address implementation) internal view override {
+        if (implementation == SELF) revert SameCode();
     }
 }

@@ -11,11 +11,12 @@ use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
 use revm::context::result::ResultAndState;
-use revm::state::{Account, AccountInfo, Bytecode};
+use revm::state::{AccountInfo, Bytecode};
 use synod_types::codec::field::{Array, Text};
 use synod_types::{ActorId, encode_variants};
 
-use crate::access_rules::entry_point::{has_account_code, is_entry_point};
+use super::sole_party;
+use crate::access_rules::entry_point::is_entry_point;
 use crate::access_rules::gate::{Claim, Creation, Effects, Gate};
 use crate::access_rules::records::{ChangeRefused, Editor, Management, Records};
 use crate::access_rules::revision::Revision;
@@ -125,16 +126,16 @@ impl AccessChanges {
         let outermost = result.created_address().map(|contract| (None, contract));
         let inner = self.effects.creations.iter().map(|creation| (Some(creation), creation.contract));
         let is_fourth = self.revision >= Revision::Fourth;
-        let is_for_users = is_fourth && self.effects.has_handled_operations;
         for (creation, contract) in outermost.into_iter().chain(inner) {
             let Some(account) = state.get(&contract).filter(|account| account.is_created()) else { continue };
             let records = editor.records();
             let is_inherited = match creation {
                 None => true,
-                Some(_) if is_for_users => false,
+                Some(Creation { is_within_bundle: true, .. }) => false,
                 Some(Creation { claim: Claim::Address, .. }) => true,
-                // The constructor of a wallet also names its guardians, and that of a factory its admin.
-                Some(Creation { claim: Claim::InitCode, .. }) => !state.values().any(is_smart_account),
+                Some(Creation { claim: Claim::InitCode { code, sender }, .. }) => {
+                    sole_party::is_sole_party(editor, (*sender, manager), code, account, state)?
+                }
                 Some(Creation { creator, claim: Claim::None, .. }) => {
                     managed.contains(creator) || records.management(*creator)?.manager == manager
                 }
@@ -183,9 +184,4 @@ impl AccessChanges {
         let code = contract.code.as_ref().map(Bytecode::original_byte_slice).unwrap_or_default();
         self.revision >= Revision::Fourth && is_entry_point(code)
     }
-}
-
-/// Whether a transaction has met the code of an account of ERC-4337 at `account`.
-fn is_smart_account(account: &Account) -> bool {
-    account.info.code.as_ref().is_some_and(|code| has_account_code(code.original_byte_slice()))
 }

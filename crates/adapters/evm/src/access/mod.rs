@@ -16,6 +16,7 @@ pub(crate) mod managers;
 pub(crate) mod sessions;
 pub(crate) mod setup;
 pub(crate) mod siwe;
+mod sole_party;
 pub(crate) mod submitter;
 
 use synod_types::Digest;

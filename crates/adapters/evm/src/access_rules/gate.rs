@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use alloy_primitives::{Address, B256, Selector};
+use alloy_primitives::{Address, B256, Bytes, Selector};
 use synod_types::{ActorId, Digest};
 
 use super::caller::Caller;
@@ -38,6 +38,8 @@ pub(crate) struct Gate<'a> {
     now: u64,
     /// The number of running frames, from the outermost one on, that are [direct](Link).
     direct_depth: usize,
+    /// The depth of the running frame in which an EntryPoint handles operations. Only runs from revision 4 on note it.
+    bundle_depth: Option<usize>,
     /// Whether the code with this hash is an EntryPoint, so that a run searches each code once.
     entry_points: RefCell<BTreeMap<B256, bool>>,
     pub(crate) effects: Effects,
@@ -61,27 +63,27 @@ pub(crate) enum Link {
 pub(crate) struct Effects {
     /// Each CREATE and CREATE2, in order.
     pub(crate) creations: Vec<Creation>,
-    /// Whether an EntryPoint has been asked to run the operations of users.
-    pub(crate) has_handled_operations: bool,
     /// Whether the registry has emitted a log.
     pub(crate) has_changes: bool,
 }
 
 /// One CREATE or CREATE2.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(crate) struct Creation {
     pub(crate) creator: Address,
     pub(crate) contract: Address,
     pub(crate) claim: Claim,
+    /// Whether it is part of a user's operation, which the submitter has only bundled.
+    pub(crate) is_within_bundle: bool,
 }
 
 /// What shows that a contract from a public deployer, such as the CREATE2 proxy, is that of the transaction's sender.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) enum Claim {
     /// Nothing does, or the creator is no public deployer.
     None,
-    /// The init code contains the sender, usually as an argument of the constructor.
-    InitCode,
+    /// This init code contains the sender. That counts only if the constructor names no other party.
+    InitCode { code: Bytes, sender: Address },
     /// The salt contains the sender, or the address does not depend on the code, so that no other party can rely on it.
     Address,
 }
@@ -139,6 +141,7 @@ impl<'a> Gate<'a> {
             initiator,
             now,
             direct_depth: 0,
+            bundle_depth: None,
             entry_points: RefCell::default(),
             effects: Effects::default(),
         }))
@@ -186,6 +189,19 @@ impl<'a> Gate<'a> {
         let continues_direct_frame = link == Link::Continuation && self.direct_depth >= parent_depth;
         let is_direct = depth == 1 || continues_direct_frame;
         self.direct_depth = if is_direct { depth } else { self.direct_depth.min(parent_depth) };
+        self.bundle_depth.take_if(|bundle_depth| *bundle_depth >= depth);
+    }
+
+    /// Notes that the frame at `depth`, which has just [begun](Self::enter), calls `handleOps` of this code.
+    pub(crate) fn note_bundle(&mut self, depth: usize, code_hash: B256, code: &[u8]) {
+        if self.options.revision >= Revision::Fourth && self.is_entry_point(code_hash, code) {
+            self.bundle_depth.get_or_insert(depth);
+        }
+    }
+
+    /// Whether the latest frame is part of a bundle of user operations (ERC-4337).
+    pub(crate) const fn is_within_bundle(&self) -> bool {
+        self.bundle_depth.is_some()
     }
 
     /// The caller `account` of the running frame at `depth`, in a run whose sender is `origin`.

@@ -202,9 +202,10 @@ impl Chain {
         let DecodedTransaction { signed: SignedTransaction { sender, .. }, envelope, .. } = transaction;
         let hash = transaction.hash;
         let facts = Facts::of(envelope);
-        match self.check_policy(envelope, block) {
-            Err(TxRefused::Unprotected) if deploys_createx(envelope, *sender) && store::revision(&*tx) >= 4 => {}
-            checked => checked?,
+        if deploys_createx(envelope, *sender) && store::revision(&*tx) >= 4 {
+            self.check_limits(envelope, block)?;
+        } else {
+            self.check_policy(envelope, block)?;
         }
 
         let fees = if self.instance.is_live() { Fees::Free } else { Fees::Signed };
@@ -260,7 +261,7 @@ impl Chain {
         position.is_some_and(|key| key.as_slice().starts_with(&block.header.number.to_be_bytes()))
     }
 
-    /// Checks the limits of the instance and of the block.
+    /// Checks the kind of the transaction, and [the limits](Self::check_limits).
     pub(crate) fn check_policy(&self, envelope: &signed::Envelope, block: &OpenBlock) -> Result<(), TxRefused> {
         if self.instance.is_live() {
             if envelope.tx_type() == TxType::Eip4844 {
@@ -274,6 +275,11 @@ impl Chain {
                 return Err(TxRefused::TipAboveFee);
             }
         }
+        self.check_limits(envelope, block)
+    }
+
+    /// Checks the limits of the instance and of the block.
+    fn check_limits(&self, envelope: &signed::Envelope, block: &OpenBlock) -> Result<(), TxRefused> {
         if block.progress.transactions >= TRANSACTIONS_MAX {
             return Err(TxRefused::Invalid(format!("a block holds at most {TRANSACTIONS_MAX} transactions")));
         }

@@ -34,7 +34,7 @@ pub(super) fn claim(transaction: &TxEnv, chain_id: u64, creation: &CreateInputs)
     if is_own_address {
         Claim::Address
     } else if contains_sender(creation.init_code()) {
-        Claim::InitCode
+        Claim::InitCode { code: creation.init_code().clone(), sender: transaction.caller }
     } else {
         Claim::None
     }
@@ -47,4 +47,39 @@ fn is_guarded_salt(transaction: &TxEnv, chain_id: u64, salt: B256) -> bool {
     let for_all_chains = keccak256([sender, argument].concat());
     let for_this_chain = keccak256([sender, U256::from(chain_id).into(), argument].concat());
     salt == for_all_chains || salt == for_this_chain
+}
+
+#[cfg(test)]
+mod tests {
+    use alloy_primitives::{Address, Bytes, bytes};
+
+    use super::*;
+
+    const SENDER: Address = Address::repeat_byte(7);
+
+    /// The claim to what CreateX creates with `scheme`, after a call whose first argument is `argument`.
+    fn claim_at_createx(argument: B256, scheme: CreateScheme, init_code: Bytes) -> Claim {
+        let transaction = TxEnv { caller: SENDER, data: [&[0; 4], &argument[..]].concat().into(), ..TxEnv::default() };
+        claim(&transaction, 1337, &CreateInputs::new(CREATEX, scheme, U256::ZERO, init_code, 0, 0))
+    }
+
+    fn create2(preimage: &[B256]) -> CreateScheme {
+        CreateScheme::Create2 { salt: keccak256(preimage.concat()).into() }
+    }
+
+    #[test]
+    fn createx_gives_a_claim_only_to_addresses_that_no_other_party_relies_on() {
+        let (argument, sender) = (B256::right_padding_from(SENDER.as_slice()), SENDER.into_word());
+        let create3_helper = bytes!("67363d3d37363d34f03d5260086018f3");
+        for (scheme, init_code) in [
+            (create2(&[sender, argument]), Bytes::new()),
+            (create2(&[sender, U256::from(1337).into(), argument]), Bytes::new()),
+            (create2(&[argument]), create3_helper),
+            (CreateScheme::Create, Bytes::new()),
+        ] {
+            assert!(matches!(claim_at_createx(argument, scheme, init_code), Claim::Address), "{scheme:?}");
+        }
+        // The argument names the sender, but CreateX has not used that.
+        assert!(matches!(claim_at_createx(argument, create2(&[argument]), Bytes::new()), Claim::None));
+    }
 }

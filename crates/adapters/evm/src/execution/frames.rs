@@ -39,7 +39,10 @@ pub(crate) fn intercept<'m>(
     let handles_operations = entry_point::handles_operations(&inputs.input.as_bytes(context));
     let gate = context.chain_mut().gate.as_mut().expect(HAS_GATE);
     gate.enter(depth, link);
-    gate.effects.has_handled_operations |= handles_operations;
+    if handles_operations {
+        let (code_hash, code) = &inputs.known_bytecode;
+        gate.note_bundle(depth, *code_hash, code.original_byte_slice());
+    }
     let gate = context.chain().gate.as_ref().expect(HAS_GATE);
     if registry::is_called(inputs) && gate.is_public_state() {
         return registry::call(context, inputs).map(Some);
@@ -73,7 +76,7 @@ pub(crate) fn intercept<'m>(
     let Some(refusal) = refusal else { return Ok(None) };
     let gate = marks.gate.as_ref().expect(HAS_GATE);
     // An operation must not turn the simulation of its bundle into a preview, which checks no signature.
-    if !gate.effects.has_handled_operations && gate.records.entry_point_table()? == Some(table) {
+    if !gate.is_within_bundle() && gate.records.entry_point_table()? == Some(table) {
         marks.has_refused_preview = true;
     }
     Ok(Some(reverted(inputs, &refusal.reason(inputs.caller, inputs.target_address))))
@@ -130,7 +133,8 @@ pub(crate) fn create<const IS_CREATE2: bool, D: Database>(context: Step<'_, '_, 
         let is_direct = depth == 1 && gate.options.revision >= Revision::Fourth;
         let claim = if is_direct { deployers::claim(&host.tx, host.cfg.chain_id, inputs) } else { Claim::None };
         let contract = inputs.created_address(creator.info.nonce);
-        gate.effects.creations.push(Creation { creator: inputs.caller(), contract, claim });
+        let is_within_bundle = gate.is_within_bundle();
+        gate.effects.creations.push(Creation { creator: inputs.caller(), contract, claim, is_within_bundle });
     }
     outcome
 }

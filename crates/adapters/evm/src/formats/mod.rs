@@ -19,6 +19,7 @@ pub(crate) mod json_keys;
 pub mod jsonrpc;
 pub(crate) mod live_header;
 pub(crate) mod parties;
+pub(crate) mod proxy_slots;
 pub(crate) mod query;
 pub(crate) mod receipt;
 pub(crate) mod refusal;

@@ -96,9 +96,10 @@ fn prepare_rules(reader: &Reader<'_>, contract: Address, rules: &RawValue) -> Re
     let for_upgrades = upgrades::entries(reader, contract)?;
     let missing = advice::missing_entries(reader, contract, &without(&rules, &for_upgrades)?)?;
     trial::open_safe_functions(reader, contract, &mut rules)?;
-    upgrades::add(&mut rules, &for_upgrades)?;
+    let about_upgrades = upgrades::add(&mut rules, &for_upgrades, &options)?;
     let rules = rules.expanded()?;
     let mut warnings = advice::standard_mismatches(reader, contract, &rules)?;
+    warnings.extend(about_upgrades.map(str::to_owned));
     warnings.extend(advice::conflicting_events(&rules)?);
     warnings.extend(advice::warnings(reader, &options, contract, Some(&rules))?);
     Ok(json!({"rules": rules, "missing": missing, "warnings": warnings}))

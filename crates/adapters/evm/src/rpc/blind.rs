@@ -23,7 +23,7 @@ use revm::interpreter::{CallInputs, CallOutcome, CallScheme, Gas, InstructionRes
 use super::error::RpcError;
 use super::scratch::Scratch;
 use super::simulation::Simulation;
-use crate::access_rules::entry_point::{ACCOUNT_VALIDATIONS, PAYMASTER_VALIDATIONS};
+use crate::access_rules::entry_point::{ACCOUNT_VALIDATIONS, PAYMASTER_VALIDATIONS, handles_operations};
 use crate::error::StateError;
 use crate::formats::abi;
 
@@ -39,7 +39,8 @@ static PAYMASTER_SELECTORS: LazyLock<[Selector; 2]> = LazyLock::new(|| PAYMASTER
 /// Runs the call of a blind simulation.
 pub(super) fn view(simulation: &Simulation<'_>) -> Result<ExecutionResult, RpcError> {
     assert!(simulation.scratch.is_blind, "the gate of this run checks no table");
-    let mut stand_in = StandIn { scratch: &simulation.scratch, replaced: BTreeSet::new(), error: None };
+    let mut stand_in =
+        StandIn { scratch: &simulation.scratch, replaced: BTreeSet::new(), has_met_bundle: false, error: None };
     let result = simulation.view(Some(&mut stand_in))?;
     stand_in.error.map_or(Ok(result), |error| Err(error.into()))
 }
@@ -49,6 +50,8 @@ struct StandIn<'s> {
     scratch: &'s Scratch<'s>,
     /// The accounts and paymasters whose validation it has answered.
     replaced: BTreeSet<Address>,
+    /// Whether the call has asked for `handleOps`. Its result would vouch for signatures, so the stand-in must not answer.
+    has_met_bundle: bool,
     /// An inspector cannot return an error.
     error: Option<StateError>,
 }
@@ -68,6 +71,10 @@ enum Request {
 impl StandIn<'_> {
     /// `None` if the callee runs itself, as the factory of an account does.
     fn request(&mut self, inputs: &CallInputs, input: &[u8]) -> Result<Option<Request>, StateError> {
+        self.has_met_bundle |= handles_operations(input);
+        if self.has_met_bundle {
+            return Ok(None);
+        }
         let is_among = |selectors: &[Selector]| selectors.iter().any(|selector| input.starts_with(selector.as_slice()));
         let request = if is_among(&*ACCOUNT_SELECTORS) {
             let missing_funds = abi::word(&input[size_of::<Selector>()..], 2).unwrap_or_default();

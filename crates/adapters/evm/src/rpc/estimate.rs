@@ -78,24 +78,30 @@ fn estimate_unproven(simulation: &Simulation<'_>, from: Address) -> Result<u64, 
         return Ok(TRANSFER_GAS);
     }
     // Tools add a margin, and the result must stay within the limit.
-    let ample = simulation.tx.gas_limit.min(simulation.reader.instance.limits.gas_limit / 2);
+    let half = simulation.reader.instance.limits.gas_limit / 2;
+    let most = simulation.tx.gas_limit;
     if !simulation.reader.has_revision_4() {
-        return Ok(ample);
+        return Ok(most.min(half));
     }
+    let ample = most.min(marked(half));
     // A new contract's address and the effect of an authorization depend on the sender too, though no instruction reads it.
     if let TxKind::Call(to) = simulation.tx.kind
         && simulation.tx.authorization_list.is_empty()
     {
         check_table(simulation, from, to)?;
-        match simulation.ask(simulation.tx.gas_limit) {
+        match simulation.ask(most) {
             Ok(result) => {
-                gas_of(result, simulation.tx.gas_limit)?;
+                // An eighth more covers what each call retains (EIP-150).
+                let spent = gas_of(result, most)?.total_gas_spent();
+                if spent + spent / 8 > ample {
+                    return Ok(most);
+                }
             }
             Err(error) if error.is_sender_unproven() => {}
             Err(error) => return Err(error),
         }
     }
-    Ok(marked(ample))
+    Ok(ample)
 }
 
 /// Refuses a call that the table of `to` does not allow for `from`, as far as that is public.

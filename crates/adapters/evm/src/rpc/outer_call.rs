@@ -3,7 +3,7 @@
 //! Steps and inner calls show the storage of contracts, and what contracts tell each other. So such a trace is the outermost
 //! call in the form of `callTracer`. It adds to the receipt only what the contract has told its caller.
 //!
-//! Indexers expect a trace for each transaction of a block. So a transaction of others has one too, which only repeats what the viewer
+//! Indexers expect a trace for each transaction of a block. So from revision 4 on, a transaction of others has one too, which only repeats what the viewer
 //! reads of the transaction and its receipt. That of a blank transaction is blank.
 
 use alloy_consensus::Transaction as _;
@@ -18,7 +18,6 @@ use super::error::{RpcError, too_large};
 use super::json::{ANSWER_BYTES_MAX, Json};
 use super::reader::Reader;
 use super::refusals;
-use crate::formats::receipt::Receipt;
 use crate::formats::signed::Envelope;
 
 /// The options of such a trace.
@@ -76,17 +75,17 @@ impl OuterCall {
         json.serialized(&frame, ANSWER_BYTES_MAX).ok_or_else(too_large)
     }
 
-    /// Writes the transaction of another sender and submitter, without running it. `receipt` has only what the viewer may read.
+    /// Writes the transaction of another sender and submitter, without running it.
     pub(super) fn write_foreign(
         self,
         json: &mut Json,
         (sender, transaction): (Address, &Envelope),
-        receipt: Option<Receipt>,
+        has_succeeded: bool,
+        logs: &[Log],
     ) -> Result<(), RpcError> {
-        let has_failed = receipt.as_ref().is_some_and(|receipt| !receipt.success);
         let (typ, to) = match transaction.kind() {
             TxKind::Call(to) => ("CALL", Some(to)),
-            TxKind::Create => ("CREATE", (!has_failed).then(|| sender.create(transaction.nonce()))),
+            TxKind::Create => ("CREATE", has_succeeded.then(|| sender.create(transaction.nonce()))),
         };
         let frame = CallFrame {
             typ: typ.into(),
@@ -95,9 +94,9 @@ impl OuterCall {
             value: Some(transaction.value()),
             input: transaction.input().clone(),
             gas: U256::from(transaction.gas_limit()),
-            logs: receipt.map(|receipt| self.log_frames(&receipt.logs)).unwrap_or_default(),
+            logs: self.log_frames(logs),
             // Only its owners learn whether it has reverted or run out of gas.
-            error: has_failed.then(|| "execution failed".to_owned()),
+            error: (!has_succeeded).then(|| "execution failed".to_owned()),
             ..CallFrame::default()
         };
         json.serialized(&frame, ANSWER_BYTES_MAX).ok_or_else(too_large)

@@ -7,6 +7,7 @@ use alloy_primitives::{Address, Selector};
 
 use super::error::RpcError;
 use super::reader::Reader;
+use super::rule_calls::check_gas;
 use crate::access::managers::COMPILATION_BYTE_GAS;
 use crate::access_rules::Rules;
 use crate::access_rules::gate::Refusal;
@@ -45,15 +46,21 @@ fn explanation(
     contract: Address,
 ) -> Result<String, RpcError> {
     let (Refusal::Caller(selector) | Refusal::Argument(selector)) = refusal;
-    let signature = signature_of(reader, contract, selector)?;
+    let listed = listed_signature(reader, contract, selector)?;
+    let well_known = WELL_KNOWN.into_iter().find(|signature| abi::selector(signature) == selector);
+    let signature = listed.as_deref().or(well_known);
     let mut text = refusal.reason(caller, contract);
-    if let Some(signature) = &signature {
+    if let Some(signature) = signature {
         text += &format!(". The function is {signature}");
     }
     if is_anonymous && matches!(refusal, Refusal::Caller(_)) {
-        text += ". The caller has not logged in (synod_login)";
+        text += ". The caller has not logged in, which it can do with synod_login";
+        // The manager has chosen the callers of this function. Advice to open it would undo that.
+        if listed.is_some() {
+            return Ok(text);
+        }
     }
-    let function = signature.as_deref().unwrap_or("SIGNATURE");
+    let function = signature.unwrap_or("SIGNATURE");
     let management = reader.store.records().management(contract)?;
     let remedy = if management.is_pinned || management.manager == Principal::NONE {
         "Only a vote of the members can change these rules".to_owned()
@@ -66,22 +73,22 @@ fn explanation(
             "Its manager can add the address under `only`, in the file from: synod contract show {contract} --rules"
         )
     } else if is_anonymous {
-        format!("Its manager can allow that for all with: synod contract protect {contract} --add --open '{function}'")
+        format!(
+            "If the function is meant for everyone, its manager runs: synod contract protect {contract} --add --open '{function}'"
+        )
     } else {
         format!(
-            "Its manager can allow that with: synod contract protect {contract} --add --allow '{function}={caller}'"
+            "To let this caller make any such call, its manager runs: synod contract protect {contract} --add --allow '{function}={caller}'"
         )
     };
     Ok(format!("{text}. {remedy}"))
 }
 
-/// The signature that has this selector, if the rules of `contract` list it, or it is well known.
-fn signature_of(reader: &Reader<'_>, contract: Address, selector: Selector) -> Result<Option<String>, RpcError> {
-    if let Some(known) = WELL_KNOWN.iter().find(|signature| abi::selector(signature) == selector) {
-        return Ok(Some((*known).to_owned()));
-    }
+/// The signature with this selector in the rules of `contract`.
+fn listed_signature(reader: &Reader<'_>, contract: Address, selector: Selector) -> Result<Option<String>, RpcError> {
     let Some(table) = reader.store.table_of(contract)? else { return Ok(None) };
     let document = reader.store.records().document(table)?;
+    check_gas(reader)?;
     reader.spend_gas(COMPILATION_BYTE_GAS * document.len() as u64);
     let rules: Rules = serde_json::from_str(&document).map_err(|_| StateError::Damaged("access rule"))?;
     // A call without input has the selector zero.

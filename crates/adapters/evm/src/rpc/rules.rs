@@ -8,6 +8,7 @@
 //! [opens no earlier event](super::emitters).
 
 use alloy_primitives::{Address, B256, Log};
+use revm::state::{Bytecode, EvmState};
 use synod_types::{Digest, Seqno};
 
 use super::error::RpcError;
@@ -21,13 +22,13 @@ use crate::error::StateError;
 use crate::execution::guarded::{CAN_READ_EVENT, CAN_READ_TX};
 use crate::formats::parties::Parties;
 
-/// Asks the recipient of a transaction whether `viewer` may read it.
+/// Asks the recipient of a transaction whether one of the `viewers` may read it.
 ///
 /// A contract without this rule denies. Inputs often pass through such contracts, for example wallets and routers, on
 /// their way to one that has rules.
 pub(super) fn can_read_tx(
     reader: &Reader<'_>,
-    viewer: Viewer,
+    viewers: impl Iterator<Item = Viewer>,
     parties: &Parties,
     seqno: Option<Seqno>,
 ) -> Result<bool, RpcError> {
@@ -40,10 +41,33 @@ pub(super) fn can_read_tx(
     if !has_same_code {
         return Ok(false);
     }
-    let arguments = [account(viewer), word(parties.selector), parties.sender.into_word(), viewer.actor.0.into()];
-    let outcome = call(reader, reader.store, viewer, parties.recipient, *CAN_READ_TX, &arguments)?;
-    Ok(returns(&outcome, word(*CAN_READ_TX)))
+    let mut viewers = viewers.enumerate().peekable();
+    while let Some((place, viewer)) = viewers.next() {
+        let arguments = [account(viewer), word(parties.selector), parties.sender.into_word(), viewer.actor.0.into()];
+        let outcome = call(reader, reader.store, viewer, parties.recipient, *CAN_READ_TX, &arguments)?;
+        if returns(&outcome, word(*CAN_READ_TX)) {
+            return Ok(true);
+        }
+        // Most contracts lack the rule. To ask them for each of twenty logins would make ordinary blocks too expensive to read.
+        if place == 0 && viewers.peek().is_some() && !may_have_tx_rule(reader, &outcome.state) {
+            break;
+        }
+    }
+    Ok(false)
 }
+
+/// Whether the code that a call of `canReadTx` has reached may contain that function.
+fn may_have_tx_rule(reader: &Reader<'_>, reached: &EvmState) -> bool {
+    // The price is constant, so that it does not show the size of a hidden recipient's code.
+    reader.spend_gas(SEARCH_GAS);
+    let has_selector =
+        |code: &Bytecode| memchr::memmem::find(code.original_byte_slice(), CAN_READ_TX.as_slice()).is_some();
+    reached.len() > SEARCHED_ACCOUNTS_MAX
+        || reached.values().filter_map(|account| account.info.code.as_ref()).any(has_selector)
+}
+
+/// The most accounts whose code is searched for `canReadTx`: the caller, the block's beneficiary, and a proxy with its beacon and its code.
+const SEARCHED_ACCOUNTS_MAX: usize = 5;
 
 /// How a viewer is related to the transaction of a log.
 #[derive(Clone, Copy)]

@@ -30,13 +30,12 @@ use super::reader::Reader;
 use super::scratch::Scratch;
 use super::simulation::{GateSource, Simulation, call_gas_max};
 use super::viewer::Viewer;
-use super::visible::{TransactionId, Visible, VisibleTransaction};
+use super::visible::{Traced, TransactionId, Visible, VisibleTransaction};
 use crate::access::submitter;
 use crate::access_rules::gate::Initiator;
 use crate::error::StateError;
 use crate::formats::block::{Block, Position};
 use crate::formats::hex::Word;
-use crate::formats::receipt::Receipt;
 use crate::formats::signed::{self, Fees, SignedTransaction};
 use crate::state::store::Store;
 
@@ -57,9 +56,16 @@ pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
     match method {
         "debug_traceTransaction" => {
             let found = Visible::of(reader)?.transaction(TransactionId::Hash(params.required::<Word>(0)?.0))?;
-            let VisibleTransaction { block, index, stored, hash, .. } =
+            let VisibleTransaction { block, index, stored, .. } =
                 found.ok_or_else(|| RpcError::server("transaction not found"))?;
-            trace_transaction(reader, &block, (index, &stored, hash), &options, json)
+            let traced = traced(reader, (&block, index, &stored), &options)?;
+            trace_transaction(
+                reader,
+                (&block, &stored),
+                traced.ok_or_else(|| RpcError::unauthorized(NOT_OWN))?,
+                &options,
+                json,
+            )
         }
         "debug_traceCall" => {
             let (overrides, block): (Overrides, _) = (params.optional(2)?.unwrap_or_default(), tag(params, 1)?);
@@ -117,36 +123,54 @@ fn trace_block(reader: &Reader<'_>, block: &Block, options: &Asked, json: &mut J
         transactions.into_iter().try_for_each(|(index, stored, hash)| {
             json.object(|json| {
                 json.name("txHash").data(hash.as_slice());
-                trace_transaction(reader, block, (index, &stored, hash), options, json.name("result"))
+                match traced(reader, (block, index, &stored), options)? {
+                    Some(traced) => trace_transaction(reader, (block, &stored), traced, options, json.name("result"))?,
+                    None => json.name("error").text(NOT_OWN),
+                }
+                Ok(())
             })
         })
     })
 }
 
-/// The receipt of a visible transaction, if the viewer is its submitter or its sender, or sees all.
-fn own_receipt(reader: &Reader<'_>, block: &Block, index: u32) -> Result<Option<Receipt>, RpcError> {
-    let visible = Visible::of(reader)?;
-    let at = Position { block: block.header.number, index };
-    visible.padded_unless(|| Ok(Some(reader.receipt(at)?).filter(|own| visible.is_own(own))), Option::is_some)
+const NOT_OWN: &str = "on a confidential network, only its submitter, its sender and auditors may trace a transaction";
+
+/// What the viewer may know of the outcome of a visible transaction. Before revision 4, a foreign one has no trace.
+fn traced(
+    reader: &Reader<'_>,
+    (block, index, stored): (&Block, u32, &SignedTransaction),
+    Asked { outer, .. }: &Asked,
+) -> Result<Option<Traced>, RpcError> {
+    let has_foreign_traces = reader.has_revision_4();
+    let with_logs = has_foreign_traces && outer.is_some_and(|outer| outer.with_logs);
+    // No signed transaction has the sender zero.
+    let is_blank = has_foreign_traces && outer.is_some() && stored.sender.is_zero();
+    if is_blank && !with_logs {
+        return Ok(Some(Traced::Foreign { has_succeeded: true, logs: Vec::new() }));
+    }
+    Ok(match Visible::of(reader)?.traced(Position { block: block.header.number, index }, with_logs)? {
+        // A blank transaction has logs, and so has succeeded, unless it is undecided. Its status is then hidden.
+        Traced::Foreign { logs, .. } if is_blank => Some(Traced::Foreign { has_succeeded: true, logs }),
+        Traced::Foreign { .. } if !has_foreign_traces => None,
+        traced => Some(traced),
+    })
 }
 
 fn trace_transaction(
     reader: &Reader<'_>,
-    block: &Block,
-    (index, stored, hash): (u32, &SignedTransaction, B256),
+    (block, stored): (&Block, &SignedTransaction),
+    traced: Traced,
     Asked { options, outer }: &Asked,
     json: &mut Json,
 ) -> Result<(), RpcError> {
     let (instance, viewer) = (reader.instance, reader.viewer()?);
     let envelope = signed::decode(&stored.raw).map_err(|_| StateError::Damaged("transaction"))?;
-    // No signed transaction has the sender zero. Each lookup of a foreign receipt is padded, so a blank transaction saves it.
-    let is_blank = outer.is_some() && stored.sender.is_zero();
-    let own_receipt = if is_blank { None } else { own_receipt(reader, block, index)? };
-    let Some(receipt) = own_receipt else {
-        let outer = outer.expect("a viewer that sees all owns each transaction");
-        let needs_receipt = outer.with_logs || !is_blank;
-        let visible = if needs_receipt { Visible::of(reader)?.receipt(hash)? } else { None };
-        return outer.write_foreign(json, (stored.sender, &envelope), visible.map(|visible| visible.receipt));
+    let receipt = match traced {
+        Traced::Own(receipt) => *receipt,
+        Traced::Foreign { has_succeeded, logs } => {
+            let outer = outer.expect("a viewer that sees all owns each transaction");
+            return outer.write_foreign(json, (stored.sender, &envelope), has_succeeded, &logs);
+        }
     };
     let store = Store { before: Some(receipt.seqno.unwrap_or(block.begins)), ..reader.store };
     // The transaction has seen all balances.
@@ -180,7 +204,7 @@ fn trace_transaction(
         Some(outer) => {
             let result = simulation.inspect(&mut NoOpInspector)?.result;
             let visible = Visible::of(reader)?;
-            let logs = visible.own_logs(&receipt)?;
+            let logs = visible.logs_of(receipt.clone())?;
             outer.write(reader, json, (&simulation.tx, &result), &logs, visible.has_login(stored.sender))?;
             result
         }

@@ -1,13 +1,15 @@
 //! Keeps a protected proxy upgradeable: adds the entries that its admin and the usual tools need.
 //!
-//! None of them makes an account a reader. An account that may replace a contract's code could read its data anyway, so an entry only lets
-//! through those that the contract itself accepts:
+//! None of them makes an account a reader, and each lets through only those that the contract itself accepts:
 //!
 //! | contract | entry | open to |
 //! |---|---|---|
 //! | a proxy with an admin (ERC-1967): OpenZeppelin's transparent ones, and that of hardhat-deploy | the admin's functions | that admin |
 //! | a proxy of UUPS, a beacon, a diamond (ERC-2535) | the function that upgrades | everyone, if a trial shows that it checks its caller |
 //! | all | the getters and events that only name code | everyone |
+//!
+//! An upgrader can still read all data, even by simulating an upgrade. If it is a Safe or a smart account that has no rules, so can every
+//! actor, through its preview. So upgrades are let through only where members protect both.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,11 +24,12 @@ use super::advice;
 use super::error::RpcError;
 use super::reader::Reader;
 use super::simulation::Simulation;
-use super::slots::{ADMIN_SLOTS, BEACON_SLOT, IMPLEMENTATION_SLOT, OLD_IMPLEMENTATION_SLOT};
 use super::trial::RIVAL;
+use crate::access_rules::records::Options;
 use crate::access_rules::table::Subject;
 use crate::access_rules::{EVERYONE, Entry, Rules};
 use crate::formats::abi;
+use crate::formats::proxy_slots::{ADMIN_SLOTS, BEACON_SLOT, IMPLEMENTATION_SLOT, OLD_IMPLEMENTATION_SLOT};
 
 const UPGRADE_TO: &str = "upgradeTo(address)";
 const UPGRADE_TO_AND_CALL: &str = "upgradeToAndCall(address,bytes)";
@@ -36,8 +39,9 @@ const IMPLEMENTATION: &str = "implementation()";
 /// A transparent proxy compares these selectors in forms that no search of its code finds. So its admin gets all of them.
 const ADMIN_FUNCTIONS: [&str; 5] = [UPGRADE_TO, UPGRADE_TO_AND_CALL, "changeAdmin(address)", "admin()", IMPLEMENTATION];
 
-/// The admin of a proxy of ERC-173 is its owner.
-const OWNER_FUNCTIONS: [&str; 2] = ["owner()", "transferOwnership(address)"];
+/// The functions of ERC-173. The owner of such a proxy is its admin. hardhat-deploy asks for it without a `from`.
+const OWNER: &str = "owner()";
+const TRANSFER_OWNERSHIP: &str = "transferOwnership(address)";
 
 /// From these, tools learn which function upgrades a contract, and which code it has.
 const GETTERS: [&str; 5] = [
@@ -69,13 +73,16 @@ pub(super) fn entries(reader: &Reader<'_>, contract: Address) -> Result<Rules, R
     let implementation = first_address(&[IMPLEMENTATION_SLOT, OLD_IMPLEMENTATION_SLOT])?;
     let is_proxy = implementation.is_some() || first_address(&[BEACON_SLOT])?.is_some();
     let admin = first_address(&ADMIN_SLOTS)?.filter(|_| is_proxy);
-    let candidates = [&GETTERS[..], &[UPGRADE_TO, UPGRADE_TO_AND_CALL, DIAMOND_CUT, IMPLEMENTATION]];
+    let candidates = [&GETTERS[..], &[UPGRADE_TO, UPGRADE_TO_AND_CALL, DIAMOND_CUT, IMPLEMENTATION, OWNER]];
     let in_code = functions_in_code(reader, contract, &candidates.concat())?;
 
     let mut open: Vec<&str> = GETTERS.into_iter().filter(|getter| in_code.contains(getter)).collect();
     let is_beacon = !is_proxy && in_code.contains(IMPLEMENTATION) && in_code.contains(UPGRADE_TO);
     if is_beacon {
         open.push(IMPLEMENTATION);
+    }
+    if in_code.contains(DIAMOND_CUT) && in_code.contains(OWNER) {
+        open.push(OWNER);
     }
     // The present code is a valid argument, so only the check of the caller can stop the trial. A beacon accepts any contract.
     let code = implementation.unwrap_or(contract).into_word();
@@ -97,8 +104,9 @@ pub(super) fn entries(reader: &Reader<'_>, contract: Address) -> Result<Rules, R
         // The `owner()` of the implementation is not that of the proxy.
         let own_code = reader.store.code(reader.store.running_code_hash(contract)?.unwrap_or(KECCAK256_EMPTY))?;
         let is_own = |function: &&str| find(own_code.original_byte_slice(), &abi::selector(function).0).is_some();
-        let owner_functions = OWNER_FUNCTIONS.into_iter().filter(is_own);
-        rules.functions.extend(allow(ADMIN_FUNCTIONS.into_iter().chain(owner_functions), &admin.to_string()));
+        let transfer = Some(TRANSFER_OWNERSHIP).filter(is_own);
+        rules.functions.extend(allow(ADMIN_FUNCTIONS.into_iter().chain(transfer), &admin.to_string()));
+        rules.functions.extend(allow(Some(OWNER).filter(is_own), EVERYONE));
     }
     if is_proxy {
         rules.events = allow(EVENTS, EVERYONE);
@@ -106,20 +114,33 @@ pub(super) fn entries(reader: &Reader<'_>, contract: Address) -> Result<Rules, R
     Ok(rules)
 }
 
-/// Adds those of the `entries` about which `rules` do not decide themselves.
-pub(super) fn add(rules: &mut Rules, entries: &Rules) -> Result<(), RpcError> {
+/// Adds those of the `entries` about which `rules` do not decide themselves. Returns what the manager should know of it.
+pub(super) fn add(rules: &mut Rules, entries: &Rules, options: &Options) -> Result<Option<&'static str>, RpcError> {
     let decided: BTreeSet<Subject> = rules.own_subjects()?.into_iter().map(|(_, subject)| subject).collect();
+    let protects_wallets = options.protects_safes && options.protects_entry_points;
+    let mut warning = None;
     for (signature, subject) in entries.own_subjects()? {
         if decided.contains(&subject) {
             continue;
+        }
+        if [UPGRADE_TO, UPGRADE_TO_AND_CALL, DIAMOND_CUT].contains(&signature) {
+            warning = Some(if protects_wallets { UPGRADERS_READ } else { ONLY_READERS_UPGRADE });
+            if !protects_wallets {
+                continue;
+            }
         }
         match subject {
             Subject::Event(..) => rules.events.insert(signature.to_owned(), entries.events[signature].clone()),
             _ => rules.functions.insert(signature.to_owned(), entries.functions[signature].clone()),
         };
     }
-    Ok(())
+    Ok(warning)
 }
+
+const UPGRADERS_READ: &str = "the accounts that may upgrade this contract can read all its data, even by simulating an upgrade; \
+    if one of them is a contract that makes calls for anyone, protect it too";
+const ONLY_READERS_UPGRADE: &str = "only readers can upgrade this contract, because members have not set both protect_safes and \
+    protect_entry_points; to allow another account, which can then read all data, use --allow";
 
 fn allow<'s>(signatures: impl IntoIterator<Item = &'s str>, who: &str) -> BTreeMap<String, Entry> {
     signatures.into_iter().map(|signature| (signature.to_owned(), Entry::Allow(vec![who.to_owned()]))).collect()

@@ -14,6 +14,9 @@ use crate::formats::instance::Instance;
 use crate::formats::parties::Parties;
 use crate::state::store::Store;
 
+/// The gas from which a request's further logins are not checked. A contract judges its login for each request, and a Safe needs 50,000.
+const LOGINS_GAS_FULL: u64 = 10_000_000;
+
 /// Who reads.
 #[derive(Clone, Copy)]
 pub(crate) struct Viewer {
@@ -50,12 +53,17 @@ impl Proof {
         match &batch.credential {
             Credential::None => {}
             Credential::Tokens(tokens) => {
+                let mut gas = 0;
                 for token in tokens {
-                    let account =
-                        sessions::proven_account(token, (&batch.instance, instance), store, actor, batch.now)?;
+                    if gas >= LOGINS_GAS_FULL {
+                        return Err(RpcError::limit("the contracts of these logins take too long to ask; use fewer"));
+                    }
+                    let account = sessions::proven_account(token, (&batch.instance, instance), store, actor, batch.now);
+                    gas += store.meter.take();
                     // To go on with fewer accounts would silently hide their records.
-                    proof.add(account.ok_or_else(RpcError::token_invalid)?);
+                    proof.add(account?.ok_or_else(RpcError::token_invalid)?);
                 }
+                store.meter.spend(gas);
             }
             Credential::Audit(digest) => match replies.next() {
                 // A retry gets the reply of the first attempt, but members may have removed the auditor since.

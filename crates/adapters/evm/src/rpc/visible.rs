@@ -21,7 +21,7 @@ use alloy_eips::eip2718::Encodable2718 as _;
 use alloy_primitives::{Address, B256, Bloom, Log, Signature, U256, keccak256};
 use synod_types::Seqno;
 
-use super::allowance::Allowance;
+use super::allowance::{self, Allowance};
 use super::error::RpcError;
 use super::params::{Params, Quantity64};
 use super::reader::Reader;
@@ -98,6 +98,16 @@ pub(super) fn has_partial_header(instance: &Instance, block: &Block) -> bool {
         && (instance.is_confidential() || block.transactions > 0)
 }
 
+/// What a viewer may know of the outcome of a visible transaction.
+pub(super) enum Traced {
+    /// It has submitted or sent it, or sees all. The receipt still has its hidden logs.
+    Own(Box<Receipt>),
+    Foreign {
+        has_succeeded: bool,
+        logs: Vec<Log>,
+    },
+}
+
 /// What a request needs of a block.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Need {
@@ -126,10 +136,13 @@ impl<'a> Visible<'a> {
                 && let receipt = self.reader.receipt(at)?
                 && !self.may_read_transaction(&receipt)?
             {
-                let (receipt, _) = self.without_hidden_logs(receipt, &[], &mut Allowance::for_logs(self.reader))?;
+                let mut allowance = Allowance::for_list(self.reader);
+                let (receipt, _) = self.without_hidden_logs(receipt, &[], &mut allowance)?;
+                let is_undecided = self.is_undecided(&receipt, &[&allowance]);
+                let is_shown = !receipt.logs.is_empty() || is_undecided && self.lists_undecided(Need::Transactions)?;
                 let (stored, hash) = (blank_transaction(self.reader.instance), receipt.hash);
                 let blank = VisibleTransaction { block, index: at.index, stored, hash, is_blank: true };
-                return Ok((!receipt.logs.is_empty()).then_some(blank));
+                return Ok(is_shown.then_some(blank));
             }
             let stored = self.reader.transaction(at)?;
             let hash = keccak256(&stored.raw);
@@ -148,6 +161,20 @@ impl<'a> Visible<'a> {
         self.padded_unless(lookup, |found| {
             found.as_ref().is_some_and(|found| self.hidden_parties(&found.receipt).is_none())
         })
+    }
+
+    /// The receipt of a visible transaction, for its trace. That of a foreign one has its visible logs, or none without `with_logs`.
+    pub(super) fn traced(&self, at: Position, with_logs: bool) -> Result<Traced, RpcError> {
+        let lookup = || {
+            let receipt = self.reader.receipt(at)?;
+            if self.is_own(&receipt) {
+                return Ok(Traced::Own(Box::new(receipt)));
+            }
+            let has_succeeded = receipt.success;
+            let logs = if with_logs { self.logs_of(receipt)? } else { Vec::new() };
+            Ok(Traced::Foreign { has_succeeded, logs })
+        };
+        self.padded_unless(lookup, |traced| matches!(traced, Traced::Own(_)))
     }
 
     /// The ledger transaction that has executed this one. Only for readers of the whole receipt: others could count the hidden
@@ -201,10 +228,10 @@ impl<'a> Visible<'a> {
         let mut allowance = Allowance::for_logs(self.reader);
         self.padded(|| {
             // Before revision 4, the list's allowance decides which receipts are missing.
-            let indexes: Vec<u32> = if self.reader.has_revision_4() {
-                (0..block.transactions).collect()
-            } else {
+            let indexes: Vec<u32> = if allowance::may_omit(self.reader) {
                 self.list(block)?.iter().map(|listed| listed.index).collect()
+            } else {
+                (0..block.transactions).collect()
             };
             for index in indexes {
                 if let Some(receipt) = self.receipt_at(Rc::clone(block), index, &mut allowance)? {
@@ -293,9 +320,9 @@ impl<'a> Visible<'a> {
         })
     }
 
-    /// The visible logs of a transaction that [is the viewer's own](Self::is_own).
-    pub(super) fn own_logs(&self, receipt: &Receipt) -> Result<Vec<Log>, RpcError> {
-        Ok(self.without_hidden_logs(receipt.clone(), &[], &mut Allowance::for_logs(self.reader))?.0.logs)
+    /// The visible logs in `receipt`. Unless it [is the viewer's own](Self::is_own), the caller must pad this.
+    pub(super) fn logs_of(&self, receipt: Receipt) -> Result<Vec<Log>, RpcError> {
+        Ok(self.without_hidden_logs(receipt, &[], &mut Allowance::for_logs(self.reader))?.0.logs)
     }
 
     /// Whether the viewer has submitted or sent the transaction of `receipt`, or nothing of it is hidden.
@@ -338,13 +365,12 @@ impl<'a> Visible<'a> {
         let mut for_list = Allowance::for_list(self.reader);
         let mut for_logs = Allowance::for_list(self.reader);
         for index in 0..block.transactions {
-            let undecided_before = for_list.undecided_count + for_logs.undecided_count;
             let receipt = self.reader.receipt(Position { block: block.header.number, index })?;
             let hash = receipt.hash;
             let is_blank = !self.is_listed(&receipt, &mut for_list)?;
-            let is_visible = !is_blank || !self.without_hidden_logs(receipt, &[], &mut for_logs)?.0.logs.is_empty();
-            let is_undecided = for_list.undecided_count + for_logs.undecided_count > undecided_before;
-            if is_visible || is_undecided && self.lists_undecided(Need::Transactions)? {
+            let receipt = if is_blank { self.without_hidden_logs(receipt, &[], &mut for_logs)?.0 } else { receipt };
+            let is_undecided = self.is_undecided(&receipt, &[&for_list, &for_logs]);
+            if !is_blank || !receipt.logs.is_empty() || is_undecided && self.lists_undecided(Need::Transactions)? {
                 listed.push(Listed { index, hash, is_blank });
             }
         }
@@ -361,13 +387,22 @@ impl<'a> Visible<'a> {
         }
     }
 
-    /// Whether a transaction whose records are [undecided](super::allowance) is in the list, as a blank one.
+    /// Whether the rules for the transaction of `receipt` may have been [cut short](super::allowance), and the answer must show that.
+    ///
+    /// It does not matter whether that transaction has logs. Otherwise, the list would show which hidden transactions have succeeded.
+    fn is_undecided(&self, receipt: &Receipt, allowances: &[&Allowance]) -> bool {
+        // A login of the sender does not speak for the other logins, which may read further logs.
+        let is_complete = self.further_accounts.is_empty() && self.is_own(receipt);
+        let Some(Parties { submitter, .. }) = receipt.parties.filter(|_| !is_complete) else { return false };
+        let is_used_up =
+            submitter != self.viewer.actor && allowances.iter().any(|allowance| allowance.is_used_up(submitter));
+        is_used_up && !allowance::may_omit(self.reader)
+    }
+
+    /// Whether an undecided transaction is in the list, as a blank one.
     ///
     /// That shows its hash. Each further login multiplies the work, so a reader could use them to exhaust the allowance of any submitter.
     fn lists_undecided(&self, need: Need) -> Result<bool, RpcError> {
-        if !self.reader.has_revision_4() {
-            return Ok(false);
-        }
         if self.further_accounts.is_empty() {
             return Ok(true);
         }
@@ -387,8 +422,8 @@ impl<'a> Visible<'a> {
         let mut receipts = Vec::new();
         let mut logs_bloom = Bloom::ZERO;
         let mut permutations = 0;
+        let mut has_undecided = false;
         for index in 0..block.transactions {
-            let undecided_before = for_list.undecided_count + for_logs.undecided_count;
             let at = Position { block: block.header.number, index };
             let (receipt, _) = self.without_hidden_logs(self.reader.receipt(at)?, &[], &mut for_logs)?;
             let hash = receipt.hash;
@@ -396,7 +431,8 @@ impl<'a> Visible<'a> {
             logs_bloom |= bloom;
             permutations += receipt.logs.iter().map(|log| 1 + log.topics().len() as u64).sum::<u64>();
             let is_blank = !self.is_listed(&receipt, &mut for_list)?;
-            let is_undecided = for_list.undecided_count + for_logs.undecided_count > undecided_before;
+            let is_undecided = self.is_undecided(&receipt, &[&for_list, &for_logs]);
+            has_undecided |= is_undecided;
             if !is_blank || !receipt.logs.is_empty() {
                 let stored = self.load(block, &Listed { index, hash, is_blank })?;
                 let encoded = self.without_hidden_gas(receipt).encode_2718(&stored.raw, None, &bloom);
@@ -408,7 +444,7 @@ impl<'a> Visible<'a> {
                 transactions.push((index, blank_transaction(self.reader.instance), hash));
             }
         }
-        if for_logs.undecided_count > 0 && self.reader.has_revision_4() {
+        if has_undecided {
             logs_bloom = Bloom::repeat_byte(u8::MAX);
         }
         // Last, so that the logs of others cannot make a block unreadable.
@@ -459,7 +495,7 @@ impl<'a> Visible<'a> {
         if self.has_login(parties.recipient) {
             return Ok(true);
         }
-        self.any_viewer(|viewer| rules::can_read_tx(self.reader, viewer, parties, receipt.seqno))
+        rules::can_read_tx(self.reader, self.viewers(), parties, receipt.seqno)
     }
 
     /// Whether the request has proven `account`.

@@ -62,7 +62,7 @@ pub(crate) const REGISTRY: Address = address!("0x0000000000000000000000000000000
 ///
 /// Live instances accept them from revision 4 on. Their replay is the purpose of their signer.
 pub(crate) fn deploys_createx(transaction: &Envelope, sender: Address) -> bool {
-    transaction.is_create() && sender.create(transaction.nonce()) == CREATEX
+    transaction.chain_id().is_none() && transaction.is_create() && sender.create(transaction.nonce()) == CREATEX
 }
 
 /// Adds the contracts whose addresses are missing in `alloc`.

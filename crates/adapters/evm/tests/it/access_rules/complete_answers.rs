@@ -12,7 +12,7 @@ const GATEWAY: u8 = 7;
 struct Crowded {
     world: World,
     holder: Client,
-    /// Those of the rival's transaction and of the admin's.
+    /// Those of the rival's transaction, of the admin's, and of a failed one that the rival has submitted.
     hashes: Vec<B256>,
     block: Value,
 }
@@ -32,7 +32,8 @@ impl Crowded {
 
         let flood = TxEip1559 { gas_limit: 30_000_000, ..eip1559(0, emitter.into(), 0, Bytes::new()) };
         let honest = world.sign(ADMIN, notes, 0, note(1, B256::ZERO));
-        let hashes = world.block(vec![(RIVAL, Wallet::new(RIVAL).signed(flood)), (ADMIN, honest)]);
+        let failing = world.sign(AUDITOR, notes, 0, Bytes::new());
+        let hashes = world.block(vec![(RIVAL, Wallet::new(RIVAL).signed(flood)), (ADMIN, honest), (RIVAL, failing)]);
         let block = world.receipt(&org(RIVAL), hashes[0])["blockNumber"].take();
         Self { world, holder, hashes, block }
     }
@@ -59,7 +60,7 @@ fn the_last_event_of_a_large_coupon_is_found() {
     assert_eq!(count(&crowded.logs()), 2);
     assert_eq!(count(&crowded.ask("eth_getBlockReceipts", json!([crowded.block]))), 2);
     let block = crowded.ask("eth_getBlockByNumber", json!([crowded.block, false]))["result"].take();
-    assert_eq!(block["transactions"], json!(crowded.hashes));
+    assert_eq!(block["transactions"], json!(crowded.hashes[..2]));
     assert_contains(block["logsBloom"].as_str().unwrap(), "0000");
 }
 
@@ -72,11 +73,12 @@ fn a_flood_fails_searches_and_leaves_the_block_readable() {
     let named = json!([{"fromBlock": "0x0", "address": crowded.world.notes}]);
     assert_eq!(count(&crowded.ask("eth_getLogs", named)), 1);
 
-    // The holder may read the last event, which the node has not reached.
-    let block = crowded.ask("eth_getBlockByNumber", json!([crowded.block, true]))["result"].take();
+    // The holder may read the last event, which the node has not reached. The list must not show which later transactions have logs.
+    let block = crowded.ask("eth_getBlockByNumber", json!([crowded.block, false]))["result"].take();
+    assert_eq!(block["transactions"], json!(crowded.hashes));
     assert_eq!(
-        [0, 1].map(|index| block["transactions"][index]["hash"].clone()),
-        [0, 1].map(|index| json!(crowded.hashes[index]))
+        crowded.ask("eth_getTransactionByHash", json!([crowded.hashes[0]]))["result"]["from"],
+        json!(Address::ZERO)
     );
     assert_eq!(block["logsBloom"], format!("0x{}", "ff".repeat(256)));
 }
@@ -90,6 +92,33 @@ fn several_logins_get_no_undecided_transactions() {
     let latest = crowded.ask("eth_getBlockByNumber", json!(["latest", false]))["result"].take();
     assert_eq!((&latest["number"], &latest["transactions"]), (&crowded.block, &json!([crowded.hashes[1]])));
     assert_eq!(latest["logsBloom"], format!("0x{}", "ff".repeat(256)));
+}
+
+#[test]
+fn several_logins_lose_no_event_under_revision_3() {
+    let mut crowded = Crowded::new(world_of_revision_3(), 2_100);
+    crowded.holder = crowded.holder.and(&crowded.world.log_in(GATEWAY, READER));
+    assert_eq!(count(&crowded.logs()), 2);
+}
+
+#[test]
+fn three_submitters_cannot_make_a_block_unreadable() {
+    let mut world = new_world();
+    let hostile = world.proxy();
+    // The rules of `Notes` then use all their gas.
+    world.transact(ADMIN, hostile, input("setFault(uint8)", &[U256::from(5)]));
+    let mut floods = Vec::new();
+    for submitter in [HOLDER, RIVAL, READER] {
+        for _ in 0..16 {
+            floods.push((
+                submitter,
+                world.sign(submitter, hostile, 0, input("note(uint256,bytes32)", &[U256::from(u64::MAX), U256::ZERO])),
+            ));
+        }
+    }
+    world.block(floods);
+    let block = world.result(&org(GATEWAY), "eth_getBlockByNumber", json!(["latest", true]));
+    assert_eq!(block["logsBloom"], format!("0x{}", "ff".repeat(256)));
 }
 
 /// Subsquid looks for the first words, and Ponder for the last.

@@ -37,6 +37,18 @@ fn the_address_must_depend_on_the_sender() {
 }
 
 #[test]
+fn no_party_gains_power_over_a_shared_wallet() {
+    let mut world = new_world();
+    let naming = |other: Address| [address(ADMIN).into_word(), other.into_word()].concat();
+    assert_eq!(manager_after(&mut world, ADMIN, B256::ZERO, &naming(address(HOLDER)), Address::ZERO), "itself");
+    let shared = world.wallet();
+    assert_eq!(manager_after(&mut world, ADMIN, B256::ZERO, &naming(shared), Address::ZERO), "itself");
+    // A contract of the same organisation is no other party.
+    let own = world.notes;
+    assert_eq!(manager_after(&mut world, ADMIN, B256::ZERO, &naming(own), Address::ZERO), actor(ADMIN));
+}
+
+#[test]
 fn revision_3_gives_the_submitter_nothing() {
     let arguments = address(HOLDER).into_word().0;
     assert_eq!(manager_after(&mut world_of_revision_3(), HOLDER, B256::ZERO, &arguments, Address::ZERO), "itself");

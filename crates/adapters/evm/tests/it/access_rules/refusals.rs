@@ -23,8 +23,9 @@ fn a_refusal_names_its_function_and_a_command() {
         }
     }
     let anonymous = world.call(&org(RIVAL), desk, holders_position()).unwrap_err();
-    assert_contains(&anonymous, "The caller has not logged in");
-    assert_contains(&anonymous, &format!("{command} --open '{POSITION_OF}'"));
+    assert!(anonymous.ends_with("synod_login"), "to open a listed function would show all positions: {anonymous}");
+    let anonymous = world.call(&org(RIVAL), desk, input("paused()", &[])).unwrap_err();
+    assert_contains(&anonymous, &format!("{command} --open 'paused()'"));
 
     let hash = world.send(RIVAL, desk, holders_position());
     let trace = world.result(&rival, "debug_traceTransaction", json!([hash, {"tracer": "callTracer"}]));

@@ -53,6 +53,16 @@ fn records_are_those_that_any_login_may_read() {
     assert_ne!(world.receipt(&both, sent)["gasUsed"], "0x0");
 }
 
+#[test]
+fn a_later_login_reads_a_transaction_by_the_contracts_rule() {
+    let mut world = new_world();
+    let proxy = world.proxy();
+    world.transact(ADMIN, proxy, allow(word(address(ADMIN)), word(address(READER)), true));
+    let noted = world.transact(ADMIN, proxy, note(0, B256::ZERO));
+    let (without, with) = (logins(&mut world, &[RIVAL, HOLDER]), logins(&mut world, &[READER]));
+    assert!(!world.sees_transaction(&without, noted) && world.sees_transaction(&without.and(&with), noted));
+}
+
 /// The table admits one account, and the contract's own rule the other.
 #[test]
 fn the_rights_of_two_logins_do_not_combine() {

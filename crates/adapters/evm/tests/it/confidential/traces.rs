@@ -30,11 +30,17 @@ fn a_trace_is_the_outer_call_and_only_the_sender_gets_its_output() {
 }
 
 #[test]
-fn other_readers_get_a_trace_without_gas_or_output() {
+fn other_readers_get_a_trace_only_from_revision_4_on() {
     let mut world = World::new();
     world.send(ADMIN, world.notes, allow(address(1).into_word().into(), org_word(2), true));
     let noted = world.send(1, world.notes, note(1, B256::ZERO));
     let number = world.receipt(&org(2), noted)["blockNumber"].take();
+    world.assert_unauthorized(&org(2), "debug_traceTransaction", json!([noted, calls()]), "only its submitter");
+    assert!(world.result(&org(2), "debug_traceBlockByNumber", json!([number, calls()]))[0]["error"].is_string());
+
+    let mut raised = settings("confidential");
+    raised["revision"] = 4.into();
+    world.network.configure(&raised).unwrap();
     let [own, foreign, hidden] =
         [1, 2, 3].map(|reader| world.result(&org(reader), "debug_traceBlockByNumber", json!([number, calls()])));
     let mut expected = own[0]["result"].clone();

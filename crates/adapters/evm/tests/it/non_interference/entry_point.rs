@@ -9,7 +9,7 @@ use super::market::{BUYER, ISSUER, RIVAL};
 use super::twins::call_object;
 use crate::common::wallet::Wallet;
 
-const CREATE2_PROXY: Address = address!("0x4e59b44847b379578588920cA78FbF26c0B4956C");
+pub const CREATE2_PROXY: Address = address!("0x4e59b44847b379578588920cA78FbF26c0B4956C");
 
 const OPERATION: &str = "(address,uint256,bytes,bytes,bytes32,uint256,bytes32,bytes,bytes)";
 
@@ -243,6 +243,52 @@ fn the_simulation_of_a_bundle_is_never_a_preview() {
     let bundle = customer.bundle(&mut chain, BUYER, 0, execute, Bytes::new());
     // The stand-in would need more gas than the operation has.
     chain.result(RIVAL, "eth_call", &json!([call_object(Address::ZERO, &bundle)]));
+
+    let forged = customer.bundle(&mut chain, RIVAL, 0, customer.payment(1), Bytes::new());
+    let overrides = json!({RIVAL.address().to_string(): {"balance": "0x1"}});
+    let answer = chain.rpc(RIVAL, "eth_call", &json!([call_object(Address::ZERO, &forged), "latest", overrides]));
+    assert_eq!(answer["error"]["code"], -32_001, "{answer}");
+}
+
+/// A rival's token could make such a call while a bank's factory asks it for its name.
+#[test]
+fn an_earlier_bundle_takes_no_contract_from_its_manager() {
+    let mut chain = Chain::new();
+    let entry_point = chain.deploy(RIVAL, "EntryPoint7", &[]);
+    let factory = chain.deploy(ISSUER, "SimpleAccountFactory7", &arguments![entry_point]);
+    let prober = chain.deploy(ISSUER, "Prober", &[]);
+    let no_operations = arguments![Argument::Array(Vec::new()), RIVAL.address()];
+    let bundle = Message::new(entry_point, &format!("handleOps({OPERATION}[],address)"), &no_operations);
+    let creation = Message::new(factory, "createAccount(address,uint256)", &arguments![ISSUER.address(), 0]);
+    let account = Address::from_word(word_of(&mut chain, &creation));
+    let both = arguments![bundle.to, bundle.input, creation.to, creation.input];
+    chain.send(ISSUER, Message::new(prober, "probeAfter(address,bytes,address,bytes)", &both));
+    assert_eq!(chain.result(RIVAL, "access_getRules", &json!([account]))["manager"], ISSUER.id());
+}
+
+/// Version 0.6 has its own preview, and each version keeps its deposits where the stand-in pays.
+#[test]
+fn the_stand_in_fits_each_version() {
+    let mut chain = Chain::new();
+    let account = chain.deploy(ISSUER, "Prober", &[]);
+    let slot = keccak256(encode(&arguments![account, 0])).to_string();
+    let entry_points = ["EntryPoint6", "EntryPoint7", "EntryPoint8"].map(|name| chain.deploy(ISSUER, name, &[]));
+    for entry_point in entry_points {
+        let deposit =
+            call_object(Address::ZERO, &Message::new(entry_point, "balanceOf(address)", &arguments![account]));
+        let overrides = json!({entry_point.to_string(): {"stateDiff": {&slot: B256::with_last_byte(9)}}});
+        assert_eq!(
+            chain.result(RIVAL, "eth_call", &json!([deposit, "latest", overrides])),
+            json!(B256::with_last_byte(9))
+        );
+    }
+    let fields = arguments![account, 0, "", "call", 5_000_000, 5_000_000, 0, 1, 1, "", ""];
+    let signature = "simulateHandleOp((address,uint256,bytes,bytes,uint256,uint256,uint256,uint256,uint256,bytes,bytes),address,bytes)";
+    let preview =
+        Message::new(entry_points[0], signature, &arguments![Argument::Tuple(fields.into()), Address::ZERO, ""]);
+    let answer = chain.rpc(RIVAL, "eth_call", &json!([call_object(Address::ZERO, &preview)]));
+    let success = &keccak256("ExecutionResult(uint256,uint256,uint48,uint48,bool,bytes)").to_string()[..10];
+    assert!(answer["error"]["data"].as_str().unwrap().starts_with(success), "{answer}");
 }
 
 #[test]
@@ -267,12 +313,14 @@ fn a_bundler_does_not_manage_the_wallets_from_its_factory() {
     assert_eq!(chain.result(RIVAL, "access_getRules", &json!([account]))["manager"], account.to_string());
 }
 
-/// The factory's constructor could name its admin, and a wallet's its guardian.
+/// The owner of a smart account may be a passkey, so the only address that its constructor names may be a guardian.
 #[test]
 fn naming_the_sender_gives_no_power_over_smart_accounts() {
     let mut chain = Chain::new();
-    let code = [&artifact("SimpleAccountFactory7").bytecode[..], &encode(&arguments![RIVAL.address()])].concat();
+    let factory = chain.deploy(ISSUER, "SimpleAccountFactory7", &arguments![CREATE2_PROXY]);
+    let code =
+        [&artifact("AdminProxy").bytecode[..], &encode(&arguments![factory.create(1), RIVAL.address()])].concat();
     chain.send(RIVAL, Message { to: CREATE2_PROXY, input: [&B256::ZERO[..], &code].concat().into() });
-    let factory = CREATE2_PROXY.create2_from_code(B256::ZERO, code);
-    assert_eq!(chain.result(RIVAL, "access_getRules", &json!([factory]))["manager"], factory.to_string());
+    let wallet = CREATE2_PROXY.create2_from_code(B256::ZERO, code);
+    assert_eq!(chain.result(RIVAL, "access_getRules", &json!([wallet]))["manager"], wallet.to_string());
 }

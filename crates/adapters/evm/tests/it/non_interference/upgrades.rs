@@ -3,8 +3,9 @@
 use alloy_primitives::{Address, B256, Bytes, keccak256};
 use serde_json::{Value, json};
 
-use super::abi::{Message, arguments};
+use super::abi::{Message, arguments, artifact, encode};
 use super::chain::{Chain, Party};
+use super::entry_point::CREATE2_PROXY;
 use super::market::{BUYER, ISSUER, RIVAL};
 use super::safe::{Operation, SafeFactory};
 use super::twins::call_object;
@@ -62,13 +63,38 @@ fn the_owner_upgrades_a_proxy_of_uups() {
 }
 
 #[test]
-fn an_upgrade_that_anyone_could_make_stays_closed() {
+fn an_upgrade_stays_closed_unless_it_refuses_the_caller() {
     let mut chain = Chain::new();
-    let implementation = chain.deploy(ISSUER, "UupsShare", &arguments![Address::ZERO]);
-    let proxy = chain.deploy(ISSUER, "PlainProxy", &arguments![implementation]);
-    protect(&mut chain, proxy);
-    let answer = call(&mut chain, RIVAL, &Message::new(proxy, UPGRADE, &arguments![implementation, ""]));
-    assert!(answer.to_string().contains("access rules: "), "{answer}");
+    // The first looks at its caller and accepts it. The second fails for another reason.
+    for name in ["CarelessShare", "FrozenShare"] {
+        let implementation = chain.deploy(ISSUER, name, &[]);
+        let proxy = chain.deploy(ISSUER, "PlainProxy", &arguments![implementation]);
+        protect(&mut chain, proxy);
+        let answer = call(&mut chain, RIVAL, &Message::new(proxy, UPGRADE, &arguments![implementation, ""]));
+        assert!(answer.to_string().contains("access rules: "), "{name}: {answer}");
+    }
+}
+
+/// Every actor could use the preview of an upgrader that is a Safe.
+#[test]
+fn upgrades_stay_with_readers_while_safes_are_open() {
+    for (protects_safes, warning) in [(true, "can read all its data"), (false, "only readers can upgrade")] {
+        let mut chain = Chain::with_access(&json!({"protect_safes": protects_safes}));
+        let implementation = chain.deploy(ISSUER, "UupsShare", &arguments![UPGRADER.address()]);
+        let proxy = chain.deploy(ISSUER, "PlainProxy", &arguments![implementation]);
+        let prepared = chain.prepare_rules(ISSUER, proxy, &json!({"preset": "erc20"}));
+        assert_eq!(prepared["rules"]["functions"].get("upgradeToAndCall(address, bytes)").is_some(), protects_safes);
+        assert!(prepared["warnings"].to_string().contains(warning), "{prepared}");
+    }
+}
+
+#[test]
+fn the_deployer_manages_its_proxy_at_a_fixed_address() {
+    let mut chain = Chain::new();
+    let implementation = chain.deploy(RIVAL, "FirstVersion", &[]);
+    let code = [&artifact("AdminProxy").bytecode[..], &encode(&arguments![implementation, ISSUER.address()])].concat();
+    chain.send(ISSUER, Message { to: CREATE2_PROXY, input: [&B256::ZERO[..], &code].concat().into() });
+    protect(&mut chain, CREATE2_PROXY.create2_from_code(B256::ZERO, code));
 }
 
 #[test]

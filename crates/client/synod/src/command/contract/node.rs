@@ -114,7 +114,7 @@ impl Contract {
                 format!("is managed by {}", super::describe::manager(self.address, &protection.manager, &self.actors)),
                 format!(
                     "that account calls the registry, as the package @synod/contracts does; or {by_vote}. To manage a contract at a fixed \
-                     address, deploy it with the sender's address in its salt or in the arguments of its constructor"
+                     address, deploy it with the sender's address in its salt"
                 ),
             ),
             None => (
