@@ -18,7 +18,7 @@ function hardhat(path) {
 }
 
 const context = hardhat("internal/context").HardhatContext.getHardhatContext();
-if (!context.providerExtenders) throw new Error("@synod/contracts/hardhat needs Hardhat 2.15 or later\nhint: npm install hardhat@2");
+if (!context.providerExtenders) throw new Error("@synod/contracts/hardhat needs Hardhat 2.16 or later\nhint: npm install hardhat@2");
 
 /** @type {Environment | undefined} */
 let environment;

@@ -1,4 +1,4 @@
-// Both plugins and synod-login at gateways that need a credential of their own, and at a server that is not Synod.
+// Both plugins and synod-login at gateways that need a credential of their own, and on chains that need no login.
 import assert from "node:assert/strict";
 import { generateKeyPairSync, sign } from "node:crypto";
 import { once } from "node:events";

@@ -23,7 +23,15 @@ await confirmed(token.transfer(second.address, 7));
 symlinkSync(`${process.env.HARDHAT}/node_modules/hardhat`, "node_modules/hardhat");
 mkdirSync("artifacts/contracts/Fixtures.sol", { recursive: true });
 writeFileSync("artifacts/contracts/Fixtures.sol/TellingToken.json", JSON.stringify(artifacts.TellingToken));
+// With DEVICE_KEY, an earlier plugin holds the account, as the one for a Ledger does.
 writeFileSync("hardhat.config.js", `
+  if (process.env.DEVICE_KEY) require("hardhat/config").extendProvider((inner) => {
+    const { Wallet, getBytes } = require("ethers");
+    const device = new Wallet(process.env.DEVICE_KEY);
+    const own = { eth_accounts: () => [device.address], personal_sign: ([message]) => device.signMessage(getBytes(message)) };
+    const provider = new (require("hardhat/plugins").ProviderWrapper)(inner);
+    return Object.assign(provider, { request: async (call) => own[call.method]?.(call.params) ?? inner.request(call) });
+  });
   require("@synod/contracts/hardhat");
   module.exports = { networks: { consortium: JSON.parse(process.env.NETWORK) } };
 `);
@@ -39,9 +47,9 @@ writeFileSync("script.js", `
 `);
 
 /** Runs the calls in a Hardhat script, and returns their results or errors. */
-async function hardhat(network, calls, name = "consortium") {
+async function hardhat(network, calls, variables) {
   const NETWORK = JSON.stringify({ accounts: [first.privateKey, second.privateKey], timeout: 120_000, ...network });
-  const env = { ...process.env, CI: "true", HARDHAT_NETWORK: name, NETWORK, CALLS: JSON.stringify(calls) };
+  const env = { ...process.env, CI: "true", HARDHAT_NETWORK: "consortium", NETWORK, CALLS: JSON.stringify(calls), ...variables };
   const { stdout, stderr } = await promisify(execFile)("node", ["script.js"], { env });
   assert.equal(stderr, "");
   return JSON.parse(stdout);
@@ -96,6 +104,11 @@ test("each configured account reads and estimates as itself, until Hardhat exits
   }
 });
 
+test("the account of another plugin logs in", async () => {
+  const calls = [call("eth_call", undefined, "balanceOf", second.address)];
+  assert.equal(Number((await hardhat({ url: gateway, accounts: "remote" }, calls, { DEVICE_KEY: second.privateKey }))[0]), 7);
+});
+
 test("nothing is signed for another chain", async (t) => {
   const results = { eth_chainId: "0x1", web3_clientVersion: "Geth/v1.16.0", eth_getLogs: [] };
   const { url, requests } = await record(t, (_, { id, method }) => {
@@ -106,5 +119,5 @@ test("nothing is signed for another chain", async (t) => {
   assert.deepEqual(await hardhat({ url }, [logs, logs]), [[], []]);
   const methods = ["eth_chainId", "synod_nonce", "web3_clientVersion", "eth_getLogs", "eth_getLogs"];
   assert.deepEqual(requests.map(({ method, path }) => `${method} ${path}`), methods.map((method) => `${method} /`));
-  assert.deepEqual(await hardhat({ url }, [logs], "hardhat"), [[]]);
+  assert.deepEqual(await hardhat({ url }, [logs], { HARDHAT_NETWORK: "hardhat" }), [[]]);
 });
