@@ -1,6 +1,6 @@
 // What `sandbox --dev --policy confidential` does for the usual tools. It runs from the checkout, in the folder with the packages.
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { createRequire } from "node:module";
 import { afterEach, beforeEach, test } from "node:test";
@@ -107,7 +107,9 @@ test("a reader's right ends at its date", async () => {
 });
 
 test("the command and the package manage the same rules", async () => {
-  execFileSync("synod", ["contract", "protect", token.target, "--preset", "erc20", "--reader", "member-2"], { stdio: "pipe" });
+  const { status, stderr } = spawnSync("synod", ["contract", "protect", token.target, "--preset", "erc20", "--reader", "member-2"], { encoding: "utf8" });
+  assert.equal(status, 0, stderr);
+  assert.match(stderr, /^note: this command acts on the development chain at http:/);
   assert.equal(await balance(connect(`${url}/as/member-2`)), 5n);
   await assert.rejects(balance(connect(`${url}/as/member-3`)), REFUSED);
   assert.ok((await check(url, token.target)).functions > 0);

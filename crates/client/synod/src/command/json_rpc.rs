@@ -10,6 +10,7 @@ use synod_crypto::Certificate;
 use synod_types::{ActorId, TxId};
 
 use crate::failure::{Failure, Hint, SAME_VERSION};
+use crate::local_network::development_url::FoundUrl;
 
 /// The result of a method, with the transaction that it has written or read.
 pub struct Answer<T> {
@@ -53,11 +54,11 @@ pub async fn call<T: DeserializeOwned>(
 
 /// Like [`call`], at the `url` of a development chain. Its answers name no transaction, because it has no ledger.
 pub async fn call_development_chain<T: DeserializeOwned>(
-    url: &str,
+    FoundUrl { url, hint_if_stale }: &FoundUrl,
     (method, params): (&str, Value),
     explain: impl FnOnce(RpcError) -> Failure,
 ) -> Result<Answer<T>, Failure> {
-    let hint = "start the sandbox again";
+    let hint = hint_if_stale.as_str();
     let body = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
     let request = hyper::Request::post(url).body(Full::<Bytes>::from(body)).hint(hint)?;
     let client = hyper_util::client::legacy::Client::builder(TokioExecutor::new()).build_http();
@@ -69,7 +70,8 @@ pub async fn call_development_chain<T: DeserializeOwned>(
     let is_success = response.status().is_success();
     let body = response.into_body().collect().await.hint(hint)?.to_bytes();
     if !is_success {
-        let hint = "the development chain has the instance main, and the actors that the sandbox has generated";
+        let hint =
+            format!("use the instance main and an actor that the sandbox has generated; if it has ended, {hint}");
         return Err(Failure::new(String::from_utf8_lossy(&body).trim().to_owned(), hint));
     }
     answer_of(&body, None, explain)

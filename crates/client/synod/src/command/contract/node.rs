@@ -17,7 +17,7 @@ use crate::cli::ContractArgs;
 use crate::command::constitution_text::parse_constitution;
 use crate::command::json_rpc::{self, Answer, METHOD_UNKNOWN, RpcError, UNAUTHORIZED};
 use crate::failure::{Failure, SAME_VERSION};
-use crate::local_network::development_url;
+use crate::local_network::development_url::{self, FoundUrl};
 
 /// The word for no manager, and for no rules.
 pub const NONE: &str = "none";
@@ -32,7 +32,7 @@ pub struct Contract {
     client: Client,
     instance: String,
     /// The URL for this identity at the development chain, if the network is a sandbox that runs one.
-    development_url: Option<String>,
+    development_url: Option<FoundUrl>,
 }
 
 /// The names of the network's actors.
@@ -71,16 +71,11 @@ impl Contract {
     /// Connects to the network, and fetches the names of its actors.
     pub async fn open(args: &ContractArgs) -> Result<Self, Failure> {
         let client = args.network.client()?;
+        let development_url = find_development_chain(args)?;
         let toml = Governance::new(&client).agreed_constitution().await?.view.toml;
         let constitution = parse_constitution(&toml, SAME_VERSION)?;
         let names = constitution.names().into_iter().map(|(id, name)| (id, name.to_owned()));
         let actors = Actors(names.collect());
-        let development_url = match development_url::read(&args.network.network) {
-            Some(url) => {
-                Some(format!("{url}/as/{}/{}", json_rpc::actor_of(&args.network.load()?)?.to_hex(), args.instance))
-            }
-            None => None,
-        };
         Ok(Self { address: args.address, actors, client, instance: args.instance.clone(), development_url })
     }
 
@@ -155,6 +150,15 @@ impl Contract {
             None => json_rpc::call(&self.client, &self.instance, (method, params), explain).await,
         }
     }
+}
+
+/// The URL for this identity at the network's development chain, if one runs. Tells the user, who may have meant the network itself.
+fn find_development_chain(args: &ContractArgs) -> Result<Option<FoundUrl>, Failure> {
+    let network = args.network.load()?;
+    let Some(found) = development_url::read(&args.network.network, &network.service)? else { return Ok(None) };
+    eprintln!("note: this command acts on the development chain at {}, not on the network's ledger", found.url);
+    let url = format!("{}/as/{}/{}", found.url, json_rpc::actor_of(&network)?.to_hex(), args.instance);
+    Ok(Some(FoundUrl { url, ..found }))
 }
 
 impl Actors {

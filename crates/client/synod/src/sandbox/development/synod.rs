@@ -33,7 +33,7 @@ impl SynodChain {
         let options = Options { chain_id: CHAIN_ID, keys, organisations: organisations(dir, network)? };
         let server =
             synod_development::serve(listener, options).hint("this is a defect of synod sandbox: please report it")?;
-        Ok(Self { _url: PublishedUrl::new(dir.path(), url)?, _server: JoinSet::from_iter([server]) })
+        Ok(Self { _url: PublishedUrl::new(dir.path(), &network.service, url)?, _server: JoinSet::from_iter([server]) })
     }
 }
 
