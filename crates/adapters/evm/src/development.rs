@@ -12,6 +12,7 @@ use crate::access::login::{Consent, Login, Token};
 use crate::adapter::EvmAdapter;
 use crate::call::{Action, Call};
 use crate::chain::{Chain, Runtime};
+pub use crate::execution::console_calls::ConsoleCalls;
 use crate::execution::precompiles::CONSOLE_CALLS;
 use crate::live::LiveBlock;
 use crate::meter::Meter;
@@ -38,9 +39,9 @@ pub fn with_sender(call: &[u8], sender: Address) -> Option<Vec<u8>> {
     Some(call.to_bytes())
 }
 
-/// Runs `run`, and also returns the inputs of all calls that contracts make to the address of `console.log` on this thread.
-pub fn with_console<T>(run: impl FnOnce() -> T) -> (T, Vec<Bytes>) {
-    CONSOLE_CALLS.set(Some(Vec::new()));
+/// Runs `run`, and also returns the calls that contracts make to the address of `console.log` on this thread.
+pub fn with_console<T>(run: impl FnOnce() -> T) -> (T, ConsoleCalls) {
+    CONSOLE_CALLS.set(Some(ConsoleCalls::default()));
     let result = run();
     (result, CONSOLE_CALLS.take().unwrap_or_default())
 }

@@ -4,9 +4,22 @@ use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use alloy_primitives::{Address, B256, I256, U256, hex, keccak256};
+use synod_evm::development::ConsoleCalls;
+
+/// The lines for the `calls` of one request.
+pub(crate) fn lines(calls: &ConsoleCalls) -> Vec<String> {
+    let mut lines = Vec::new();
+    for input in &calls.inputs {
+        lines.push(line(input));
+    }
+    if calls.is_truncated {
+        lines.push("warning: this request logs too much; the rest of its console.log is dropped".into());
+    }
+    lines
+}
 
 /// The line for the `input` of one call.
-pub(crate) fn line(input: &[u8]) -> String {
+fn line(input: &[u8]) -> String {
     let Some((kinds, arguments)) = decode(input) else {
         return format!("console.log with unknown arguments: {}", hex::encode_prefixed(input));
     };

@@ -7,6 +7,7 @@
 //! public contract starts a second run, on the public state.
 
 mod buffers;
+pub(crate) mod console_calls;
 pub(crate) mod constant_gas;
 mod deployers;
 pub(crate) mod evm;

@@ -7,7 +7,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use alloy_primitives::{Address, Bytes};
+use alloy_primitives::Address;
 use revm::context::JournalTr;
 use revm::context::{BlockEnv, Cfg, CfgEnv, ContextTr};
 use revm::handler::{EthPrecompiles, PrecompileProvider, precompile_output_to_interpreter_result};
@@ -17,6 +17,7 @@ use revm::primitives::AddressSet;
 use revm::primitives::hardfork::SpecId;
 use revm::state::EvmState;
 
+use super::console_calls::ConsoleCalls;
 use super::frames;
 use super::marks::Marks;
 
@@ -54,7 +55,7 @@ const CONSOLE: Address = Address::new(*b"\0\0\0\0\0\0\0\0\0console.log");
 
 thread_local! {
     /// The inputs of this thread's calls to [`CONSOLE`]. Only the development chain of a sandbox collects them: a node has `None`.
-    pub(crate) static CONSOLE_CALLS: RefCell<Option<Vec<Bytes>>> = const { RefCell::new(None) };
+    pub(crate) static CONSOLE_CALLS: RefCell<Option<ConsoleCalls>> = const { RefCell::new(None) };
 }
 
 impl Precompiles {
@@ -127,8 +128,11 @@ where
         }
         let called = inputs.bytecode_address;
         if called == CONSOLE {
-            CONSOLE_CALLS
-                .with_borrow_mut(|calls| calls.iter_mut().for_each(|calls| calls.push(inputs.input.bytes(context))));
+            CONSOLE_CALLS.with_borrow_mut(|calls| {
+                if let Some(calls) = calls {
+                    calls.push(&inputs.input.as_bytes(context));
+                }
+            });
         }
         let Some(address) = self.moved.get(&called).copied().unwrap_or(Some(called)) else { return Ok(None) };
         let Some(precompile) = self.of_fork.precompiles.get(&address) else { return self.call_public(context, inputs) };

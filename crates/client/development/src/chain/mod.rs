@@ -11,7 +11,7 @@ use alloy_primitives::{Address, B256, Bytes, eip191_hash_message, hex};
 use secp256k1::SecretKey;
 use serde_json::{Value, json};
 use synod_describe::pasted_keys::{LooksLikeKey, NO_SUCH_ACTOR, NamedIds, PUBLISHED_IDS};
-use synod_evm::development::INSTANCE;
+use synod_evm::development::{ConsoleCalls, INSTANCE};
 use synod_evm::jsonrpc::{SEND, SEND_SYNC};
 use synod_types::Time;
 use synod_worker::{SetupError, WorkerSnapshot};
@@ -73,8 +73,8 @@ pub(crate) struct Chain {
     snapshots: Vec<Snapshot>,
     last_snapshot_id: u64,
     filters: Filters,
-    /// The lines of `console.log` that the caller has not taken yet.
-    console: Vec<String>,
+    /// The calls of `console.log` that the caller has not taken yet.
+    console: ConsoleCalls,
 }
 
 impl Chain {
@@ -107,7 +107,7 @@ impl Chain {
             snapshots: Vec::new(),
             last_snapshot_id: 0,
             filters: Filters::default(),
-            console: Vec::new(),
+            console: ConsoleCalls::default(),
         })
     }
 
@@ -148,11 +148,7 @@ impl Chain {
 
     /// Removes and returns the lines that contracts have logged.
     pub(crate) fn take_console(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.console)
-    }
-
-    fn log(&mut self, inputs: &[Bytes]) {
-        self.console.extend(inputs.iter().map(|input| console::line(input)));
+        console::lines(&std::mem::take(&mut self.console))
     }
 
     fn next_time(&self) -> Time {

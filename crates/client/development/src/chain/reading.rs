@@ -59,7 +59,7 @@ impl Chain {
         let (answer, logged) = development::with_console(|| self.ask(&client.endpoint, (method, &params), moment));
         // An estimate runs its call many times. If that fails, it has run once, and no transaction will follow.
         if method == "eth_call" || method == "eth_estimateGas" && answer.is_err() {
-            self.log(&logged);
+            self.console.append(&logged);
         }
         match answer {
             Ok(gas) if client.is_hardhat && method == "eth_estimateGas" => {

@@ -2,7 +2,7 @@
 
 use alloy_primitives::{Address, B256, Bytes, keccak256};
 use serde_json::{Value, json};
-use synod_evm::development;
+use synod_evm::development::{self, ConsoleCalls};
 use synod_evm::jsonrpc::{SEND, SEND_SYNC};
 use synod_types::Time;
 use synod_worker::{Call, Outcome};
@@ -142,10 +142,10 @@ impl Chain {
         self.pending.iter().map(|pending| pending.call.clone())
     }
 
-    fn commit_block(&mut self, logged: &[Bytes]) {
+    fn commit_block(&mut self, logged: &ConsoleCalls) {
         self.ledger.commit();
         self.clock.on_block(self.wall.seconds());
-        self.log(logged);
+        self.console.append(logged);
     }
 
     fn sender(&self, request: &TransactionRequest) -> Address {

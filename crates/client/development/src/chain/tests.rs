@@ -170,6 +170,18 @@ fn each_run_that_matters_logs_once() {
 }
 
 #[test]
+fn a_request_logs_a_limited_amount() {
+    // Passes 64 KiB to `console.log`, a hundred times.
+    let mut test = Test::with_code("0x60645b5f5f620100005f6a636f6e736f6c652e6c6f675afa50600190038060025700");
+    for method in ["eth_call", "eth_sendTransaction"] {
+        test.ok(method, json!([{"to": CONTRACT, "gas": "0x100000"}]));
+        let lines = test.chain.take_console();
+        assert_eq!(lines.len(), 63 + 1, "{method}");
+        assert!(lines[63].ends_with("is dropped"), "{method}");
+    }
+}
+
+#[test]
 fn a_failed_transaction_is_an_error_only_for_hardhat() {
     let mut test = Test::with_code(LOGGER_CODE);
     let failing = json!([{"to": CONTRACT, "value": "0x1", "data": "0x2a"}]);
