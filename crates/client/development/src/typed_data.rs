@@ -15,6 +15,9 @@ pub(crate) struct TypedData {
     domain: Value,
     #[serde(default)]
     message: Value,
+    /// The hash of each struct's type, computed once for all its values.
+    #[serde(skip)]
+    type_hashes: BTreeMap<String, B256>,
 }
 
 #[derive(Deserialize)]
@@ -23,6 +26,9 @@ struct Member {
     #[serde(rename = "type")]
     kind: String,
 }
+
+/// The most struct types in typed data. The hash of each may cover all others.
+const STRUCT_TYPES_MAX: usize = 256;
 
 const DOMAIN: &str = "EIP712Domain";
 
@@ -42,6 +48,8 @@ impl TypedData {
         let present = DOMAIN_MEMBERS.into_iter().filter(|(name, _)| !self.domain[name].is_null());
         let members = present.map(|(name, kind)| Member { name: name.into(), kind: kind.into() }).collect();
         self.types.entry(DOMAIN.into()).or_insert(members);
+        self.check_types()?;
+        self.type_hashes = self.types.keys().map(|name| (name.clone(), keccak256(self.encode_type(name)))).collect();
 
         let mut signed = vec![0x19, 0x01];
         signed.extend(self.encode(DOMAIN, &self.domain)?);
@@ -51,9 +59,24 @@ impl TypedData {
         Ok(keccak256(signed))
     }
 
+    /// Refuses types that would make the work grow faster than the request. With a repeated member in a recursive type, each level
+    /// of a value would double it.
+    fn check_types(&self) -> Result<(), String> {
+        if self.types.len() > STRUCT_TYPES_MAX {
+            return Err(format!("typed data has at most {STRUCT_TYPES_MAX} types"));
+        }
+        for (kind, members) in &self.types {
+            let mut names = BTreeSet::new();
+            if let Some(Member { name, .. }) = members.iter().find(|member| !names.insert(&member.name)) {
+                return Err(format!("the type {kind:.80} has two members named {name:.80}"));
+            }
+        }
+        Ok(())
+    }
+
     /// The word for a value of the type `kind`. Each recursion enters the value, whose depth the JSON parser has limited.
     fn encode(&self, kind: &str, value: &Value) -> Result<B256, String> {
-        let misfit = || format!("{value:.80} is not a value of the type {kind}");
+        let misfit = || format!("{:.80} is not a value of the type {kind:.80}", value.to_string());
         let mut words = Vec::new();
         if let Some((element, size)) = kind.strip_suffix(']').and_then(|kind| kind.rsplit_once('[')) {
             let items = value.as_array().filter(|items| size.is_empty() || size.parse() == Ok(items.len()));
@@ -62,9 +85,10 @@ impl TypedData {
             }
         } else if let Some(members) = self.types.get(kind) {
             let fields = value.as_object().ok_or_else(misfit)?;
-            words.extend(keccak256(self.encode_type(kind)));
+            words.extend(self.type_hashes[kind]);
             for Member { name, kind: member_kind } in members {
-                let field = fields.get(name).ok_or_else(|| format!("a value of the type {kind} lacks {name}"))?;
+                let field =
+                    fields.get(name).ok_or_else(|| format!("a value of the type {kind:.80} lacks {name:.80}"))?;
                 words.extend(self.encode(member_kind, field)?);
             }
         } else {
@@ -112,5 +136,34 @@ fn encode_basic(kind: &str, value: &Value) -> Option<B256> {
             Some(number.into_raw().into())
         }
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn refusal(types: &Value, message: &Value) -> String {
+        let data = json!({"types": types, "primaryType": "Node", "domain": {}, "message": message});
+        TypedData::deserialize(data).unwrap().hash().unwrap_err()
+    }
+
+    #[test]
+    fn types_that_multiply_the_work_are_refused() {
+        let member = json!({"name": "next", "type": "Node[]"});
+        let repeated = refusal(&json!({"Node": [member, member]}), &json!({"next": [{"next": []}]}));
+        assert_eq!(repeated, "the type Node has two members named next");
+
+        let mut types: Value = (0..STRUCT_TYPES_MAX).map(|number| (format!("Type{number}"), json!([]))).collect();
+        types["Node"] = json!([]);
+        assert_eq!(refusal(&types, &json!({})), "typed data has at most 256 types");
+    }
+
+    #[test]
+    fn an_error_quotes_only_the_start_of_a_value() {
+        let error = refusal(&json!({"Node": []}), &json!("a".repeat(1_000)));
+        assert_eq!(error, format!("\"{} is not a value of the type Node", "a".repeat(79)));
     }
 }
