@@ -31,4 +31,4 @@ mod websocket;
 
 pub use chain::Options;
 pub use endpoint::Organisation;
-pub use server::serve;
+pub use server::{AccessCheck, RunningChain, serve};

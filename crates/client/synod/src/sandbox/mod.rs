@@ -99,15 +99,20 @@ fn gateway(
     abis: Abis,
     killer: Killer,
 ) -> Result<Gateway, GatewayError> {
-    // A sandbox is open to any web page and any user of the machine, except with the key of a real organisation.
-    let (origins, token, sandbox) = match dir.has_generated_identity() {
-        true => (Origins::Any, None, Some(Arc::new(Controls::new(dir, killer)) as _)),
-        false => (Origins::None, Some(Token::generate()), None),
+    // A sandbox is open to any user of the machine, except with the key of a real organisation.
+    let (token, sandbox) = match dir.has_generated_identity() {
+        true => (None, Some(Arc::new(Controls::new(dir, killer)) as _)),
+        false => (Some(Token::generate()), None),
     };
     let api = if sandbox.is_some() { synod_gateway::ApiPart::ALL } else { &[] };
-    let access = synod_gateway::Access { origins, ..synod_gateway::Access::default() };
-    let gateway = Gateway::on(port, network.clone(), access)?.following(dir.path().to_path_buf());
+    let gateway = Gateway::on(port, network.clone(), access(dir))?.following(dir.path().to_path_buf());
     Ok(gateway.with_api(api).with_console(token, synod_console::Options { abis, sandbox }))
+}
+
+/// A sandbox is open to any web page, except with the key of a real organisation.
+fn access(dir: &NetworkDir) -> synod_gateway::Access {
+    let origins = if dir.has_generated_identity() { Origins::Any } else { Origins::None };
+    synod_gateway::Access { origins, ..synod_gateway::Access::default() }
 }
 
 /// Runs the command while the nodes are running, or waits until the sandbox is stopped.

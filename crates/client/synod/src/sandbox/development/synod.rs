@@ -3,18 +3,20 @@
 use std::fs;
 
 use alloy_primitives::B256;
+use hyper::HeaderMap;
 use secp256k1::SecretKey;
 use synod_client::Network;
 use synod_crypto::Certificate;
-use synod_development::{Options, Organisation};
+use synod_development::{Options, Organisation, RunningChain};
+use synod_gateway::Access;
 use synod_worker::{ActorFacts, ActorKind};
 use tokio::net::TcpListener;
-use tokio::task::JoinSet;
 
 use crate::command::json_rpc::actor_of;
 use crate::failure::{Failure, Hint};
 use crate::local_network::NetworkDir;
 use crate::local_network::development_url::PublishedUrl;
+use crate::sandbox::access;
 use crate::sandbox::accounts::{DEV_ACCOUNTS, FURTHER_KEYS};
 use crate::sandbox::create::CHAIN_ID;
 
@@ -23,7 +25,7 @@ const DAMAGED: &str = "create a new network in another --dir";
 /// The running chain, until this is dropped.
 pub struct SynodChain {
     _url: PublishedUrl,
-    _server: JoinSet<()>,
+    _server: RunningChain,
 }
 
 impl SynodChain {
@@ -31,10 +33,15 @@ impl SynodChain {
     pub fn start(listener: TcpListener, url: &str, dir: &NetworkDir, network: &Network) -> Result<Self, Failure> {
         let keys = DEV_ACCOUNTS.iter().map(|account| account.private_key).chain(FURTHER_KEYS).map(secret_key).collect();
         let options = Options { chain_id: CHAIN_ID, keys, organisations: organisations(dir, network)? };
-        let server =
-            synod_development::serve(listener, options).hint("this is a defect of synod sandbox: please report it")?;
-        Ok(Self { _url: PublishedUrl::new(dir.path(), &network.service, url)?, _server: JoinSet::from_iter([server]) })
+        let server = serve(listener, options, access(dir))?;
+        Ok(Self { _url: PublishedUrl::new(dir.path(), &network.service, url)?, _server: server })
     }
+}
+
+fn serve(listener: TcpListener, options: Options, access: Access) -> Result<RunningChain, Failure> {
+    let hint = "let the process start threads, and open files and sockets";
+    let check_access = Box::new(move |headers: &HeaderMap| access.check(headers, "/").map(|(origin, _)| origin));
+    synod_development::serve(listener.into_std().hint(hint)?, options, check_access).hint(hint)
 }
 
 /// The generated actors. The identity of the network file comes first, as `own` if it is none of them.
@@ -60,4 +67,47 @@ fn organisations(dir: &NetworkDir, network: &Network) -> Result<Vec<Organisation
 fn secret_key(text: &str) -> SecretKey {
     let bytes: B256 = text.parse().expect("the published keys have 32 bytes");
     SecretKey::from_byte_array(bytes.0).expect("the published keys are valid")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read as _, Write as _};
+    use std::net::TcpStream;
+
+    use synod_gateway::Origins;
+    use synod_types::ActorId;
+
+    use super::*;
+
+    /// The response to a request with these `headers`. This blocks the test's only thread, so the chain must answer on its own.
+    async fn response(origins: Origins, headers: &str) -> String {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut stream = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let actor = ActorFacts { id: ActorId([1; 32]), kind: ActorKind::Participant };
+        let organisations = vec![Organisation { name: "own".into(), actor }];
+        let options = Options { chain_id: CHAIN_ID, keys: vec![secret_key(FURTHER_KEYS[0])], organisations };
+        let _chain = serve(listener, options, Access { origins, ..Access::default() }).unwrap();
+
+        let body = r#"{"jsonrpc":"2.0","id":1,"method":"eth_chainId"}"#;
+        let head = format!("POST / HTTP/1.1\r\n{headers}\r\nconnection: close\r\ncontent-length: {}", body.len());
+        stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        response
+    }
+
+    #[tokio::test]
+    async fn hosts_and_pages_are_checked_as_at_the_gateway() {
+        let page = "host: localhost\r\norigin: https://page.example";
+        for (origins, headers, status, allows_pages) in [
+            (Origins::Any, page, 200, true),
+            (Origins::Any, "host: page.example", 403, false),
+            (Origins::None, page, 403, false),
+            (Origins::None, "host: 127.0.0.1", 200, false),
+        ] {
+            let response = response(origins, headers).await;
+            assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{headers}: {response}");
+            assert_eq!(response.contains("access-control-allow-origin: *"), allows_pages, "{headers}");
+        }
+    }
 }
