@@ -4,13 +4,15 @@ use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use alloy_primitives::{Address, B256, I256, U256, hex, keccak256};
+use synod_describe::escape_invisible;
 use synod_evm::development::ConsoleCalls;
 
 /// The lines for the `calls` of one request.
 pub(crate) fn lines(calls: &ConsoleCalls) -> Vec<String> {
     let mut lines = Vec::new();
     for input in &calls.inputs {
-        lines.push(line(input));
+        // A contract must not control the terminal.
+        lines.extend(line(input).split('\n').map(escape_invisible));
     }
     if calls.is_truncated {
         lines.push("warning: this request logs too much; the rest of its console.log is dropped".into());
@@ -132,6 +134,13 @@ mod tests {
         assert_eq!(line(&input("log(bytes2)", &[U256::MAX], "")), "0xffff");
         assert_eq!(line(&input("log(bytes)", &[U256::from(32)], "hi")), "0x6869");
         assert_eq!(line(&input("log()", &[], "")), "");
+    }
+
+    #[test]
+    fn only_line_breaks_reach_the_terminal() {
+        let mut calls = ConsoleCalls::default();
+        calls.inputs.push(input("log(string)", &[U256::from(32)], "a\u{1b}[2K\r\nb").into());
+        assert_eq!(lines(&calls), [r"a\u{1b}[2K\r", "b"]);
     }
 
     #[test]

@@ -81,7 +81,7 @@ async fn show_console(output: BufReader<ChildStdout>) {
     let mut console = Console::default();
     let mut lines = output.split(b'\n');
     while let Ok(Some(line)) = lines.next_segment().await {
-        for line in console.read(String::from_utf8_lossy(&line).into_owned()) {
+        for line in console.read(&String::from_utf8_lossy(&line)) {
             eprintln!("{line}");
         }
     }

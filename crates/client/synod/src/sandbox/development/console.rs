@@ -1,5 +1,7 @@
 //! Finds the lines of `console.log` in anvil's output, which mixes them with its log of requests and blocks.
 
+use synod_describe::escape_invisible;
+
 /// The namespaces of anvil's methods. It logs the name of each request.
 const NAMESPACES: [&str; 12] =
     ["eth", "evm", "anvil", "hardhat", "net", "web3", "debug", "trace", "txpool", "ots", "erigon", "personal"];
@@ -18,16 +20,16 @@ pub struct Console {
 
 impl Console {
     /// The lines of contracts that are due after this `line`.
-    pub fn read(&mut self, line: String) -> Vec<String> {
+    pub fn read(&mut self, line: &str) -> Vec<String> {
         if line == "RPC request failed:" {
             self.is_in_report = true;
             return self.estimate.take().unwrap_or_default();
         }
         self.is_in_report = line.is_empty() || self.is_in_report && line.starts_with("    ");
-        if self.is_in_report || is_labelled(&line) {
+        if self.is_in_report || is_labelled(line) {
             return Vec::new();
         }
-        if is_method(&line) {
+        if is_method(line) {
             if line == "eth_estimateGas" {
                 self.estimate = Some(Vec::new());
             } else if ["call", "Call", "send", "mine", "trace", "simulate"].iter().any(|word| line.contains(word)) {
@@ -35,6 +37,8 @@ impl Console {
             }
             return Vec::new();
         }
+        // A contract must not control the terminal.
+        let line = escape_invisible(line);
         match &mut self.estimate {
             Some(lines) if lines.len() < ESTIMATE_LINES_MAX => lines.push(line),
             Some(_) => {}
@@ -61,7 +65,7 @@ mod tests {
 
     fn shown(output: &str) -> Vec<String> {
         let mut console = Console::default();
-        output.lines().flat_map(|line| console.read(line.into())).collect()
+        output.lines().flat_map(|line| console.read(line)).collect()
     }
 
     #[test]
@@ -69,6 +73,11 @@ mod tests {
         let output = "eth_estimateGas\nhi\neth_chainId\nhi\neth_sendTransaction\nhi\n\n    Transaction: 0x1\neth_chainId\n    Gas used: 1\n\n\
                       eth_call\n    indented\neth_balance is 5";
         assert_eq!(shown(output), ["hi", "    indented", "eth_balance is 5"]);
+    }
+
+    #[test]
+    fn control_characters_are_escaped() {
+        assert_eq!(shown("eth_call\na\u{1b}[2K\rb"), [r"a\u{1b}[2K\rb"]);
     }
 
     #[test]
