@@ -49,7 +49,7 @@ impl Subscriptions {
     pub(crate) fn notifications(&self, chain: &SharedChain, client: &Client) -> Result<Vec<String>, RpcError> {
         let mut notifications = Vec::new();
         for Subscription { id, is_for_heads } in &self.0 {
-            // Each poll reports a limited number of blocks.
+            // A poll reports a limited number of changes, and none only at the latest block.
             while let Value::Array(changes) = chain.ask(client, "eth_getFilterChanges", std::slice::from_ref(id))?
                 && !changes.is_empty()
             {

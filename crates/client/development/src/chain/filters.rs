@@ -21,7 +21,7 @@ pub(super) const METHODS: [&str; 6] = [
 /// The most filters of the development chain. A further one replaces the oldest, because tests seldom uninstall theirs.
 const TEST_FILTERS_MAX: usize = 10_000;
 
-/// The most blocks that one poll of a filter reports. The next poll continues there.
+/// The most blocks whose changes one poll of a filter reports. The next poll continues there.
 const POLLED_BLOCKS_MAX: u64 = 10_000;
 
 /// The installed filters.
@@ -98,14 +98,30 @@ impl Chain {
                 self.forward(client, "eth_getLogs", &[criteria])
             }
             ("eth_getFilterChanges", Some(filter)) => {
-                let last = self.ledger.head().number.min(filter.reported + POLLED_BLOCKS_MAX);
-                let changes = self.changes(client, &filter.kind, filter.reported + 1, last)?;
+                let (changes, last) = self.poll(client, &filter)?;
                 self.filters.by_id.insert(id, Filter { reported: last, ..filter });
                 Ok(changes)
             }
             // This message makes viem and web3.js install the filter again.
             _ => Err(RpcError::new(SERVER, "filter not found")),
         }
+    }
+
+    /// The next changes for `filter`, and the last block that they cover. They are empty only if that block is the latest.
+    fn poll(&mut self, client: &Client, filter: &Filter) -> Result<(Value, u64), RpcError> {
+        let head = self.ledger.head().number;
+        let mut reported = filter.reported;
+        let mut blocks = POLLED_BLOCKS_MAX;
+        while reported < head {
+            blocks = blocks.min(head - reported);
+            match self.changes(client, &filter.kind, reported + 1, reported + blocks) {
+                Ok(changes) if changes == json!([]) => reported += blocks,
+                Ok(changes) => return Ok((changes, reported + blocks)),
+                Err(error) if error.code == LIMIT && blocks > 1 => blocks /= 2,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok((json!([]), head))
     }
 
     fn changes(&mut self, client: &Client, kind: &Kind, first: u64, last: u64) -> Answer {

@@ -211,6 +211,27 @@ fn filters_follow_a_revert() {
 }
 
 #[test]
+fn a_poll_passes_over_blocks_without_logs() {
+    let mut test = Test::with_code(RECORDER_CODE);
+    let filter = test.ok("eth_newFilter", json!([{"address": CONTRACT}]));
+    test.ok("hardhat_mine", json!([10_000]));
+    let hash = test.send();
+    assert_eq!(test.ok("eth_getFilterChanges", json!([filter]))[0]["transactionHash"], hash);
+}
+
+#[test]
+fn polls_divide_more_logs_than_one_query_returns() {
+    // Emits a thousand logs.
+    let mut test = Test::with_code("0x6103e85b5f5fa0600190038060035700");
+    let filter = test.ok("eth_newFilter", json!([{"address": CONTRACT}]));
+    for _ in 0..11 {
+        test.ok("eth_sendTransaction", json!([{"to": CONTRACT, "gas": "0x100000"}]));
+    }
+    let counts = [(); 3].map(|()| test.ok("eth_getFilterChanges", json!([filter])).as_array().unwrap().len());
+    assert_eq!(counts, [5_000, 6_000, 0]);
+}
+
+#[test]
 fn invalid_requests_change_nothing() {
     let mut test = Test::new();
     let typed = json!({"types": {}, "primaryType": "Missing", "domain": {}, "message": {}});
