@@ -121,6 +121,11 @@ impl Session {
         Self { account, consent: None }
     }
 
+    /// The account that is logged in.
+    pub const fn account(&self) -> Address {
+        self.account
+    }
+
     /// The session of one `token` that `actor` presents, if it is valid in `state` at `now`.
     pub fn of_token(state: &State, token: &str, actor: ActorId, now: Time) -> Option<Self> {
         let session = Token::from_bytes(&hex::decode(token).ok()?).ok()?.session(state, now, actor, INSTANCE)?;

@@ -60,8 +60,12 @@ impl Accounts {
 
     pub(crate) fn key(&self, account: Address) -> Result<SecretKey, RpcError> {
         let found = self.keys.iter().find(|(address, _)| *address == account);
-        let unknown =
-            || RpcError::new(SERVER, format!("unknown account {account}: the chain has only the keys of eth_accounts"));
+        let unknown = || {
+            RpcError::new(
+                SERVER,
+                format!("unknown account {account}: the chain has only the keys of eth_accounts at /"),
+            )
+        };
         found.map(|(_, key)| *key).ok_or_else(unknown)
     }
 

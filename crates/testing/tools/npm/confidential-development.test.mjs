@@ -70,6 +70,13 @@ test("another organisation reads only what its login allows", async () => {
   await assert.rejects(request(`${other}/t/${foreign}`, "eth_getLogs", [{}]), /another organisation/);
 });
 
+test("each path lists only the accounts that are logged in there", async () => {
+  const listed = (/** @type {string} */ at) => request(at, "eth_accounts", []);
+  for (const path of ["", "/main"]) assert.equal((await listed(url + path)).length, 20);
+  for (const path of ["/as/member-2", "/main/audit", `/t/${"0".repeat(80)}`]) assert.deepEqual(await listed(url + path), []);
+  assert.deepEqual(await listed((await login(`${url}/as/member-2`, rival)).url), [rival.address.toLowerCase()]);
+});
+
 test("logins outlast time travel and reverts, until they are ended", async () => {
   const early = await login(url, holder);
   const id = await control.snapshot();

@@ -118,7 +118,7 @@ impl Chain {
         match method {
             "web3_clientVersion" => Ok(CLIENT_VERSION.into()),
             "eth_accounts" | "eth_requestAccounts" => {
-                Ok(self.accounts.signers().map(|address| format!("{address:#x}")).collect())
+                Ok(self.listed_accounts(&client.endpoint).iter().map(|address| format!("{address:#x}")).collect())
             }
             "eth_sign" => self.sign(param(params, 0)?, eip191_hash_message(param::<Bytes>(params, 1)?)),
             "personal_sign" => self.sign(param(params, 1)?, eip191_hash_message(message(&param::<String>(params, 0)?))),
@@ -149,6 +149,19 @@ impl Chain {
     /// Removes and returns the lines that contracts have logged.
     pub(crate) fn take_console(&mut self) -> Vec<String> {
         console::lines(&std::mem::take(&mut self.console))
+    }
+
+    /// The accounts with a key that are logged in at `endpoint`. Tools conclude from this list that an account needs no login.
+    fn listed_accounts(&self, endpoint: &Endpoint) -> Vec<Address> {
+        match &endpoint.credential {
+            Credential::Unlocked => self.accounts.signers().collect(),
+            Credential::Token(tokens) => {
+                let sessions = self.logins.sessions(tokens, endpoint.actor, self.wall).unwrap_or_default();
+                let accounts = sessions.iter().map(|(session, _)| session.account());
+                accounts.filter(|account| self.accounts.key(*account).is_ok()).collect()
+            }
+            Credential::None | Credential::Audit => Vec::new(),
+        }
     }
 
     fn next_time(&self) -> Time {
