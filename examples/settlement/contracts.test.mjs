@@ -1,7 +1,7 @@
 // Unit tests of the market's contracts, on a development chain. `./run test` starts them.
 import assert from "node:assert/strict";
 import { after, before, beforeEach, describe, test } from "node:test";
-import { nameReader, protect } from "../../contracts/index.js";
+import { login, nameReader, protect } from "../../contracts/index.js";
 import { confirmed, deploy, ethers, refusal } from "./contracts.mjs";
 import { deployMarket, KYC_TOPIC } from "./market.mjs";
 
@@ -14,7 +14,8 @@ const DAY_SECONDS = 86_400;
 
 const url = /** @type {string} */ (process.env.SYNOD_RPC_URL);
 // Each request leaves at once, and none is answered from a cache that a revert has outdated.
-const chain = new ethers.JsonRpcProvider(url, undefined, { cacheTimeout: -1, batchMaxCount: 1, pollingInterval: 10, staticNetwork: true });
+const PROVIDER_OPTIONS = { cacheTimeout: -1, batchMaxCount: 1, pollingInterval: 10, staticNetwork: true };
+const chain = new ethers.JsonRpcProvider(url, undefined, PROVIDER_OPTIONS);
 const isSynod = (await chain.send("web3_clientVersion", [])).includes("synod");
 /** @type {User[]} */
 const [issuer, seller, buyer, rival, auditor] = (await chain.listAccounts()).map((/** @type {any} */ wallet) => ({ address: wallet.address, wallet }));
@@ -90,12 +91,23 @@ describe("who may read", { skip: !isSynod && "anvil has no access rules" }, () =
 
   test("after a trade, each party reads only its own position", async () => {
     await take(await offer());
-    assert.deepEqual(await holdings(buyer), [TRADED, 0n]);
-    for (const token of [bond, cash]) await refusal(token.connect(buyer.wallet).balanceOf(seller.address));
+    const asBuyer = await loggedIn(buyer);
+    assert.equal(await bond.connect(asBuyer).balanceOf(buyer.address), TRADED);
+    for (const token of [bond, cash]) await refusal(token.connect(asBuyer).balanceOf(seller.address));
+  });
+
+  test("the parties see the transfers of a trade, and a rival sees none", async () => {
+    const before = await chain.getBlockNumber();
+    await take(await offer());
+    for (const [user, count] of /** @type {[User, number][]} */ ([[seller, 1], [buyer, 1], [rival, 0]])) {
+      const reader = await loggedIn(user);
+      for (const token of [bond, cash]) assert.equal((await token.connect(reader).queryFilter("Transfer", before + 1)).length, count);
+    }
   });
 
   test("an auditor's right ends at its date", async () => {
-    const position = () => bond.connect(auditor.wallet).balanceOf(seller.address);
+    const asAuditor = await loggedIn(auditor);
+    const position = () => bond.connect(asAuditor).balanceOf(seller.address);
     await refusal(position());
     const until = (await chain.getBlock("latest")).timestamp + 30 * DAY_SECONDS;
     await nameReader(seller.wallet, auditor.address, until);
@@ -115,6 +127,16 @@ function startEachFromSnapshot() {
   });
   // The last test of a group must leave nothing for the next group.
   after(() => snapshot && chain.send("evm_revert", [snapshot]));
+}
+
+/**
+ * The plain URL adds the rights of the sandbox's organisation, which has submitted all transactions. member-2 has no rights of its own.
+ * @param {User} user
+ * @returns {Promise<any>} A provider that reads only what the user may read.
+ */
+async function loggedIn(user) {
+  const session = await login(`${url}/as/member-2`, user.wallet);
+  return new ethers.JsonRpcProvider(session.url, undefined, PROVIDER_OPTIONS);
 }
 
 /** @param {User} investor It gets an identity with the issuer's claim. */

@@ -35,7 +35,7 @@ beforeEach(async () => {
 });
 afterEach(() => control.revert({ id: snapshot }));
 
-test("a call has exactly the rights of its sender", async () => {
+test("a call has the rights of its sender", async () => {
   assert.deepEqual([await balance(issuer), await balance(holder)], [5n, 5n]);
   await assert.rejects(balance(rival), REFUSED);
   await assert.rejects(balance(chain), REFUSED);
@@ -60,6 +60,8 @@ test("another organisation reads only what its login allows", async () => {
   const amounts = async (/** @type {string} */ at) =>
     (await token.connect(connect(at)).queryFilter("Transfer", payment.blockNumber)).map((/** @type {any} */ log) => log.args.value);
   assert.deepEqual(await amounts(url), [5n]);
+  // The sandbox's organisation has submitted the payment, whichever account logs in there.
+  assert.deepEqual(await amounts((await login(url, rival)).url), [5n]);
   assert.deepEqual(await amounts(other), []);
   assert.deepEqual(await amounts((await login(other, rival)).url), []);
   assert.deepEqual(await amounts((await login(other, holder)).url), [5n]);
