@@ -67,6 +67,21 @@ impl ReadBudget {
         lookup: impl FnOnce() -> T,
         is_complete: impl FnOnce(&T) -> bool,
     ) -> Result<T, HistoryError> {
+        self.padded_for(1, lookup, is_complete)
+    }
+
+    /// Like [`Self::padded`], for a lookup that evaluates the rules of a record for `reader_count` readers. Its unit of time is as
+    /// many times as long. The record is loaded once, so the unit of steps stays the same.
+    ///
+    /// # Errors
+    /// If less than a unit is left.
+    pub fn padded_for<T>(
+        &self,
+        reader_count: u32,
+        lookup: impl FnOnce() -> T,
+        is_complete: impl FnOnce(&T) -> bool,
+    ) -> Result<T, HistoryError> {
+        let time_unit = PADDING_TIME * reader_count.max(1);
         // The lookup gets only whole units: with a part of one, it could fail for a hidden record but not for an absent one.
         let withheld = self.left() % Self::PADDING_STEPS;
         self.spend(withheld + 1)?;
@@ -75,8 +90,8 @@ impl ReadBudget {
         if !is_complete(&found) {
             self.spend(self.left() % Self::PADDING_STEPS)?;
             if let Some((timer, start)) = start {
-                let part = timer.now().saturating_sub(start).as_nanos() % PADDING_TIME.as_nanos();
-                timer.sleep(PADDING_TIME - Duration::from_nanos_u128(part));
+                let part = timer.now().saturating_sub(start).as_nanos() % time_unit.as_nanos();
+                timer.sleep(time_unit - Duration::from_nanos_u128(part));
             }
         }
         self.left.fetch_add(withheld, Ordering::Relaxed);
@@ -115,6 +130,16 @@ mod tests {
             budget.spend(work)
         };
         (budget.padded(lookup, |_| is_complete) == Ok(Ok(())), budget.left(), timer.now().as_micros())
+    }
+
+    #[test]
+    fn each_reader_lengthens_the_unit_of_time() {
+        for work in [0, 2_999] {
+            let timer = Arc::<Mutex<Duration>>::default();
+            let budget = ReadBudget::new(9_000).with_timer(Arc::clone(&timer));
+            budget.padded_for(3, || timer.sleep(Duration::from_micros(work)), |()| false).unwrap();
+            assert_eq!(timer.now(), Duration::from_millis(3));
+        }
     }
 
     #[test]
