@@ -1,9 +1,10 @@
 //! Decides whether the constructor of a contract at a fixed address names the sender as its only party.
 //!
 //! Each party of a shared wallet or an escrow could deploy it first. So to be named among others gives no [claim](crate::access_rules::gate::Claim).
-//! Nodes know no ABI, and look for words that seem to be addresses. A doubt only costs the claim, which a salt can still give.
+//! Nodes know no ABI, and look for words that seem to be addresses. A word that only seems so costs the claim, which a salt can still give. A party
+//! that is packed into bytes, or is a constant of the code, goes unnoticed.
 
-use alloy_primitives::{Address, B256, U256};
+use alloy_primitives::{Address, B256};
 use revm::state::{Account, Bytecode, EvmState};
 
 use crate::access_rules::entry_point::has_account_code;
@@ -11,10 +12,11 @@ use crate::access_rules::records::Editor;
 use crate::access_rules::table::Principal;
 use crate::error::StateError;
 use crate::formats::abi;
-use crate::formats::proxy_slots::{BEACON_SLOT, IMPLEMENTATION_SLOT};
+use crate::formats::proxy_slots::IMPLEMENTATION_SLOT;
 use crate::meter;
 
-/// Arguments are words that end with the init code. Those of a call within them, such as a proxy's initialiser, follow its selector.
+/// Arguments are words that end with the init code. Those of a call within them, such as a proxy's initialiser, follow its selector of
+/// four bytes. A call within that call, such as one in a batch, follows two selectors.
 const WORD_SHIFTS: [usize; 3] = [0, 4, 8];
 
 /// A word with more bytes than these that are not zero counts as an address. Amounts have fewer, and so do few addresses.
@@ -29,8 +31,9 @@ pub(super) fn is_sole_party(
     created: &Account,
     state: &EvmState,
 ) -> Result<bool, StateError> {
-    let in_slot = |slot: U256| created.storage.get(&slot).map(|word| Address::from_word(word.present_value.into()));
-    let implementation = in_slot(IMPLEMENTATION_SLOT).or_else(|| in_slot(BEACON_SLOT));
+    // A beacon gets no such exception, because the code behind it is not at hand.
+    let implementation =
+        created.storage.get(&IMPLEMENTATION_SLOT).map(|word| Address::from_word(word.present_value.into()));
     // The owner of a smart account may be a passkey, which leaves a guardian as the only address.
     let codes = [Some(created), implementation.and_then(|implementation| state.get(&implementation))];
     if codes.into_iter().flatten().any(|account| has_account_code(code_of(account))) {
@@ -74,6 +77,8 @@ fn named_accounts(arguments: &[u8]) -> Vec<Address> {
 
 #[cfg(test)]
 mod tests {
+    use alloy_primitives::U256;
+
     use super::*;
 
     #[test]

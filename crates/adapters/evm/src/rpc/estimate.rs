@@ -93,8 +93,9 @@ fn estimate_unproven(simulation: &Simulation<'_>, from: Address) -> Result<u64, 
             Ok(result) => {
                 // An eighth more covers what each call retains (EIP-150).
                 let spent = gas_of(result, most)?.total_gas_spent();
-                if spent + spent / 8 > ample {
-                    return Ok(most);
+                let needed = most.min(spent + spent / 8);
+                if needed > ample {
+                    return Ok(needed);
                 }
             }
             Err(error) if error.is_sender_unproven() => {}

@@ -11,7 +11,7 @@ use synod_types::Seqno;
 use synod_worker::Reply;
 use synod_worker::feed::{Page, Subscriber, filter_refused};
 
-use super::allowance::Allowance;
+use super::allowance::{Allowance, Need};
 use super::error::{INTERNAL, RpcError};
 use super::json::Json;
 use super::reader::{BATCH_GAS_MAX, BATCH_READS_MAX, Reader};
@@ -170,7 +170,7 @@ impl Events<'_> {
     fn add_transaction(&self, block: &Block, at: Position, page: &mut Page) -> Result<(), RpcError> {
         // Each transaction has its own allowance, so that the result does not depend on where a page begins.
         let (mut receipt, mut log_indexes) =
-            self.visible.logs(at, &self.contracts, &mut Allowance::for_logs(self.visible.reader))?;
+            self.visible.logs(at, &self.contracts, &mut Allowance::new(self.visible.reader, Need::Records))?;
         let mut group = None;
         let is_marker = receipt.gas_used == 0 && receipt.logs.is_empty();
         if is_marker && let Some((id, private)) = self.private_receipt(receipt.hash, at)? {

@@ -6,7 +6,7 @@
 use alloy_primitives::{Address, B256, Log};
 use serde::Deserialize;
 
-use super::allowance::Allowance;
+use super::allowance::{Allowance, Need};
 use super::error::{RpcError, too_large, too_much};
 use super::json::{Json, is_too_large};
 use super::params::{AddressParam, BlockId};
@@ -269,7 +269,7 @@ impl Found {
         indexes: impl IntoIterator<Item = u32>,
         wanted: &Wanted,
     ) -> Result<(), RpcError> {
-        let mut allowance = Allowance::for_logs(visible.reader);
+        let mut allowance = Allowance::new(visible.reader, Need::Records);
         for index in indexes {
             let at = Position { block, index };
             let (receipt, log_indexes) = visible.logs(at, &wanted.addresses, &mut allowance)?;

@@ -5,6 +5,7 @@ use revm::context::result::ExecutionResult;
 use synod_types::Seqno;
 use synod_worker::ActorKind;
 
+use super::allowance::Need;
 use super::error::{RpcError, too_large};
 use super::json::{Json, is_too_large};
 use super::overrides::Overrides;
@@ -12,7 +13,7 @@ use super::params::{AddressParam, BlockId, Params, Quantity, Quantity64, SLOTS_M
 use super::reader::Reader;
 use super::render::{self, Transactions};
 use super::visible::{
-    Need, TransactionId, Visible, VisibleBlock, VisibleReceipt, VisibleTransaction, has_partial_header, indexed,
+    TransactionId, Visible, VisibleBlock, VisibleReceipt, VisibleTransaction, has_partial_header, indexed,
 };
 use super::{
     access, config, estimate, event_proofs, fees, logs, next, privacy, private_contracts, raw, simulate,
@@ -200,7 +201,7 @@ fn get_block(reader: &Reader<'_>, id: BlockId, params: &Params<'_>, json: &mut J
     let visible = Visible::of(reader)?;
     if has_partial_header(reader.instance, &block) {
         // Wallets read the fees from the latest block, and must get it whatever it contains.
-        let need = if id == BlockId::Latest && !full { Need::Header } else { Need::Transactions };
+        let need = if id == BlockId::Latest && !full { Need::Header } else { Need::Records };
         let VisibleBlock { block, transactions } = visible.block(&block, need)?;
         let hashes: Vec<_> = transactions.iter().map(|(index, _, hash)| (*index, *hash)).collect();
         let listed = if full { Transactions::Full(&transactions) } else { Transactions::Hashes(&hashes) };

@@ -182,14 +182,17 @@ impl<'a> Reader<'a> {
         lookup: impl FnOnce() -> Result<T, RpcError>,
         is_complete: impl Fn(&T) -> bool,
     ) -> Result<T, RpcError> {
-        let budgets = [(&self.gas_left, PADDING_GAS), (&self.reads_left, PADDING_READS)];
+        // Rules run once for each login. With the units for one, an ordinary hidden record would take more of them than an absent one.
+        let login_count = self.proof().map_or(1, |proof| 1 + proof.further_accounts.len() as u32);
+        let budgets = [(&self.gas_left, PADDING_GAS * u64::from(login_count)), (&self.reads_left, PADDING_READS)];
         if budgets.iter().any(|(left, unit)| left.get() < *unit) {
             return Err(too_much());
         }
         let budgets = budgets.map(|(left, unit)| (left, unit, left.get() % unit));
         budgets.iter().for_each(|(left, _, withheld)| left.update(|left| left - withheld - 1));
         let is_complete = |found: &Result<T, RpcError>| found.as_ref().is_ok_and(&is_complete);
-        let found = self.store.view.budget().padded(lookup, is_complete).unwrap_or_else(|_| Err(too_much()));
+        let found =
+            self.store.view.budget().padded_for(login_count, lookup, is_complete).unwrap_or_else(|_| Err(too_much()));
         for (left, unit, withheld) in budgets {
             left.update(|left| withheld + if is_complete(&found) { left } else { left - left % unit });
         }

@@ -30,7 +30,7 @@ use super::reader::Reader;
 use super::scratch::Scratch;
 use super::simulation::{GateSource, Simulation, call_gas_max};
 use super::viewer::Viewer;
-use super::visible::{Traced, TransactionId, Visible, VisibleTransaction};
+use super::visible::{Outcome, TransactionId, Visible, VisibleTransaction};
 use crate::access::submitter;
 use crate::access_rules::gate::Initiator;
 use crate::error::StateError;
@@ -58,14 +58,11 @@ pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
             let found = Visible::of(reader)?.transaction(TransactionId::Hash(params.required::<Word>(0)?.0))?;
             let VisibleTransaction { block, index, stored, .. } =
                 found.ok_or_else(|| RpcError::server("transaction not found"))?;
-            let traced = traced(reader, (&block, index, &stored), &options)?;
-            trace_transaction(
-                reader,
-                (&block, &stored),
-                traced.ok_or_else(|| RpcError::unauthorized(NOT_OWN))?,
-                &options,
-                json,
-            )
+            let outcome = outcomes(reader, &block, &[index], &options)?.remove(0);
+            if !has_trace(reader, &outcome) {
+                return Err(RpcError::unauthorized(NOT_OWN));
+            }
+            trace_transaction(reader, (&block, index, &stored), outcome, &options, json)
         }
         "debug_traceCall" => {
             let (overrides, block): (Overrides, _) = (params.optional(2)?.unwrap_or_default(), tag(params, 1)?);
@@ -119,15 +116,17 @@ fn trace_block(reader: &Reader<'_>, block: &Block, options: &Asked, json: &mut J
         return Err(RpcError::server("genesis is not traceable"));
     }
     let transactions = Visible::of(reader)?.transactions(block)?;
+    let indexes: Vec<u32> = transactions.iter().map(|(index, ..)| *index).collect();
+    let outcomes = outcomes(reader, block, &indexes, options)?;
     json.list(|json| {
-        transactions.into_iter().try_for_each(|(index, stored, hash)| {
+        transactions.into_iter().zip(outcomes).try_for_each(|((index, stored, hash), outcome)| {
             json.object(|json| {
                 json.name("txHash").data(hash.as_slice());
-                match traced(reader, (block, index, &stored), options)? {
-                    Some(traced) => trace_transaction(reader, (block, &stored), traced, options, json.name("result"))?,
-                    None => json.name("error").text(NOT_OWN),
+                if !has_trace(reader, &outcome) {
+                    json.name("error").text(NOT_OWN);
+                    return Ok(());
                 }
-                Ok(())
+                trace_transaction(reader, (block, index, &stored), outcome, options, json.name("result"))
             })
         })
     })
@@ -135,43 +134,30 @@ fn trace_block(reader: &Reader<'_>, block: &Block, options: &Asked, json: &mut J
 
 const NOT_OWN: &str = "on a confidential network, only its submitter, its sender and auditors may trace a transaction";
 
-/// What the viewer may know of the outcome of a visible transaction. Before revision 4, a foreign one has no trace.
-fn traced(
-    reader: &Reader<'_>,
-    (block, index, stored): (&Block, u32, &SignedTransaction),
-    Asked { outer, .. }: &Asked,
-) -> Result<Option<Traced>, RpcError> {
-    let has_foreign_traces = reader.has_revision_4();
-    let with_logs = has_foreign_traces && outer.is_some_and(|outer| outer.with_logs);
-    // No signed transaction has the sender zero.
-    let is_blank = has_foreign_traces && outer.is_some() && stored.sender.is_zero();
-    if is_blank && !with_logs {
-        return Ok(Some(Traced::Foreign { has_succeeded: true, logs: Vec::new() }));
-    }
-    Ok(match Visible::of(reader)?.traced(Position { block: block.header.number, index }, with_logs)? {
-        // A blank transaction has logs, and so has succeeded, unless it is undecided. Its status is then hidden.
-        Traced::Foreign { logs, .. } if is_blank => Some(Traced::Foreign { has_succeeded: true, logs }),
-        Traced::Foreign { .. } if !has_foreign_traces => None,
-        traced => Some(traced),
-    })
+fn outcomes(reader: &Reader<'_>, block: &Block, indexes: &[u32], asked: &Asked) -> Result<Vec<Outcome>, RpcError> {
+    let with_logs = reader.has_revision_4() && asked.outer.is_some_and(|outer| outer.with_logs);
+    Visible::of(reader)?.outcomes(block, indexes, with_logs)
+}
+
+/// Before revision 4, a foreign transaction has no trace.
+fn has_trace(reader: &Reader<'_>, outcome: &Outcome) -> bool {
+    matches!(outcome, Outcome::Own) || reader.has_revision_4()
 }
 
 fn trace_transaction(
     reader: &Reader<'_>,
-    (block, stored): (&Block, &SignedTransaction),
-    traced: Traced,
+    (block, index, stored): (&Block, u32, &SignedTransaction),
+    outcome: Outcome,
     Asked { options, outer }: &Asked,
     json: &mut Json,
 ) -> Result<(), RpcError> {
     let (instance, viewer) = (reader.instance, reader.viewer()?);
     let envelope = signed::decode(&stored.raw).map_err(|_| StateError::Damaged("transaction"))?;
-    let receipt = match traced {
-        Traced::Own(receipt) => *receipt,
-        Traced::Foreign { has_succeeded, logs } => {
-            let outer = outer.expect("a viewer that sees all owns each transaction");
-            return outer.write_foreign(json, (stored.sender, &envelope), has_succeeded, &logs);
-        }
-    };
+    if let Outcome::Foreign { has_succeeded, logs } = outcome {
+        let outer = outer.expect("a viewer that sees all owns each transaction");
+        return outer.write_foreign(json, (stored.sender, &envelope), has_succeeded, &logs);
+    }
+    let receipt = reader.receipt(Position { block: block.header.number, index })?;
     let store = Store { before: Some(receipt.seqno.unwrap_or(block.begins)), ..reader.store };
     // The transaction has seen all balances.
     let scratch = Scratch::new(store, Viewer { sees_all: true, ..viewer });

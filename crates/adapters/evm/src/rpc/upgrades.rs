@@ -116,15 +116,22 @@ pub(super) fn entries(reader: &Reader<'_>, contract: Address) -> Result<Rules, R
 
 /// Adds those of the `entries` about which `rules` do not decide themselves. Returns what the manager should know of it.
 pub(super) fn add(rules: &mut Rules, entries: &Rules, options: &Options) -> Result<Option<&'static str>, RpcError> {
-    let decided: BTreeSet<Subject> = rules.own_subjects()?.into_iter().map(|(_, subject)| subject).collect();
+    let decided: BTreeMap<Subject, bool> = rules
+        .own_subjects()?
+        .into_iter()
+        .map(|(signature, subject)| (subject, rules.functions.get(signature).is_some_and(admits_a_caller)))
+        .collect();
     let protects_wallets = options.protects_safes && options.protects_entry_points;
-    let mut warning = None;
+    let upgrades =
+        [UPGRADE_TO, UPGRADE_TO_AND_CALL, DIAMOND_CUT].map(|function| Subject::Function(abi::selector(function).0));
+    let has_own_upgraders = upgrades.iter().any(|subject| decided.get(subject) == Some(&true));
+    let mut warning = has_own_upgraders.then_some(UPGRADERS_READ);
     for (signature, subject) in entries.own_subjects()? {
-        if decided.contains(&subject) {
+        if decided.contains_key(&subject) {
             continue;
         }
-        if [UPGRADE_TO, UPGRADE_TO_AND_CALL, DIAMOND_CUT].contains(&signature) {
-            warning = Some(if protects_wallets { UPGRADERS_READ } else { ONLY_READERS_UPGRADE });
+        if upgrades.contains(&subject) {
+            warning.get_or_insert(if protects_wallets { UPGRADERS_READ } else { ONLY_READERS_UPGRADE });
             if !protects_wallets {
                 continue;
             }
@@ -135,6 +142,10 @@ pub(super) fn add(rules: &mut Rules, entries: &Rules, options: &Options) -> Resu
         };
     }
     Ok(warning)
+}
+
+fn admits_a_caller(entry: &Entry) -> bool {
+    !entry.allowed().is_empty()
 }
 
 const UPGRADERS_READ: &str = "the accounts that may upgrade this contract can read all its data, even by simulating an upgrade; \

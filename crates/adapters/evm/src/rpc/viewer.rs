@@ -54,7 +54,7 @@ impl Proof {
             Credential::None => {}
             Credential::Tokens(tokens) => {
                 let mut gas = 0;
-                for token in tokens {
+                let added = tokens.iter().try_for_each(|token| {
                     if gas >= LOGINS_GAS_FULL {
                         return Err(RpcError::limit("the contracts of these logins take too long to ask; use fewer"));
                     }
@@ -62,8 +62,11 @@ impl Proof {
                     gas += store.meter.take();
                     // To go on with fewer accounts would silently hide their records.
                     proof.add(account?.ok_or_else(RpcError::token_invalid)?);
-                }
+                    Ok(())
+                });
+                // The batch pays for the work even if a login is invalid.
                 store.meter.spend(gas);
+                added?;
             }
             Credential::Audit(digest) => match replies.next() {
                 // A retry gets the reply of the first attempt, but members may have removed the auditor since.

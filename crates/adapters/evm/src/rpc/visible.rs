@@ -21,7 +21,7 @@ use alloy_eips::eip2718::Encodable2718 as _;
 use alloy_primitives::{Address, B256, Bloom, Log, Signature, U256, keccak256};
 use synod_types::Seqno;
 
-use super::allowance::{self, Allowance};
+use super::allowance::{self, Allowance, Need};
 use super::error::RpcError;
 use super::params::{Params, Quantity64};
 use super::reader::Reader;
@@ -99,21 +99,13 @@ pub(super) fn has_partial_header(instance: &Instance, block: &Block) -> bool {
 }
 
 /// What a viewer may know of the outcome of a visible transaction.
-pub(super) enum Traced {
-    /// It has submitted or sent it, or sees all. The receipt still has its hidden logs.
-    Own(Box<Receipt>),
+pub(super) enum Outcome {
+    /// It has submitted or sent the transaction, or sees all.
+    Own,
     Foreign {
         has_succeeded: bool,
         logs: Vec<Log>,
     },
-}
-
-/// What a request needs of a block.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Need {
-    /// The list may lack undecided transactions. The full bloom shows that.
-    Header,
-    Transactions,
 }
 
 impl<'a> Visible<'a> {
@@ -136,13 +128,10 @@ impl<'a> Visible<'a> {
                 && let receipt = self.reader.receipt(at)?
                 && !self.may_read_transaction(&receipt)?
             {
-                let mut allowance = Allowance::for_list(self.reader);
-                let (receipt, _) = self.without_hidden_logs(receipt, &[], &mut allowance)?;
-                let is_undecided = self.is_undecided(&receipt, &[&allowance]);
-                let is_shown = !receipt.logs.is_empty() || is_undecided && self.lists_undecided(Need::Transactions)?;
+                let (receipt, _) = self.without_hidden_logs(receipt, &[], &mut self.allowance())?;
                 let (stored, hash) = (blank_transaction(self.reader.instance), receipt.hash);
                 let blank = VisibleTransaction { block, index: at.index, stored, hash, is_blank: true };
-                return Ok(is_shown.then_some(blank));
+                return Ok((!receipt.logs.is_empty()).then_some(blank));
             }
             let stored = self.reader.transaction(at)?;
             let hash = keccak256(&stored.raw);
@@ -154,7 +143,7 @@ impl<'a> Visible<'a> {
     /// The receipt of one transaction.
     pub(super) fn receipt(&self, hash: B256) -> Result<Option<VisibleReceipt>, RpcError> {
         let lookup = || match self.find(TransactionId::Hash(hash))? {
-            Some((block, at)) => self.receipt_at(block, at.index, &mut Allowance::for_logs(self.reader)),
+            Some((block, at)) => self.receipt_at(block, at.index, &mut self.allowance()),
             None => Ok(None),
         };
         // Tools ask for the receipt of each transaction that they send. Its gas shows them the size of any hidden logs anyway.
@@ -163,18 +152,22 @@ impl<'a> Visible<'a> {
         })
     }
 
-    /// The receipt of a visible transaction, for its trace. That of a foreign one has its visible logs, or none without `with_logs`.
-    pub(super) fn traced(&self, at: Position, with_logs: bool) -> Result<Traced, RpcError> {
-        let lookup = || {
-            let receipt = self.reader.receipt(at)?;
+    /// The outcomes of the visible transactions with these `indexes` in `block`. Foreign ones have no logs unless `with_logs` is set.
+    pub(super) fn outcomes(&self, block: &Block, indexes: &[u32], with_logs: bool) -> Result<Vec<Outcome>, RpcError> {
+        if self.viewer.sees_all {
+            return Ok(indexes.iter().map(|_| Outcome::Own).collect());
+        }
+        let outcome = |index: &u32| {
+            let receipt = self.reader.receipt(Position { block: block.header.number, index: *index })?;
             if self.is_own(&receipt) {
-                return Ok(Traced::Own(Box::new(receipt)));
+                return Ok(Outcome::Own);
             }
             let has_succeeded = receipt.success;
             let logs = if with_logs { self.logs_of(receipt)? } else { Vec::new() };
-            Ok(Traced::Foreign { has_succeeded, logs })
+            Ok(Outcome::Foreign { has_succeeded, logs })
         };
-        self.padded_unless(lookup, |traced| matches!(traced, Traced::Own(_)))
+        let are_own = |outcomes: &Vec<Outcome>| outcomes.iter().all(|outcome| matches!(outcome, Outcome::Own));
+        self.padded_unless(|| indexes.iter().map(outcome).collect(), are_own)
     }
 
     /// The ledger transaction that has executed this one. Only for readers of the whole receipt: others could count the hidden
@@ -225,10 +218,10 @@ impl<'a> Visible<'a> {
         block: &Rc<Block>,
         mut visit: impl FnMut(VisibleReceipt) -> Result<(), RpcError>,
     ) -> Result<(), RpcError> {
-        let mut allowance = Allowance::for_logs(self.reader);
+        let mut allowance = self.allowance();
         self.padded(|| {
             // Before revision 4, the list's allowance decides which receipts are missing.
-            let indexes: Vec<u32> = if allowance::may_omit(self.reader) {
+            let indexes: Vec<u32> = if allowance::omits_silently(self.reader) {
                 self.list(block)?.iter().map(|listed| listed.index).collect()
             } else {
                 (0..block.transactions).collect()
@@ -310,9 +303,8 @@ impl<'a> Visible<'a> {
             let mut visible = Vec::new();
             for log in logs {
                 let emission = Emission { is_guarded: guarded.contains(&log.address), seqno: None };
-                if self
-                    .any_viewer(|viewer| rules::can_read_log(self.reader, viewer, Relation::Simulated, log, emission))?
-                {
+                let may_read = |viewer| rules::can_read_log(self.reader, viewer, Relation::Simulated, log, emission);
+                if self.any_viewer(may_read)? {
                     visible.push(log.clone());
                 }
             }
@@ -322,7 +314,7 @@ impl<'a> Visible<'a> {
 
     /// The visible logs in `receipt`. Unless it [is the viewer's own](Self::is_own), the caller must pad this.
     pub(super) fn logs_of(&self, receipt: Receipt) -> Result<Vec<Log>, RpcError> {
-        Ok(self.without_hidden_logs(receipt, &[], &mut Allowance::for_logs(self.reader))?.0.logs)
+        Ok(self.without_hidden_logs(receipt, &[], &mut self.allowance())?.0.logs)
     }
 
     /// Whether the viewer has submitted or sent the transaction of `receipt`, or nothing of it is hidden.
@@ -362,15 +354,13 @@ impl<'a> Visible<'a> {
             return Ok(hashes.map(|(index, hash)| Listed { index, hash, is_blank: false }).collect());
         }
         let mut listed = Vec::new();
-        let mut for_list = Allowance::for_list(self.reader);
-        let mut for_logs = Allowance::for_list(self.reader);
+        let mut for_list = self.allowance();
+        let mut for_logs = self.allowance();
         for index in 0..block.transactions {
             let receipt = self.reader.receipt(Position { block: block.header.number, index })?;
             let hash = receipt.hash;
             let is_blank = !self.is_listed(&receipt, &mut for_list)?;
-            let receipt = if is_blank { self.without_hidden_logs(receipt, &[], &mut for_logs)?.0 } else { receipt };
-            let is_undecided = self.is_undecided(&receipt, &[&for_list, &for_logs]);
-            if !is_blank || !receipt.logs.is_empty() || is_undecided && self.lists_undecided(Need::Transactions)? {
+            if !is_blank || !self.without_hidden_logs(receipt, &[], &mut for_logs)?.0.logs.is_empty() {
                 listed.push(Listed { index, hash, is_blank });
             }
         }
@@ -387,42 +377,18 @@ impl<'a> Visible<'a> {
         }
     }
 
-    /// Whether the rules for the transaction of `receipt` may have been [cut short](super::allowance), and the answer must show that.
-    ///
-    /// It does not matter whether that transaction has logs. Otherwise, the list would show which hidden transactions have succeeded.
-    fn is_undecided(&self, receipt: &Receipt, allowances: &[&Allowance]) -> bool {
-        // A login of the sender does not speak for the other logins, which may read further logs.
-        let is_complete = self.further_accounts.is_empty() && self.is_own(receipt);
-        let Some(Parties { submitter, .. }) = receipt.parties.filter(|_| !is_complete) else { return false };
-        let is_used_up =
-            submitter != self.viewer.actor && allowances.iter().any(|allowance| allowance.is_used_up(submitter));
-        is_used_up && !allowance::may_omit(self.reader)
-    }
-
-    /// Whether an undecided transaction is in the list, as a blank one.
-    ///
-    /// That shows its hash. Each further login multiplies the work, so a reader could use them to exhaust the allowance of any submitter.
-    fn lists_undecided(&self, need: Need) -> Result<bool, RpcError> {
-        if self.further_accounts.is_empty() {
-            return Ok(true);
-        }
-        match need {
-            Need::Header => Ok(false),
-            Need::Transactions => {
-                Err(RpcError::limit("the rules of this block take too long to check for several logins; ask with one"))
-            }
-        }
+    fn allowance(&self) -> Allowance {
+        Allowance::new(self.reader, Need::Records)
     }
 
     fn recompute(&self, block: &Block, need: Need) -> Result<VisibleBlock, RpcError> {
         // Before revision 4, a list of transactions and a search for logs each have their own allowance. The header must agree with both.
-        let mut for_list = Allowance::for_list(self.reader);
-        let mut for_logs = Allowance::for_list(self.reader);
+        let mut for_list = Allowance::new(self.reader, need);
+        let mut for_logs = Allowance::new(self.reader, need);
         let mut transactions = Vec::new();
         let mut receipts = Vec::new();
         let mut logs_bloom = Bloom::ZERO;
         let mut permutations = 0;
-        let mut has_undecided = false;
         for index in 0..block.transactions {
             let at = Position { block: block.header.number, index };
             let (receipt, _) = self.without_hidden_logs(self.reader.receipt(at)?, &[], &mut for_logs)?;
@@ -431,20 +397,15 @@ impl<'a> Visible<'a> {
             logs_bloom |= bloom;
             permutations += receipt.logs.iter().map(|log| 1 + log.topics().len() as u64).sum::<u64>();
             let is_blank = !self.is_listed(&receipt, &mut for_list)?;
-            let is_undecided = self.is_undecided(&receipt, &[&for_list, &for_logs]);
-            has_undecided |= is_undecided;
             if !is_blank || !receipt.logs.is_empty() {
                 let stored = self.load(block, &Listed { index, hash, is_blank })?;
                 let encoded = self.without_hidden_gas(receipt).encode_2718(&stored.raw, None, &bloom);
                 permutations += ((stored.raw.len() + encoded.len()) as u64).div_ceil(KECCAK_BLOCK_BYTES);
                 receipts.push(encoded);
                 transactions.push((index, stored, hash));
-            } else if is_undecided && self.lists_undecided(need)? {
-                // The root of the receipts leaves it out, because it would show its status.
-                transactions.push((index, blank_transaction(self.reader.instance), hash));
             }
         }
-        if has_undecided {
+        if (for_list.is_exceeded || for_logs.is_exceeded) && !allowance::omits_silently(self.reader) {
             logs_bloom = Bloom::repeat_byte(u8::MAX);
         }
         // Last, so that the logs of others cannot make a block unreadable.

@@ -12,7 +12,7 @@ const GATEWAY: u8 = 7;
 struct Crowded {
     world: World,
     holder: Client,
-    /// Those of the rival's transaction, of the admin's, and of a failed one that the rival has submitted.
+    /// Those of the rival's transaction and of the admin's.
     hashes: Vec<B256>,
     block: Value,
 }
@@ -32,8 +32,7 @@ impl Crowded {
 
         let flood = TxEip1559 { gas_limit: 30_000_000, ..eip1559(0, emitter.into(), 0, Bytes::new()) };
         let honest = world.sign(ADMIN, notes, 0, note(1, B256::ZERO));
-        let failing = world.sign(AUDITOR, notes, 0, Bytes::new());
-        let hashes = world.block(vec![(RIVAL, Wallet::new(RIVAL).signed(flood)), (ADMIN, honest), (RIVAL, failing)]);
+        let hashes = world.block(vec![(RIVAL, Wallet::new(RIVAL).signed(flood)), (ADMIN, honest)]);
         let block = world.receipt(&org(RIVAL), hashes[0])["blockNumber"].take();
         Self { world, holder, hashes, block }
     }
@@ -60,12 +59,12 @@ fn the_last_event_of_a_large_coupon_is_found() {
     assert_eq!(count(&crowded.logs()), 2);
     assert_eq!(count(&crowded.ask("eth_getBlockReceipts", json!([crowded.block]))), 2);
     let block = crowded.ask("eth_getBlockByNumber", json!([crowded.block, false]))["result"].take();
-    assert_eq!(block["transactions"], json!(crowded.hashes[..2]));
+    assert_eq!(block["transactions"], json!(crowded.hashes));
     assert_contains(block["logsBloom"].as_str().unwrap(), "0000");
 }
 
 #[test]
-fn a_flood_fails_searches_and_leaves_the_block_readable() {
+fn a_flood_is_an_error_except_in_the_latest_header() {
     let mut crowded = Crowded::new(new_world(), 16_000);
     let error = crowded.logs()["error"].take();
     assert_eq!(error["code"], -32_005);
@@ -73,22 +72,12 @@ fn a_flood_fails_searches_and_leaves_the_block_readable() {
     let named = json!([{"fromBlock": "0x0", "address": crowded.world.notes}]);
     assert_eq!(count(&crowded.ask("eth_getLogs", named)), 1);
 
-    // The holder may read the last event, which the node has not reached. The list must not show which later transactions have logs.
-    let block = crowded.ask("eth_getBlockByNumber", json!([crowded.block, false]))["result"].take();
-    assert_eq!(block["transactions"], json!(crowded.hashes));
-    assert_eq!(
-        crowded.ask("eth_getTransactionByHash", json!([crowded.hashes[0]]))["result"]["from"],
-        json!(Address::ZERO)
-    );
-    assert_eq!(block["logsBloom"], format!("0x{}", "ff".repeat(256)));
-}
+    for method in ["eth_getBlockByNumber", "eth_getBlockReceipts"] {
+        assert_eq!(crowded.ask(method, json!([crowded.block]))["error"]["code"], -32_005, "{method}");
+    }
+    assert_eq!(crowded.ask("eth_getTransactionReceipt", json!([crowded.hashes[1]]))["result"]["status"], "0x1");
 
-/// A reader could otherwise exhaust the allowance of an honest submitter, and list the hashes of hidden transactions.
-#[test]
-fn several_logins_get_no_undecided_transactions() {
-    let mut crowded = Crowded::new(new_world(), 3_100);
-    crowded.holder = crowded.holder.and(&crowded.world.log_in(GATEWAY, READER));
-    assert_eq!(crowded.ask("eth_getBlockByNumber", json!([crowded.block, false]))["error"]["code"], -32_005);
+    // The holder may read the last event, which the node has not reached.
     let latest = crowded.ask("eth_getBlockByNumber", json!(["latest", false]))["result"].take();
     assert_eq!((&latest["number"], &latest["transactions"]), (&crowded.block, &json!([crowded.hashes[1]])));
     assert_eq!(latest["logsBloom"], format!("0x{}", "ff".repeat(256)));
@@ -102,14 +91,14 @@ fn several_logins_lose_no_event_under_revision_3() {
 }
 
 #[test]
-fn three_submitters_cannot_make_a_block_unreadable() {
+fn many_submitters_cannot_make_a_header_unreadable() {
     let mut world = new_world();
     let hostile = world.proxy();
     // The rules of `Notes` then use all their gas.
     world.transact(ADMIN, hostile, input("setFault(uint8)", &[U256::from(5)]));
     let mut floods = Vec::new();
-    for submitter in [HOLDER, RIVAL, READER] {
-        for _ in 0..16 {
+    for submitter in 10..19 {
+        for _ in 0..6 {
             floods.push((
                 submitter,
                 world.sign(submitter, hostile, 0, input("note(uint256,bytes32)", &[U256::from(u64::MAX), U256::ZERO])),
@@ -117,7 +106,7 @@ fn three_submitters_cannot_make_a_block_unreadable() {
         }
     }
     world.block(floods);
-    let block = world.result(&org(GATEWAY), "eth_getBlockByNumber", json!(["latest", true]));
+    let block = world.result(&org(GATEWAY), "eth_getBlockByNumber", json!(["latest", false]));
     assert_eq!(block["logsBloom"], format!("0x{}", "ff".repeat(256)));
 }
 
@@ -148,4 +137,14 @@ fn a_blank_transaction_has_a_blank_trace() {
     let mut trace = crowded.ask("debug_traceTransaction", json!([crowded.hashes[1], with_logs]))["result"].take();
     let logs = trace.as_object_mut().unwrap().remove("logs").unwrap();
     assert_eq!((trace, logs.as_array().unwrap().len()), (blank, 1));
+}
+
+#[test]
+fn a_block_with_many_foreign_transactions_has_a_trace() {
+    let mut world = new_world();
+    let desk = world.desk();
+    let offers = (0..300).map(|_| (ADMIN, world.sign(ADMIN, desk, 0, offer(Address::ZERO, Address::ZERO)))).collect();
+    world.block(offers);
+    let with_logs = json!({"tracer": "callTracer", "tracerConfig": {"withLog": true}});
+    assert_eq!(count(&world.rpc(&org(GATEWAY), "debug_traceBlockByNumber", json!(["latest", with_logs]))), 300);
 }

@@ -40,7 +40,7 @@ fn an_untried_estimate_is_not_below_what_the_call_needs() {
     let mut world = new_world();
     // It expands its memory for some 19 million gas.
     let greedy = world.install("5f62300000525f");
-    assert_eq!(estimate(&mut world, HOLDER, greedy, Bytes::new()), Ok(30_000_000));
+    assert!((19_200_000..23_000_000).contains(&estimate(&mut world, HOLDER, greedy, Bytes::new()).unwrap()));
     let capped = json!([{"from": address(HOLDER), "to": world.notes, "data": input("draw()", &[]), "gas": "0x249f0"}]);
     assert_eq!(world.result(&org(RIVAL), "eth_estimateGas", capped), "0x249f0");
 }

@@ -81,6 +81,20 @@ fn the_rights_of_two_logins_do_not_combine() {
     assert_eq!(world.count_logs(&both, notes), 2);
 }
 
+/// A reader counts how many lookups fit into one batch.
+#[test]
+fn many_logins_do_not_reveal_a_hidden_transaction() {
+    let mut world = new_world();
+    let notes = world.notes;
+    let hidden = world.transact(ADMIN, notes, note(0b111, B256::ZERO));
+    let all = logins(&mut world, &Vec::from_iter(100..132));
+    let [of_hidden, of_absent] = [hidden, B256::ZERO].map(|hash| {
+        let lookup = json!({"id": 1, "method": "eth_getTransactionByHash", "params": [hash]});
+        String::from_utf8(world.post(&all, &json!(vec![lookup; 120])).body.to_vec()).unwrap()
+    });
+    assert!(of_hidden.contains("-32005") && of_hidden == of_absent, "{of_hidden}\n{of_absent}");
+}
+
 #[test]
 fn one_invalid_token_fails_the_request() {
     let mut world = new_world();

@@ -85,6 +85,8 @@ fn upgrades_stay_with_readers_while_safes_are_open() {
         let prepared = chain.prepare_rules(ISSUER, proxy, &json!({"preset": "erc20"}));
         assert_eq!(prepared["rules"]["functions"].get("upgradeToAndCall(address, bytes)").is_some(), protects_safes);
         assert!(prepared["warnings"].to_string().contains(warning), "{prepared}");
+        let allowed = chain.prepare_rules(ISSUER, proxy, &json!({"functions": {UPGRADE: [UPGRADER.address()]}}));
+        assert!(allowed["warnings"].to_string().contains("can read all its data"), "{allowed}");
     }
 }
 
