@@ -37,7 +37,7 @@ enum Storage {
     Own,
 }
 
-const ACCEPTED: [Accepted; 8] = [
+const ACCEPTED: [Accepted; 9] = [
     Accepted {
         presets: &["erc20", "erc721", "erc1155", "erc3643"],
         functions: &[],
@@ -94,6 +94,12 @@ const ACCEPTED: [Accepted; 8] = [
         functions: &[],
         storage: Storage::Value("isOwner(address)"),
         reason: "the preset shows a Safe's owners",
+    },
+    Accepted {
+        presets: &["safe"],
+        functions: &["approvedHashes"],
+        storage: Storage::Own,
+        reason: "the preset shows whether an owner has approved a given hash",
     },
     Accepted {
         presets: &["entry_point"],
