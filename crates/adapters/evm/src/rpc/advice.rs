@@ -149,7 +149,10 @@ pub(super) fn warnings(
     warnings.extend(trial::warnings(rules));
     let readers = rules.readers.iter().filter_map(|text| Principal::parse(text).ok()?.account());
     for account in readers {
-        warnings.extend(lent_rights(reader, account)?);
+        warnings.extend(lent_rights(reader, account, "reader")?);
+    }
+    for account in listed_callers(rules)? {
+        warnings.extend(lent_rights(reader, account, "allowed caller")?);
     }
     if rules.preset.as_deref() == Some("erc3643") {
         warnings.extend(unprotected_suite(reader, contract)?);
@@ -157,14 +160,33 @@ pub(super) fn warnings(
     Ok(warnings)
 }
 
-/// A contract that is a reader lends its rights to its own callers, through results, reverts and gas.
-fn lent_rights(reader: &Reader<'_>, account: Address) -> Result<Option<String>, RpcError> {
+/// The accounts that the entries of functions admit by address, apart from readers. The admin of a proxy has a warning of its own.
+fn listed_callers(rules: &Rules) -> Result<BTreeSet<Address>, RpcError> {
+    let mut callers = BTreeSet::new();
+    for (signature, subject) in rules.own_subjects()? {
+        let Some(entry) = rules.functions.get(signature) else { continue };
+        if ADMIN_FUNCTIONS.iter().any(|function| abi::selector(function) == subject.selector()) {
+            continue;
+        }
+        let others = entry.allowed().iter().filter(|word| !rules.readers.contains(word));
+        callers.extend(others.filter_map(|word| Principal::parse(word).ok()?.account()));
+    }
+    Ok(callers)
+}
+
+/// A transparent proxy compares these selectors in forms that no search of its code finds. So its admin gets all of them.
+pub(super) const ADMIN_FUNCTIONS: [&str; 5] =
+    ["upgradeTo(address)", "upgradeToAndCall(address,bytes)", "changeAdmin(address)", "admin()", "implementation()"];
+
+/// A contract with rights lends them to its own callers, through results, reverts and gas. `role` says why it has them.
+fn lent_rights(reader: &Reader<'_>, account: Address, role: &str) -> Result<Option<String>, RpcError> {
+    reader.count_read(0)?;
     if reader.store.running_code_hash(account)?.is_none() {
         return Ok(None);
     }
     let Some(rules) = rules_of(reader, account)? else {
         return Ok(Some(format!(
-            "the reader {account} is a contract without access rules, so its callers may learn what it reads; protect it too"
+            "the {role} {account} is a contract without access rules, so its callers may learn what it reads; protect it too"
         )));
     };
     check_gas(reader)?;
@@ -178,7 +200,7 @@ fn lent_rights(reader: &Reader<'_>, account: Address) -> Result<Option<String>, 
     let open: Vec<_> = rules.functions.iter().filter(is_lent).map(name).collect();
     Ok((!open.is_empty()).then(|| {
         format!(
-            "the reader {account} lends its rights to all callers of {}; check what these functions return, \
+            "the {role} {account} lends its rights to all callers of {}; check what these functions return, \
              and limit arguments that name contracts",
             open.join(", ")
         )

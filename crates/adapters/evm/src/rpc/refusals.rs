@@ -9,9 +9,9 @@ use super::error::RpcError;
 use super::reader::Reader;
 use super::rule_calls::check_gas;
 use crate::access::managers::COMPILATION_BYTE_GAS;
-use crate::access_rules::Rules;
 use crate::access_rules::gate::Refusal;
 use crate::access_rules::table::{Principal, Subject};
+use crate::access_rules::{Entry, Rules};
 use crate::error::StateError;
 use crate::formats::abi;
 
@@ -23,6 +23,8 @@ pub(super) fn explain(reader: &Reader<'_>, error: RpcError) -> RpcError {
         reader.viewer().is_ok_and(|viewer| viewer.account.is_none() && viewer.default_sender() == caller);
     // An explanation that cannot be read must not replace the refusal.
     match explanation(reader, refusal, (caller, is_anonymous), contract) {
+        // That preview returns its result by reverting, so the SDK of Safe would read a number out of the reason.
+        Ok(reason) if refusal == Refusal::Caller(abi::selector(PREVIEW_OF_SAFE)) => RpcError::unauthorized(reason),
         Ok(reason) => RpcError::reverted(abi::revert_data(&reason)),
         Err(_) => error,
     }
@@ -46,9 +48,11 @@ fn explanation(
     contract: Address,
 ) -> Result<String, RpcError> {
     let (Refusal::Caller(selector) | Refusal::Argument(selector)) = refusal;
-    let listed = listed_signature(reader, contract, selector)?;
+    let listed = listed_entry(reader, contract, selector)?;
     let well_known = WELL_KNOWN.into_iter().find(|signature| abi::selector(signature) == selector);
-    let signature = listed.as_deref().or(well_known);
+    // A call without input has the selector zero.
+    let receive = selector.is_zero().then_some("receive");
+    let signature = listed.as_ref().map(|(signature, _)| signature.as_str()).or(well_known).or(receive);
     let mut text = refusal.reason(caller, contract);
     if let Some(signature) = signature {
         text += &format!(". The function is {signature}");
@@ -59,6 +63,14 @@ fn explanation(
         if listed.is_some() {
             return Ok(text);
         }
+    }
+    let is_parameter = |word: &&String| Principal::parse(word).is_err();
+    if let (Refusal::Caller(_), Some((_, entry))) = (refusal, &listed)
+        && let Some(parameter) = entry.allowed().iter().find(is_parameter)
+    {
+        text += &format!(
+            ". Send the call from the account in `{parameter}`, or let that account name this caller as its reader"
+        );
     }
     let function = signature.unwrap_or("SIGNATURE");
     let management = reader.store.records().management(contract)?;
@@ -84,18 +96,24 @@ fn explanation(
     Ok(format!("{text}. {remedy}"))
 }
 
-/// The signature with this selector in the rules of `contract`.
-fn listed_signature(reader: &Reader<'_>, contract: Address, selector: Selector) -> Result<Option<String>, RpcError> {
+/// The signature with this selector in the rules of `contract`, and its entry.
+fn listed_entry(
+    reader: &Reader<'_>,
+    contract: Address,
+    selector: Selector,
+) -> Result<Option<(String, Entry)>, RpcError> {
     let Some(table) = reader.store.table_of(contract)? else { return Ok(None) };
     let document = reader.store.records().document(table)?;
     check_gas(reader)?;
     reader.spend_gas(COMPILATION_BYTE_GAS * document.len() as u64);
     let rules: Rules = serde_json::from_str(&document).map_err(|_| StateError::Damaged("access rule"))?;
-    // A call without input has the selector zero.
     let is_wanted = |subject: &Subject| !matches!(subject, Subject::Event(..)) && subject.selector() == selector;
     let mut listed = rules.own_subjects()?.into_iter();
-    Ok(listed.find(|(_, subject)| is_wanted(subject)).map(|(signature, _)| signature.to_owned()))
+    let found = listed.find(|(_, subject)| is_wanted(subject));
+    Ok(found.map(|(signature, _)| (signature.to_owned(), rules.functions[signature].clone())))
 }
+
+const PREVIEW_OF_SAFE: &str = "simulateAndRevert(address,bytes)";
 
 /// The functions of common standards and libraries that their presets leave to the readers.
 const WELL_KNOWN: [&str; 24] = [
@@ -122,5 +140,5 @@ const WELL_KNOWN: [&str; 24] = [
     "getModulesPaginated(address,uint256)",
     "isModuleEnabled(address)",
     "getStorageAt(uint256,uint256)",
-    "simulateAndRevert(address,bytes)",
+    PREVIEW_OF_SAFE,
 ];

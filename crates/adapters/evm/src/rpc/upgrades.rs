@@ -20,7 +20,7 @@ use revm::bytecode::opcode::CALLER;
 use revm::interpreter::Interpreter;
 use revm::interpreter::interpreter_types::Jumps as _;
 
-use super::advice;
+use super::advice::{self, ADMIN_FUNCTIONS};
 use super::error::RpcError;
 use super::reader::Reader;
 use super::simulation::Simulation;
@@ -36,21 +36,12 @@ const UPGRADE_TO_AND_CALL: &str = "upgradeToAndCall(address,bytes)";
 const DIAMOND_CUT: &str = "diamondCut((address,uint8,bytes4[])[],address,bytes)";
 const IMPLEMENTATION: &str = "implementation()";
 
-/// A transparent proxy compares these selectors in forms that no search of its code finds. So its admin gets all of them.
-const ADMIN_FUNCTIONS: [&str; 5] = [UPGRADE_TO, UPGRADE_TO_AND_CALL, "changeAdmin(address)", "admin()", IMPLEMENTATION];
-
 /// The functions of ERC-173. The owner of such a proxy is its admin. hardhat-deploy asks for it without a `from`.
 const OWNER: &str = "owner()";
 const TRANSFER_OWNERSHIP: &str = "transferOwnership(address)";
 
 /// From these, tools learn which function upgrades a contract, and which code it has.
-const GETTERS: [&str; 5] = [
-    "UPGRADE_INTERFACE_VERSION()",
-    "facets()",
-    "facetAddresses()",
-    "facetAddress(bytes4)",
-    "facetFunctionSelectors(address)",
-];
+const GETTERS: [&str; 4] = ["UPGRADE_INTERFACE_VERSION()", "facets()", "facetAddresses()", "facetAddress(bytes4)"];
 
 /// They repeat what the public slots of a proxy show.
 const EVENTS: [&str; 3] = [

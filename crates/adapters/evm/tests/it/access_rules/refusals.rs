@@ -12,6 +12,7 @@ fn a_refusal_names_its_function_and_a_command() {
         (holders_position(), POSITION_OF),
         (input("mint(address,uint256)", &[]), "mint(address,uint256)"),
         (input("unheardOf()", &[]), "SIGNATURE"),
+        (Bytes::new(), "receive"),
     ] {
         let call = json!([{"to": desk, "data": input}]);
         for method in ["eth_call", "eth_estimateGas"] {
@@ -22,6 +23,7 @@ fn a_refusal_names_its_function_and_a_command() {
             assert_contains(error["data"].as_str().unwrap(), &hex::encode(advice));
         }
     }
+    assert_contains(&world.call(&rival, desk, holders_position()).unwrap_err(), "from the account in `owner`");
     let anonymous = world.call(&org(RIVAL), desk, holders_position()).unwrap_err();
     assert!(anonymous.ends_with("synod_login"), "to open a listed function would show all positions: {anonymous}");
     let anonymous = world.call(&org(RIVAL), desk, input("paused()", &[])).unwrap_err();
@@ -33,6 +35,25 @@ fn a_refusal_names_its_function_and_a_command() {
 
     world.result(&org(ADMIN), "access_setManager", json!([desk, "none"]));
     assert_contains(&world.call(&rival, desk, holders_position()).unwrap_err(), "Only a vote");
+}
+
+#[test]
+fn allowing_an_open_contract_brings_a_warning() {
+    let mut world = new_world();
+    let (desk, forwarder) = (world.desk(), world.desk());
+    let rules = json!({"readers": [actor(READER)], "functions": {POSITION_OF: ["owner", forwarder]}});
+    let warnings = world.result(&org(ADMIN), "access_prepareRules", json!([desk, rules]))["warnings"].to_string();
+    assert_contains(&warnings, &format!("the allowed caller {forwarder} is a contract without access rules"));
+}
+
+/// The SDK of Safe would decode any revert data as an estimate.
+#[test]
+fn the_refusal_of_a_safes_preview_has_no_revert_data() {
+    let mut world = new_world();
+    let desk = world.protected_desk(&owner_rules());
+    let preview = json!([{"to": desk, "data": input("simulateAndRevert(address,bytes)", &[])}]);
+    let error = world.rpc(&org(RIVAL), "eth_call", preview)["error"].take();
+    assert_eq!((&error["code"], error.get("data")), (&json!(UNAUTHORIZED), None), "{error}");
 }
 
 #[test]
