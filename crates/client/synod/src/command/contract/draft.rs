@@ -117,6 +117,13 @@ impl Draft {
             let (function, caller) = option.split_once('=').ok_or_else(malformed)?;
             let caller = actors.resolve(caller.trim());
             let caller = caller.map_err(|reason| Failure::new(format!("--allow: {reason}"), ACTORS_HINT))?;
+            if function == "SIGNATURE" || function.starts_with("0x") {
+                let hint = "write the function's name and types, as in mint(address,uint256); `forge inspect CONTRACT methods` lists them";
+                return Err(Failure::new(
+                    "--allow needs the signature of the function, which a selector does not show",
+                    hint,
+                ));
+            }
             self.origins.insert(function.to_owned(), "--allow".into());
             let only_caller = [(function.to_owned(), Entry::Allow(vec![caller.clone()]))];
             self.check(&Rules { functions: only_caller.into(), ..Rules::default() })?;
@@ -248,6 +255,8 @@ mod tests {
             "mint(address,uint256)",
             "mint(adress)=north",
             "f()=nort",
+            "SIGNATURE=north",
+            "0x40c10f19=north",
             &format!("f()=0x{key}"),
             &format!("{key}=north"),
         ] {

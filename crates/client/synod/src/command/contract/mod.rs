@@ -58,6 +58,11 @@ async fn protect(args: &ContractProtectArgs, json: bool) -> Result<(), Failure> 
         prepared.warnings.insert(0, format!("these rules replace the earlier ones; {remedy} would keep those"));
     }
     let txid = if args.dry_run {
+        if let Err(refusal) = contract.check_manager(&before) {
+            prepared
+                .warnings
+                .insert(0, format!("the real run would be refused: {}; {}", refusal.message(), refusal.hint()));
+        }
         None
     } else {
         contract.check_manager(&before)?;
