@@ -11,9 +11,6 @@ const LIFETIME_SECONDS = 3600;
 /** Nodes accept so many joined tokens in one request. */
 export const LOGIN_ACCOUNTS_MAX = 32;
 
-/** A gateway that claims a time far ahead could keep the signed message, and log in then. A day covers a wrong time zone. */
-const CLOCK_BEHIND_MS_MAX = 86_400_000;
-
 /** A busy network creates many blocks while a user confirms a signature. */
 const BLOCK_RANGE = 1000;
 
@@ -147,8 +144,8 @@ export async function loginContract(url, account, sign, { lifetimeSeconds = LIFE
   ]);
   // Wallets warn their users if the message names another site than the page.
   const site = new URL(origin ?? globalThis.location?.href ?? url);
-  const now = networkTime(url, nonce);
-  const expires = new Date(Date.now() + lifetimeSeconds * 1000);
+  const { issued, remainingMs } = loginPeriod(nonce, lifetimeSeconds);
+  const expires = new Date(Date.now() + remainingMs);
   const message = [
     `${site.host} wants you to sign in with your Ethereum account:`,
     address,
@@ -159,28 +156,31 @@ export async function loginContract(url, account, sign, { lifetimeSeconds = LIFE
     "Version: 1",
     `Chain ID: ${BigInt(chainId)}`,
     `Nonce: ${nonce}`,
-    `Issued At: ${now.toISOString()}`,
-    `Expiration Time: ${new Date(now.getTime() + lifetimeSeconds * 1000).toISOString()}`,
+    `Issued At: ${issued.toISOString()}`,
+    `Expiration Time: ${new Date(issued.getTime() + lifetimeSeconds * 1000).toISOString()}`,
   ].join("\n");
   const token = await send(gateway ?? url, "synod_login", [message, await sign(message)]);
   return { address, token, url: withToken(url, token), expires };
 }
 
 /**
- * Nodes judge a login by their own clocks. Their nonce has 32 digits for the organisation, and then their time in microseconds.
- * @param {string} url
- * @param {string} nonce
+ * When a login begins, and how much of it remains by the network's clock, which nodes judge it by.
+ *
+ * It begins at the earlier of the two clocks. A gateway that could name a later time could extend the login, or keep the message for then.
+ * @param {string} nonce A node's nonce has 32 digits for the organisation, and then its time in microseconds.
+ * @param {number} lifetimeSeconds
  */
-function networkTime(url, nonce) {
+function loginPeriod(nonce, lifetimeSeconds) {
+  const localMs = Date.now();
   const digits = /^[0-9a-f]{32}([0-9a-f]{13,14})$/.exec(nonce)?.[1];
-  if (!digits) return new Date();
-  const time = new Date(Number(BigInt(`0x${digits}`) / 1000n));
-  // A sandbox on this machine may have travelled in time.
-  const isLocal = ["localhost", "127.0.0.1", "[::1]"].includes(new URL(url, globalThis.location?.href).hostname);
-  if (!isLocal && time.getTime() - Date.now() > CLOCK_BEHIND_MS_MAX) {
-    throw new Error(`the gateway's time is ${time.toISOString()}, more than a day ahead\nhint: correct the clock of this machine`);
+  const networkMs = digits ? Number(BigInt(`0x${digits}`) / 1000n) : localMs;
+  const aheadMs = Math.max(0, networkMs - localMs);
+  const remainingMs = lifetimeSeconds * 1000 - aheadMs;
+  if (aheadMs > 0 && remainingMs <= 0) {
+    const problem = `the gateway's clock is ${Math.ceil(aheadMs / 1000)} seconds ahead of this machine's, so the login would already have expired`;
+    throw new Error(`${problem}\nhint: correct the clock of this machine, or tell the gateway's operator`);
   }
-  return time;
+  return { issued: new Date(Math.min(localMs, networkMs)), remainingMs };
 }
 
 /**

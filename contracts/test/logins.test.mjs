@@ -1,7 +1,10 @@
 // Logins of several accounts: `login`, the provider that renews them, and the script for Foundry.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
+import { once } from "node:events";
 import { writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { json } from "node:stream/consumers";
 import { test } from "node:test";
 import { promisify } from "node:util";
 import { LOGIN_ACCOUNTS_MAX, encodeEndLogins, login, request, revoke } from "@synod/contracts";
@@ -31,6 +34,35 @@ function shiftClock(t, ms) {
   t.mock.method(Date, "now", () => now() + ms);
 }
 
+/** Starts a proxy for the gateway. `answer` may return a result, or an HTTP status, in place of the gateway's. */
+async function startProxy(t, answer) {
+  const server = createServer(async (incoming, response) => {
+    const body = await json(incoming);
+    const own = await answer(body, incoming.url);
+    if (typeof own === "number") return response.writeHead(own).end("try again later");
+    if (own !== undefined) return response.end(JSON.stringify({ jsonrpc: "2.0", id: body.id, result: own }));
+    const headers = { "content-type": "application/json" };
+    response.end(await (await fetch(gateway + incoming.url, { method: "POST", headers, body: JSON.stringify(body) })).text());
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close());
+  return `http://127.0.0.1:${server.address().port}`;
+}
+
+/** A gateway whose nonces are dated ahead. It notes the messages that it gets. */
+async function startGatewayAhead(t, minutes) {
+  const messages = [];
+  const url = await startProxy(t, async ({ method, params }) => {
+    if (method === "synod_login") messages.push(params[0]);
+    if (method !== "synod_nonce") return undefined;
+    return (await request(gateway, method)).slice(0, 32) + ((Date.now() + minutes * MINUTE_MS) * 1000).toString(16);
+  });
+  return { url, messages };
+}
+
+const expiryOf = (message) => Date.parse(/Expiration Time: (.*)/.exec(message)[1]);
+const neverSigning = { getAddress: () => first.address, signMessage: () => assert.fail("the message was signed") };
+
 test("one login covers several signers, and ends as a whole", async () => {
   const session = await login(gateway, [first, privateKeyToAccount(second.privateKey)]);
   assert.equal(session.address, first.address);
@@ -43,17 +75,20 @@ test("one login covers several signers, and ends as a whole", async () => {
 });
 
 test("a login works with a wrong local clock", async (t) => {
-  for (const days of [-3, 3]) {
-    shiftClock(t, days * 1440 * MINUTE_MS);
+  for (const minutes of [-30, 3 * 1440]) {
+    shiftClock(t, minutes * MINUTE_MS);
     assert.equal(Number(await request((await login(gateway, first)).url, "eth_call", ownBalance(first))), 1);
     t.mock.restoreAll();
   }
 });
 
-test("nothing is signed for a remote gateway whose time is far ahead", async (t) => {
-  shiftClock(t, -3 * 1440 * MINUTE_MS);
-  const signer = { getAddress: () => first.address, signMessage: () => assert.fail("the message was signed") };
-  await assert.rejects(login("https://gateway.example", signer, { gateway }), /more than a day ahead/);
+test("a gateway's clock cannot extend a login", async (t) => {
+  const { url, messages } = await startGatewayAhead(t, 30);
+  const { expires } = await login(url, first);
+  assert.ok(expiryOf(messages[0]) <= Date.now() + 60 * MINUTE_MS);
+  // Nodes with that clock would end the login after half an hour, so a provider must renew it before.
+  assert.ok(expires.getTime() < expiryOf(messages[0]) - 20 * MINUTE_MS);
+  await assert.rejects(login((await startGatewayAhead(t, 120)).url, neverSigning), /clock is \d+ seconds ahead.*\nhint: correct the clock/);
 });
 
 test("the provider serves viem and ethers, and keeps the URL's login", async () => {
@@ -127,4 +162,13 @@ test("synod-login refuses secrets in its arguments, and repeats none", async () 
     assert.match(stderr, /^error: .*\nhint: /);
     assert.ok(!stderr.includes(privateKey.slice(2)) && !stderr.includes(mnemonic.phrase));
   }
+});
+
+const logInFirst = (url, ...args) => run(SCRIPT, ["--private-key-env", "KEY", ...args], { KEY: first.privateKey, ETH_RPC_URL: url });
+
+test("a gateway's clock cannot extend the login of synod-login", async (t) => {
+  const { url, messages } = await startGatewayAhead(t, 30);
+  await logInFirst(url);
+  assert.ok(expiryOf(messages[0]) <= Date.now() + 60 * MINUTE_MS);
+  await assert.rejects(logInFirst((await startGatewayAhead(t, 120)).url), /clock is \d+ seconds ahead/);
 });
