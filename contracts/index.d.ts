@@ -23,6 +23,8 @@ export interface LifetimeOptions {
 }
 
 export interface LoginOptions extends LifetimeOptions {
+  /** Nothing is signed if the server names another chain. Without it, the server can get a login for any network where the signer has data. */
+  chainId?: Quantity;
   /** The site that the message names. By default, the origin of the page, or of the gateway outside a browser. */
   origin?: string;
   /** Sends the login's requests in place of `fetch`, for example with the header that a gateway with users needs. */

@@ -134,7 +134,7 @@ export async function loginSafe(url, safe, owners, options) {
   return loginContract(url, safe, sign, options);
 }
 
-export async function loginContract(url, account, sign, { lifetimeSeconds = LIFETIME_SECONDS, origin, gateway } = {}) {
+export async function loginContract(url, account, sign, { lifetimeSeconds = LIFETIME_SECONDS, origin, gateway, chainId: expected } = {}) {
   refuseKeys(account);
   checkUrl(url);
   const [address, chainId, nonce] = await Promise.all([
@@ -142,6 +142,10 @@ export async function loginContract(url, account, sign, { lifetimeSeconds = LIFE
     send(gateway ?? url, "eth_chainId", []),
     send(gateway ?? url, "synod_nonce", []),
   ]);
+  // Nodes ignore the site in the message. Only the chain ID keeps the server of one chain from getting a login for another.
+  if (expected !== undefined && BigInt(chainId) !== BigInt(expected)) {
+    throw new Error(`the server has the chain ID ${BigInt(chainId)} instead of ${BigInt(expected)}, so no login was signed\nhint: check the URL and chainId`);
+  }
   // Wallets warn their users if the message names another site than the page.
   const site = new URL(origin ?? globalThis.location?.href ?? url);
   const { issued, remainingMs } = loginPeriod(nonce, lifetimeSeconds);

@@ -10,7 +10,9 @@ import { nameRefusedFunction } from "./refusals.js";
  * @import { Artifacts, Keccak } from "./refusals.js"
  *
  * @typedef {object} Settings
+ * @property {string} name The network's name in the configuration.
  * @property {string} url
+ * @property {number} [chainId]
  * @property {Record<string, string>} headers
  * @property {Connect} connect
  * @property {Transport} wallet Lists Hardhat's accounts and signs for them, so the plugin never sees a key.
@@ -20,19 +22,32 @@ import { nameRefusedFunction } from "./refusals.js";
  * @property {() => Promise<Keccak>} loadKeccak
  */
 
+/** @type {Set<string>} Hardhat 3 can open many connections to one network. */
+const said = new Set();
+
 export class Network {
   #settings;
   #logins = () => this.router.logins.tokens().map((token) => ({ url: this.router.urlWith(token), headers: this.#settings.headers }));
 
   /** @param {Settings} settings */
   constructor(settings) {
-    const { url, headers, connect, wallet } = settings;
+    const { name, url, chainId, headers, connect, wallet } = settings;
     this.#settings = settings;
     const accounts = () => {
       endAtExit(this.#logins);
       return accountsOf(wallet);
     };
-    this.router = new Router({ url, headers, connect, accounts });
+    this.router = new Router({
+      url,
+      chainId,
+      headers,
+      connect,
+      accounts,
+      // The server's own chain ID is left out of the hint, because a user would copy it.
+      onChainIdMissing: (host) =>
+        sayOnce(`warning: no account is logged in at ${host}, so reads omit confidential data\nhint: add chainId to the network ${name} in Hardhat's configuration`),
+      onLoggingIn: (count, host, chain) => sayOnce(`Synod: logging ${count} ${count === 1 ? "account" : "accounts"} in at ${host}, chain ID ${chain}`),
+    });
   }
 
   /**
@@ -58,6 +73,12 @@ export class Network {
     await this.router.logins.end();
     cancelEndAtExit(this.#logins);
   }
+}
+
+/** @param {string} text */
+function sayOnce(text) {
+  if (!said.has(text)) console.warn(text);
+  said.add(text);
 }
 
 /**

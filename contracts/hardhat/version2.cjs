@@ -4,7 +4,7 @@
  * The parts of Hardhat's types that the plugin uses. The package does not depend on Hardhat.
  * @typedef {{ method: string, params?: unknown }} Call
  * @typedef {{ request(call: Call): Promise<unknown> }} Provider
- * @typedef {{ url?: string, httpHeaders: Record<string, string>, timeout: number }} NetworkConfig
+ * @typedef {{ url?: string, chainId?: number, httpHeaders: Record<string, string>, timeout: number }} NetworkConfig
  * @typedef {{ networks: Record<string, NetworkConfig>, paths: { root: string, artifacts: string }, ignition?: unknown }} Config
  * @typedef {{ network: { name: string, provider: Provider } }} Environment
  */
@@ -35,14 +35,16 @@ context.providerExtenders.unshift(extend);
  * @param {string} name
  */
 async function extend(provider, config, name) {
-  const { url, httpHeaders: headers, timeout } = config.networks[name];
+  const { url, chainId, httpHeaders: headers, timeout } = config.networks[name];
   if (name === "hardhat" || url === undefined) return provider;
   const { Network } = await import("./network.js");
   const { HttpProvider } = hardhat("internal/core/providers/http");
   const { applyProviderWrappers } = hardhat("internal/core/providers/construction");
   const { Artifacts } = hardhat("internal/artifacts");
   const network = new Network({
+    name,
     url,
+    chainId,
     headers,
     connect: (target) => new HttpProvider(target, name, headers, timeout),
     // Only the complete provider knows the accounts of other plugins.

@@ -11,7 +11,7 @@ import { Network } from "./network.js";
  * @import { Transport } from "../provider/router.js"
  * @typedef {{ jsonrpc: "2.0", id: number | string, method: string, params?: unknown }} Request
  * @typedef {{ result: unknown } | { error: { code: number, message: string, data?: unknown } }} Response
- * @typedef {{ type: string, url: { getUrl(): Promise<string> }, httpHeaders: Record<string, string>, timeout: number, from?: string }} Config
+ * @typedef {{ type: string, url: { getUrl(): Promise<string> }, httpHeaders: Record<string, string>, timeout: number, from?: string, chainId?: number }} Config
  * @typedef {{ networkName: string, networkConfig: Config, provider: Transport }} Connection
  * @typedef {{ config: { paths: { root: string }, ignition?: unknown }, artifacts: import("./refusals.js").Artifacts }} Context
  */
@@ -63,12 +63,14 @@ export default async function createHooks() {
  * @param {Connection} connection
  */
 async function open({ config, artifacts }, { networkName, networkConfig, provider }) {
-  const { httpHeaders: headers, timeout } = networkConfig;
+  const { chainId, httpHeaders: headers, timeout } = networkConfig;
   // Hardhat does not export the class, which brings its timeouts, proxies and errors.
   /** @type {{ create(settings: object): Promise<Transport> }} */
   const HttpProvider = Object(provider.constructor);
   return new Network({
+    name: networkName,
     url: await networkConfig.url.getUrl(),
+    chainId,
     headers,
     connect: (url) => HttpProvider.create({ url, networkName, extraHeaders: headers, timeout }),
     wallet: provider,

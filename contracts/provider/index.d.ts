@@ -1,6 +1,8 @@
-import type { LifetimeOptions, Signer } from "../index.js";
+import type { LifetimeOptions, Quantity, Signer } from "../index.js";
 
 export interface ProviderOptions extends LifetimeOptions {
+  /** Logins are signed only for this chain. It is optional only for a gateway on this machine, such as a sandbox's. */
+  chainId?: Quantity;
   /** For each request, such as `Authorization` for a gateway with users. */
   headers?: Record<string, string>;
 }

@@ -3,17 +3,22 @@ import { request } from "../index.js";
 import { Router } from "./router.js";
 
 /** @type {typeof import("./index.js").createProvider} */
-export function createProvider(url, signers, { headers, lifetimeSeconds } = {}) {
+export function createProvider(url, signers, { headers, lifetimeSeconds, chainId } = {}) {
   /** @type {(target: string) => import("./router.js").Transport} */
   const connect = (target) => ({
     request: ({ method, params }) => request(target, method, /** @type {unknown[]} */ (params), { headers }),
   });
   const accounts = () => Promise.all([signers].flat().map(async (signer) => ({ address: await addressOf(signer), signer })));
-  const router = new Router({ url, headers, connect, accounts, lifetimeSeconds });
+  const router = new Router({ url, headers, connect, accounts, lifetimeSeconds, chainId, onChainIdMissing });
   return {
     request: (call) => router.request(call, () => connect(url).request(call)),
     close: () => router.logins.end(),
   };
+}
+
+/** @param {string} host */
+function onChainIdMissing(host) {
+  throw new Error(`no login is signed for ${host}, because it could name any chain\nhint: give createProvider the option chainId`);
 }
 
 /**

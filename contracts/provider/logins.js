@@ -17,7 +17,7 @@ const CONCURRENT_LOGINS_MAX = 4;
 export class Logins {
   #url;
   #send;
-  #lifetimeSeconds;
+  #options;
   /** @type {Map<Account, Login>} */
   #current = new Map();
   /** @type {Map<Account, Promise<Login>>} */
@@ -26,12 +26,12 @@ export class Logins {
   /**
    * @param {string} url
    * @param {Send} send
-   * @param {number} [lifetimeSeconds]
+   * @param {() => import("../index.js").LoginOptions} options
    */
-  constructor(url, send, lifetimeSeconds) {
+  constructor(url, send, options) {
     this.#url = url;
     this.#send = send;
-    this.#lifetimeSeconds = lifetimeSeconds;
+    this.#options = options;
   }
 
   /**
@@ -87,7 +87,7 @@ export class Logins {
     const began = Date.now();
     const gateway = { request: (/** @type {Call} */ call) => this.#send("", call) };
     try {
-      const { token, expires } = await login(this.#url, account.signer, { gateway, lifetimeSeconds: this.#lifetimeSeconds });
+      const { token, expires } = await login(this.#url, account.signer, { ...this.#options(), gateway });
       const begun = { token, renewAt: began + (expires.getTime() - began) * RENEW_AFTER };
       this.#current.set(account, begun);
       return begun;

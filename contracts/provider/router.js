@@ -18,11 +18,16 @@ import { Logins } from "./logins.js";
  * @property {Connect} connect
  * @property {() => Promise<Account[]>} accounts
  * @property {number} [lifetimeSeconds]
+ * @property {import("../index.js").Quantity} [chainId] Logins are signed only for this chain.
+ * @property {(host: string) => void} onChainIdMissing If it returns, requests go out without our logins.
+ * @property {(count: number, host: string, chainId: bigint) => void} [onLoggingIn]
  */
 
 const METHOD_UNKNOWN = -32601;
 const TOKEN_DIGITS = 80;
 const ZERO_ADDRESS = `0x${"00".repeat(20)}`;
+
+const LOOPBACK = /^(localhost|127(\.\d+){3}|\[::1\])$/;
 
 /** The answers to these methods are the same for all readers. Signers need some of them during a login. */
 const WITHOUT_LOGIN = new RegExp(
@@ -48,12 +53,15 @@ export class Router {
   #joiningRefusedUntil = 0;
   #transparentUntil = 0;
   #isConfidential = false;
+  /** The configured chain ID, or else the one that the server has named first. */
+  #chainId = 0n;
   #accounts = once(() => this.#findAccounts());
 
   /** @param {Settings} settings */
   constructor(settings) {
     this.#settings = settings;
-    this.logins = new Logins(settings.url, (token, call) => this.#send(token, call), settings.lifetimeSeconds);
+    const options = () => ({ lifetimeSeconds: settings.lifetimeSeconds, chainId: this.#chainId });
+    this.logins = new Logins(settings.url, (token, call) => this.#send(token, call), options);
   }
 
   /** Whether the URL is that of a Synod gateway. */
@@ -117,7 +125,8 @@ export class Router {
     /** @param {string} method */
     const ask = (method) => configured.request({ method, params: [] });
     // Every chain answers this. So a server that is down causes the transport's usual error, and is asked again later.
-    await ask("eth_chainId");
+    const named = String(await ask("eth_chainId"));
+    this.#chainId = BigInt(this.#settings.chainId ?? named);
     try {
       return typeof (await ask("synod_nonce")) === "string";
     } catch (cause) {
@@ -134,11 +143,27 @@ export class Router {
 
   /** The accounts that need a login. */
   async #findAccounts() {
+    const { chainId, onChainIdMissing, onLoggingIn } = this.#settings;
     const accounts = await this.#settings.accounts();
-    // Only the chain of `synod sandbox --dev` lists accounts. It has logged them in, and a token would hide those that a test impersonates.
+    if (accounts.length === 0 || (await this.#areUnlocked(accounts))) return [];
+    // Any server can claim to be a gateway. If it could also choose the chain, it would get logins for every network that has these accounts.
+    const { host, hostname } = this.#url();
+    if (chainId === undefined && !LOOPBACK.test(hostname)) {
+      onChainIdMissing(host);
+      return [];
+    }
+    onLoggingIn?.(accounts.length, host, this.#chainId);
+    return accounts;
+  }
+
+  /**
+   * Only the chain of `synod sandbox --dev` lists accounts. It has logged them in, and a token would hide those that a test impersonates.
+   * @param {Account[]} accounts
+   */
+  async #areUnlocked(accounts) {
     const listed = await this.#send("", { method: "eth_accounts", params: [] }).catch(() => []);
     const unlocked = /** @type {string[]} */ (listed).map((address) => address.toLowerCase());
-    return accounts.every(({ address }) => unlocked.includes(address.toLowerCase())) ? [] : accounts;
+    return accounts.every(({ address }) => unlocked.includes(address.toLowerCase()));
   }
 
   /**

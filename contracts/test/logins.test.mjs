@@ -15,6 +15,7 @@ import { privateKeyToAccount } from "viem/accounts";
 import { artifacts, confirmed, deploy, gateways, newUsers, provider } from "./network.mjs";
 
 const UNPROVEN = { code: -32001 };
+const SEPOLIA = 11_155_111;
 const MINUTE_MS = 60_000;
 
 const [issuer] = await newUsers();
@@ -134,6 +135,26 @@ test("the provider calls for more accounts than a login covers, and warns of the
   assert.match(warnings.calls[0].arguments[0], new RegExp(`logs omit what only ${second.address}`));
 });
 
+test("the server of another chain gets no login for this one", async (t) => {
+  const options = { chainId: SEPOLIA };
+  const refusal = /chain ID 1337 instead of 11155111/;
+  await assert.rejects(login(gateway, [neverSigning], options), refusal);
+  await assert.rejects(createProvider(gateway, neverSigning, options).request({ method: "eth_getLogs", params: ALL_LOGS }), refusal);
+
+  // This server names the expected chain, and passes the signed message on to the network.
+  const url = await startProxy(t, ({ method }) => (method === "eth_chainId" ? `0x${SEPOLIA.toString(16)}` : undefined));
+  await assert.rejects(login(url, first, options), /synod_login failed: .*11155111/);
+});
+
+test("the provider needs a chain ID for a remote gateway", async (t) => {
+  const remote = "https://gateway.example";
+  const { fetch } = globalThis;
+  t.mock.method(globalThis, "fetch", (url, options) => fetch(url.replace(remote, gateway), options));
+  const logs = { method: "eth_getLogs", params: ALL_LOGS };
+  await assert.rejects(createProvider(remote, neverSigning).request(logs), /hint: give createProvider the option chainId/);
+  assert.deepEqual(amountsOf(await createProvider(remote, first, { chainId: 1337 }).request(logs)), [1]);
+});
+
 const run = (program, args, env) => promisify(execFile)(program, args, { env: { ...process.env, ETH_RPC_URL: gateway, ...env } });
 const SCRIPT = "node_modules/.bin/synod-login";
 
@@ -171,4 +192,9 @@ test("a gateway's clock cannot extend the login of synod-login", async (t) => {
   await logInFirst(url);
   assert.ok(expiryOf(messages[0]) <= Date.now() + 60 * MINUTE_MS);
   await assert.rejects(logInFirst((await startGatewayAhead(t, 120)).url), /clock is \d+ seconds ahead/);
+});
+
+test("synod-login signs only for the expected chain", async () => {
+  await assert.rejects(logInFirst(gateway, "--chain-id", String(SEPOLIA)), /chain ID 1337 instead of 11155111/);
+  assert.match((await logInFirst(gateway, "--chain-id", "1337")).stderr, /at 127.0.0.1:\d+, chain ID 1337/);
 });

@@ -224,6 +224,9 @@ class Data(Case):
         logout = {"jsonrpc": "2.0", "id": 1, "method": "synod_revoke", "params": []}
         self.assertIn("result", urllib3.request("POST", f"{FIRST_URL}/main/t/{token}", json=logout).json())
         self.assertIn("has not signed", self.refuses("LoginRefused", first.login, "0x" + "11" * 20, sign).message)
+        first.login(wallet("address"), sign, chain_id=1337)
+        refusal = self.refuses("LoginRefused", lambda: first.login({wallet("address"): self.fail}, chain_id=1))
+        self.assertIn("chain ID 1337 instead of 1", refusal.message)
 
     def test_one_token_covers_several_accounts(self) -> None:
         def wallet(key: str, *words: str) -> str:

@@ -198,6 +198,7 @@ class Client:
         *,
         instance: str = "main",
         seconds: int = 3600,
+        chain_id: int | None = None,
     ) -> str:
         """Logs an account in, and returns the token. Pass that as `login`, or give web3.py `URL/INSTANCE/t/TOKEN`.
 
@@ -206,12 +207,14 @@ class Client:
 
         For one token that covers up to 32 accounts, pass only a dictionary from each account to its `sign`. A call then
         runs as its `from`, or else as the first account, and logs show what any of them may read.
+
+        With `chain_id`, nothing is signed if the server names another chain, for which it could use the login.
         """
         path = f"/{_segment(instance)}"
         if isinstance(account, str) and sign is not None:
-            return _login.login(self._http, path, account, sign, seconds)
+            return _login.login(self._http, path, account, sign, seconds, chain_id)
         if isinstance(account, Mapping) and sign is None:
-            return _login.login_all(self._http, path, account, seconds)
+            return _login.login_all(self._http, path, account, seconds, chain_id)
         raise SynodError("ArgumentNotValid", "pass an account and its `sign`, or only a dictionary of them")
 
     # Receipts and nodes

@@ -9,12 +9,16 @@ from ._error import SynodError
 from ._http import Http
 
 
-def login(http: Http, path: str, account: str, sign: Callable[[str], bytes], seconds: int) -> str:
+def login(http: Http, path: str, account: str, sign: Callable[[str], bytes], seconds: int, chain_id: int | None) -> str:
     """Returns the token of a new login at the instance with this path."""
     if not re.fullmatch(r"0x[0-9a-fA-F]{40}", account):
         raise SynodError("ArgumentNotValid", "an account has 0x and 40 hexadecimal digits")
     if not 0 < seconds <= _SECONDS_MAX:
         raise SynodError("ArgumentNotValid", f"a login lasts from 1 to {_SECONDS_MAX} seconds")
+    named = int(_call(http, path, "eth_chainId"), 16)
+    if chain_id is not None and named != chain_id:
+        message = f"the server has the chain ID {named} instead of {chain_id}, so no login was signed"
+        raise SynodError("LoginRefused", message, "check the gateway's URL and chain_id")
     now = time.time()
     lines = [
         f"{http.origin.partition('://')[2]} wants you to sign in with your Ethereum account:",
@@ -24,7 +28,7 @@ def login(http: Http, path: str, account: str, sign: Callable[[str], bytes], sec
         "",
         f"URI: {http.origin}",
         "Version: 1",
-        f"Chain ID: {int(_call(http, path, 'eth_chainId'), 16)}",
+        f"Chain ID: {named}",
         f"Nonce: {_call(http, path, 'synod_nonce')}",
         f"Issued At: {_timestamp(now)}",
         f"Expiration Time: {_timestamp(now + seconds)}",
@@ -33,11 +37,13 @@ def login(http: Http, path: str, account: str, sign: Callable[[str], bytes], sec
     return _call(http, path, "synod_login", message, f"0x{bytes(sign(message)).hex()}")
 
 
-def login_all(http: Http, path: str, signers: Mapping[str, Callable[[str], bytes]], seconds: int) -> str:
+def login_all(
+    http: Http, path: str, signers: Mapping[str, Callable[[str], bytes]], seconds: int, chain_id: int | None
+) -> str:
     """Returns the joined tokens of new logins."""
     if not 0 < len(signers) <= _ACCOUNTS_MAX:
         raise SynodError("ArgumentNotValid", f"a login covers 1 to {_ACCOUNTS_MAX} accounts")
-    token = "".join(login(http, path, account, sign, seconds) for account, sign in signers.items())
+    token = "".join(login(http, path, account, sign, seconds, chain_id) for account, sign in signers.items())
     try:
         _call(http, f"{path}/t/{token}", "synod_nonce")
     except SynodError:

@@ -14,7 +14,7 @@ test("accounts that the chain lacks log in, also after time travel", async () =>
   await request(gateway, "evm_mine");
   const env = { GATEWAY: gateway, MNEMONIC: mnemonic, TOKEN: token.target };
   const read = ["run", "--no-compile", "--network", "consortium"];
-  assert.match(await run("node_modules/.bin/hardhat", [...read, "read.cjs"], { env }), /^balances 491,9; events 2\n$/);
+  assert.match(await run("node_modules/.bin/hardhat", [...read, "read.cjs"], { env }), /^balances 491,9; events 2\nSynod: logging 20 accounts in at .*\n$/);
   assert.match(await hardhat3([...read, "read.js"], env), /^balances 491,9; events 2\n/);
 });
 

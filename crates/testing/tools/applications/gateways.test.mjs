@@ -16,7 +16,7 @@ const READ = ["run", "--no-compile", "--network", "consortium"];
 
 async function checkTools(url, authorization) {
   const env = { GATEWAY: url, TOKEN: token.target, HEADERS: JSON.stringify({ Authorization: authorization }) };
-  assert.match(await hardhat2([...READ, "read.cjs"], env), /^balances 491,9; events 2\n$/);
+  assert.match(await hardhat2([...READ, "read.cjs"], env), /^balances 491,9; events 2\nSynod: logging 20 accounts in at .*\n$/);
   assert.match(await hardhat3([...READ, "read.js"], env), /^balances 491,9; events 2\n/);
 
   const foundry = { ETH_RPC_URL: url, ETH_RPC_HEADERS: authorization && `Authorization: ${authorization}`, KEY: holder.privateKey };

@@ -27,6 +27,7 @@ test("keys from a variable and the keystore read, and a refusal names its functi
   assert.match(output, /balances 491,9; events 2/);
   assert.match(output, /access rules: .*votesOf\(address\)/s);
   assert.doesNotMatch(output, /\/t\/\w/);
+  await assert.rejects(hardhat3(["run", "--no-compile", "--network", "keys", "read.js"], { ...env, CHAIN_ID: "5" }), /chain ID 1337 instead of 5|HHE708/);
 });
 
 test("Ignition runs on Hardhat's own network as without the plugin", async () => {

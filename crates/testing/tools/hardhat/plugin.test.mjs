@@ -46,12 +46,23 @@ writeFileSync("script.js", `
   })();
 `);
 
+// This name stands for a remote server, but leads to this machine.
+const REMOTE = "gateway.example";
+writeFileSync("remote.cjs", `
+  const dns = require("node:dns");
+  const { lookup } = dns;
+  dns.lookup = (name, ...rest) => lookup(name === "${REMOTE}" ? "127.0.0.1" : name, ...rest);
+`);
+
+const ANNOUNCEMENT = /^Synod: logging (1 account|2 accounts) in at [\w.]+:\d+, chain ID 1337\n$/;
+const SILENCE = /^$/;
+
 /** Runs the calls in a Hardhat script, and returns their results or errors. */
-async function hardhat(network, calls, variables) {
+async function hardhat(network, calls, variables, expectedStderr = ANNOUNCEMENT) {
   const NETWORK = JSON.stringify({ accounts: [first.privateKey, second.privateKey], timeout: 120_000, ...network });
-  const env = { ...process.env, CI: "true", HARDHAT_NETWORK: "consortium", NETWORK, CALLS: JSON.stringify(calls), ...variables };
-  const { stdout, stderr } = await promisify(execFile)("node", ["script.js"], { env });
-  assert.equal(stderr, "");
+  const env = { ...process.env, CI: "true", NO_PROXY: "*", HARDHAT_NETWORK: "consortium", NETWORK, CALLS: JSON.stringify(calls), ...variables };
+  const { stdout, stderr } = await promisify(execFile)("node", ["--require", "./remote.cjs", "script.js"], { env });
+  assert.match(stderr, expectedStderr);
   return JSON.parse(stdout);
 }
 
@@ -68,16 +79,18 @@ async function record(t, answer) {
   return { url: `http://127.0.0.1:${server.address().port}`, requests };
 }
 
+async function forward(path, body) {
+  const headers = { "content-type": "application/json" };
+  return (await fetch(gateway + path, { method: "POST", headers, body: JSON.stringify(body) })).text();
+}
+
 const call = (method, from, name, ...args) => ({
   method,
   params: [{ from: from?.address, to: token.target, data: token.interface.encodeFunctionData(name, args) }],
 });
 
 test("each configured account reads and estimates as itself, until Hardhat exits", async (t) => {
-  const headers = { "content-type": "application/json" };
-  const { url, requests } = await record(t, async (path, body) => {
-    return (await fetch(gateway + path, { method: "POST", headers, body: JSON.stringify(body) })).text();
-  });
+  const { url, requests } = await record(t, forward);
   const [ofFirst, ofSecond, logs, overdraft, refusal, symbol] = await hardhat({ url, httpHeaders: { Authorization: "Bearer a.b.c" } }, [
     call("eth_call", undefined, "balanceOf", first.address),
     call("eth_call", second, "balanceOf", second.address),
@@ -116,8 +129,30 @@ test("nothing is signed for another chain", async (t) => {
     return JSON.stringify({ jsonrpc: "2.0", id, ...outcome });
   });
   const logs = { method: "eth_getLogs", params: [{}] };
-  assert.deepEqual(await hardhat({ url }, [logs, logs]), [[], []]);
+  assert.deepEqual(await hardhat({ url }, [logs, logs], {}, SILENCE), [[], []]);
   const methods = ["eth_chainId", "synod_nonce", "web3_clientVersion", "eth_getLogs", "eth_getLogs"];
   assert.deepEqual(requests.map(({ method, path }) => `${method} ${path}`), methods.map((method) => `${method} /`));
-  assert.deepEqual(await hardhat({ url }, [logs], { HARDHAT_NETWORK: "hardhat" }), [[]]);
+  assert.deepEqual(await hardhat({ url }, [logs], { HARDHAT_NETWORK: "hardhat" }, SILENCE), [[]]);
+});
+
+test("a remote server gets logins only for the configured chain", async (t) => {
+  const logs = { method: "eth_getLogs", params: [{ address: token.target, fromBlock: "0x0" }] };
+  let firstChainId;
+  const server = await record(t, (path, body) => {
+    if (body.method !== "eth_chainId" || !firstChainId) return forward(path, body);
+    const result = firstChainId;
+    firstChainId = undefined;
+    return JSON.stringify({ jsonrpc: "2.0", id: body.id, result });
+  });
+  const url = server.url.replace("127.0.0.1", REMOTE);
+  const warning = /^warning: no account is logged in at .*\nhint: add chainId to the network consortium .*\n$/;
+  assert.deepEqual(await hardhat({ url }, [logs, logs], {}, warning), [[], []]);
+
+  // Hardhat checks the chain ID only once.
+  firstChainId = "0x5";
+  const [refusal] = await hardhat({ url, chainId: 5 }, [logs], {}, /chain ID 5\n$/);
+  assert.match(refusal.stack, /chain ID 1337 instead of 5/);
+  assert.ok(!server.requests.some(({ method }) => method === "synod_login"));
+
+  assert.equal((await hardhat({ url, chainId: 1337 }, [logs]))[0].length, 2);
 });

@@ -14,7 +14,7 @@ export default {
   solidity: { profiles: { default: compiler, production: compiler } },
   networks: {
     consortium: { ...network, accounts: { mnemonic: configVariable("MNEMONIC") } },
-    keys: { ...network, accounts: [configVariable("FIRST_KEY"), configVariable("SECOND_KEY")] },
+    keys: { ...network, chainId: Number(process.env.CHAIN_ID ?? 1337), accounts: [configVariable("FIRST_KEY"), configVariable("SECOND_KEY")] },
   },
   ignition: { requiredConfirmations: 1, blockPollingInterval: 100, strategyConfig: { create2: { salt: `0x${"5a".repeat(32)}` } } },
 };
