@@ -43,6 +43,7 @@ export class Network {
       headers,
       connect,
       accounts,
+      skipsUnlocked: true,
       // The server's own chain ID is left out of the hint, because a user would copy it.
       onChainIdMissing: (host) =>
         sayOnce(`warning: no account is logged in at ${host}, so reads omit confidential data\nhint: add chainId to the network ${name} in Hardhat's configuration`),

@@ -19,6 +19,7 @@ import { Logins } from "./logins.js";
  * @property {() => Promise<Account[]>} accounts
  * @property {number} [lifetimeSeconds]
  * @property {import("../index.js").Quantity} [chainId] Logins are signed only for this chain.
+ * @property {boolean} [skipsUnlocked] Whether accounts that a development chain has unlocked go without a login.
  * @property {(host: string) => void} onChainIdMissing If it returns, requests go out without our logins.
  * @property {(count: number, host: string, chainId: bigint) => void} [onLoggingIn]
  */
@@ -161,6 +162,8 @@ export class Router {
    * @param {Account[]} accounts
    */
   async #areUnlocked(accounts) {
+    const isPlainUrl = /^\/(main\/?)?$/.test(this.#url().pathname) && !this.#configuredToken();
+    if (!this.#settings.skipsUnlocked || !isPlainUrl) return false;
     const listed = await this.#send("", { method: "eth_accounts", params: [] }).catch(() => []);
     const unlocked = /** @type {string[]} */ (listed).map((address) => address.toLowerCase());
     return accounts.every(({ address }) => unlocked.includes(address.toLowerCase()));
