@@ -25,6 +25,10 @@ import { Logins } from "./logins.js";
  */
 
 const METHOD_UNKNOWN = -32601;
+
+/** "Invalid request" and "method not supported" in EIP-1474. */
+const METHOD_REFUSALS = [-32600, -32004];
+
 const TOKEN_DIGITS = 80;
 const ZERO_ADDRESS = `0x${"00".repeat(20)}`;
 
@@ -136,9 +140,11 @@ export class Router {
         const hint = "ask its operator to allow synod_nonce, synod_login, synod_revoke and web3_sha3";
         throw new Error(`the gateway does not let this user log accounts in\nhint: ${hint}`, { cause });
       }
-      // Other services refuse unknown methods in many ways.
-      if (/^synod\//.test(String(await ask("web3_clientVersion").catch(() => "")))) throw cause;
-      return false;
+      // Other services refuse unknown methods in many ways. But an outage must not pass for a refusal, because the answer is kept.
+      const version = await ask("web3_clientVersion").catch(() => undefined);
+      const isOtherChain = version === undefined ? isMethodRefused(cause) : !/^synod\//.test(String(version));
+      if (isOtherChain) return false;
+      throw cause;
     }
   }
 
@@ -226,6 +232,14 @@ export class Router {
     if (this.#transports.size > TRANSPORTS_MAX) this.#transports.delete(this.#transports.keys().next().value ?? "");
     return (await transport).request(call);
   }
+}
+
+/**
+ * Whether a service has refused the method itself, and would do so again.
+ * @param {unknown} error
+ */
+function isMethodRefused(error) {
+  return METHOD_REFUSALS.includes(Object(error).code) || /\bmethod\b|HTTP status 40[035]/i.test(textOf(error));
 }
 
 /**

@@ -155,6 +155,20 @@ test("the provider needs a chain ID for a remote gateway", async (t) => {
   assert.deepEqual(amountsOf(await createProvider(remote, first, { chainId: 1337 }).request(logs)), [1]);
 });
 
+test("an outage does not turn the provider's logins off", async (t) => {
+  const logs = { method: "eth_getLogs", params: ALL_LOGS };
+  for (const outage of [429, 503]) {
+    let status = outage;
+    const synod = createProvider(await startProxy(t, ({ method }) => (/^(synod|web3)_/.test(method) ? status : undefined)), first);
+    await assert.rejects(synod.request(logs), new RegExp(`HTTP status ${outage}`));
+    status = undefined;
+    assert.deepEqual(amountsOf(await synod.request(logs)), [1]);
+  }
+  // The service of another chain may allow only the methods that it knows.
+  const strict = await startProxy(t, ({ method }) => (method.startsWith("eth_") ? undefined : 405));
+  assert.deepEqual(await createProvider(strict, neverSigning).request(logs), []);
+});
+
 const run = (program, args, env) => promisify(execFile)(program, args, { env: { ...process.env, ETH_RPC_URL: gateway, ...env } });
 const SCRIPT = "node_modules/.bin/synod-login";
 
