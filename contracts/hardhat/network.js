@@ -1,4 +1,5 @@
 // What the plugin does for one of Hardhat's HTTP networks, in both versions of Hardhat.
+import { walletAccount } from "../provider/logins.js";
 import { Router } from "../provider/router.js";
 import { deployCreateX, isAskingForCreateX } from "./createx.js";
 import { cancelEndAtExit, endAtExit } from "./exit.js";
@@ -90,14 +91,11 @@ async function accountsOf(wallet) {
   const addresses = /** @type {string[]} */ (await wallet.request({ method: "eth_accounts", params: [] }));
   /** @type {Promise<unknown>} A hardware wallet shows one message at a time. */
   let previous = Promise.resolve();
-  return addresses.map((address) => {
-    /** @param {Call} call */
-    const request = async (call) => {
-      if (call.method === "eth_requestAccounts") return [address];
-      const signed = previous.then(() => wallet.request(call));
-      previous = signed.catch(() => {});
-      return signed;
-    };
-    return { address, signer: { request } };
-  });
+  /** @param {Call} call */
+  const send = (call) => {
+    const signed = previous.then(() => wallet.request(call));
+    previous = signed.catch(() => {});
+    return signed;
+  };
+  return addresses.map((address) => walletAccount(address, send));
 }

@@ -1,5 +1,6 @@
 // An EIP-1193 provider that keeps accounts logged in, for viem, wagmi and ethers. index.d.ts documents it.
 import { request } from "../index.js";
+import { walletAccount } from "./logins.js";
 import { Router } from "./router.js";
 
 /** @type {typeof import("./index.js").createProvider} */
@@ -8,7 +9,7 @@ export function createProvider(url, signers, { headers, lifetimeSeconds, chainId
   const connect = (target) => ({
     request: ({ method, params }) => request(target, method, /** @type {unknown[]} */ (params), { headers }),
   });
-  const accounts = () => Promise.all([signers].flat().map(async (signer) => ({ address: await addressOf(signer), signer })));
+  const accounts = () => Promise.all([signers].flat().map(accountOf));
   const router = new Router({ url, headers, connect, accounts, lifetimeSeconds, chainId, onChainIdMissing });
   return {
     request: (call) => router.request(call, () => connect(url).request(call)),
@@ -23,13 +24,17 @@ function onChainIdMissing(host) {
 
 /**
  * @param {import("../index.js").Signer} signer
- * @returns {Promise<string>}
+ * @returns {Promise<import("./logins.js").Account>}
  */
-async function addressOf(signer) {
-  /** @type {{ getAddress?(): Promise<string>, account?: { address: string }, address?: string, request?(call: object): Promise<string[]> }} */
+async function accountOf(signer) {
+  /** @type {{ getAddress?(): Promise<string>, account?: { address: string }, address?: string, signTypedData?: unknown, request?: unknown }} */
   const known = Object(signer);
-  const address = (await known.getAddress?.()) ?? known.account?.address ?? known.address;
-  if (address) return address;
-  if (known.request) return (await known.request({ method: "eth_requestAccounts" }))[0];
-  throw new TypeError("the signer must be an ethers signer, a viem account or wallet client, or an EIP-1193 wallet");
+  if (known.getAddress) return { address: await known.getAddress(), signer };
+  const address = known.account?.address ?? known.address;
+  if (address && known.signTypedData) return { address, signer };
+  if (!known.request) throw new TypeError("the signer must be an ethers signer, a viem account or wallet client, or an EIP-1193 wallet");
+  /** @type {import("./router.js").Transport} */
+  const wallet = Object(signer);
+  const [selected] = /** @type {string[]} */ (await wallet.request({ method: "eth_requestAccounts" }));
+  return walletAccount(selected, (call) => wallet.request(call));
 }

@@ -96,3 +96,14 @@ export class Logins {
     }
   }
 }
+
+/**
+ * One account of an EIP-1193 wallet. Its logins stay with this address, whichever account the user selects later.
+ * @param {string} address
+ * @param {(call: Call) => Promise<unknown>} send
+ * @returns {Account}
+ */
+export function walletAccount(address, send) {
+  const request = async (/** @type {Call} */ call) => (call.method === "eth_requestAccounts" ? [address] : send(call));
+  return { address, signer: { request } };
+}

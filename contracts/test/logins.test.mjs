@@ -9,7 +9,7 @@ import { test } from "node:test";
 import { promisify } from "node:util";
 import { LOGIN_ACCOUNTS_MAX, encodeEndLogins, login, request, revoke } from "@synod/contracts";
 import { createProvider } from "@synod/contracts/provider";
-import { BrowserProvider, HDNodeWallet, Wallet, encryptKeystoreJson } from "ethers";
+import { BrowserProvider, HDNodeWallet, Wallet, encryptKeystoreJson, getBytes } from "ethers";
 import { createPublicClient, custom } from "viem";
 import { privateKeyToAccount } from "viem/accounts";
 import { artifacts, confirmed, deploy, gateways, newUsers, provider } from "./network.mjs";
@@ -167,6 +167,20 @@ test("an outage does not turn the provider's logins off", async (t) => {
   // The service of another chain may allow only the methods that it knows.
   const strict = await startProxy(t, ({ method }) => (method.startsWith("eth_") ? undefined : 405));
   assert.deepEqual(await createProvider(strict, neverSigning).request(logs), []);
+});
+
+test("a renewal keeps its account after the wallet's user switches", async (t) => {
+  let selected = first;
+  const answers = {
+    eth_requestAccounts: () => [selected.address],
+    personal_sign: ([message, address]) => [first, second].find((key) => key.address === address).signMessage(getBytes(message)),
+  };
+  const synod = createProvider(gateway, { request: async ({ method, params }) => answers[method](params) });
+  const amounts = async () => amountsOf(await synod.request({ method: "eth_getLogs", params: ALL_LOGS }));
+  assert.deepEqual(await amounts(), [1]);
+  selected = second;
+  shiftClock(t, 50 * MINUTE_MS);
+  assert.deepEqual(await amounts(), [1]);
 });
 
 const run = (program, args, env) => promisify(execFile)(program, args, { env: { ...process.env, ETH_RPC_URL: gateway, ...env } });
