@@ -22,6 +22,8 @@ export class Logins {
   #current = new Map();
   /** @type {Map<Account, Promise<Login>>} */
   #beginning = new Map();
+  /** @type {Map<string, number>} The expiry of each token. One that was replaced or forgotten may still be valid. */
+  #expiries = new Map();
 
   /**
    * @param {string} url
@@ -47,13 +49,14 @@ export class Logins {
     return logins.map(({ token }) => token);
   }
 
-  /** The tokens of the current logins. */
+  /** The tokens of all logins that may still be valid. */
   tokens() {
-    return [...this.#current.values()].map(({ token }) => token);
+    this.#dropExpired();
+    return [...this.#expiries.keys()];
   }
 
   /**
-   * Forgets the logins in a joined token, because the network has refused it.
+   * Stops using the logins in a joined token, because the network has refused one of them.
    * @param {string} joined
    */
   forget(joined) {
@@ -67,7 +70,14 @@ export class Logins {
     await Promise.allSettled(this.#beginning.values());
     const tokens = this.tokens();
     this.#current.clear();
+    this.#expiries.clear();
     await Promise.allSettled(tokens.map((token) => this.#send(token, { method: "synod_revoke", params: [] })));
+  }
+
+  #dropExpired() {
+    for (const [token, expiry] of this.#expiries) {
+      if (expiry <= Date.now()) this.#expiries.delete(token);
+    }
   }
 
   /** @param {Account} account */
@@ -90,6 +100,8 @@ export class Logins {
       const { token, expires } = await login(this.#url, account.signer, { ...this.#options(), gateway });
       const begun = { token, renewAt: began + (expires.getTime() - began) * RENEW_AFTER };
       this.#current.set(account, begun);
+      this.#dropExpired();
+      this.#expiries.set(token, expires.getTime());
       return begun;
     } catch (cause) {
       throw new Error(`cannot log ${account.address} in at Synod: ${Object(cause).message}`, { cause });

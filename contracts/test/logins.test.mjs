@@ -183,6 +183,24 @@ test("a renewal keeps its account after the wallet's user switches", async (t) =
   assert.deepEqual(await amounts(), [1]);
 });
 
+test("closing the provider also ends replaced and forgotten logins", async (t) => {
+  const tokens = new Set();
+  const url = await startProxy(t, (_, path) => {
+    for (const used of path.match(/[0-9a-f]{80}/g) ?? []) tokens.add(used);
+  });
+  const synod = createProvider(url, [first, second]);
+  const read = () => synod.request({ method: "eth_getLogs", params: ALL_LOGS });
+  await read();
+  // The provider cannot tell which of the joined logins has ended, so it forgets both.
+  await request(`${gateway}/t/${[...tokens][0]}`, "synod_revoke");
+  await read();
+  shiftClock(t, 50 * MINUTE_MS);
+  await read();
+  await synod.close();
+  assert.equal(tokens.size, 6);
+  for (const ended of tokens) await assert.rejects(request(`${gateway}/t/${ended}`, "eth_getLogs", ALL_LOGS), UNPROVEN);
+});
+
 const run = (program, args, env) => promisify(execFile)(program, args, { env: { ...process.env, ETH_RPC_URL: gateway, ...env } });
 const SCRIPT = "node_modules/.bin/synod-login";
 
