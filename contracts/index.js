@@ -100,19 +100,30 @@ async function loginAll(url, signers, options) {
     throw new RangeError(`a login covers 1 to ${LOGIN_ACCOUNTS_MAX} accounts, but there are ${signers.length} signers`);
   }
   const sessions = [];
-  for (const signer of signers) sessions.push(await login(url, signer, options));
-  const token = sessions.map((session) => session.token).join("");
-  const joined = { ...sessions[0], token, url: withToken(url, token) };
-  // The option `gateway` has a fixed URL, so it cannot try the token.
-  if (sessions.length === 1 || options?.gateway) return joined;
   try {
-    await request(joined.url, "synod_nonce");
-  } catch (cause) {
+    for (const signer of signers) sessions.push(await login(url, signer, options));
+    const token = sessions.map((session) => session.token).join("");
+    const joined = { ...sessions[0], token, url: withToken(url, token) };
+    // The option `gateway` has a fixed URL, so it cannot try the token.
+    if (sessions.length > 1 && !options?.gateway) await checkJoining(joined.url);
+    return joined;
+  } catch (error) {
+    // The caller gets no token with which to end these logins.
     await Promise.allSettled(sessions.map(revoke));
+    throw error;
+  }
+}
+
+/** @param {string} url A URL with joined tokens. */
+async function checkJoining(url) {
+  try {
+    await request(url, "synod_nonce");
+  } catch (cause) {
+    // These are the refusals of a gateway and of a node of release 0.2.0.
+    if (!/the path must be \/, |the login token is malformed/.test(cause.message)) throw cause;
     const hint = "upgrade the gateway and the nodes to release 0.3.0 or later, or log each account in separately";
     throw new Error(`the gateway does not accept a login of several accounts\nhint: ${hint}`, { cause });
   }
-  return joined;
 }
 
 export async function loginSafe(url, safe, owners, options) {

@@ -12,7 +12,7 @@ import { createProvider } from "@synod/contracts/provider";
 import { BrowserProvider, HDNodeWallet, Wallet, encryptKeystoreJson, getBytes } from "ethers";
 import { createPublicClient, custom } from "viem";
 import { privateKeyToAccount } from "viem/accounts";
-import { artifacts, confirmed, deploy, gateways, newUsers, provider } from "./network.mjs";
+import { artifacts, confirmed, deploy, gateways, newUsers, provider, until } from "./network.mjs";
 
 const UNPROVEN = { code: -32001 };
 const SEPOLIA = 11_155_111;
@@ -118,7 +118,10 @@ test("the provider renews logins, and filters lose no event", async (t) => {
   const seen = await changes();
   assert.equal(signatures.callCount(), 2);
   await confirmed(token.transfer(holder.address, 20));
-  while (!seen.includes(20)) seen.push(...(await changes()));
+  await until(async () => {
+    seen.push(...(await changes()));
+    return seen.includes(20);
+  });
   assert.deepEqual(seen, [10, 20]);
 
   await confirmed(holder.connect(provider(gateway)).sendTransaction({ ...encodeEndLogins(), gasLimit: 100_000 }));
@@ -243,4 +246,22 @@ test("a gateway's clock cannot extend the login of synod-login", async (t) => {
 test("synod-login signs only for the expected chain", async () => {
   await assert.rejects(logInFirst(gateway, "--chain-id", String(SEPOLIA)), /chain ID 1337 instead of 11155111/);
   assert.match((await logInFirst(gateway, "--chain-id", "1337")).stderr, /at 127.0.0.1:\d+, chain ID 1337/);
+});
+
+test("a failed login of several accounts names its cause, and ends the logins", async (t) => {
+  const env = { FIRST: first.privateKey, SECOND: second.privateKey };
+  const attempts = [
+    (url) => login(url, [first, second]),
+    (url) => run(SCRIPT, ["--private-key-env", "FIRST", "--private-key-env", "SECOND"], { ...env, ETH_RPC_URL: url }),
+  ];
+  for (const attempt of attempts) {
+    let tokens;
+    const url = await startProxy(t, (_, path) => {
+      if (!/[0-9a-f]{160}/.test(path)) return undefined;
+      tokens = path.match(/[0-9a-f]{80}/g);
+      return 502;
+    });
+    await assert.rejects(attempt(url), ({ message }) => /502/.test(message) && !/upgrade/.test(message));
+    for (const ended of tokens) await assert.rejects(request(`${gateway}/t/${ended}`, "eth_getLogs", ALL_LOGS), UNPROVEN);
+  }
 });

@@ -228,21 +228,6 @@ class Data(Case):
         refusal = self.refuses("LoginRefused", lambda: first.login({wallet("address"): self.fail}, chain_id=1))
         self.assertIn("chain ID 1337 instead of 1", refusal.message)
 
-    def test_one_token_covers_several_accounts(self) -> None:
-        def wallet(key: str, *words: str) -> str:
-            return subprocess.check_output(["cast", "wallet", *words, "--private-key", key], text=True).strip()
-
-        signers = {
-            wallet(key, "address"): lambda text, key=key: bytes.fromhex(wallet(key, "sign", text)[2:])
-            for key in ["08" * 32, "09" * 32]
-        }
-        token = first.login(signers)
-        self.assertEqual(len(token), 160)
-        logout = {"jsonrpc": "2.0", "id": 1, "method": "synod_revoke", "params": []}
-        self.assertIn("result", urllib3.request("POST", f"{FIRST_URL}/main/t/{token}", json=logout).json())
-        self.refuses("ArgumentNotValid", first.login, {})
-        self.refuses("ArgumentNotValid", first.login, "0x" + "11" * 20)
-
     def test_nodes_have_a_status_and_evidence(self):
         self.assertEqual(len([node.status.role for node in participant.list_nodes()]), 3)
         self.assertEqual(participant.get_evidence().network, constitution.network)

@@ -29,3 +29,9 @@ for (const [version, hardhat, script] of versions) {
 test("a login of several accounts fails with a hint", async () => {
   await assert.rejects(login(gateway, [registrar, holder]), /hint: upgrade the gateway/);
 });
+
+test("synod-login fails with that hint too", async () => {
+  const keys = { ETH_RPC_URL: gateway, FIRST: registrar.privateKey, SECOND: holder.privateKey };
+  const args = ["--private-key-env", "FIRST", "--private-key-env", "SECOND"];
+  await assert.rejects(run("node_modules/@synod/contracts/synod-login", args, { env: keys }), /hint: upgrade the gateway/);
+});
