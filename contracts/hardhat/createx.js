@@ -13,12 +13,21 @@ const POLL_MS = 100;
 const POLLS_MAX = 100;
 
 /**
- * Whether this is the request with which the strategy begins.
+ * Whether this is the request with which the strategy begins. The same request from other code must stay a read.
  * @param {import("../provider/logins.js").Call} call
  */
 export function isAskingForCreateX({ method, params }) {
   if (method !== "eth_getCode" || !Array.isArray(params)) return false;
-  return String(params[0]).toLowerCase() === CREATEX && params[1] === "latest";
+  return String(params[0]).toLowerCase() === CREATEX && params[1] === "latest" && isAwaitedByStrategy();
+}
+
+/** Ignition has no hook for its strategy, and a script can choose one without any configuration. So only the stack shows it. */
+function isAwaitedByStrategy() {
+  const limit = Error.stackTraceLimit;
+  Error.stackTraceLimit = Number.POSITIVE_INFINITY;
+  const { stack = "" } = new Error();
+  Error.stackTraceLimit = limit;
+  return stack.includes("Create2Strategy.init");
 }
 
 /**

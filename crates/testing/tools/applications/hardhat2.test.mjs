@@ -11,6 +11,12 @@ process.env.MANIFEST_DEFAULT_DIR = `${scratch}/manifest`;
 const hardhat = (args, env) => run("node_modules/.bin/hardhat", args, { env });
 const protectToken = (address) => protect(gateway, address, { preset: "erc20", readers: [registrar.address] });
 
+const { ethers, upgrades } = createRequire(import.meta.url)("hardhat");
+
+test("reading the code of CreateX does not deploy it", async () => {
+  assert.equal(await ethers.provider.send("eth_getCode", ["0xba5Ed099633D3B313e4D5F7bdc1305d3c28ba5Ed", "latest"]), "0x");
+});
+
 for (const strategy of ["basic", "create2"]) {
   test(`Ignition sends as two accounts, with the strategy ${strategy}`, async () => {
     const output = await hardhat(["ignition", "deploy", "ignition/modules/Issue.js", "--strategy", strategy, "--deployment-id", strategy]);
@@ -31,7 +37,6 @@ test("hardhat-deploy upgrades a protected proxy, and deploys to a fixed address"
   assert.equal(await (await inspect(share)).balanceOf(registrar.address), 500n);
 });
 
-const { ethers, upgrades } = createRequire(import.meta.url)("hardhat");
 const polling = () => ({ pollingInterval: 100 });
 
 /** Protects the proxy, and checks that `upgrade` replaces its code and keeps its data. */
