@@ -204,6 +204,14 @@ test("closing the provider also ends replaced and forgotten logins", async (t) =
   for (const ended of tokens) await assert.rejects(request(`${gateway}/t/${ended}`, "eth_getLogs", ALL_LOGS), UNPROVEN);
 });
 
+test("joined logins do not shrink a batch of own receipts", async () => {
+  const { url } = await login(issuer.gateway, Array.from({ length: LOGIN_ACCOUNTS_MAX }, (_, index) => third.deriveChild(index)));
+  const { hash } = await confirmed(token.transfer(issuer.address, 0));
+  const batch = Array.from({ length: 100 }, (_, id) => ({ jsonrpc: "2.0", id, method: "eth_getTransactionReceipt", params: [hash] }));
+  const response = await fetch(url, { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(batch) });
+  assert.deepEqual((await response.json()).map(({ result }) => result?.transactionHash), Array(100).fill(hash));
+});
+
 const run = (program, args, env) => promisify(execFile)(program, args, { env: { ...process.env, ETH_RPC_URL: gateway, ...env } });
 const SCRIPT = "node_modules/.bin/synod-login";
 
