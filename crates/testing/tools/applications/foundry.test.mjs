@@ -28,7 +28,7 @@ test("forge create deploys, and cast sends and calls as two accounts", async () 
   assert.equal((await inspect(token)).target, token);
 });
 
-const script = (...args) => foundry("forge", "script", "forge/Scripts.sol:Scripts", "--rpc-url", url, "--broadcast", ...asRegistrar, "--sig", ...args);
+const script = (...args) => foundry("forge", "script", "forge/Scripts.sol:Scripts", "--rpc-url", "synod", "--broadcast", ...asRegistrar, "--sig", ...args);
 
 test("forge script deploys a contract, and calls it in the same run", async () => {
   await script("deployAndIssue(address,address)", registrar.address, holder.address);
