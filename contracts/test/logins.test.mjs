@@ -2,8 +2,9 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
-import { writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
+import { resolve } from "node:path";
 import { json } from "node:stream/consumers";
 import { test } from "node:test";
 import { promisify } from "node:util";
@@ -249,6 +250,17 @@ test("a gateway's clock cannot extend the login of synod-login", async (t) => {
   await logInFirst(url);
   assert.ok(expiryOf(messages[0]) <= Date.now() + 60 * MINUTE_MS);
   await assert.rejects(logInFirst((await startGatewayAhead(t, 120)).url), /clock is \d+ seconds ahead/);
+});
+
+test("synod-login notices the errors of a cast that always exits with 0", async (t) => {
+  const cast = (await run("sh", ["-c", "command -v cast"])).stdout.trim();
+  mkdirSync("forgiving");
+  writeFileSync("forgiving/cast", `#!/bin/sh\n"${cast}" "$@"\nexit 0\n`, { mode: 0o755 });
+  const env = { KEY: first.privateKey, PATH: `${resolve("forgiving")}:${process.env.PATH}` };
+  const refusesLogins = await startProxy(t, ({ method }) => (method === "synod_login" ? 502 : undefined));
+
+  await assert.rejects(run(SCRIPT, ["--keystore", "missing.json"], env), /error: cast cannot open a wallet/);
+  await assert.rejects(run(SCRIPT, ["--private-key-env", "KEY"], { ...env, ETH_RPC_URL: refusesLogins }), /error: the gateway has refused the login/);
 });
 
 test("synod-login signs only for the expected chain", async () => {
