@@ -12,7 +12,7 @@ use crate::access_rules::records::Editor;
 use crate::access_rules::table::Principal;
 use crate::error::StateError;
 use crate::formats::abi;
-use crate::formats::proxy_slots::IMPLEMENTATION_SLOT;
+use crate::formats::proxy_slots::{BEACON_SLOT, IMPLEMENTATION_SLOT};
 use crate::meter;
 
 /// Arguments are words that end with the init code. Those of a call within them, such as a proxy's initialiser, follow its selector of
@@ -31,14 +31,14 @@ pub(super) fn is_sole_party(
     created: &Account,
     state: &EvmState,
 ) -> Result<bool, StateError> {
-    // A beacon gets no such exception, because the code behind it is not at hand.
-    let implementation =
-        created.storage.get(&IMPLEMENTATION_SLOT).map(|word| Address::from_word(word.present_value.into()));
-    // The owner of a smart account may be a passkey, which leaves a guardian as the only address.
-    let codes = [Some(created), implementation.and_then(|implementation| state.get(&implementation))];
-    if codes.into_iter().flatten().any(|account| has_account_code(code_of(account))) {
+    let address_in = |slot| created.storage.get(&slot).map(|word| Address::from_word(word.present_value.into()));
+    // The owner of a smart account may be a passkey, which leaves a guardian as the only address. A proxy of any kind loads the
+    // account's code when it initialises it. The code behind a beacon may not be at hand, so it could be an account's.
+    let has_beacon = address_in(BEACON_SLOT).is_some_and(|beacon| !beacon.is_zero());
+    if has_beacon || state.values().any(|account| has_account_code(code_of(account))) {
         return Ok(false);
     }
+    let implementation = address_in(IMPLEMENTATION_SLOT);
     let named = named_accounts(arguments(init_code, code_of(created)));
     editor.meter.spend_each(named.len(), meter::RECORD_GAS);
     for account in named.iter().filter(|account| **account != sender && Some(**account) != implementation) {

@@ -318,9 +318,14 @@ fn a_bundler_does_not_manage_the_wallets_from_its_factory() {
 fn naming_the_sender_gives_no_power_over_smart_accounts() {
     let mut chain = Chain::new();
     let factory = chain.deploy(ISSUER, "SimpleAccountFactory7", &arguments![CREATE2_PROXY]);
-    let code =
-        [&artifact("AdminProxy").bytecode[..], &encode(&arguments![factory.create(1), RIVAL.address()])].concat();
-    chain.send(RIVAL, Message { to: CREATE2_PROXY, input: [&B256::ZERO[..], &code].concat().into() });
-    let wallet = CREATE2_PROXY.create2_from_code(B256::ZERO, code);
-    assert_eq!(chain.result(RIVAL, "access_getRules", &json!([wallet]))["manager"], wallet.to_string());
+    let implementation = factory.create(1);
+    // The guardian is also the wallet's vendor, and so manages the beacon.
+    let beacon = chain.deploy(RIVAL, "PlainBeacon", &arguments![implementation]);
+    for (proxy, target) in [("AdminProxy", implementation), ("PlainBeaconProxy", beacon)] {
+        let code = [&artifact(proxy).bytecode[..], &encode(&arguments![target, RIVAL.address()])].concat();
+        chain.send(RIVAL, Message { to: CREATE2_PROXY, input: [&B256::ZERO[..], &code].concat().into() });
+        let wallet = CREATE2_PROXY.create2_from_code(B256::ZERO, code);
+        assert_ne!(chain.result(RIVAL, "eth_getCode", &json!([wallet, "latest"])), "0x", "{proxy}");
+        assert_eq!(chain.result(RIVAL, "access_getRules", &json!([wallet]))["manager"], wallet.to_string(), "{proxy}");
+    }
 }
