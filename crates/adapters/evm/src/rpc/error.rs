@@ -31,7 +31,7 @@ pub(super) const INTERNAL: i64 = -32603;
 /// The request is valid, but its data is unavailable.
 const SERVER: i64 = -32000;
 /// The reader has not proven what the request needs.
-const UNAUTHORIZED: i64 = -32001;
+pub(super) const UNAUTHORIZED: i64 = -32001;
 /// A signed transaction was refused.
 const REJECTED: i64 = -32003;
 /// The request exceeds a limit.

@@ -14,7 +14,7 @@ use alloy_rpc_types_trace::geth::{
 use revm::context::TxEnv;
 use revm::context::result::ExecutionResult;
 
-use super::error::{RpcError, too_large};
+use super::error::{RpcError, UNAUTHORIZED, too_large};
 use super::json::{ANSWER_BYTES_MAX, Json};
 use super::reader::Reader;
 use super::refusals;
@@ -115,5 +115,8 @@ impl OuterCall {
 
 fn reason(reader: &Reader<'_>, output: &Bytes) -> Option<String> {
     let error = refusals::explain(reader, RpcError::reverted(output.clone()));
+    if error.code == UNAUTHORIZED {
+        return Some(error.message);
+    }
     error.message.strip_prefix("execution reverted: ").map(str::to_owned)
 }

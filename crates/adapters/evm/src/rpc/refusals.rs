@@ -68,9 +68,11 @@ fn explanation(
     if let (Refusal::Caller(_), Some((_, entry))) = (refusal, &listed)
         && let Some(parameter) = entry.allowed().iter().find(is_parameter)
     {
-        text += &format!(
-            ". Send the call from the account in `{parameter}`, or let that account name this caller as its reader"
-        );
+        text += &format!(". Send the call from the account in `{parameter}`");
+        // A contract would pass on what it may read to each of its own callers.
+        if reader.store.running_code_hash(caller)?.is_none() {
+            text += ", or let that account name this caller as its reader";
+        }
     }
     let function = signature.unwrap_or("SIGNATURE");
     let management = reader.store.records().management(contract)?;

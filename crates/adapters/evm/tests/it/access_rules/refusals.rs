@@ -38,6 +38,17 @@ fn a_refusal_names_its_function_and_a_command() {
 }
 
 #[test]
+fn a_refusal_never_suggests_a_contract_as_a_named_reader() {
+    let mut world = new_world();
+    let (desk, forwarder) = (world.protected_desk(&owner_rules()), world.desk());
+    let rival = world.log_in(RIVAL, RIVAL);
+    assert_contains(&world.call(&rival, desk, holders_position()).unwrap_err(), "as its reader");
+    let refusal = world.call(&rival, forwarder, forward(Scheme::Call, desk, &holders_position())).unwrap_err();
+    assert_contains(&refusal, "from the account in `owner`");
+    assert!(!refusal.contains("as its reader"), "{refusal}");
+}
+
+#[test]
 fn allowing_an_open_contract_brings_a_warning() {
     let mut world = new_world();
     let (desk, forwarder) = (world.desk(), world.desk());
@@ -54,6 +65,11 @@ fn the_refusal_of_a_safes_preview_has_no_revert_data() {
     let preview = json!([{"to": desk, "data": input("simulateAndRevert(address,bytes)", &[])}]);
     let error = world.rpc(&org(RIVAL), "eth_call", preview)["error"].take();
     assert_eq!((&error["code"], error.get("data")), (&json!(UNAUTHORIZED), None), "{error}");
+
+    let hash = world.send(RIVAL, desk, input("simulateAndRevert(address,bytes)", &[]));
+    let rival = world.log_in(RIVAL, RIVAL);
+    let trace = world.result(&rival, "debug_traceTransaction", json!([hash, {"tracer": "callTracer"}]));
+    assert_contains(trace["revertReason"].as_str().unwrap(), "simulateAndRevert");
 }
 
 #[test]
