@@ -7,17 +7,24 @@ use alloy_primitives::{Address, B256, I256, U256, hex, keccak256};
 use synod_describe::escape_invisible;
 use synod_evm::development::ConsoleCalls;
 
-/// The lines for the `calls` of one request.
+/// The lines for the `calls` of one request. Each call gives one, with the line breaks that its text has.
 pub(crate) fn lines(calls: &ConsoleCalls) -> Vec<String> {
-    let mut lines = Vec::new();
-    for input in &calls.inputs {
-        // A contract must not control the terminal.
-        lines.extend(line(input).split('\n').map(escape_invisible));
-    }
+    let mut lines: Vec<String> = calls.inputs.iter().map(|input| printable(&line(input))).collect();
     if calls.is_truncated {
         lines.push("warning: this request logs too much; the rest of its console.log is dropped".into());
     }
     lines
+}
+
+/// A contract must not control the terminal, so only line breaks stay as they are.
+fn printable(text: &str) -> String {
+    let mut printable = String::with_capacity(text.len());
+    for part in text.split('\n') {
+        printable += &escape_invisible(part);
+        printable.push('\n');
+    }
+    printable.pop();
+    printable
 }
 
 /// The line for the `input` of one call.
@@ -140,7 +147,7 @@ mod tests {
     fn only_line_breaks_reach_the_terminal() {
         let mut calls = ConsoleCalls::default();
         calls.inputs.push(input("log(string)", &[U256::from(32)], "a\u{1b}[2K\r\nb").into());
-        assert_eq!(lines(&calls), [r"a\u{1b}[2K\r", "b"]);
+        assert_eq!(lines(&calls), [concat!(r"a\u{1b}[2K\r", "\nb")]);
     }
 
     #[test]
