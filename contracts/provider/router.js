@@ -29,6 +29,8 @@ const METHOD_UNKNOWN = -32601;
 /** "Invalid request" and "method not supported" in EIP-1474. */
 const METHOD_REFUSALS = [-32600, -32004];
 
+const LIMIT_EXCEEDED = -32005;
+
 const TOKEN_DIGITS = 80;
 const ZERO_ADDRESS = `0x${"00".repeat(20)}`;
 
@@ -155,7 +157,7 @@ export class Router {
     if (accounts.length === 0 || (await this.#areUnlocked(accounts))) return [];
     // Any server can claim to be a gateway. If it could also choose the chain, it would get logins for every network that has these accounts.
     const { host, hostname } = this.#url();
-    if (chainId === undefined && !LOOPBACK.test(hostname)) {
+    if ((chainId === undefined || chainId === null) && !LOOPBACK.test(hostname)) {
       onChainIdMissing(host);
       return [];
     }
@@ -183,7 +185,7 @@ export class Router {
     const accounts = await this.#accounts();
     const first = Array.isArray(call.params) ? call.params[0] : undefined;
     const isAboutAccount = call.method === "eth_getBalance" || call.method === "eth_getTransactionCount";
-    const subject = String((isAboutAccount ? first : first?.from) ?? ZERO_ADDRESS).toLowerCase();
+    const subject = String((isAboutAccount ? first : senderOf(first)) ?? ZERO_ADDRESS).toLowerCase();
     const account = accounts.find(({ address }) => address.toLowerCase() === subject);
     if (account) return (await this.logins.tokensOf([account])).join("");
     if (subject !== ZERO_ADDRESS && !isAboutAccount) return "";
@@ -235,10 +237,22 @@ export class Router {
 }
 
 /**
+ * The `from` of a call, or the one that all calls of `eth_simulateV1` share.
+ * @param {{ from?: string, blockStateCalls?: { calls?: { from?: string }[] }[] } | undefined} request
+ */
+function senderOf(request) {
+  if (!Array.isArray(request?.blockStateCalls)) return request?.from;
+  const senders = new Set(request.blockStateCalls.flatMap((block) => block?.calls ?? []).map((call) => String(call?.from ?? ZERO_ADDRESS).toLowerCase()));
+  return senders.size === 1 ? [...senders][0] : undefined;
+}
+
+/**
  * Whether a service has refused the method itself, and would do so again.
  * @param {unknown} error
  */
 function isMethodRefused(error) {
+  // The text of a rate limit can name the method too.
+  if (Object(error).code === LIMIT_EXCEEDED || /HTTP status (429|5\d\d)|rate limit|too many requests/i.test(textOf(error))) return false;
   return METHOD_REFUSALS.includes(Object(error).code) || /\bmethod\b|HTTP status 40[035]/i.test(textOf(error));
 }
 

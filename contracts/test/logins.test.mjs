@@ -41,7 +41,7 @@ async function startProxy(t, answer) {
   const server = createServer(async (incoming, response) => {
     const body = await json(incoming);
     const own = await answer(body, incoming.url);
-    if (typeof own === "number") return response.writeHead(own).end("try again later");
+    if (typeof own === "number") return response.writeHead(own).end("try this method again later");
     if (own !== undefined) return response.end(JSON.stringify({ jsonrpc: "2.0", id: body.id, result: own }));
     const headers = { "content-type": "application/json" };
     response.end(await (await fetch(gateway + incoming.url, { method: "POST", headers, body: JSON.stringify(body) })).text());
@@ -155,8 +155,24 @@ test("the provider needs a chain ID for a remote gateway", async (t) => {
   const { fetch } = globalThis;
   t.mock.method(globalThis, "fetch", (url, options) => fetch(url.replace(remote, gateway), options));
   const logs = { method: "eth_getLogs", params: ALL_LOGS };
-  await assert.rejects(createProvider(remote, neverSigning).request(logs), /hint: give createProvider the option chainId/);
+  for (const options of [{}, { chainId: null }]) {
+    await assert.rejects(createProvider(remote, neverSigning, options).request(logs), /hint: give createProvider the option chainId/);
+  }
   assert.deepEqual(amountsOf(await createProvider(remote, first, { chainId: 1337 }).request(logs)), [1]);
+});
+
+test("a simulation of one sender's calls carries only that login", async (t) => {
+  const tokenCounts = [];
+  const url = await startProxy(t, ({ method }, path) => {
+    if (method === "eth_simulateV1") tokenCounts.push(path.match(/[0-9a-f]{80}/g).length);
+  });
+  const synod = createProvider(url, [first, second, third]);
+  for (const senders of [[second, second], [first, second]]) {
+    const calls = senders.map((sender) => ownBalance(sender)[0]);
+    const [block] = await synod.request({ method: "eth_simulateV1", params: [{ blockStateCalls: [{ calls }] }, "latest"] });
+    assert.equal(Number(block.calls[1].returnData), 2);
+  }
+  assert.deepEqual(tokenCounts, [1, 3]);
 });
 
 test("an outage does not turn the provider's logins off", async (t) => {
