@@ -75,7 +75,7 @@ impl From<StateError> for HttpError {
     fn from(error: StateError) -> Self {
         let (status, code, hint) = match error {
             StateError::Damaged(_) => (500, "StateDamaged", "compare this node's software version with the others'"),
-            StateError::Hidden => (403, "Forbidden", "ask without overrides"),
+            StateError::Hidden => (403, "NotAuthorized", "ask without overrides"),
             StateError::History(HistoryError::BudgetExceeded) => (400, "TooMuchHistory", "ask for less at once"),
             StateError::History(HistoryError::Unreadable) => {
                 (500, "HistoryUnreadable", "ask another node; the log of this node names the file")
