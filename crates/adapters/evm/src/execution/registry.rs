@@ -87,9 +87,14 @@ enum Refused {
     State(#[from] StateError),
 }
 
-/// Whether a frame runs the registry. A genesis may have put other code at its address.
+/// Whether a frame runs the registry.
 pub(crate) fn is_called(inputs: &CallInputs) -> bool {
-    inputs.bytecode_address == REGISTRY && inputs.known_bytecode.1.original_byte_slice() == CODE
+    is_registry(inputs.bytecode_address, inputs.known_bytecode.1.original_byte_slice())
+}
+
+/// Whether `address`, which has this `code`, is the registry. A genesis may have put other code there.
+pub(crate) fn is_registry(address: Address, code: &[u8]) -> bool {
+    address == REGISTRY && code == CODE
 }
 
 /// Executes a call of the registry, in a run with a gate.

@@ -21,6 +21,7 @@ use super::refusals;
 use super::simulation::{Simulation, TRANSFER_GAS};
 use crate::access_rules::caller::Caller;
 use crate::access_rules::gate::Frame;
+use crate::execution::registry;
 use crate::formats::abi;
 
 /// The allowed overestimate in thousandths, as in geth. It also covers small differences from the later transaction.
@@ -110,6 +111,10 @@ fn check_table(simulation: &Simulation<'_>, from: Address, to: Address) -> Resul
     let store = simulation.reader.store;
     let (Some(gate), Some(code_hash)) = (simulation.gate()?, store.running_code_hash(to)?) else { return Ok(()) };
     let code = store.code(code_hash)?;
+    // The registry decides its calls itself. Its table is only for its events.
+    if registry::is_registry(to, code.original_byte_slice()) {
+        return Ok(());
+    }
     let input = &simulation.tx.data;
     let frame = Frame { is_outermost: true, contract: to, code_hash, code: code.original_byte_slice(), input };
     let Some(table) = gate.table_for(&frame)? else { return Ok(()) };

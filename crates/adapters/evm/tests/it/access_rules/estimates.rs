@@ -58,6 +58,18 @@ fn a_sender_that_the_table_refuses_is_reported() {
     assert_eq!(estimate(&mut world, READER, desk, holders_position()), Err(refusal));
 }
 
+/// The registry has a table for its events, which lists no function.
+#[test]
+fn the_registry_needs_no_login() {
+    let mut world = new_world();
+    let naming = set_reader(word(address(READER)), u64::MAX);
+    let handover = input("setManager(address,bytes32)", &[word(world.notes), word(address(READER))]);
+    for change in [naming, handover, input("endLogins()", &[])] {
+        assert_eq!(estimate(&mut world, HOLDER, REGISTRY, change), Ok(UNTRIED));
+    }
+    assert_contains(&estimate(&mut world, HOLDER, REGISTRY, input("unheardOf()", &[])).unwrap_err(), "access rules");
+}
+
 #[test]
 fn what_the_estimate_could_not_try_fails_when_it_is_sent() {
     let mut world = new_world();
