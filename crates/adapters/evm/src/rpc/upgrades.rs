@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | a proxy with an admin (ERC-1967): OpenZeppelin's transparent ones, and that of hardhat-deploy | the admin's functions | that admin |
 //! | a proxy of UUPS, a beacon, a diamond (ERC-2535) | the function that upgrades | everyone, if a trial shows that it checks its caller |
-//! | all | the getters and events that only name code | everyone |
+//! | all | the getters that only name code | everyone |
 //!
 //! An upgrader can still read all data, even by simulating an upgrade. If it is a Safe or a smart account that has no rules, so can every
 //! actor, through its preview. So upgrades are let through only where members protect both.
@@ -42,13 +42,6 @@ const TRANSFER_OWNERSHIP: &str = "transferOwnership(address)";
 
 /// From these, tools learn which function upgrades a contract, and which code it has.
 const GETTERS: [&str; 4] = ["UPGRADE_INTERFACE_VERSION()", "facets()", "facetAddresses()", "facetAddress(bytes4)"];
-
-/// They repeat what the public slots of a proxy show.
-const EVENTS: [&str; 3] = [
-    "Upgraded(address indexed implementation)",
-    "BeaconUpgraded(address indexed beacon)",
-    "AdminChanged(address previousAdmin, address newAdmin)",
-];
 
 /// The entries that `contract` needs for upgrades; none if it is no proxy or beacon.
 pub(super) fn entries(reader: &Reader<'_>, contract: Address) -> Result<Rules, RpcError> {
@@ -99,9 +92,6 @@ pub(super) fn entries(reader: &Reader<'_>, contract: Address) -> Result<Rules, R
         rules.functions.extend(allow(ADMIN_FUNCTIONS.into_iter().chain(transfer), &admin.to_string()));
         rules.functions.extend(allow(Some(OWNER).filter(is_own), EVERYONE));
     }
-    if is_proxy {
-        rules.events = allow(EVENTS, EVERYONE);
-    }
     Ok(rules)
 }
 
@@ -127,10 +117,7 @@ pub(super) fn add(rules: &mut Rules, entries: &Rules, options: &Options) -> Resu
                 continue;
             }
         }
-        match subject {
-            Subject::Event(..) => rules.events.insert(signature.to_owned(), entries.events[signature].clone()),
-            _ => rules.functions.insert(signature.to_owned(), entries.functions[signature].clone()),
-        };
+        rules.functions.insert(signature.to_owned(), entries.functions[signature].clone());
     }
     Ok(warning)
 }

@@ -31,6 +31,7 @@ fn call(chain: &mut Chain, party: Party, message: &Message) -> Value {
 fn assert_checked_and_closed(chain: &mut Chain, proxy: Address) {
     let report = chain.result(ISSUER, "access_checkRules", &json!([proxy]));
     assert_eq!(report["findings"], json!([]));
+    assert_eq!(chain.result(RIVAL, "eth_getLogs", &json!([{"address": proxy, "fromBlock": "0x0"}])), json!([]));
     chain.log_in(UPGRADER);
     let supply = call(chain, UPGRADER, &Message::new(proxy, "totalSupply()", &[]));
     assert!(supply.to_string().contains("access rules: "), "{supply}");
