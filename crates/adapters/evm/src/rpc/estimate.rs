@@ -126,7 +126,7 @@ fn check_table(simulation: &Simulation<'_>, from: Address, to: Address) -> Resul
     }
 }
 
-/// The highest number up to `gas` that has the mark, unless there is none.
+/// The highest number up to `gas` that has the mark. A `gas` below the mark stays as it is.
 fn marked(gas: u64) -> u64 {
     match gas.checked_sub(UNTRIED_MARK) {
         Some(above_mark) => gas - above_mark % UNTRIED_MARK_MODULUS,

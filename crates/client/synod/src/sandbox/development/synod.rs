@@ -44,7 +44,7 @@ fn serve(listener: TcpListener, options: Options, access: Access) -> Result<Runn
     synod_development::serve(listener.into_std().hint(hint)?, options, check_access).hint(hint)
 }
 
-/// The generated actors. The identity of the network file comes first, as `own` if it is none of them.
+/// The generated actors. The identity of the network file comes first, under the name `own` if the sandbox has not generated it.
 fn organisations(dir: &NetworkDir, network: &Network) -> Result<Vec<Organisation>, Failure> {
     let mut organisations = Vec::new();
     for (folder, kind) in [("participants", ActorKind::Participant), ("members", ActorKind::Member)] {
