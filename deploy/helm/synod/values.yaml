@@ -5,6 +5,9 @@ image: ""
 imagePullSecrets: []
 # The format of the logs of the node and the gateway: text, or json for one object on each line.
 logFormat: text
+# The runAsUser, runAsGroup and fsGroup of all pods. The word `assigned` omits all three, for a cluster that assigns a
+# user and an fsGroup itself, as OpenShift does.
+userId: 65532
 
 node:
   enabled: true
@@ -34,7 +37,11 @@ node:
   service:
     type: ClusterIP
     annotations: {}
+    # The controller for the type LoadBalancer, or empty for the cluster's default. It cannot change later.
+    loadBalancerClass: ""
     loadBalancerSourceRanges: []
+    # For the types NodePort and LoadBalancer. Cluster hides the clients' addresses from limits and from allowFrom.
+    externalTrafficPolicy: Local
   # Who may connect to each port, as the `from` of a NetworkPolicy. An empty list admits all.
   allowFrom:
     # The release's gateway is added. Include monitors, and the gateways of other organisations.
@@ -79,10 +86,16 @@ gateway:
   # "::" in a cluster with IPv6.
   listen: 0.0.0.0
   port: 8545
+  # As node.service, and with an affinity.
   service:
     type: ClusterIP
     annotations: {}
+    loadBalancerClass: ""
     loadBalancerSourceRanges: []
+    externalTrafficPolicy: Local
+    # ClientIP sends each client to the gateway that has its filters and held transactions.
+    # AWS's default controller creates a load balancer only with None.
+    sessionAffinity: ClientIP
   disruptionBudget: true
   resources:
     requests: {cpu: 250m, memory: 256Mi}

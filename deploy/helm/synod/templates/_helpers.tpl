@@ -25,9 +25,13 @@ automountServiceAccountToken: false
 enableServiceLinks: false
 securityContext:
   runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
-  fsGroup: 65532
+  {{- /* `helm upgrade --reuse-values` ignores the defaults of a newer chart, so the templates repeat them. */}}
+  {{- $id := (first .).Values.userId | default 65532 }}
+  {{- if ne (toString $id) "assigned" }}
+  runAsUser: {{ int64 $id }}
+  runAsGroup: {{ int64 $id }}
+  fsGroup: {{ int64 $id }}
+  {{- end }}
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
 {{- with (first .).Values.imagePullSecrets }}
@@ -83,8 +87,11 @@ readinessProbe:
 {{- define "synod.exposure" -}}
 type: {{ .type }}
 {{- if ne .type "ClusterIP" }}
-# Limits and affinity apply to each source address, so it must arrive unchanged.
-externalTrafficPolicy: Local
+# Limits and affinity apply to each source address, and only Local preserves that address.
+externalTrafficPolicy: {{ .externalTrafficPolicy | default "Local" }}
+{{- end }}
+{{- if and .loadBalancerClass (eq .type "LoadBalancer") }}
+loadBalancerClass: {{ quote .loadBalancerClass }}
 {{- end }}
 {{- with .loadBalancerSourceRanges }}
 loadBalancerSourceRanges: {{ toJson . }}

@@ -104,8 +104,8 @@ metadata:
   {{- end }}
 spec:
   {{- include "synod.exposure" $gateway.service | nindent 2 }}
-  # Gateways do not share the transactions that they hold.
-  sessionAffinity: ClientIP
+  # Gateways do not share their filters, or the transactions that they hold.
+  sessionAffinity: {{ $gateway.service.sessionAffinity | default "ClientIP" }}
   selector:
     {{- include "synod.selector" $this | nindent 4 }}
   ports:
