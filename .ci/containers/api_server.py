@@ -1,20 +1,25 @@
 """Installs, upgrades and removes the chart on kube-apiserver and etcd, under the Pod Security level `restricted`.
 
-No controller runs, so the test itself submits the pod of each workload.
+No controller runs, so the test itself creates the pod of each workload. Pod Security refuses only pods, and
+accepts any workload.
 """
 
 import json
 import os
+import re
 import secrets
+import shutil
 from pathlib import Path
 from typing import Any
 
 from host import Host, output, refusal, request, temporary_host, wait_until
-from pods import CHART, NEW_IMAGE
+from pods import ASSIGNED_ID, CHART, NEW_IMAGE, OLD_IMAGE
 
 GUIDE = Path(__file__).resolve().parents[2] / "docs/src/operate/kubernetes.md"
 VALUES = Path(__file__).with_name("everything.yaml")
 INSTALL = ["helm", "upgrade", "--install", "north", str(CHART), f"--values={VALUES}"]
+DEFAULT_ID = 65532
+ID_FIELDS = ["runAsUser", "runAsGroup", "fsGroup"]
 
 
 def start_api_server(host: Host) -> None:
@@ -91,19 +96,90 @@ def get(kinds: str) -> list[Any]:
     return list(json.loads(output("kubectl", "get", kinds, "--output=json"))["items"])
 
 
-def install(*settings: str) -> None:
+def pod_of(workload: Any) -> str:
+    template = workload["spec"]["template"]
+    metadata = template["metadata"] | {"name": workload["metadata"]["name"]}
+    return json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template["spec"]})
+
+
+def containers_of(spec: Any) -> list[Any]:
+    return [*spec.get("initContainers", []), *spec["containers"]]
+
+
+def create_pods(user_id: int | None) -> list[str]:
+    """Creates and deletes the pod of each workload, checks its IDs, and returns the names of all containers."""
+    output("kubectl", "create", "--filename=-", stdin="\n".join(map(pod_of, get("statefulsets,deployments"))))
+    names = []
+    for pod in get("pods"):
+        context = pod["spec"]["securityContext"]
+        assert all(context.get(field) == user_id for field in ID_FIELDS), context
+        for container in containers_of(pod["spec"]):
+            assert container["securityContext"].keys().isdisjoint(ID_FIELDS), container
+            names.append(container["name"])
+    output("kubectl", "delete", "pods", "--all")
+    return names
+
+
+def install(*settings: str, user_id: int | None = DEFAULT_ID) -> list[str]:
     """Installs or upgrades the release. The API server must accept all its fields, and admit its pods."""
     options = [f"--set={setting}" for setting in settings]
     output(*INSTALL, *options)
     manifest = output("helm", "get", "manifest", "north")
     output("kubectl", "apply", "--dry-run=server", "--validate=strict", "--filename=-", stdin=manifest)
-    names = []
+    names = create_pods(user_id)
+    print(f"admitted with {f'the ID {user_id}' if user_id else 'no IDs'}:", *names)
+    return names
+
+
+def all_containers_are_restricted(*settings: str, user_id: int | None) -> None:
+    names = install(*settings, "node.maintenance=true", user_id=user_id)
+    names += install(*settings, "node.upgrade.method=reseal", f"node.upgrade.to={OLD_IMAGE}", user_id=user_id)
+    names += install(*settings, user_id=user_id)
+    assert set(names) == {"toolbox", "reseal", "renew", "node", "gateway"}, names
+    # The control: the level `baseline` would admit these pods.
     for workload in get("statefulsets,deployments"):
-        spec = workload["spec"]["template"]["spec"]
-        pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "pod"}, "spec": spec}
-        output("kubectl", "create", "--dry-run=server", "--filename=-", stdin=json.dumps(pod))
-        names += [it["name"] for it in spec.get("initContainers", []) + spec["containers"]]
-    print(f"revision {json.loads(output('helm', 'list', '--output=json'))[0]['revision']} admitted:", *names)
+        del workload["spec"]["template"]["spec"]["securityContext"]["runAsNonRoot"]
+        error = refusal("kubectl", "create", "--filename=-", stdin=pod_of(workload))
+        assert 'violates PodSecurity "restricted:latest": runAsNonRoot != true' in error, error
+    print("the same pods are refused without runAsNonRoot")
+
+
+def service_fields(field: str) -> list[str]:
+    """The field of the gateway's Service, and that of the node's."""
+    return [service["spec"][field] for service in get("services")]
+
+
+def reused_values_keep_their_meaning(folder: Path) -> None:
+    """With --reuse-values, Helm takes the defaults of the installed chart, which may lack newer values."""
+    older = shutil.copytree(CHART, folder / "synod")
+    newer_values = '.userId, (.node, .gateway).service["sessionAffinity", "loadBalancerClass", "externalTrafficPolicy"]'
+    output("yq", "--inplace", f"del({newer_values})", older / "values.yaml")
+    output("helm", "upgrade", "north", older, f"--values={VALUES}")
+    upgrade = ["helm", "upgrade", "north", str(CHART), "--reuse-values"]
+    output(*upgrade)
+    assert not re.search("userId|sessionAffinity|TrafficPolicy", output("helm", "get", "values", "north", "--all"))
+    create_pods(DEFAULT_ID)
+    assert service_fields("sessionAffinity") == ["ClientIP", "None"]
+    assert service_fields("externalTrafficPolicy") == ["Local", "Local"]
+
+    services = "gateway.service.sessionAffinity=None,node.service.externalTrafficPolicy=Cluster"
+    output(*upgrade, f"--set=userId={ASSIGNED_ID},{services}")
+    assert "The Service has no affinity" in output(*upgrade)
+    create_pods(ASSIGNED_ID)
+    assert service_fields("sessionAffinity") == ["None", "None"]
+    assert service_fields("externalTrafficPolicy") == ["Local", "Cluster"]
+    print("--reuse-values keeps the IDs and the affinity of an older release, and those that values have changed")
+
+
+def accepts_the_guides_values_for_aws() -> None:
+    blocks = re.findall(r"```yaml\n(.*?)```", GUIDE.read_text(), re.DOTALL)
+    [values] = [block for block in blocks if "loadBalancerClass" in block]
+    upgrade = [*INSTALL, f"--set=image={NEW_IMAGE}", "--values=-"]
+    assert "may not change once set" in refusal(*upgrade, stdin=values)
+    output("kubectl", "delete", "service", "north-node")
+    output(*upgrade, stdin=values)
+    assert service_fields("loadBalancerClass") == ["service.k8s.aws/nlb"] * 2
+    print("the guide's values for AWS are accepted once the earlier load balancer is deleted")
 
 
 def create_secrets(folder: Path) -> None:
@@ -128,8 +204,9 @@ def main() -> None:
         print("the namespace refuses a pod without restrictions")
 
         create_secrets(host.directory("secrets"))
-        install("node.maintenance=true")
-        install()
+        all_containers_are_restricted(user_id=DEFAULT_ID)
+        all_containers_are_restricted("userId=assigned", user_id=None)
+        reused_values_keep_their_meaning(host.directory("older"))
         [claim] = get("persistentvolumeclaims")
         assert "hint: set node.upgrade.to" in refusal(*INSTALL, f"--set=image={NEW_IMAGE}", "--set=node.upgrade.to=")
         print("another image is refused without node.upgrade.to")
@@ -142,6 +219,7 @@ def main() -> None:
         assert [it["metadata"]["uid"] for it in get("persistentvolumeclaims")] == [claim["metadata"]["uid"]]
         assert "deletionTimestamp" not in get("persistentvolumeclaims")[0]["metadata"]
         print("the volume's claim outlives helm uninstall, and a new release adopts it")
+        accepts_the_guides_values_for_aws()
 
 
 if __name__ == "__main__":

@@ -25,6 +25,8 @@ class Organisation:
         self.home = host.directory(name)
         client, peer = host.free_port(), host.free_port()
         self.values: dict[str, Any] = {"image": OLD_IMAGE, "node": {"clientPort": client, "peerPort": peer}}
+        if host.assigned_id:
+            self.values["userId"] = "assigned"
         ports = [f"--client-port={client}", f"--peer-port={peer}"]
         self.application = self.home / self.synod("network", "apply", f"--name={name}", "--host=127.0.0.1", *ports)
 
@@ -43,7 +45,8 @@ class Organisation:
         match = re.search(rf"(tar .*) \| kubectl .* exec -i {toolbox.name}-0 -- (.*)", release.notes)
         assert match, release.notes
         data = toolbox.container(toolbox.main).mounts[toolbox.main["workingDir"]]
-        output("bash", "-o", "pipefail", "-c", f'{match[1]} | (cd "$0" && {match[2]})', data, cwd=self.home)
+        script = f'{match[1]} | (cd "$0" && "$@" {match[2]})'
+        output("bash", "-o", "pipefail", "-c", script, data, *self.host.as_user(), cwd=self.home)
         assert toolbox.process.poll() is None, "the toolbox does not wait"
         assert not (data / "ca.key").exists(), "the CA's key is in the cluster"
         toolbox.delete()
@@ -58,6 +61,10 @@ def lints_and_refuses_unsafe_values() -> None:
     refused: list[tuple[dict[str, object], str]] = [
         ({"image": ""}, "/image"),
         ({"image": "localhost/synod:0.3.0"}, "/image"),
+        ({"userId": 0}, "/userId"),
+        ({"userId": "root"}, "/userId"),
+        ({"gateway": {"service": {"sessionAffinity": "Cookie"}}}, "/gateway/service/sessionAffinity"),
+        ({"node": {"service": {"sessionAffinity": "ClientIP"}}}, "/node/service/sessionAffinity"),
         ({"node": {"replicas": 2}}, "replicas"),
         ({"gateway": {"enabled": True, "tokenSecret": "token"}}, "networkSecret"),
         ({"gateway": {"enabled": True, "networkSecret": "network"}}, "gateway.tokenSecret or gateway.users"),

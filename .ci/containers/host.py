@@ -49,6 +49,14 @@ class Host:
         self.root = root
         self.logs: dict[Process, Path] = {}
         self.reservations: list[socket.socket] = []
+        # The user and the fsGroup of all containers. Only root can set it.
+        self.assigned_id: int | None = None
+
+    def as_user(self) -> list[str]:
+        """The words before a container's command. As in OpenShift, an assigned user has the primary group 0."""
+        if self.assigned_id is None:
+            return []
+        return ["setpriv", f"--reuid={self.assigned_id}", "--regid=0", f"--groups={self.assigned_id}", "--no-new-privs"]
 
     def directory(self, name: str) -> Path:
         (self.root / name).mkdir(parents=True, exist_ok=True)
@@ -73,7 +81,7 @@ class Host:
         return process
 
     def start(self, container: Container) -> Process:
-        argv = [container.argv[0], *map(container.on_host, container.argv[1:])]
+        argv = [*self.as_user(), container.argv[0], *map(container.on_host, container.argv[1:])]
         env = {name: container.on_host(value) for name, value in container.env.items()}
         # The working directory of the image.
         return self.spawn(container.name, argv, container.mounts.get("/data", self.directory("empty")), env)

@@ -1,13 +1,14 @@
 """The later tasks of docs/src/operate/kubernetes.md, on releases that run as processes."""
 
 import json
+import os
 import shutil
 import sys
 from pathlib import Path
 
 from chart import Organisation, found, start_gateway
-from host import call, output, temporary_host
-from pods import NEW_IMAGE, OLD_IMAGE, Pod
+from host import Host, call, output, temporary_host
+from pods import ASSIGNED_ID, NEW_IMAGE, OLD_IMAGE, Pod
 
 
 def renew_platform_certificate(organisation: Organisation, node: Pod) -> None:
@@ -65,8 +66,21 @@ def join_later(newcomer: Organisation, voters: list[Organisation], node: Pod) ->
     print("a fourth release joins, and a running node learns its address")
 
 
+def assign_user(host: Host, program: str) -> str:
+    """Lets all pods run as a user without a name or a home. Returns a copy of the program that this user can reach."""
+    host.assigned_id = ASSIGNED_ID
+    host.root.chmod(0o710)
+    shutil.chown(host.root, group=ASSIGNED_ID)
+    print("all containers run as", output(*host.as_user(), "id").strip())
+    return str(shutil.copy(program, host.directory("old")))
+
+
 def main(program: str) -> None:
     with temporary_host() as host:
+        if os.geteuid() == 0:
+            program = assign_user(host, program)
+        else:
+            print("all containers run as the current user, because only root can assign another")
         # One more byte gives the program another code ID.
         other_build = Path(shutil.copy(program, host.directory("new")))
         with other_build.open("ab") as file:

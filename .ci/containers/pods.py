@@ -11,6 +11,8 @@ from host import DEPLOY, Container, Host, Process, output, request, stop, wait_u
 
 CHART = DEPLOY / "helm/synod"
 OLD_IMAGE, NEW_IMAGE = (f"localhost/synod@sha256:{digit * 64}" for digit in "12")
+# An ID of the kind that OpenShift allocates to a namespace.
+ASSIGNED_ID = 1000680000
 
 
 @dataclass
@@ -39,6 +41,9 @@ class Pod:
         self.name: str = workload["metadata"]["name"]
         spec = workload["spec"]["template"]["spec"]
         self.volumes = {volume["name"]: self.volume(volume, release) for volume in spec["volumes"]}
+        if host.assigned_id:
+            for volume in spec["volumes"]:
+                self.apply_fs_group(volume, host.assigned_id)
         self.init_logs = {init["name"]: self.complete(self.container(init)) for init in spec.get("initContainers", [])}
         [self.main] = spec["containers"]
         self.process: Process = host.start(self.container(self.main))
@@ -59,6 +64,16 @@ class Pod:
                 (directory / name).write_bytes(b64decode(text))
         return directory
 
+    def apply_fs_group(self, volume: Any, group: int) -> None:
+        """Root stays the owner of a volume, and the pod has access only through its group."""
+        directory = self.volumes[volume["name"]]
+        shutil.chown(directory, group=group)
+        directory.chmod(0o2750 if "secret" in volume or "configMap" in volume else 0o2770)
+        if "secret" in volume:
+            for file in directory.iterdir():
+                shutil.chown(file, group=group)
+                file.chmod(volume["secret"]["defaultMode"])
+
     def container(self, spec: Any) -> Container:
         argv = spec["command"] if "command" in spec else [self.programs[spec["image"]], *spec["args"]]
         mounts = {mount["mountPath"]: self.volumes[mount["name"]] for mount in spec["volumeMounts"]}
@@ -74,7 +89,10 @@ class Pod:
         """The output of `synod ARGS` in the running container."""
         main = self.container(self.main)
         env = [f"{name}={main.on_host(value)}" for name, value in main.env.items()]
-        return output("env", *env, main.argv[0], *args, cwd=main.mounts[self.main["workingDir"]], stdin=stdin)
+        # Only the owner of a pipe can open it as /dev/stdin, so container runtimes give it to the container's user.
+        own_pipe = ["sh", "-c", 'cat | "$@"', "sh"]
+        command = [*self.host.as_user(), *own_pipe, "env", "-i", *env, main.argv[0], *args]
+        return output(*command, cwd=main.mounts[self.main["workingDir"]], stdin=stdin)
 
     def url(self, probe: str) -> str:
         get = self.main[probe]["httpGet"]
