@@ -4,6 +4,7 @@
 //! HTTPS goes through the proxy in the variable `HTTPS_PROXY`, except to the hosts in `NO_PROXY`. Connections to nodes with mutual
 //! TLS never do: a proxy that inspects TLS would break them, and such networks can [encapsulate](synod_encapsulation) requests.
 
+mod pinned;
 pub(crate) mod proxy;
 
 use std::error::Error;
@@ -36,22 +37,27 @@ type Over<C> = legacy::Client<HttpsConnector<C>, Full<Bytes>>;
 impl Client {
     /// A client of the server of `url`.
     pub(crate) fn of(url: &Uri) -> Result<Self, String> {
-        Ok(Self::through(proxy::for_url(url, |name| std::env::var(name).ok())?))
+        Self::with_config(url, &TLS)
     }
 
-    fn through(proxy: Option<Intercept>) -> Self {
+    fn with_config(url: &Uri, server_tls: &ClientConfig) -> Result<Self, String> {
+        Ok(Self::through(proxy::for_url(url, |name| std::env::var(name).ok())?, server_tls))
+    }
+
+    /// `server_tls` does not apply to the proxy, which may get credentials and so always needs a certificate for its name.
+    fn through(proxy: Option<Intercept>, server_tls: &ClientConfig) -> Self {
         let mut tcp = HttpConnector::new();
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
         tcp.set_connect_timeout(Some(HTTPS_CONNECT_TIMEOUT));
         let builder = legacy::Builder::new(TokioExecutor::new());
-        let Some(proxy) = proxy else { return Self::Direct(Box::new(builder.build(with_tls(tcp)))) };
+        let Some(proxy) = proxy else { return Self::Direct(Box::new(builder.build(with_tls(tcp, server_tls)))) };
         let headers = HeaderMap::from_iter([(USER_AGENT, HeaderValue::from_static(PRODUCT))]);
-        let mut tunnel = Tunnel::new(proxy.uri().clone(), with_tls(tcp)).with_headers(headers);
+        let mut tunnel = Tunnel::new(proxy.uri().clone(), with_tls(tcp, &TLS)).with_headers(headers);
         if let Some(credentials) = proxy.basic_auth() {
             tunnel = tunnel.with_auth(credentials.clone());
         }
-        Self::Proxied(Box::new(builder.build(with_tls(tunnel))), proxy.uri().clone())
+        Self::Proxied(Box::new(builder.build(with_tls(tunnel, server_tls))), proxy.uri().clone())
     }
 
     /// Sends a request. An error is a sentence with all causes.
@@ -67,8 +73,8 @@ impl Client {
     }
 }
 
-fn with_tls<C>(connector: C) -> HttpsConnector<C> {
-    HttpsConnectorBuilder::new().with_tls_config(TLS.clone()).https_or_http().enable_http1().wrap_connector(connector)
+fn with_tls<C>(connector: C, tls: &ClientConfig) -> HttpsConnector<C> {
+    HttpsConnectorBuilder::new().with_tls_config(tls.clone()).https_or_http().enable_http1().wrap_connector(connector)
 }
 
 /// Fetches a small document. Follows no redirect.
@@ -84,7 +90,22 @@ pub async fn get(url: Uri) -> Result<Bytes, String> {
 /// # Errors
 /// As [`get`].
 pub async fn get_with_headers(url: Uri) -> Result<Response<Bytes>, String> {
-    let client = Client::of(&url)?;
+    fetch(&Client::of(&url)?, url).await
+}
+
+/// Like [`get_with_headers`], for a document whose signature the caller verifies.
+///
+/// It also accepts a server whose own certificate is among the trusted ones, such as a self-signed one in `SSL_CERT_FILE`.
+/// The names and dates of that certificate are not checked.
+///
+/// # Errors
+/// As [`get`].
+pub async fn get_signed_document(url: Uri) -> Result<Response<Bytes>, String> {
+    let tls = pinned::config(rustls_native_certs::load_native_certs().certs);
+    fetch(&Client::with_config(&url, &tls)?, url).await
+}
+
+async fn fetch(client: &Client, url: Uri) -> Result<Response<Bytes>, String> {
     let request = Request::get(url).header(ACCEPT, "application/json, */*").body(Full::default());
     let request = request.map_err(|error| error.to_string())?;
     let response = client.send(request).await?;
@@ -160,7 +181,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (address, url) = (listener.local_addr().unwrap(), Uri::from_static("https://login.example/keys"));
         let variable = |name: &str| (name == "HTTPS_PROXY").then(|| format!("http://ann:secret@{address}"));
-        let client = Client::through(proxy::for_url(&url, variable).unwrap());
+        let client = Client::through(proxy::for_url(&url, variable).unwrap(), &TLS);
         let request = Request::get(url).body(Full::default()).unwrap();
         let (head, response) = tokio::join!(serve(listener, "HTTP/1.1 407 No\r\n\r\n"), client.send(request));
         assert!(head.starts_with("connect login.example:443 "), "{head}");

@@ -163,6 +163,8 @@ pub struct ImageCollateralArgs {
     #[arg(long, value_name = "FILE", default_value = "platform.crt")]
     pub out: PathBuf,
     /// The address of a caching service (PCCS) [default: Intel's provisioning service].
+    ///
+    /// If it has a self-signed certificate, set the variable SSL_CERT_FILE to a copy of that certificate.
     #[arg(long, value_name = "URL")]
     pub service: Option<String>,
     /// On Azure, the issuers of the TPM's certificate and their root, for the flag cloud_certificate [default: those in --out].

@@ -58,7 +58,10 @@ async fn renew(args: &ImageCollateralArgs, quote: Vec<u8>, now: Time, roots: &Ro
     let spinner = output::spinner("fetching the collateral");
     let fetched = service::fetch(args.service.as_deref(), &query).await;
     spinner.finish_and_clear();
-    let mut collateral = fetched.hint("check the connection and HTTPS_PROXY, or name a cache with --service")?;
+    let mut collateral = fetched.map_err(|error| {
+        let hint = service::hint(args.service.as_deref(), &error);
+        Failure::new(error, hint)
+    })?;
     if let Some(issuers) = issuers {
         collateral[CloudReport::TPM_ISSUERS_FIELD] = issuers.into();
     }

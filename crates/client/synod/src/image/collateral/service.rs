@@ -10,7 +10,7 @@ use percent_encoding::percent_decode;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use synod_attest::CollateralQuery;
-use synod_client::https::get_with_headers;
+use synod_client::https::get_signed_document;
 
 const INTEL: &str = "https://api.trustedservices.intel.com";
 
@@ -46,6 +46,22 @@ pub async fn fetch(
     }))
 }
 
+/// What the user can do about an `error` of [`fetch`].
+pub fn hint(cache: Option<&str>, error: &str) -> &'static str {
+    // The HTTP client returns only a sentence. These are the words of rustls.
+    let is_untrusted = error.contains("invalid peer certificate");
+    match (cache, is_untrusted) {
+        (Some(_), true) => {
+            "copy the cache's own certificate, which a PCCS keeps in ssl_key/file.crt, and set SSL_CERT_FILE to that copy"
+        }
+        (Some(_), false) => "check the address in --service, the cache's log, and HTTPS_PROXY",
+        (None, true) => {
+            "check this machine's clock; if SSL_CERT_FILE is set, it must contain the authority of Intel's service or of your proxy"
+        }
+        (None, false) => "check the connection and HTTPS_PROXY, or name a cache with --service",
+    }
+}
+
 struct Document {
     url: String,
     response: Response<Bytes>,
@@ -54,7 +70,7 @@ struct Document {
 impl Document {
     async fn get(url: String) -> Result<Self, String> {
         let parsed = url.parse().map_err(|error| format!("{url} is no URL: {error}"))?;
-        let response = tokio::time::timeout(COLLATERAL_TIMEOUT, get_with_headers(parsed)).await;
+        let response = tokio::time::timeout(COLLATERAL_TIMEOUT, get_signed_document(parsed)).await;
         match response.unwrap_or_else(|elapsed| Err(elapsed.to_string())) {
             Ok(response) => Ok(Self { url, response }),
             Err(cause) => Err(format!("cannot fetch {url}: {cause}")),

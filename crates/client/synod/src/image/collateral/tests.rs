@@ -48,6 +48,15 @@ fn respond(collateral: &Value, target: &str) -> Vec<u8> {
     [head.into_bytes(), body].concat()
 }
 
+#[test]
+fn only_a_refused_certificate_gets_the_hint_to_trust_it() {
+    let cache = Some("https://cache.example");
+    let refused = rustls::Error::from(rustls::CertificateError::UnknownIssuer).to_string();
+    assert!(service::hint(cache, &refused).contains("set SSL_CERT_FILE to that copy"));
+    assert!(service::hint(None, &refused).contains("Intel's service"));
+    assert!(!service::hint(cache, "connection refused").contains("SSL_CERT_FILE"));
+}
+
 #[tokio::test]
 async fn only_collateral_that_endorses_the_quote_replaces_the_file() {
     let machine = Machine::default();
