@@ -9,6 +9,7 @@ use bitcoin::{Amount, OutPoint, Psbt, ScriptBuf, Transaction, TxIn, TxOut, Weigh
 use miniscript::psbt::PsbtInputExt as _;
 
 use crate::descriptor::{COUNCIL_DELAY, Outputs};
+use crate::hardware_wallets::DEVICE_INPUTS_MAX;
 use crate::spend::{self, DUST};
 
 /// Why there is no transaction.
@@ -25,9 +26,50 @@ pub enum NoPsbt {
     FeeTooHigh,
 }
 
+/// Which coins one transaction spends, and why it leaves the others.
+#[derive(Debug, Default)]
+pub struct Selection {
+    /// The largest coins, as many as Bitcoin's nodes relay and hardware wallets sign.
+    pub spent: BTreeMap<OutPoint, TxOut>,
+    /// The values of the coins that need further transactions.
+    pub remaining: Vec<Amount>,
+    /// The values of the coins that are worth no more than their fee.
+    pub dust: Vec<Amount>,
+}
+
+impl Selection {
+    /// Divides the `coins` of these `outputs`. `fee_rate` is in satoshis for each virtual byte.
+    ///
+    /// # Errors
+    /// If there are no coins that the council can spend.
+    pub fn of(outputs: &Outputs, coins: &BTreeMap<OutPoint, TxOut>, fee_rate: u64) -> Result<Self, NoPsbt> {
+        if coins.is_empty() {
+            return Err(NoPsbt::NoCoins);
+        }
+        let input_weight = input_weight(outputs)?;
+        let input_fee = input_weight.to_vbytes_ceil().saturating_mul(fee_rate);
+        let relayed_inputs_max = (Transaction::MAX_STANDARD_WEIGHT - OVERHEAD) / input_weight;
+        let inputs_max = DEVICE_INPUTS_MAX.min(relayed_inputs_max as usize);
+
+        let mut largest_first: Vec<_> = coins.iter().collect();
+        largest_first.sort_by_key(|(_, coin)| Reverse(coin.value));
+        let mut selection = Self::default();
+        for (outpoint, coin) in largest_first {
+            if coin.value.to_sat() <= input_fee {
+                selection.dust.push(coin.value);
+            } else if selection.spent.len() < inputs_max {
+                selection.spent.insert(*outpoint, coin.clone());
+            } else {
+                selection.remaining.push(coin.value);
+            }
+        }
+        Ok(selection)
+    }
+}
+
 /// An unsigned transaction that pays `coins` to `recipient`. It is valid once each of them has been unspent for a week.
 ///
-/// It leaves out coins that are worth less than their fee, and takes the largest ones if nodes would not relay all at once.
+/// It may leave coins out: see [`Selection`].
 ///
 /// Bitcoin Core can sign it, but would not set the sequence of the inputs itself.
 ///
@@ -40,10 +82,7 @@ pub fn psbt(
     recipient: ScriptBuf,
     fee_rate: u64,
 ) -> Result<Psbt, NoPsbt> {
-    let witness = outputs.derive(0).and_then(|first| first.descriptor.max_weight_to_satisfy().ok());
-    let input_weight =
-        TxIn::default().segwit_weight() + witness.filter(|_| !coins.is_empty()).ok_or(NoPsbt::NoCoins)?;
-    let coins = &worth_spending(coins, input_weight, fee_rate);
+    let coins = &Selection::of(outputs, coins, fee_rate)?.spent;
     let mut found: BTreeMap<_, _> = coins.values().map(|coin| (&coin.script_pubkey, None)).collect();
     let mut derived = (0..range).map_while(|number| outputs.derive(number));
     while let Some(output) = found.values().any(Option::is_none).then(|| derived.next()).flatten() {
@@ -60,7 +99,7 @@ pub fn psbt(
         coins.keys().map(|it| TxIn { previous_output: *it, sequence: COUNCIL_DELAY, ..TxIn::default() }).collect();
     let output = vec![spend::output(recipient, 0)];
     let mut transaction = Transaction { version: Version::TWO, lock_time: LockTime::ZERO, input, output };
-    let weight = OVERHEAD + input_weight * coins.len() as u64;
+    let weight = OVERHEAD + input_weight(outputs)? * coins.len() as u64;
     let total = coins.values().fold(0, |sum: u64, coin| sum.saturating_add(coin.value.to_sat()));
     let value = total.checked_sub(weight.to_vbytes_ceil().saturating_mul(fee_rate)).filter(|value| *value >= DUST);
     transaction.output[0].value = Amount::from_sat(value.ok_or(NoPsbt::FeeTooHigh)?);
@@ -73,12 +112,10 @@ pub fn psbt(
     Ok(psbt)
 }
 
-fn worth_spending(coins: &BTreeMap<OutPoint, TxOut>, input_weight: Weight, fee_rate: u64) -> BTreeMap<OutPoint, TxOut> {
-    let fee = input_weight.to_vbytes_ceil().saturating_mul(fee_rate);
-    let mut largest: Vec<_> = coins.clone().into_iter().filter(|(_, coin)| coin.value.to_sat() > fee).collect();
-    largest.sort_by_key(|(_, coin)| Reverse(coin.value));
-    largest.truncate(((Transaction::MAX_STANDARD_WEIGHT - OVERHEAD) / input_weight) as usize);
-    largest.into_iter().collect()
+/// The weight of an input with the council's signatures.
+fn input_weight(outputs: &Outputs) -> Result<Weight, NoPsbt> {
+    let witness = outputs.derive(0).and_then(|first| first.descriptor.max_weight_to_satisfy().ok());
+    Ok(TxIn::default().segwit_weight() + witness.ok_or(NoPsbt::NoCoins)?)
 }
 
 /// The weight without inputs: twelve bytes of version, counts and lock time, the largest standard output, and the marker of witnesses.

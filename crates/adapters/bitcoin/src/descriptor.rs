@@ -15,7 +15,7 @@ use bitcoin::hashes::{Hash as _, sha256};
 use bitcoin::hex::DisplayHex as _;
 use bitcoin::secp256k1::{Parity, Secp256k1, VerifyOnly, XOnlyPublicKey};
 use bitcoin::{Network, NetworkKind, ScriptBuf, Sequence};
-use miniscript::descriptor::{DescriptorPublicKey, Wildcard};
+use miniscript::descriptor::{DescriptorPublicKey, DescriptorXKey, Wildcard};
 use miniscript::{DefiniteDescriptorKey, Descriptor};
 use serde::Deserialize;
 use synod_crypto::remembered;
@@ -66,6 +66,20 @@ impl Outputs {
     pub fn has_ranged_council(&self) -> bool {
         let Descriptor::Tr(taproot) = &self.0 else { return false };
         taproot.leaves().all(|leaf| leaf.miniscript().iter_pk().all(|key| key.has_wildcard()))
+    }
+
+    /// The extended keys of the council, in the order of the settings.
+    pub(crate) fn council_keys(&self) -> Vec<DescriptorXKey<Xpub>> {
+        let Descriptor::Tr(taproot) = &self.0 else { return Vec::new() };
+        let mut keys = Vec::new();
+        for leaf in taproot.leaves() {
+            for key in leaf.miniscript().iter_pk() {
+                if let DescriptorPublicKey::XPub(key) = key {
+                    keys.push(key);
+                }
+            }
+        }
+        keys
     }
 
     /// The script that [announcements](crate::announcement) pay to. Only the council can spend from it.

@@ -25,6 +25,7 @@ mod decisions;
 mod deposits;
 pub mod descriptor;
 mod frontend;
+pub mod hardware_wallets;
 mod headers;
 mod keys;
 mod mined;

@@ -41,7 +41,8 @@ pub enum BitcoinCommand {
     Keys(BitcoinKeysArgs),
     /// Write the council's transaction as a PSBT. Needs no network.
     ///
-    /// It is valid once each coin has been unspent for a week. It leaves out dust, and coins beyond the size of one transaction.
+    /// It is valid once each coin has been unspent for a week. It spends the largest coins, at most 512, and leaves out dust.
+    /// If coins remain, scan again once the transaction is mined, and repeat this command.
     #[command(after_help = RECOVER_EXAMPLE)]
     Recover(BitcoinRecoverArgs),
 }
