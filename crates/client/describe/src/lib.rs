@@ -7,6 +7,7 @@
 
 mod access_warnings;
 pub mod action;
+pub mod council;
 pub mod events;
 pub mod evidence;
 pub mod margins;

@@ -11,7 +11,7 @@ use synod_governance::view::{ProposalView, Summary};
 use synod_governance::{Choice, Constitution, Members, Policy, ProposalBody, Verdict};
 use synod_types::TxId;
 
-use crate::{events, evidence, succession};
+use crate::{council, events, evidence, succession};
 
 /// The heading of a list.
 pub const LIST_HEAD: &str = "   id  status     votes                  you        proposer\n";
@@ -151,6 +151,7 @@ pub fn what(summary: &Summary, body: Option<(&ProposalBody, &Constitution)>) -> 
                 text += &evidence::lines(&body.actions[..place], action, constitution, now());
             }
             text += &succession::lines(&body.actions, constitution, now());
+            text += &council::lines(&body.actions, constitution);
             text += &evidence::consequences(&body.actions, constitution, now());
         }
         None => text.extend(summary.summary.iter().map(|action| format!("action     {action}\n"))),

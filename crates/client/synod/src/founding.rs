@@ -48,7 +48,9 @@ impl Founding {
     /// # Errors
     /// If the file is unreadable, or the constitution is invalid.
     pub fn read(path: &Path, nodes: u64, kits: &[AdapterKit]) -> Result<Self, Refused> {
-        Self::from_text(&read(path)?, path, (nodes, Nodes::Real), kits).map_err(Refused::sorted)
+        let founding = Self::from_text(&read(path)?, path, (nodes, Nodes::Real), kits).map_err(Refused::sorted)?;
+        warn_of_council(&founding.genesis);
+        Ok(founding)
     }
 
     /// Like [`Self::read`], but only checks the document. If it lists no nodes, founders may bring nodes on any platform.
@@ -149,7 +151,7 @@ impl Founding {
             }
             checked(&mut document, Nodes::Real, kits)
         };
-        read().map_err(Refused::sorted)
+        read().map_err(Refused::sorted).inspect(warn_of_council)
     }
 }
 
@@ -204,6 +206,13 @@ fn parse_with(
     let base = path.parent().unwrap_or(Path::new(""));
     let certificate = |file: &str| certificate(&base.join(file));
     Document::parse_founding(text, &FoundingFiles { certificate: &certificate, node_key })
+}
+
+/// Warns if the network begins with a council for bitcoin whose keys hardware wallets cannot use.
+fn warn_of_council(genesis: &Genesis) {
+    for warning in synod_describe::council::warnings(&genesis.constitution) {
+        eprintln!("warning: {warning}");
+    }
 }
 
 /// Reads a constitution file.

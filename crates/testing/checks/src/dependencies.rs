@@ -178,7 +178,15 @@ const MAY_NAME: &[(&str, &[&str])] = &[
     ),
     (
         "synod-describe",
-        &["synod-types", "synod-crypto", "synod-attest", "synod-governance", "synod-evm", "synod-client"],
+        &[
+            "synod-types",
+            "synod-crypto",
+            "synod-attest",
+            "synod-governance",
+            "synod-evm",
+            "synod-bitcoin",
+            "synod-client",
+        ],
     ),
     (
         "synod-console",

@@ -73,6 +73,7 @@ pub fn describe_changes(rules: &Constitution, body: &RecoveryBody) -> String {
     if evidence::is_open_to_operators(&rules.after(&body.changes, now())) {
         text += &format!("warning    afterwards, {}\n", evidence::OPEN_TO_OPERATORS);
     }
+    text += &synod_describe::council::lines(&body.changes, rules);
     text + &evidence::consequences(&body.changes, rules, now())
 }
 

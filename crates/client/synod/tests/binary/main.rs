@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
 mod cli;
+mod council;
 mod exit;
 mod hardening;
 mod identity;

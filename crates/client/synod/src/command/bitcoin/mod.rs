@@ -43,6 +43,9 @@ pub async fn bitcoin(command: BitcoinCommand, json: bool) -> Result<(), Failure>
             {
                 name_awaited_owners(&mut status, &constitution);
             }
+            if let Some(newest) = status.keys.last() {
+                keys::warn_of_descriptor(&newest.descriptor);
+            }
             output::json_or_text(json, &status, || describe(&status))
         }
         BitcoinCommand::Address(args) => address(&args, json).await,
@@ -117,6 +120,13 @@ pub async fn warn_of_vault(client: &Client, constitution: &Constitution, actions
             "warning: a node still lacks its share of the key for bitcoin; if another loses its own, the vault may be locked"
         );
         eprintln!("hint: wait until synod bitcoin status shows no repair");
+    }
+}
+
+/// Warns if `actions` set a council whose keys hardware wallets cannot use.
+pub fn warn_of_council(constitution: &Constitution, actions: &[Action]) {
+    for warning in synod_describe::council::proposal_warnings(actions, constitution) {
+        eprintln!("warning: {warning}");
     }
 }
 
@@ -200,6 +210,7 @@ async fn vault(network: &NetworkArgs, json: bool) -> Result<(), Failure> {
         ));
     }
     let stated: Stated<VaultAddress> = post(network, "vault", String::new()).await?;
+    keys::warn_of_descriptor(&stated.value.descriptor);
     output::json_or_text(json, &stated, || format!("{}\n", stated.value.vault_address))
 }
 

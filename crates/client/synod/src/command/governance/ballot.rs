@@ -6,7 +6,7 @@ use synod_governance::view::ProposalView;
 use synod_governance::{Action, BallotBody, Choice, Request};
 
 use crate::cli::{self, BallotCommand, BallotPrepareArgs, BallotSubmitArgs};
-use crate::command::bitcoin::warn_of_vault;
+use crate::command::bitcoin::{warn_of_council, warn_of_vault};
 use crate::failure::{Failure, Hint};
 use crate::output;
 
@@ -78,7 +78,9 @@ async fn body(
     // For closed proposals, nodes have only a summary, which cannot be checked against the digest.
     check_open(&view)?;
     let proposal = check_proposal(&view, &signer.network).hint(DO_NOT_VOTE)?;
-    if !quiet {
+    if quiet {
+        warn_of_council(&signer.constitution, &proposal.actions);
+    } else {
         eprint!("{}", show::what(&view.summary, Some((&proposal, &signer.constitution))));
     }
     let choice = match choice {

@@ -7,7 +7,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 use synod_client::governance::AgreedConstitution;
 use synod_client::now;
-use synod_describe::settings_diff;
+use synod_describe::{council, settings_diff};
 use synod_governance::document::{Change, diff};
 use synod_governance::renewal::{Expiring, expiring};
 use synod_governance::{Constitution, Role};
@@ -170,7 +170,8 @@ fn fits(file: &Path, constitution: &Constitution, json: bool) -> Result<(), Fail
     let now = now();
     let actors = constitution.actors.iter().map(|(role, actor)| (*role, actor.name.as_str(), &actor.certificate));
     let expiring = expiring(actors, now);
-    let warnings: Vec<_> = constitution.warnings().iter().map(ToString::to_string).collect();
+    let mut warnings: Vec<_> = constitution.warnings().iter().map(ToString::to_string).collect();
+    warnings.extend(council::warnings(constitution));
     if json {
         return output::json(&json!({
             "file": file, "network": network, "members": members, "participants": participants, "nodes": nodes,

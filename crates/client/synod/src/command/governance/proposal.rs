@@ -15,7 +15,7 @@ use synod_types::Digest;
 use crate::cli::{
     ProposalCommand, ProposalIdArgs, ProposalListArgs, ProposalPrepareArgs, ProposalSubmitArgs, ProposalTerms,
 };
-use crate::command::bitcoin::warn_of_vault;
+use crate::command::bitcoin::{warn_of_council, warn_of_vault};
 use crate::command::constitution_text::parse_constitution;
 use crate::failure::{Failure, Hint};
 use crate::output;
@@ -76,6 +76,7 @@ async fn body(session: &Session, path: &Path, terms: &ProposalTerms, signer: &Si
             "warning: protocol {protocol} has no operator keys, so members must vote on each new key of this node"
         );
     }
+    warn_of_council(&signer.constitution, &actions);
     let too_many = |refused| Failure::new(format!("too many actions: {refused}"), "split the proposal");
     Ok(ProposalBody {
         proposer: signer.actor,

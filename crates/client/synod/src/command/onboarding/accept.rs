@@ -192,6 +192,9 @@ fn describe(home: &Home, invitation: &Invitation, constitution: &Constitution) -
     if is_open_to_operators(constitution) {
         text += &format!("warning: {OPEN_TO_OPERATORS}\n");
     }
+    for warning in synod_describe::council::warnings(constitution) {
+        text += &format!("warning: {warning}\n");
+    }
     text + "hint: compare the network's ID with each other organisation, such as by telephone\n"
 }
 

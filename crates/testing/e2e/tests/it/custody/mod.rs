@@ -1,5 +1,6 @@
 //! Bitcoin in the custody of real nodes, with the token and the gateway's relay.
 
+mod council;
 mod rpc;
 
 use std::sync::{Arc, Mutex};
@@ -24,12 +25,17 @@ pub struct Custody {
 impl Custody {
     /// Deploys the token, has members name it in the adapter's settings, and returns its address.
     pub fn deploy_token(&self) -> String {
+        let token = self.deploy_contract();
+        self.sandbox.decide(&format!("action = 'set_adapter'\nname = 'bitcoin'\nsettings = '{}'", settings(&token)));
+        token
+    }
+
+    /// Deploys the token, and returns its address.
+    fn deploy_contract(&self) -> String {
         let contracts: Value =
             serde_json::from_slice(&fs::read(synod_tools::npm().join("contracts.json")).unwrap()).unwrap();
         let code = contracts["SynodBitcoin"]["bytecode"].as_str().unwrap();
-        let token = self.send(&["--create", code]).succeeded().json()["contractAddress"].as_str().unwrap().to_owned();
-        self.sandbox.decide(&format!("action = 'set_adapter'\nname = 'bitcoin'\nsettings = '{}'", settings(&token)));
-        token
+        self.send(&["--create", code]).succeeded().json()["contractAddress"].as_str().unwrap().to_owned()
     }
 
     /// Starts the relay of the first member. It stops when the result is dropped.
