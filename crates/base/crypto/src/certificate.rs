@@ -109,6 +109,33 @@ impl Certificate {
     pub const fn valid_until(&self) -> Time {
         self.valid_until
     }
+
+    /// Whether the certificate's validity begins after `time`.
+    pub fn begins_after(&self, time: Time) -> bool {
+        let certificate = parse(&self.der).expect("`from_der` has parsed it");
+        u64::try_from(certificate.validity().not_before.timestamp()).is_ok_and(|seconds| seconds > time.seconds())
+    }
+
+    /// Whether the certificate lists the purposes of its key, and omits TLS clients (RFC 5280, section 4.2.1.12).
+    pub fn excludes_clients(&self) -> bool {
+        let certificate = parse(&self.der).expect("`from_der` has parsed it");
+        matches!(certificate.extended_key_usage(), Ok(Some(usage)) if !usage.value.client_auth)
+    }
+
+    /// Why a node cannot log in to an outside server with this certificate at `now`. rustls presents only what it can parse.
+    pub fn flaw_for_clients(&self, now: Time) -> Option<&'static str> {
+        match webpki::EndEntityCert::try_from(&self.to_pki()) {
+            Err(webpki::Error::UnsupportedCertVersion) => {
+                Some("the client certificate is not of X.509 version 3; issue it again with an extension")
+            }
+            Err(webpki::Error::UnsupportedCriticalExtension) => {
+                Some("the client certificate has a critical extension that nodes do not know")
+            }
+            Err(_) => Some("the client certificate does not follow RFC 5280"),
+            Ok(_) if self.valid_until < now => Some("the client certificate has expired"),
+            Ok(_) => None,
+        }
+    }
 }
 
 const CERTIFICATE_TAG: &str = "CERTIFICATE";
