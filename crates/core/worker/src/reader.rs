@@ -8,7 +8,7 @@ use synod_types::{AdapterId, Seqno, Time};
 use crate::catalog::Catalog;
 use crate::settings::{review, try_first_settings, try_settings};
 use crate::slot::Slot;
-use crate::sources::{Asked, QuestionId, asked_at, open_questions};
+use crate::sources::{Asked, FirstAsked, QuestionId, asked_at, first_asked, open_questions};
 use crate::{AdapterSettings, Due, Frontend, SettingsRefused, SetupError};
 
 /// An immutable snapshot of the committed state.
@@ -99,6 +99,12 @@ impl Reader {
     /// When an open question was asked, if its adapter [records](crate::sources::record_time) that.
     pub fn asked_at(&self, state: &State, adapter: AdapterId, id: QuestionId) -> Option<Time> {
         asked_at(state, self.catalog().kit(state, adapter)?.name, id)
+    }
+
+    /// The first question with the same idempotency key as an open one, if its adapter records times.
+    #[doc(hidden)]
+    pub fn first_asked(&self, state: &State, adapter: AdapterId, asked: &Asked) -> Option<FirstAsked> {
+        first_asked(state, self.catalog().kit(state, adapter)?.name, asked)
     }
 
     /// Why no question can match this entry in a source's list of askers, if its adapter knows a reason.

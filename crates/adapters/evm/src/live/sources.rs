@@ -9,7 +9,7 @@ use bytes::Bytes;
 use synod_kv::{State, Tx};
 use synod_types::codec::field::{Array, Text};
 use synod_types::{Decode, Encode, encode_fields};
-use synod_worker::sources::{Answer, Question, ask, record_time};
+use synod_worker::sources::{Answer, Question, ask, ask_and_record, normalised_decimal, record_time};
 use synod_worker::{CallContext, Method};
 
 use crate::formats::instance::NAME_SIZE_MAX;
@@ -68,10 +68,15 @@ pub(crate) fn ask_all(
     if !has_asked(receipt) || store::revision(tx) < 2 {
         return Ok(());
     }
-    let mut questions = receipt.logs.iter().filter_map(|log| question(name, log));
-    let asked = questions.try_for_each(|question| ask(tx, crate::NAME, context, question));
-    asked.map_err(|refused| TxRefused::Invalid(refused.to_string()))?;
-    if store::revision(tx) >= 3 {
+    let revision = store::revision(tx);
+    for question in receipt.logs.iter().filter_map(|log| question(name, log)) {
+        let asked = match revision {
+            ..4 => ask(tx, crate::NAME, context, question),
+            4.. => ask_and_record(tx, crate::NAME, context, &question),
+        };
+        asked.map_err(|refused| TxRefused::Invalid(refused.to_string()))?;
+    }
+    if revision == 3 {
         record_time(tx, crate::NAME, context);
     }
     Ok(())
@@ -107,7 +112,7 @@ impl Callback {
     /// The call of `onAnswer` in Solidity's ABI.
     pub(crate) fn input(&self, answer: &Answer, revision: u8) -> Vec<u8> {
         let value = answer.value.as_deref().unwrap_or_default();
-        let number = answer.number_256().filter(|_| revision >= 3 || answer.number().is_some());
+        let number = number(answer, revision);
         let words = [
             U256::from(32),
             self.id.into(),
@@ -126,9 +131,30 @@ impl Callback {
     }
 }
 
+/// The number in an answer. Its value stays as the server has written it, because `+4930123` may be a telephone number.
+fn number(answer: &Answer, revision: u8) -> Option<[u8; 32]> {
+    if revision < 3 && answer.number().is_none() {
+        return None;
+    }
+    if revision >= 4
+        && let Ok(value) = &answer.value
+        && let Some(normalised) = normalised_decimal(value)
+    {
+        return Answer { value: Ok(normalised.into()), ..answer.clone() }.number_256();
+    }
+    answer.number_256()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_revision_4_reads_the_decimals_of_xml() {
+        let answer = Answer { time: synod_types::Time(0), status: 200, value: Ok(".50".into()) };
+        let half = U256::from(500_000_000_000_000_000_u64).to_be_bytes();
+        assert_eq!([2, 3, 4].map(|revision| number(&answer, revision)), [None, None, Some(half)]);
+    }
 
     /// Other nodes and auditors execute the block that installs it again.
     #[test]

@@ -4,13 +4,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_kv::{Lookup, Tx};
-use synod_types::{ActorId, NodeId, Time};
-use synod_worker::sources::{Answer, Asked, Fetched, Panel, Question, Report, Response, ask};
+use synod_types::{ActorId, Encode, NodeId, Seqno, Time};
+use synod_worker::sources::{
+    Answer, Asked, Content, Failure, Fetched, FirstAsked, Panel, Question, Report, Response, ask, ask_and_record,
+};
 use synod_worker::*;
 
 use crate::common::{A, ACTOR, commit, env, kits, map};
 
 /// A call asks once for each of its bytes. Answers are stored under that byte, but that for `!` is refused, and that for `+` asks twice.
+/// The byte `$` asks for a write with a key.
 struct Curious;
 
 impl Adapter for Curious {
@@ -27,6 +30,11 @@ impl Adapter for Curious {
             let (source, path, pointer, asker, body) = Default::default();
             let question =
                 Question { source, method: Method::Get, path, body, pointer, asker, token: vec![*byte].into() };
+            if *byte == b'$' {
+                let write = Question { method: Method::Post, path: "/#1".into(), ..question };
+                ask_and_record(tx, "a", context, &write).expect("it is short");
+                continue;
+            }
             assert!(ask(tx, "a", context, Question { path: "/".repeat(2_049), ..question.clone() }).is_err());
             ask(tx, "a", context, question).expect("it is short");
         }
@@ -37,7 +45,7 @@ impl Adapter for Curious {
         for _ in (0..2).filter(|_| question.token == "+") {
             let _ = ask(tx, "a", context, question.clone());
         }
-        tx.put(&map("a", "answers"), &question.token[..], &answer.value.as_ref().expect("all reports have one")[..]);
+        tx.put(&map("a", "answers"), &question.token[..], answer.value.as_deref().unwrap_or_default());
         Reply { writes: question.token != "!", ..Reply::text(201, "") }
     }
 }
@@ -139,4 +147,34 @@ fn the_stored_form_of_a_report_is_unchanged() {
         b"\0",
     ];
     assert_eq!(call, parts.concat());
+}
+
+/// Ends the oldest open question with this failure.
+fn fail(world: &mut World, failure: Failure) {
+    let panel = Panel { nodes: vec![(NodeId(1), ActorId([1; 32]))], takes_median: false };
+    let fetched = Fetched { node: NodeId(1), asked: world.open().remove(0), time: Time(5), observation: Err(failure) };
+    assert_eq!(world.call(1, Report { fetched, signature: [0; 64], panel }.to_call_with(Content::Value)), 201);
+}
+
+#[test]
+fn a_key_outlives_its_questions() {
+    let mut world = World::new();
+    for failure in [Failure::TimedOut, Failure::NotAllowed] {
+        world.call(1, "$");
+        fail(&mut world, failure);
+    }
+    world.call(2, "$");
+    let reader = world.0.reader();
+    let first = reader.first_asked(&reader.latest().state, A, &world.open()[0]);
+    assert_eq!(first, Some(FirstAsked { seqno: Seqno(1), time: env(1).time }));
+}
+
+#[test]
+fn the_stored_form_of_a_key_is_unchanged() {
+    let mut world = World::new();
+    world.call(1, "$");
+    let key = synod_crypto::sha256(&[b"synod recorded key v1\0", b"\0\0\0\0\x01\x03\0\0\0/#1", &[0; 16]]);
+    let expected = [&b"\x01\x01\0\0\0\0\0\0\0"[..], &env(1).time.to_bytes()].concat();
+    let committed = world.0.reader().latest();
+    assert_eq!(committed.state.get(&map("a", "source.keys"), &key.0).unwrap().as_slice(), expected);
 }

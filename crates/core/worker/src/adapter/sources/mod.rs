@@ -14,6 +14,7 @@
 
 mod agreement;
 mod json;
+mod keys;
 mod number;
 mod queue;
 mod report;
@@ -24,9 +25,11 @@ use synod_types::{Time, encode_fields, encode_variants, redacted_debug};
 
 pub use self::agreement::{AGREEMENT_WAIT, Panel};
 pub use self::json::select_json;
+pub use self::keys::FirstAsked;
 use self::number::Number;
-pub use self::queue::{Asked, QUESTIONS_LISTED_MAX, QuestionId, QuestionRefused, ask, record_time};
-pub(crate) use self::queue::{asked_at, open_questions, receive};
+pub use self::number::normalised_decimal;
+pub use self::queue::{Asked, QUESTIONS_LISTED_MAX, QuestionId, QuestionRefused, ask, ask_and_record, record_time};
+pub(crate) use self::queue::{asked_at, first_asked, open_questions, receive};
 pub use self::report::{Content, Fetched, Observation, Report, Response, is_report};
 use crate::Method;
 
@@ -39,7 +42,7 @@ pub struct Question {
     pub method: Method,
     /// Path and query, percent-encoded. That of a write may end in `#` and a [key](Self::key).
     pub path: String,
-    /// JSON, or nothing.
+    /// The body of a `POST` or `PUT`: JSON, unless the source has another content type.
     pub body: Bytes,
     /// The JSON pointer (RFC 6901) to the wanted value. The empty one selects the whole body, which need not be JSON.
     /// From protocol 6 on, it may [count from the end of a list](select_json), or be an XPath.
@@ -61,6 +64,12 @@ impl Question {
     /// Equal requests of one asker with the same key have the same `Idempotency-Key`. So it can ask again after [`Failure::Unknown`].
     pub fn key(&self) -> Option<&str> {
         self.path.split_once('#').filter(|_| self.is_write()).map(|(_, key)| key)
+    }
+
+    /// What all questions with the same `Idempotency-Key` have in common, if this one has a [key](Self::key).
+    #[doc(hidden)]
+    pub fn keyed_request(&self) -> Option<Self> {
+        self.key().map(|_| Self { pointer: String::new(), token: Bytes::new(), ..self.clone() })
     }
 
     /// Path and query, without the [key](Self::key).

@@ -46,6 +46,27 @@ impl Number {
     }
 }
 
+/// Rewrites a decimal of XML Schema (part 2, section 3.2.3), such as `.50`, `5.` or `+5`, in a form that
+/// [`Answer::number`](super::Answer::number) reads. `None` if `value` already has such a form, or is no number.
+pub fn normalised_decimal(value: &[u8]) -> Option<String> {
+    if value.len() > NUMBER_BYTES_MAX || Number::parse(value).is_some() {
+        return None;
+    }
+    let Ok(text) = std::str::from_utf8(value.trim_ascii()) else { return None };
+    let sign = if text.starts_with('-') { "-" } else { "" };
+    let magnitude = text.strip_prefix(['-', '+']).unwrap_or(text);
+    if !magnitude.starts_with(|first: char| first.is_ascii_digit() || first == '.') {
+        return None;
+    }
+    let (digits, exponent) = magnitude.split_at(magnitude.find(['e', 'E']).unwrap_or(magnitude.len()));
+    let normalised = match digits.split_once('.') {
+        Some((whole, "")) => format!("{sign}{whole}{exponent}"),
+        Some(("", _)) => format!("{sign}0{magnitude}"),
+        _ => format!("{sign}{magnitude}"),
+    };
+    Number::parse(normalised.as_bytes()).map(|_| normalised)
+}
+
 /// The longest number, in bytes. A liar could otherwise pad the median until its callback fails.
 const NUMBER_BYTES_MAX: usize = 64;
 
@@ -67,6 +88,18 @@ mod tests {
         assert!(["-5.7e58", "-1e21", "-1", "-0", "1", "1e21", "5.7e58"].map(|text| parse(text).unwrap()).is_sorted());
         assert_eq!([parse("5.8e58"), parse("-5.8e58")], [None; 2]);
         assert_eq!(decimal(b"-170141183460469231731.687303715884105728"), None);
+    }
+
+    #[test]
+    fn decimals_of_xml_schema_are_normalised() {
+        for (text, expected) in
+            [(".50", "0.50"), ("-.5", "-0.5"), ("+.5", "0.5"), (" 5.\n", "5"), ("+1.5", "1.5"), ("5.E2", "5E2")]
+        {
+            assert_eq!(normalised_decimal(text.as_bytes()).as_deref(), Some(expected), "{text}");
+        }
+        for text in ["1.5", "", ".", "+", "-.", ".e1", "+-1", "++1", "+ 1", "1..", "1.5.", "..5", ".com", "+49 30"] {
+            assert_eq!(normalised_decimal(text.as_bytes()), None, "{text}");
+        }
     }
 
     #[test]

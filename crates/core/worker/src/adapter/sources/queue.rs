@@ -10,6 +10,7 @@ use synod_types::{
 };
 
 use super::agreement::Rules;
+use super::keys::{FirstAsked, Keys};
 use super::{Answer, BODY, Content, Failure, Question, Report};
 use crate::{Adapter, AdapterKit, CallContext, Reply};
 
@@ -46,6 +47,8 @@ pub enum QuestionRefused {
 
 /// Stores `question` for the adapter with this name, which later gets it back in [`Adapter::answer`].
 ///
+/// For a write, call [`ask_and_record`] instead. Without its records, a server can execute the write twice after a long outage.
+///
 /// # Errors
 /// If it is too large, or one too many.
 ///
@@ -59,7 +62,7 @@ pub fn ask(
 ) -> Result<(), QuestionRefused> {
     Question::from_bytes(&question.to_bytes()).map_err(|_| QuestionRefused::TooLarge)?;
     let queue = Queue::of(adapter).expect("an adapter that asks has a short name");
-    let seqno = queue.answering.get(tx, &()).ok().flatten().unwrap_or(context.seqno);
+    let seqno = queue.seqno_of_questions(tx, context);
     let place = queue.counts.get(tx, &seqno).ok().flatten().unwrap_or(0);
     if place == QUESTIONS_PER_CALL_MAX {
         return Err(QuestionRefused::TooMany);
@@ -67,6 +70,33 @@ pub fn ask(
     let id = QuestionId { actor: context.actor.id, seqno, place };
     queue.counts.put(tx, &seqno, &(place + 1));
     queue.questions.put(tx, &id.key(), &Asked { id, question });
+    Ok(())
+}
+
+/// Like [`ask`], and records the time of the question and the first use of its [key](Question::key). Nodes then never send a write
+/// so late that its server may have forgotten an earlier copy, even if a later transaction asks again.
+///
+/// This adds writes, so an adapter that already has blocks may begin to call it only with new settings.
+///
+/// # Errors
+/// As [`ask`].
+///
+/// # Panics
+/// As [`ask`].
+pub fn ask_and_record(
+    tx: &mut Tx<'_>,
+    adapter: &str,
+    context: &CallContext<'_>,
+    question: &Question,
+) -> Result<(), QuestionRefused> {
+    ask(tx, adapter, context, question.clone())?;
+    record_time(tx, adapter, context);
+    let queue = Queue::of(adapter).expect("`ask` has checked the name");
+    // A recovery can lose an answer that has already paid. So the questions of an answer count from the first transaction.
+    let seqno = queue.seqno_of_questions(tx, context);
+    // If the adapter recorded no times then, that transaction may have any age.
+    let time = queue.times.get(tx, &seqno).expect("only this module writes the map").unwrap_or(Time(0));
+    queue.keys.note_question(tx, question, FirstAsked { seqno, time });
     Ok(())
 }
 
@@ -82,6 +112,15 @@ pub fn record_time(tx: &mut Tx<'_>, adapter: &str, context: &CallContext<'_>) {
 /// See [`record_time`].
 pub(crate) fn asked_at(state: &State, adapter: &str, id: QuestionId) -> Option<Time> {
     Queue::of(adapter)?.times.get(state, &id.seqno).ok()?
+}
+
+/// The first question with the same idempotency key as `asked`, which may be that one. `None` if the adapter records no times.
+pub(crate) fn first_asked(state: &State, adapter: &str, asked: &Asked) -> Option<FirstAsked> {
+    let time = asked_at(state, adapter, asked.id);
+    let own = time.map(|time| FirstAsked { seqno: asked.id.seqno, time });
+    let recorded = Queue::of(adapter)?.keys.first_asked(state, &asked.question);
+    // This question is the earlier one if it is from before the adapter recorded keys.
+    own.into_iter().chain(recorded).min_by_key(|first| first.seqno)
 }
 
 /// The questions to fetch now: the oldest ones of each actor. If they are too many, each actor keeps its first.
@@ -160,6 +199,7 @@ struct Queue {
     times: Map<Seqno, Time>,
     /// The seqno of the question that the adapter is answering. Empty between calls.
     answering: Map<(), Seqno>,
+    keys: Keys,
 }
 
 type Key = [u8; 44];
@@ -180,7 +220,13 @@ impl Queue {
             counts: Map::new(name("counts")?),
             times: Map::new(name("times")?),
             answering: Map::new(name("answering")?),
+            keys: Keys::new(name("keys")?),
         })
+    }
+
+    /// The [seqno](QuestionId::seqno) of the questions that this call asks.
+    fn seqno_of_questions(&self, tx: &Tx<'_>, context: &CallContext<'_>) -> Seqno {
+        self.answering.get(tx, &()).ok().flatten().unwrap_or(context.seqno)
     }
 
     fn close(&self, tx: &mut Tx<'_>, id: QuestionId) {
