@@ -56,6 +56,8 @@ pub struct Clocks {
 pub struct ClockReport {
     /// By how many microseconds the network's time is ahead of the node's local time.
     pub correction_micros: i64,
+    /// By how many microseconds the time on which the hosts agree is ahead of this node's host.
+    pub host_correction_micros: i64,
     /// How far the node's corrected time is from the time on which the hosts agree.
     pub node_error: Duration,
     /// How far its host is from that time.
@@ -162,6 +164,7 @@ impl Clocks {
             .collect();
         Some(ClockReport {
             correction_micros: self.correction,
+            host_correction_micros: agreed.saturating_sub(own_host),
             node_error: distance(self.correction, agreed),
             host_error: distance(own_host, agreed),
             wrong_hosts,

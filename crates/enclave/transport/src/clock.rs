@@ -58,12 +58,14 @@ pub struct Calendar {
     ledger: Arc<AtomicU64>,
     /// By how many microseconds the network's time is ahead of the clock. Shared by all clones.
     correction: Arc<AtomicI64>,
+    /// By how many microseconds the voters' hosts are ahead of the system clock. Shared by all clones.
+    host_correction: Arc<AtomicI64>,
 }
 
 impl Calendar {
     /// Uses the clock alone until the first block.
     pub fn new(clock: Clock) -> Self {
-        Self { clock, ledger: Arc::default(), correction: Arc::default() }
+        Self { clock, ledger: Arc::default(), correction: Arc::default(), host_correction: Arc::default() }
     }
 
     /// Records the time of a committed block.
@@ -75,6 +77,18 @@ impl Calendar {
     /// Sets [`synod_node::ClockReport::correction_micros`].
     pub fn correct(&self, micros: i64) {
         self.correction.store(micros, Ordering::Relaxed);
+    }
+
+    /// Sets [`synod_node::ClockReport::host_correction_micros`].
+    pub fn correct_host(&self, micros: i64) {
+        self.host_correction.store(micros, Ordering::Relaxed);
+    }
+
+    /// Whether `deadline` has passed by the network's time, or by that of the hosts. The network's time follows no large step of
+    /// the hosts, so it lags behind the outside world after all machines were suspended.
+    pub fn may_have_passed(&self, deadline: Time) -> bool {
+        let of_hosts = Clock::system_time().0.saturating_add_signed(self.host_correction.load(Ordering::Relaxed));
+        self.now().max(Time(of_hosts)) > deadline
     }
 
     /// The current time. A correction can set it back, but not behind the ledger.
@@ -101,6 +115,17 @@ mod tests {
         calendar.clone().note(later);
         calendar.note(start);
         assert!(calendar.now() >= later && clock.now() < later);
+    }
+
+    #[test]
+    fn a_deadline_passes_by_the_hosts_unless_this_one_is_wrong() {
+        const DAY_MICROS: i64 = 86_400_000_000;
+        let calendar = Calendar::new(Clock::start());
+        calendar.correct(-2 * DAY_MICROS);
+        let yesterday = calendar.now().after(Duration::from_secs(86_400));
+        assert!(calendar.may_have_passed(yesterday));
+        calendar.correct_host(-2 * DAY_MICROS);
+        assert!(!calendar.may_have_passed(yesterday));
     }
 
     #[test]

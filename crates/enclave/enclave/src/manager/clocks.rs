@@ -15,6 +15,7 @@ impl Manager {
     pub(super) fn report_clocks(&mut self) {
         let Some(report) = self.node.take_clock_report() else { return };
         self.service.committed.calendar.correct(report.correction_micros);
+        self.service.committed.calendar.correct_host(report.host_correction_micros);
         let telemetry = &self.service.telemetry;
         telemetry.metrics.clock_offset.set(report.node_error.as_secs());
         telemetry.metrics.host_clock_offset.set(report.host_error.as_secs());
