@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_governance::Tables;
-use synod_governance::entries::{Deposit, SourceEntry};
+use synod_governance::entries::{Deposit, SourceEntry, SourceOptions};
 use synod_governance::gate::Holding;
 use synod_types::{ActorId, AdapterId, DecodeError, NodeId, Time};
 use synod_worker::BondTerms;
@@ -130,8 +130,14 @@ pub struct OwnCall {
 pub struct Fetch {
     /// The source, which allows the question.
     pub source: SourceEntry,
+    /// The options of that source.
+    pub options: SourceOptions,
     /// The question.
     pub question: Question,
+    /// After this date, the server may have forgotten an earlier copy. The driver checks it again just before it sends the request.
+    pub deadline: Option<Time>,
+    /// Whether the server has answered this node's previous copy with status 401.
+    pub was_unauthorized: bool,
     /// The value of the header `Idempotency-Key`. It is the same on all nodes.
     pub idempotency_key: String,
     /// Whether the driver must replace the body with the [selected value](crate::sources::Selection).

@@ -17,7 +17,7 @@ use crate::context::Env;
 use crate::entries::{
     AdapterEntry, AdminPart, AuditorEntry, AutoVote, BondRule, ChipList, CodeEntry, CodeVerdict, Consequences, Epochs,
     FirmwareEntry, Measurement, NetworkEntry, NodeEntry, Platform, Proposers, QuorumSettings, ReleaseRule, Restart,
-    Role, Rules, ServiceEntry, SourceEntry, Tee, TeeRule,
+    Role, Rules, ServiceEntry, SourceApproval, SourceEntry, SourceOptions, Tee, TeeRule,
 };
 use crate::format::bounded::{List, Name};
 use crate::limits::ADAPTERS_MAX;
@@ -59,6 +59,8 @@ pub struct Constitution {
     pub chips: Vec<ChipList>,
     /// The HTTPS services that transactions may ask.
     pub sources: Vec<SourceEntry>,
+    /// The options of those sources that have any, by name.
+    pub source_options: BTreeMap<Name, SourceOptions>,
     /// The voting policies.
     pub policies: BTreeMap<PolicyKey, Policy>,
     /// The allowed proposers.
@@ -173,6 +175,7 @@ impl Constitution {
             firmware: Vec::new(),
             chips: Vec::new(),
             sources: Vec::new(),
+            source_options: BTreeMap::new(),
             policies: BTreeMap::new(),
             proposers: BTreeMap::new(),
             auto_votes: BTreeMap::new(),
@@ -234,6 +237,24 @@ impl Constitution {
         self.nodes.iter().filter(move |(_, node)| violates(node)).map(|(slot, node)| (*slot, &node.name))
     }
 
+    /// Each source with its options.
+    pub fn source_approvals(&self) -> impl Iterator<Item = SourceApproval> {
+        self.sources.iter().map(|entry| {
+            let options = self.source_options.get(&entry.name).cloned().unwrap_or_default();
+            SourceApproval { entry: entry.clone(), options }
+        })
+    }
+
+    /// Appends a source. As in a proposal, the later of two with the same name counts.
+    pub(crate) fn add_source(&mut self, SourceApproval { entry, options }: SourceApproval) {
+        if options.is_empty() {
+            self.source_options.remove(&entry.name);
+        } else {
+            self.source_options.insert(entry.name.clone(), options);
+        }
+        self.sources.push(entry);
+    }
+
     /// Writes the constitution to the empty tables in `state`.
     fn written<'s>(&self, state: &'s State, time: Time) -> Genesis<'s> {
         // Actors of genesis count as added at seqno 0.
@@ -287,7 +308,9 @@ impl Constitution {
         for setting in Setting::all() {
             (setting.read)(tables, &mut constitution)?;
         }
-        constitution.sources = tables.sources()?;
+        for source in tables.sources()? {
+            constitution.add_source(source);
+        }
         constitution.replicas = tables.replicas()?;
         constitution.share_keys = SHARE_KEYS.range(state, ..).collect::<Read<_>>()?;
         constitution.auditors = tables.auditors()?.into_values().collect();
@@ -470,8 +493,8 @@ impl Constitution {
         for action in &whole {
             genesis.act(Location::Whole, action)?;
         }
-        for (place, source) in self.sources.iter().enumerate() {
-            genesis.act(Location::Source(place), &Action::ApproveSource(source.clone()))?;
+        for (place, source) in self.source_approvals().enumerate() {
+            genesis.act(Location::Source(place), &source.into_action())?;
         }
         for action in &located {
             genesis.act(location_of(action), action)?;

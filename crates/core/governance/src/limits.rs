@@ -115,6 +115,15 @@ pub const SOURCE_ROOTS_MAX: usize = 8;
 /// The highest rate of a source, per node. Each request costs a TLS handshake.
 pub const SOURCE_REQUESTS_PER_MINUTE_MAX: u32 = 6_000;
 
+/// The most plain headers of a source: versions, accounts and the like.
+pub const SOURCE_HEADERS_MAX: usize = 16;
+
+/// The shortest lifetime of idempotency keys that members can state, in seconds. Half of it must outlast an election.
+pub const IDEMPOTENCY_KEY_SECONDS_MIN: u32 = 10;
+
+/// The longest lifetime of idempotency keys that members can state, in seconds. An hour in milliseconds is above it.
+pub const IDEMPOTENCY_KEY_SECONDS_MAX: u32 = 31 * 86_400;
+
 /// The most secrets of a source: a certificate, OAuth, and some headers.
 pub const SOURCE_SECRETS_MAX: usize = 8;
 

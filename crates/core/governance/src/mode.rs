@@ -3,7 +3,9 @@
 //! Code that needs to know the mode asks a question that is named after its purpose, so that each rule is decided only here. The
 //! checks of governance's own requests compare the [protocol number](crate::protocol) themselves.
 
-use crate::protocol::{CAUTIOUS_LEASES, CLOSE_TIMES, LIFETIMES, REQUEST_EXPIRY, SALTED_DIGESTS, SHARED_WORK};
+use crate::protocol::{
+    CAUTIOUS_LEASES, CLOSE_TIMES, LIFETIMES, REQUEST_EXPIRY, SALTED_DIGESTS, SHARED_WORK, SOURCE_OPTIONS,
+};
 
 /// The decisions that select formats and checks, at one position of the log.
 ///
@@ -67,6 +69,11 @@ impl Mode {
     /// Whether a node selects the value in a source's response, and reports only that. Otherwise, it reports the whole body.
     pub const fn reports_selected_values(self) -> bool {
         self.protocol >= LIFETIMES
+    }
+
+    /// Whether a node reports a decimal such as `.50` as `0.50`, if the answer is a median.
+    pub const fn normalises_decimals(self) -> bool {
+        self.protocol >= SOURCE_OPTIONS
     }
 
     /// Whether a write to a source may have a key that its asker has chosen.

@@ -40,5 +40,8 @@ pub const CLOSE_TIMES: u32 = 7;
 /// Forwarded requests have an expiry, which the leader checks. It shares its number with [`SALTED_DIGESTS`].
 pub const REQUEST_EXPIRY: u32 = 7;
 
+/// The options of sources: the lifetime of idempotency keys, a content type and plain headers. Also more forms of decimals.
+pub const SOURCE_OPTIONS: u32 = 7;
+
 /// The highest protocol that this program knows. New networks begin with it.
 pub const LATEST: u32 = SALTED_DIGESTS;

@@ -14,7 +14,7 @@ use crate::entries::{
     ActorEntry, AdapterEntry, AuditorEntry, AutoVote, BallotRecord, Bond, BondRule, ChipList, CodeEntry, Consequences,
     Conviction, CrlEntry, Decision, Deposit, Epochs, FirmwareEntry, KeyRenewals, Lease, Measurement, NetworkEntry,
     NodeEntry, Pause, Proposal, Proposers, QuorumSettings, ReleaseRule, Restart, Role, RuleRecord, Rules, ServiceEntry,
-    Settings, SourceEntry, Status, Tee, TeeRule,
+    Settings, SourceApproval, Status, Tee, TeeRule,
 };
 use crate::format::bounded::{Blob, List, Name};
 use crate::format::macros::record;
@@ -92,7 +92,7 @@ pub(crate) const CONVICTIONS: Map<(NodeId, u8), Conviction> = Map::from_static("
 /// Empty unless a convicted node knows the service key.
 pub(crate) const ROTATION_DUE: Map<(), Mark> = Map::from_static("gov.rotation_due");
 /// By name.
-pub(crate) const SOURCES: Map<String, SourceEntry> = Map::from_static("gov.sources");
+pub(crate) const SOURCES: Map<String, SourceApproval> = Map::from_static("gov.sources");
 pub(crate) const BOND_RULE: Map<(), BondRule> = Map::from_static("gov.bond_rule");
 /// By the digest of the node key.
 pub(crate) const BONDS: Map<Digest, Bond> = Map::from_static("gov.bonds");
@@ -384,13 +384,18 @@ impl<'s> Tables<'s> {
     }
 
     /// The approved sources, by name.
-    pub fn sources(&self) -> Read<Vec<SourceEntry>> {
+    pub fn sources(&self) -> Read<Vec<SourceApproval>> {
         SOURCES.range(self.0, ..).map(|entry| Ok(entry?.1)).collect()
     }
 
     /// The source with this name.
-    pub fn source(&self, name: &str) -> Read<Option<SourceEntry>> {
+    pub fn source(&self, name: &str) -> Read<Option<SourceApproval>> {
         SOURCES.get(self.0, &name.to_owned())
+    }
+
+    /// Whether a transaction after `seqno` has approved the source with this name. These tables must be committed ones.
+    pub fn has_approved_source_after(&self, name: &str, seqno: Seqno) -> bool {
+        self.0.state().version(SOURCES.name(), &name.to_owned().key_bytes()) > Some(seqno)
     }
 
     /// The lists of chips, by platform.

@@ -7,10 +7,11 @@ use synod_types::{NodeId, Threshold};
 
 use crate::actions::CUSTODY_ADAPTER;
 use crate::constitution::Constitution;
+use crate::entries::SourceOptions;
 use crate::format::bounded::Name;
 use crate::gate::{Gate, Need};
 use crate::limits::LEASE_SECONDS_MIN;
-use crate::protocol::{CLOUDS, LIFETIMES};
+use crate::protocol::{CLOUDS, LIFETIMES, SOURCE_OPTIONS};
 use crate::shares::missing_shares;
 
 /// A weakness of a constitution. The message ends with the remedy.
@@ -131,6 +132,13 @@ pub enum Warning {
         "leases never restart the voters that hold the bitcoin vault's key: with {0} organisations, the vault needs every share; add voters of further organisations"
     )]
     VaultOutlivesLeases(usize),
+    /// This source allows writes, and members have not stated the lifetime of its idempotency keys.
+    #[error(
+        "source {name:?} allows writes, and nodes assume that its server keeps idempotency keys for {seconds} s; state the true time in idempotency_key_seconds, from protocol {SOURCE_OPTIONS} on",
+        name = .0.as_str(),
+        seconds = SourceOptions::DEFAULT_KEY_SECONDS
+    )]
+    KeyLifetimeUnstated(Name),
 }
 
 impl Constitution {
@@ -139,6 +147,11 @@ impl Constitution {
         let mut warnings = BTreeSet::from_iter(self.quorum_warnings());
         warnings.extend(self.cosigning_warnings());
         warnings.extend(self.outlived_leases());
+        for source in self.source_approvals() {
+            if source.entry.allows_writes() && source.options.idempotency_key_seconds.is_none() {
+                warnings.insert(Warning::KeyLifetimeUnstated(source.entry.name));
+            }
+        }
         warnings.extend(self.lease_seconds.filter(|seconds| *seconds < LEASE_SECONDS_MIN).map(Warning::LeaseTooShort));
         let allowed = || self.tee_rules().into_iter().filter(|(_, rule)| rule.allowed).map(|(platform, _)| platform);
         let missing = missing_shares(&self.nodes, |owner| self.share_keys.contains_key(owner));

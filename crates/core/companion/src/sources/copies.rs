@@ -7,18 +7,17 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use synod_crypto::sha256;
-use synod_governance::entries::SourceEntry;
+use synod_governance::entries::{SourceEntry, SourceOptions};
 use synod_governance::{Read, Tables};
-use synod_types::{AdapterId, Digest, Encode, NodeId};
-use synod_worker::sources::{Asked, Failure, Question};
+use synod_types::{AdapterId, Digest, Encode, NodeId, Time};
+use synod_worker::sources::{Asked, Failure, FirstAsked, Question};
 
-use crate::companion::Attempt;
+use crate::companion::{Attempt, Facts};
 
 /// The value of the header `Idempotency-Key`.
 pub fn idempotency_key(tables: Tables<'_>, place: (Digest, AdapterId), asked: &Asked) -> Read<String> {
     let place = place.to_bytes();
-    if asked.question.key().is_some() {
-        let request = Question { pointer: String::new(), token: Default::default(), ..asked.question.clone() };
+    if let Some(request) = asked.question.keyed_request() {
         return Ok(uuid(sha256(&[b"synod chosen idempotency key v1\0", &place, &request.to_bytes()])));
     }
     // A recovery uses the seqnos of lost questions again. A question from before it keeps its key, because the source may have it.
@@ -29,9 +28,21 @@ pub fn idempotency_key(tables: Tables<'_>, place: (Digest, AdapterId), asked: &A
 }
 
 /// Whether earlier copies of this write may have had another idempotency key than [`idempotency_key`] returns now.
+/// A key belongs to one account at the server, so a new approval of the source counts too.
 pub fn may_have_lost_key(tables: Tables<'_>, asked: &Asked) -> Read<bool> {
+    if asked.question.is_write() && tables.has_approved_source_after(&asked.question.source, asked.id.seqno) {
+        return Ok(true);
+    }
     let has_derived_key = asked.question.is_write() && asked.question.key().is_none();
     Ok(has_derived_key && tables.may_have_lost_protocol_at(asked.id.seqno)?)
+}
+
+/// The date after which nodes send no copy of a write, because the server may have forgotten the key of an earlier one.
+pub fn deadline(options: &SourceOptions, question: &Question, first: Option<FirstAsked>) -> Option<Time> {
+    if !question.is_write() {
+        return None;
+    }
+    first.map(|first| first.time.after(options.write_window()))
 }
 
 /// The form of version 4 (RFC 9562), which is what payment services ask for.
@@ -61,25 +72,37 @@ pub fn pause(attempt: &Attempt, attempts: u32, entropy: u8) -> Option<Duration> 
 }
 
 /// Whether another copy of this write may have been executed, although this node's last `attempt` says otherwise.
-pub fn is_inconclusive(tables: Tables<'_>, asked: &Asked, attempt: &Attempt) -> bool {
+pub fn is_inconclusive(facts: &Facts<'_>, asked: &Asked, first: Option<FirstAsked>, attempt: &Attempt) -> bool {
     match attempt.observation {
-        // An earlier approval may have allowed it.
+        // An earlier approval may have allowed it, or another actor's question with the same key.
         Err(Failure::SourceUnknown | Failure::NotAllowed | Failure::CredentialUnusable) => {
-            tables.has_decided_since(asked.id.seqno)
+            facts.tables.has_decided_since(asked.id.seqno) || first.is_some_and(|first| first.seqno < asked.id.seqno)
         }
         Err(Failure::Unreachable | Failure::CertificateRefused | Failure::CertificateExpired) => true,
         Err(_) => false,
         Ok(_) => match attempt.status() {
+            ..400 => false,
             // These depend only on the request, or the server stores them under its key.
-            ..=400 | 402 | 405 | 406 | 411 | 413..=415 => attempt.retry_after.is_some(),
+            400 | 402 | 405 | 406 | 411 | 413..=415 => {
+                attempt.retry_after.is_some() || may_copies_differ(facts, asked, first, attempt.status())
+            }
             // Other errors can come from a proxy, or from a server that is busy with the key. Adyen sends 422 for that.
             _ => true,
         },
     }
 }
 
-/// The age beyond which nodes do not send a write, such as after a recovery. Stripe may forget the key of a copy after 24 hours.
-pub const WRITE_AGE_MAX: Duration = Duration::from_secs(12 * 3_600);
+/// Whether the server may refuse this node's copy for a reason that an earlier copy did not give it.
+fn may_copies_differ(facts: &Facts<'_>, asked: &Asked, first: Option<FirstAsked>, status: u16) -> bool {
+    let name = &asked.question.source;
+    // A new approval can change the headers, the content type and the account.
+    if facts.tables.has_approved_source_after(name, first.map_or(asked.id.seqno, |first| first.seqno)) {
+        return true;
+    }
+    let Ok(Some(source)) = facts.tables.source(name) else { return true };
+    // nginx answers an expired client certificate with status 400.
+    status == 400 && source.entry.client_expiry().is_some_and(|expiry| expiry < facts.time)
+}
 
 /// The shortest time over which voters spread their copies of a write: about what a payment takes.
 const WRITE_STAGGER_MIN: Duration = Duration::from_secs(1);

@@ -11,6 +11,7 @@
 //! repeat old requests under old approvals. Before each request, the node therefore catches up with the network, and checks
 //! that the question is still open and still allowed.
 
+mod approval;
 mod copies;
 mod query;
 mod selection;
@@ -20,12 +21,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_governance::entries::{HttpMethod, SourceEntry};
+use synod_governance::entries::Agreement;
 use synod_governance::{Mode, Read, Tables};
 use synod_types::{AdapterId, Decode, Time};
-use synod_worker::Method;
-use synod_worker::sources::{Asked, Failure, Fetched};
+use synod_worker::sources::{Asked, Failure, Fetched, FirstAsked, normalised_decimal};
 
+use self::approval::source_for;
 pub use self::query::SourcesQuery;
 use self::query::{KIT_NAME, Listed, Questions, answer};
 pub use self::selection::Selection;
@@ -53,10 +54,12 @@ struct Fetcher {
 struct Open {
     adapter: AdapterId,
     asked: Asked,
-    asked_at: Option<Time>,
+    first: Option<FirstAsked>,
     stage: Stage,
     /// How often this node has sent the request.
     attempts: u32,
+    /// Whether the last attempt has got status 401.
+    was_unauthorized: bool,
     /// No pause between two attempts ends later. The first attempt sets it.
     repeats_until: Time,
 }
@@ -237,14 +240,22 @@ impl Fetcher {
         let mut unlisted: BTreeMap<_, _> =
             self.open.iter().map(|(ticket, open)| ((open.adapter, open.asked.id), *ticket)).collect();
         let mut added = BTreeMap::new();
-        for Listed { adapter, asked, asked_at } in listed {
+        for Listed { adapter, asked, first } in listed {
             let key = (adapter, asked.id);
             if unlisted.get(&key).is_some_and(|ticket| self.open[ticket].asked == asked) {
                 unlisted.remove(&key);
             } else {
                 added.insert(
                     key,
-                    Open { adapter, asked, asked_at, stage: Stage::New, attempts: 0, repeats_until: Time(0) },
+                    Open {
+                        adapter,
+                        asked,
+                        first,
+                        stage: Stage::New,
+                        attempts: 0,
+                        was_unauthorized: false,
+                        repeats_until: Time(0),
+                    },
                 );
             }
         }
@@ -259,14 +270,17 @@ impl Fetcher {
 
     fn enqueue(&mut self, now: Time, facts: &Facts<'_>, ticket: Ticket) {
         let actor = self.open[&ticket].asked.id.actor;
-        let Open { asked, stage, .. } = &self.open[&ticket];
-        match self.source_for(facts.tables, ticket) {
+        let Open { adapter, asked, stage, .. } = &self.open[&ticket];
+        match source_for(facts.tables, *adapter, asked) {
+            Ok(_) if self.turns.is_closed(now, &asked.question.source) => {
+                self.begin_reporting(now, facts, ticket, Failure::Unreachable.into());
+            }
             Ok(source) if matches!(stage, Stage::New) && facts.tables.mode().is_ok_and(Mode::voters_fetch) => {
-                let pause = copies::stagger(&source, &asked.question, facts.voters, self.identity.node);
+                let pause = copies::stagger(&source.entry, &asked.question, facts.voters, self.identity.node);
                 self.set_stage(ticket, Stage::Paused { until: now.after(pause) });
             }
             Ok(source) => {
-                self.turns.push(&source, actor, ticket);
+                self.turns.push(&source.entry, actor, ticket);
                 self.set_stage(ticket, Stage::Waiting);
             }
             Err(failure) => self.begin_reporting(now, facts, ticket, Err(failure).into()),
@@ -274,76 +288,92 @@ impl Fetcher {
     }
 
     fn fetch(&mut self, now: Time, facts: &Facts<'_>, ticket: Ticket) {
+        let open = self.open.get_mut(&ticket).expect("the caller has the ticket from this map");
         // Members may have changed the source, or removed the actor, while the question waited.
-        let source = match self.source_for(facts.tables, ticket) {
+        let source = match source_for(facts.tables, open.adapter, &open.asked) {
             Ok(source) => source,
             Err(failure) => return self.begin_reporting(now, facts, ticket, Err(failure).into()),
         };
-        let open = self.open.get_mut(&ticket).expect("the caller has the ticket from this map");
-        if open.asked.question.is_write()
-            && open.asked_at.is_some_and(|time| facts.time.since(time) > copies::WRITE_AGE_MAX)
-        {
+        // The pause may have begun after the turn.
+        if self.turns.is_paused(now, &open.asked.question.source) {
+            self.turns.remove(&open.asked.question.source, ticket);
+            return self.enqueue(now, facts, ticket);
+        }
+        let deadline = copies::deadline(&source.options, &open.asked.question, open.first);
+        if deadline.is_some_and(|deadline| facts.time > deadline) {
             return self.begin_reporting(now, facts, ticket, Err(Failure::Interrupted).into());
         }
         if copies::may_have_lost_key(facts.tables, &open.asked).expect("governance has written these tables") {
             return self.begin_reporting(now, facts, ticket, Err(Failure::Interrupted).into());
         }
         if open.attempts == 0 {
-            open.repeats_until = now.after(Duration::from_millis(source.timeout_ms.into()));
+            open.repeats_until = now.after(Duration::from_millis(source.entry.timeout_ms.into()));
         }
         open.attempts += 1;
         open.stage = Stage::Fetching;
         let idempotency_key = copies::idempotency_key(facts.tables, (self.identity.network, open.adapter), &open.asked)
             .expect("governance has written these tables");
         let question = open.asked.question.clone();
-        let fetch = Fetch { source, question, idempotency_key, selects_value: self.selects_values };
+        let fetch = Fetch {
+            source: source.entry,
+            options: source.options,
+            question,
+            deadline,
+            was_unauthorized: open.was_unauthorized,
+            idempotency_key,
+            selects_value: self.selects_values,
+        };
         self.actions.push_back(Action::Fetch(ticket, Box::new(fetch)));
     }
 
     fn on_fetched(&mut self, now: Time, facts: &Facts<'_>, ticket: Ticket, attempt: Attempt) {
         // The question may have closed during its fetch.
         let Some(open) = self.open.get_mut(&ticket) else { return };
+        let source = open.asked.question.source.clone();
+        let was_closed = self.turns.is_closed(now, &source);
+        self.turns.follow_pause(now, &source, &attempt);
+
+        // A new access token has not helped. Voters try longer, because some issuers revoke it when another voter gets one.
+        let is_unauthorized = attempt.status() == 401;
+        let is_futile = is_unauthorized && open.was_unauthorized && !facts.tables.mode().is_ok_and(Mode::voters_fetch);
+        open.was_unauthorized = is_unauthorized;
         match copies::pause(&attempt, open.attempts, facts.entropy[0]) {
-            Some(pause) if pause <= open.repeats_until.since(now) => {
-                self.turns.remove(&open.asked.question.source, ticket);
+            Some(pause) if !is_futile && pause <= open.repeats_until.since(now) => {
+                self.turns.remove(&source, ticket);
                 open.stage = Stage::Paused { until: now.after(pause) };
             }
             _ => self.begin_reporting(now, facts, ticket, attempt),
         }
+        if !was_closed && self.turns.is_closed(now, &source) {
+            self.fail_waiting(now, facts, &source);
+        }
     }
 
-    /// The source of a question, if it allows the question.
-    fn source_for(&self, tables: Tables<'_>, ticket: Ticket) -> Result<SourceEntry, Failure> {
-        let Open { adapter, asked: Asked { id, question }, .. } = &self.open[&ticket];
-        let Ok(Some(source)) = tables.source(&question.source) else { return Err(Failure::SourceUnknown) };
-        if !matches!(tables.actor(&id.actor), Ok(Some(_))) {
-            return Err(Failure::NotAllowed);
+    /// Ends the questions that wait for a source which has asked for a long pause.
+    fn fail_waiting(&mut self, now: Time, facts: &Facts<'_>, source: &str) {
+        // The host sees such a pause anyway, because no connection follows.
+        let warning =
+            format!("the source {source:?} has asked for a long pause, so questions to it fail for up to an hour");
+        self.actions.push_back(Action::Warn(warning));
+        for ticket in self.tickets(|stage| matches!(stage, Stage::Waiting)) {
+            if self.open[&ticket].asked.question.source == source {
+                self.begin_reporting(now, facts, ticket, Failure::Unreachable.into());
+            }
         }
-        let method = match question.method {
-            Method::Get => HttpMethod::Get,
-            Method::Post => HttpMethod::Post,
-            Method::Put => HttpMethod::Put,
-            Method::Delete => HttpMethod::Delete,
-        };
-        // A server that reads no body would take it for the next request.
-        if !question.body.is_empty() && !matches!(method, HttpMethod::Post | HttpMethod::Put) {
-            return Err(Failure::NotAllowed);
-        }
-        if question.key().is_some() && !tables.mode().is_ok_and(Mode::has_keyed_writes) {
-            return Err(Failure::NotAllowed);
-        }
-        let adapter = tables.adapter_name(*adapter).expect("`read_questions` has checked the adapter");
-        if !source.allows(&id.actor, &format!("{}/{}", adapter.as_str(), question.asker), method, question.target()) {
-            return Err(Failure::NotAllowed);
-        }
-        Ok(source)
     }
 
     fn begin_reporting(&mut self, now: Time, facts: &Facts<'_>, ticket: Ticket, attempt: Attempt) {
         let open = self.open.get_mut(&ticket).expect("the caller has the ticket from this map");
-        let is_unknown = open.asked.question.is_write() && copies::is_inconclusive(facts.tables, &open.asked, &attempt);
+        let is_unknown =
+            open.asked.question.is_write() && copies::is_inconclusive(facts, &open.asked, open.first, &attempt);
         let failure = if is_unknown { Some(Failure::Interrupted) } else { attempt.failure };
-        let observation = attempt.observation;
+        let mut observation = attempt.observation;
+        if let Ok(response) = &mut observation
+            && let Some(decimal) = normalised_decimal(&response.body)
+            && takes_normalised_median(facts.tables, &open.asked).expect("governance has written these tables")
+        {
+            response.body = decimal.into();
+        }
         self.turns.remove(&open.asked.question.source, ticket);
         let fetched = Fetched { node: self.identity.node, asked: open.asked.clone(), time: facts.time, observation };
         open.stage =
@@ -417,6 +447,12 @@ impl Reporting {
         self.next_at = Some(now.after(self.pause));
         self.pause = REPORT_INTERVAL_MAX.min(2 * self.pause);
     }
+}
+
+/// Whether the answer to this question is the median of normalised decimals. Other values stay as the server has written them.
+fn takes_normalised_median(tables: Tables<'_>, asked: &Asked) -> Read<bool> {
+    let Some(source) = tables.source(&asked.question.source)? else { return Ok(false) };
+    Ok(source.entry.agreement == Agreement::Median && tables.mode()?.normalises_decimals())
 }
 
 /// How often a node looks for new questions while commits arrive.

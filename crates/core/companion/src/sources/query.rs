@@ -2,9 +2,9 @@
 
 use synod_kv::State;
 use synod_types::codec::field::{List, Text};
-use synod_types::{AdapterId, Decode, DecodeError, Encode, Time, encode_fields, encode_variants};
+use synod_types::{AdapterId, Decode, DecodeError, Encode, encode_fields, encode_variants};
 use synod_worker::Reader;
-use synod_worker::sources::{Asked, QUESTION_FIELD_BYTES_MAX, QUESTIONS_LISTED_MAX};
+use synod_worker::sources::{Asked, FirstAsked, QUESTION_FIELD_BYTES_MAX, QUESTIONS_LISTED_MAX};
 
 use super::selection::{Selected, Selection};
 use crate::companion::Query;
@@ -28,7 +28,7 @@ pub(super) struct Questions(pub(super) Vec<Listed>);
 pub(super) struct Listed {
     pub adapter: AdapterId,
     pub asked: Asked,
-    pub asked_at: Option<Time>,
+    pub first: Option<FirstAsked>,
 }
 
 impl From<SourcesQuery> for Query {
@@ -42,7 +42,7 @@ pub(super) fn answer(reader: &Reader, state: &State, query: &[u8]) -> Result<Vec
         SourcesQuery::Questions => {
             let listed = |(adapter, asked): (_, Asked)| Listed {
                 adapter,
-                asked_at: reader.asked_at(state, adapter, asked.id),
+                first: reader.first_asked(state, adapter, &asked),
                 asked,
             };
             Questions(reader.questions(state).into_iter().map(listed).collect()).to_bytes()
@@ -58,5 +58,5 @@ encode_variants! {
 
 encode_fields! {
     Questions as "questions" { 0: List(QUESTIONS_LISTED_MAX) }
-    Listed { adapter, asked, asked_at }
+    Listed { adapter, asked, first }
 }

@@ -84,7 +84,7 @@ use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder, encode
 use crate::actions::reason::Reason;
 use crate::admission::Admission;
 use crate::context::Env;
-use crate::entries::{Proposers, Role};
+use crate::entries::{Proposers, Role, SourceApproval};
 use crate::format::bounded::Name;
 use crate::proposals::standing::Subject;
 use crate::protocol;
@@ -169,16 +169,23 @@ impl KeyCodec for PolicyKey {
     }
 }
 
-/// The type that a kind's fields are read into, and the function that turns it into an action. Only `set_tee_rule` has two variants.
+/// The type that a kind's fields are read into, and the function that turns it into an action. Only `set_tee_rule` and
+/// `approve_source` have two variants.
 macro_rules! fields {
     (type SetTeeRule, $type:ty) => {
         SetAnyTeeRule
+    };
+    (type ApproveSource, $type:ty) => {
+        SourceApproval
     };
     (type $variant:ident, $type:ty) => {
         $type
     };
     (fn SetTeeRule) => {
         SetAnyTeeRule::into_action
+    };
+    (fn ApproveSource) => {
+        SourceApproval::into_action
     };
     (fn $variant:ident) => {
         Action::$variant
@@ -195,6 +202,9 @@ macro_rules! registry {
             /// [`Self::SetTeeRule`] for the TEEs that its type cannot name. Build it with [`SetAnyTeeRule::into_action`].
             #[serde(rename = "set_tee_rule")]
             SetAnyTeeRule(SetAnyTeeRule),
+            /// [`Self::ApproveSource`] with options. Build it with [`SourceApproval::into_action`].
+            #[serde(rename = "approve_source")]
+            ApproveSourceWithOptions(SourceApproval),
         }
 
         #[derive(serde::Deserialize)]
@@ -237,6 +247,7 @@ macro_rules! registry {
                 match self {
                     $( Self::$variant(_) => ActionKind::$variant, )*
                     Self::SetAnyTeeRule(_) => ActionKind::SetTeeRule,
+                    Self::ApproveSourceWithOptions(_) => ActionKind::ApproveSource,
                 }
             }
 
@@ -254,6 +265,7 @@ macro_rules! registry {
                 match self {
                     $( Self::$variant(action) => action, )*
                     Self::SetAnyTeeRule(action) => action,
+                    Self::ApproveSourceWithOptions(action) => action,
                 }
             }
         }
@@ -266,6 +278,7 @@ macro_rules! registry {
                 match self {
                     $( Self::$variant(action) => action.encode(out), )*
                     Self::SetAnyTeeRule(action) => action.encode(out),
+                    Self::ApproveSourceWithOptions(action) => action.encode(out),
                 }
             }
         }

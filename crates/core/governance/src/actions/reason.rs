@@ -399,6 +399,12 @@ coded! {
             /// The rule that it breaks.
             why: &'static str,
         } => "see `synod proposal submit --help` for the keys of approve_source",
+        /// Nodes could not log in to a source. Only a node's check before the vote returns this.
+        #[error("{why}")]
+        ClientCertificateUnusable {
+            /// What is wrong with the certificate.
+            why: &'static str,
+        } => "get another certificate, and run `synod source credential --certificate` with it",
         /// The network has the adapter `bitcoin`, or would get it.
         #[error("the custody of bitcoin needs co-signatures")]
         CustodyNeedsCosigning => "turn them on first, and keep them: otherwise one broken node could invent a withdrawal",

@@ -3,15 +3,17 @@
 use synod_kv::Tx;
 use synod_types::limits::{SOURCE_BODY_BYTES_MAX, SOURCE_RESPONSE_BYTES_MAX, SOURCE_TIMEOUT_MS_MAX};
 
-use super::{ActionContext, ActionHandler, ActionKind};
+use super::{Action, ActionContext, ActionHandler, ActionKind};
 use crate::actions::reason::Reason;
 use crate::context::Env;
-use crate::entries::{Purpose, SourceEntry, host_and_port, is_plain};
+use crate::entries::{Purpose, SourceApproval, SourceEntry, SourceOptions, host_and_port, is_plain};
 use crate::format::bounded::Name;
 use crate::format::macros::record;
-use crate::limits::{SOURCE_REQUESTS_PER_MINUTE_MAX, SOURCES_MAX};
+use crate::limits::{
+    IDEMPOTENCY_KEY_SECONDS_MAX, IDEMPOTENCY_KEY_SECONDS_MIN, SOURCE_REQUESTS_PER_MINUTE_MAX, SOURCES_MAX,
+};
 use crate::proposals::standing::Subject;
-use crate::protocol::LIFETIMES;
+use crate::protocol::{LIFETIMES, SOURCE_OPTIONS};
 use crate::tables::{Read, SOURCES, Tables};
 
 /// Lets transactions ask a source. It replaces one with the same name.
@@ -25,24 +27,55 @@ record! {
     }
 }
 
-impl ActionHandler for ApproveSource {
+impl SourceApproval {
+    /// The action as it is decoded: [`Action::ApproveSource`] if there are no options.
+    pub fn into_action(self) -> Action {
+        if self.options.is_empty() { Action::ApproveSource(self.entry) } else { Action::ApproveSourceWithOptions(self) }
+    }
+
+    /// Adds a reason for each number that is outside its range.
+    fn check_ranges(&self, body_bytes_max: usize, reasons: &mut Vec<Reason>) {
+        let Self { entry, options } = self;
+        let key_seconds = options.idempotency_key_seconds.unwrap_or(SourceOptions::DEFAULT_KEY_SECONDS);
+        for (what, value, min, max) in [
+            ("response_bytes_max", entry.response_bytes_max, 1, body_bytes_max as u32),
+            ("timeout_ms", entry.timeout_ms, 1, SOURCE_TIMEOUT_MS_MAX),
+            ("requests_per_minute", entry.requests_per_minute, 1, SOURCE_REQUESTS_PER_MINUTE_MAX),
+            ("idempotency_key_seconds", key_seconds, IDEMPOTENCY_KEY_SECONDS_MIN, IDEMPOTENCY_KEY_SECONDS_MAX),
+        ] {
+            if !(min..=max).contains(&value) {
+                let range = format!("from {min} to {max}");
+                reasons.push(Reason::RuleOutOfRange { what, value: value.into(), range });
+            }
+        }
+    }
+}
+
+impl Action {
+    /// The source that this action approves, with or without options.
+    pub fn source_approval(&self) -> Option<SourceApproval> {
+        match self {
+            Self::ApproveSource(entry) => Some(entry.clone().into()),
+            Self::ApproveSourceWithOptions(approval) => Some(approval.clone()),
+            _ => None,
+        }
+    }
+}
+
+impl ActionHandler for SourceApproval {
     fn check(&self, context: &ActionContext<'_>, reasons: &mut Vec<Reason>) -> Read<()> {
-        reasons.extend(self.flaws(context.tables)?.map(|why| Reason::SourceMalformed { why }));
+        let Self { entry, options } = self;
+        let flaws = entry.flaws(context.tables)?.chain(options.flaw(&entry.secrets()));
+        reasons.extend(flaws.map(|why| Reason::SourceMalformed { why }));
         let selects_values = context.tables.mode()?.reports_selected_values();
-        if !selects_values && self.credential.as_ref().is_some_and(|credential| !credential.is_one_header()) {
+        if !options.is_empty() && context.tables.protocol()? < SOURCE_OPTIONS {
+            reasons.push(Reason::KindNeedsProtocol { kind: context.kind, needed: SOURCE_OPTIONS });
+        } else if !selects_values && entry.credential.as_ref().is_some_and(|credential| !credential.is_one_header()) {
             reasons.push(Reason::KindNeedsProtocol { kind: context.kind, needed: LIFETIMES });
         }
         let body_bytes_max = if selects_values { SOURCE_BODY_BYTES_MAX } else { SOURCE_RESPONSE_BYTES_MAX };
-        for (what, value, max) in [
-            ("response_bytes_max", self.response_bytes_max, body_bytes_max as u32),
-            ("timeout_ms", self.timeout_ms, SOURCE_TIMEOUT_MS_MAX),
-            ("requests_per_minute", self.requests_per_minute, SOURCE_REQUESTS_PER_MINUTE_MAX),
-        ] {
-            if !(1..=max).contains(&value) {
-                reasons.push(Reason::RuleOutOfRange { what, value: value.into(), range: format!("from 1 to {max}") });
-            }
-        }
-        match context.tables.source(self.name.as_str())? {
+        self.check_ranges(body_bytes_max, reasons);
+        match context.tables.source(entry.name.as_str())? {
             Some(known) if known == *self => reasons.push(Reason::NothingChanges),
             None if context.tables.sources()?.len() >= SOURCES_MAX => {
                 reasons.push(Reason::TooManyEntries { what: "sources" });
@@ -53,13 +86,31 @@ impl ActionHandler for ApproveSource {
     }
 
     fn apply(&self, _kind: ActionKind, _env: &Env, tx: &mut Tx<'_>) -> Read<()> {
-        SOURCES.put(tx, &self.name.as_str().to_owned(), self);
+        SOURCES.put(tx, &self.entry.name.as_str().to_owned(), self);
         Ok(())
+    }
+
+    fn summary(&self, kind: ActionKind) -> String {
+        self.entry.summary(kind)
+    }
+
+    fn subject(&self, tables: Tables<'_>) -> Read<Subject> {
+        self.entry.subject(tables)
+    }
+}
+
+impl ActionHandler for ApproveSource {
+    fn check(&self, context: &ActionContext<'_>, reasons: &mut Vec<Reason>) -> Read<()> {
+        SourceApproval::from(self.clone()).check(context, reasons)
+    }
+
+    fn apply(&self, kind: ActionKind, env: &Env, tx: &mut Tx<'_>) -> Read<()> {
+        SourceApproval::from(self.clone()).apply(kind, env, tx)
     }
 
     fn summary(&self, _kind: ActionKind) -> String {
         let mut credential = String::from(if self.credential.is_some() { ", with a credential" } else { "" });
-        for secret in self.credential.iter().flat_map(|credential| credential.secrets(&self.origin)) {
+        for secret in self.secrets() {
             if let Purpose::Oauth { token_url, .. } = secret.purpose {
                 credential += &format!(" and access tokens from {:?}", token_url.as_str());
             }

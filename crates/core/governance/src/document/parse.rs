@@ -67,7 +67,7 @@ struct Parsed {
     #[serde(default)]
     chips: Vec<Spanned<crate::entries::ChipList>>,
     #[serde(default)]
-    source: Vec<Spanned<crate::entries::SourceEntry>>,
+    source: Vec<Spanned<crate::entries::SourceApproval>>,
     #[serde(default)]
     policies: BTreeMap<Spanned<String>, NamedPolicy>,
     #[serde(default)]
@@ -357,7 +357,7 @@ impl Reader<'_> {
         }
         for (place, source) in parsed.source.into_iter().enumerate() {
             self.document.places.insert(Location::Source(place), source.span().start);
-            self.document.constitution.sources.push(source.into_inner());
+            self.document.constitution.add_source(source.into_inner());
         }
         self.voting(parsed.policies, parsed.proposers, parsed.auto_votes);
         let (settings, constitution) = (parsed.settings, &mut self.document.constitution);

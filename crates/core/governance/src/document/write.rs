@@ -124,6 +124,13 @@ impl Writer<'_> {
             self.key("timeout_ms", &source.timeout_ms);
             self.key("requests_per_minute", &source.requests_per_minute);
             self.key("agreement", &source.agreement);
+            if let Some(options) = constitution.source_options.get(&source.name) {
+                self.key_if("idempotency_key_seconds", options.idempotency_key_seconds.as_ref());
+                self.key_if("content_type", options.content_type.as_ref());
+                if !options.headers.is_empty() {
+                    self.key("headers", &options.headers);
+                }
+            }
             self.key_if("credential", source.credential.as_ref().map(crate::entries::Shown).as_ref());
             self.line(&format!("roots = [{}]", source.roots.iter().map(value).collect::<Vec<_>>().join(", ")));
         }

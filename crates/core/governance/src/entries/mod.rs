@@ -11,6 +11,8 @@ mod proposal;
 mod quorums;
 mod settings;
 mod source;
+mod source_approval;
+mod source_options;
 mod standing;
 
 pub use accountability::{Challenge, Consequence, Consequences, Conviction, EncodedProof, KeyRenewals, Lease};
@@ -33,5 +35,7 @@ pub use settings::{
     shares_needed,
 };
 pub use source::{Agreement, HttpMethod, SourceEntry};
+pub use source_approval::SourceApproval;
+pub use source_options::{PlainHeaders, SourceOptions};
 pub use standing::{AutoVote, RuleRecord};
 pub use synod_attest::{Platform, TcbStatus, Tee};

@@ -1,9 +1,10 @@
 //! A source: an HTTPS service that transactions may ask.
 
-use synod_types::ActorId;
+use synod_crypto::Certificate;
+use synod_types::{ActorId, Time};
 
 use crate::entries::CertificateDer;
-use crate::entries::credential::{self, Credential};
+use crate::entries::credential::{self, Credential, Purpose, Secret};
 use crate::entries::origin::is_plain;
 use crate::format::bounded::{List, Name};
 use crate::format::macros::{record, tagged};
@@ -27,13 +28,13 @@ record! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub actors: Option<List<ActorId, SOURCE_RULES_MAX>>,
         /// The largest body of a response, also once it is unpacked.
-        #[serde(default = "default::<16_384>")]
+        #[serde(default = "default::<RESPONSE_BYTES>")]
         pub response_bytes_max: u32,
         /// How long connection and response may take together, and for how long a node repeats a request.
-        #[serde(default = "default::<10_000>")]
+        #[serde(default = "default::<TIMEOUT_MS>")]
         pub timeout_ms: u32,
         /// How many requests each node sends at most, evenly spaced.
-        #[serde(default = "default::<600>")]
+        #[serde(default = "default::<REQUESTS_PER_MINUTE>")]
         pub requests_per_minute: u32,
         /// What must agree where several nodes fetch.
         #[serde(default)]
@@ -77,11 +78,16 @@ tagged! {
     }
 }
 
-const fn default<const VALUE: u32>() -> u32 {
+// The defaults of documents.
+pub(super) const RESPONSE_BYTES: u32 = 16_384;
+pub(super) const TIMEOUT_MS: u32 = 10_000;
+pub(super) const REQUESTS_PER_MINUTE: u32 = 600;
+
+pub(super) const fn default<const VALUE: u32>() -> u32 {
     VALUE
 }
 
-fn only_get() -> List<HttpMethod, 4> {
+pub(super) fn only_get() -> List<HttpMethod, 4> {
     List::new(vec![HttpMethod::Get]).expect("one is fewer than four")
 }
 
@@ -99,6 +105,31 @@ impl SourceEntry {
             && self.methods.contains(&method)
             && self.askers.iter().map(Name::as_str).any(covers_asker)
             && self.actors.as_ref().is_none_or(|actors| actors.contains(actor))
+    }
+
+    /// Whether a request may change something at the source.
+    pub fn allows_writes(&self) -> bool {
+        self.methods.iter().any(|method| *method != HttpMethod::Get)
+    }
+
+    /// The secrets in its credential.
+    pub fn secrets(&self) -> Vec<Secret> {
+        self.credential.as_ref().map(|credential| credential.secrets(&self.origin)).unwrap_or_default()
+    }
+
+    /// The TLS client certificate, and then its issuers. This omits malformed ones, for which governance refuses the approval.
+    pub fn client_certificates(&self) -> Vec<Certificate> {
+        for secret in self.secrets() {
+            if let Purpose::Certificate(chain) = secret.purpose {
+                return chain.iter().flat_map(CertificateDer::read).collect();
+            }
+        }
+        Vec::new()
+    }
+
+    /// When the first of the [client certificates](Self::client_certificates) expires.
+    pub fn client_expiry(&self) -> Option<Time> {
+        self.client_certificates().iter().map(Certificate::valid_until).min()
     }
 }
 

@@ -62,6 +62,7 @@ fn full() -> Constitution {
         operator_keys: Default::default(),
         firmware: Default::default(),
         sources: Default::default(),
+        source_options: Default::default(),
         protocol: None,
         inherited_ids: BTreeMap::new(),
         share_keys: [(a.id(), node("share", a.id()).public_key)].into(),

@@ -4,6 +4,7 @@ use synod_governance::document::{Document, to_toml};
 use synod_governance::entries::AdapterEntry;
 use synod_governance::protocol::{SHARED_WORK, WIDE_AREA};
 use synod_governance::*;
+use synod_types::{Decode, Encode};
 
 use crate::world::*;
 
@@ -96,4 +97,85 @@ fn several_secrets_need_protocol_6() {
     assert_eq!(world.decide(&[&org], vec![approval(&org, &lines)]), Status::Accepted);
     let shown = Constitution::from_state(&world.state).unwrap().unwrap();
     assert_eq!(Document::parse(&to_toml(&shown)).unwrap().constitution(), &shown);
+}
+
+#[test]
+fn options_need_protocol_7_and_end_with_their_approval() {
+    let org = Org::new("Alpha");
+    let mut world = network(&org, 7);
+    for option in ["idempotency_key_seconds = 10", "content_type = 'text/xml'", "headers = { SOAPAction = '\"\"' }", ""]
+    {
+        let action = approval(&org, option);
+        if !option.is_empty() {
+            assert!(refusal(&mut network(&org, 6), &org, action.clone()).contains("protocol 7"));
+        }
+        assert_eq!(serde_json::from_str::<Action>(&serde_json::to_string(&action).unwrap()).unwrap(), action);
+        assert_eq!(world.decide(&[&org], vec![action.clone()]), Status::Accepted);
+        let shown = Constitution::from_state(&world.state).unwrap().unwrap();
+        assert_eq!(shown.source_approvals().next(), action.source_approval());
+        assert_eq!(Document::parse(&to_toml(&shown)).unwrap().constitution(), &shown);
+    }
+}
+
+#[test]
+fn flawed_options_are_refused_with_their_reason() {
+    let org = Org::new("Alpha");
+    let mut world = network(&org, 7);
+    for (change, reason) in [
+        ("idempotency_key_seconds = 9", "from 10 to"),
+        ("idempotency_key_seconds = 3600000", "from 10 to"),
+        ("content_type = 'xml'", "media type"),
+        ("content_type = 'Content-Type: text/xml'", "media type"),
+        ("headers = { Content-Type = 'text/xml' }", "belongs in content_type"),
+        ("headers = { Authorization = 'Bearer a' }", "public"),
+        ("headers = { X-Api-Key = 'a' }", "public"),
+        (
+            "content_type = 'multipart/form-data; boundary=a'\n\
+             credential.a = { origin = 'https://a.example', purpose = { query = 'key' }, encrypted = '00' }",
+            "multipart",
+        ),
+        ("headers = { HOST = 'b.example' }", "names of its headers"),
+        ("headers = { Idempotency-Key = 'a' }", "names of its headers"),
+        ("headers = { 'a: b' = 'c' }", "names of its headers"),
+        ("headers = { a = 'é' }", "ASCII"),
+        ("headers = { a = '1', A = '2' }", "twice"),
+        ("headers = { X-Key = '1' }\ncredential = { header = 'x-key', encrypted = '00' }", "twice"),
+    ] {
+        let refused = refusal(&mut world, &org, approval(&org, change));
+        assert!(refused.contains(reason), "{change}: {refused}");
+    }
+    assert!(toml::from_str::<entries::PlainHeaders>(r#"a = "b\r\nhost: c""#).is_err());
+}
+
+#[test]
+fn writes_without_a_stated_lifetime_cause_a_warning() {
+    let org = Org::new("Alpha");
+    let mut world = network(&org, 7);
+    for (change, expected) in
+        [("", false), ("methods = ['PUT']", true), ("methods = ['PUT']\nidempotency_key_seconds = 600", false)]
+    {
+        world.decide(&[&org], vec![approval(&org, change)]);
+        let warnings = Constitution::from_state(&world.state).unwrap().unwrap().warnings();
+        assert_eq!(warnings.contains(&Warning::KeyLifetimeUnstated(name("rates"))), expected, "{change}");
+    }
+}
+
+#[test]
+fn an_approval_has_one_stored_form() {
+    let org = Org::new("Alpha");
+    let plain = approval(&org, "").source_approval().unwrap();
+    let entry = plain.entry.to_bytes();
+    assert_eq!(plain.to_bytes(), entry);
+
+    let with_options = |options: &[u8]| [&b"\x30\0\0\0\0\x02"[..], &entry, options].concat();
+    let action = approval(&org, "idempotency_key_seconds = 16\ncontent_type = 'a/b'\nheaders = { C = 'd' }");
+    let bytes = with_options(b"\x01\x10\0\0\0\x01\x03\0\0\0a/b\x01\0\0\0\x01\0\0\0C\x01\0\0\0d");
+    assert_eq!(action.to_bytes(), bytes);
+    assert_eq!(Action::from_bytes(&bytes), Ok(action));
+    assert!((0..bytes.len()).all(|size| Action::from_bytes(&bytes[..size]).is_err()));
+
+    let repeated_header = [&b"\0\0\x02\0\0\0"[..], &b"\x01\0\0\0a".repeat(4)].concat();
+    for options in [&[0; 6][..], &repeated_header] {
+        assert!(Action::from_bytes(&with_options(options)).is_err());
+    }
 }

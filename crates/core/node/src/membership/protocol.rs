@@ -4,7 +4,6 @@
 //! number, nor the decision, unless all listed nodes are connected and know it. That affects when a decision is executed, not its
 //! result. So only co-signers that take turns repeat the check, because their leader may lie.
 
-use synod_governance::entries::HttpMethod;
 use synod_governance::protocol::{FIRST, LATEST, LIFETIMES};
 use synod_governance::statement::proposed;
 use synod_governance::{Action, Refused, SetProtocol, Tables, check_platforms};
@@ -60,5 +59,5 @@ fn skips_protocol_6(actions: &[Action]) -> bool {
 
 fn has_source_with_writes(tables: Tables<'_>) -> Result<bool, Refused> {
     let sources = tables.sources()?;
-    Ok(sources.iter().any(|source| source.methods.iter().any(|method| *method != HttpMethod::Get)))
+    Ok(sources.iter().any(|source| source.entry.allows_writes()))
 }

@@ -13,7 +13,7 @@ use synod_companion::sources::SourcesQuery;
 use synod_companion::{Objection, Query};
 use synod_governance::bounded::Name;
 use synod_governance::document::{Change, dry_run};
-use synod_governance::entries::BondRule;
+use synod_governance::entries::{BondRule, SourceEntry};
 use synod_governance::protocol::LIFETIMES;
 use synod_governance::statement::{proposal_digest, proposed};
 use synod_governance::{
@@ -72,7 +72,14 @@ pub fn refusal(service: &Service, request: &[u8]) -> Option<Reply> {
 }
 
 fn is_for_adapters(action: &Action) -> bool {
-    matches!(action, Action::SetAdapter(_) | Action::SetBond(_) | Action::SettleBitcoin(_) | Action::ApproveSource(_))
+    matches!(
+        action,
+        Action::SetAdapter(_)
+            | Action::SetBond(_)
+            | Action::SettleBitcoin(_)
+            | Action::ApproveSource(_)
+            | Action::ApproveSourceWithOptions(_)
+    )
 }
 
 fn refusal_of_proposal(service: &Service, body: &ProposalBody) -> Read<Option<Reply>> {
@@ -91,12 +98,13 @@ fn refusal_of_proposal(service: &Service, body: &ProposalBody) -> Read<Option<Re
                 | Reason::BondTermsRefused { .. }
                 | Reason::SettlementRefused { .. }
                 | Reason::AskerRefused { .. }
+                | Reason::ClientCertificateUnusable { .. }
         )
     };
     Ok(reasons.iter().any(is_adapters).then(|| governance_refusal(&Refused::Actions { reasons })))
 }
 
-/// The adapters' reasons against the settings, the rules for bonds, the settlements and the askers in these actions.
+/// The adapters' reasons against the settings, the rules for bonds, the settlements and the sources in these actions.
 fn refused(service: &Service, tables: Tables<'_>, actions: &[Action]) -> Read<Vec<ActionReason>> {
     let worker = &service.committed.worker;
     let protocol = tables.protocol()?;
@@ -115,9 +123,8 @@ fn refused(service: &Service, tables: Tables<'_>, actions: &[Action]) -> Read<Ve
                 ask(worker, CustodyQuery::Settlement(orders.clone()).into())
                     .map(|why| Reason::SettlementRefused { why })
             }
-            Action::ApproveSource(source) => {
-                source.askers.iter().find_map(|asker| reason_against_asker(worker, asker.as_str(), actions))
-            }
+            Action::ApproveSource(source) => reason_against_source(service, source, actions),
+            Action::ApproveSourceWithOptions(source) => reason_against_source(service, &source.entry, actions),
             _ => None,
         };
         if let Some(reason) = reason {
@@ -125,6 +132,17 @@ fn refused(service: &Service, tables: Tables<'_>, actions: &[Action]) -> Read<Ve
         }
     }
     Ok(reasons)
+}
+
+/// The certificate is not checked by governance itself, whose results must not depend on the version of a TLS library.
+fn reason_against_source(service: &Service, source: &SourceEntry, actions: &[Action]) -> Option<Reason> {
+    if let Some(certificate) = source.client_certificates().first()
+        && let Some(why) = certificate.flaw_for_clients(service.committed.calendar.now())
+    {
+        return Some(Reason::ClientCertificateUnusable { why });
+    }
+    let worker = &service.committed.worker;
+    source.askers.iter().find_map(|asker| reason_against_asker(worker, asker.as_str(), actions))
 }
 
 fn reason_against_settings(service: &Service, action: &SetAdapter, protocol: u32) -> Option<Reason> {

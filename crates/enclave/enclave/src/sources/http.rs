@@ -8,7 +8,7 @@ use synod_transport::{HttpResponse, ResponseDecoder, ResponseError, ResponseLimi
 use synod_types::Time;
 use synod_worker::Method;
 use synod_worker::sources::Failure;
-use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
+use tokio::io::{AsyncBufRead, AsyncBufReadExt};
 use zeroize::Zeroizing;
 
 pub type SecretBytes = Zeroizing<Vec<u8>>;
@@ -22,8 +22,10 @@ pub struct Request<'r> {
     /// Further parameters of the query, with encoded values.
     pub parameters: Vec<(String, SecretBytes)>,
     pub headers: Vec<(String, SecretBytes)>,
-    pub content_type: &'static str,
+    pub content_type: &'r str,
     pub body: SecretBytes,
+    /// The date after which the request must not be sent.
+    pub deadline: Option<Time>,
 }
 
 impl<'r> Request<'r> {
@@ -37,16 +39,27 @@ impl<'r> Request<'r> {
             headers: Vec::new(),
             content_type,
             body: Vec::new().into(),
+            deadline: None,
+        }
+    }
+
+    /// Adds headers that are no secrets.
+    pub fn add_plain_headers<'h>(&mut self, headers: impl Iterator<Item = (&'h str, &'h str)>) {
+        for (name, value) in headers {
+            self.headers.push((name.into(), value.as_bytes().to_vec().into()));
         }
     }
 
     /// Copies each secret only once, into a buffer that is wiped.
     pub fn to_bytes(&self) -> SecretBytes {
-        let mut head = format!(
-            " HTTP/1.1\r\nhost: {}\r\nuser-agent: synod\r\naccept: application/json, */*;q=0.1\r\n\
-             accept-encoding: identity\r\nconnection: close\r\n",
-            self.origin.trim_start_matches("https://")
-        );
+        let host = self.origin.trim_start_matches("https://");
+        // With `Connection: close`, some servers would end the body by closing the socket, which the host could do too.
+        let mut head = format!(" HTTP/1.1\r\nhost: {host}\r\naccept-encoding: identity\r\n");
+        for (name, default) in [("user-agent", "synod"), ("accept", "application/json, */*;q=0.1")] {
+            if !self.headers.iter().any(|(chosen, _)| chosen.eq_ignore_ascii_case(name)) {
+                head += &format!("{name}: {default}\r\n");
+            }
+        }
         if matches!(self.method, Method::Post | Method::Put) {
             head += &format!("content-type: {}\r\ncontent-length: {}\r\n", self.content_type, self.body.len());
         }
@@ -83,13 +96,13 @@ pub fn retry_after(response: &HttpResponse, now: Time) -> Option<Duration> {
     };
     Some(match httpdate::parse_http_date(value) {
         Ok(date) => date.duration_since(UNIX_EPOCH + now.since(Time(0))).unwrap_or_default(),
-        Err(_) => Duration::from_secs(value.parse().unwrap_or(0)),
+        // The RFC has only whole seconds, but Shopify sends `2.0`.
+        Err(_) => Duration::try_from_secs_f64(value.parse().unwrap_or(0.0)).unwrap_or_default(),
     })
 }
 
 /// Reads a response. A body without a length needs the end of TLS, so that the host cannot cut it short.
-pub async fn response(stream: impl AsyncRead + Unpin, bytes_max: usize) -> Result<HttpResponse, Failure> {
-    let mut input = BufReader::new(stream);
+pub async fn response(mut input: impl AsyncBufRead + Unpin, bytes_max: usize) -> Result<HttpResponse, Failure> {
     let limits = ResponseLimits { headers_max: RESPONSE_HEADERS_MAX, body_bytes_max: bytes_max };
     let mut decoder = ResponseDecoder::new(limits).accepting_gzip();
     while !decoder.is_complete() {
@@ -130,6 +143,9 @@ mod tests {
     async fn each_form_of_a_pause_is_read() {
         for (status, header, seconds) in [
             (429, "Retry-After: 7", Some(7)),
+            (429, "Retry-After: 2.0", Some(2)),
+            (429, "Retry-After: -1", Some(0)),
+            (429, "Retry-After: NaN", Some(0)),
             (503, "retry-after: Thu, 01 Jan 1970 00:01:00 GMT", Some(50)),
             (503, "retry-after: Thu, 01 Jan 1970 00:00:01 GMT", Some(0)),
             (503, "retry-after: soon", Some(0)),

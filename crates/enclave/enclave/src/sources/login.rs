@@ -4,6 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use percent_encoding::percent_decode_str;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use synod_companion::Fetch;
 use synod_governance::entries::{Purpose, Secret, SourceEntry};
 use synod_ledger::ServiceIdentity;
 use synod_threshold::CredentialUse;
@@ -20,7 +21,7 @@ impl Login {
     /// A secret is encrypted to one of the `identities` of the service.
     pub fn decrypt(source: &SourceEntry, identities: &[impl AsRef<ServiceIdentity>]) -> Result<Self, Failure> {
         let mut decrypted = Vec::new();
-        for secret in source.credential.iter().flat_map(|credential| credential.secrets(&source.origin)) {
+        for secret in source.secrets() {
             let place = CredentialUse { origin: source.origin.as_str(), header: &secret.purpose.binding() };
             let mut keys = identities.iter().rev().map(|identity| identity.as_ref().key());
             let value = keys.find_map(|key| place.decrypt(key, &secret.encrypted));
@@ -41,8 +42,10 @@ impl Login {
     }
 
     /// Whether the asker has set a secret parameter itself. The server could then answer from the asker's own account.
-    pub fn is_shadowed_by(&self, target: &str) -> bool {
-        target.split(['?', '&', ';']).skip(1).any(|pair| {
+    pub fn is_shadowed_by(&self, Fetch { question, options, .. }: &Fetch) -> bool {
+        let form = String::from_utf8_lossy(if options.posts_forms() { &question.body } else { &[] });
+        let query = question.target().split(['?', '&', ';']).skip(1);
+        query.chain(form.split(['&', ';']).map(str::trim)).any(|pair| {
             let name = percent_decode_str(pair.split_once('=').map_or(pair, |(name, _)| name)).decode_utf8_lossy();
             let mut purposes = self.0.iter().map(|(secret, _)| &secret.purpose);
             purposes.any(|purpose| matches!(purpose, Purpose::Query(own) if own.as_str().eq_ignore_ascii_case(&name)))

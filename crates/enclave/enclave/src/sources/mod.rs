@@ -5,6 +5,7 @@ mod http;
 mod login;
 mod oauth;
 mod tls;
+mod token_cache;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use synod_jail::WorkerHandle;
 use synod_ledger::ServiceIdentity;
 use synod_transport::{Calendar, Connections, HttpResponse, Lock};
 use synod_worker::sources::{Failure, Response};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 
 use self::echo::echoes;
 use self::http::Request;
@@ -46,18 +47,23 @@ impl Sources {
         let source = &fetch.source;
         let identities = self.identities.lock().clone();
         let login = Login::decrypt(source, &identities)?;
-        if login.is_shadowed_by(fetch.question.target()) {
+        if login.is_shadowed_by(fetch) {
             return Err(Failure::NotAllowed.into());
         }
-        let client = Client { connections: &self.connections, source, login, now: self.calendar.now() };
-        let exchange = timeout(Duration::from_millis(source.timeout_ms.into()), self.exchange(&client, fetch));
+        let gives_up_at = Instant::now() + Duration::from_millis(source.timeout_ms.into());
+        let Self { connections, calendar, .. } = self;
+        let client = Client { connections, source, options: &fetch.options, login, calendar, gives_up_at };
+        // This polls the exchange first, so that the client can log a server's silence.
+        let exchange = timeout_at(gives_up_at, self.exchange(&client, fetch));
         let (bearer, certificate, response) = exchange.await.map_err(|_| Failure::TimedOut)??;
 
         let status = response.status;
-        // Even a new token can be stale: some issuers revoke it when another voter gets one.
-        let has_stale_token = status == 401 && bearer.is_some();
-        let retry_after =
-            http::retry_after(&response, self.calendar.now()).or(has_stale_token.then_some(Duration::ZERO));
+        let mut retry_after = http::retry_after(&response, calendar.now());
+        match &bearer {
+            Some(bearer) if status == 401 => retry_after = retry_after.max(Some(bearer.note_refusal())),
+            Some(bearer) if status < 300 => bearer.note_success(fetch.was_unauthorized),
+            _ => {}
+        }
         let has_echo = |text: &[u8]| {
             client.login.is_echoed_in(text) || bearer.as_ref().is_some_and(|bearer| echoes(text, &bearer.header))
         };
@@ -78,18 +84,18 @@ impl Sources {
         client: &Client<'_>,
         fetch: &Fetch,
     ) -> Result<(Option<Bearer>, Bytes, HttpResponse), Attempt> {
-        let Fetch { source, question, idempotency_key, .. } = fetch;
+        let Fetch { source, options, question, idempotency_key, .. } = fetch;
         let bearer = self.tokens.bearer(client).await?;
         let mut request = Request::new(question.method, source.origin.as_str(), question.target());
         request.body = question.body.to_vec().into();
+        request.deadline = fetch.deadline;
+        if let Some(content_type) = &options.content_type {
+            request.content_type = content_type.as_str();
+        }
+        request.add_plain_headers(options.headers.iter());
         request.headers.push(("idempotency-key".into(), idempotency_key.clone().into_bytes().into()));
         request.headers.extend(bearer.iter().map(|bearer| ("authorization".into(), bearer.header.clone())));
         let (certificate, response) = client.send(request, source.response_bytes_max as usize).await?;
-        if let Some(bearer) = &bearer
-            && response.status == 401
-        {
-            bearer.discard().await;
-        }
         Ok((bearer, certificate, response))
     }
 

@@ -22,24 +22,24 @@ use zeroize::Zeroizing;
 
 use super::http::{Request, SecretBytes, form_encoded, retry_after};
 use super::tls::Client;
+use super::token_cache::{Token, TokenCache};
 
-/// The tokens of a node, by the encrypted client secret. Requests wait for each other, so that they share one new token.
+/// The tokens of a node, by the encrypted client secret.
 #[derive(Default)]
-pub struct Tokens(Lock<BTreeMap<Vec<u8>, Slot>>);
+pub struct Tokens(Lock<BTreeMap<Vec<u8>, Arc<Slot>>>);
 
-type Slot = Arc<Mutex<Option<Token>>>;
-
-struct Token {
-    /// The value of the header `Authorization`.
-    header: SecretBytes,
-    renewed_at: Instant,
+#[derive(Default)]
+struct Slot {
+    /// Requests wait for each other here, so that they share one new token.
+    turn: Mutex<()>,
+    cache: Lock<TokenCache>,
 }
 
 /// A token in use.
 pub struct Bearer {
     /// The value of the header `Authorization`.
     pub header: SecretBytes,
-    slot: Slot,
+    slot: Arc<Slot>,
 }
 
 /// How a client sends its secret (section 2.3.1). Servers must accept the first, but some know only the second.
@@ -55,15 +55,25 @@ impl Tokens {
         let found = client.login.0.iter().find(|(secret, _)| matches!(secret.purpose, Purpose::Oauth { .. }));
         let Some((secret, value)) = found else { return Ok(None) };
         let slot = self.slot(secret);
-        let mut kept = Arc::clone(&slot).lock_owned().await;
-        if let Some(token) = kept.as_ref().filter(|token| Instant::now() < token.renewed_at) {
-            return Ok(Some(Bearer { header: token.header.clone(), slot }));
+        let _turn = slot.turn.lock().await;
+        let is_due = slot.cache.lock().begin_request(Instant::now());
+        let mut failed = None;
+        if is_due {
+            match request_token(client, &secret.purpose, value, &slot.cache).await {
+                Ok(token) => slot.cache.lock().note_token(Instant::now(), token),
+                Err(attempt) => failed = Some(attempt),
+            }
         }
-        let token = kept.insert(request_token(client, &secret.purpose, value).await?);
-        Ok(Some(Bearer { header: token.header.clone(), slot }))
+        let cache = slot.cache.lock();
+        let now = Instant::now();
+        match (cache.header(now), failed) {
+            (Some(header), _) => Ok(Some(Bearer { header: header.clone(), slot: Arc::clone(&slot) })),
+            (None, Some(attempt)) => Err(attempt),
+            (None, None) => Err(Attempt { retry_after: Some(cache.wait(now)), ..Failure::Unreachable.into() }),
+        }
     }
 
-    fn slot(&self, secret: &Secret) -> Slot {
+    fn slot(&self, secret: &Secret) -> Arc<Slot> {
         let mut slots = self.0.lock();
         // Then most of them are for secrets that members have replaced.
         if slots.len() > 2 * SOURCES_MAX {
@@ -74,21 +84,42 @@ impl Tokens {
 }
 
 impl Bearer {
-    /// Forgets a token that the source has refused.
-    pub async fn discard(&self) {
-        self.slot.lock().await.take_if(|token| token.header == self.header);
+    /// See [`TokenCache::note_refusal`].
+    pub fn note_refusal(&self) -> Duration {
+        self.slot.cache.lock().note_refusal(Instant::now(), &self.header)
+    }
+
+    /// See [`TokenCache::note_success`].
+    pub fn note_success(&self, was_unauthorized: bool) {
+        self.slot.cache.lock().note_success(was_unauthorized);
     }
 }
 
-async fn request_token(client: &Client<'_>, purpose: &Purpose, secret: &[u8]) -> Result<Token, Attempt> {
+async fn request_token(
+    client: &Client<'_>,
+    purpose: &Purpose,
+    secret: &[u8],
+    cache: &Lock<TokenCache>,
+) -> Result<Token, Attempt> {
     for authentication in [Authentication::Basic, Authentication::InBody] {
-        let request = token_request(purpose, secret, authentication).ok_or(Failure::CredentialUnusable)?;
-        let (_, response) = client.send(request, TOKEN_RESPONSE_BYTES_MAX).await.map_err(|failure| match failure {
-            Failure::TooLarge => Failure::Unreachable,
-            other => other,
-        })?;
+        let mut request = token_request(purpose, secret, authentication).ok_or(Failure::CredentialUnusable)?;
+        if request.origin == client.source.origin.as_str() {
+            // The token must come as JSON, whatever the source's other paths send.
+            let headers = client.options.headers.iter();
+            request.add_plain_headers(headers.filter(|(name, _)| !name.eq_ignore_ascii_case("accept")));
+        }
+        let response = match client.send(request, TOKEN_RESPONSE_BYTES_MAX).await {
+            Ok((_, response)) => response,
+            Err(Failure::TooLarge) => return Err(Failure::Unreachable.into()),
+            Err(failure @ (Failure::Interrupted | Failure::TimedOut)) => return Err(failure.into()),
+            Err(failure) => {
+                cache.lock().note_unsent_request();
+                return Err(failure.into());
+            }
+        };
         if matches!(response.status, 429 | 503) {
-            let pause = retry_after(&response, client.now).unwrap_or_default();
+            let pause = retry_after(&response, client.calendar.now()).unwrap_or_default();
+            cache.lock().note_busy_issuer(Instant::now(), pause);
             return Err(Attempt { retry_after: Some(pause), ..Failure::Unreachable.into() });
         }
         if let Some(token) = read_token(&Zeroizing::new(response.body)) {
@@ -100,6 +131,7 @@ async fn request_token(client: &Client<'_>, purpose: &Purpose, secret: &[u8]) ->
             tracing::warn!(
                 source = client.source.name.as_str(),
                 status = response.status,
+                hint = "check the client's ID, secret, scope and audience",
                 "the token URL of a source has given no bearer token"
             );
             break;
@@ -142,10 +174,11 @@ fn read_token(body: &[u8]) -> Option<Token> {
         return None;
     }
     let seconds = fields.get("expires_in").and_then(|value| value.as_u64().or_else(|| value.as_str()?.parse().ok()));
-    let lifetime = seconds.map_or(TOKEN_AGE_MAX, Duration::from_secs).min(TOKEN_AGE_MAX);
+    // A token that expires at once would be useless, so 0 can only mean that it has no expiry.
+    let lifetime = seconds.filter(|seconds| *seconds > 0).map_or(TOKEN_AGE_MAX, Duration::from_secs).min(TOKEN_AGE_MAX);
     // A token should not expire on its way to the source.
-    let renewed_at = Instant::now() + lifetime * 9 / 10;
-    Some(Token { header: [b"Bearer ", token.as_bytes()].concat().into(), renewed_at })
+    let used_until = Instant::now() + lifetime * 9 / 10;
+    Some(Token { header: [b"Bearer ", token.as_bytes()].concat().into(), used_until })
 }
 
 /// The largest response of a token URL, in bytes: several long JSON Web Tokens fit.

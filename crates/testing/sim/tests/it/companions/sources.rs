@@ -1,19 +1,22 @@
+mod keys;
+mod pauses;
+
 use std::time::Duration;
 
 use bytes::Bytes;
 use serde_json::json;
 use synod_companion::{Action, AnswerRefused, Attempt, Event, Ticket};
-use synod_governance::entries::{ActorEntry, SourceEntry};
+use synod_governance::entries::{ActorEntry, SourceApproval};
 use synod_kv::{Map, State};
 use synod_sim::consortium::ACTORS;
 use synod_sim::swarm::RuleSet;
 use synod_types::{ActorId, Encode};
 use synod_worker::Method;
-use synod_worker::sources::{Failure, Question, Report, Response, ask, record_time};
+use synod_worker::sources::{Failure, Question, Report, Response, ask_and_record};
 
 use super::{Driver, SECOND, built_in, only};
 
-const SOURCES: Map<String, SourceEntry> = Map::from_static("gov.sources");
+const SOURCES: Map<String, SourceApproval> = Map::from_static("gov.sources");
 const PROTOCOL: Map<(), u32> = Map::from_static("gov.protocol");
 
 const CURRENT: Event = Event::CaughtUp { is_current: true };
@@ -27,13 +30,18 @@ fn leader(requests_per_minute: u32) -> Driver {
 
 fn node(rules: RuleSet, requests_per_minute: u32) -> Driver {
     let mut driver = Driver::new(built_in("sources"), synod_log::kit(), rules);
+    approve(&mut driver, "requests_per_minute", requests_per_minute.into());
+    driver
+}
+
+/// Approves the source `prices`, with one further key.
+fn approve(driver: &mut Driver, key: &str, value: serde_json::Value) {
     let source = json!({
         "name": "prices", "origin": "https://prices.example", "paths": ["/"], "askers": ["log"], "roots": [],
-        "methods": ["GET", "POST", "DELETE"], "requests_per_minute": requests_per_minute,
+        "methods": ["GET", "POST", "DELETE"], key: value,
     });
     let source = serde_json::from_str(&source.to_string()).unwrap();
     driver.govern(|tx| SOURCES.put(tx, &"prices".to_owned(), &source));
-    driver
 }
 
 /// Commits a question of the actor with this number. Its path is that number.
@@ -52,8 +60,7 @@ fn put_request(driver: &mut Driver, actor: usize, source: &str, method: Method, 
         token: Bytes::new(),
     };
     driver.execute(driver.consortium.actors[actor], |tx, context| {
-        ask(tx, "log", context, question).unwrap();
-        record_time(tx, "log", context);
+        ask_and_record(tx, "log", context, &question).unwrap();
     });
 }
 
@@ -280,7 +287,7 @@ fn a_busy_server_gets_the_same_key_again() {
         assert!((5..=8).contains(&keys.len()) && keys.iter().all(|key| *key == keys[0] && key.len() == 36), "{keys:?}");
         assert_eq!(failure, Some(Failure::ServerRefused));
     }
-    for (pause, count) in [(6 * SECOND, 2), (Duration::MAX, 1)] {
+    for (pause, count) in [(6 * SECOND, 2), (60 * SECOND, 1)] {
         let (keys, _) =
             send(&mut leader(600), Method::Get, "/", || Attempt { retry_after: Some(pause), ..response(429) });
         assert_eq!(keys.len(), count);
@@ -298,21 +305,16 @@ fn a_write_is_refused_only_if_every_copy_would_be() {
 }
 
 #[test]
-fn a_write_is_not_sent_once_its_key_may_be_forgotten() {
-    for (method, hours, expected) in [
-        (Method::Post, 11, (1, None)),
-        (Method::Post, 13, (0, Some(Failure::Interrupted))),
-        (Method::Get, 13, (1, None)),
-    ] {
+fn only_a_median_has_normalised_decimals() {
+    for (agreement, protocol, expected) in [("median", 7, "0.50"), ("median", 6, ".50"), ("equal", 7, ".50")] {
         let mut driver = leader(600);
-        put_request(&mut driver, 0, "prices", method, "/");
-        driver.now = driver.now.after(hours * 3_600 * SECOND);
-        assert!(matches!(only(driver.commit()), Action::CatchUp));
-        let outcome = match only(driver.send(CURRENT)) {
-            Action::Fetch(..) => (1, None),
-            report => (0, reported_failure(vec![report])),
-        };
-        assert_eq!(outcome, expected);
+        approve(&mut driver, "agreement", agreement.into());
+        driver.govern(|tx| PROTOCOL.put(tx, &(), &protocol));
+        let ticket = fetch_next(&mut driver);
+        let response = Response { certificate: Bytes::new(), status: 200, body: ".50".into() };
+        let actions = driver.send(Event::Fetched(ticket, Ok(response).into()));
+        let Action::Submit(_, report) = only(actions) else { panic!("another action") };
+        assert_eq!(Report::of_call(&report.call).unwrap().fetched.observation.unwrap().body, expected);
     }
 }
 

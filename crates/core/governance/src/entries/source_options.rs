@@ -1,0 +1,181 @@
+//! The rules of a source that protocol 7 has added.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use synod_types::codec::DecodeReason;
+use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder};
+
+use crate::entries::credential::{Credential, Purpose, Secret};
+use crate::format::bounded::{BoundRefused, List, Name};
+use crate::format::macros::record;
+use crate::limits::SOURCE_HEADERS_MAX;
+
+record! {
+    /// What a source's server expects of requests.
+    #[derive(Default)]
+    #[non_exhaustive]
+    pub struct SourceOptions {
+        /// For how long the server recognises a repeated `Idempotency-Key`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub idempotency_key_seconds: Option<u32>,
+        /// The media type of the bodies of requests. Without it, they are JSON.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub content_type: Option<Name>,
+        /// Further headers of each request. They are no secrets.
+        #[serde(default, skip_serializing_if = "PlainHeaders::is_empty")]
+        pub headers: PlainHeaders,
+    }
+}
+
+/// Headers with their values, ordered by name. A name keeps its case, because some SOAP servers know only `SOAPAction`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "BTreeMap<Name, Name>", into = "BTreeMap<Name, Name>")]
+pub struct PlainHeaders(List<(Name, Name), SOURCE_HEADERS_MAX>);
+
+impl SourceOptions {
+    /// The lifetime of keys if members have stated none. It is well below the hour of Mollie, the shortest that we know of.
+    pub const DEFAULT_KEY_SECONDS: u32 = 600;
+
+    /// For how long after its first question nodes may send a write.
+    ///
+    /// This is half the lifetime of its key. The other half allows for clocks that differ, and for a request that is held up.
+    pub fn write_window(&self) -> Duration {
+        let seconds = self.idempotency_key_seconds.unwrap_or(Self::DEFAULT_KEY_SECONDS);
+        Duration::from_secs(seconds.into()) / 2
+    }
+
+    /// Whether the bodies of requests are forms, whose fields many servers merge with the parameters of the query.
+    pub fn posts_forms(&self) -> bool {
+        let Some(content_type) = &self.content_type else { return false };
+        media_type(content_type).eq_ignore_ascii_case("application/x-www-form-urlencoded")
+    }
+
+    /// Whether no option is set, as in all earlier protocols.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// What is wrong with the content type or the headers, for a source with these secrets.
+    pub(crate) fn flaw(&self, secrets: &[Secret]) -> Option<&'static str> {
+        if self.content_type.as_ref().is_some_and(|content_type| !is_content_type(content_type)) {
+            return Some("its content_type must be a media type, such as \"text/xml; charset=utf-8\"");
+        }
+        let is_multipart = |content_type| media_type(content_type).eq_ignore_ascii_case("multipart/form-data");
+        let has_secret_parameter = secrets.iter().any(|secret| matches!(secret.purpose, Purpose::Query(_)));
+        if has_secret_parameter && self.content_type.as_ref().is_some_and(is_multipart) {
+            return Some(
+                "a field of a multipart form could replace its secret parameter, so send that secret in a header",
+            );
+        }
+        let mut names = BTreeSet::new();
+        for secret in secrets {
+            if let Purpose::Header(name) = &secret.purpose {
+                names.insert(name.as_str().to_owned());
+            }
+        }
+        for (name, value) in self.headers.iter() {
+            let name = name.to_ascii_lowercase();
+            if let Some(flaw) = flaw_of_header(&name, value) {
+                return Some(flaw);
+            }
+            if !names.insert(name) {
+                return Some("a header occurs twice among its headers and credentials");
+            }
+        }
+        None
+    }
+}
+
+impl PlainHeaders {
+    /// Each name with its value.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+
+    /// Whether there is no header.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl TryFrom<BTreeMap<Name, Name>> for PlainHeaders {
+    type Error = BoundRefused;
+
+    fn try_from(headers: BTreeMap<Name, Name>) -> Result<Self, BoundRefused> {
+        List::new(headers.into_iter().collect()).map(Self)
+    }
+}
+
+impl From<PlainHeaders> for BTreeMap<Name, Name> {
+    fn from(headers: PlainHeaders) -> Self {
+        headers.0.iter().cloned().collect()
+    }
+}
+
+impl Encode for PlainHeaders {
+    fn encode(&self, out: &mut Encoder) {
+        self.0.encode(out);
+    }
+}
+
+impl Decode for PlainHeaders {
+    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let headers = Self(List::decode(input)?);
+        // Members read a table, which would hide a repeated name.
+        if !headers.iter().is_sorted_by(|(earlier, _), (later, _)| earlier < later) {
+            return Err(input.error(DecodeReason::ValueNotAllowed));
+        }
+        Ok(headers)
+    }
+}
+
+/// How the names of secret headers end, without hyphens. A warning would come too late, because the ledger keeps each proposal.
+const NAMES_OF_SECRETS: [&str; 9] = [
+    "authorization",
+    "cookie",
+    "password",
+    "secret",
+    "secretkey",
+    "apikey",
+    "subscriptionkey",
+    "accesstoken",
+    "authtoken",
+];
+
+/// `name` is in lower case. The value is from a [`Name`], and so has no line break.
+fn flaw_of_header(name: &str, value: &str) -> Option<&'static str> {
+    if name == "content-type" {
+        return Some("its content type belongs in content_type, and not in headers");
+    }
+    let letters = name.replace(['-', '_'], "");
+    if NAMES_OF_SECRETS.iter().any(|ending| letters.ends_with(ending)) {
+        return Some(
+            "its headers are public, and one has the name of a secret; encrypt it with `synod source credential`",
+        );
+    }
+    if !Credential::may_use(name) {
+        return Some(
+            "the names of its headers may have only letters, digits, - and _, and may not be Host, Connection, Upgrade, \
+             Transfer-Encoding, Accept-Encoding, Idempotency-Key or Content-*",
+        );
+    }
+    if !value.is_ascii() {
+        return Some("the values of its headers must be ASCII");
+    }
+    None
+}
+
+/// A content type without its parameters (RFC 9110, section 8.3.1).
+fn media_type(content_type: &Name) -> &str {
+    let text = content_type.as_str();
+    text.split_once(';').map_or(text, |(media_type, _)| media_type.trim_end())
+}
+
+fn is_content_type(content_type: &Name) -> bool {
+    let Some((main_type, subtype)) = media_type(content_type).split_once('/') else { return false };
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-+._".contains(&byte);
+    let is_token = |text: &str| !text.is_empty() && text.bytes().all(is_allowed);
+    is_token(main_type) && is_token(subtype) && content_type.as_str().is_ascii()
+}
