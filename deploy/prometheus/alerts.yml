@@ -238,6 +238,14 @@ groups:
           summary: "The certificate of this monitor expires within 30 days."
           description: "Issue a new one with `synod identity new --monitor`."
 
+      - alert: SynodSourceCertificateExpires
+        expr: min by (job) (synod_source_certificate_expiry_timestamp_seconds > 0) - time() < 30 * 86400
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The client certificate with which nodes log in to a source expires within 30 days."
+          description: "The log of each node names the source. Run `synod source credential --certificate` with a new one, and approve the source again."
+
       # Intel's collateral lasts only a month. The software platform reports 0.
       - alert: SynodEndorsementsExpire
         expr: (synod_endorsements_expiry_timestamp_seconds > 0) - time() < 7 * 86400

@@ -21,6 +21,7 @@ tests:
       - { series: 'synod_view{job="synod", instance="a"}', values: '2x400' }
       - { series: 'synod_disk_free_bytes{job="synod", instance="a"}', values: '100000-1x400' }
       - { series: 'synod_actor_expiry_timestamp_seconds{job="synod", instance="a"}', values: '9000000x400' }
+      - { series: 'synod_source_certificate_expiry_timestamp_seconds{job="synod", instance="a"}', values: '0x400' }
       - { series: 'synod_worker_up{job="synod", instance="a"}', values: '1x400' }
       - { series: 'synod_worker_jailed{job="synod", instance="a"}', values: '1x400' }
       - { series: 'synod_worker_restarts_total{job="synod", instance="a"}', values: '2x400' }
@@ -128,6 +129,7 @@ tests:
       - { series: 'synod_bitcoin_vault_age_seconds{job="synod", instance="a"}', values: '160000+60x400' }
       - { series: 'synod_bitcoin_alerts{job="synod", instance="a"}', values: '1x400' }
       - { series: 'synod_actor_expiry_timestamp_seconds{job="synod", instance="a"}', values: '90000x400' }
+      - { series: 'synod_source_certificate_expiry_timestamp_seconds{job="synod", instance="a"}', values: '90000x400' }
       - { series: 'synod_client_expiry_timestamp_seconds{job="synod", instance="a"}', values: '90000x400' }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -140,6 +142,7 @@ tests:
           - { labels: '{alertname="SynodBitcoinNeedsAttention"}', value: 1 }
           - { labels: '{alertname="SynodStateQuota"}', value: 1 }
           - { labels: '{alertname="SynodActorCertificateExpires"}', value: 1 }
+          - { labels: '{alertname="SynodSourceCertificateExpires"}', value: 1 }
           - { labels: '{alertname="SynodMonitorCertificateExpires"}', value: 1 }
 
   - name: endorsements expire, are refused or go stale

@@ -1,13 +1,17 @@
 //! Warnings about actors' certificates that expire soon. Actors with expired certificates are not served, so status
-//! and log warn months before.
+//! and log warn months before. The log also warns of the client certificates of sources.
 //!
 //! The host can read the log, so the log names no actor.
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
 use synod_governance::Tables;
+use synod_governance::bounded::Name;
 use synod_governance::renewal::{Expiring, expiring};
+use synod_types::Time;
 use tokio::time::{Instant, sleep};
 
 use crate::service::Service;
@@ -16,6 +20,7 @@ use crate::service::Service;
 pub async fn watch(service: Arc<Service>) {
     let mut tables = service.committed.tables.subscribe();
     let mut warned: Option<(Arc<[Expiring]>, Instant)> = None;
+    let mut warned_of_sources: BTreeMap<Name, Instant> = BTreeMap::new();
     loop {
         tables.borrow_and_update();
         let soon = look(&service);
@@ -31,6 +36,13 @@ pub async fn watch(service: Arc<Service>) {
                 );
             }
             warned = Some((soon, Instant::now()));
+        }
+        warned_of_sources.retain(|_, at| at.elapsed() < WARN_EVERY);
+        for (expiry, name) in look_at_sources(&service) {
+            if let Entry::Vacant(entry) = warned_of_sources.entry(name) {
+                warn_of_source(entry.key(), expiry.since(service.committed.calendar.now()));
+                entry.insert(Instant::now());
+            }
         }
         tokio::select! {
             changed = tables.changed() => {
@@ -52,6 +64,31 @@ fn look(service: &Service) -> Arc<[Expiring]> {
     let actors = actors.values().map(|actor| (actor.role, actor.name.as_str(), &actor.certificate));
     expiring(actors, service.committed.calendar.now()).into_iter().take(SHOWN_MAX).collect()
 }
+
+/// Sets the gauge for the client certificates of sources, and returns the sources whose certificates expire soon.
+fn look_at_sources(service: &Service) -> Vec<(Time, Name)> {
+    let snapshot = service.committed.tables.latest();
+    let mut expiries = Vec::new();
+    for source in Tables::new(&snapshot.state).sources().expect("the node has read these tables") {
+        if let Some(expiry) = source.entry.client_expiry() {
+            expiries.push((expiry, source.entry.name));
+        }
+    }
+    let first = expiries.iter().map(|(expiry, _)| expiry.seconds()).min();
+    service.telemetry.metrics.source_expiry.set(first.unwrap_or(0));
+    let soon = service.committed.calendar.now().after(SOURCE_NOTICE);
+    expiries.into_iter().filter(|(expiry, _)| *expiry < soon).collect()
+}
+
+fn warn_of_source(name: &Name, left: Duration) {
+    let hint = "run `synod source credential --certificate` with a new one, and approve the source again";
+    let source = name.as_str();
+    let days_left = left.as_secs() / 86_400;
+    tracing::warn!(target: LOG_TARGET, source, days_left, hint, "the client certificate of a source expires soon or has expired");
+}
+
+/// How long before its expiry the log warns of a source's client certificate. Members must get a new one, and vote.
+const SOURCE_NOTICE: Duration = Duration::from_secs(30 * 86_400);
 
 /// The interval between checks without governance transactions.
 const LOOK_EVERY: Duration = Duration::from_secs(3_600);

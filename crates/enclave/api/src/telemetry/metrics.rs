@@ -176,6 +176,7 @@ metrics! {
     Gauge host_clock_offset "synod_host_clock_offset_seconds" "How far the system clock of this node's machine is from that time.";
     Gauge paused "synod_paused" "1 while the network waits for a vote after a stop of all nodes, else 0.";
     Gauge actor_expiry "synod_actor_expiry_timestamp_seconds" "When the first registered certificate of an actor expires.";
+    Gauge source_expiry "synod_source_certificate_expiry_timestamp_seconds" "When the first client certificate of a source expires, or 0.";
     Gauge disk_low "synod_disk_low" "1 while less is free on this node's disk than its reserve, else 0.";
     Gauge disk_stalled "synod_disk_stalled" "1 while a write or a read that this node needs has waited for its disk for some seconds, else 0.";
     Gauge files_stalled "synod_files_stalled" "Kinds of files, such as payloads or the archive, on which an operation does not return.";
