@@ -11,7 +11,7 @@ use synod_governance::gate::Gate;
 use synod_governance::{Action, Constitution};
 use synod_types::{ActorId, Time};
 
-use crate::events;
+use crate::{events, sources};
 
 /// Whether a node may run in a way that lets its operator read the keys.
 pub fn is_open_to_operators(constitution: &Constitution) -> bool {
@@ -77,11 +77,8 @@ pub fn consequences(actions: &[Action], constitution: &Constitution, now: Time) 
     if has_spare_voter(constitution) && !has_spare_voter(&after) {
         text += &line("warning", "afterwards, the failure of one voter can stop the network");
     }
-    if actions.iter().any(approves_source_for_ethereum) && ethereum_revision(&after) == Some(1) {
-        text += &line(
-            "warning",
-            "contracts cannot ask sources under revision 1; set \"revision\": 2 or later in the settings of evm",
-        );
+    for source in actions.iter().filter_map(Action::source_approval) {
+        text.extend(sources::warnings(&source, &after, now).iter().map(|warning| line("warning", warning)));
     }
     text
 }
@@ -89,18 +86,6 @@ pub fn consequences(actions: &[Action], constitution: &Constitution, now: Time) 
 fn has_spare_voter(constitution: &Constitution) -> bool {
     let gate = Gate::of_constitution(constitution);
     gate.failures_survived(&gate.active()).is_some_and(|failures| failures > 0)
-}
-
-fn approves_source_for_ethereum(action: &Action) -> bool {
-    let Action::ApproveSource(source) = action else { return false };
-    source.askers.iter().any(|asker| asker.as_str().split('/').next() == Some("evm"))
-}
-
-/// The revision in the settings of the adapter `evm`; `None` without that adapter, or if they are not JSON.
-fn ethereum_revision(constitution: &Constitution) -> Option<u64> {
-    let adapter = constitution.adapters.iter().find(|adapter| adapter.name.as_str() == "evm")?;
-    let Ok(settings) = serde_json::from_slice::<serde_json::Value>(&adapter.settings) else { return None };
-    Some(settings["revision"].as_u64().unwrap_or(1))
 }
 
 /// The measurements that the firmware's id covers, by name, in hexadecimal digits.

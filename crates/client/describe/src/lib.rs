@@ -15,6 +15,7 @@ pub mod pasted_keys;
 mod printable;
 pub mod proposal;
 pub mod settings_diff;
+pub mod sources;
 pub mod succession;
 
 pub use self::printable::escape_invisible;

@@ -57,7 +57,8 @@ Other actions, with their keys:
   settle_bond          bond: its key in `synod node bonds`; forfeit: true or false
   settle_bitcoin       debt and amount: see `synod bitcoin debts`; remedy: \"credit\", \"close\" or \"pay\"; to
   approve_source       name, origin, paths, askers, roots or roots_file; optional: methods, actors,
-                       credential, response_bytes_max, timeout_ms, requests_per_minute, agreement
+                       credential, response_bytes_max, timeout_ms, requests_per_minute, agreement,
+                       idempotency_key_seconds, content_type, headers
   remove_source        name
   set_restart          value: \"automatic\", or \"vote\" to pause after a stop of all nodes
   resume_network       after, root: as `synod node status` prints them

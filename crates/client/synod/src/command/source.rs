@@ -6,12 +6,15 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use synod_client::governance::Governance;
-use synod_crypto::random_bytes;
+use synod_client::now;
+use synod_crypto::{Certificate, random_bytes};
+use synod_describe::{events, sources};
 use synod_files::PrivateKey;
 use synod_governance::bounded::{Blob, List, Name};
 use synod_governance::document::Document;
 use synod_governance::entries::{CertificateDer, Credential, Purpose, Secret, host_and_port};
 use synod_governance::protocol::LIFETIMES;
+use synod_governance::{Action, Constitution};
 use synod_threshold::{CredentialUse, is_header_value};
 use zeroize::Zeroizing;
 
@@ -69,6 +72,13 @@ pub async fn source(SourceCommand::Credential(args): SourceCommand, json: bool) 
     }
 }
 
+/// Prints what members should know about the sources that these actions approve.
+pub(super) fn warn_of_sources(constitution: &Constitution, actions: &[Action]) {
+    for warning in sources::proposal_warnings(actions, constitution, now()) {
+        eprintln!("warning: {warning}");
+    }
+}
+
 fn purpose(args: &SourceCredentialArgs) -> Result<Purpose, Failure> {
     let optional = |option, text: &Option<String>| text.as_deref().map(|text| name(option, text)).transpose();
     let (text, purpose, hint) = if let Some(parameter) = &args.query {
@@ -115,13 +125,29 @@ fn client_identity(certificate: &Path, key: &Path) -> Result<(Purpose, Zeroizing
     let PrivateKey::Memory(der) = synod_files::private_key(key).hint(hint)? else {
         return Err(flawed("is in an HSM, which nodes cannot reach"));
     };
-    let signer =
-        any_supported_type(&der).map_err(|cause| flawed(&format!("is not of a type that TLS supports: {cause}")))?;
+    let signer = any_supported_type(&der)
+        .map_err(|_| flawed("is neither RSA with 2048 to 8192 bits, nor P-256, P-384, P-521 or Ed25519"))?;
     if signer.public_key().as_deref() != chain.first().map(|leaf| leaf.spki_der()) {
         return Err(flawed("does not belong to the certificate"));
     }
+    check_client_certificate(certificate, &chain)?;
     let chain = List::new(chain.iter().map(CertificateDer::of).collect()).hint(hint)?;
     Ok((Purpose::Certificate(chain), BASE64.encode(der.secret_der()).into()))
+}
+
+/// Refuses a certificate that nodes cannot present, warns of one that a server may refuse, and prints its expiry.
+fn check_client_certificate(file: &Path, chain: &[Certificate]) -> Result<(), Failure> {
+    let leaf = chain.first().expect("the key belongs to the first certificate");
+    if let Some(flaw) = leaf.flaw_for_clients(now()) {
+        let hint = "get a current certificate with the extension extendedKeyUsage=clientAuth";
+        return Err(Failure::new(format!("{}: {flaw}", file.display()), hint));
+    }
+    for warning in sources::certificate_warnings(chain, now()) {
+        eprintln!("warning: {warning}");
+    }
+    let expiry = chain.iter().map(Certificate::valid_until).fold(leaf.valid_until(), Ord::min);
+    eprintln!("the client certificate is valid until {}", events::time(expiry));
+    Ok(())
 }
 
 /// The largest file with a secret on one line, in bytes: a long JSON Web Token fits.

@@ -7,6 +7,7 @@ use synod_governance::{Action, BallotBody, Choice, Request};
 
 use crate::cli::{self, BallotCommand, BallotPrepareArgs, BallotSubmitArgs};
 use crate::command::bitcoin::{warn_of_council, warn_of_vault};
+use crate::command::source::warn_of_sources;
 use crate::failure::{Failure, Hint};
 use crate::output;
 
@@ -79,6 +80,7 @@ async fn body(
     check_open(&view)?;
     let proposal = check_proposal(&view, &signer.network).hint(DO_NOT_VOTE)?;
     if quiet {
+        warn_of_sources(&signer.constitution, &proposal.actions);
         warn_of_council(&signer.constitution, &proposal.actions);
     } else {
         eprint!("{}", show::what(&view.summary, Some((&proposal, &signer.constitution))));

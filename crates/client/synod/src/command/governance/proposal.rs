@@ -17,6 +17,7 @@ use crate::cli::{
 };
 use crate::command::bitcoin::{warn_of_council, warn_of_vault};
 use crate::command::constitution_text::parse_constitution;
+use crate::command::source::warn_of_sources;
 use crate::failure::{Failure, Hint};
 use crate::output;
 
@@ -51,6 +52,7 @@ async fn submit(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
             let body = body(&session, &file, &args.terms, &signer).await?;
             check_protocol(&session, &body.actions).await?;
             warn_of_vault(&session.client, &signer.constitution, &body.actions).await;
+            warn_of_sources(&signer.constitution, &body.actions);
             warn_of_shortfalls(&session, &body.actions).await;
             session.sign(&body, &signer)?
         }
@@ -114,6 +116,7 @@ async fn dry_run(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
     };
     let actions = body.actions;
     if json {
+        warn_of_sources(&signer.constitution, &actions);
         return output::verbatim(&answer.body);
     }
     let mut text = String::new();
