@@ -6,6 +6,7 @@ import {ISources, SynodSources} from "./SynodSources.sol";
 /// Asks what it is told, and logs each answer under the tag of its question.
 contract Asker is SynodSources {
     mapping(bytes32 => uint256) private tags;
+    bool private waitsAfterUnknown;
 
     event Got(uint256 indexed tag, ISources.Outcome outcome, uint16 status, int256 number, bytes value);
 
@@ -27,9 +28,18 @@ contract Asker is SynodSources {
         }
     }
 
+    /// From now on, only a later transaction repeats a payment.
+    function waitAfterUnknown() external {
+        waitsAfterUnknown = true;
+    }
+
+    function post(uint256 tag, string memory source, string memory body, string memory pointer) external {
+        tags[SOURCES.ask(source, ISources.Method.Post, "/v1/", bytes(body), pointer)] = tag;
+    }
+
     function _onAnswer(ISources.Answer calldata answer) internal override {
         require(tags[answer.id] != 0, "as it was told");
         emit Got(tags[answer.id], answer.outcome, answer.status, answer.number, answer.value);
-        if (answer.outcome == ISources.Outcome.Unknown) pay(tags[answer.id], 1);
+        if (answer.outcome == ISources.Outcome.Unknown && !waitsAfterUnknown) pay(tags[answer.id], 1);
     }
 }

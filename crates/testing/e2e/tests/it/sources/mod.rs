@@ -1,5 +1,7 @@
 //! Contracts ask HTTPS servers that the tests start.
 
+mod certificates;
+mod outages;
 mod payments;
 mod removal;
 pub mod server;

@@ -92,6 +92,53 @@ fn all_kinds_of_secrets_reach_only_their_server() {
     }
 }
 
+#[test]
+fn forms_and_soap_have_their_type_and_plain_headers() {
+    let server = Server::reading(None, |request, tls| match header(request, "content-type") {
+        "text/xml; charset=utf-8" => ok(tls, "<s:Envelope xmlns:s='urn:s'><fee>.50</fee></s:Envelope>"),
+        "application/x-www-form-urlencoded" => ok(tls, header(request, "Stripe-Account")),
+        _ => tls.write_all(b"HTTP/1.1 415 Unsupported Media Type\r\n\r\n"),
+    });
+    let world = alone();
+    let soap = "methods = ['POST']\ncontent_type = 'text/xml; charset=utf-8'\n\
+                headers = { SOAPAction = '\"urn:fee\"', Accept = 'text/xml' }";
+    let secret = world.credential(&format!("{} --query key", server.origin), "planted-parameter");
+    let form = format!(
+        "methods = ['POST']\ncontent_type = 'application/x-www-form-urlencoded'\n\
+         headers = {{ Stripe-Account = 'acct_1032' }}{secret}"
+    );
+    world.decide(&[world.approval("soap", &server, soap), world.approval("form", &server, &form)]);
+
+    let fee = world.post("soap", "<fee/>", "//fee");
+    assert_eq!((&*fee.text, fee.number), ("Answered 200 .50", 500_000_000_000_000_000));
+    assert_eq!(world.post("form", "amount=1&monkey=2", "").text, "Answered 200 acct_1032");
+    assert_eq!(world.post("form", "amount=1&k%65y=mine", "").text, "NotAllowed 0");
+
+    let [soap, form] = &server.requests()[..] else { panic!("{:?}", server.requests()) };
+    let headers = ["SOAPAction", "Accept", "accept", "connection"].map(|name| header(soap, name));
+    assert_eq!(headers, ["\"urn:fee\"", "text/xml", "", ""]);
+    assert!(form.ends_with("\r\n\r\namount=1&monkey=2"), "{form}");
+    replay(&world.sandbox);
+}
+
+#[test]
+fn a_refused_path_costs_at_most_one_token_a_question() {
+    let server = Server::start(Flaw::None, |target, tls| match target {
+        "/token" => ok(tls, r#"{"access_token": "planted-access-token", "expires_in": 0}"#),
+        "/v1/own" => ok(tls, "yours"),
+        _ => tls.write_all(b"HTTP/1.1 401 Unauthorized\r\n\r\n"),
+    });
+    let world = alone();
+    let login = format!("{0} --token-url {0}/token --client-id port", server.origin);
+    world.decide(&[world.approval("s", &server, &world.credential(&login, "planted-secret"))]);
+    for _ in 0..6 {
+        assert_eq!(world.get("s", "/v1/foreign", ""), "ServerRefused 401");
+    }
+    assert_eq!(world.get("s", "/v1/own", ""), "Answered 200 yours");
+    let tokens = server.requests().iter().filter(|request| request.starts_with("POST /token")).count();
+    assert!((2..=6).contains(&tokens), "{tokens}");
+}
+
 /// The most memory that a node and its worker have had, in KiB.
 fn peak_memory(node: u32) -> u64 {
     let statuses = fs::read_dir("/proc").unwrap().flat_map(|entry| fs::read_to_string(entry?.path().join("status")));
@@ -140,5 +187,13 @@ fn a_dry_run_refuses_what_would_cost_a_second_vote() {
             format!("synod proposal submit {} --dry-run --identity $SYNOD_DIR/members/member-1", file.display());
         let tried = world.sandbox.shell(&command);
         assert!(tried.status == 1 && tried.stderr.contains(reason), "{reason}: {}", tried.stderr);
+    }
+
+    fs::write(&file, format!("[[action]]\n{valid}methods = ['POST']\nheaders = {{ X-Token = 'a' }}")).unwrap();
+    for options in ["--dry-run", "--dry-run --json", ""] {
+        let command =
+            format!("synod proposal submit {} {options} --identity $SYNOD_DIR/members/member-1 2>&1", file.display());
+        let said = world.sandbox.shell(&command).succeeded().stdout;
+        assert_eq!(["state the true time", "every actor can read"].map(|part| said.matches(part).count()), [1, 1]);
     }
 }

@@ -73,6 +73,13 @@ impl World {
         tag
     }
 
+    /// Posts `body` to `/v1/`, and waits for the answer.
+    pub fn post(&self, source: &str, body: &str, pointer: &str) -> Got {
+        let tag = self.last_tag.fetch_add(1, Ordering::Relaxed) + 1;
+        self.send(&["post(uint256,string,string,string)", &tag.to_string(), source, body, pointer]);
+        self.answer(tag)
+    }
+
     pub fn answer(&self, tag: u64) -> Got {
         wait_until("the answer arrives", || self.answers().into_iter().find(|got| got.tag == tag))
     }
