@@ -44,7 +44,7 @@ interface ISources {
     /// @notice Asks a source once this transaction is committed. A later transaction calls `onAnswer` of the caller.
     /// @param source The name under which members have approved the source.
     /// @param path Path and query, percent-encoded; at most 2,048 bytes. That of a write may end in "#" and a key.
-    /// @param body JSON for `Post` and `Put`; at most 4,096 bytes.
+    /// @param body For `Post` and `Put`: JSON, unless the source has another `content_type`; at most 4,096 bytes.
     /// @param pointer Selects a value, such as "/rates/USD" (RFC 6901) or an XPath. The empty one selects the whole body.
     function ask(string calldata source, Method method, string calldata path, bytes calldata body, string calldata pointer)
         external
@@ -73,7 +73,8 @@ abstract contract SynodSources {
 
     /// @dev Posts `body`. If the outcome is `Unknown`, call this in a later transaction with the same arguments: the server then
     /// gets the same `Idempotency-Key`. With another path or body, it is another write. This needs protocol 6.
-    /// Store the time of the first call, and stop 12 hours before the server forgets the key: a question can wait that long.
+    /// After half of the source's `idempotency_key_seconds`, nodes send no repetition, and the outcome stays `Unknown`. Before
+    /// revision 4, the contract must store the time of the first call, and stop by itself.
     /// @param key Names this write among those of the contract, such as the number of an order.
     function _postWithKey(string memory source, string memory path, bytes memory body, string memory pointer, uint256 key)
         internal
