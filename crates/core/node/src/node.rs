@@ -34,11 +34,11 @@ use synod_types::{LogIndex, NodeId, Time, Untrusted, View};
 
 use crate::accountability::validation::Validation;
 use crate::accountability::{Accountability, Duty};
+use crate::commit_rule::Cosigning;
+use crate::commit_rule::reserve::LeaderShares;
+use crate::commit_rule::turns::Turns;
 use crate::context::{Context, Engine};
 use crate::continuity::Continuity;
-use crate::cosigning::Cosigning;
-use crate::cosigning::reserve::LeaderShares;
-use crate::cosigning::turns::Turns;
 use crate::event::{Action, Event};
 use crate::governance::tables::GovernanceTables;
 use crate::health::Health;
@@ -118,9 +118,9 @@ enum Timer {
     AnnounceSynced,
     /// Proofs and leases need attention: see [`crate::accountability`].
     Review,
-    /// A co-signature or a certificate is missing, or one must be recorded: see [`crate::cosigning`].
+    /// A co-signature or a certificate is missing, or one must be recorded: see [`crate::commit_rule`].
     Cosign,
-    /// The leader has not handed over after a complaint: see [`crate::cosigning`].
+    /// The leader has not handed over after a complaint: see [`crate::commit_rule`].
     Depose,
     /// A turn ends, or a message of [`synod_agreement`] is late.
     Agreement,

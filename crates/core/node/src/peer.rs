@@ -3,7 +3,7 @@
 //! Consensus messages are opaque here. [`synod_consensus`] checks them.
 
 pub mod batch;
-pub mod cosigning;
+pub mod legacy;
 pub mod relayed;
 
 use std::collections::BTreeSet;
@@ -27,7 +27,7 @@ use synod_types::{
 use synod_worker::{Reply, SPECULATION_BYTES_MAX};
 
 use crate::peer::batch::FORWARDED_MAX;
-use crate::peer::cosigning::Cosign;
+use crate::peer::legacy::Cosign;
 use crate::peer::relayed::Relayed;
 use crate::types::{Answer, ClientRequest, Refusal, Response, SessionValidity};
 
@@ -102,7 +102,7 @@ pub enum PeerMessage {
     },
     /// A step towards a certificate.
     Cosign(Box<Cosign>),
-    /// The leader of this view does not serve the sender's clients: see [`crate::cosigning::progress`].
+    /// The leader of this view does not serve the sender's clients: see [`crate::commit_rule::progress`].
     Complaint(View),
     /// For [`synod_agreement`]. From protocol 6 on.
     Agreement(Box<synod_agreement::Message>),

@@ -11,7 +11,7 @@
 //! has acknowledged. Until its log ranks as high again, it states that entry in its votes, votes for no lower candidate, and is
 //! no candidate itself. The quorum that elected the new leader can still elect one.
 //!
-//! When co-signers begin to take turns, they [abandon](crate::cosigning::turns) the views that a liar has made up. No log may ever
+//! When co-signers begin to take turns, they [abandon](crate::commit_rule::turns) the views that a liar has made up. No log may ever
 //! rank as high as a lock from there, so it would prevent elections once co-signatures are off. A node still states such a lock,
 //! which keeps its votes from being a proof. But it votes by its log alone, which is all that Raft's safety needs. In such a
 //! network, a candidate therefore also counts votes that state more than its own log.

@@ -22,8 +22,8 @@ use synod_types::limits::PEER_MESSAGE_BYTES_MAX;
 use synod_types::{Digest, LogIndex, NodeId, Seqno, Time};
 use synod_worker::{KEPT_STATES_MAX, ToWorker};
 
+use crate::commit_rule::replica::Executions;
 use crate::context::Context;
-use crate::cosigning::replica::Executions;
 use crate::event::Action;
 use crate::event::comparison::Requirements;
 use crate::event::reexecution::{Purpose, Reexecuted, Reexecution, Step};

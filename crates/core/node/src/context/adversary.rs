@@ -16,7 +16,7 @@ use synod_worker::{Speculation, ToWorker};
 use crate::context::{Context, Engine};
 use crate::event::Action;
 use crate::log::chain::{Position, Readable};
-use crate::peer::cosigning::Cosign;
+use crate::peer::legacy::Cosign;
 use crate::peer::{ConsensusMessage, PeerMessage};
 use crate::types::{ClientRequest, Lie};
 

@@ -2,8 +2,8 @@
 
 pub mod certification;
 pub mod chain;
-pub mod cosign_lock;
 pub mod history;
+pub mod legacy;
 pub mod quorums;
 pub mod sealing;
 pub mod synced;

@@ -29,7 +29,7 @@ use synod_types::{
     CONFIGURATION_CHANGE_SIZE, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, View,
 };
 
-use crate::log::cosign_lock::CosignLock;
+use crate::log::legacy::CosignLock;
 use crate::log::synced::LogEnd;
 
 /// The record. A method that takes `synced` expects the current end of the synced log.
@@ -52,7 +52,7 @@ pub struct VoteRecord {
     cosigned: Option<CosignLock>,
     /// The node's view, base and lock, once voters have taken turns.
     agreement: Option<Record>,
-    /// The view from which the engine has returned to a proven one, until a block of that one is committed: see [`crate::cosigning::turns`].
+    /// The view from which the engine has returned to a proven one, until a block of that one is committed: see [`crate::commit_rule::turns`].
     abandoned: View,
     /// The views after that of the committed block which the node has led. The engine may return to an earlier one, and reach them again.
     led: Vec<View>,

@@ -3,8 +3,8 @@
 use synod_governance::protocol::WIDE_AREA;
 use synod_types::{ActorId, NodeId, Seqno, Time, TxId, View};
 
+use crate::commit_rule::answers::doubts;
 use crate::context::{Context, Engine};
-use crate::cosigning::answers::doubts;
 use crate::event::Action;
 use crate::key_manager::forgetting::RoundEnded;
 use crate::node::{Node, speculation};

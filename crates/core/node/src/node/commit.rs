@@ -6,8 +6,8 @@ use synod_types::boundary::{EntryKind, LogRecord, Ticket};
 use synod_types::{ConfigurationChange, Decode, LogIndex, NodeId, Time};
 use synod_worker::ToWorker;
 
-use crate::cosigning::replica::{Executions, LocalReplica};
-use crate::cosigning::turns::Turns;
+use crate::commit_rule::replica::{Executions, LocalReplica};
+use crate::commit_rule::turns::Turns;
 use crate::event::Action;
 use crate::log::chain::Position;
 use crate::membership;

@@ -7,7 +7,7 @@ use synod_ledger::Content;
 use synod_types::{Encode, Time, TxId};
 use synod_worker::{ActorFacts, Apply, BlockEnv, BondTerms, Configure, DecidedSettings, Executed, ToWorker};
 
-use crate::cosigning::discretion;
+use crate::commit_rule::discretion;
 use crate::event::Action;
 use crate::governance::settings::record;
 use crate::governance::{

@@ -22,7 +22,7 @@ use synod_worker::{ActorFacts, ActorKind, BlockEnv, Call, DecidedSettings, Execu
 
 use self::sealing::Unsealed;
 use self::signatures::{Verdict, check_signature, provenance, verify_signatures};
-use crate::cosigning::reserve::are_cosigners_low;
+use crate::commit_rule::reserve::are_cosigners_low;
 use crate::event::Action;
 use crate::key_manager::rotation;
 use crate::node::layers::{Done, Layer, Layers, in_order};

@@ -6,7 +6,7 @@ use synod_types::boundary::{FreeSpace, LogRecord};
 use synod_types::{LogIndex, NodeId, Time, Untrusted};
 
 use crate::clocks::ClockReport;
-use crate::cosigning::witnesses::Claim;
+use crate::commit_rule::witnesses::Claim;
 use crate::event::{Action, Report};
 use crate::key_manager::{KeysReceived, forgetting};
 use crate::log::synced::ANNOUNCE_DELAY;

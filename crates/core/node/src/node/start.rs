@@ -21,10 +21,10 @@ use synod_worker::{Apply, ToWorker};
 
 use crate::accountability::Accountability;
 use crate::accountability::validation::Validation;
+use crate::commit_rule::Cosigning;
+use crate::commit_rule::turns::Turns;
 use crate::context::Context;
 use crate::continuity::Continuity;
-use crate::cosigning::Cosigning;
-use crate::cosigning::turns::Turns;
 use crate::event::{Action, EntryFault, Report};
 use crate::governance::settings::SettingsProgress;
 use crate::governance::tables::GovernanceTables;

@@ -19,9 +19,9 @@ use synod_types::{LogIndex, NodeId, Time};
 
 use super::{Cosigning, Signatures};
 use crate::context::Context;
-use crate::log::cosign_lock::CosignLock;
+use crate::log::legacy::CosignLock;
 use crate::peer::PeerMessage;
-use crate::peer::cosigning::Cosign;
+use crate::peer::legacy::Cosign;
 
 #[derive(Debug, Default)]
 pub(super) struct SinglePhase {

@@ -1,4 +1,4 @@
-//! The messages of [`crate::cosigning`] under protocol 5.
+//! The messages of [`crate::commit_rule`] under protocol 5.
 
 use synod_crypto::Signature;
 use synod_ledger::{Certificate, Cosigned};

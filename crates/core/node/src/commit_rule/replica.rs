@@ -10,8 +10,8 @@ use synod_types::tolerances::BLOCK_TIME_BEHIND_MAX;
 use synod_types::{LogIndex, NodeId, Threshold, Time, View};
 
 use super::discretion;
+use crate::commit_rule::reserve::LeaderShares;
 use crate::context::Context;
-use crate::cosigning::reserve::LeaderShares;
 use crate::log::chain::{Chain, Position};
 use crate::log::quorums;
 use crate::requests::disk_space::DiskSpace;
