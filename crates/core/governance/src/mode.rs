@@ -108,6 +108,11 @@ impl Mode {
         self.is_cosigned && self.protocol >= LIFETIMES
     }
 
+    /// Whether a new node accepts a snapshot from one peer, because a leader has announced its digest.
+    pub const fn trusts_announced_snapshots(self) -> bool {
+        !self.is_cosigned
+    }
+
     /// Whether new nodes can ask the co-signers to certify a snapshot.
     pub const fn certifies_snapshots(self) -> bool {
         self.is_cosigned() && self.protocol >= LIFETIMES

@@ -19,6 +19,7 @@ use crate::context::Context;
 use crate::governance::{self, Governance};
 use crate::log::chain::Position;
 use crate::peer::Prefix;
+use crate::precautions::Precaution;
 use crate::types::Refusal;
 
 /// Whether a node's log continues that of a running network.
@@ -66,7 +67,7 @@ impl Continuity {
         let is_news = match self.state {
             State::Unknown => true,
             // A liar must not block the prefixes of the others with one that never commits.
-            State::Awaits(_) if cx.governance().mode().takes_turns() => !self.has_awaited_prefix(cx),
+            State::Awaits(_) if cx.takes(Precaution::DoubtPrefixes) => !self.has_awaited_prefix(cx),
             // A lagging peer must not hide that transactions are missing.
             State::Awaits(awaited) => awaited.seqno <= prefix.seqno && !self.has_awaited_prefix(cx),
             State::Pauses(_) => !self.has_awaited_prefix(cx),

@@ -25,7 +25,7 @@
 //! | `context` | the log, the governance tables, the engine, the network's time, the generator and the queue of actions; only its methods change them |
 //! | `event`, `snapshot`, `resume` | events and actions, the work for other threads, and rollback detection |
 //! | `log` | seals and checks entries, and keeps the state after each |
-//! | `requests`, `peer`, `governance`, `keys`, `clocks`, `types`, `probe` | queues, formats and rules |
+//! | `requests`, `peer`, `governance`, `keys`, `clocks`, `precautions`, `types`, `probe` | queues, formats and rules |
 //!
 //! # Invariants
 //! - A node acknowledges an entry only after checking it against its own chain.
@@ -48,6 +48,7 @@ mod log;
 mod membership;
 mod node;
 mod peer;
+mod precautions;
 mod probe;
 mod reads;
 mod redact;

@@ -21,6 +21,7 @@ use crate::context::Context;
 use crate::event::Event;
 use crate::log::quorums;
 use crate::peer::PeerMessage;
+use crate::precautions::Precaution;
 use crate::reads::Reads;
 use crate::types::StopReason;
 
@@ -177,7 +178,7 @@ impl Accountability {
             // The culprit may have counted itself for both branches.
             let lacking = voters.iter().filter(|voter| **voter != proof.node && forks.lacks(**voter, view, *from));
             consensus.view_at(*from) == Some(view)
-                && (*from > consensus.committed() || !cx.log().chain.expects_certificates_at_either_end())
+                && (*from > consensus.committed() || !cx.takes(Precaution::KeepCommittedBranch))
                 && !sizes.commits(voters.len() - lacking.count())
                 && has_same_quorums_from(*from)
                 && has_same_voters_from(cx, *from)

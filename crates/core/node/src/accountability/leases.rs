@@ -28,6 +28,7 @@ use crate::context::Context;
 use crate::event::Action;
 use crate::membership::reconfigure::CAUGHT_UP_WITHIN;
 use crate::peer::PeerMessage;
+use crate::precautions::Precaution;
 
 /// The state of this node's lease, and the timers of other nodes' leases.
 #[derive(Debug, Default)]
@@ -95,7 +96,7 @@ impl Leases {
             let duty = self.respond_to_challenge(now, cx, length, &lease, &challenge);
             return duty.filter(|duty| !(matches!(duty, Duty::Restart) && must_keep_running(cx, &holders, cx.id())));
         }
-        if cx.governance().mode().takes_turns() {
+        if cx.takes(Precaution::TimeChallenges) {
             self.watch_challenge(now, cx, &holders);
             // The next leader challenges one that has not renewed its own lease.
             if !is_leading {
@@ -169,7 +170,7 @@ impl Leases {
         }
         let consensus = cx.consensus()?;
         if let Some((node, challenge)) = challenged(holders) {
-            let view = (!cx.governance().mode().takes_turns()).then(|| consensus.view());
+            let view = (!cx.takes(Precaution::TimeChallenges)).then(|| consensus.view());
             if !may_suspend(cx, node, &cx.joined(now)) {
                 // The node may be starting just when the network can spare it again. It then gets the full time.
                 self.waiting.take_if(|_| view.is_some());
@@ -232,9 +233,8 @@ impl Leases {
         };
         let since_last_review = now.since(self.looked);
         let waited = self.waited(now, None, Awaited::Response(challenge));
-        let is_up = |node| node == cx.id() || cx.channels().is_open(node);
-        let can_commit = cx.consensus().is_some_and(|consensus| consensus.leader().is_some())
-            && cx.log().chain.last().certification.cosigners().is_none_or(|voters| voters.suffice(is_up));
+        let can_commit =
+            cx.consensus().is_some_and(|consensus| consensus.leader().is_some()) && cx.reaches_enough_cosigners();
         if let Some((_, since)) = self.waiting.as_mut().filter(|_| !can_commit) {
             *since = since.after(since_last_review.min(waited));
         }

@@ -29,6 +29,7 @@ use crate::context::Context;
 use crate::event::EntryFault;
 use crate::membership::ignored_leader::IgnoredLeader;
 use crate::peer::{Acknowledged, ConsensusMessage, PeerMessage};
+use crate::precautions::Precaution;
 use crate::reads::Reads;
 
 /// The statements that a node remembers.
@@ -224,6 +225,5 @@ fn binding_lock(cx: &Context) -> Option<EntryRef> {
 
 /// Whether a correct peer may state a lock that does not bind it.
 fn may_have_abandoned_views(cx: &Context) -> bool {
-    let last = cx.log().chain.last();
-    last.mode.knows_turns() && last.certification.has_ever_needed_certificate()
+    cx.log().chain.last().takes(Precaution::TolerateAbandonedViews)
 }

@@ -30,6 +30,7 @@ use crate::event::reexecution::{Purpose, Reexecuted, Reexecution, Step};
 use crate::log::certification::UNRECORDED_MAX;
 use crate::log::chain::{Chain, Position};
 use crate::peer::ConsensusMessage;
+use crate::precautions::Precaution;
 use crate::requests::signatures::repeats;
 use crate::requests::table::RequestTable;
 
@@ -123,10 +124,10 @@ impl Validation {
             (cx.governance().learners().contains(&cx.id()), cx.governance().is_validator(cx.id()));
         let percent = if is_learner { 100 * u32::from(is_validator) } else { cx.governance().sample_percent() };
         let certified = end.certification.recorded().index;
-        let is_cosigned = |position: &Position| !is_learner && position.certification.needs_certificate();
-        let must_execute = |position: &Position| is_cosigned(position) && position.tip.index > certified;
+        let vouches_for = |position: &Position| !is_learner && position.takes(Precaution::ExecuteEveryBlock);
+        let must_execute = |position: &Position| vouches_for(position) && position.tip.index > certified;
         // A quorum may have committed an invalid block, so a validator keeps it, and so does a follower of a later leader.
-        let may_reject = |position: &Position| match is_cosigned(position) {
+        let may_reject = |position: &Position| match vouches_for(position) {
             true => must_execute(position),
             false => !is_learner && position.block.as_ref().is_some_and(|block| block.header.signer == from),
         };
@@ -142,7 +143,7 @@ impl Validation {
         let end = end.tip.chain;
         // Whether to execute a block; `None` leaves it to chance, so that the leader cannot predict the sample.
         let decide = |position: &Position| match is_application(position) {
-            true if is_cosigned(position) => Some(must_execute(position)),
+            true if vouches_for(position) => Some(must_execute(position)),
             true if percent > 0 => None,
             _ => Some(false),
         };
@@ -183,7 +184,7 @@ impl Validation {
         // Blocks that this process has sealed have no content.
         is_application(position)
             && position.content.is_some()
-            && position.certification.needs_certificate()
+            && position.takes(Precaution::ExecuteEveryBlock)
             && self.executed.get(&position.tip.index) != Some(&position.tip.chain)
     }
 

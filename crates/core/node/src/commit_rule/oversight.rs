@@ -80,8 +80,7 @@ impl Cosigning {
     #[must_use]
     pub fn note_waiting(&mut self, now: Time, cx: &Context, actor: ActorId) -> bool {
         // No other leader would serve the request either.
-        let is_up = |node| node == cx.id() || cx.channels().is_open(node);
-        let can_certify = cx.log().chain.last().certification.cosigners().is_none_or(|all| all.suffice(is_up));
+        let can_certify = cx.reaches_enough_cosigners();
         if !cx.is_running() || cx.governance().actor(&actor).is_none() || cx.governance().is_paused() || !can_certify {
             return false;
         }
@@ -137,7 +136,8 @@ impl Cosigning {
 
 /// Whether voters co-sign, but the engine elects their leaders.
 fn has_suspects(cx: &Context) -> bool {
-    cx.log().chain.expects_certificates_at_either_end()
+    let chain = &cx.log().chain;
+    (chain.committed().certification.expects_certificates() || chain.last().certification.expects_certificates())
         && cx.consensus().is_some_and(|consensus| consensus.appointment().is_none())
 }
 

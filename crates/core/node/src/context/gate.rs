@@ -12,6 +12,7 @@ use synod_types::{LogIndex, NodeId, Time};
 use crate::context::Context;
 use crate::log::synced::REPEAT_DELAY;
 use crate::peer::PeerMessage;
+use crate::precautions::Precaution;
 
 impl Context {
     /// The voters of consensus; none until the engine runs.
@@ -58,6 +59,11 @@ impl Context {
         gate.voters().len() == 1 || !entry.seals_keys() && !gate.can_renew_key(node, &gate.active())
     }
 
+    /// Whether this node has channels to enough co-signers for the next certificate, if the log needs one.
+    pub fn reaches_enough_cosigners(&self) -> bool {
+        self.log.chain.last().certification.can_certify(|node| node == self.id || self.channels.is_open(node))
+    }
+
     /// As leader: this node, and the participants that respond.
     pub fn reachable(&self, now: Time) -> BTreeSet<NodeId> {
         let peers = self.peer_liveness(now).into_iter().filter(|(_, peer)| peer.is_reachable);
@@ -67,7 +73,9 @@ impl Context {
     /// As leader since `began`: from when on a silent peer counts as down. Before that, the gate would refuse sound ballots after
     /// each planned change of leader.
     pub fn knows_who_responds_at(&self, began: Time) -> Time {
-        let Some(consensus) = self.consensus().filter(|_| self.governance.mode().takes_turns()) else { return Time(0) };
+        let Some(consensus) = self.consensus().filter(|_| self.takes(Precaution::AwaitResponses)) else {
+            return Time(0);
+        };
         let is_awaited = |peer: &PeerProgress| peer.matched == LogIndex(0) && self.channels.is_open(peer.node);
         if !consensus.peers().iter().any(is_awaited) {
             return Time(0);

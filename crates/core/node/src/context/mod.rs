@@ -57,6 +57,7 @@ use crate::event::Action;
 use crate::governance::tables::GovernanceTables;
 use crate::log::Log;
 use crate::peer::PeerMessage;
+use crate::precautions::{Precaution, Precautions};
 use crate::requests::signatures::RequestVerifier;
 
 /// The state that the parts of a node share.
@@ -85,6 +86,15 @@ pub struct Context {
 }
 
 impl Context {
+    /// Whether the node takes this precaution now. While a switch of the commit rule is uncommitted, either end of the log may
+    /// prevail, so the stricter one counts.
+    #[inline]
+    pub fn takes(&self, precaution: Precaution) -> bool {
+        let chain = &self.log.chain;
+        let need = chain.committed().certification.need().max(chain.last().certification.need());
+        Precautions::new(self.governance.mode(), need).include(precaution)
+    }
+
     /// This node's slot.
     pub const fn id(&self) -> NodeId {
         self.id

@@ -19,6 +19,7 @@ use crate::context::{Context, Engine};
 use crate::event::Action;
 use crate::peer::PeerMessage;
 use crate::peer::relayed::{FANOUT, Hop, Relayed, branches};
+use crate::precautions::Precaution;
 
 /// How many bytes a second a co-signer passes on for a follower, for each kind of traffic. That carries the acknowledgements and
 /// signatures of several hundred blocks.
@@ -155,7 +156,7 @@ impl Context {
         Relayed { origin, lane, hops, message }: &Relayed,
     ) -> bool {
         let leader = self.consensus().and_then(|consensus| consensus.leader());
-        if hops.len() < 2 || !self.governance().mode().takes_turns() || leader == Some(sender) {
+        if hops.len() < 2 || !self.takes(Precaution::LimitRelays) || leader == Some(sender) {
             return true;
         }
         // Only the trees of large networks have relays below relays.

@@ -18,6 +18,7 @@ use synod_worker::{
 };
 
 use crate::governance::settings;
+use crate::precautions::{Precaution, Precautions};
 use crate::requests::signatures::{Place, RequestVerifier, SignatureClaim, Verdicts, source_of};
 
 /// A [`Reexecutor`], in this process or in another. The methods are the same.
@@ -105,6 +106,13 @@ pub(crate) struct Requirements {
     pub cosigners: Option<Cosigners>,
 }
 
+impl Requirements {
+    /// Whether the check of the block takes this precaution.
+    pub fn takes(&self, precaution: Precaution) -> bool {
+        Precautions::decided(self.mode).include(precaution)
+    }
+}
+
 /// Checks an application block on the state before it.
 ///
 /// `required` is `None` only for an accused block whose tables have left the memory. Its results are then compared, but its
@@ -121,8 +129,8 @@ pub(crate) fn first_fault(
     required: Option<&Requirements>,
 ) -> Result<Option<Difference>, Inconclusive> {
     let checks = required.map(|required| (required, begin_signature_checks(verifier, header, content, required)));
-    let is_cosigned = required.is_some_and(|required| required.mode.is_cosigned());
-    let difference = first_difference(reexecutor, adapters, header, content, is_cosigned);
+    let compares_replies = required.is_some_and(|required| required.takes(Precaution::CompareReplies));
+    let difference = first_difference(reexecutor, adapters, header, content, compares_replies);
     if settings::applied(content).is_some() {
         return difference;
     }
@@ -130,7 +138,7 @@ pub(crate) fn first_fault(
         Ok(None) => {}
         Ok(Some(_)) => return difference,
         // With co-signatures, a call that cannot be repeated is a fault of the leader, which the check below finds.
-        Err(_) if is_cosigned => {}
+        Err(_) if compares_replies => {}
         // The calls of a migrated block have an older form.
         Err(_) => return difference,
     }
@@ -142,7 +150,11 @@ pub(crate) fn first_fault(
                 .iter()
                 .flat_map(|request| request.calls.iter().map(move |call| call_of(request, call)));
             let requests = content.requests.iter().map(|request| request.calls.len()).collect();
-            reexecutor.first_doubted(calls.collect(), requests, Provenance { sources, must_repeat: is_cosigned })?
+            reexecutor.first_doubted(
+                calls.collect(),
+                requests,
+                Provenance { sources, must_repeat: compares_replies },
+            )?
         }
     };
     let Some(place) = doubted else { return difference };
@@ -215,16 +227,16 @@ fn txid_after<'c>(header: &BlockHeader, earlier: impl Iterator<Item = &'c CallRe
     TxId::new(header.view, header.first_seqno.plus(before.min(u64::from(header.count.max(1) - 1))))
 }
 
-/// Executes the transactions again. If the block `is_cosigned`, also the other calls that do not look refused: followers pass on their replies.
+/// Executes the transactions again. If the check `compares_replies`, also the other calls that do not look refused: followers pass on their replies.
 fn first_difference(
     reexecutor: &mut dyn BlockExecutor,
     adapters: &[String],
     header: &BlockHeader,
     content: &Content,
-    is_cosigned: bool,
+    compares_replies: bool,
 ) -> Result<Option<Difference>, Inconclusive> {
     debug_assert_eq!(header.kind, BlockKind::Application);
-    let mut compare = |speculations| compare(reexecutor, adapters, header, content, speculations, is_cosigned);
+    let mut compare = |speculations| compare(reexecutor, adapters, header, content, speculations, compares_replies);
     let Some(difference) = compare(Speculations::default())? else { return Ok(None) };
     let all = &content.speculated[..];
     if all.is_empty() || compare(speculations_of_transactions(content, all))?.is_some() {
@@ -280,18 +292,18 @@ fn compare(
     header: &BlockHeader,
     content: &Content,
     speculations: Speculations,
-    is_cosigned: bool,
+    compares_replies: bool,
 ) -> Result<Option<Difference>, Inconclusive> {
     let env = BlockEnv { view: header.view, first_seqno: header.first_seqno, time: header.time, seed: content.seed };
     let calls = content.requests.iter().flat_map(|request| request.calls.iter().map(move |call| (request, call)));
     let recorded: Vec<_> =
-        calls.filter(|(_, call)| call.write_set.is_some() || is_cosigned && !is_refusal(call)).collect();
+        calls.filter(|(_, call)| call.write_set.is_some() || compares_replies && !is_refusal(call)).collect();
     let outcomes =
         match settings::applied(content).filter(|decided| usize::from(decided.recipient().0) < adapters.len()) {
             Some(decided) => reexecutor.configure(Configure { env, decided })?,
             None => {
                 let calls = recorded.iter().map(|(request, call)| call_of(request, call));
-                reexecutor.execute(env, calls.collect(), content.is_packed.then_some(speculations), is_cosigned)?
+                reexecutor.execute(env, calls.collect(), content.is_packed.then_some(speculations), compares_replies)?
             }
         };
     Ok((0..).zip(&recorded).find_map(|(place, (request, call))| {

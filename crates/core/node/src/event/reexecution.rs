@@ -17,6 +17,7 @@ use crate::governance;
 use crate::keys::epochs::KeyRing;
 use crate::log::chain::Readable;
 use crate::log::sealing::decode;
+use crate::precautions::Precaution;
 use crate::requests::signatures::RequestVerifier;
 
 /// Blocks to apply to an earlier state, some of them after a check.
@@ -134,7 +135,7 @@ impl Reexecution {
                     Ok(Some(difference)) => {
                         result.invalid.push((block, difference.computed));
                         // Forged writes could lift the limits of later calls, which would then occupy the workers of all voters.
-                        if required.as_ref().is_some_and(|required| required.mode.takes_turns()) {
+                        if required.as_ref().is_some_and(|required| required.takes(Precaution::StopAtInvalidBlock)) {
                             return;
                         }
                     }

@@ -24,6 +24,7 @@ use synod_types::{ActorId, AdapterId, Decode, DecodeError, Digest, Encode, NodeI
 use crate::governance::rotates;
 use crate::governance::tables::kind;
 use crate::keys::recovery::{RecoveryRecord, needs_new_record};
+use crate::precautions::{Precaution, Precautions};
 
 /// Executes the governance requests of a ledger again, block by block.
 #[derive(Default)]
@@ -240,8 +241,8 @@ pub fn reexecute(tables: &State, block: &SealedBlock, admin: &AdminRecord) -> Re
     if outcome.writes.to_bytes() != admin.write_set {
         return Err(AuditRefused::WritesDiffer);
     }
-    // Followers pass the reply on to their clients.
-    let is_answered = Tables::new(tables).mode()?.is_cosigned() && header.kind == BlockKind::Governance;
+    let precautions = Precautions::decided(Tables::new(tables).mode()?);
+    let is_answered = precautions.include(Precaution::CompareReplies) && header.kind == BlockKind::Governance;
     if is_answered && (call.reply != super::answer(&outcome).to_bytes() || call.claims.is_some()) {
         return Err(AuditRefused::ReplyDiffers);
     }

@@ -31,17 +31,16 @@
 //!
 //! | question | true from | true until |
 //! |---|---|---|
-//! | [`Mode::is_cosigned`](synod_governance::Mode::is_cosigned) | the decision to switch on | the decision to switch off |
+//! | [`Mode::is_cosigned`] | the decision to switch on | the decision to switch off |
 //! | [`Certification::needs_certificate`] | the same | the same, but false from a recovery block to the next election |
 //! | [`Certification::expects_certificates`] | the same | the block that records the certificate of that decision, with the same exception |
-//! | [`Chain::expects_certificates_at_either_end`](super::chain::Chain::expects_certificates_at_either_end) | the same | the commit of that block |
 //! | [`Certification::has_ever_needed_certificate`] | the same | for ever |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use synod_crypto::VerifyingKey;
-use synod_governance::Tables;
+use synod_governance::{Mode, Tables};
 use synod_kv::{EntryRefused, State};
 use synod_ledger::{BlockHeader, BlockKind, Certificate, Cosigned, Cosigners, Handover, TREES_MAX, Tip};
 use synod_types::codec::field::FieldCodec;
@@ -49,6 +48,8 @@ use synod_types::{
     ConfigurationChange, ConfigurationStep, DecodeError, Decoder, Digest, Encoder, LogIndex, NodeId, Seqno,
     encode_fields,
 };
+
+use crate::precautions::CertificateNeed;
 
 /// The state after an entry. Cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -205,6 +206,25 @@ impl Certification {
         self.records.last.index > LogIndex(0)
     }
 
+    /// The answers to these questions as one value, from which the [precautions](crate::precautions) follow.
+    #[inline]
+    pub fn need(&self) -> CertificateNeed {
+        if self.needs_certificate() {
+            CertificateNeed::NextEntry
+        } else if self.expects_certificates() {
+            CertificateNeed::LastRecord
+        } else if self.has_ever_needed_certificate() {
+            CertificateNeed::Formerly
+        } else {
+            CertificateNeed::Never
+        }
+    }
+
+    /// Whether the nodes for which `signs` is true suffice for the next entry's certificate, if it needs one.
+    pub fn can_certify(&self, signs: impl Fn(NodeId) -> bool) -> bool {
+        self.cosigners().is_none_or(|cosigners| cosigners.suffice(signs))
+    }
+
     /// The entry of the last recorded certificate.
     pub fn recorded(&self) -> Recorded {
         self.records.last
@@ -290,8 +310,9 @@ impl Certification {
 
     /// The state after a governance transaction. A recovery needs no certificate: members have signed it.
     ///
-    /// A decision that `begins_turns` is a handover, so that no certificate covers entries under both rules.
-    pub fn after_governance(&self, tip: &Tip, tables: &State, is_recovery: bool, begins_turns: bool) -> Self {
+    /// A decision that begins turns is a handover, so that no certificate covers entries under both rules.
+    pub fn after_governance(&self, tip: &Tip, tables: &State, is_recovery: bool, before: Mode) -> Self {
+        let begins_turns = Tables::new(tables).mode().expect(READABLE).takes_turns() && !before.takes_turns();
         let mut next = self.clone();
         if is_recovery && let Some(ended) = self.current_term() {
             // The receipts of this term need its co-signers. A handover without signatures stores them in the format that snapshots

@@ -19,6 +19,7 @@ use crate::keys::epochs::{EpochStart, EpochState};
 use crate::keys::recovery::recovery_of;
 use crate::log::certification::{Certification, Recorded};
 use crate::log::synced::LogEnd;
+use crate::precautions::{Precaution, Precautions};
 use crate::requests::table::ageing;
 
 /// The decrypted content of another node's block.
@@ -138,8 +139,7 @@ impl Position {
         let settings = self.settings.with_governance(&self.tables, &tables);
         let epoch = self.epoch.with_governance(&self.tables, &tables);
         let is_recovery = self.kind() == Some(BlockKind::Recovery);
-        let begins_turns = mode.takes_turns() && !self.mode.takes_turns();
-        let certification = self.certification.after_governance(&self.tip, &tables, is_recovery, begins_turns);
+        let certification = self.certification.after_governance(&self.tip, &tables, is_recovery, self.mode);
         let sealer = match service {
             Some(service) => Arc::new(self.sealer.with_service(service)),
             None => self.sealer,
@@ -153,6 +153,12 @@ impl Position {
         Arc::make_mut(&mut self.epochs).push(EpochStart::new(sealer.keys(), self.tip.time, self.tip.seqno));
         self.link = Arc::new(self.link.next());
         Self { epoch: EpochState::begin(&self.tip), sealer: Arc::new(sealer), ..self }
+    }
+
+    /// Whether nodes take this precaution for the next entry.
+    #[inline]
+    pub fn takes(&self, precaution: Precaution) -> bool {
+        Precautions::new(self.mode, self.certification.need()).include(precaution)
     }
 
     /// The last transaction up to the entry.
@@ -273,12 +279,6 @@ impl Chain {
     /// The last committed entry, and the uncommitted ones.
     pub fn positions(&self) -> impl DoubleEndedIterator<Item = &Position> + Clone {
         self.positions.iter()
-    }
-
-    /// Whether the committed entry or the last one [expects certificates](Certification::expects_certificates). While a switch is
-    /// uncommitted, either state may prevail, so the node keeps the precautions of co-signing.
-    pub fn expects_certificates_at_either_end(&self) -> bool {
-        self.committed().certification.expects_certificates() || self.last().certification.expects_certificates()
     }
 
     /// What to co-sign for the entry `index`, and who does. `None` if it can have no certificate of its own, or is not in memory.

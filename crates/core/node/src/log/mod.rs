@@ -21,6 +21,7 @@ use crate::log::history::History;
 use crate::log::sealing::Seals;
 use crate::log::synced::Synced;
 use crate::log::vote_record::VoteRecord;
+use crate::precautions::Precaution;
 use crate::types::TxStatus;
 
 /// This node's log.
@@ -72,10 +73,11 @@ impl Log {
 
     /// The header fields of a block that this node seals in `view` at `time`.
     pub fn moment(&self, view: View, time: Time) -> Moment {
-        let (committed, certification) = (self.history.committed().seqno, &self.chain.last().certification);
+        let committed = self.history.committed().seqno;
+        let last = self.chain.last();
         // Nodes that read the block later can check only recorded certificates.
-        let committed = if certification.expects_certificates() {
-            committed.min(certification.recorded().seqno)
+        let committed = if last.takes(Precaution::DeclareOnlyCertified) {
+            committed.min(last.certification.recorded().seqno)
         } else {
             committed
         };

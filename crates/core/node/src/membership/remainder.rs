@@ -16,6 +16,7 @@ use synod_worker::Reply;
 use crate::context::Context;
 use crate::governance::error;
 use crate::log::chain::Position;
+use crate::precautions::Precaution;
 use crate::types::ClientRequest;
 
 const READABLE: &str = "governance can decode its own tables";
@@ -73,7 +74,7 @@ pub fn check(
         return Ok(check_automatic_step(&transition, events)?);
     }
     check_decision(cx, before, &transition)?;
-    if !cx.governance().mode().takes_turns() {
+    if !cx.takes(Precaution::RepeatGate) {
         return Ok(());
     }
     check_as_cosigner(cx, cx.log().chain.last(), after, &actions)?;

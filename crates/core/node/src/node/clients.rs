@@ -10,6 +10,7 @@ use crate::key_manager::forgetting::RoundEnded;
 use crate::node::{Node, speculation};
 use crate::peer::PeerMessage;
 use crate::peer::batch::{Item, batches};
+use crate::precautions::Precaution;
 use crate::requests::inbox::{Lane, Origin, REQUEST_TIMEOUT, SignedBy, Waiting};
 use crate::requests::priority::Priority;
 use crate::requests::table::{RequestKey, RequestTable};
@@ -47,7 +48,7 @@ impl Node {
             // A leader of an earlier release would drop all requests that are forwarded with this one.
             Some(Refusal::SignatureInvalid)
         } else {
-            self.requests.inbox.distrusts_peers = self.cx.governance().mode().takes_turns();
+            self.requests.inbox.distrusts_peers = self.cx.takes(Precaution::LimitForwarders);
             self.requests.inbox.admit(now, origin, request, signed).err()
         };
         if let Some(refusal) = refused {
@@ -129,18 +130,18 @@ impl Node {
 
     /// Passes on the leader's response. If the node no longer leads, the request stays and goes to the next leader.
     pub(super) fn on_forward_reply(&mut self, now: Time, from: NodeId, Response { token, result }: Response) {
-        let is_cosigned = self.cx.log().chain.expects_certificates_at_either_end();
+        let verifies = self.cx.takes(Precaution::VerifyAnswers);
         match result {
             Err(Refusal::NoLeader | Refusal::Stopping | Refusal::NodeRemoved | Refusal::DiskStalled) => {}
-            Ok(answer) if is_cosigned => self.cosigning.note_answered(&self.requests, token, answer),
-            Err(Refusal::Expired) if is_cosigned => self.check_claim_of_expiry(from, token),
-            Err(refusal) if is_cosigned && doubts(&self.cx, &mut self.requests, token, refusal) => {}
+            Ok(answer) if verifies => self.cosigning.note_answered(&self.requests, token, answer),
+            Err(Refusal::Expired) if verifies => self.check_claim_of_expiry(from, token),
+            Err(refusal) if verifies && doubts(&self.cx, &mut self.requests, token, refusal) => {}
             result => {
                 let Some(waiting) = self.requests.inbox.take_forwarded(from, token) else { return };
                 // This node has confirmed these refusals, so a client cannot use them to end turns.
                 if matches!(result, Err(Refusal::RequestIdReused | Refusal::NoSuchAdapter)) {
                     self.cosigning.note_served(&waiting.request.actor);
-                } else if is_cosigned {
+                } else if verifies {
                     self.note_waiting(now, waiting.request.actor);
                 }
                 self.requests.respond(waiting, result);
@@ -291,7 +292,7 @@ impl Node {
             Engine::Running(consensus) => consensus.leader().map(|leader| (leader, consensus.view())),
             Engine::Idle | Engine::Resuming { .. } => None,
         };
-        if self.cx.log().chain.expects_certificates_at_either_end() {
+        if self.cx.takes(Precaution::VerifyAnswers) {
             self.requests.inbox.forwarding_actors().into_iter().for_each(|actor| self.note_waiting(now, actor));
         }
         self.requests.inbox.recall(now, leader);

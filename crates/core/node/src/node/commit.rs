@@ -13,6 +13,7 @@ use crate::log::chain::Position;
 use crate::membership;
 use crate::node::Node;
 use crate::node::layers::in_order;
+use crate::precautions::Precaution;
 use crate::requests::inbox::Waiting;
 use crate::snapshot::Snapshot;
 use crate::types::StopReason;
@@ -257,7 +258,7 @@ impl Node {
         if let Some((index, is_equal)) = self.snapshots.compare(position.announced) {
             let committed = (position.tip.index, position.tip.chain);
             // Voters co-sign the announcement without comparing it, so it proves nothing to a new node.
-            let may_be_copied = !position.certification.expects_certificates();
+            let may_be_copied = !position.takes(Precaution::DoubtCheckpoints);
             self.cx.emit(Action::StateCompared { index, committed, is_equal, may_be_copied });
         }
     }

@@ -17,6 +17,7 @@ use crate::log::sealing::{CheckRefused, decode};
 use crate::membership::ignored_leader::excess_time;
 use crate::node::Node;
 use crate::peer::ConsensusMessage;
+use crate::precautions::Precaution;
 
 /// Session keys that this node needs to check a block.
 struct MissingKeys {
@@ -126,7 +127,7 @@ impl Node {
             }
         }
         // Each check would otherwise apply all uncommitted blocks again.
-        let has_layers = self.cx.log().chain.expects_certificates_at_either_end()
+        let has_layers = self.cx.takes(Precaution::KeepLayers)
             && !self.leader.is_leading()
             && !admitted.entries().records.is_empty();
         if has_layers {

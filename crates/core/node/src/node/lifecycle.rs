@@ -13,6 +13,7 @@ use crate::membership;
 use crate::membership::reconfigure::Step;
 use crate::node::Node;
 use crate::peer::KnownNodes;
+use crate::precautions::Precaution;
 use crate::types::{Refusal, StopReason};
 
 impl Node {
@@ -115,8 +116,9 @@ impl Node {
             return;
         }
         // Co-signers refuse a protocol that a lying leader orders too early, and must keep running to discard its block.
-        let committed = self.cx.log().chain.committed().mode;
-        let in_force = if committed.takes_turns() { committed } else { self.cx.governance().mode() }.protocol();
+        let committed = self.cx.log().chain.committed();
+        let awaits_commit = committed.takes(Precaution::AwaitCommittedProtocol);
+        let in_force = if awaits_commit { committed.mode } else { self.cx.governance().mode() }.protocol();
         if in_force > LATEST {
             self.stop(StopReason::ProtocolUnknown { in_force, known: LATEST });
         }

@@ -14,6 +14,7 @@ use crate::membership;
 use crate::node::{Node, speculation};
 use crate::peer::relayed::FANOUT;
 use crate::peer::{KnownNodes, PeerMessage};
+use crate::precautions::Precaution;
 use crate::requests::priority::Priority;
 use crate::resume::LocalState;
 
@@ -47,8 +48,7 @@ impl Node {
             return;
         }
         let is_unconfirmed = self.promises.is_unconfirmed(peer);
-        let awaits_confirmations =
-            !self.promises.may_cosign() && self.cx.log().chain.expects_certificates_at_either_end();
+        let awaits_confirmations = !self.promises.may_cosign() && self.cx.takes(Precaution::ConfirmDiskByQuorum);
         // This must be the first message on a new channel: the peer has seen nothing yet of this node since its start.
         if self.promises.unconfirmed_peers.is_none() || is_unconfirmed || awaits_confirmations {
             self.cx.send(peer, &PeerMessage::Resume);
@@ -211,7 +211,7 @@ impl Node {
 
     pub(super) fn ask_all(&mut self) {
         let mut peers = self.cx.peers();
-        if self.cx.log().chain.committed().certification.needs_certificate() {
+        if self.cx.log().chain.committed().takes(Precaution::DoubtNodeLists) {
             // The known nodes may all be gone, and this node adopts no others from its peers.
             let unknown: Vec<_> = self.cx.channels().connected().filter(|peer| !peers.contains(peer)).collect();
             peers.extend(unknown);
@@ -230,7 +230,7 @@ impl Node {
             }
             confirmations.note(from, self.cx.channels().key(from).copied(), seen, &known_nodes);
         }
-        let may_lie = self.cx.log().chain.committed().certification.needs_certificate();
+        let may_lie = self.cx.log().chain.committed().takes(Precaution::DoubtNodeLists);
         let checked = if let Some(resuming) = self.cx.resuming() {
             resuming.is_unlisted(from, is_unlisted);
             match may_lie {

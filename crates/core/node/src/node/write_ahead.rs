@@ -10,6 +10,7 @@ use synod_types::{NodeId, Time, View};
 use crate::context::Context;
 use crate::log::sealing::Unverified;
 use crate::membership::ignored_leader::excess_time;
+use crate::precautions::Precaution;
 
 #[derive(Default)]
 pub struct WriteAhead {
@@ -42,7 +43,7 @@ impl WriteAhead {
             && admitted.view() == Some(record.view)
             && admitted.view() != self.failed_in;
         // A start would keep a block that only an execution shows to be invalid.
-        let may_execute = cx.governance().has_checkers() || cx.log().chain.expects_certificates_at_either_end();
+        let may_execute = cx.governance().has_checkers() || cx.takes(Precaution::CheckBeforeStoring);
         let is_busy = self.is_pending() || cx.has_record_ahead();
         if !is_next_of_leader || may_execute || is_busy {
             return false;

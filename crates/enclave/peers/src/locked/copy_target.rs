@@ -420,7 +420,7 @@ impl<'c> Receiving<'c> {
         if ledger.derived.tip.chain != ledger.chain {
             return Err(invalid("the disk of the other node contains another ledger"));
         }
-        if Tables::new(ledger.derived.audit.tables()).is_cosigned().map_err(invalid)? {
+        if !Tables::new(ledger.derived.audit.tables()).mode().map_err(invalid)?.trusts_announced_snapshots() {
             return Err(invalid("the network requires co-signatures, and a copy has none"));
         }
         let Sending { exporter, key: sender, evidence, began } = &self.sending;

@@ -79,7 +79,7 @@ impl CopySource {
 
     /// The snapshot that a new node would accept in this mode.
     fn offer(&self, mode: Mode) -> Option<LogIndex> {
-        if !mode.is_cosigned() {
+        if mode.trusts_announced_snapshots() {
             return *self.confirmed.lock();
         }
         self.cosigned.lock().filter(|_| mode.certifies_snapshots())
@@ -131,10 +131,10 @@ impl KeyProvider {
             check_receiver()?;
             tracing::info!(target: LOG_TARGET, "a joining node copies the ledger and the state");
             let send = move |sender: &_| {
-                if mode.is_cosigned() {
-                    provider.send_certified(asked, snapshot, session, &exporter, sender)
-                } else {
+                if mode.trusts_announced_snapshots() {
                     provider.send_copy(asked, snapshot, committed, session, &exporter, sender)
+                } else {
+                    provider.send_certified(asked, snapshot, session, &exporter, sender)
                 }
             };
             let (begun, mut fast_turn, mut _slow_turn) = (Instant::now(), Some(turn), None);

@@ -20,6 +20,7 @@ use crate::governance::{self, Governance, rotates};
 use crate::keys::recovery::RecoveryRecord;
 use crate::log::certification::{Certification, Uncertified};
 use crate::log::chain::{Position, Readable};
+use crate::precautions::Precaution;
 
 /// Why an entry is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -122,7 +123,7 @@ impl Seals {
     pub fn check_ahead(&self, record: &LogRecord, parent: &Position) -> Option<Unverified> {
         // Without the block, no signature would cover other entries before it.
         let follows_block = parent.record.kind == EntryKind::Block;
-        if !follows_block || !parent.mode.writes_ahead() || parent.certification.expects_certificates() {
+        if !follows_block || !parent.mode.writes_ahead() || parent.takes(Precaution::CheckBeforeStoring) {
             return None;
         }
         let position = self.check_with(record, parent, check_without_signatures).ok()?;
@@ -242,7 +243,7 @@ impl Seals {
             (Some(content), _) if content.has_signed_batches() && !parent.mode.allows_signed_batches() => {
                 return Err(CheckRefused::FormatNotDecided);
             }
-            (Some(content), _) if parent.certification.expects_certificates() && !may_be_recorded(&content, parent) => {
+            (Some(content), _) if parent.takes(Precaution::CheckRequests) && !may_be_recorded(&content, parent) => {
                 return Err(CheckRefused::RequestNotAllowed);
             }
             (Some(content), _) => (content, None),

@@ -14,6 +14,7 @@ use crate::event::sealing::Unsigned;
 use crate::node::layers::{Done, Layer, Reader, in_order};
 use crate::node::records::request_record;
 use crate::node::{Node, speculation};
+use crate::precautions::Precaution;
 use crate::requests::inbox::{Origin, Waiting};
 use crate::requests::table::{Known, ageing_in_view};
 use crate::types::{Answer, Refusal};
@@ -66,8 +67,10 @@ impl Node {
     /// What the next block announces about the state.
     fn next_checkpoint(&self) -> Option<Checkpoint> {
         let last = self.cx.log().chain.last();
-        let correction =
-            self.snapshots.correction_of(last.announced, last.tip.index).filter(|_| last.mode.takes_turns());
+        let correction = self
+            .snapshots
+            .correction_of(last.announced, last.tip.index)
+            .filter(|_| last.takes(Precaution::CorrectCheckpoints));
         self.snapshots.newer_than(last.announced).or(correction)
     }
 

@@ -10,6 +10,7 @@ use synod_worker::{Provenance, Source};
 
 use super::Batched;
 use crate::context::Context;
+use crate::precautions::Precaution;
 use crate::requests::inbox::{Origin, Waiting};
 use crate::requests::signatures::{Place, SignatureClaim, source_of};
 use crate::types::{ClientRequest, Refusal, SessionValidity};
@@ -33,7 +34,7 @@ pub(super) fn verify_signatures(cx: &Context, requests: &[Waiting], time: Time) 
 /// What the worker must check of `requests`: all that other nodes will. Otherwise a follower could get this leader accused.
 pub(super) fn provenance(cx: &Context, requests: &[Batched]) -> Provenance {
     let governance = cx.governance();
-    let must_repeat = cx.log().chain.last().certification.expects_certificates();
+    let must_repeat = cx.log().chain.last().takes(Precaution::OrderRepeatableCalls);
     let source = |Batched { waiting: Waiting { request, origin, .. }, signed, .. }: &Batched| match (origin, signed) {
         (_, None) if governance.mode().requires_signatures() => Source::Scheduled,
         (Origin::Client(_), _) => Source::Own,

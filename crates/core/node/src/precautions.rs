@@ -1,0 +1,115 @@
+//! The precautions that nodes take against each other, and the one table that says under which [commit rule](crate::commit_rule).
+//!
+//! Code asks for a precaution by its name, and never for the rule. So an auditor finds here all that a node omits while it trusts its
+//! peers, and a new precaution does not compile until it has a row in [`Precautions::include`].
+
+use synod_governance::Mode;
+
+/// Something that a node does only because a peer may lie.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Precaution {
+    /// A check of a block compares the replies too, because followers pass them on to their clients.
+    CompareReplies,
+
+    /// Voters execute each block before they acknowledge it.
+    ExecuteEveryBlock,
+    /// A starting node adopts no list of nodes from a peer, and asks every connected one about its disk.
+    DoubtNodeLists,
+
+    /// A follower stores no block before it has checked all of it.
+    CheckBeforeStoring,
+    /// A follower keeps uncommitted blocks in its worker, so that it can check the next ones.
+    KeepLayers,
+    /// A follower checks that the tables allow each request in a block.
+    CheckRequests,
+    /// The leader orders only calls that other nodes can execute again.
+    OrderRepeatableCalls,
+    /// A follower verifies the leader's answers to its clients, and complains if they wait for too long.
+    VerifyAnswers,
+    /// A node asks each new peer to confirm its disk, until a quorum has.
+    ConfirmDiskByQuorum,
+    /// A block declares as committed only what a recorded certificate proves.
+    DeclareOnlyCertified,
+    /// No proof against a leader makes a node drop an entry that it has committed.
+    KeepCommittedBranch,
+    /// The digest that a leader announces does not suffice for a new node to accept a snapshot.
+    DoubtCheckpoints,
+
+    /// Each peer has its own quota for the requests that it forwards.
+    LimitForwarders,
+    /// Each peer has a budget for the messages that other nodes relay for it.
+    LimitRelays,
+    /// A check of several blocks ends at the first invalid one.
+    StopAtInvalidBlock,
+    /// A leader corrects a false digest that an earlier one has announced.
+    CorrectCheckpoints,
+    /// Voters ask the gate again before they accept a decision.
+    RepeatGate,
+    /// A new leader waits for its peers to respond before it asks the gate, because leaders change often.
+    AwaitResponses,
+    /// Followers count the time of a challenge too, so that no change of leader begins it again.
+    TimeChallenges,
+    /// A node does not wait for the longest prefix that any peer has claimed.
+    DoubtPrefixes,
+    /// A node stops for an unknown protocol only once that decision is committed.
+    AwaitCommittedProtocol,
+
+    /// A node accepts that a correct peer may have abandoned views which a liar had made up.
+    TolerateAbandonedViews,
+}
+
+/// The precautions at one position of the log.
+#[derive(Clone, Copy)]
+pub struct Precautions {
+    mode: Mode,
+    certificates: CertificateNeed,
+}
+
+/// What a log needs of certificates. Each variant includes the precautions of those before it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum CertificateNeed {
+    /// No entry has ever needed one.
+    Never,
+    /// Members have switched co-signatures off, or are recovering the network.
+    Formerly,
+    /// Members have switched them off, and the certificate of that decision is not recorded yet.
+    LastRecord,
+    /// The next entry commits only with one.
+    NextEntry,
+}
+
+impl Precautions {
+    pub const fn new(mode: Mode, certificates: CertificateNeed) -> Self {
+        Self { mode, certificates }
+    }
+
+    /// The precautions that members have decided, for code that checks a block without a log.
+    pub const fn decided(mode: Mode) -> Self {
+        Self::new(mode, if mode.is_cosigned() { CertificateNeed::NextEntry } else { CertificateNeed::Never })
+    }
+
+    /// Whether a node takes this precaution.
+    #[inline]
+    pub fn include(self, precaution: Precaution) -> bool {
+        use Precaution::*;
+        match precaution {
+            CompareReplies => self.mode.is_cosigned(),
+            ExecuteEveryBlock | DoubtNodeLists => self.certificates == CertificateNeed::NextEntry,
+            CheckBeforeStoring | KeepLayers | CheckRequests | OrderRepeatableCalls | VerifyAnswers
+            | ConfirmDiskByQuorum | DeclareOnlyCertified | KeepCommittedBranch | DoubtCheckpoints => {
+                self.certificates >= CertificateNeed::LastRecord
+            }
+            // Co-signers of protocol 5 lack these, so one liar can stop them.
+            LimitForwarders
+            | LimitRelays
+            | StopAtInvalidBlock
+            | CorrectCheckpoints
+            | RepeatGate
+            | AwaitResponses
+            | TimeChallenges
+            | DoubtPrefixes
+            | AwaitCommittedProtocol => self.mode.takes_turns(),
+            TolerateAbandonedViews => self.mode.knows_turns() && self.certificates >= CertificateNeed::Formerly,
+        }
+    }
+}
