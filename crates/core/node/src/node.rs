@@ -34,9 +34,7 @@ use synod_types::{LogIndex, NodeId, Time, Untrusted, View};
 
 use crate::accountability::validation::Validation;
 use crate::accountability::{Accountability, Duty};
-use crate::commit_rule::Cosigning;
-use crate::commit_rule::reserve::LeaderShares;
-use crate::commit_rule::turns::Turns;
+use crate::commit_rule::{CommitRule, steps};
 use crate::context::{Context, Engine};
 use crate::continuity::Continuity;
 use crate::event::{Action, Event};
@@ -80,9 +78,7 @@ pub struct Node {
     continuity: Continuity,
     accountability: Accountability,
     validation: Validation,
-    cosigning: Cosigning,
-    turns: Turns,
-    leader_shares: LeaderShares,
+    commit_rule: CommitRule,
     health: Health,
     ignored_leader: IgnoredLeader,
     unlisted_peers: UnlistedPeers,
@@ -118,16 +114,12 @@ enum Timer {
     AnnounceSynced,
     /// Proofs and leases need attention: see [`crate::accountability`].
     Review,
-    /// A co-signature or a certificate is missing, or one must be recorded: see [`crate::commit_rule`].
-    Cosign,
-    /// The leader has not handed over after a complaint: see [`crate::commit_rule`].
-    Depose,
-    /// A turn ends, or a message of [`synod_agreement`] is late.
-    Agreement,
+    /// A turn ends, a message is late, or a certificate must be recorded: see [`crate::commit_rule`].
+    CommitRule,
 }
 
 impl Timer {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 9] = [
         Self::Consensus,
         Self::CloseBlock,
         Self::BeginEpoch,
@@ -136,9 +128,7 @@ impl Timer {
         Self::Stop,
         Self::AnnounceSynced,
         Self::Review,
-        Self::Cosign,
-        Self::Depose,
-        Self::Agreement,
+        Self::CommitRule,
     ];
 }
 
@@ -246,9 +236,7 @@ impl Node {
             Timer::ExpireRequests => self.expiry_at,
             Timer::Stop => self.stopping.map(|(at, _)| at),
             Timer::AnnounceSynced => self.cx.log().synced.announce_at(),
-            Timer::Cosign => self.cosigning.deadline().filter(|_| !self.leader.is_sealing()),
-            Timer::Depose => self.cosigning.depose_at(),
-            Timer::Agreement => self.turns.agreement.deadline().filter(|_| self.runs_agreement()),
+            Timer::CommitRule => self.commit_rule.deadline(&self.cx, self.leader.is_sealing()),
             Timer::Review => self
                 .accountability
                 .review_at(&self.cx)
@@ -395,20 +383,18 @@ impl Node {
             self.ask_all();
         }
         self.drain_effects(now);
-        for timer in
-            [Timer::OldKeys, Timer::ExpireRequests, Timer::Stop, Timer::AnnounceSynced, Timer::Review, Timer::Depose]
-        {
+        for timer in [Timer::OldKeys, Timer::ExpireRequests, Timer::Stop, Timer::AnnounceSynced, Timer::Review] {
             if self.deadline(timer).is_some_and(|at| at <= now) {
                 self.on_timer(now, timer);
             }
         }
+        self.commit_rule.on_time(now, &self.cx);
     }
 
     fn on_timer(&mut self, now: Time, timer: Timer) {
         match timer {
             // Every event advances the engine first, and does what is due for these at its end.
-            Timer::Consensus | Timer::BeginEpoch | Timer::CloseBlock | Timer::Cosign | Timer::Agreement => {}
-            Timer::Depose => self.cosigning.depose(now, &self.cx),
+            Timer::Consensus | Timer::BeginEpoch | Timer::CloseBlock | Timer::CommitRule => {}
             Timer::OldKeys => self.on_old_keys_timer(now),
             Timer::ExpireRequests => self.expire(now),
             Timer::Stop => {
@@ -469,8 +455,7 @@ impl Node {
             self.health.review(now, &mut self.cx);
         }
         self.drain_effects(now);
-        self.count_confirmations();
-        self.cosign(now);
+        steps::advance(now, self);
         self.verify_answers(now);
 
         // Each of these steps waits for those before it: an epoch begins only when removed nodes have left, a pause needs the
@@ -489,7 +474,7 @@ impl Node {
         self.drain_effects(now);
         if self.leader.is_leading() {
             // A proposal travels with its block.
-            self.agree(now);
+            steps::agree(now, self);
         }
 
         if self.cx.turns_clients_away() {
@@ -530,7 +515,7 @@ impl Node {
             }
             let Some(effect) = effect else {
                 if std::mem::take(&mut has_new_entries) {
-                    self.cosigning.limit_commits(&mut self.cx);
+                    self.commit_rule.limit_commits(&mut self.cx);
                     continue;
                 }
                 if !std::mem::take(&mut may_change_quorums) {
@@ -572,13 +557,13 @@ impl Node {
 
     fn on_role_changed(&mut self, now: Time, role: synod_consensus::Role, view: View, leader: Option<NodeId>) {
         self.stop_leading();
-        self.cosigning.on_role_changed();
+        self.commit_rule.forget_leader();
         self.health.on_role_changed(now, &self.cx, view, leader);
         if let (Some(unconfirmed_peers), Some(_)) = (&mut self.promises.unconfirmed_peers, leader) {
             unconfirmed_peers.note_view(view);
         }
-        if leader.is_some() && self.runs_agreement() {
-            self.promises.of_peers.forget_views_after(view);
+        if leader.is_some() {
+            self.commit_rule.release_promises(&self.cx, &mut self.promises.of_peers, view);
         }
         if role == synod_consensus::Role::Leader {
             self.cx.note_led(view);

@@ -102,7 +102,7 @@ pub enum PeerMessage {
     },
     /// A step towards a certificate.
     Cosign(Box<Cosign>),
-    /// The leader of this view does not serve the sender's clients: see [`crate::commit_rule::progress`].
+    /// The leader of this view does not serve the sender's clients. Only co-signers of protocol 5 send this.
     Complaint(View),
     /// For [`synod_agreement`]. From protocol 6 on.
     Agreement(Box<synod_agreement::Message>),

@@ -3,6 +3,7 @@
 //! This crate is separate and has few dependencies, so that `cargo test -p synod-checks` is fast.
 #![cfg(test)]
 
+mod commit_rule;
 mod cycles;
 mod dependencies;
 mod documents;

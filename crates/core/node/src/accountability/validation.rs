@@ -22,7 +22,7 @@ use synod_types::limits::PEER_MESSAGE_BYTES_MAX;
 use synod_types::{Digest, LogIndex, NodeId, Seqno, Time};
 use synod_worker::{KEPT_STATES_MAX, ToWorker};
 
-use crate::commit_rule::replica::Executions;
+use crate::commit_rule::Executions;
 use crate::context::Context;
 use crate::event::Action;
 use crate::event::comparison::Requirements;
@@ -164,22 +164,6 @@ impl Validation {
         Verdict::Wait
     }
 
-    /// Begins to execute the uncommitted blocks up to the entry `index`. Returns false if an earlier execution must end first.
-    pub fn execute_log(&mut self, cx: &mut Context, table: &mut RequestTable, index: LogIndex) -> bool {
-        if self.is_sampling {
-            return false;
-        }
-        let (chain, committed) = (&cx.log().chain, &cx.log().chain.committed().tip);
-        let positions: Vec<_> = chain.uncommitted().take_while(|position| position.tip.index <= index).collect();
-        let is_invalid = positions.iter().any(|position| self.invalid.contains(&position.tip.chain));
-        if !is_invalid && first_repeating(chain, table, committed.index, &positions).is_none() {
-            let steps = positions.into_iter().map(|position| step((position, self.is_unchecked(position)))).collect();
-            self.is_sampling = true;
-            reexecute(cx, Purpose::Sample, committed.seqno, steps);
-        }
-        true
-    }
-
     fn is_unchecked(&self, position: &Position) -> bool {
         // Blocks that this process has sealed have no content.
         is_application(position)
@@ -284,6 +268,21 @@ impl Validation {
 }
 
 impl Executions for Validation {
+    fn execute_log(&mut self, cx: &mut Context, table: &mut RequestTable, index: LogIndex) -> bool {
+        if self.is_sampling {
+            return false;
+        }
+        let (chain, committed) = (&cx.log().chain, &cx.log().chain.committed().tip);
+        let positions: Vec<_> = chain.uncommitted().take_while(|position| position.tip.index <= index).collect();
+        let is_invalid = positions.iter().any(|position| self.invalid.contains(&position.tip.chain));
+        if !is_invalid && first_repeating(chain, table, committed.index, &positions).is_none() {
+            let steps = positions.into_iter().map(|position| step((position, self.is_unchecked(position)))).collect();
+            self.is_sampling = true;
+            reexecute(cx, Purpose::Sample, committed.seqno, steps);
+        }
+        true
+    }
+
     fn has_executed(&self, cx: &Context, index: LogIndex) -> bool {
         !cx.log().chain.uncommitted().any(|position| position.tip.index <= index && self.is_unchecked(position))
     }

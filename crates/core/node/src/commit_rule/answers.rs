@@ -5,14 +5,14 @@
 //! that state only: no block has used up the request's ID, so a leader can still order it later.
 //!
 //! It passes on only refusals that it cannot check, such as those of an overloaded leader. These do not count as
-//! [progress](super::oversight).
+//! [progress](super::waits).
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use synod_types::{AdapterId, Seqno, Time};
 use synod_worker::{ActorFacts, BlockEnv, Call, Execute, Outcome};
 
-use super::Cosigning;
+use super::CommitRule;
 use crate::context::Context;
 use crate::event::Action;
 use crate::event::reexecution::Reexecution;
@@ -49,13 +49,13 @@ pub fn doubts(cx: &Context, requests: &mut Requests, number: u64, refusal: Refus
     }
 }
 
-impl Cosigning {
+impl CommitRule {
     /// Answers the forwarded requests in a committed block of another node.
     pub fn answer_from_block(&mut self, requests: &mut Requests, position: &Position) {
         if position.content.is_none() || !position.certification.has_ever_needed_certificate() {
             return;
         }
-        position.requests().for_each(|(record, _)| self.complaints.note_served(&record.actor.id));
+        position.requests().for_each(|(record, _)| self.waits.note_served(&record.actor.id));
         if !requests.inbox.has_forwarded() {
             return;
         }
@@ -101,7 +101,7 @@ impl Cosigning {
             let Some(actor) = cx.governance().actor_of(request) else { continue };
             let (key, txid) = (requests.table.key(request.actor, request.request_id), cx.log().history.committed());
             if let Some(seqno) = requests.table.done(key, request) {
-                self.complaints.note_served(&actor.id);
+                self.waits.note_served(&actor.id);
                 return Some((requests.inbox.take_number(number)?, key, seqno));
             }
             let Some(claimed) = claimed else {
@@ -111,7 +111,7 @@ impl Cosigning {
             let env = env_after(&cx.log().chain.committed().tip, cx.network_time(now));
             let reply = match carry_out(cx.governance().committed(), &env, actor, request) {
                 Err(refusal) => {
-                    self.complaints.note_served(&actor.id);
+                    self.waits.note_served(&actor.id);
                     Some(refusal)
                 }
                 // Only the leader knows whether enough nodes run.
@@ -147,7 +147,7 @@ impl Cosigning {
         let Some((number, answer)) = self.unverified.running.take() else { return };
         let Some(request) = requests.inbox.forwarded_request(number) else { return };
         if outcomes.len() == request.calls.len() && outcomes.iter().all(|outcome| outcome.write_set.is_none()) {
-            self.complaints.note_served(&request.actor);
+            self.waits.note_served(&request.actor);
             respond(requests, number, Answer { replies: outcomes.into_iter().map(|it| it.reply).collect(), ..answer });
         }
     }

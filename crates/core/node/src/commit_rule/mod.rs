@@ -1,199 +1,202 @@
-//! Co-signatures: an entry commits only when more than two thirds of the voters have executed it, and promised to keep it.
+//! [`CommitRule`]: who leads, what may commit, who confirms a read, and what a peer's input must pass.
 //!
-//! Consensus still orders and replicates, but it commits only up to the last certificate. So everything that waits for a commit waits
-//! for that: responses, reads, receipts, snapshots and changes of the voters. The leader then records the certificate in a block.
+//! | rule | the leader | an entry commits with | a read is confirmed by |
+//! |---|---|---|---|
+//! | Raft | is elected by the engine | a quorum of copies | the engine |
+//! | [turns] | is elected by [`synod_agreement`] | a [certificate](certificates) from two phases | the agreement |
+//! | [single phase](legacy), only under protocol 5 | is elected by the engine | a certificate from one phase | the engine |
 //!
-//! [`synod_agreement`] elects the leaders and makes the certificates, and [`turns`] connects it to the node. Under protocol 5, the engine
-//! elects, and certificates take a [single phase](single_phase).
+//! The rest of the node calls the same methods under each rule. Where it must do more because peers may lie, it asks for a named
+//! [precaution](crate::precautions). A check of the repository keeps other questions about the rule out.
 //!
-//! A follower also distrusts what certificates do not cover: the leader's [answers], its [progress], its [discretion], and the claims of
-//! [witnesses].
+//! The type is no enum, because the rules overlap at a switch. A node that has missed the switch to turns learns of it from messages of the
+//! agreement, and one that has left turns still proves that to its peers.
 //!
-//! `synod-model` checks these rules. [`crate::log::certification`] has those for the log, and [`crate::resume::confirmations`] says
-//! when a node may co-sign after its start.
+//! With co-signatures, a follower also distrusts what certificates do not cover: the leader's [answers], its [progress](waits), its
+//! [discretion], its use of the disk's [reserve], and the claims of [witnesses]. [`crate::log::certification`] has the rules for the
+//! log, and [`crate::resume::confirmations`] says when a node may co-sign after its start. `synod-model` checks the agreement.
 
 pub mod answers;
+mod certificates;
 pub mod discretion;
-mod oversight;
-mod progress;
+mod legacy;
+mod peer_input;
 mod record_writes;
-pub mod replica;
+mod replica;
 pub mod reserve;
-mod single_phase;
+pub mod steps;
 pub mod turns;
+mod waits;
 pub mod witnesses;
 
-use std::collections::{BTreeSet, VecDeque};
-use std::time::Duration;
-
-use synod_consensus::Admitted;
-use synod_ledger::{Certificate, Cosigners};
+use synod_agreement::Record;
 use synod_types::boundary::Ticket;
-use synod_types::{LogIndex, NodeId, Time};
+use synod_types::{ActorId, LogIndex, NodeId, Time};
 
 use self::answers::Unverified;
-use self::progress::{Complaints, Suspects};
-use self::single_phase::SinglePhase;
-use self::witnesses::Claim;
+use self::certificates::Certificates;
+pub use self::certificates::commit_limit;
+use self::discretion::Discarded;
+use self::legacy::SinglePhase;
+pub use self::replica::Executions;
+use self::replica::LocalReplica;
+use self::reserve::LeaderShares;
+use self::turns::Turns;
+use self::waits::Waits;
+use self::witnesses::Witnesses;
 use crate::context::Context;
-use crate::log::chain::{Position, commit_limit};
+use crate::reads::Reads;
+use crate::requests::Requests;
+use crate::resume::Promises;
+use crate::types::Refusal;
 
-/// How a node commits by certificates, and checks the other nodes where certificates do not.
-#[derive(Debug, Default)]
-pub struct Cosigning {
-    /// The last certificate that a message has brought, or this node has collected. Its entry is in this log.
-    latest: Option<Certificate>,
-    /// Certificates for entries that have not arrived yet.
-    early: VecDeque<(Certificate, Signatures)>,
-    /// As leader: when to record `latest` at the latest.
-    record_at: Option<Time>,
-    single_phase: SinglePhase,
+/// The commit rule of one node.
+#[derive(Debug)]
+pub struct CommitRule {
+    certificates: Certificates,
+    turns: Turns,
+    legacy: SinglePhase,
     /// As follower: the leader's answers that wait for their check.
     unverified: Unverified,
-    /// Whether the leader serves all actors.
-    complaints: Complaints,
-    /// Under protocol 5: the nodes that should not lead.
-    suspects: Suspects,
-    /// The claims that co-signers have made since this node has started.
-    claims: BTreeSet<(NodeId, Claim)>,
+    waits: Waits,
+    pub witnesses: Witnesses,
+    pub leader_shares: LeaderShares,
+    /// Whether the node is removed or has stopped. It then only answers.
+    is_retired: bool,
 }
 
-/// Whether this node has checked the signatures of a certificate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Signatures {
-    Verified,
-    Unverified,
+/// The other parts of the node, which the rule borrows for one call.
+pub struct Parts<'a> {
+    pub cx: &'a mut Context,
+    pub promises: &'a mut Promises,
+    pub requests: &'a mut Requests,
+    pub reads: &'a mut Reads,
+    pub executions: &'a mut dyn Executions,
+    /// Whether the log continues that of a running network.
+    pub is_continuous: bool,
 }
 
-/// How long a leader waits before it records a certificate, so that one block covers many. Certified receipts wait as long.
-const RECORD_DELAY: Duration = Duration::from_millis(100);
-
-/// It does not wait if the certificate covers this many entries, which the search for a receipt's certificate must read.
-const RECORD_ENTRIES: u64 = 16;
-
-/// The most certificates that wait for their entries. A node that lags further commits by the recorded ones.
-const EARLY_MAX: usize = 8;
-
-impl Cosigning {
-    /// When a step towards the next certificate is due without an event.
-    pub fn deadline(&self) -> Option<Time> {
-        self.single_phase.deadline().into_iter().chain(self.record_at).min()
-    }
-
-    /// The last entry of this log that is known to be certified.
-    pub fn certified(&self) -> LogIndex {
-        self.latest.as_ref().map_or(LogIndex(0), |latest| latest.statement.index)
-    }
-
-    /// The certificate of that entry.
-    pub const fn latest(&self) -> Option<&Certificate> {
-        self.latest.as_ref()
-    }
-
-    /// Accepts `certificate` now, or when its entry arrives.
-    pub fn receive(&mut self, cx: &Context, certificate: Certificate, signatures: Signatures) {
-        if certificate.statement.index <= cx.log().chain.last().tip.index {
-            return self.accept(cx, &certificate, signatures);
-        }
-        self.early.truncate(EARLY_MAX - 1);
-        self.early.push_back((certificate, signatures));
-    }
-
-    /// Keeps `certificate` if it is valid, new, and for an entry of this log.
-    pub fn accept(&mut self, cx: &Context, certificate: &Certificate, signatures: Signatures) {
-        let is_valid = |(statement, cosigners): (_, &Cosigners)| {
-            statement == certificate.statement
-                && (signatures == Signatures::Verified || cosigners.have_certified(certificate))
-        };
-        let index = certificate.statement.index;
-        if index > self.certified() && cx.log().chain.statement_at(index).is_some_and(is_valid) {
-            self.latest = Some(certificate.clone());
-            self.single_phase.on_certificate();
+impl CommitRule {
+    /// The rule of a node that is still reading its disk.
+    pub fn new(id: NodeId, last: LogIndex) -> Self {
+        Self {
+            certificates: Certificates::default(),
+            turns: Turns::new(id, None, last, 0),
+            legacy: SinglePhase::default(),
+            unverified: Unverified::default(),
+            waits: Waits::default(),
+            witnesses: Witnesses::default(),
+            leader_shares: LeaderShares::default(),
+            is_retired: false,
         }
     }
 
-    /// Accepts the newest certificate whose entry has arrived.
-    pub fn accept_early(&mut self, cx: &Context) {
-        let last = cx.log().chain.last().tip.index;
-        let arrived = std::iter::from_fn(|| self.early.pop_front_if(|(early, _)| early.statement.index <= last));
-        if let Some((newest, signatures)) = arrived.last() {
-            self.accept(cx, &newest, signatures);
+    /// Continues from the disk's `record`, with a log that ends at `last`. `random` must differ between starts.
+    pub fn restore(&mut self, id: NodeId, record: Option<Record>, last: LogIndex, random: u64) {
+        self.turns = Turns::new(id, record, last, random);
+    }
+
+    /// Takes no further step of its own.
+    pub const fn retire(&mut self) {
+        self.is_retired = true;
+    }
+
+    /// When a step is due without an event. A leader that `is_sealing` a block can propose no other.
+    pub fn deadline(&self, cx: &Context, is_sealing: bool) -> Option<Time> {
+        let of_certificates = [self.certificates.deadline(), self.legacy.deadline(&self.certificates)];
+        let of_leaders = [self.turns.agreement.deadline().filter(|_| self.runs_agreement(cx)), self.legacy.depose_at()];
+        of_certificates.into_iter().filter(|_| !is_sealing).chain(of_leaders).flatten().min()
+    }
+
+    /// Does what must precede an event at `now`. All other timers are served [after the event](steps::advance).
+    pub fn on_time(&mut self, now: Time, cx: &Context) {
+        if self.legacy.depose_at().is_some_and(|at| at <= now) {
+            self.legacy.depose(now, cx);
+            self.waits.clear();
         }
     }
 
     /// Commits what is certified, and keeps the engine from committing what needs a certificate.
     pub fn limit_commits(&self, cx: &mut Context) {
-        let chain = &cx.log().chain;
-        let (certified, limit) = commit_limit(chain.positions(), self.certified());
-        let has_certificates = chain.last().certification.has_ever_needed_certificate();
-        let Some(consensus) = cx.consensus_mut() else { return };
-        consensus.limit_commits(limit);
-        if has_certificates {
-            consensus.commit(certified);
-        }
-    }
-
-    /// Like [`Self::limit_commits`] for the log after a message, whose entries were checked. They may switch co-signatures on.
-    pub fn limit_commits_for(&self, cx: &mut Context, admitted: &Admitted) {
-        let chain = &cx.log().chain;
-        let entries = admitted.entries();
-        if entries.records.is_empty() {
-            return;
-        }
-        let kept = chain.positions().take_while(|position| position.tip.index <= entries.after);
-        let new = entries.records.iter().filter_map(|record| chain.checked(record.index, record.view));
-        let positions: Vec<&Position> = kept.chain(new).collect();
-        let (_, limit) = commit_limit(positions.into_iter(), self.certified());
-        if let Some(consensus) = cx.consensus_mut() {
-            consensus.limit_commits(limit);
-        }
+        self.certificates.limit_commits(cx);
     }
 
     /// Forgets what concerns the last leader.
-    pub fn on_role_changed(&mut self) {
-        self.single_phase.forget_leader();
-        self.record_at = None;
-        self.early.clear();
-    }
-
-    /// Forgets the requests and timers of protocol 5.
-    pub fn end_single_phase(&mut self) {
-        self.single_phase.forget_leader();
+    pub fn forget_leader(&mut self) {
+        self.certificates.forget_leader();
+        self.legacy.forget_leader();
     }
 
     /// The write `ticket` and all earlier ones are on disk.
     pub fn on_persisted(&mut self, ticket: Ticket) {
-        self.single_phase.on_persisted(ticket);
+        self.legacy.on_persisted(ticket);
+        self.turns.on_persisted(ticket);
     }
 
-    /// As leader of an open view, proposes the block that records the last certificate, if that is due. Returns whether it has.
-    #[must_use]
-    pub fn record(&mut self, now: Time, cx: &mut Context) -> bool {
-        let Some(consensus) = cx.consensus() else { return false };
-        let last = cx.log().chain.last();
-        let recorded = last.certification.recorded();
-        let is_recordable = |latest: &&Certificate| {
-            latest.statement.index > recorded.index
-                && cx.log().chain.committed().tip.index >= latest.statement.index
-                && last.certification.open_handover().is_none_or(|(open, _)| open == latest.statement)
-                && last.certification.expects_certificates()
-                && last.tip.signers.may_open_a_view(cx.id(), cx.log().seals.own_key())
-                && consensus.transferring_to().is_none()
-        };
-        let Some(latest) = self.latest.as_ref().filter(is_recordable) else {
-            self.record_at = None;
-            return false;
-        };
-        if latest.statement.seqno > recorded.seqno {
-            self.record_at.get_or_insert(now.after(RECORD_DELAY));
+    /// Notes that the entries from `from` on are about to leave the log.
+    pub fn note_truncation(&mut self, now: Time, cx: &Context, from: LogIndex) {
+        self.turns.note_truncation(now, cx, from);
+    }
+
+    /// What a leader should not propose again yet.
+    pub const fn discarded(&self) -> &Discarded {
+        &self.turns.discarded
+    }
+
+    /// Begins to confirm that the committed state is current, for the query `token`.
+    pub fn confirm_read(&mut self, now: Time, cx: &mut Context, reads: &mut Reads, token: u64) -> Result<(), Refusal> {
+        if !self.runs_agreement(cx) {
+            return reads.begin_read_index(now, cx, token);
         }
-        let is_due = last.certification.open_handover().is_some()
-            || latest.statement.index.0 - recorded.index.0 >= RECORD_ENTRIES
-            || self.record_at.is_some_and(|at| at <= now);
-        if is_due {
-            self.record_at = None;
-            cx.propose(cx.log().seals.seal_certificate(last, latest));
+        self.turns.agreement.read(reads.await_confirmation(now, token)?);
+        Ok(())
+    }
+
+    /// Gives up the confirmations for which no read waits.
+    pub fn forget_expired_reads(&mut self, reads: &Reads) {
+        self.turns.agreement.retain_reads(|context| reads.awaits_confirmation(context));
+    }
+
+    /// Notes that a forwarded request of `actor` is open, and complains if the leader has not served that actor for too long.
+    pub fn note_waiting(&mut self, now: Time, parts: Parts<'_>, actor: ActorId) {
+        if parts.cx.disk().is_late() || !self.waits.note_waiting(now, parts.cx, actor) {
+            return;
         }
-        is_due
+        if self.runs_agreement(parts.cx) {
+            self.turns.agreement.complain(&parts.replica(now, &self.leader_shares));
+        } else {
+            self.legacy.complain(now, parts.cx);
+        }
+    }
+
+    /// Notes a refusal for `actor` that this node has confirmed. It ends the actor's wait, as a result does.
+    pub fn note_served(&mut self, actor: &ActorId) {
+        self.waits.note_served(actor);
+    }
+
+    /// Whether the agreement elects the leader, and acts on its own.
+    fn runs_agreement(&self, cx: &Context) -> bool {
+        self.turns.are_in_force(cx) && cx.is_running() && !self.is_retired
+    }
+
+    /// Stores the agreement's record, and performs its outputs.
+    fn perform_agreement(&mut self, parts: Parts<'_>) {
+        let confirmed = self.turns.perform(parts.cx, &mut self.certificates);
+        parts.reads.on_reads_confirmed(parts.cx, parts.requests, &confirmed);
+    }
+}
+
+impl Parts<'_> {
+    /// The node as the agreement reads it. Its engine must run.
+    fn replica<'a>(&'a self, now: Time, leader_shares: &'a LeaderShares) -> LocalReplica<'a> {
+        LocalReplica {
+            now,
+            cx: self.cx,
+            promises: self.promises,
+            is_continuous: self.is_continuous,
+            executions: self.executions,
+            disk_space: &self.requests.disk_space,
+            leader_shares,
+        }
     }
 }

@@ -15,6 +15,7 @@ use crate::context::Context;
 use crate::log::chain::{Chain, Position};
 use crate::log::quorums;
 use crate::requests::disk_space::DiskSpace;
+use crate::requests::table::RequestTable;
 use crate::resume::Promises;
 
 /// A running node at one moment.
@@ -29,10 +30,13 @@ pub struct LocalReplica<'a> {
     pub leader_shares: &'a LeaderShares,
 }
 
-/// Knows which blocks a node has executed.
+/// Executes the blocks of other nodes.
 pub trait Executions {
     /// Whether this node has sealed or executed all uncommitted blocks up to the entry `index`.
     fn has_executed(&self, cx: &Context, index: LogIndex) -> bool;
+
+    /// Begins to execute the uncommitted blocks up to the entry `index`. Returns false if an earlier execution must end first.
+    fn execute_log(&mut self, cx: &mut Context, table: &mut RequestTable, index: LogIndex) -> bool;
 }
 
 /// The most views after the committed entry that count as used when turns begin. The other voters may have to time out in each

@@ -21,10 +21,10 @@ use synod_ledger::{BlockKind, Certificate};
 use synod_types::boundary::Ticket;
 use synod_types::{Decode, LogIndex, NodeId, Time, View};
 
+use super::certificates::{Certificates, Signatures};
 use super::discretion::Discarded;
 use super::record_writes::RecordWrites;
 use super::replica::{LocalReplica, may_lead, position_of};
-use super::{Cosigning, Signatures};
 use crate::context::Context;
 use crate::log::certification::Recorded;
 use crate::log::chain::Position;
@@ -106,7 +106,7 @@ impl Turns {
     }
 
     /// Stores the agreement's record, and performs its outputs. Returns the confirmed reads.
-    pub fn perform(&mut self, cx: &mut Context, cosigning: &mut Cosigning) -> Vec<u64> {
+    pub fn perform(&mut self, cx: &mut Context, certificates: &mut Certificates) -> Vec<u64> {
         // Earlier releases cannot read the record.
         if (cx.log().vote_record.agreement().is_some() || self.are_in_force(cx))
             && let Some((record, must_write)) = self.agreement.take_record()
@@ -123,7 +123,7 @@ impl Turns {
                 Output::Send(to, message) => cx.send(to, &PeerMessage::Agreement(Box::new(message))),
                 Output::Detour(to, message) => cx.send_through_all(to, &PeerMessage::Agreement(Box::new(message))),
                 Output::Broadcast(message) => self.broadcast(cx, &PeerMessage::Agreement(Box::new(message))),
-                Output::Certified(certificate) => cosigning.receive(cx, certificate, Signatures::Verified),
+                Output::Certified(certificate) => certificates.receive(cx, certificate, Signatures::Verified),
                 #[cfg(feature = "adversary")]
                 Output::Resign(_) if cx.clings_to_office() => {}
                 // If the engine refuses, the agreement resigns after its timeout.
@@ -131,9 +131,9 @@ impl Turns {
                 Output::ReadsConfirmed(reads) => confirmed.extend(reads),
             }
         }
-        cosigning.accept_early(cx);
+        certificates.accept_early(cx);
         if let Some(certificate) = &self.agreement.base().certificate {
-            cosigning.accept(cx, certificate, Signatures::Verified);
+            certificates.accept(cx, certificate, Signatures::Verified);
         }
         confirmed
     }

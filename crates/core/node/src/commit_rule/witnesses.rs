@@ -1,8 +1,9 @@
 //! With co-signatures, a node stops or leaves on the word of its peers only if one of them must be honest.
 
+use std::collections::BTreeSet;
+
 use synod_types::{NodeId, Threshold};
 
-use super::Cosigning;
 use crate::context::Context;
 
 /// What a peer can say without a proof.
@@ -14,7 +15,13 @@ pub enum Claim {
     RolledBack,
 }
 
-impl Cosigning {
+/// The claims that co-signers have made since this node has started.
+#[derive(Debug, Default)]
+pub struct Witnesses {
+    claims: BTreeSet<(NodeId, Claim)>,
+}
+
+impl Witnesses {
     /// Notes the `claim` of `peer`. Returns whether to believe it: a third of the co-signers have made it, or there are none.
     pub fn confirm_claim(&mut self, cx: &Context, peer: NodeId, claim: Claim) -> bool {
         let Some(cosigners) = cx.log().chain.committed().certification.cosigners() else { return true };

@@ -215,17 +215,6 @@ impl Position {
     }
 }
 
-/// For a log from its last committed entry on: the last entry that it or `certified` proves committed, and the last one that may
-/// commit without another certificate. The latter is `None` if all may.
-pub fn commit_limit<'p>(
-    log: impl Iterator<Item = &'p Position> + Clone,
-    certified: LogIndex,
-) -> (LogIndex, Option<LogIndex>) {
-    let certified = log.clone().filter_map(Position::proves).fold(certified, LogIndex::max);
-    let mut parents = log.filter(|parent| parent.tip.index >= certified && parent.certification.needs_certificate());
-    (certified, parents.next().map(|parent| parent.tip.index))
-}
-
 fn mode_of(tables: &State) -> Mode {
     Tables::new(tables).mode().expect("governance has read and written the tables")
 }
@@ -285,15 +274,6 @@ impl Chain {
     pub fn statement_at(&self, index: LogIndex) -> Option<(Cosigned, &Cosigners)> {
         let open = self.last().certification.open_handover().filter(|(statement, _)| statement.index == index);
         open.or_else(|| self.at(index).and_then(|position| position.certification.statement(&position.tip)))
-    }
-
-    /// What to co-sign for the last entry up to `index` that can have a certificate.
-    pub fn last_certifiable(&self, index: LogIndex) -> Option<Cosigned> {
-        let certification = |position: &Position| {
-            let open = position.certification.open_handover();
-            open.or_else(|| position.certification.statement(&position.tip)).map(|(statement, _)| statement)
-        };
-        self.at(index).and_then(certification)
     }
 
     /// Whether the certificate that `position` records, if any, is for an entry of its own log. That log leaves this one after

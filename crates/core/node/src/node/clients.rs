@@ -4,6 +4,7 @@ use synod_governance::protocol::WIDE_AREA;
 use synod_types::{ActorId, NodeId, Seqno, Time, TxId, View};
 
 use crate::commit_rule::answers::doubts;
+use crate::commit_rule::steps::Driver as _;
 use crate::context::{Context, Engine};
 use crate::event::Action;
 use crate::key_manager::forgetting::RoundEnded;
@@ -133,14 +134,14 @@ impl Node {
         let verifies = self.cx.takes(Precaution::VerifyAnswers);
         match result {
             Err(Refusal::NoLeader | Refusal::Stopping | Refusal::NodeRemoved | Refusal::DiskStalled) => {}
-            Ok(answer) if verifies => self.cosigning.note_answered(&self.requests, token, answer),
+            Ok(answer) if verifies => self.commit_rule.note_answered(&self.requests, token, answer),
             Err(Refusal::Expired) if verifies => self.check_claim_of_expiry(from, token),
             Err(refusal) if verifies && doubts(&self.cx, &mut self.requests, token, refusal) => {}
             result => {
                 let Some(waiting) = self.requests.inbox.take_forwarded(from, token) else { return };
                 // This node has confirmed these refusals, so a client cannot use them to end turns.
                 if matches!(result, Err(Refusal::RequestIdReused | Refusal::NoSuchAdapter)) {
-                    self.cosigning.note_served(&waiting.request.actor);
+                    self.commit_rule.note_served(&waiting.request.actor);
                 } else if verifies {
                     self.note_waiting(now, waiting.request.actor);
                 }
@@ -168,7 +169,7 @@ impl Node {
         };
         let Some(waiting) = inbox.take_forwarded(leader, number) else { return };
         // A client can choose any expiry, and must not be able to end turns with it.
-        self.cosigning.note_served(&waiting.request.actor);
+        self.commit_rule.note_served(&waiting.request.actor);
         self.requests.respond(waiting, Err(refusal));
     }
 
@@ -193,13 +194,8 @@ impl Node {
 
     /// Complains about the leader if it has not served `actor` for too long.
     fn note_waiting(&mut self, now: Time, actor: ActorId) {
-        if self.cx.disk().is_late() || !self.cosigning.note_waiting(now, &self.cx, actor) {
-            return;
-        }
-        match self.runs_agreement() {
-            true => self.with_turns(now, |turns, replica| turns.agreement.complain(replica)),
-            false => self.cosigning.complain(now, &mut self.cx),
-        }
+        let (rule, parts) = self.rule();
+        rule.note_waiting(now, parts, actor);
     }
 
     pub(super) fn on_query(&mut self, now: Time, token: u64, query: Query) {
@@ -232,11 +228,7 @@ impl Node {
                 Err(refusal) => Err(refusal),
             },
             Query::ReadIndex if self.membership.is_removed() => Err(Refusal::NodeRemoved),
-            Query::ReadIndex if self.runs_agreement() => match self.reads.await_confirmation(now, token) {
-                Ok(context) => return self.turns.agreement.read(context),
-                Err(refusal) => Err(refusal),
-            },
-            Query::ReadIndex => match self.reads.begin_read_index(now, &mut self.cx, token) {
+            Query::ReadIndex => match self.commit_rule.confirm_read(now, &mut self.cx, &mut self.reads, token) {
                 Ok(()) => return,
                 Err(refusal) => Err(refusal),
             },
@@ -246,7 +238,7 @@ impl Node {
 
     /// Verifies the leader's answers whose state is committed here.
     pub(super) fn verify_answers(&mut self, now: Time) {
-        while let Some((waiting, key, seqno)) = self.cosigning.verify_answers(now, &mut self.cx, &mut self.requests) {
+        while let Some((waiting, key, seqno)) = self.commit_rule.verify_answers(now, &mut self.cx, &mut self.requests) {
             self.replay_response(waiting, key, seqno);
         }
     }
@@ -306,13 +298,13 @@ impl Node {
             self.requests.respond(waiting, Err(Refusal::NoLeader));
         }
         self.reads.expire(now, &mut self.cx, &mut self.requests, Refusal::NoLeader);
-        self.turns.agreement.retain_reads(|context| self.reads.awaits_confirmation(context));
+        self.commit_rule.forget_expired_reads(&self.reads);
     }
 
     /// Ends the waits of all clients, because the disk has stalled. Their writes may have been executed, and may still commit.
     pub(super) fn send_clients_on(&mut self) {
         self.reads.expire(Time(u64::MAX), &mut self.cx, &mut self.requests, Refusal::DiskStalled);
-        self.turns.agreement.retain_reads(|context| self.reads.awaits_confirmation(context));
+        self.commit_rule.forget_expired_reads(&self.reads);
         if !self.requests.inbox.is_idle() {
             self.refuse_all(Refusal::NoLeader);
         }

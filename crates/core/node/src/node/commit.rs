@@ -1,13 +1,12 @@
 //! What leaders and followers do when the engine appends, truncates or commits entries.
 
-use synod_agreement::Message;
 use synod_consensus::Append;
 use synod_types::boundary::{EntryKind, LogRecord, Ticket};
-use synod_types::{ConfigurationChange, Decode, LogIndex, NodeId, Time};
+use synod_types::{ConfigurationChange, Decode, LogIndex, Time};
 use synod_worker::ToWorker;
 
-use crate::commit_rule::replica::{Executions, LocalReplica};
-use crate::commit_rule::turns::Turns;
+use crate::commit_rule::steps::Driver;
+use crate::commit_rule::{CommitRule, Parts};
 use crate::event::Action;
 use crate::log::chain::Position;
 use crate::membership;
@@ -18,125 +17,27 @@ use crate::requests::inbox::Waiting;
 use crate::snapshot::Snapshot;
 use crate::types::StopReason;
 
-impl Node {
-    /// Takes the steps towards the next certificate that are due.
-    pub(super) fn cosign(&mut self, now: Time) {
-        if !self.cx.is_running() || self.turns.are_unknown(&self.cx) {
-            // The entry that began it may have been replaced.
-            return self.cosigning.on_role_changed();
-        }
-        self.follow_agreement(now);
-        if !self.turns.are_in_force(&self.cx) {
-            self.cosign_in_single_phase(now);
-            self.follow_agreement(now);
-        }
-        if self.turns.are_in_force(&self.cx) {
-            self.cosigning.end_single_phase();
-        }
-        self.agree(now);
-        if self.leader.is_leading() && !self.leader.is_sealing() && self.cosigning.record(now, &mut self.cx) {
-            self.drain_effects(now);
-        }
-        self.cosigning.note_leader(now, &self.cx);
+impl Driver for Node {
+    fn rule(&mut self) -> (&mut CommitRule, Parts<'_>) {
+        let Self { commit_rule, cx, promises, requests, reads, validation, continuity, .. } = self;
+        let is_continuous = continuity.is_continuous();
+        (commit_rule, Parts { cx, promises, requests, reads, executions: validation, is_continuous })
     }
 
-    /// Whether the agreement acts on its own. A removed node only answers.
-    pub(super) fn runs_agreement(&self) -> bool {
-        self.turns.are_in_force(&self.cx) && self.cx.is_running() && !self.membership.is_removed() && !self.stopped
-    }
-
-    /// Lets the agreement take its steps, if voters take turns.
-    pub(super) fn agree(&mut self, now: Time) {
-        while self.runs_agreement() {
-            self.count_confirmations();
-            let has_changed = self.with_turns(now, |turns, replica| turns.agreement.advance(replica));
-            if !self.follow_agreement(now) && !has_changed {
-                let execute = |index| self.validation.execute_log(&mut self.cx, &mut self.requests.table, index);
-                return self.turns.execute_if_due(now, execute);
-            }
-        }
-    }
-
-    /// Lets the agreement read this node, whose engine must run.
-    pub(super) fn with_turns<T>(&mut self, now: Time, step: impl FnOnce(&mut Turns, &LocalReplica<'_>) -> T) -> T {
-        let is_continuous = self.continuity.is_continuous();
-        step(
-            &mut self.turns,
-            &LocalReplica {
-                now,
-                cx: &self.cx,
-                promises: &self.promises,
-                is_continuous,
-                executions: &self.validation,
-                disk_space: &self.requests.disk_space,
-                leader_shares: &self.leader_shares,
-            },
-        )
-    }
-
-    pub(super) fn on_agreement_message(&mut self, now: Time, from: NodeId, message: Message) {
-        if !self.cx.is_running() {
-            return;
-        }
-        #[cfg(feature = "adversary")]
-        let Some(message) = self.cx.collude_in_agreement(from, message) else { return };
-        self.with_turns(now, |turns, replica| turns.agreement.handle(replica, from, message));
-        self.perform_agreement();
-    }
-
-    fn perform_agreement(&mut self) {
-        let confirmed = self.turns.perform(&mut self.cx, &mut self.cosigning);
-        self.reads.on_reads_confirmed(&mut self.cx, &mut self.requests, &confirmed);
-    }
-
-    /// Brings the agreement, the log and the engine to the same base, view and leader. Returns whether that has changed the last two.
-    fn follow_agreement(&mut self, now: Time) -> bool {
-        let mut has_changed = false;
-        while !self.stopped {
-            let committed = self.cx.log().chain.committed().tip.index;
-            let is_continuous = self.continuity.is_continuous();
-            let replica = LocalReplica {
-                now,
-                cx: &self.cx,
-                promises: &self.promises,
-                is_continuous,
-                executions: &self.validation,
-                disk_space: &self.requests.disk_space,
-                leader_shares: &self.leader_shares,
-            };
-            self.turns.follow_log(&replica, self.cosigning.latest());
-            self.perform_agreement();
-            self.commit_certified(now);
-            if committed == self.cx.log().chain.committed().tip.index && !self.turns.steer_engine(&mut self.cx) {
-                break;
-            }
-            self.drain_effects(now);
-            has_changed = true;
-        }
-        has_changed
-    }
-
-    fn cosign_in_single_phase(&mut self, now: Time) {
-        self.cosigning.ask(now, &mut self.cx);
-        if self.promises.may_cosign()
-            && let Some((index, may_try)) = self.cosigning.due(&self.cx)
-        {
-            if self.validation.has_executed(&self.cx, index) {
-                self.cosigning.sign(&mut self.cx);
-            } else if may_try && self.validation.execute_log(&mut self.cx, &mut self.requests.table, index) {
-                self.cosigning.note_tried();
-            }
-        }
-        self.commit_certified(now);
-        // This node's own co-signature may have ended a round.
-        self.cosigning.ask(now, &mut self.cx);
-    }
-
-    fn commit_certified(&mut self, now: Time) {
-        self.cosigning.limit_commits(&mut self.cx);
+    fn follow_engine(&mut self, now: Time) {
         self.drain_effects(now);
     }
 
+    fn may_append(&self) -> bool {
+        self.leader.is_leading() && !self.leader.is_sealing()
+    }
+
+    fn has_stopped(&self) -> bool {
+        self.stopped
+    }
+}
+
+impl Node {
     /// Writes entries and the vote to disk.
     pub(super) fn on_append(&mut self, append: Append) {
         if let (Some(unconfirmed_peers), Some(vote)) = (&mut self.promises.unconfirmed_peers, append.vote) {
@@ -147,8 +48,7 @@ impl Node {
 
     pub(super) fn on_persisted(&mut self, now: Time, ticket: Ticket) {
         self.cx.note_persisted(now, ticket);
-        self.cosigning.on_persisted(ticket);
-        self.turns.on_persisted(ticket);
+        self.commit_rule.on_persisted(ticket);
     }
 
     /// Newer entries have replaced the end of the log. Removes their layers and requeues the requests.
@@ -162,7 +62,7 @@ impl Node {
             lost.splice(0..0, in_order(layer.requests, layer.readers));
         }
         self.accountability.on_truncated(&mut self.cx);
-        self.turns.note_truncation(now, &self.cx, from);
+        self.commit_rule.note_truncation(now, &self.cx, from);
         self.cx.truncate(from);
         if truncated {
             let to =
@@ -177,7 +77,7 @@ impl Node {
     pub(super) fn on_committed(&mut self, record: &LogRecord) {
         if record.kind == EntryKind::Configuration {
             // One event may commit several changes, and so pass the voters that have confirmed the disk.
-            self.count_confirmations();
+            self.commit_rule.count_confirmations(&self.cx, &mut self.promises);
         }
         let position = self.cx.commit_next();
         let expected = (position.record.index, position.record.view);
@@ -187,7 +87,7 @@ impl Node {
             self.on_changed(&position.record);
         }
         self.cx.commit_keys(&position);
-        self.leader_shares.note_commit(&self.cx, &self.requests.disk_space, &position);
+        self.commit_rule.leader_shares.note_commit(&self.cx, &self.requests.disk_space, &position);
         if position.record.count > 0 {
             self.commit_block(&position);
             // The worker could not expand the adapter's writes, so this state must reach no snapshot.
@@ -223,7 +123,7 @@ impl Node {
         self.cx.emit(Action::Worker(ToWorker::Commit { upto: upto.seqno }));
         self.cx.emit(Action::Committed { txid: upto, time: position.tip.time });
         self.cx.commit_governance(position);
-        self.cosigning.answer_from_block(&mut self.requests, position);
+        self.commit_rule.answer_from_block(&mut self.requests, position);
         if let Some(layer) = layer {
             for done in layer.requests {
                 // Only retries need a copy.

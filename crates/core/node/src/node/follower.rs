@@ -41,9 +41,7 @@ impl Node {
     /// Passes a peer's message on, if it agrees with this log and with the peer's earlier statements.
     pub(super) fn receive_consensus(&mut self, now: Time, from: NodeId, message: ConsensusMessage) {
         // Such appends must not take the place of the leader's in the queue.
-        if self.runs_agreement()
-            && self.turns.agreement.leader() != Some(from)
-            && matches!(Summary::of(&message.bytes), Summary::Append { .. })
+        if !self.commit_rule.may_follow(&self.cx, from) && matches!(Summary::of(&message.bytes), Summary::Append { .. })
         {
             return self.compare_progress(now, from);
         }
@@ -59,7 +57,7 @@ impl Node {
 
     /// The log of `leader` differs from this one where the engine sees no difference.
     fn discard_twins(&mut self, now: Time, leader: NodeId) {
-        self.turns.discard_twins(&mut self.cx, leader);
+        self.commit_rule.discard_twins(&mut self.cx, leader);
         self.drain_effects(now);
     }
 
@@ -80,7 +78,7 @@ impl Node {
             consensus.admit(from, bytes)
         };
         let mut admitted = match admitted {
-            Ok(admitted) if self.turns.protects_from(&self.cx, admitted.entries()) => return,
+            Ok(admitted) if self.commit_rule.protects_from(&self.cx, admitted.entries()) => return,
             Ok(admitted) => admitted,
             Err(PeerMisbehaved::NotAppointed) => return self.compare_progress(now, from),
             Err(PeerMisbehaved::ConflictsWithCommitted { index, .. } | PeerMisbehaved::EntryDiffers { index, .. }) => {
@@ -96,7 +94,7 @@ impl Node {
             self.cx.note_heard(now, from);
         }
         let is_ignored = admitted.view().is_some_and(|view| self.ignored_leader.ignores(now, from, view));
-        if self.cosigning.ignores_suspect(now, &self.cx, from, &admitted, is_ignored) || is_ignored {
+        if self.commit_rule.ignores_suspect(now, &self.cx, from, &admitted, is_ignored) || is_ignored {
             return;
         }
         if is_unlisted
@@ -146,14 +144,12 @@ impl Node {
         if is_unlisted && !admitted.entries().records.is_empty() {
             self.unlisted_peers.block_accepted();
         }
-        if is_known && !self.may_be_invented(from) {
+        if is_known && !self.commit_rule.may_be_invented(&self.cx, from) {
             self.promises.of_peers.note(from, admitted.promise());
         }
-        self.cosigning.limit_commits_for(&mut self.cx, &admitted);
-        let Some(consensus) = self.cx.consensus_mut() else { unreachable!("the engine was running above") };
-        consensus.step(admitted).expect("the state has not changed since the admission");
+        self.commit_rule.step_engine(&mut self.cx, admitted);
         self.drain_effects(now);
-        before.into_iter().for_each(|before| self.cosigning.note_election(now, &self.cx, from, before));
+        before.into_iter().for_each(|before| self.commit_rule.note_election(now, &self.cx, from, before));
     }
 
     /// Checks the new entries of a message one after the other, from the point where they join the chain.
@@ -237,7 +233,7 @@ impl Node {
     /// Accuses the nodes that have made blocks invalid, and continues with the appends that have waited.
     pub(super) fn on_reexecuted(&mut self, now: Time, result: Reexecuted) {
         if result.purpose == Purpose::Answer {
-            return self.cosigning.on_dry_run(&mut self.requests, result.outcomes);
+            return self.commit_rule.on_dry_run(&mut self.requests, result.outcomes);
         }
         for (block, computed) in &result.invalid {
             match *computed {

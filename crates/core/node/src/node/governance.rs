@@ -63,7 +63,7 @@ impl Node {
         }
         let service = rotates(before, &tables).then(|| self.cx.log().seals.next_service(parent, &parent.tip.salt));
         let mut change = public_change(before, &tables, service.as_deref());
-        let is_disputed = self.turns.discarded.is_disputed(now);
+        let is_disputed = self.commit_rule.discarded().is_disputed(now);
         let remains = remainder::check(now, &self.cx, request, &outcome.events, &tables, is_disputed);
         if let Err(Postponed { shortfall, first }) = remains {
             if let Some(first) = first {

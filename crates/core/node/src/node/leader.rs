@@ -420,7 +420,7 @@ impl Node {
     /// Whether this request of `actor` may use the reserve of disk space. A deletion is counted at once.
     fn admit_to_reserve(&mut self, waiting: &Waiting, actor: ActorFacts) -> bool {
         let space = &mut self.requests.disk_space;
-        if self.leader_shares.is_kept_for_members(self.cx.id()) {
+        if self.commit_rule.leader_shares.is_kept_for_members(self.cx.id()) {
             return actor.kind == ActorKind::Member && space.may_use_reserve(waiting);
         }
         space.may_use_reserve(waiting)

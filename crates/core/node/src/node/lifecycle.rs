@@ -1,18 +1,15 @@
 //! How a node begins to participate, follows the node list, leaves and stops.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use synod_governance::protocol::LATEST;
-use synod_types::{Digest, NodeId, Time};
+use synod_types::Time;
 
 use crate::event::Action;
-use crate::log::quorums;
 use crate::log::synced::REPEAT_DELAY;
 use crate::membership;
 use crate::membership::reconfigure::Step;
 use crate::node::Node;
-use crate::peer::KnownNodes;
 use crate::precautions::Precaution;
 use crate::types::{Refusal, StopReason};
 
@@ -26,46 +23,11 @@ impl Node {
         if self.membership.is_removed() {
             self.cx.consensus_mut().expect("the engine has just started").stop_campaigning();
         }
-        self.cosigning.limit_commits(&mut self.cx);
+        self.commit_rule.limit_commits(&mut self.cx);
         // A node on another branch accepts no append, so only the repeated announcement shows its log to the peers.
         self.cx.announce_by(now.after(REPEAT_DELAY));
         // The next start should not have to apply as much of the ledger as this one.
         self.take_snapshot_if_due();
-    }
-
-    /// Lets this node co-sign from now on, if a quorum of the committed voters has confirmed its disk.
-    pub(super) fn count_confirmations(&mut self) {
-        let Some(confirmations) = &self.promises.confirmations else { return };
-        // A starting node may still learn that these voters have retired.
-        if !self.cx.is_running() {
-            return;
-        }
-        // A node may have to vote before any leader can give it the log. Certified handovers name the voters as surely.
-        let base = self.turns.agreement.base();
-        if let Some(voters) = base.voters().filter(|voters| voters.key(self.cx.id()).is_some()) {
-            let certified =
-                KnownNodes { known_at: base.entry.index, voters: voters.nodes().collect(), ..KnownNodes::default() };
-            let has_key = |node, digest| voters.key(node).is_some_and(|key| key.digest() == digest);
-            if confirmations.are_quorum_of(&certified, has_key) {
-                self.promises.confirmations = None;
-                return;
-            }
-        }
-        // Voters from before this node's admission remember nothing of it, and one of them may have been a quorum.
-        if !self.cx.log().seals.key_history.had_slot(self.cx.id()) {
-            return;
-        }
-        let chain = &self.cx.log().chain;
-        let committed = KnownNodes {
-            known_at: chain.committed().tip.index,
-            voters: chain.committed().certification.voters().clone(),
-            others: BTreeSet::new(),
-            commit_size: quorums::commit_size(chain),
-        };
-        let has_key = |node: NodeId, digest: Digest| self.cx.keys_of(node).any(|key| key.digest() == digest);
-        if confirmations.are_quorum_of(&committed, has_key) {
-            self.promises.confirmations = None;
-        }
     }
 
     /// As leader, makes at most one step towards the node list. Every node checks whether it was removed or replaced.
@@ -81,7 +43,7 @@ impl Node {
         if self.leader.is_sealing() {
             return;
         }
-        let may_promote = |node| self.turns.discarded.allows_promotion(now, &self.cx, node);
+        let may_promote = |node| self.commit_rule.discarded().allows_promotion(now, &self.cx, node);
         match membership::next_step(now, &self.cx, self.leader.is_leading(), may_promote) {
             Some(Step::Change(change)) => {
                 let Some(consensus) = self.cx.consensus_mut() else { unreachable!("a leader's engine runs") };
@@ -103,6 +65,7 @@ impl Node {
             return;
         }
         self.membership.mark_removed();
+        self.commit_rule.retire();
         self.stop_leading();
         if let Some(consensus) = self.cx.consensus_mut() {
             consensus.stop_campaigning();
@@ -139,6 +102,7 @@ impl Node {
             return;
         }
         self.stopped = true;
+        self.commit_rule.retire();
         self.refuse_all(Refusal::Stopping);
         self.flush_answers();
         self.cx.emit(Action::Stop { reason });

@@ -6,6 +6,7 @@ use synod_types::boundary::{FreeSpace, LogRecord};
 use synod_types::{LogIndex, NodeId, Time, Untrusted};
 
 use crate::clocks::ClockReport;
+use crate::commit_rule::steps::Driver as _;
 use crate::commit_rule::witnesses::Claim;
 use crate::event::{Action, Report};
 use crate::key_manager::{KeysReceived, forgetting};
@@ -96,12 +97,6 @@ impl Node {
         }
     }
 
-    /// Whether a lying co-signer may pose as `peer`, a slot that members have yet to assign. If this node remembered promises in
-    /// that name, the true node would take its empty disk for a rolled back one.
-    pub(super) fn may_be_invented(&self, peer: NodeId) -> bool {
-        self.turns.are_in_force(&self.cx) && !self.cx.log().is_listed(peer)
-    }
-
     /// Handles a message that `from` has written.
     pub(super) fn dispatch(&mut self, now: Time, from: NodeId, message: PeerMessage) {
         if membership::notify_if_removed(&mut self.cx, from) || self.accountability.ignores(&self.cx, from) {
@@ -123,7 +118,7 @@ impl Node {
             | PeerMessage::Removed
             | PeerMessage::Synced { .. }
                 if self.cx.has_unlisted_key(from) => {}
-            PeerMessage::Synced { .. } if self.may_be_invented(from) => {}
+            PeerMessage::Synced { .. } if self.commit_rule.may_be_invented(&self.cx, from) => {}
             PeerMessage::Consensus(_) if self.cx.disk().is_absent() => {}
             PeerMessage::Consensus(message) => self.receive_consensus(now, from, message),
             PeerMessage::Forward(requests) => self.admit_forwarded(now, from, Priority::Heavy, requests),
@@ -131,11 +126,16 @@ impl Node {
             PeerMessage::ForwardSigned { is_light, requests } => {
                 self.admit_forwarded(now, from, if is_light { Priority::Light } else { Priority::Heavy }, requests)
             }
-            PeerMessage::Agreement(message) => self.on_agreement_message(now, from, *message),
-            PeerMessage::Cosign(_) if self.runs_agreement() => self.compare_progress(now, from),
-            PeerMessage::Cosign(message) => self.cosigning.on_message(&mut self.cx, from, *message),
+            PeerMessage::Agreement(message) => {
+                let (rule, parts) = self.rule();
+                rule.on_message(now, parts, from, *message);
+            }
+            PeerMessage::Cosign(message) => {
+                let (rule, parts) = self.rule();
+                rule.on_legacy_message(now, parts, from, *message);
+            }
             PeerMessage::Complaint(view) => {
-                if self.cosigning.on_complaint(now, &mut self.cx, from, view) {
+                if self.commit_rule.on_complaint(now, &mut self.cx, from, view) {
                     membership::transfer_leadership(&mut self.cx);
                 }
             }
@@ -158,8 +158,7 @@ impl Node {
                 let (view, index) = acknowledged.signed.statement.entry.rank();
                 self.accountability.on_acknowledged(now, &mut self.cx, &mut self.reads, from, &acknowledged);
                 self.accountability.repeat_search(&mut self.cx, from);
-                // The peer may yet abandon a view that has no proof.
-                if !self.runs_agreement() || view <= self.turns.agreement.view() {
+                if self.commit_rule.is_binding(&self.cx, view) {
                     self.promises.of_peers.note(from, Promise::acknowledged(view, index, view));
                 }
                 self.requests.disk_space.update(from, space_low);
@@ -168,7 +167,7 @@ impl Node {
                 }
             }
             PeerMessage::Relayed(relayed) => self.on_relayed(now, from, relayed),
-            PeerMessage::Removed if !self.cosigning.confirm_claim(&self.cx, from, Claim::Removed) => {}
+            PeerMessage::Removed if !self.commit_rule.witnesses.confirm_claim(&self.cx, from, Claim::Removed) => {}
             PeerMessage::Removed => self.leave(),
             PeerMessage::RequestKeys(check) => self.keys.on_request_keys(now, &mut self.cx, from, check),
             PeerMessage::Keys(keys) => {
@@ -206,7 +205,8 @@ impl Node {
 
     /// Exchanges proofs with a peer that follows another rule, view or leader.
     pub(super) fn compare_progress(&mut self, now: Time, peer: NodeId) {
-        self.with_turns(now, |turns, replica| turns.agreement.ask(replica, peer));
+        let (rule, parts) = self.rule();
+        rule.compare_progress(now, &parts, peer);
     }
 
     pub(super) fn ask_all(&mut self) {
@@ -248,7 +248,9 @@ impl Node {
             Ok(())
         };
         match checked {
-            Err(_) if !self.cosigning.confirm_claim(&self.cx, from, Claim::RolledBack) => self.report_dispute(from),
+            Err(_) if !self.commit_rule.witnesses.confirm_claim(&self.cx, from, Claim::RolledBack) => {
+                self.report_dispute(from)
+            }
             Err(reason) => self.stop(reason),
             // An unlisted peer stays unconfirmed, and could mistake this for a memory from before this node's start.
             Ok(()) if was_unconfirmed && !self.promises.is_unconfirmed(from) => self.announce_to(&[from]),

@@ -21,8 +21,7 @@ use synod_worker::{Apply, ToWorker};
 
 use crate::accountability::Accountability;
 use crate::accountability::validation::Validation;
-use crate::commit_rule::Cosigning;
-use crate::commit_rule::turns::Turns;
+use crate::commit_rule::{CommitRule, commit_limit};
 use crate::context::Context;
 use crate::continuity::Continuity;
 use crate::event::{Action, EntryFault, Report};
@@ -33,7 +32,7 @@ use crate::key_manager::KeyManager;
 use crate::keys::recovery::KeyRecords;
 use crate::log::Log;
 use crate::log::certification::{Certification, Uncertified};
-use crate::log::chain::{Chain, Position, commit_limit};
+use crate::log::chain::{Chain, Position};
 use crate::log::history::History;
 use crate::log::sealing::{CheckRefused, Seals, decode};
 use crate::log::synced::Synced;
@@ -231,8 +230,7 @@ impl Start {
             continuity: Continuity::default(),
             accountability: Accountability::new(synod_crypto::sha256(&[b"synod launch", &config.seed])),
             validation: Validation::default(),
-            cosigning: Cosigning::default(),
-            turns: Turns::new(id, None, position.tip.index, 0),
+            commit_rule: CommitRule::new(id, position.tip.index),
             health: Health::default(),
             ignored_leader: IgnoredLeader::default(),
             unlisted_peers: UnlistedPeers::default(),
@@ -241,7 +239,6 @@ impl Start {
             probe: Box::new(NoProbe),
             write_ahead: WriteAhead::default(),
             expiry_at: None,
-            leader_shares: Default::default(),
             routes_reviewed_at: Time(0),
             stopping: None,
             stopped: false,
@@ -404,11 +401,12 @@ impl Start {
         self.node.requests.inbox.number_from(self.node.cx.generator().next_u64());
         config.check()?;
         let agreement = self.node.cx.log().vote_record.agreement().cloned();
-        self.node.turns = Turns::new(id, agreement, self.disk.last().0, config.seed);
+        self.node.commit_rule.restore(id, agreement, self.disk.last().0, config.seed);
         self.node.ignored_leader = IgnoredLeader::new(config.election_timeout.1);
         self.node.unlisted_peers = UnlistedPeers::new(config.election_timeout.1);
         if self.node.cx.log().was_removed(id) && known_nodes.nodes().all(|node| node != id) {
             self.node.membership.mark_removed();
+            self.node.commit_rule.retire();
         }
         self.node.promises.confirmations = Some(Confirmations::new(id, self.disk.clone()));
         let resuming = Resuming::new(now, id, known_nodes, self.disk);

@@ -1,6 +1,4 @@
-//! Progress with co-signatures: a leader that serves no requests of an actor is replaced, and a node that disturbs elections is ignored.
-//!
-//! [`synod_agreement`] needs only to learn that an actor waits. The rest of this module is for protocol 5.
+//! How co-signers of protocol 5 replace a leader that serves no requests of an actor, and ignore a node that disturbs elections.
 //!
 //! A follower cannot tell a leader that censors from one that is overloaded, and one actor can cause the latter. So a *complaint*
 //! accuses no one, and needs no proof: the leader hands over, which takes a round trip. Each node may complain once a minute.
@@ -13,13 +11,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use synod_types::{ActorId, NodeId, Time, View};
+use synod_types::{NodeId, Time, View};
 
-/// The actors whose forwarded requests wait, and the complaints about the leader.
+/// The complaints about the leader.
 #[derive(Debug, Default)]
 pub struct Complaints {
-    /// Since when no request of the actor has had a result that this node could verify, and when it last had one open.
-    waiting: BTreeMap<ActorId, (Time, Time)>,
     /// When each node has last complained.
     complained: BTreeMap<NodeId, Time>,
     /// When the leader must have handed over.
@@ -28,30 +24,10 @@ pub struct Complaints {
     leader: Option<NodeId>,
 }
 
-/// How long an actor may wait for the leader before its node complains, unless election timeouts are long: more than the most
-/// expensive call takes.
-pub const PATIENCE: Duration = Duration::from_secs(3);
-
 /// How often a node may complain. A node or an actor that abuses complaints causes this many changes of the leader.
 const COMPLAINT_INTERVAL: Duration = Duration::from_secs(60);
 
 impl Complaints {
-    /// Notes that a forwarded request of `actor` is open. Returns whether the actor has waited for longer than `patience`.
-    pub fn note_waiting(&mut self, now: Time, actor: ActorId, patience: Duration) -> bool {
-        let (since, last) = self.waiting.entry(actor).or_insert((now, now));
-        // The actor had given up.
-        if now.since(*last) > patience {
-            *since = now;
-        }
-        *last = now;
-        now.since(*since) > patience
-    }
-
-    /// Notes a result for `actor` that this node has verified.
-    pub fn note_served(&mut self, actor: &ActorId) {
-        self.waiting.remove(actor);
-    }
-
     /// Notes a complaint of `node`. Returns whether it counts: the leader then has until `due`.
     pub fn note_complaint(&mut self, now: Time, node: NodeId, due: Time) -> bool {
         let counts = self.complained.get(&node).is_none_or(|last| now.since(*last) >= COMPLAINT_INTERVAL);
@@ -70,19 +46,14 @@ impl Complaints {
     /// Notes the current leader.
     pub fn note_leader(&mut self, leader: NodeId) {
         if self.leader.replace(leader) != Some(leader) {
-            self.clear();
+            self.due = None;
         }
     }
 
     /// Ends the complaints, and returns the leader that they were about.
     pub fn take_accused(&mut self) -> Option<NodeId> {
-        self.clear();
-        self.leader
-    }
-
-    fn clear(&mut self) {
-        self.waiting.clear();
         self.due = None;
+        self.leader
     }
 }
 
@@ -182,16 +153,6 @@ mod tests {
 
     const fn second(seconds: u64) -> Time {
         Time(seconds * 1_000_000)
-    }
-
-    #[test]
-    fn only_an_actor_that_keeps_waiting_is_overdue() {
-        let (mut complaints, actor) = (Complaints::default(), ActorId([1; 32]));
-        let mut waits = |at| complaints.note_waiting(second(at), actor, PATIENCE);
-        assert_eq!([0, 2, 4].map(&mut waits), [false, false, true]);
-        assert_eq!([8, 11].map(&mut waits), [false, false], "it had given up in between");
-        complaints.note_served(&actor);
-        assert!(!complaints.note_waiting(second(12), actor, PATIENCE));
     }
 
     #[test]
