@@ -6,7 +6,7 @@ use bitcoin::constants::genesis_block;
 use bitcoin::hex::FromHex as _;
 use bitcoin::{Address, CompactTarget, Network, OutPoint, Script, Target};
 use serde::Deserialize;
-use synod_governance::protocol::{LIFETIMES, SHARED_WORK};
+use synod_governance::protocol::Feature;
 use synod_kv::{Lookup, Map, Tx};
 use synod_types::codec::field::Blob;
 use synod_types::encode_fields;
@@ -98,12 +98,16 @@ pub fn is_empty(json: &[u8]) -> bool {
 
 /// The lowest protocol whose nodes all know these settings, and check the call that names the voters.
 pub fn protocol_needed(json: &[u8]) -> u32 {
-    let Ok(settings) = Settings::parse(json) else { return SHARED_WORK };
+    let Ok(settings) = Settings::parse(json) else { return Feature::Bitcoin.protocol() };
     // An earlier release refuses this key even with the value null.
     let has_key_epoch = serde_json::from_slice::<serde_json::Value>(without_mark(json))
         .is_ok_and(|fields| fields.get("key_epoch").is_some());
     let is_rehearsal = matches!(settings.network, Chain::Signet | Chain::Testnet4);
-    if has_key_epoch || is_rehearsal || settings.council.is_wallet_policy() { LIFETIMES } else { SHARED_WORK }
+    if has_key_epoch || is_rehearsal || settings.council.is_wallet_policy() {
+        Feature::BitcoinRevision2.protocol()
+    } else {
+        Feature::Bitcoin.protocol()
+    }
 }
 
 /// A descriptor with the council of these settings, from which [announcements](crate::announcement) lead to the real ones.

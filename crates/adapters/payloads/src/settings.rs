@@ -1,7 +1,7 @@
 //! The settings of the adapter.
 
 use serde::Deserialize;
-use synod_governance::protocol::{FIRST, LIFETIMES};
+use synod_governance::protocol::{FIRST, Feature};
 
 /// The settings.
 pub struct Settings {
@@ -25,7 +25,7 @@ impl Settings {
 /// The lowest protocol whose nodes all know these settings.
 pub fn protocol_needed(text: &[u8]) -> u32 {
     match Settings::parse(text) {
-        Ok(Settings { unique_ids: Some(_), .. }) => LIFETIMES,
+        Ok(Settings { unique_ids: Some(_), .. }) => Feature::UniquePayloadIds.protocol(),
         Ok(_) | Err(_) => FIRST,
     }
 }
@@ -33,7 +33,7 @@ pub fn protocol_needed(text: &[u8]) -> u32 {
 /// New settings with the defaults of a network with this protocol number. `None` if they lack none, or are invalid.
 pub fn with_defaults(text: &[u8], protocol: u32) -> Option<String> {
     match Settings::parse(text) {
-        Ok(Settings { quota_mib, unique_ids: None }) if protocol >= LIFETIMES => {
+        Ok(Settings { quota_mib, unique_ids: None }) if Feature::UniquePayloadIds.is_in(protocol) => {
             Some(format!(r#"{{"quota_mib": {quota_mib}, "unique_ids": true}}"#))
         }
         Ok(_) | Err(_) => None,

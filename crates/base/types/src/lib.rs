@@ -11,6 +11,9 @@ mod configuration;
 pub mod expiry;
 pub mod ids;
 pub mod limits;
+// Internal to Synod. It is here because adapters and the worker do not depend on governance.
+#[doc(hidden)]
+pub mod protocol;
 mod quorums;
 mod redact;
 pub mod text;

@@ -9,7 +9,7 @@ use synod_describe::proposal::{duration, inline, policy_in_words};
 use synod_governance::document::{Document, to_toml};
 use synod_governance::entries::{AdminPart, Restart, shares_needed};
 use synod_governance::limits::{ELECTION_TIMEOUT_MS, STATE_QUOTA_BYTES, TURN_SECONDS};
-use synod_governance::protocol::LIFETIMES;
+use synod_governance::protocol::Feature;
 use synod_governance::view::{BondList, ConstitutionView};
 use synod_governance::{AddActor, Constitution, PolicyKey, Role};
 use synod_types::{ActorId, Digest, NodeId};
@@ -125,7 +125,7 @@ impl<'c> Sections<'c> {
             |seconds: Option<u64>, word| seconds.map_or("never".into(), |it| format!("{word} {}", duration(it)));
         let delay = Duration::from_micros(rules.block_delay_us);
         let required = |setting| if setting == Some(true) { "required" } else { "off" }.to_owned();
-        let takes_turns = constitution.cosigning == Some(true) && constitution.protocol_number() >= LIFETIMES;
+        let takes_turns = constitution.cosigning == Some(true) && Feature::Turns.is_in(constitution.protocol_number());
         let turn_seconds = takes_turns.then(|| u64::from(constitution.turn_seconds.unwrap_or(TURN_SECONDS)));
         let fixed = [
             ("Protocol", constitution.protocol_number().to_string()),

@@ -8,6 +8,7 @@ use synod_crypto::chain::ChainRefused;
 use synod_governance::document::build;
 use synod_governance::entries::{CodeVerdict, FirmwareEntry, Measurement};
 use synod_governance::gate::Gate;
+use synod_governance::protocol;
 use synod_governance::{Action, Constitution};
 use synod_types::{ActorId, Time};
 
@@ -72,7 +73,7 @@ pub fn consequences(actions: &[Action], constitution: &Constitution, now: Time) 
     }
     // A higher protocol gives known weaknesses new effects.
     let mut known = constitution.warnings();
-    known.retain(|_| after.protocol_number() == constitution.protocol_number());
+    known.retain(|_| !protocol::is_raise(constitution.protocol_number(), after.protocol_number()));
     text.extend(after.warnings().difference(&known).map(|warning| line("warning", &warning.to_string())));
     if has_spare_voter(constitution) && !has_spare_voter(&after) {
         text += &line("warning", "afterwards, the failure of one voter can stop the network");

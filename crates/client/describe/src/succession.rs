@@ -1,7 +1,7 @@
 //! What a proposal does to the data of actors, for members who are about to vote.
 
 use synod_governance::entries::CertificateDer;
-use synod_governance::protocol::LIFETIMES;
+use synod_governance::protocol::{self, Feature};
 use synod_governance::{Action, Constitution, ReplaceActor};
 use synod_types::{ActorId, Time};
 
@@ -11,7 +11,7 @@ pub fn lines(actions: &[Action], constitution: &Constitution, now: Time) -> Stri
     let mut text = String::new();
     for action in actions {
         if let Action::SetProtocol(set) = action {
-            protocol = protocol.max(set.number);
+            protocol = protocol::highest(protocol, set.number);
         }
         text += &of_action(action, protocol, constitution);
     }
@@ -27,7 +27,7 @@ fn of_action(action: &Action, protocol: u32, constitution: &Constitution) -> Str
         {
             let actor = name(&replace.id);
             let old_key = old_key_lines(replace, constitution);
-            if protocol < LIFETIMES || matches!(action, Action::ResetMember(_)) {
+            if !Feature::InheritedIds.is_in(protocol) || matches!(action, Action::ResetMember(_)) {
                 let loss = format!("{actor} gets a new ID, and loses its private data and its rights in adapters");
                 return line("warning", &loss) + &old_key;
             }
@@ -117,6 +117,7 @@ mod tests {
     use synod_crypto::x509::{Validity, actor_certificate, organisation_certificate};
     use synod_governance::bounded::{Blob, Name};
     use synod_governance::entries::Pins;
+    use synod_governance::protocol::PROTOCOL_6;
     use synod_governance::{AddActor, LinkActor, Role, SetProtocol};
 
     use super::*;
@@ -154,14 +155,14 @@ mod tests {
         for (old, new, warns) in
             [(certificate(1), leaf(2), true), (certificate(1), certificate(2), false), (leaf(1), leaf(2), false)]
         {
-            let text = replacement_lines(&constitution(LIFETIMES, old), new);
+            let text = replacement_lines(&constitution(PROTOCOL_6, old), new);
             assert_eq!(text.contains("is not a CA"), warns, "{text}");
         }
     }
 
     #[test]
     fn ballots_say_that_a_share_key_stays() {
-        let mut constitution = constitution(LIFETIMES, certificate(1));
+        let mut constitution = constitution(PROTOCOL_6, certificate(1));
         assert!(!replacement_lines(&constitution, certificate(2)).contains("share key"));
         let share_key = Blob::new(ActorKey::from_seed(&[3; 32]).verifying_key().to_spki_der()).unwrap();
         constitution.share_keys.insert(certificate(1).actor_id().unwrap(), share_key);
@@ -172,16 +173,16 @@ mod tests {
     fn ballots_say_who_will_read_everything() {
         let id = certificate(1).actor_id().unwrap();
         let replace = |seed| ReplaceActor { id, name: None, certificate: Some(certificate(seed)), pins: None };
-        let raise = Action::SetProtocol(SetProtocol { number: LIFETIMES });
+        let raise = Action::SetProtocol(SetProtocol { number: PROTOCOL_6 });
         let link = Action::LinkActor(LinkActor { id, predecessor: ActorId([7; 32]) });
         // The protocol, the actions, and whether they disclose and lose data.
         let rows = [
-            (LIFETIMES, vec![Action::ReplaceMember(replace(2))], true, false),
-            (LIFETIMES, vec![Action::ReplaceMember(replace(1))], false, false),
-            (LIFETIMES, vec![Action::ResetMember(replace(2))], false, true),
-            (LIFETIMES, vec![link], true, true),
-            (LIFETIMES - 1, vec![Action::ReplaceMember(replace(2))], false, true),
-            (LIFETIMES - 1, vec![raise, Action::ReplaceMember(replace(2))], true, false),
+            (PROTOCOL_6, vec![Action::ReplaceMember(replace(2))], true, false),
+            (PROTOCOL_6, vec![Action::ReplaceMember(replace(1))], false, false),
+            (PROTOCOL_6, vec![Action::ResetMember(replace(2))], false, true),
+            (PROTOCOL_6, vec![link], true, true),
+            (PROTOCOL_6 - 1, vec![Action::ReplaceMember(replace(2))], false, true),
+            (PROTOCOL_6 - 1, vec![raise, Action::ReplaceMember(replace(2))], true, false),
         ];
         for (protocol, actions, discloses, loses) in rows {
             let text = lines(&actions, &constitution(protocol, certificate(1)), NOW);

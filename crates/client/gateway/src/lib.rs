@@ -258,9 +258,9 @@ impl Gateway {
         Some(self.origin(Protocol::Ethereum)? + self.state.console.as_ref()?.console.base())
     }
 
-    fn origin(&self, protocol: Protocol) -> Option<String> {
-        let (_, port) = self.ports.iter().find(|(spoken, _)| *spoken == protocol)?;
-        let scheme = match (protocol, &self.certificate) {
+    fn origin(&self, wanted: Protocol) -> Option<String> {
+        let (_, port) = self.ports.iter().find(|(spoken, _)| *spoken == wanted)?;
+        let scheme = match (wanted, &self.certificate) {
             (Protocol::SawtoothComponent, _) => "tcp",
             (_, Some(_)) => "https",
             (_, None) => "http",

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use synod_crypto::{NodeKey, ServiceKey, SessionKeys, random_bytes};
-use synod_governance::protocol::SALTED_DIGESTS;
+use synod_governance::protocol::Feature;
 use synod_kv::{Value, WriteSet};
 use synod_ledger::{
     ActorRecord, BlockKind, CallRecord, Content, Moment, RequestRecord, SealedBlock, Sealer, Tip, adapter_claims,
@@ -52,7 +52,7 @@ impl<'o> Migration<'o> {
         let block = SealedBlock::from_bytes(&record.payload).expect("it was sealed just now");
         let (_, tip) = check_genesis(&block).expect("it was sealed just now");
         let sealer = Sealer::new(node, key.clone(), service.clone(), session.clone());
-        let is_salted = genesis.constitution.protocol_number() >= SALTED_DIGESTS;
+        let is_salted = Feature::SaltedDigests.is_in(genesis.constitution.protocol_number());
         Ok((Self { old, blocks, instances, sealer, tip, is_salted }, record))
     }
 

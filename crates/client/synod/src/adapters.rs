@@ -4,6 +4,7 @@ use synod_companion::CompanionKit;
 use synod_governance::Constitution;
 use synod_governance::bounded::TextBlob;
 use synod_governance::entries::AdapterEntry;
+use synod_governance::protocol;
 use synod_worker::{AdapterKit, SetupError};
 
 /// The built-in adapters. A network's genesis block lists the ones that it uses.
@@ -54,7 +55,7 @@ pub fn normalize(adapter: &mut AdapterEntry, in_force: &[AdapterEntry], protocol
 /// The lowest protocol whose nodes all know these settings.
 pub fn protocol_needed(adapter: &AdapterEntry, kits: &[AdapterKit]) -> u32 {
     let kit = kits.iter().find(|kit| kit.name == adapter.name.as_str());
-    kit.map_or(synod_governance::protocol::FIRST, |kit| (kit.adapter)().protocol_needed(&adapter.settings))
+    kit.map_or(protocol::FIRST, |kit| (kit.adapter)().protocol_needed(&adapter.settings))
 }
 
 /// Lets the adapters review the settings of a new network, as nodes do for those of a proposal.
@@ -69,7 +70,7 @@ pub fn review(constitution: &Constitution, kits: &[AdapterKit]) -> Result<(), Se
                 return Err(SetupError { adapter: kit.name, reason: "it needs `cosigning = true`".into() });
             }
             let needed = protocol_needed(entry, kits);
-            if needed > constitution.protocol_number() {
+            if !protocol::includes(constitution.protocol_number(), needed) {
                 return Err(SetupError { adapter: kit.name, reason: format!("they need protocol {needed}") });
             }
         }

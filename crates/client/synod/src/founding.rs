@@ -11,6 +11,7 @@ use synod_describe::pasted_keys::{LooksLikeKey, NamedIds, redact};
 use synod_governance::bounded::{Blob, Name};
 use synod_governance::document::{Document, FoundingFiles, Problem};
 use synod_governance::entries::{AdapterEntry, Address, CertificateDer};
+use synod_governance::protocol::Feature;
 use synod_governance::{AddNode, Constitution, NodeEntry, NodeRole, PublicKeyDer, Role, protocol};
 use synod_node::{Genesis, GenesisRefused};
 use synod_types::{ActorId, NodeId};
@@ -176,7 +177,8 @@ pub fn read_expected(
     expected.nodes.clear();
     let in_force: &[AdapterEntry] = network.map_or(&[], |network| &network.adapters);
     // From protocol 6 on, the defaults follow the protocol. Otherwise a founder could choose an older revision of an adapter unnoticed.
-    let protocol_min = network.map(Constitution::protocol_number).filter(|number| *number >= protocol::ACCESS_RULES);
+    let protocol_min =
+        network.map(Constitution::protocol_number).filter(|number| Feature::ProtocolDefaults.is_in(*number));
     for adapter in &mut expected.adapters {
         // Settings that found no new network may have founded an older one. They are compared as they are.
         let protocol = in_force
@@ -229,7 +231,7 @@ fn checked(document: &mut Document, nodes: Nodes, kits: &[AdapterKit]) -> Result
         Nodes::Real => document.genesis_writes(genesis.time).err().unwrap_or_default(),
         Nodes::StandIns => document.problems_with_stand_ins(genesis.time),
     };
-    if genesis.constitution.protocol_number() > protocol::LATEST {
+    if !protocol::is_known(genesis.constitution.protocol_number()) {
         problems.push(document.problem(format!("this program knows protocols only up to {}", protocol::LATEST)));
     }
     if genesis.constitution.adapters.is_empty() {

@@ -1,6 +1,6 @@
 //! Which key belongs to which actor.
 //!
-//! An actor's id is the digest of its first key. From [`LIFETIMES`](crate::protocol::LIFETIMES) on, a new key inherits that id.
+//! An actor's id is the digest of its first key. From protocol 6 on, a new key inherits that id.
 //! Authentication maps the key to the id, and everything else knows only the id. So adapters, settings, quotas and shares need
 //! no change when an organisation replaces its key.
 //!

@@ -8,7 +8,7 @@
 //! A platform reports about any public key that its operator gives it. Only the signature proves that the node runs there. It
 //! covers the slot and the owner too, so that other actors cannot register the node as theirs.
 //!
-//! From [`CLOUDS`] on, a prefix may name the operator key that signs the node's [key renewals](crate::KeyRenewal). A new node does not
+//! From protocol 3 on, a prefix may name the operator key that signs the node's [key renewals](crate::KeyRenewal). A new node does not
 //! know the protocol in force. So the prefix has its own signature, and a client can remove it.
 //!
 //! ```text
@@ -22,7 +22,7 @@ use synod_types::{ActorId, Decode, Encode, Encoder, NodeId};
 
 use crate::format::bounded::Blob;
 use crate::limits::{EVIDENCE_BYTES_MAX, PUBLIC_KEY_BYTES_MAX};
-use crate::protocol::CLOUDS;
+use crate::protocol::Feature;
 
 /// The entry in the node list that a node requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,13 +59,13 @@ impl Admission {
 
     /// `signed` in the form that nodes of this protocol know.
     pub(crate) fn for_protocol(signed: &Blob<EVIDENCE_BYTES_MAX>, protocol: u32) -> Blob<EVIDENCE_BYTES_MAX> {
-        let known = if protocol < CLOUDS { without_prefix(signed) } else { &signed[..] };
+        let known = if !Feature::OperatorKeys.is_in(protocol) { without_prefix(signed) } else { &signed[..] };
         Blob::new(known.to_vec()).expect("it has not grown")
     }
 
     /// Checks that this protocol has the form of `signed`. Earlier releases take a prefix for a wrong signature.
     pub(crate) fn check_form(signed: &[u8], protocol: u32) -> Result<(), EvidenceRefused> {
-        if protocol < CLOUDS && split_prefix(signed).is_some() { Err(NOT_SIGNED) } else { Ok(()) }
+        if !Feature::OperatorKeys.is_in(protocol) && split_prefix(signed).is_some() { Err(NOT_SIGNED) } else { Ok(()) }
     }
 
     /// The evidence in `signed`, if the node with this public key (SubjectPublicKeyInfo, DER) signed it for this entry.

@@ -21,7 +21,7 @@ use crate::entries::{
     CertificateDer, ChipList, CodeEntry, CodeVerdict, FirmwareEntry, NodeClaims, NodeEntry, ReleaseRule, Role,
     TcbComponent, TeeRule,
 };
-use crate::protocol::{CLOUDS, CORPORATE_PKI, LIFETIMES};
+use crate::protocol::Feature;
 use crate::tables::{NODES, Read, Tables};
 
 impl Tables<'_> {
@@ -55,7 +55,7 @@ impl Tables<'_> {
     /// Those [operators](Self::operators) whose certificate in this encoded evidence counts under the protocol in force.
     pub(crate) fn operators_for(&self, owner: ActorId, evidence: &[u8]) -> Read<Vec<Operator>> {
         let mut operators = self.operators(owner)?;
-        if self.protocol()? < CORPORATE_PKI
+        if !self.has(Feature::AllCertificateAlgorithms)?
             && let Ok(evidence) = Evidence::from_bytes(evidence)
         {
             operators.retain(|operator| operator.has_certified(&evidence, Algorithms::Basic));
@@ -74,14 +74,14 @@ impl Constitution {
     /// The assurance of a node whose fresh claims violate no rule.
     pub fn assurance(&self, claims: &Claims) -> Assurance {
         match self.node_policy() {
-            Some(policy) if self.protocol_number() >= LIFETIMES => {
+            Some(policy) if self.has(Feature::MachineClaims) => {
                 let hides_debugger = claims.has_unusual_pcr7() && !claims.firmware_parts().contains(&"PCR7");
                 match hides_debugger || policy.allows_host_tables(claims.tee(), Some(&claims.family)) {
                     true => Assurance::OperatorVouched,
                     false => policy.assurance(claims),
                 }
             }
-            Some(policy) if self.protocol_number() >= CLOUDS => policy.assurance(&claims.clone().before_protocol_6()),
+            Some(policy) if self.has(Feature::FirmwareRules) => policy.assurance(&claims.clone().before_protocol_6()),
             Some(policy) if !policy.allows_unknown_code => claims.tee().assurance(),
             _ => Assurance::OperatorVouched,
         }
@@ -196,7 +196,7 @@ pub(crate) fn verify(
     let evidence = admission.verify(evidence, key)?;
     let binding = Binding::admission(sha256(&[key]));
     let claims = evidence.verify(now, &binding.report_data(), roots)?;
-    let claims = if protocol < LIFETIMES { claims.before_protocol_6() } else { claims };
+    let claims = if !Feature::MachineClaims.is_in(protocol) { claims.before_protocol_6() } else { claims };
     if let Some(exposure) = claims.exposures().into_iter().next() {
         return Err(EvidenceRefused::Exposed(exposure));
     }

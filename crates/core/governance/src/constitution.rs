@@ -22,7 +22,7 @@ use crate::entries::{
 use crate::format::bounded::{List, Name};
 use crate::limits::ADAPTERS_MAX;
 use crate::policy::Policy;
-use crate::protocol;
+use crate::protocol::{self, Feature};
 use crate::tables::{
     ADAPTERS, CODE, NETWORK, NODES, NODES_LAST, POLICIES, PROPOSERS, PROTOCOL, PublicKeyDer, Read, SERVICE, SHARE_KEYS,
     Tables,
@@ -207,6 +207,11 @@ impl Constitution {
         self.protocol.unwrap_or(protocol::FIRST)
     }
 
+    /// Whether the protocol has `feature`.
+    pub(crate) fn has(&self, feature: Feature) -> bool {
+        feature.is_in(self.protocol_number())
+    }
+
     /// The writes of the genesis transaction of a network that starts at `time`.
     ///
     /// # Errors
@@ -327,7 +332,7 @@ impl Constitution {
         }
         let (other_tees, plain): (BTreeMap<_, _>, _) =
             tables.tees()?.into_iter().partition(|(tee, _)| tee.needs_rule());
-        let protocol = self.protocol.max(PROTOCOL.get(tables.0, &())?);
+        let protocol = self.protocol.into_iter().chain(PROTOCOL.get(tables.0, &())?).reduce(protocol::highest);
         Ok(Self {
             protocol,
             code,
@@ -376,7 +381,7 @@ impl Constitution {
     fn write(&self, genesis: &mut Genesis<'_>) -> Read<()> {
         NETWORK.put(&mut genesis.tx, &(), &self.network);
         // First, because the checks of other actions depend on it.
-        if self.protocol_number() != protocol::FIRST {
+        if !protocol::is_first(self.protocol_number()) {
             genesis.act(Location::Whole, &Action::SetProtocol(SetProtocol { number: self.protocol_number() }))?;
         }
         for (key, id) in &self.inherited_ids {

@@ -15,7 +15,7 @@ use crate::context::Work;
 use crate::entries::{Consequence, Conviction, EncodedProof, NodeEntry};
 use crate::event::Event;
 use crate::proposals::propose::propose_for;
-use crate::protocol::{LIFETIMES, SHARED_WORK};
+use crate::protocol::Feature;
 use crate::refused::Refused;
 use crate::tables::{CONVICTIONS, Mark, NODES, ProposalId, ROTATION_DUE, Read, Tables};
 
@@ -116,7 +116,7 @@ pub(crate) fn convict(
 /// The open proposal of an earlier conviction for this `removal`. A culprit can commit any number of offences, whose proposals would
 /// otherwise use up the members' quota.
 fn earlier_proposal(tables: Tables<'_>, removal: &Action) -> Read<Option<ProposalId>> {
-    if tables.protocol()? < LIFETIMES {
+    if !tables.has(Feature::SharedRemovalProposals)? {
         return Ok(None);
     }
     for id in tables.open_proposals(0, usize::MAX)? {
@@ -144,7 +144,7 @@ fn check(work: &Work<'_>, proof: &Proof) -> Result<NodeEntry, Refused> {
     let verified = proof.verify_evidence().map_err(|why| Refused::Proof { why })?;
     // Older nodes could not decode it.
     if matches!(verified, Verified::SignedBlock(invalid) if invalid.computation.is_some())
-        && tables.protocol()? < SHARED_WORK
+        && !tables.has(Feature::Speculation)?
     {
         return Err(Refused::Proof { why: ProofRefused::Malformed });
     }

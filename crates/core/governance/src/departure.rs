@@ -17,7 +17,7 @@ use synod_types::limits::NODES_MAX;
 use crate::context::Work;
 use crate::format::bounded::List;
 use crate::format::macros::record;
-use crate::protocol::LIFETIMES;
+use crate::protocol::Feature;
 use crate::refused::Refused;
 use crate::tables::{Read, Tables};
 
@@ -43,8 +43,8 @@ impl Tables<'_> {
 
 /// Replaces the departure.
 pub(crate) fn announce(work: &mut Work<'_>, nodes: &List<NodeId, NODES_MAX>) -> Result<(), Refused> {
-    if work.tables().protocol()? < LIFETIMES {
-        return Err(Refused::ProtocolTooLow { what: "a departure", needed: LIFETIMES });
+    if !work.tables().has(Feature::Departures)? {
+        return Err(Refused::ProtocolTooLow { what: "a departure", needed: Feature::Departures.protocol() });
     }
     DEPARTURE.put(&mut work.tx, &(), &Departure { seqno: work.env.seqno.0, nodes: nodes.clone() });
     Ok(())

@@ -20,7 +20,7 @@ use synod_types::{ActorId, Digest, Seqno, Time};
 use crate::entries::{ActorEntry, CertificateDer, Pins, Role};
 use crate::format::bounded::Name;
 use crate::limits::{CERTIFICATE_BYTES_MAX, CHAIN_CERTIFICATES_MAX};
-use crate::protocol::CORPORATE_PKI;
+use crate::protocol::Feature;
 use crate::tables::{ACTORS, REVOKED, Read, SUB_CA_CRLS, SUB_CA_CRLS_CHANGED, Tables};
 
 /// An authenticated actor.
@@ -291,7 +291,7 @@ pub(crate) fn check_registration(
     at: Time,
 ) -> Read<Result<(), IdentityRefused>> {
     let checked = check_actor_certificate(certificate, at);
-    if tables.protocol()? < CORPORATE_PKI {
+    if !tables.has(Feature::AuthorityChecks)? {
         return Ok(checked);
     }
     Ok(chain::check_can_issue(certificate.as_slice()).map_err(IdentityRefused::from).and(checked))

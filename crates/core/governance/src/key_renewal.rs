@@ -77,7 +77,7 @@ impl KeyRenewal {
     }
 }
 
-/// Replaces the key of a node. The cheap checks come first. Below [`crate::protocol::CLOUDS`], no node has an operator key.
+/// Replaces the key of a node. The cheap checks come first. Below protocol 3, no node has an operator key.
 pub(crate) fn renew(work: &mut Work<'_>, renewal: &KeyRenewal) -> Result<(), Refused> {
     let (before, node, key) = (Tables(work.state), renewal.node, sha256(&[&renewal.public_key]));
     let (old, challenge) =

@@ -20,7 +20,7 @@ use crate::event::Event;
 use crate::format::bounded::Blob;
 use crate::format::macros::record;
 use crate::limits::EVIDENCE_BYTES_MAX;
-use crate::protocol::{CLOUDS, LIFETIMES};
+use crate::protocol::Feature;
 use crate::refused::Refused;
 use crate::tables::{LEASES, NODES, Read, Tables};
 
@@ -104,8 +104,11 @@ pub(crate) fn advance(work: &mut Work<'_>, node: NodeId) -> Result<(), Refused> 
 
 fn suspend(work: &mut Work<'_>, node: NodeId, entry: NodeEntry) -> Result<(), Refused> {
     let tables = work.tables();
-    let is_spare =
-        if tables.protocol()? >= LIFETIMES { tables.gate()?.can_spare(node) } else { tables.may_suspend(node)? };
+    let is_spare = if tables.has(Feature::GatedSuspensions)? {
+        tables.gate()?.can_spare(node)
+    } else {
+        tables.may_suspend(node)?
+    };
     if !is_spare {
         return Err(Refused::NoQuorumWithout { node });
     }
@@ -151,7 +154,7 @@ fn appraise(
     let (Some(policy), Some(admitted)) = (work.tables().node_policy()?, &entry.claims) else {
         // Without rules, members have not asked what nodes run.
         return match evidence.ok().and_then(|evidence| Policy::appraise_without_rules(evidence.tee())) {
-            Some(violation) if work.tables().protocol()? >= CLOUDS => Err(refused(violation.to_string())),
+            Some(violation) if work.tables().has(Feature::CloudPlatforms)? => Err(refused(violation.to_string())),
             _ => Ok(None),
         };
     };

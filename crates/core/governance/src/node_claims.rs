@@ -1,6 +1,6 @@
 //! Converts between verified [`Claims`] and the [`NodeClaims`] that the node list records.
 //!
-//! From [`CLOUDS`] on, the list of components also records these, so that the entry's format stays the same:
+//! From protocol 3 on, the list of components also records these, so that the entry's format stays the same:
 //!
 //! | component | version |
 //! |---|---|
@@ -8,7 +8,7 @@
 //! | `firmware:` and the firmware id in hexadecimal digits | 1 |
 //! | `current_ask`, `alias_check` | 0 or 1 |
 //! | `mitigations_low`, `mitigations_high` | the halves of AMD's vector |
-//! | from [`LIFETIMES`](crate::protocol::LIFETIMES) on, `chip:` and the chip's id in hexadecimal digits | 1 |
+//! | from protocol 6 on, `chip:` and the chip's id in hexadecimal digits | 1 |
 //!
 //! A node that members admitted earlier lacks them, and is appraised without them until it gets new evidence. So raising the
 //! protocol removes no node.
@@ -22,7 +22,7 @@ use synod_types::Digest;
 
 use crate::entries::{Measurement, NodeClaims, ReleaseClaim, TcbVersion};
 use crate::format::bounded::{List, Name};
-use crate::protocol::CLOUDS;
+use crate::protocol::Feature;
 
 impl NodeClaims {
     /// The claims that rules refer to; `None` if they exceed the limits of an entry.
@@ -59,11 +59,14 @@ impl NodeClaims {
     /// # Errors
     /// If the protocol does not have their platform.
     pub fn under(self, protocol: u32) -> Result<Self, EvidenceRefused> {
-        if protocol >= CLOUDS {
+        if Feature::FirmwareRules.is_in(protocol) {
             return Ok(self);
         }
         if self.tee().needs_rule() {
-            return Err(EvidenceRefused::NeedsProtocol { platform: self.tee(), needed: CLOUDS });
+            return Err(EvidenceRefused::NeedsProtocol {
+                platform: self.tee(),
+                needed: Feature::CloudPlatforms.protocol(),
+            });
         }
         Ok(Self { tcb: List::new(self.versions().cloned().collect()).expect("a part of the list fits"), ..self })
     }
@@ -90,7 +93,7 @@ impl NodeClaims {
         self.tcb.iter().find_map(|part| part.component.as_str().strip_prefix(prefix))
     }
 
-    /// Whether only a network with the protocol [`CLOUDS`] records such claims.
+    /// Whether only a network with protocol 3 records such claims.
     pub(crate) fn needs_clouds(&self) -> bool {
         self.versions().count() < self.tcb.len()
     }

@@ -4,7 +4,7 @@ use synod_kv::{State, Tx, WriteSet};
 
 use crate::entries::{Address, FirmwareEntry, NodeEntry};
 use crate::format::bounded::Name;
-use crate::protocol::{CLOUDS, LIFETIMES};
+use crate::protocol::Feature;
 use crate::tables::{CHIPS, CODE, FIRMWARE, NODES, PROTOCOL, RELEASES, Read, TEES, Tables};
 
 impl Tables<'_> {
@@ -40,9 +40,9 @@ impl Tables<'_> {
         // all releases compute the result of that action.
         let mut recorded = self.nodes()?.into_values().filter_map(|node| node.claims);
         if !self.chips()?.is_empty() || recorded.any(|claims| claims.chip_id().is_some()) {
-            PROTOCOL.put(&mut tx, &(), &LIFETIMES);
-        } else if self.protocol()? >= CLOUDS && self.uses_clouds()? {
-            PROTOCOL.put(&mut tx, &(), &CLOUDS);
+            PROTOCOL.put(&mut tx, &(), &Feature::MachineClaims.protocol());
+        } else if self.has(Feature::CloudPlatforms)? && self.uses_clouds()? {
+            PROTOCOL.put(&mut tx, &(), &Feature::CloudPlatforms.protocol());
         }
         Ok(tx.into_write_set())
     }

@@ -22,7 +22,7 @@ use crate::policy::Verdict;
 use crate::proposals::decide::evaluate;
 use crate::proposals::propose::skip_lost_ids;
 use crate::proposals::tally::{Choice, Tally};
-use crate::protocol::LIFETIMES;
+use crate::protocol::Feature;
 use crate::refused::Refused;
 use crate::request::Statement;
 use crate::statement::{Body, StatementRefused, open};
@@ -38,7 +38,7 @@ pub struct RecoveryBody {
     /// The node that continues the ledger. All others are removed.
     pub node: AddNode,
     /// Changes to the rules for what nodes run, which take effect first. Earlier releases cannot execute these, so they also raise a
-    /// lower protocol to [`LIFETIMES`]. The encoding omits an empty list.
+    /// lower protocol to 6. The encoding omits an empty list.
     pub changes: List<Action, ACTIONS_MAX>,
 }
 
@@ -126,7 +126,7 @@ pub(crate) fn recover(work: &mut Work<'_>, approvals: &[Statement]) -> Result<()
     }
     request_rotation(&mut work.tx)?;
     skip_lost_ids(work)?;
-    if work.tables().protocol()? >= LIFETIMES {
+    if work.tables().has(Feature::RecordedRecoveries)? {
         RECOVERIES.put(&mut work.tx, &work.env.seqno.0, &work.env.time.0);
     }
     work.events.push(Event::Recovered { node, members: members.into_iter().collect() });
@@ -135,8 +135,13 @@ pub(crate) fn recover(work: &mut Work<'_>, approvals: &[Statement]) -> Result<()
 
 /// Applies the `changes` of a recovery, if the policy of each accepts `tally`.
 fn change_rules(work: &mut Work<'_>, changes: &[Action], tally: &Tally) -> Result<(), Refused> {
-    if !changes.is_empty() && work.tables().protocol()? < LIFETIMES {
-        apply_change(work, None, &Action::SetProtocol(SetProtocol { number: LIFETIMES }), tally)?;
+    if !changes.is_empty() && !work.tables().has(Feature::RecoveryChanges)? {
+        apply_change(
+            work,
+            None,
+            &Action::SetProtocol(SetProtocol { number: Feature::RecoveryChanges.protocol() }),
+            tally,
+        )?;
     }
     for (place, change) in changes.iter().enumerate() {
         if !change.kind().changes_node_policy() {

@@ -11,7 +11,7 @@ use crate::event::Event;
 use crate::format::bounded::Blob;
 use crate::identity::IdentityRefused;
 use crate::limits::{CRL_BYTES_MAX, SUB_CA_CRL_BYTES_MAX, SUB_CA_CRLS_MAX};
-use crate::protocol::CORPORATE_PKI;
+use crate::protocol::Feature;
 use crate::refused::Refused;
 use crate::request::SubCaChain;
 use crate::tables::{Mark, REVOKED, SUB_CA_CRLS, SUB_CA_CRLS_CHANGED};
@@ -21,8 +21,11 @@ pub(crate) fn revoke(work: &mut Work<'_>, id: ActorId, crl: &Blob<CRL_BYTES_MAX>
     let (entry, known) = (actor(work, id)?, work.tables().revoked(&id)?);
     let check = |algorithms| checked(work, crl, entry.certificate.as_slice(), known.as_ref(), algorithms);
     let list = check(Algorithms::All)?;
-    if work.tables().protocol()? < CORPORATE_PKI && check(Algorithms::Basic).is_err() {
-        return Err(Refused::ProtocolTooLow { what: "a list with this signature algorithm", needed: CORPORATE_PKI });
+    if !work.tables().has(Feature::AllCertificateAlgorithms)? && check(Algorithms::Basic).is_err() {
+        return Err(Refused::ProtocolTooLow {
+            what: "a list with this signature algorithm",
+            needed: Feature::AllCertificateAlgorithms.protocol(),
+        });
     }
     let key = work.tables().key_of(&id)?;
     REVOKED.put(&mut work.tx, &key, &list);
@@ -37,8 +40,11 @@ pub(crate) fn revoke_below(
     crl: &Blob<CRL_BYTES_MAX>,
     chain: &SubCaChain,
 ) -> Result<(), Refused> {
-    if work.tables().protocol()? < CORPORATE_PKI {
-        return Err(Refused::ProtocolTooLow { what: "the list of a sub-CA", needed: CORPORATE_PKI });
+    if !work.tables().has(Feature::SubCaRevocation)? {
+        return Err(Refused::ProtocolTooLow {
+            what: "the list of a sub-CA",
+            needed: Feature::SubCaRevocation.protocol(),
+        });
     }
     let chain: Vec<_> = chain.iter().map(|der| der.to_vec()).collect();
     let issuer = sub_ca(&actor(work, id)?, &chain).map_err(|why| Refused::Crl { why: why.into() })?;

@@ -11,7 +11,7 @@ use synod_types::{ActorId, NodeId};
 
 use crate::actions::reason::Reason;
 use crate::entries::NodeEntry;
-use crate::protocol::CLOUDS;
+use crate::protocol::Feature;
 use crate::tables::{Read, SHARE_KEYS, Tables};
 
 impl Tables<'_> {
@@ -21,14 +21,15 @@ impl Tables<'_> {
     }
 
     /// The reason against a change that leads to these `nodes`, if more shares would be missing than before it. A network
-    /// that lacked share keys before [`CLOUDS`] can thus still govern, and add them one by one.
+    /// that lacked share keys before protocol 3 can thus still govern, and add them one by one.
     pub(crate) fn check_shares(
         &self,
         nodes: &BTreeMap<NodeId, NodeEntry>,
         missing_before: usize,
     ) -> Read<Option<Reason>> {
         let missing = self.missing_shares(nodes)?;
-        Ok((missing > missing_before && self.protocol()? >= CLOUDS).then_some(Reason::ShareKeysMissing { missing }))
+        Ok((missing > missing_before && self.has(Feature::RequiredShareKeys)?)
+            .then_some(Reason::ShareKeysMissing { missing }))
     }
 }
 

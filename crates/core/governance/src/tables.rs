@@ -9,7 +9,7 @@ use std::ops::Bound;
 use synod_kv::{Entries, EntryRefused, KeyCodec, Lookup, Map, Order, State};
 use synod_types::{ActorId, AdapterId, Decode, Decoder, Digest, NodeId, QuorumRule, Seqno, Time};
 
-use crate::actions::{ActionKind, PolicyKey, SetProtocol, SettleBitcoin};
+use crate::actions::{ActionKind, PolicyKey, SettleBitcoin};
 use crate::entries::{
     ActorEntry, AdapterEntry, AuditorEntry, AutoVote, BallotRecord, Bond, BondRule, ChipList, CodeEntry, Consequences,
     Conviction, CrlEntry, Decision, Deposit, Epochs, FirmwareEntry, KeyRenewals, Lease, Measurement, NetworkEntry,
@@ -23,7 +23,7 @@ use crate::mode::Mode;
 use crate::policy::Policy;
 use crate::proposals::facts::Facts;
 use crate::proposals::tally::Tally;
-use crate::protocol::LIFETIMES;
+use crate::protocol::Feature;
 
 /// A proposal's id, ascending from 1. A recovery leaves a gap.
 pub type ProposalId = u64;
@@ -234,38 +234,9 @@ impl<'s> Tables<'s> {
         Ok(PROTOCOL.get(self.0, &())?.unwrap_or(crate::protocol::FIRST))
     }
 
-    /// Whether protocol 6 or a later one was in force for the transaction `seqno`. These tables must be committed ones.
-    ///
-    /// The tables keep only the last number, and the outlines of decisions. So this assumes that a network has not skipped protocol 6.
-    /// Leaders refuse such a vote wherever a source allows writes.
-    pub fn had_protocol_6_at(&self, seqno: Seqno) -> Read<bool> {
-        let is_unchanged = self.0.state().version(PROTOCOL.name(), &[]) <= Some(seqno);
-        match self.protocol()? {
-            ..LIFETIMES => Ok(false),
-            LIFETIMES => Ok(is_unchanged),
-            _ => Ok(is_unchanged || !self.has_voted_for_protocol_6_since(seqno)?),
-        }
-    }
-
-    /// Whether [`Self::had_protocol_6_at`] may be wrong about `seqno`. A recovery can raise the protocol to 6 without a proposal, and
-    /// the next vote on the protocol removes the only trace of that.
-    pub fn may_have_lost_protocol_at(&self, seqno: Seqno) -> Read<bool> {
-        let is_changed = self.0.state().version(PROTOCOL.name(), &[]) > Some(seqno);
-        let has_recovered = RECOVERIES.range(self.0, seqno.next().0..).next().is_some();
-        Ok(is_changed && has_recovered && self.protocol()? > LIFETIMES)
-    }
-
-    /// Whether a transaction from `seqno` on has accepted a proposal that raises the protocol to 6.
-    fn has_voted_for_protocol_6_since(&self, seqno: Seqno) -> Read<bool> {
-        for entry in self.decided(seqno.0) {
-            let ((_, id), _) = entry?;
-            let is_accepted = self.decision(id)?.is_some_and(|decision| decision.status == Status::Accepted);
-            let outline = self.proposal(id)?.and_then(|proposal| proposal.outline);
-            if is_accepted && outline.is_some_and(|outline| SetProtocol { number: LIFETIMES }.is_in(&outline)) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+    /// Whether the protocol in force has `feature`.
+    pub fn has(&self, feature: Feature) -> Read<bool> {
+        Ok(feature.is_in(self.protocol()?))
     }
 
     /// Whether a transaction from `seqno` on has closed a proposal.

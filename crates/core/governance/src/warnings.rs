@@ -11,7 +11,7 @@ use crate::entries::SourceOptions;
 use crate::format::bounded::Name;
 use crate::gate::{Gate, Need};
 use crate::limits::LEASE_SECONDS_MIN;
-use crate::protocol::{CLOUDS, LIFETIMES, SOURCE_OPTIONS};
+use crate::protocol::Feature;
 use crate::shares::missing_shares;
 
 /// A weakness of a constitution. The message ends with the remedy.
@@ -28,13 +28,13 @@ pub enum Warning {
     NoShareKeys(Tee),
     /// Any firmware or any microcode of AMD is accepted on this platform, in this processor family.
     #[error(
-        "{0} has no minimum version{family}, so nodes may run firmware with known flaws, and are only operator-vouched from protocol {CLOUDS} on; require both snp and microcode in tcb_min",
+        "{0} has no minimum version{family}, so nodes may run firmware with known flaws, and are only operator-vouched from protocol {needed} on; require both snp and microcode in tcb_min", needed = Feature::FirmwareRules.protocol(),
         family = .1.as_ref().map(|family| format!(" for {:?}", family.as_str())).unwrap_or_default()
     )]
     NoAmdMinimum(Tee, Option<Name>),
     /// AMD's alias check is optional.
     #[error(
-        "on {0}, a host with altered memory modules can forge evidence; require alias_check in tcb_min, from protocol {CLOUDS} on"
+        "on {0}, a host with altered memory modules can forge evidence; require alias_check in tcb_min, from protocol {needed} on", needed = Feature::FirmwareRules.protocol()
     )]
     NoAliasCheck(Tee),
     /// Azure may store the TPM's secrets outside the VM.
@@ -53,10 +53,10 @@ pub enum Warning {
     )]
     NoFirmware(Tee),
     /// The protocol has no rules for this platform's firmware.
-    #[error("on {0}, {what} is not checked; raise the protocol to {CLOUDS}", what = unchecked(*.0))]
+    #[error("on {0}, {what} is not checked; raise the protocol to {needed}", needed = Feature::FirmwareRules.protocol(), what = unchecked(*.0))]
     OldProtocol(Tee),
-    /// Members admitted this node before [`CLOUDS`].
-    #[error("node {0} was admitted before protocol {CLOUDS}, so {what} is not checked; renew it with new evidence", what = unchecked(*.1))]
+    /// Members admitted this node before protocol 3.
+    #[error("node {0} was admitted before protocol {needed}, so {what} is not checked; renew it with new evidence", needed = Feature::FirmwareRules.protocol(), what = unchecked(*.1))]
     OldAdmission(NodeId, Tee),
     /// The quorums cannot do without this node, although majorities could.
     #[error(
@@ -96,27 +96,27 @@ pub enum Warning {
     LeaseTooShort(u64),
     /// SEV-SNP does not measure the host's ACPI tables.
     #[error(
-        "on AMD SEV-SNP, the operator can read all data through ACPI tables, so nodes are only operator-vouched from protocol {LIFETIMES} on; under that protocol, admit each node again with an image that has its own tables, and then require own_acpi_tables in tcb_min"
+        "on AMD SEV-SNP, the operator can read all data through ACPI tables, so nodes are only operator-vouched from protocol {needed} on; under that protocol, admit each node again with an image that has its own tables, and then require own_acpi_tables in tcb_min", needed = Feature::MachineClaims.protocol()
     )]
     HostTables,
     /// The protocol does not judge PCR 7.
     #[error(
-        "on {0}, the host can turn on the firmware's debugger unnoticed; approve the firmware IDs that synod image doctor accepts on machines of your own, and raise the protocol to {LIFETIMES}"
+        "on {0}, the host can turn on the firmware's debugger unnoticed; approve the firmware IDs that synod image doctor accepts on machines of your own, and raise the protocol to {needed}", needed = Feature::MachineClaims.protocol()
     )]
     UncheckedDebugger(Tee),
-    /// Members admitted this node before [`LIFETIMES`].
+    /// Members admitted this node before protocol 6.
     #[error(
         "node {0} was admitted without a check of PCR 7, which can change its firmware ID; approve the ID that synod image doctor accepts on a machine of your own, and then restart the node"
     )]
     AdmittedWithoutPcr7(NodeId),
     /// Nothing ties this platform of Azure to Azure.
     #[error(
-        "on {0}, anyone who has broken a processor of the same vendor can forge evidence; require cloud_certificate in tcb_min, from protocol {LIFETIMES} on"
+        "on {0}, anyone who has broken a processor of the same vendor can forge evidence; require cloud_certificate in tcb_min, from protocol {needed} on", needed = Feature::MachineClaims.protocol()
     )]
     AnyChip(Tee),
-    /// The rule requires a flag that evidence has only from [`LIFETIMES`] on.
+    /// The rule requires a flag that evidence has only from protocol 6 on.
     #[error(
-        "on {0}, no node can meet {1} before protocol {LIFETIMES}; raise the protocol, or remove the flag from tcb_min"
+        "on {0}, no node can meet {1} before protocol {needed}; raise the protocol, or remove the flag from tcb_min", needed = Feature::MachineClaims.protocol()
     )]
     FlagNeedsProtocol(Tee, &'static str),
     /// The rule requires a flag that only other platforms have.
@@ -134,7 +134,7 @@ pub enum Warning {
     VaultOutlivesLeases(usize),
     /// This source allows writes, and members have not stated the lifetime of its idempotency keys.
     #[error(
-        "source {name:?} allows writes, and nodes assume that its server keeps idempotency keys for {seconds} s; state the true time in idempotency_key_seconds, from protocol {SOURCE_OPTIONS} on",
+        "source {name:?} allows writes, and nodes assume that its server keeps idempotency keys for {seconds} s; state the true time in idempotency_key_seconds, from protocol {needed} on", needed = Feature::SourceOptions.protocol(),
         name = .0.as_str(),
         seconds = SourceOptions::DEFAULT_KEY_SECONDS
     )]
@@ -164,10 +164,10 @@ impl Constitution {
         let recorded = || self.nodes.iter().filter_map(|(slot, node)| Some((*slot, node.claims.as_ref()?)));
         for (slot, claims) in recorded() {
             warnings.extend(self.platform_warnings(&policy, claims.tee(), claims.family.as_ref()));
-            if self.protocol_number() >= CLOUDS && is_stricter_with_clouds(claims.tee()) && !claims.needs_clouds() {
+            if self.has(Feature::FirmwareRules) && is_stricter_with_clouds(claims.tee()) && !claims.needs_clouds() {
                 warnings.insert(Warning::OldAdmission(slot, claims.tee()));
             }
-            if self.protocol_number() >= LIFETIMES && judges_pcr7(claims.tee()) && claims.chip_id().is_none() {
+            if self.has(Feature::MachineClaims) && judges_pcr7(claims.tee()) && claims.chip_id().is_none() {
                 warnings.insert(Warning::AdmittedWithoutPcr7(slot));
             }
         }
@@ -231,14 +231,14 @@ impl Constitution {
 
     fn platform_warnings(&self, policy: &Policy, platform: Tee, family: Option<&Name>) -> Vec<Warning> {
         let Some(rule) = policy.platforms.get(&platform) else { return Vec::new() };
-        let (name, is_old) = (family.map(Name::as_str), self.protocol_number() < CLOUDS);
+        let (name, is_old) = (family.map(Name::as_str), !self.has(Feature::FirmwareRules));
         let is_amd = platform.platform() == Platform::SevSnp;
         let needs_firmware =
             !FirmwareId::parts(platform).is_empty() && (platform.needs_rule() || !policy.allows_unknown_code);
         let is_located = rule.requires(Claims::CLOUD_CERTIFICATE, name) || policy.chips.contains_key(&platform);
         let found = [
             (policy.allows_host_tables(platform, name), Warning::HostTables),
-            (platform.has_paravisor() && self.protocol_number() < LIFETIMES, Warning::UncheckedDebugger(platform)),
+            (platform.has_paravisor() && !self.has(Feature::MachineClaims), Warning::UncheckedDebugger(platform)),
             (platform.has_paravisor() && !is_located, Warning::AnyChip(platform)),
             (is_amd && !rule.has_amd_minimum(name), Warning::NoAmdMinimum(platform, family.cloned())),
             (is_amd && !rule.requires(TcbMinimum::ALIAS_CHECK, name), Warning::NoAliasCheck(platform)),
@@ -257,7 +257,7 @@ impl Constitution {
         for (flag, is_of_platform) in flags.into_iter().filter(|(flag, _)| rule.requires(flag, name)) {
             if !is_of_platform {
                 warnings.push(Warning::FlagOfOtherPlatform(platform, flag));
-            } else if self.protocol_number() < LIFETIMES {
+            } else if !self.has(Feature::MachineClaims) {
                 warnings.push(Warning::FlagNeedsProtocol(platform, flag));
             }
         }
@@ -273,7 +273,7 @@ const fn is_stricter_with_clouds(platform: Tee) -> bool {
     matches!(platform, Tee::SevSnp | Tee::Tdx)
 }
 
-/// What only [`CLOUDS`] checks on such a platform.
+/// What only protocol 3 checks on such a platform.
 const fn unchecked(platform: Tee) -> &'static str {
     match platform {
         Tee::Tdx => "the register with the host's ACPI tables (RTMR0)",

@@ -96,7 +96,7 @@ impl Founder {
             Failure::new(format!("the constitution is invalid: {reason}"), hint)
         })?;
         let constitution = document.constitution().clone();
-        if constitution.protocol_number() > protocol::LATEST {
+        if !protocol::is_known(constitution.protocol_number()) {
             return Err(Failure::new(format!("the node knows protocols only up to {}", protocol::LATEST), hint));
         }
         let (own, nodes) = (self.public_key().to_spki_der(), constitution.nodes.len());

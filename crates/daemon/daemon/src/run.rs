@@ -11,7 +11,7 @@ use std::{fs, thread};
 
 use synod_companion::CompanionKit;
 use synod_enclave::{Enclave, EnclaveError, Launcher, Setup, SnapshotSettings, StartingNode};
-use synod_governance::protocol;
+use synod_governance::protocol::{self, Feature};
 use synod_host::{Acceptor, Host, HostError, LedgerError, NodeConfig, last_access, terminated};
 use synod_types::LogIndex;
 use synod_types::boundary::{Listener, Restart, ToHost};
@@ -139,7 +139,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
             history: host.history(),
         }),
         payloads: Some(host.payloads()),
-        payloads_protocol: if host.is_on_device() { protocol::LIFETIMES } else { protocol::FIRST },
+        payloads_protocol: if host.is_on_device() { Feature::PayloadsOnDevices.protocol() } else { protocol::FIRST },
         operator,
         vote,
         sessions: host.session_limits(),

@@ -24,7 +24,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use synod_governance::protocol::WIDE_AREA;
+use synod_governance::protocol::Feature;
 use synod_link::{Format, Lane, Received, Receiver, Sender};
 use synod_node::Event as NodeEvent;
 use synod_transport::{Counter, Lock, ManagerPort, ToManager, read_scratch, run_on};
@@ -276,7 +276,7 @@ impl Link {
 
 /// The format of a connection between nodes that both know `protocol`.
 const fn format(protocol: u32) -> Format {
-    if protocol >= WIDE_AREA { Format::Lanes } else { Format::Plain }
+    if Feature::Lanes.is_in(protocol) { Format::Lanes } else { Format::Plain }
 }
 
 fn replaced() -> io::Error {

@@ -292,7 +292,7 @@ async fn two_ends_with_lanes_pass_more_than_a_window() {
     let (ends, (near, far)) = ([world(), world()], duplex(1 << 16));
     for (world, io) in ends.iter().zip([near, far]) {
         let (peers, manager) = (Arc::clone(&world.peers), world.manager.clone());
-        tokio::spawn(async move { peers.carry(PEER, Claim::Full, WIDE_AREA, io, &manager).await });
+        tokio::spawn(async move { peers.carry(PEER, Claim::Full, Feature::Lanes.protocol(), io, &manager).await });
     }
     settle().await;
     ends[0].send(vec![1; 4 << 20]);

@@ -36,7 +36,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_governance::protocol::LIFETIMES;
+use synod_governance::protocol::Feature;
 use synod_ledger::SealedBlock;
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::chunk::{FileHeader, append_record};
@@ -84,7 +84,9 @@ impl Asked {
     /// those would misread.
     pub const fn under(self, protocol: u32) -> Self {
         match self {
-            Self::OutlinedForDevice { whole_bytes } if protocol >= LIFETIMES => Self::Outlined { whole_bytes },
+            Self::OutlinedForDevice { whole_bytes } if Feature::GapsOnDevices.is_in(protocol) => {
+                Self::Outlined { whole_bytes }
+            }
             Self::OutlinedForDevice { .. } => Self::Whole,
             _ => self,
         }

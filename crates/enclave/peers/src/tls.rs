@@ -8,7 +8,7 @@ use synod_crypto::chain::ChainRefused;
 use synod_crypto::slot::SlotRefused;
 use synod_crypto::x509::{Validity, actor_certificate};
 use synod_crypto::{ActorKey, Certificate};
-use synod_governance::protocol::{CLOUDS, FIRST, LATEST};
+use synod_governance::protocol::{self, FIRST, Feature, LATEST};
 use synod_transport::{
     AnyKey, Calendar, CertificatePolicy, Credentials, TlsSetupError, client_config, key_id, server_config,
 };
@@ -187,7 +187,7 @@ const PEER_PROTOCOLS: [&[u8]; LATEST as usize] = [
 
 /// The highest protocol that both ends of this connection know.
 pub fn common_protocol(connection: &rustls::CommonState) -> u32 {
-    let mut known = (FIRST..=LATEST).rev().zip(PEER_PROTOCOLS);
+    let mut known = protocol::known().rev().zip(PEER_PROTOCOLS);
     known.find(|(_, name)| connection.alpn_protocol() == Some(name)).map_or(FIRST, |(number, _)| number)
 }
 
@@ -198,7 +198,8 @@ pub fn has_chosen(connection: &rustls::CommonState, names: &[&[u8]]) -> bool {
 
 /// Whether both ends of this connection know [shared reports](synod_attest::SharedReport).
 pub fn shares_reports(connection: &rustls::CommonState) -> bool {
-    common_protocol(connection) >= CLOUDS || has_chosen(connection, &[KEYS_PROTOCOLS[0], PAYLOADS_PROTOCOLS[0]])
+    Feature::SharedReports.is_in(common_protocol(connection))
+        || has_chosen(connection, &[KEYS_PROTOCOLS[0], PAYLOADS_PROTOCOLS[0]])
 }
 
 /// The ALPN names with which new nodes request the network's keys.

@@ -12,6 +12,7 @@ mod internal;
 mod libraries;
 mod limits;
 mod profiles;
+mod protocols;
 mod repository;
 mod sources;
 mod tokens;

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use synod_companion::{BUILT_IN, CompanionKit};
-use synod_governance::protocol::{ACCESS_RULES, LIFETIMES};
+use synod_governance::protocol::PROTOCOL_6;
 use synod_types::ActorId;
 use synod_worker::AdapterKit;
 
@@ -80,13 +80,13 @@ pub fn settings(name: &str, protocol: u32, operators: &[ActorId]) -> String {
             // Each empty block costs a commit, and one suffices to run the due calls.
             let instance = json!({"name": INSTANCE, "chain_id": CHAIN_ID, "empty_blocks": 1, "predeploys": false});
             let revision = match protocol {
-                ..ACCESS_RULES => 2,
-                ACCESS_RULES => 3,
+                ..PROTOCOL_6 => 2,
+                PROTOCOL_6 => 3,
                 _ => synod_evm::REVISION,
             };
             json!({"policy": "confidential", "revision": revision, "instances": [instance]})
         }
-        synod_payloads::NAME if protocol < LIFETIMES => json!({"quota_mib": 16}),
+        synod_payloads::NAME if protocol < PROTOCOL_6 => json!({"quota_mib": 16}),
         synod_payloads::NAME => json!({"quota_mib": 16, "unique_ids": true}),
         synod_sawtooth::NAME => json!({"families": {FAMILY: {"namespaces": ["01"], "executors": operators}}}),
         synod_corda::NAME => json!({"notaries": [{"name": NOTARY, "group": NOTARY_GROUP, "actors": operators}]}),

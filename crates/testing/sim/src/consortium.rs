@@ -116,9 +116,9 @@ impl Consortium {
             .collect();
         let mut genesis = Genesis::new(&format!("{MARKER} network"), EPOCH).expect("a name");
         let protocol = match rules {
-            RuleSet::Earlier => synod_governance::protocol::WIDE_AREA,
-            RuleSet::Released | RuleSet::ReleasedCosigned => synod_governance::protocol::SHARED_WORK,
-            RuleSet::SignedWithProtocol6 => synod_governance::protocol::LIFETIMES,
+            RuleSet::Earlier => synod_governance::protocol::PROTOCOL_4,
+            RuleSet::Released | RuleSet::ReleasedCosigned => synod_governance::protocol::PROTOCOL_5,
+            RuleSet::SignedWithProtocol6 => synod_governance::protocol::PROTOCOL_6,
             _ => synod_governance::protocol::LATEST,
         };
         genesis.constitution.protocol = Some(protocol);

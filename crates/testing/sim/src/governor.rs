@@ -7,7 +7,7 @@ use bytes::Bytes;
 use synod_governance::bounded::{Blob, List, Name, Note};
 use synod_governance::entries::{Address, CertificateDer, Pause, QuorumSettings, Restart};
 use synod_governance::limits::TURN_SECONDS_MIN;
-use synod_governance::protocol::{LATEST, LIFETIMES};
+use synod_governance::protocol::{LATEST, PROTOCOL_6};
 use synod_governance::statement::{Body, prepare, proposal_digest};
 use synod_governance::{
     AcceptLoss, Action, AddActor, BallotBody, Choice, Loss, NodeRole, Pins, ProposalBody, RemoveActor, RemoveNode,
@@ -294,8 +294,8 @@ impl World {
                 self.actions_of(Decision::RotateService).into_iter().chain(replaces).collect()
             }
             Decision::RaiseProtocol => protocol_steps(tables, LATEST),
-            Decision::RaiseProtocolTo6 => protocol_steps(tables, LIFETIMES),
-            Decision::ShortenTurns if tables.protocol().expect(READABLE) < LIFETIMES => Vec::new(),
+            Decision::RaiseProtocolTo6 => protocol_steps(tables, PROTOCOL_6),
+            Decision::ShortenTurns if tables.protocol().expect(READABLE) < PROTOCOL_6 => Vec::new(),
             Decision::ShortenTurns => vec![Action::SetTurn(SetTurn { seconds: Some(TURN_SECONDS_MIN) })],
             Decision::ToggleCosigning => {
                 vec![Action::SetCosigning(SetCosigning { value: Some(!tables.is_cosigned().expect(READABLE)) })]
@@ -365,7 +365,7 @@ impl World {
             matches!(action, Action::AddNode(_) | Action::RemoveNode(_) | Action::SetShareThreshold(_))
         };
         let protocol = Tables::new(self.truth.tables()).protocol().expect(READABLE);
-        if protocol >= LIFETIMES && actions.iter().any(may_lose) {
+        if protocol >= PROTOCOL_6 && actions.iter().any(may_lose) {
             let losses = [Loss::Payloads, Loss::Records, Loss::Shares, Loss::Vault];
             actions.extend(losses.map(|loss| Action::AcceptLoss(AcceptLoss { loss })));
         }
@@ -474,6 +474,6 @@ pub const READABLE: &str = "a node has shown these tables";
 
 /// The actions that raise the protocol to `target`. They do not skip protocol 6, which leaders refuse if a source allows writes.
 pub(crate) fn protocol_steps(tables: Tables<'_>, target: u32) -> Vec<Action> {
-    let first = LIFETIMES.max(tables.protocol().expect(READABLE) + 1);
+    let first = PROTOCOL_6.max(tables.protocol().expect(READABLE) + 1);
     (first..=target).map(|number| Action::SetProtocol(SetProtocol { number })).collect()
 }

@@ -10,6 +10,7 @@ use alloy_primitives::Address;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
+use synod_types::protocol::{self, Feature};
 use synod_worker::ActorNames;
 
 use super::Settings;
@@ -68,9 +69,9 @@ impl NormalizedSettings {
     /// Adds the settings that a network with this protocol number should have, unless the author has decided them.
     pub fn add_defaults(&mut self, protocol: u32) {
         // The first default of a key that the protocol allows is added. Its other defaults then find the key in the text.
-        for (key, value, since) in LATER_SETTINGS {
+        for (key, value, feature) in LATER_SETTINGS {
             let end = self.settings.iter().rposition(|byte| *byte == b'}');
-            if let Some(end) = end.filter(|_| protocol >= since && has_key(&self.settings, key) == Some(false)) {
+            if let Some(end) = end.filter(|_| feature.is_in(protocol) && has_key(&self.settings, key) == Some(false)) {
                 let end = self.settings[..end].trim_ascii_end().len();
                 self.settings.splice(end..end, format!(r#", "{key}": {value}"#).into_bytes());
             }
@@ -78,26 +79,14 @@ impl NormalizedSettings {
     }
 }
 
-/// The settings that the first release lacks: the key, its default in new settings, and the first protocol whose nodes all know it.
+/// The settings that the first release lacks: the key, its default in new settings, and the feature that it needs.
 /// The latest default of a key comes first.
-const LATER_SETTINGS: [(&str, &str, u32); 4] = [
-    ("cap_gas", "true", CAP_GAS_PROTOCOL),
-    ("revision", "4", REVISION_4_PROTOCOL),
-    ("revision", "3", REVISION_3_PROTOCOL),
-    ("revision", "2", REVISION_KEY_PROTOCOL),
+const LATER_SETTINGS: [(&str, &str, Feature); 4] = [
+    ("cap_gas", "true", Feature::EvmGasCap),
+    ("revision", "4", Feature::EvmRevision4),
+    ("revision", "3", Feature::EvmRevision3),
+    ("revision", "2", Feature::EvmRevision2),
 ];
-
-/// The first protocol whose nodes all know the key `cap_gas`.
-const CAP_GAS_PROTOCOL: u32 = 2;
-
-/// The first protocol whose nodes all know the key `revision`, with the values 1 and 2.
-const REVISION_KEY_PROTOCOL: u32 = 5;
-
-/// The first protocol whose nodes all know revision 3.
-const REVISION_3_PROTOCOL: u32 = 6;
-
-/// The first protocol whose nodes all know revision 4.
-const REVISION_4_PROTOCOL: u32 = 7;
 
 /// The lowest protocol whose nodes all know these settings.
 ///
@@ -105,15 +94,15 @@ const REVISION_4_PROTOCOL: u32 = 7;
 pub(crate) fn protocol_needed(settings: &[u8]) -> u32 {
     if has_key(settings, "revision") == Some(true) {
         return match named_revision(settings) {
-            Some(4) => REVISION_4_PROTOCOL,
-            Some(3) => REVISION_3_PROTOCOL,
-            _ => REVISION_KEY_PROTOCOL,
+            Some(4) => Feature::EvmRevision4.protocol(),
+            Some(3) => Feature::EvmRevision3.protocol(),
+            _ => Feature::EvmRevision2.protocol(),
         };
     }
     if has_key(settings, "cap_gas") == Some(true) {
-        return CAP_GAS_PROTOCOL;
+        return Feature::EvmGasCap.protocol();
     }
-    1
+    protocol::FIRST
 }
 
 /// The value of the key `revision`, read as [`Settings::parse`] reads it.

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use bytes::{Bytes, BytesMut};
 use data_encoding::HEXLOWER;
 use synod_crypto::sha256;
-use synod_governance::protocol::LIFETIMES;
+use synod_governance::protocol::Feature;
 use synod_ledger::{BATCH_REQUESTS_MAX, RequestBatch, SignedMessage};
 use synod_types::{Digest, NodeId, Threshold, Time};
 
@@ -45,7 +45,8 @@ impl SignFor {
 
     /// How many requests to `node` may share a signature.
     fn batch_size(&self, node: NodeId) -> usize {
-        let allows_batches = lock(&self.0).protocols.get(&node).is_some_and(|protocol| *protocol >= LIFETIMES);
+        let allows_batches =
+            lock(&self.0).protocols.get(&node).is_some_and(|protocol| Feature::SignedBatches.is_in(*protocol));
         if allows_batches { BATCH_REQUESTS_MAX } else { 1 }
     }
 

@@ -13,6 +13,7 @@ use synod_describe::evidence;
 use synod_files::LARGE_FILE_BYTES_MAX;
 use synod_governance::bounded::Blob;
 use synod_governance::document::{Document, diff};
+use synod_governance::protocol::Feature;
 use synod_governance::{Action, AddNode, Constitution, NodeRole, protocol};
 use synod_types::{ActorId, Digest, NodeId};
 use synod_worker::AdapterKit;
@@ -101,7 +102,7 @@ impl FoundingProof {
 fn compare(genesis: &Constitution, agreed: &Path, kits: &[AdapterKit]) -> Result<(), Failure> {
     let founded = genesis.protocol_number();
     let mut expected = read_expected(agreed, Some(genesis), kits).map_err(|refused| refused.into_failure(agreed))?;
-    if expected.protocol.is_none() && founded < protocol::LATEST {
+    if expected.protocol.is_none() && protocol::is_raise(founded, protocol::LATEST) {
         let latest = protocol::LATEST;
         eprintln!("warning: the founder has chosen protocol {founded}, although this program knows protocol {latest}");
     }
@@ -120,7 +121,7 @@ fn compare(genesis: &Constitution, agreed: &Path, kits: &[AdapterKit]) -> Result
 ///
 /// Such a file founds a network with the latest protocol of the founder's program, which may be an earlier release than this one.
 fn implied_protocol(founded: u32) -> u32 {
-    if (protocol::SHARED_WORK..=protocol::LATEST).contains(&founded) { founded } else { protocol::LATEST }
+    if Feature::ImpliedProtocol.is_in(founded) && protocol::is_known(founded) { founded } else { protocol::LATEST }
 }
 
 /// The name of the file, in the network's directory.
@@ -133,8 +134,8 @@ mod tests {
     #[test]
     fn a_file_without_a_protocol_also_matches_protocol_5() {
         assert_eq!(implied_protocol(protocol::LATEST), protocol::LATEST);
-        assert_eq!(implied_protocol(protocol::SHARED_WORK), protocol::SHARED_WORK);
-        for refused in [protocol::FIRST, protocol::WIDE_AREA, protocol::LATEST + 1] {
+        assert_eq!(implied_protocol(protocol::PROTOCOL_5), protocol::PROTOCOL_5);
+        for refused in [protocol::FIRST, protocol::PROTOCOL_4, protocol::LATEST + 1] {
             assert_ne!(implied_protocol(refused), refused);
         }
     }

@@ -6,7 +6,7 @@ use synod_client::now;
 use synod_describe::{action, evidence};
 use synod_governance::bounded::List;
 use synod_governance::limits::ACTIONS_MAX;
-use synod_governance::protocol::{CLOUDS, LIFETIMES};
+use synod_governance::protocol::{self, Feature};
 use synod_governance::{Action, ActionKind, Constitution, Policy, PolicyKey, RecoveryBody};
 
 use super::governance::file;
@@ -44,7 +44,8 @@ pub fn admit(rules: &Constitution, body: &RecoveryBody) -> bool {
 /// Appraises the node under protocol 6, which judges more of the evidence. Public rules can name protocol 3 although members have
 /// raised it, and the constitution that the member has `known` may be outdated.
 pub fn check_if_raised(rules: &[Constitution], known: &Constitution, body: &RecoveryBody) -> Result<(), Failure> {
-    if rules.iter().all(|rules| rules.protocol_number() < CLOUDS || admit(&raised(rules), body)) {
+    if rules.iter().all(|rules| !Feature::CloudPlatforms.is_in(rules.protocol_number()) || admit(&raised(rules), body))
+    {
         return Ok(());
     }
     let finding = "the members' rules allow this node only before protocol 6";
@@ -63,7 +64,8 @@ pub fn describe_changes(rules: &Constitution, body: &RecoveryBody) -> String {
     if body.changes.is_empty() {
         return String::new();
     }
-    let mut text = format!("changes    the protocol to {LIFETIMES}, if it is lower\n");
+    let mut text =
+        format!("changes    the protocol to {needed}, if it is lower\n", needed = Feature::RecoveryChanges.protocol());
     for (place, change) in body.changes.iter().enumerate() {
         text += &format!("changes    {}\n", change.summary());
         text += &action::fields(change, &body.changes, rules);
@@ -85,5 +87,8 @@ fn policy(rules: &Constitution, kind: ActionKind) -> Option<&Policy> {
 
 /// `rules` with the protocol that changes bring along.
 pub fn raised(rules: &Constitution) -> Constitution {
-    Constitution { protocol: Some(rules.protocol_number().max(LIFETIMES)), ..rules.clone() }
+    Constitution {
+        protocol: Some(protocol::highest(rules.protocol_number(), Feature::RecoveryChanges.protocol())),
+        ..rules.clone()
+    }
 }

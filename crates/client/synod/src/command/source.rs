@@ -13,7 +13,7 @@ use synod_files::PrivateKey;
 use synod_governance::bounded::{Blob, List, Name};
 use synod_governance::document::Document;
 use synod_governance::entries::{CertificateDer, Credential, Purpose, Secret, host_and_port};
-use synod_governance::protocol::LIFETIMES;
+use synod_governance::protocol::Feature;
 use synod_governance::{Action, Constitution};
 use synod_threshold::{CredentialUse, is_header_value};
 use zeroize::Zeroizing;
@@ -51,7 +51,7 @@ pub async fn source(SourceCommand::Credential(args): SourceCommand, json: bool) 
             "use the release that the nodes run",
         )
     })?;
-    let has_lists = document.constitution().protocol_number() >= LIFETIMES;
+    let has_lists = Feature::CredentialLists.is_in(document.constitution().protocol_number());
 
     // Each line begins with a line break, because the file to which it is appended may lack its last one.
     match purpose {
@@ -61,7 +61,7 @@ pub async fn source(SourceCommand::Credential(args): SourceCommand, json: bool) 
             output::json_or_text(json, &Credential { header, encrypted }, || line)
         }
         _ if !has_lists => Err(Failure::new(
-            format!("this kind of credential needs protocol {LIFETIMES}"),
+            format!("this kind of credential needs protocol {needed}", needed = Feature::CredentialLists.protocol()),
             "members raise the protocol with the action set_protocol",
         )),
         purpose => {

@@ -14,7 +14,7 @@ use crate::format::bounded::{Blob, Name};
 use crate::format::macros::record;
 use crate::limits::{EVIDENCE_BYTES_MAX, PUBLIC_KEY_BYTES_MAX};
 use crate::proposals::standing::Subject;
-use crate::protocol::CLOUDS;
+use crate::protocol::Feature;
 use crate::tables::{NODES, NODES_LAST, OPERATOR_KEYS, PublicKeyDer, Read, Tables};
 
 record! {
@@ -88,7 +88,12 @@ pub(super) fn with_claims(
     Ok(match Admission::check_form(evidence, protocol).and(verified) {
         Ok((_, claims)) => Ok(NodeEntry { claims: Some(claims), ..node }),
         // No rule needs it.
-        Err(_) if tables.node_policy()?.is_none() && (protocol < CLOUDS || !states_cloud(evidence)) => Ok(node),
+        Err(_)
+            if tables.node_policy()?.is_none()
+                && (!Feature::CloudPlatforms.is_in(protocol) || !states_cloud(evidence)) =>
+        {
+            Ok(node)
+        }
         Err(why) => Err(Reason::EvidenceRefused { name: node.name, why }),
     })
 }
@@ -120,7 +125,7 @@ impl ActionHandler for AddNode {
         let slot = Tables(tx).next_slot()?;
         NODES_LAST.put(tx, &(), &slot.0);
         NODES.put(tx, &slot, &entry);
-        if Tables(tx).protocol()? >= CLOUDS
+        if Tables(tx).has(Feature::OperatorKeys)?
             && let Some(key) = self.operator_key()
         {
             OPERATOR_KEYS.put(tx, &slot, &key);

@@ -87,7 +87,7 @@ use crate::context::Env;
 use crate::entries::{Proposers, Role, SourceApproval};
 use crate::format::bounded::Name;
 use crate::proposals::standing::Subject;
-use crate::protocol;
+use crate::protocol::{self, Feature};
 use crate::tables::{Read, Tables};
 
 /// The behaviour of an action. It may read only the tables, the action and the facts of the transaction, so that
@@ -354,22 +354,25 @@ registry! {
 impl ActionKind {
     /// The first [protocol](crate::protocol) that has this kind.
     pub const fn protocol(self) -> u32 {
-        match self {
-            Self::AcceptLoss | Self::SettleBitcoin | Self::SetChips | Self::SetTurn => protocol::LIFETIMES,
-            Self::SetProtocol => protocol::CORPORATE_PKI,
-            Self::ApproveFirmware | Self::RemoveFirmware | Self::SetOperatorKey => protocol::CLOUDS,
-            Self::SetElectionTimeout | Self::SetQuorums => protocol::WIDE_AREA,
-            Self::SetRole
-            | Self::SetSpeculation
-            | Self::SetCosigning
-            | Self::SetSignedRequests
-            | Self::SetBond
-            | Self::SettleBond
-            | Self::ApproveSource
-            | Self::RemoveSource => protocol::SHARED_WORK,
-            Self::ResetMember | Self::LinkActor | Self::RestoreActor => protocol::LIFETIMES,
-            _ => protocol::FIRST,
-        }
+        let feature = match self {
+            Self::SetProtocol => Feature::ProtocolVotes,
+            Self::ApproveFirmware | Self::RemoveFirmware => Feature::FirmwareRules,
+            Self::SetOperatorKey => Feature::OperatorKeys,
+            Self::SetElectionTimeout | Self::SetQuorums => Feature::ConsensusSettings,
+            Self::SetRole => Feature::Replicas,
+            Self::SetSpeculation => Feature::Speculation,
+            Self::SetCosigning => Feature::Cosigning,
+            Self::SetSignedRequests => Feature::SignedRequests,
+            Self::SetBond | Self::SettleBond => Feature::Bonds,
+            Self::ApproveSource | Self::RemoveSource => Feature::Sources,
+            Self::AcceptLoss => Feature::LossChecks,
+            Self::SettleBitcoin => Feature::BitcoinRevision2,
+            Self::SetChips => Feature::MachineClaims,
+            Self::SetTurn => Feature::Turns,
+            Self::ResetMember | Self::LinkActor | Self::RestoreActor => Feature::InheritedIds,
+            _ => return protocol::FIRST,
+        };
+        feature.protocol()
     }
 
     /// The older kind with the same power. Its policy and proposers apply unless this kind has its own, so that a new kind offers
@@ -512,7 +515,7 @@ impl Action {
         let (handler, kind) = (self.handler(), self.kind());
         let mut reasons = Vec::new();
         if let Some(kind) = self.kind_in_use()
-            && kind.protocol() > Tables(tx).protocol()?
+            && !protocol::includes(Tables(tx).protocol()?, kind.protocol())
         {
             return Ok(vec![Reason::KindNeedsProtocol { kind, needed: kind.protocol() }]);
         }

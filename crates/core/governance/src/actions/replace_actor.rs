@@ -13,7 +13,7 @@ use crate::format::bounded::{List, Name};
 use crate::format::macros::record;
 use crate::identity::check_registration;
 use crate::proposals::standing::Subject;
-use crate::protocol::LIFETIMES;
+use crate::protocol::Feature;
 use crate::tables::{ACTORS, AUTO_VOTES, NODES, POLICIES, Read, SHARE_KEYS, Tables};
 
 record! {
@@ -22,7 +22,7 @@ record! {
     /// A new key inherits the actor's id, and with it all data and rights. The old key is retired. Unless the old key agrees,
     /// the ballots must also satisfy the policy of `grant_auditor`.
     ///
-    /// With `reset_member`, and before [`LIFETIMES`], a new key has its own id and none of the data. Only the actor's nodes,
+    /// With `reset_member`, and before protocol 6, a new key has its own id and none of the data. Only the actor's nodes,
     /// share key, required votes and limits of automatic votes move to that id.
     ///
     /// In both cases, the actor's open proposals, ballots and standing rules end, because the old key signed them. Standing
@@ -113,7 +113,7 @@ impl ActionHandler for ReplaceActor {
         let key = new.certificate.actor_id().expect("checked: the certificate can be read");
         if self.changes_key(Tables(tx))? {
             new.since = env.seqno.0;
-            let inherits = kind != ActionKind::ResetMember && Tables(tx).protocol()? >= LIFETIMES;
+            let inherits = kind != ActionKind::ResetMember && Tables(tx).has(Feature::InheritedIds)?;
             if inherits {
                 remove_rules(&self.id, tx)?;
                 assign_key(&self.id, &key, tx);

@@ -8,7 +8,7 @@ use crate::context::Env;
 use crate::entries::AdapterEntry;
 use crate::limits::ADAPTERS_MAX;
 use crate::proposals::standing::Subject;
-use crate::protocol::LIFETIMES;
+use crate::protocol::Feature;
 use crate::tables::{ADAPTERS, Read, Tables};
 
 /// Changes the settings of an adapter. From protocol 6 on, it adds an adapter that the network lacks.
@@ -48,7 +48,7 @@ impl ActionHandler for SetAdapter {
 impl SetAdapter {
     /// Why a network with `count` adapters cannot add this one.
     fn reason_against_addition(&self, tables: Tables<'_>, count: usize) -> Read<Option<Reason>> {
-        if tables.protocol()? < LIFETIMES {
+        if !tables.has(Feature::AddedAdapters)? {
             return Ok(Some(Reason::NoSuchAdapter { name: self.name.clone() }));
         }
         if count >= ADAPTERS_MAX {

@@ -5,8 +5,8 @@ use synod_kv::Tx;
 use super::{Action, ActionContext, ActionHandler, ActionKind};
 use crate::actions::reason::Reason;
 use crate::context::Env;
-use crate::entries::Outline;
 use crate::format::macros::record;
+use crate::protocol;
 use crate::tables::{PROTOCOL, Read};
 
 record! {
@@ -24,18 +24,11 @@ impl SetProtocol {
             Action::SetProtocol(set) => Some(set.number),
             _ => None,
         };
-        actions.iter().filter_map(number).max()
-    }
-
-    /// Whether a closed proposal had this action. Even the shortest line of an outline has room for the number.
-    pub(crate) fn is_in(&self, outline: &Outline) -> bool {
-        let heading = self.heading();
-        let mut actions = outline.kinds.iter().zip(outline.lines.iter());
-        actions.any(|(kind, line)| *kind == ActionKind::SetProtocol && line.as_str().contains(&heading))
+        actions.iter().filter_map(number).reduce(protocol::highest)
     }
 
     /// The beginning of the summary. Outlines in the tables of all releases have these words.
-    fn heading(&self) -> String {
+    pub(crate) fn heading(&self) -> String {
         format!("raise the protocol to {}:", self.number)
     }
 }
@@ -44,7 +37,7 @@ impl ActionHandler for SetProtocol {
     /// Does not compare the number with those that this program knows: all releases must compute the same result.
     fn check(&self, context: &ActionContext<'_>, reasons: &mut Vec<Reason>) -> Read<()> {
         let in_force = context.tables.protocol()?;
-        if self.number <= in_force {
+        if !protocol::is_raise(in_force, self.number) {
             reasons.push(Reason::ProtocolNotAbove { in_force });
         }
         Ok(())

@@ -8,7 +8,7 @@ use crate::context::Env;
 use crate::document::short;
 use crate::entries::{Platform, Tee, TeeRule};
 use crate::format::macros::record;
-use crate::protocol::CLOUDS;
+use crate::protocol::Feature;
 use crate::tables::{Read, TEES};
 
 record! {
@@ -65,8 +65,8 @@ impl ActionHandler for SetTeeRule {
 
 impl ActionHandler for SetAnyTeeRule {
     fn check(&self, context: &ActionContext<'_>, reasons: &mut Vec<Reason>) -> Read<()> {
-        if self.platform.needs_rule() && context.tables.protocol()? < CLOUDS {
-            reasons.push(Reason::KindNeedsProtocol { kind: context.kind, needed: CLOUDS });
+        if self.platform.needs_rule() && !context.tables.has(Feature::CloudPlatforms)? {
+            reasons.push(Reason::KindNeedsProtocol { kind: context.kind, needed: Feature::CloudPlatforms.protocol() });
         } else if context.tables.tee_rule(self.platform)? == self.value {
             reasons.push(Reason::NothingChanges);
         }

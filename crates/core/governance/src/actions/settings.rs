@@ -14,7 +14,7 @@ use crate::document::{short, value};
 use crate::entries::{Consequences, Epochs, Restart, Rules};
 use crate::format::macros::record;
 use crate::limits::{ELECTION_TIMEOUT_MS, LEASE_SECONDS_MIN, STATE_QUOTA_BYTES, TURN_SECONDS};
-use crate::protocol::LIFETIMES;
+use crate::protocol::Feature;
 use crate::tables::{
     CONSEQUENCES, COSIGNING, ELECTION_TIMEOUT, EPOCHS, EXPIRY, LEASE, RESTART, RULES, Read, SAMPLE_PERCENT,
     SHARE_THRESHOLD, SIGNED_REQUESTS, SPECULATION_GAS_MIN, STATE_QUOTA, TURN, Tables,
@@ -170,7 +170,7 @@ setting! {
 /// Refuses a lease that would suspend healthy nodes. The check of the whole constitution refuses 0.
 fn check_lease(action: &SetLease, context: &ActionContext<'_>) -> Read<Option<Reason>> {
     let Some(value) = action.seconds else { return Ok(None) };
-    if context.tables.protocol()? < LIFETIMES || !(1..LEASE_SECONDS_MIN).contains(&value) {
+    if !context.tables.has(Feature::MinimumLease)? || !(1..LEASE_SECONDS_MIN).contains(&value) {
         return Ok(None);
     }
     Ok(Some(Reason::RuleOutOfRange { what: "lease_seconds", value, range: format!("at least {LEASE_SECONDS_MIN}") }))

@@ -13,7 +13,7 @@ use crate::limits::{
     IDEMPOTENCY_KEY_SECONDS_MAX, IDEMPOTENCY_KEY_SECONDS_MIN, SOURCE_REQUESTS_PER_MINUTE_MAX, SOURCES_MAX,
 };
 use crate::proposals::standing::Subject;
-use crate::protocol::{LIFETIMES, SOURCE_OPTIONS};
+use crate::protocol::Feature;
 use crate::tables::{Read, SOURCES, Tables};
 
 /// Lets transactions ask a source. It replaces one with the same name.
@@ -68,10 +68,12 @@ impl ActionHandler for SourceApproval {
         let flaws = entry.flaws(context.tables)?.chain(options.flaw(&entry.secrets()));
         reasons.extend(flaws.map(|why| Reason::SourceMalformed { why }));
         let selects_values = context.tables.mode()?.reports_selected_values();
-        if !options.is_empty() && context.tables.protocol()? < SOURCE_OPTIONS {
-            reasons.push(Reason::KindNeedsProtocol { kind: context.kind, needed: SOURCE_OPTIONS });
-        } else if !selects_values && entry.credential.as_ref().is_some_and(|credential| !credential.is_one_header()) {
-            reasons.push(Reason::KindNeedsProtocol { kind: context.kind, needed: LIFETIMES });
+        if !options.is_empty() && !context.tables.has(Feature::SourceOptions)? {
+            reasons.push(Reason::KindNeedsProtocol { kind: context.kind, needed: Feature::SourceOptions.protocol() });
+        } else if !context.tables.has(Feature::CredentialLists)?
+            && entry.credential.as_ref().is_some_and(|credential| !credential.is_one_header())
+        {
+            reasons.push(Reason::KindNeedsProtocol { kind: context.kind, needed: Feature::CredentialLists.protocol() });
         }
         let body_bytes_max = if selects_values { SOURCE_BODY_BYTES_MAX } else { SOURCE_RESPONSE_BYTES_MAX };
         self.check_ranges(body_bytes_max, reasons);

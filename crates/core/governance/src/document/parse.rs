@@ -21,6 +21,7 @@ use crate::entries::{
 };
 use crate::format::bounded::{Blob, List, Name};
 use crate::limits::{LIST_MAX, PUBLIC_KEY_BYTES_MAX, TCB_COMPONENTS_MAX};
+use crate::protocol::Feature;
 use crate::tables::PublicKeyDer;
 
 /// A parsed constitution document, with the location of every entry.
@@ -250,7 +251,7 @@ impl Document {
         if let Some(evidence) = &node.evidence {
             let roots = Roots::production(self.constitution.operators(node.owner));
             let protocol = self.constitution.protocol.unwrap_or(crate::protocol::LATEST);
-            let operator = node.operator_key().filter(|_| protocol >= crate::protocol::CLOUDS);
+            let operator = node.operator_key().filter(|_| Feature::OperatorKeys.is_in(protocol));
             self.constitution.operator_keys.extend(operator.map(|key| (slot, key)));
             let verified =
                 crate::attestation::verify(&node.admission(), evidence, &node.public_key, now, &roots, protocol);

@@ -49,7 +49,7 @@ impl Writer<'_> {
         );
         self.key("admin", &constitution.network.admin);
         // Clients compare the documents of all nodes. Under the first protocol, those of all releases must be equal.
-        if constitution.protocol_number() != protocol::FIRST {
+        if !protocol::is_first(constitution.protocol_number()) {
             self.comment("The formats and rules that nodes use. Members raise it once all nodes know a higher one.");
             self.key("protocol", &constitution.protocol_number());
         }
@@ -207,7 +207,8 @@ impl Writer<'_> {
         self.heading("Kinds of actions that standing rules may accept, and the minimum conditions of such rules.");
         self.section("auto_votes");
         constitution.auto_votes.iter().for_each(|(kind, value)| self.key(kind.name(), value));
-        let in_force = ActionKind::ALL.iter().filter(|kind| kind.protocol() <= constitution.protocol_number());
+        let in_force =
+            ActionKind::ALL.iter().filter(|kind| protocol::includes(constitution.protocol_number(), kind.protocol()));
         let kinds: Vec<_> = in_force.map(|kind| kind.name()).collect();
         self.heading("The kinds of actions:");
         kinds.chunks(5).for_each(|names| self.comment(&names.join(", ")));
@@ -216,9 +217,9 @@ impl Writer<'_> {
     fn settings(&mut self, constitution: &Constitution) {
         self.heading("Unset values have the default in the comment.");
         self.section("settings");
-        let protocol = constitution.protocol_number().max(protocol::FIRST);
+        let protocol = protocol::highest(constitution.protocol_number(), protocol::FIRST);
         for paragraph in SETTINGS {
-            for setting in paragraph.iter().filter(|setting| setting.kind.protocol() <= protocol) {
+            for setting in paragraph.iter().filter(|setting| protocol::includes(protocol, setting.kind.protocol())) {
                 self.comment(&(setting.comment)());
             }
             for setting in *paragraph {

@@ -8,7 +8,7 @@ use synod_types::{ActorId, NodeId, Threshold};
 
 use super::{Gate, Need, Shortfall, Transition};
 use crate::entries::voters;
-use crate::protocol::LIFETIMES;
+use crate::protocol::Feature;
 
 /// Which co-signers may lie without stopping the network, while all others run.
 ///
@@ -47,7 +47,7 @@ impl Tolerance {
 impl Gate {
     /// How many co-signers may lie without stopping the network, while all others run.
     pub(super) fn liars_tolerated(&self) -> usize {
-        if !self.is_cosigned || self.protocol < LIFETIMES {
+        if !self.is_cosigned || !self.has(Feature::Turns) {
             return 0;
         }
         self.margin(Need::Certificates, &self.active()).unwrap_or(0)

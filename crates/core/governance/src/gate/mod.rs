@@ -30,7 +30,7 @@ pub use self::inventory::{
 pub use self::transition::{Shortfall, Transition, dry_run};
 use crate::constitution::Constitution;
 use crate::entries::{NodeEntry, shares_needed, voters};
-use crate::protocol::LIFETIMES;
+use crate::protocol::Feature;
 use crate::tables::{Read, Tables};
 
 /// What the network needs running nodes for.
@@ -166,7 +166,7 @@ impl Gate {
         if !self.is_cosigned || !self.voters.contains(&node) {
             return true;
         }
-        if self.protocol < LIFETIMES {
+        if !self.has(Feature::Turns) {
             return after.cosigners().count() >= Threshold::PARTIES_TO_TOLERATE_A_LIAR;
         }
         after.liars_tolerated() > 0 && after.tolerance().covers(self.tolerance())
@@ -174,7 +174,7 @@ impl Gate {
 
     /// Whether the nodes that have `joined` can spare `node`. An admitted node may never join, which the tables do not show.
     pub fn joined_can_spare(&self, node: NodeId, joined: &BTreeSet<NodeId>) -> bool {
-        if self.protocol < LIFETIMES {
+        if !self.has(Feature::GatedSuspensions) {
             return true;
         }
         let with_shares = self.joined_or_leaving(joined, &BTreeSet::from([node]));
@@ -182,14 +182,19 @@ impl Gate {
             && self.with_suspension(node).missing_shares(&with_shares) <= self.missing_shares(&with_shares)
     }
 
+    /// Whether the protocol has `feature`.
+    const fn has(&self, feature: Feature) -> bool {
+        feature.is_in(self.protocol)
+    }
+
     /// The actors that hold a share of the network's keys, in the order of their first slots.
     ///
-    /// These are the owners of nodes. A suspended node has no key that could open a share. From [`LIFETIMES`] on, its owner
+    /// These are the owners of nodes. A suspended node has no key that could open a share. From protocol 6 on, its owner
     /// keeps the share if it has a share key.
     pub fn share_holders(&self) -> Vec<ActorId> {
         let mut holders = Vec::new();
         for (slot, node) in &self.nodes {
-            let has_offline_share = self.protocol >= LIFETIMES && self.share_keys.contains(&node.owner);
+            let has_offline_share = self.has(Feature::OfflineShares) && self.share_keys.contains(&node.owner);
             let has_share = has_offline_share || !self.suspended.contains(slot);
             if has_share && !holders.contains(&node.owner) {
                 holders.push(node.owner);
@@ -223,7 +228,7 @@ impl Gate {
         let active = self.active();
         let has_quorum = self.is_met(Need::Commits, &active) && self.is_met(Need::Elections, &active);
         // In earlier protocols, every share holder has a node that is not suspended.
-        has_quorum && (self.protocol < LIFETIMES || self.is_met(Need::Shares, &active))
+        has_quorum && (!self.has(Feature::OfflineShares) || self.is_met(Need::Shares, &active))
     }
 
     /// The nodes that have `joined`, and the validators and replicas among those `leaving`.

@@ -17,7 +17,7 @@ use crate::actions::{AcceptLoss, Action, Loss};
 use crate::context::Env;
 use crate::entries::{shares_needed, voters};
 use crate::proposals::decide::apply_actions;
-use crate::protocol::LIFETIMES;
+use crate::protocol::{self, Feature};
 use crate::tables::{Read, Tables};
 
 /// The network before and after a governance transaction, as one node sees it.
@@ -195,7 +195,7 @@ impl Transition<'_> {
             && !self.removed().is_empty()
             && self.voters_keeping_records() <= 2 * self.before.liars_tolerated();
         may_lose_records
-            || self.after.protocol > self.before.protocol
+            || protocol::is_raise(self.before.protocol, self.after.protocol)
             || !self.departing().is_empty()
             || self.added_adapters(adapters).next().is_some()
     }
@@ -315,7 +315,7 @@ impl Transition<'_> {
 
     /// Earlier protocols lack the action that accepts a loss. A refusal could there keep a stolen key in the network.
     fn must_keep(&self, loss: Loss) -> bool {
-        self.before.protocol >= LIFETIMES && !self.actions.contains(&Action::AcceptLoss(AcceptLoss { loss }))
+        self.before.has(Feature::LossChecks) && !self.actions.contains(&Action::AcceptLoss(AcceptLoss { loss }))
     }
 
     /// The nodes that are removed, suspended, or get a new key.
@@ -397,7 +397,7 @@ impl Transition<'_> {
 /// What would be missing if members accepted these `actions` now, and all nodes ran that have joined. `voters` are those of
 /// consensus.
 ///
-/// Returns nothing for invalid actions, and below [`LIFETIMES`].
+/// Returns nothing for invalid actions, and below protocol 6.
 ///
 /// # Errors
 /// If another version of the code wrote the tables.
@@ -409,7 +409,7 @@ pub fn dry_run(
     inventory: &Inventory,
 ) -> Read<Vec<Shortfall>> {
     let listed = Gate::of(Tables::new(state))?;
-    if listed.protocol < LIFETIMES {
+    if !listed.has(Feature::LossChecks) {
         return Ok(Vec::new());
     }
     let mut tx = Tx::new(state);

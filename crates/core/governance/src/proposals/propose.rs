@@ -21,7 +21,7 @@ use crate::limits::{
 };
 use crate::proposals::decide::{apply_actions, close_expired, decide, excess_evidence, expire_key};
 use crate::proposals::rules::vote_by_rules;
-use crate::protocol::{CLOUDS, LIFETIMES};
+use crate::protocol::Feature;
 use crate::refused::Refused;
 use crate::request::Statement;
 use crate::statement::{ProposalBody, proposal_digest};
@@ -80,8 +80,10 @@ pub fn check_draft(state: &State, env: &Env, draft: &Draft<'_>) -> Result<(), Re
 /// If a platform needs a higher protocol, and no earlier action raises it.
 pub fn check_platforms(actions: &[Action], in_force: u32) -> Result<(), Refused> {
     match actions.iter().position(Action::states_cloud) {
-        Some(place) if SetProtocol::requested(&actions[..place]).unwrap_or(in_force) < CLOUDS => {
-            Err(Refused::ProtocolTooLow { what: "the node's platform", needed: CLOUDS })
+        Some(place)
+            if !Feature::CloudPlatforms.is_in(SetProtocol::requested(&actions[..place]).unwrap_or(in_force)) =>
+        {
+            Err(Refused::ProtocolTooLow { what: "the node's platform", needed: Feature::CloudPlatforms.protocol() })
         }
         _ => Ok(()),
     }
@@ -121,7 +123,7 @@ pub(crate) fn propose_for(
 /// Continues the IDs from the ledger's time in milliseconds. After a recovery, the next IDs may be those of lost proposals, and a member
 /// who votes by such an ID would accept something else. No network keeps up a thousand proposals a second, so the lost IDs are lower.
 pub(crate) fn skip_lost_ids(work: &mut Work<'_>) -> Read<()> {
-    if work.tables().protocol()? < LIFETIMES {
+    if !work.tables().has(Feature::RecordedRecoveries)? {
         return Ok(());
     }
     let milliseconds = work.env.time.0 / 1_000;

@@ -12,6 +12,7 @@ use crate::proposals::ballot::cast;
 use crate::proposals::facts::Facts;
 use crate::proposals::powers::further_policies;
 use crate::proposals::tally::Choice;
+use crate::protocol;
 use crate::refused::Refused;
 use crate::request::Statement;
 use crate::statement::{RuleBody, RuleRemovalBody, StatementRefused, rule_digest};
@@ -30,7 +31,7 @@ pub(crate) fn set_rule(work: &mut Work<'_>, caller: &Caller, statement: &Stateme
     }
     body.rule.check(&work.tables().auto_votes()?).map_err(|why| Refused::Rule { why })?;
     let needed = body.rule.condition.protocol();
-    if needed > work.tables().protocol()? {
+    if !protocol::includes(work.tables().protocol()?, needed) {
         return Err(Refused::ProtocolTooLow { what: "a kind of action in this rule", needed });
     }
     if statement.len() > SIGNED_BALLOT_BYTES_MAX {

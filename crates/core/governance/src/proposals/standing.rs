@@ -20,6 +20,7 @@ use crate::format::macros::{record, tagged};
 use crate::limits::{DEPTH_MAX, LIST_MAX, PARTS_MAX};
 use crate::policy::Members;
 use crate::proposals::facts::Case;
+use crate::protocol;
 
 record! {
     /// A member's standing rule. It accepts matching proposals.
@@ -185,10 +186,12 @@ impl Condition {
     /// The protocol that has all kinds of actions that it names.
     pub(crate) fn protocol(&self) -> u32 {
         match self {
-            Self::Is(predicate) => predicate.kinds().map(ActionKind::protocol).max(),
-            Self::AllOf(of) | Self::AnyOf(of) | Self::AtLeast { of, .. } => of.iter().map(Self::protocol).max(),
+            Self::Is(predicate) => predicate.kinds().map(ActionKind::protocol).reduce(protocol::highest),
+            Self::AllOf(of) | Self::AnyOf(of) | Self::AtLeast { of, .. } => {
+                of.iter().map(Self::protocol).reduce(protocol::highest)
+            }
         }
-        .unwrap_or(crate::protocol::FIRST)
+        .unwrap_or(protocol::FIRST)
     }
 
     fn check_level(&self, depth: usize, parts: &mut usize) -> Result<(), RuleRefused> {

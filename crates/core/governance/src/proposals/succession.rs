@@ -20,7 +20,7 @@ use crate::entries::{PolicyCount, Proposal};
 use crate::policy::Verdict;
 use crate::proposals::facts::Facts;
 use crate::proposals::tally::{Choice, Tally};
-use crate::protocol::LIFETIMES;
+use crate::protocol::{self, Feature};
 use crate::tables::{BALLOTS, OPEN, PROTOCOL, ProposalId, Read, Tables};
 
 /// An action that gives an id to another key.
@@ -42,9 +42,9 @@ pub(crate) fn successions(tables: Tables<'_>, actions: &[Action]) -> Read<Vec<Su
     let mut found = Vec::new();
     for (place, action) in actions.iter().enumerate() {
         match action {
-            Action::SetProtocol(set) => protocol = protocol.max(set.number),
+            Action::SetProtocol(set) => protocol = protocol::highest(protocol, set.number),
             Action::ReplaceMember(replace) | Action::ReplaceParticipant(replace)
-                if protocol >= LIFETIMES && replace.changes_key(tables)? =>
+                if Feature::InheritedIds.is_in(protocol) && replace.changes_key(tables)? =>
             {
                 found.push(Succession { place, id: replace.id, has_old_key: true });
             }

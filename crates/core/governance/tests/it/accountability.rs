@@ -113,7 +113,7 @@ fn the_constitution_decides_while_a_quorum_remains() {
 fn further_offences_open_no_further_proposal() {
     let org = Org::new("Alpha");
     let consequences = Consequences { contradiction: Consequence::Propose, ..Consequences::default() };
-    for (number, expected) in [(protocol::SHARED_WORK, 2), (protocol::LIFETIMES, 1)] {
+    for (number, expected) in [(protocol::PROTOCOL_5, 2), (protocol::PROTOCOL_6, 1)] {
         let mut network = constitution(&[&org]);
         network.nodes = (1..=4).map(|slot| (NodeId(slot), node(&format!("vn{slot}"), org.id()))).collect();
         let mut world =

@@ -2,7 +2,7 @@
 
 use synod_governance::bounded::{Set, TextBlob};
 use synod_governance::entries::AutoVote;
-use synod_governance::protocol::{LIFETIMES, SHARED_WORK};
+use synod_governance::protocol::{PROTOCOL_5, PROTOCOL_6};
 use synod_governance::*;
 use synod_types::AdapterId;
 
@@ -25,7 +25,7 @@ fn set(adapter: &str, settings: &'static str) -> Vec<Action> {
 
 #[test]
 fn an_addition_needs_the_policy_of_approve_code() {
-    let (mut world, [a, b, _]) = lax(LIFETIMES);
+    let (mut world, [a, b, _]) = lax(PROTOCOL_6);
     let next = AdapterId(world.tables().adapters().unwrap().len() as u8);
     let id = world.propose(&a, set("shop", "first")).unwrap();
     assert_eq!(world.accept(&a, id), Status::Open);
@@ -37,7 +37,7 @@ fn an_addition_needs_the_policy_of_approve_code() {
 
 #[test]
 fn standing_rules_add_no_adapter() {
-    let (mut world, members) = lax(LIFETIMES);
+    let (mut world, members) = lax(PROTOCOL_6);
     let kinds = Set::new([ActionKind::SetAdapter]).unwrap();
     let body =
         RuleBody { rule: StandingRule { kinds, condition: Condition::Is(Predicate::ProposerIsMember) }, counter: 1 };
@@ -54,7 +54,7 @@ fn standing_rules_add_no_adapter() {
 #[test]
 fn additions_that_cannot_work_are_refused() {
     for (protocol, adapter, code) in
-        [(SHARED_WORK, "shop", "NoSuchAdapter"), (LIFETIMES, "bitcoin", "CustodyNeedsCosigning")]
+        [(PROTOCOL_5, "shop", "NoSuchAdapter"), (PROTOCOL_6, "bitcoin", "CustodyNeedsCosigning")]
     {
         let (mut world, [a, ..]) = lax(protocol);
         assert_eq!(refusals(world.propose(&a, set(adapter, ""))), [code]);
@@ -63,7 +63,7 @@ fn additions_that_cannot_work_are_refused() {
 
 #[test]
 fn a_settlement_needs_the_policy_of_approve_code() {
-    let (mut world, [a, b, _]) = lax(LIFETIMES);
+    let (mut world, [a, b, _]) = lax(PROTOCOL_6);
     let order = |amount| SettleBitcoin { debt: name("reserve"), amount, remedy: Remedy::Pay, to: Some(name("there")) };
     let orders = || vec![Action::SettleBitcoin(order(1)), Action::SettleBitcoin(order(2))];
     assert_eq!(refusals(world.propose(&a, orders()))[0], "NoSuchAdapter");

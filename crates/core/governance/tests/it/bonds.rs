@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use synod_governance::document::{Document, to_toml};
 use synod_governance::entries::{Account, AdapterEntry, Amount, BondRule, BondStatus, Deposit};
-use synod_governance::protocol::SHARED_WORK;
+use synod_governance::protocol::PROTOCOL_5;
 use synod_governance::*;
 use synod_types::{Digest, NodeId};
 
@@ -34,7 +34,7 @@ fn network(rule: BondRule) -> (World, [Org; 3]) {
     constitution.nodes = (1..=4).map(entry).collect();
     constitution.adapters.push(AdapterEntry { name: name("evm"), settings: Default::default() });
     set_rules(&mut constitution);
-    (World::of(&Constitution { protocol: Some(SHARED_WORK), bond: Some(rule), ..constitution }), orgs)
+    (World::of(&Constitution { protocol: Some(PROTOCOL_5), bond: Some(rule), ..constitution }), orgs)
 }
 
 fn key(node: u64) -> Digest {

@@ -8,7 +8,7 @@ use synod_governance::entries::{QuorumSettings, suspended_key};
 use synod_governance::gate::{
     Gate, Holding, Inventory, Need, PayloadCopies, PayloadDuties, PayloadGroup, Shortfall, Transition, VaultKey,
 };
-use synod_governance::protocol::{LIFETIMES, SHARED_WORK};
+use synod_governance::protocol::{PROTOCOL_5, PROTOCOL_6};
 use synod_governance::*;
 use synod_types::{Decode, Digest, Encode, NodeId};
 
@@ -24,7 +24,7 @@ fn org(letter: u8) -> Org {
 
 /// Alpha is the only member. There is one voter for each letter of `owners`.
 fn network(owners: &str) -> Constitution {
-    let mut network = Constitution { protocol: Some(LIFETIMES), ..constitution(&[&org(b'a')]) };
+    let mut network = Constitution { protocol: Some(PROTOCOL_6), ..constitution(&[&org(b'a')]) };
     network.actors.extend((b'b'..=b'f').map(|letter| (Role::Participant, org(letter).add())));
     for (slot, letter) in (1..).zip(owners.bytes()) {
         network.nodes.insert(NodeId(slot), node(&format!("vn{slot}"), org(letter).id()));
@@ -99,10 +99,10 @@ fn end_lease(world: &mut World, slot: u64) -> Result<(), Refused> {
 #[test]
 fn a_lease_leaves_cosigners_that_tolerate_a_liar() {
     let rows = [
-        ("abcd", SHARED_WORK, true),
-        ("abcd", LIFETIMES, false),
-        ("abcde", LIFETIMES, true),
-        ("abcdd", LIFETIMES, false),
+        ("abcd", PROTOCOL_5, true),
+        ("abcd", PROTOCOL_6, false),
+        ("abcde", PROTOCOL_6, true),
+        ("abcdd", PROTOCOL_6, false),
     ];
     for (owners, protocol, is_suspended) in rows {
         let network =
@@ -123,10 +123,10 @@ fn two_liars_of_seven_cannot_reach_a_third_by_ending_a_lease() {
 #[test]
 fn a_replacement_never_tolerates_fewer_liars_on_its_way() {
     let too_early = vec![Shortfall::RemovedTooEarly { node: NodeId(2) }];
-    let released = Constitution { protocol: Some(SHARED_WORK), ..cosigned("abcdb") };
+    let released = Constitution { protocol: Some(PROTOCOL_5), ..cosigned("abcdb") };
     let both_steps = vec![Action::AddNode(new_node("new", org(b'b').id())), removal(2)];
-    let with_upgrade = [vec![Action::SetProtocol(SetProtocol { number: LIFETIMES })], both_steps.clone()].concat();
-    let before_upgrade = Constitution { protocol: Some(SHARED_WORK), ..cosigned("abcd") };
+    let with_upgrade = [vec![Action::SetProtocol(SetProtocol { number: PROTOCOL_6 })], both_steps.clone()].concat();
+    let before_upgrade = Constitution { protocol: Some(PROTOCOL_5), ..cosigned("abcd") };
     let rows = [
         (before_upgrade, 4, with_upgrade, vec![Shortfall::ReplacedAtOnce { node: NodeId(2) }]),
         (cosigned("abcd"), 4, both_steps.clone(), vec![Shortfall::ReplacedAtOnce { node: NodeId(2) }]),
@@ -242,7 +242,7 @@ fn members_are_warned_of_an_owner_with_a_third_of_the_cosigners() {
 
 #[test]
 fn cosignatures_wait_for_the_admitted_voters_that_outweigh_a_liar() {
-    let released = Constitution { protocol: Some(SHARED_WORK), ..network("abcd") };
+    let released = Constitution { protocol: Some(PROTOCOL_5), ..network("abcd") };
     let rows = [
         (network("abcd"), 3, vec![Shortfall::SwitchedTooEarly]),
         (network("abcdeab"), 6, vec![Shortfall::SwitchedTooEarly]),
@@ -281,7 +281,7 @@ fn a_suspension_counts_only_on_nodes_that_have_joined() {
 
 #[test]
 fn a_suspension_keeps_the_share_of_a_share_key() {
-    for (protocol, has_share_key, holders) in [(LIFETIMES, true, 3), (LIFETIMES, false, 2), (SHARED_WORK, true, 2)] {
+    for (protocol, has_share_key, holders) in [(PROTOCOL_6, true, 3), (PROTOCOL_6, false, 2), (PROTOCOL_5, true, 2)] {
         let mut network =
             Constitution { protocol: Some(protocol), lease_seconds: Some(LEASE.as_secs()), ..network("abc") };
         if has_share_key {
@@ -300,7 +300,7 @@ fn a_lease_must_leave_time_for_a_restart() {
     let mut world = World::of(&network("abc"));
     assert_eq!(refusals(world.propose(&alpha, lease(11))), ["RuleOutOfRange"]);
     assert_eq!(world.decide(&[&alpha], lease(12)), Status::Accepted);
-    let earlier = Constitution { protocol: Some(SHARED_WORK), ..network("abc") };
+    let earlier = Constitution { protocol: Some(PROTOCOL_5), ..network("abc") };
     assert!(earlier.after(&lease(1), START).warnings().contains(&Warning::LeaseTooShort(1)));
 }
 
@@ -350,7 +350,7 @@ fn the_last_copy_of_a_payload_goes_only_if_members_accept_that() {
     let certificate = Some(Org::new("heir").add().certificate);
     let replace = Action::ReplaceParticipant(ReplaceActor { id, name: None, certificate, pins: None });
     assert!(shortfalls(&current, &all, &copying, &[replace]).is_empty());
-    let earlier = Constitution { protocol: Some(SHARED_WORK), ..current };
+    let earlier = Constitution { protocol: Some(PROTOCOL_5), ..current };
     assert!(shortfalls(&earlier, &all, &copying, &[removal(3)]).is_empty());
 }
 
@@ -401,7 +401,7 @@ fn a_departure_replaces_the_last_one() {
     world.request(&org(b'c'), &announce(&[])).unwrap();
     let second = world.tables().departure().unwrap();
     assert!(second.nodes.is_empty() && second.seqno > first.seqno);
-    let mut earlier = World::of(&Constitution { protocol: Some(SHARED_WORK), ..network("abc") });
+    let mut earlier = World::of(&Constitution { protocol: Some(PROTOCOL_5), ..network("abc") });
     assert!(matches!(earlier.request(&org(b'a'), &announce(&[3])), Err(Refused::ProtocolTooLow { .. })));
 }
 
@@ -454,6 +454,6 @@ fn accepting_a_loss_needs_the_protocol_and_keeps_its_encoding() {
     assert_eq!(action.to_bytes(), [56, 3]);
     assert_eq!(Action::from_bytes(&[56, 3]), Ok(accept(Loss::Vault)));
     assert_eq!(World::of(&network("abc")).decide(&[&alpha], vec![removal(3), action.clone()]), Status::Accepted);
-    let mut earlier = World::of(&Constitution { protocol: Some(SHARED_WORK), ..network("abc") });
+    let mut earlier = World::of(&Constitution { protocol: Some(PROTOCOL_5), ..network("abc") });
     assert_eq!(refusals(earlier.propose(&alpha, vec![action])), ["KindNeedsProtocol"]);
 }

@@ -7,7 +7,7 @@ use synod_governance::bounded::{Blob, List};
 use synod_governance::document::{Document, to_toml};
 use synod_governance::entries::{Consequence, Consequences, Lease, Restart};
 use synod_governance::limits::{KEY_RENEWAL_INTERVAL_SECONDS, KEY_RENEWALS_AT_ONCE};
-use synod_governance::protocol::{CLOUDS, CORPORATE_PKI};
+use synod_governance::protocol::{PROTOCOL_2, PROTOCOL_3};
 use synod_governance::*;
 use synod_types::{Digest, Encode, NodeId};
 
@@ -39,7 +39,7 @@ fn applicant(label: &str) -> AddNode {
 
 /// Five such founders. The constitution has no rules for what nodes run, unless `change` sets them.
 fn network(change: impl FnOnce(&mut Constitution)) -> World {
-    let mut constitution = Constitution { protocol: Some(CLOUDS), ..constitution(&[&alpha()]) };
+    let mut constitution = Constitution { protocol: Some(PROTOCOL_3), ..constitution(&[&alpha()]) };
     change(&mut constitution);
     let mut document = Document::parse(&to_toml(&constitution)).unwrap();
     (1..=5).for_each(|id| document.add_founder(NodeId(id), applicant(&format!("vn{id}")), START).unwrap());
@@ -51,7 +51,7 @@ fn a_founder_cannot_name_the_operator_key_of_another_node() {
     let mut document = Document::parse(&to_toml(&constitution(&[&alpha()]))).unwrap();
     document.add_founder(NodeId(1), applicant("vn1"), START).unwrap();
     assert_eq!(document.constitution().operator_keys.len(), 1);
-    document.add_founder(NodeId(1), applicant("vn1").for_protocol(CLOUDS - 1), START).unwrap();
+    document.add_founder(NodeId(1), applicant("vn1").for_protocol(PROTOCOL_3 - 1), START).unwrap();
     assert!(document.constitution().operator_keys.is_empty());
 }
 
@@ -210,13 +210,13 @@ fn votes_on_a_key_keep_only_an_operator_key_that_it_names() {
 
 #[test]
 fn admissions_and_recoveries_register_the_key_if_the_protocol_has_it() {
-    for (protocol, expected) in [(CORPORATE_PKI, None), (CLOUDS, operator_key())] {
+    for (protocol, expected) in [(PROTOCOL_2, None), (PROTOCOL_3, operator_key())] {
         let mut world = network(|constitution| {
             set_rules(constitution);
             constitution.protocol = Some(protocol);
         });
         let add = Action::AddNode(applicant("vn6"));
-        assert_eq!(world.propose(&alpha(), vec![add.clone()]).is_ok(), protocol == CLOUDS);
+        assert_eq!(world.propose(&alpha(), vec![add.clone()]).is_ok(), protocol == PROTOCOL_3);
         decide(&mut world, add.for_protocol(protocol));
         assert_eq!(world.tables().operator_key(NodeId(6)).unwrap(), expected);
 

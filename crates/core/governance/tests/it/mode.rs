@@ -1,6 +1,6 @@
 //! The mode that the tables select.
 
-use synod_governance::protocol::{FIRST, SHARED_WORK, WIDE_AREA};
+use synod_governance::protocol::{FIRST, PROTOCOL_4, PROTOCOL_5};
 use synod_governance::{Mode, Read, Tables};
 use synod_kv::{MapName, State, WriteSet};
 use synod_types::Seqno;
@@ -26,7 +26,7 @@ fn a_malformed_entry_selects_no_mode() {
 
 #[test]
 fn new_formats_begin_with_their_protocol() {
-    for (protocol, expected) in [(FIRST, false), (WIDE_AREA, false), (SHARED_WORK, true)] {
+    for (protocol, expected) in [(FIRST, false), (PROTOCOL_4, false), (PROTOCOL_5, true)] {
         let mode = mode(&[("gov.protocol", &protocol.to_le_bytes())]).unwrap();
         assert_eq!(mode.protocol(), protocol);
         let answers = [mode.packs_blocks(), mode.relays_messages(), mode.forwards_signatures(), mode.has_reports()];

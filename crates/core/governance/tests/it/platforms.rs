@@ -1,10 +1,10 @@
-//! The rules for platforms, firmware and share keys that the protocol `CLOUDS` adds.
+//! The rules for platforms, firmware and share keys that the protocol `PROTOCOL_3` adds.
 
 use synod_attest::{AmdClaims, Assurance, Binding, Claims, CodeId, Evidence, FirmwareId, ReportData};
 use synod_governance::bounded::{Blob, List};
 use synod_governance::document::{Document, diff, to_toml};
 use synod_governance::entries::{FirmwareEntry, NodeClaims, Platform, Proposers, TcbComponent, Tee, TeeRule};
-use synod_governance::protocol::{CLOUDS, CORPORATE_PKI, LIFETIMES};
+use synod_governance::protocol::{PROTOCOL_2, PROTOCOL_3, PROTOCOL_6};
 use synod_governance::*;
 use synod_kv::State;
 use synod_pki::TpmMachine;
@@ -18,7 +18,7 @@ use crate::world::{
     BUILD, NETWORK, Org, START, World, constitution, name, new_node, node, node_key, rotate, set_rules,
 };
 
-const RAISE: Action = Action::SetProtocol(SetProtocol { number: CLOUDS });
+const RAISE: Action = Action::SetProtocol(SetProtocol { number: PROTOCOL_3 });
 
 /// A network of Alpha with one node, and rules for the software that it runs.
 fn ruled(protocol: u32) -> (World, Org) {
@@ -84,11 +84,11 @@ fn the_actions_match_their_vectors() {
 #[test]
 fn malformed_and_early_rules_are_refused() {
     let rows = [
-        (CORPORATE_PKI, allow(Tee::Tpm, &[]), "KindNeedsProtocol"),
-        (CORPORATE_PKI, approve(Tee::Tdx, &[1; 48]), "KindNeedsProtocol"),
-        (CLOUDS, approve(Tee::Tdx, &[1; 32]), "FirmwareIdSize"),
-        (CLOUDS, approve(Tee::SevSnp, &[1; 48]), "PlatformWithoutFirmware"),
-        (CLOUDS, remove(Tee::Tdx, &[1; 48]), "NoSuchEntry"),
+        (PROTOCOL_2, allow(Tee::Tpm, &[]), "KindNeedsProtocol"),
+        (PROTOCOL_2, approve(Tee::Tdx, &[1; 48]), "KindNeedsProtocol"),
+        (PROTOCOL_3, approve(Tee::Tdx, &[1; 32]), "FirmwareIdSize"),
+        (PROTOCOL_3, approve(Tee::SevSnp, &[1; 48]), "PlatformWithoutFirmware"),
+        (PROTOCOL_3, remove(Tee::Tdx, &[1; 48]), "NoSuchEntry"),
     ];
     for (protocol, action, expected) in rows {
         let (mut world, alpha) = ruled(protocol);
@@ -102,8 +102,8 @@ fn a_network_without_rules_refuses_new_platforms() {
     let add = |label| Action::AddNode(attested(label, &alpha, |data| machine.evidence(data)));
     let mut world = World::genesis(&[&alpha]);
     assert!(!shown(&world).admits(&add("old"), START));
-    assert_eq!(check_platforms(&[add("old"), RAISE], CORPORATE_PKI).unwrap_err().code(), "ProtocolTooLow");
-    assert_eq!(check_platforms(&[RAISE, add("old")], CORPORATE_PKI), Ok(()));
+    assert_eq!(check_platforms(&[add("old"), RAISE], PROTOCOL_2).unwrap_err().code(), "ProtocolTooLow");
+    assert_eq!(check_platforms(&[RAISE, add("old")], PROTOCOL_2), Ok(()));
     // A leader of an earlier release orders it, and ignores the evidence.
     accept(&mut world, &alpha, vec![add("old")]);
     assert_eq!(shown(&world).nodes[&NodeId(2)].claims, None);
@@ -121,7 +121,7 @@ fn a_network_without_rules_refuses_new_platforms() {
 
 #[test]
 fn nodes_run_only_while_their_firmware_is_approved() {
-    let ((mut world, alpha), machine) = (ruled(CLOUDS), TpmMachine::new(1));
+    let ((mut world, alpha), machine) = (ruled(PROTOCOL_3), TpmMachine::new(1));
     let (id, add) = (machine.firmware(), Action::AddNode(attested("vm", &alpha, |data| machine.evidence(data))));
     accept(&mut world, &alpha, vec![share_key(&alpha)]);
     accept(&mut world, &alpha, allow_tpm(&TpmMachine::new(2)));
@@ -147,7 +147,7 @@ fn nodes_run_only_while_their_firmware_is_approved() {
 
 #[test]
 fn firmware_needs_approval_even_if_code_does_not() {
-    let empty = Constitution { protocol: Some(CLOUDS), ..Constitution::named(name("net")) };
+    let empty = Constitution { protocol: Some(PROTOCOL_3), ..Constitution::named(name("net")) };
     for platform in [Tee::AzureSnp, Tee::AzureTdx, Tee::GcpTdx, Tee::Tpm] {
         let constitution = empty.after(&[allow(platform, &[])], START);
         assert!(constitution.warnings().contains(&Warning::NoFirmware(platform)));
@@ -160,7 +160,7 @@ fn firmware_needs_approval_even_if_code_does_not() {
 
 #[test]
 fn rtmr0_counts_for_nodes_admitted_under_clouds() {
-    let ((mut world, alpha), machine) = (ruled(CORPORATE_PKI), Machine::default());
+    let ((mut world, alpha), machine) = (ruled(PROTOCOL_2), Machine::default());
     world.vendors = Chip::new("Milan").vendors(machine.root_digest());
     let quote = |rtmr0: u8, data: &ReportData| {
         machine.quote(Platform::Tdx, "UpToDate", |report| {
@@ -209,7 +209,7 @@ fn requiring(protocol: u32, components: &[&str]) -> Constitution {
 
 #[test]
 fn members_require_the_defences_of_amd() {
-    // The numbers of violations before and from `CLOUDS` on.
+    // The numbers of violations before and from `PROTOCOL_3` on.
     let rows: [(_, &[_], _); 4] = [
         (patched(|_| ()), &["alias_check", "mitigation_1", "mitigation_40"], [3, 0]),
         (patched(|_| ()), &["mitigation_0", "mitigation_8", "mitigation_65"], [3, 3]),
@@ -217,7 +217,7 @@ fn members_require_the_defences_of_amd() {
         (patched(|amd| amd.current_ask = false), &[], [0, 1]),
     ];
     for (found, required, counts) in rows {
-        for (protocol, count) in [CORPORATE_PKI, CLOUDS].into_iter().zip(counts) {
+        for (protocol, count) in [PROTOCOL_2, PROTOCOL_3].into_iter().zip(counts) {
             let (claims, policy) = (amd("Milan", found), requiring(protocol, required).node_policy().unwrap());
             let recorded = NodeClaims::of(&claims).unwrap().under(protocol).unwrap();
             assert_eq!(recorded.violations(&policy).len(), count, "{required:?} under {protocol}");
@@ -229,28 +229,28 @@ fn members_require_the_defences_of_amd() {
 #[test]
 fn hardware_needs_a_minimum_for_the_family_of_amd() {
     let rows = [
-        (CORPORATE_PKI, "Genoa", ["snp", "microcode"], Assurance::Hardware),
-        (CLOUDS, "Genoa", ["snp", "microcode"], Assurance::OperatorVouched),
-        (CLOUDS, "Milan", ["snp", "alias_check"], Assurance::OperatorVouched),
-        (CLOUDS, "Milan", ["bootloader", "microcode"], Assurance::OperatorVouched),
-        (CLOUDS, "Milan", ["snp", "microcode"], Assurance::Hardware),
+        (PROTOCOL_2, "Genoa", ["snp", "microcode"], Assurance::Hardware),
+        (PROTOCOL_3, "Genoa", ["snp", "microcode"], Assurance::OperatorVouched),
+        (PROTOCOL_3, "Milan", ["snp", "alias_check"], Assurance::OperatorVouched),
+        (PROTOCOL_3, "Milan", ["bootloader", "microcode"], Assurance::OperatorVouched),
+        (PROTOCOL_3, "Milan", ["snp", "microcode"], Assurance::Hardware),
     ];
     for (protocol, family, required, expected) in rows {
         assert_eq!(requiring(protocol, &required).assurance(&amd(family, patched(|_| ()))), expected);
     }
-    assert!(requiring(CORPORATE_PKI, &[]).warnings().contains(&Warning::NoAmdMinimum(Tee::SevSnp, None)));
-    assert!(requiring(LIFETIMES, &["snp", "microcode", "alias_check", "own_acpi_tables"]).warnings().is_empty());
+    assert!(requiring(PROTOCOL_2, &[]).warnings().contains(&Warning::NoAmdMinimum(Tee::SevSnp, None)));
+    assert!(requiring(PROTOCOL_6, &["snp", "microcode", "alias_check", "own_acpi_tables"]).warnings().is_empty());
 }
 
 #[test]
 fn a_flag_that_no_node_can_meet_causes_a_warning() {
     for (protocol, tee, flag, expected) in [
-        (CLOUDS, Tee::SevSnp, "own_acpi_tables", [true, false]),
-        (LIFETIMES, Tee::SevSnp, "own_acpi_tables", [false, false]),
-        (LIFETIMES, Tee::AzureSnp, "own_acpi_tables", [false, true]),
-        (CLOUDS, Tee::AzureTdx, "cloud_certificate", [true, false]),
-        (LIFETIMES, Tee::AzureTdx, "cloud_certificate", [false, false]),
-        (CLOUDS, Tee::SevSnp, "cloud_certificate", [false, true]),
+        (PROTOCOL_3, Tee::SevSnp, "own_acpi_tables", [true, false]),
+        (PROTOCOL_6, Tee::SevSnp, "own_acpi_tables", [false, false]),
+        (PROTOCOL_6, Tee::AzureSnp, "own_acpi_tables", [false, true]),
+        (PROTOCOL_3, Tee::AzureTdx, "cloud_certificate", [true, false]),
+        (PROTOCOL_6, Tee::AzureTdx, "cloud_certificate", [false, false]),
+        (PROTOCOL_3, Tee::SevSnp, "cloud_certificate", [false, true]),
     ] {
         let found = requiring(protocol, &[]).after(&[allow(tee, &[flag])], START).warnings();
         let warnings = [Warning::FlagNeedsProtocol(tee, flag), Warning::FlagOfOtherPlatform(tee, flag)];
@@ -260,7 +260,7 @@ fn a_flag_that_no_node_can_meet_causes_a_warning() {
 
 #[test]
 fn hardware_needs_an_ephemeral_tpm_on_azure() {
-    let (before, id) = (requiring(CLOUDS, &[]), FirmwareId([1; 48]));
+    let (before, id) = (requiring(PROTOCOL_3, &[]), FirmwareId([1; 48]));
     for tee in [Tee::AzureSnp, Tee::AzureTdx] {
         let claims = Claims { family: "Milan".into(), ..Claims::on(tee, CodeId(BUILD)) }.with_firmware(Some(id));
         let is_snp = tee == Tee::AzureSnp;
@@ -298,20 +298,20 @@ fn one_kind_of_action_sets_the_rules_of_all_tees() {
 #[test]
 fn recorded_claims_never_pass_for_a_plain_platform() {
     let plain = Platform::ALL.map(|platform| allow(platform.into(), &[]));
-    let policy = requiring(CLOUDS, &[]).after(&plain, START).node_policy().unwrap();
+    let policy = requiring(PROTOCOL_3, &[]).after(&plain, START).node_policy().unwrap();
     for &tee in Tee::ALL {
         let recorded = NodeClaims::of(&Claims { chip: vec![1; 32], ..Claims::on(tee, CodeId(BUILD)) }).unwrap();
         assert_eq!((recorded.tee(), recorded.platform_key.is_some()), (tee, tee == Tee::Software));
         let expected = tee.needs_rule().then_some(synod_attest::Reason::PlatformNotNamed { found: tee });
         assert_eq!(recorded.violations(&policy).first(), expected.as_ref());
-        assert_eq!(recorded.under(CORPORATE_PKI).is_err(), tee.needs_rule());
+        assert_eq!(recorded.under(PROTOCOL_2).is_err(), tee.needs_rule());
     }
 }
 
 #[test]
 fn new_kinds_follow_the_policies_of_their_parents() {
     let [a, b, c] = ["Alpha", "Beta", "Gamma"].map(Org::new);
-    let mut constitution = Constitution { protocol: Some(CLOUDS), ..constitution(&[&a, &b, &c]) };
+    let mut constitution = Constitution { protocol: Some(PROTOCOL_3), ..constitution(&[&a, &b, &c]) };
     set_rules(&mut constitution);
     let parents = [ActionKind::SetTeeRule, ActionKind::ReplaceNode];
     constitution.policies.extend(parents.map(|kind| (PolicyKey::Kind(kind), Policy::Unanimous)));
@@ -341,7 +341,7 @@ fn share_keys_may_be_added_one_by_one_but_not_lost() {
         let claims = NodeClaims::of(&Claims::on(Tee::Tdx, CodeId(BUILD)));
         constitution.nodes.insert(NodeId(slot), NodeEntry { claims, ..node(&format!("vn{slot}"), org.id()) });
     }
-    let errors = Constitution { protocol: Some(CLOUDS), ..constitution.clone() }.genesis_writes(START).unwrap_err();
+    let errors = Constitution { protocol: Some(PROTOCOL_3), ..constitution.clone() }.genesis_writes(START).unwrap_err();
     assert_eq!(errors[0].reason, Reason::ShareKeysMissing { missing: 3 });
 
     let mut world = World::of(&constitution);
@@ -361,7 +361,7 @@ fn share_keys_may_be_added_one_by_one_but_not_lost() {
 
 #[test]
 fn a_recovery_leaves_the_keys_recoverable() {
-    let ((mut world, alpha), machine) = (ruled(CLOUDS), TpmMachine::new(1));
+    let ((mut world, alpha), machine) = (ruled(PROTOCOL_3), TpmMachine::new(1));
     let recover = |world: &mut World| {
         let node = attested("rescue", &alpha, |data| machine.evidence(data));
         let body = RecoveryBody { last: world.seqno.0, root: Digest::default(), node, changes: Default::default() };
@@ -390,7 +390,7 @@ fn each_change_in_a_recovery_needs_its_own_policy() {
     for strict in
         [ActionKind::ApproveCode, ActionKind::SetTeeRule, ActionKind::ApproveFirmware, ActionKind::SetProtocol]
     {
-        let mut constitution = Constitution { protocol: Some(CLOUDS), ..constitution(&[&a, &b, &c]) };
+        let mut constitution = Constitution { protocol: Some(PROTOCOL_3), ..constitution(&[&a, &b, &c]) };
         set_rules(&mut constitution);
         constitution.policies.insert(PolicyKey::Kind(strict), Policy::MOfN(3));
         let mut world = World::of(&constitution);
@@ -403,14 +403,14 @@ fn each_change_in_a_recovery_needs_its_own_policy() {
         assert_eq!(refusals(recover(&mut world, &[&a, &b, &c], &node, &changes[..2])), ["NodeViolatesRules"]);
         assert_eq!(refusals(recover(&mut world, &[&a, &b, &c], &node, &[share_key(&b)])), ["NotInRecovery"]);
         recover(&mut world, &[&a, &b, &c], &node, &changes).unwrap();
-        assert_eq!(shown(&world).protocol, Some(LIFETIMES));
+        assert_eq!(shown(&world).protocol, Some(PROTOCOL_6));
         assert_eq!(shown(&world).nodes.len(), 1);
     }
 }
 
 #[test]
 fn a_recovery_can_accept_a_lower_verdict_of_intel() {
-    let (mut world, alpha) = ruled(LIFETIMES);
+    let (mut world, alpha) = ruled(PROTOCOL_6);
     let machine = Machine::default();
     world.vendors = machine.roots().vendors;
     let quote =
@@ -440,14 +440,14 @@ fn a_debugger_changes_the_firmware_id_from_protocol_6_on() {
         let verify = |evidence: Evidence| evidence.verify(START, &[0; 64], &cloud.roots()).unwrap();
         let plain = verify(cloud.evidence(platform, &[0; 64], |_, _| ()));
         let fresh = verify(debugged(&[0; 64]));
-        let (mut world, alpha) = ruled(CLOUDS);
+        let (mut world, alpha) = ruled(PROTOCOL_3);
         world.vendors = cloud.roots().vendors;
         let firmware = approve(platform, &plain.firmware().unwrap().0);
         accept(&mut world, &alpha, vec![share_key(&alpha), approve_id(plain.code), allow(platform, &[]), firmware]);
         accept(&mut world, &alpha, vec![Action::AddNode(attested("early", &alpha, debugged))]);
         assert_eq!(shown(&world).warnings().contains(&Warning::UncheckedDebugger(platform)), platform != Tee::Tpm);
 
-        accept(&mut world, &alpha, vec![Action::SetProtocol(SetProtocol { number: LIFETIMES })]);
+        accept(&mut world, &alpha, vec![Action::SetProtocol(SetProtocol { number: PROTOCOL_6 })]);
         let late = Action::AddNode(attested("late", &alpha, debugged));
         assert_eq!(refusals(world.propose(&alpha, vec![late])), ["NodeViolatesRules"]);
         let node = attested("plain", &alpha, |data| cloud.evidence(platform, data, |_, _| ()));
@@ -477,7 +477,7 @@ fn only_an_image_with_its_own_tables_earns_hardware_on_sev_snp() {
     let [old, own] = [[0; 32], CodeId::OWN_TABLES_HOST_DATA]
         .map(|host_data| report(host_data, &[0; 64]).verify(START, &[0; 64], &chip.roots()).unwrap());
     assert_eq!(own.clone().before_protocol_6(), old.clone().before_protocol_6());
-    let (mut world, alpha) = ruled(LIFETIMES);
+    let (mut world, alpha) = ruled(PROTOCOL_6);
     world.vendors = chip.roots().vendors;
     let node = |host_data| Action::AddNode(attested("new", &alpha, |data| report(host_data, data)));
     accept(&mut world, &alpha, vec![approve_id(old.code), allow(Tee::SevSnp, &["snp", "microcode"])]);
@@ -500,10 +500,10 @@ fn nodes_run_only_on_listed_chips() {
         |platform, ids: &[Digest]| Action::SetChips(SetChips { platform, ids: List::new(ids.to_vec()).unwrap() });
     let other = Digest([7; 32]);
     assert_eq!(list(Tee::Tpm, &[other]).to_bytes(), [&[58, 10, 1, 0, 0, 0][..], &[7; 32]].concat());
-    let (mut world, alpha) = ruled(CLOUDS);
+    let (mut world, alpha) = ruled(PROTOCOL_3);
     assert_eq!(refusals(world.propose(&alpha, vec![list(Tee::Tpm, &[other])])), ["KindNeedsProtocol"]);
 
-    let (mut world, alpha) = ruled(LIFETIMES);
+    let (mut world, alpha) = ruled(PROTOCOL_6);
     assert_eq!(refusals(world.propose(&alpha, vec![list(Tee::Software, &[other])])), ["PlatformWithoutChips"]);
     let machine = TpmMachine::new(1);
     let roots = synod_attest::Roots::production(Vec::new());

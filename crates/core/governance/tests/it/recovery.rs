@@ -62,7 +62,7 @@ fn a_majority_of_the_members_replaces_all_nodes_by_a_new_one() {
 #[test]
 fn no_proposal_gets_the_id_of_a_lost_one() {
     let a = Org::new("Alpha");
-    for (protocol, expected) in [(protocol::SHARED_WORK, 2), (protocol::LIFETIMES, START.0 / 1_000 + 1)] {
+    for (protocol, expected) in [(protocol::PROTOCOL_5, 2), (protocol::PROTOCOL_6, START.0 / 1_000 + 1)] {
         let mut constitution = constitution(&[&a]);
         constitution.protocol = Some(protocol);
         let mut world = World::of(&constitution);
@@ -77,7 +77,7 @@ fn no_proposal_gets_the_id_of_a_lost_one() {
         world.request(&a, &request(&[(&a, body)])).unwrap();
         assert_eq!(world.tables().recovered_before(last_kept), Ok(None));
         let recovered_at = world.tables().recovered_before(world.seqno.next()).unwrap();
-        assert_eq!(recovered_at.is_some(), protocol == protocol::LIFETIMES);
+        assert_eq!(recovered_at.is_some(), protocol == protocol::PROTOCOL_6);
         world.check_missed();
         assert_eq!(world.propose(&a, rotate()), Ok(expected));
         world.check_missed();

@@ -1,7 +1,7 @@
-//! The rules that the protocol `SHARED_WORK` adds.
+//! The rules that the protocol `PROTOCOL_5` adds.
 
 use synod_governance::document::{Document, diff, to_toml};
-use synod_governance::protocol::{SHARED_WORK, WIDE_AREA};
+use synod_governance::protocol::{PROTOCOL_4, PROTOCOL_5};
 use synod_governance::*;
 use synod_types::{Decode, Encode, NodeId};
 
@@ -33,7 +33,7 @@ fn shown(world: &World) -> Constitution {
 
 #[test]
 fn roles_and_speculation_need_their_protocol() {
-    let (mut world, alpha) = network(WIDE_AREA);
+    let (mut world, alpha) = network(PROTOCOL_4);
     for action in [role("4", "replica"), speculation(Some(0))] {
         assert_eq!(refusals(world.propose(&alpha, vec![action])), ["KindNeedsProtocol"]);
     }
@@ -41,7 +41,7 @@ fn roles_and_speculation_need_their_protocol() {
 
 #[test]
 fn only_nodes_without_a_vote_become_replicas() {
-    let (mut world, alpha) = network(SHARED_WORK);
+    let (mut world, alpha) = network(PROTOCOL_5);
     for (nodes, reason) in [("3, 4", "NodeVotes"), ("9", "NoSuchNode"), ("4, 4", "NodeRepeats"), ("", "NothingChanges")]
     {
         assert_eq!(refusals(world.propose(&alpha, vec![role(nodes, "replica")])), [reason]);
@@ -73,12 +73,12 @@ fn switch(name: &str, value: bool) -> Action {
 
 #[test]
 fn cosigning_and_signed_requests_are_settings_with_warnings() {
-    let (mut earlier, alpha) = network(WIDE_AREA);
+    let (mut earlier, alpha) = network(PROTOCOL_4);
     for (name, tag) in [("cosigning", 44), ("signed_requests", 45)] {
         assert_eq!(refusals(earlier.propose(&alpha, vec![switch(name, true)])), ["KindNeedsProtocol"]);
         assert_eq!(switch(name, true).to_bytes(), [tag, 1, 1]);
     }
-    let (mut world, alpha) = network(SHARED_WORK);
+    let (mut world, alpha) = network(PROTOCOL_5);
     let before = shown(&world).warnings();
     let new_warnings =
         |world: &World| Vec::from_iter(shown(world).warnings().into_iter().filter(|it| !before.contains(it)));
@@ -90,7 +90,7 @@ fn cosigning_and_signed_requests_are_settings_with_warnings() {
     world.decide(&[&alpha], vec![switch("cosigning", false)]);
     assert_eq!((new_warnings(&world), Tables::new(&world.state).is_cosigned()), (vec![], Ok(false)));
 
-    let mut custody = Constitution { protocol: Some(SHARED_WORK), cosigning: Some(true), ..constitution(&[&alpha]) };
+    let mut custody = Constitution { protocol: Some(PROTOCOL_5), cosigning: Some(true), ..constitution(&[&alpha]) };
     custody.adapters.push(entries::AdapterEntry { name: crate::world::name("bitcoin"), settings: Default::default() });
     crate::world::set_rules(&mut custody);
     let refused = World::of(&custody).propose(&alpha, vec![switch("cosigning", false)]).unwrap_err();

@@ -2,7 +2,7 @@
 
 use synod_governance::document::{Document, to_toml};
 use synod_governance::entries::AdapterEntry;
-use synod_governance::protocol::{SHARED_WORK, WIDE_AREA};
+use synod_governance::protocol::{PROTOCOL_4, PROTOCOL_5};
 use synod_governance::*;
 use synod_types::{Decode, Encode};
 
@@ -33,7 +33,7 @@ fn refusal(world: &mut World, org: &Org, action: Action) -> String {
 #[test]
 fn a_source_is_approved_shown_and_removed() {
     let org = Org::new("Alpha");
-    let mut world = network(&org, SHARED_WORK);
+    let mut world = network(&org, PROTOCOL_5);
     let all = format!(
         "methods = ['post']\nactors = ['{}']\nagreement = 'median'\ncredential = {{ header = 'x-key', encrypted = '00' }}",
         org.id().to_hex()
@@ -52,8 +52,8 @@ fn a_source_is_approved_shown_and_removed() {
 #[test]
 fn a_flawed_source_is_refused_with_its_reason() {
     let org = Org::new("Alpha");
-    assert!(refusal(&mut network(&org, WIDE_AREA), &org, approval(&org, "")).contains("protocol 5"));
-    let mut world = network(&org, SHARED_WORK);
+    assert!(refusal(&mut network(&org, PROTOCOL_4), &org, approval(&org, "")).contains("protocol 5"));
+    let mut world = network(&org, PROTOCOL_5);
     for (change, reason) in [
         ("origin = 'http://a.example'", "its origin"),
         ("origin = 'https://a.example/'", "its origin"),
@@ -86,8 +86,8 @@ fn several_secrets_need_protocol_6() {
     };
     let lines = line("a", "oauth = { token_url = 'https://b.example/token', client_id = 'c' }")
         + &line("b", "query = '$$app.key'");
-    assert!(refusal(&mut network(&org, SHARED_WORK), &org, approval(&org, &lines)).contains("protocol 6"));
-    let mut world = network(&org, protocol::LIFETIMES);
+    assert!(refusal(&mut network(&org, PROTOCOL_5), &org, approval(&org, &lines)).contains("protocol 6"));
+    let mut world = network(&org, protocol::PROTOCOL_6);
     for purpose in
         ["query = '$$app.key'", "query = 'a=b'", "header = 'authorization'", "header = 'host'", "certificate = []"]
     {

@@ -5,7 +5,7 @@ use synod_crypto::chain::ChainRefused;
 use synod_governance::bounded::{Blob, Set};
 use synod_governance::document::{Document, to_toml};
 use synod_governance::entries::AutoVote;
-use synod_governance::protocol::{LIFETIMES, SHARED_WORK};
+use synod_governance::protocol::{PROTOCOL_5, PROTOCOL_6};
 use synod_governance::view::AsOf;
 use synod_governance::*;
 use synod_pki::{Holder, ca, leaf};
@@ -58,7 +58,7 @@ fn refusal(world: &mut World, org: &Org, action: Action) -> &'static str {
 
 #[test]
 fn a_new_key_inherits_the_id_and_retires_the_old_one() {
-    let (genesis, [a, b, c, _]) = lax(LIFETIMES);
+    let (genesis, [a, b, c, _]) = lax(PROTOCOL_6);
     let [second, third] = ["second", "third"].map(Org::new);
     let mut world = World::of(&genesis);
     let own = world.propose(&a, rotate()).unwrap();
@@ -95,7 +95,7 @@ fn a_new_key_inherits_the_id_and_retires_the_old_one() {
 
 #[test]
 fn retired_keys_never_return() {
-    let (genesis, [a, b, c, p]) = lax(LIFETIMES);
+    let (genesis, [a, b, c, p]) = lax(PROTOCOL_6);
     let [second, third] = ["second", "third"].map(Org::new);
     let mut world = World::of(&genesis);
     for heir in [&second, &third] {
@@ -122,11 +122,11 @@ fn a_lax_policy_alone_discloses_nothing() {
     let restore = Action::RestoreActor(RestoreActor { predecessor: papa.id(), name, certificate, pins });
     let link = Action::LinkActor(LinkActor { id: Org::new("Alpha").id(), predecessor: papa.id() });
     let rows = [
-        (LIFETIMES, vec![take.clone()]),
-        (LIFETIMES, vec![remove.clone(), Action::AddParticipant(papa.add()), take.clone()]),
-        (LIFETIMES, vec![remove.clone(), restore]),
-        (LIFETIMES, vec![remove, link]),
-        (SHARED_WORK, vec![Action::SetProtocol(SetProtocol { number: LIFETIMES }), take]),
+        (PROTOCOL_6, vec![take.clone()]),
+        (PROTOCOL_6, vec![remove.clone(), Action::AddParticipant(papa.add()), take.clone()]),
+        (PROTOCOL_6, vec![remove.clone(), restore]),
+        (PROTOCOL_6, vec![remove, link]),
+        (PROTOCOL_5, vec![Action::SetProtocol(SetProtocol { number: PROTOCOL_6 }), take]),
     ];
     for (protocol, actions) in rows {
         let (mut genesis, [a, b, ..]) = lax(protocol);
@@ -146,7 +146,7 @@ fn a_lax_policy_alone_discloses_nothing() {
 
 #[test]
 fn the_old_key_agrees_by_ballot_or_by_proposal() {
-    let (mut genesis, [a, b, c, p]) = lax(LIFETIMES);
+    let (mut genesis, [a, b, c, p]) = lax(PROTOCOL_6);
     genesis.policies.insert(PolicyKey::Kind(ActionKind::GrantAuditor), Policy::Unanimous);
     genesis.proposers.insert(ActionKind::ReplaceParticipant, entries::Proposers::Actors);
     let mut world = World::of(&genesis);
@@ -169,7 +169,7 @@ fn the_old_key_agrees_by_ballot_or_by_proposal() {
 
 #[test]
 fn standing_rules_disclose_nothing() {
-    let (mut genesis, [a, b, c, p]) = lax(LIFETIMES);
+    let (mut genesis, [a, b, c, p]) = lax(PROTOCOL_6);
     genesis.auto_votes.insert(ActionKind::ReplaceMember, AutoVote::default());
     genesis.auto_votes.insert(ActionKind::ReplaceParticipant, AutoVote::default());
     let mut world = World::of(&genesis);
@@ -193,7 +193,7 @@ fn standing_rules_disclose_nothing() {
 
 #[test]
 fn a_thiefs_ballot_does_not_block_the_successor() {
-    let (genesis, [a, b, c, _]) = lax(LIFETIMES);
+    let (genesis, [a, b, c, _]) = lax(PROTOCOL_6);
     let heir = Org::new("heir");
     let mut world = World::of(&genesis);
     let id = world.propose(&b, rotate()).unwrap();
@@ -211,10 +211,10 @@ fn a_thiefs_ballot_does_not_block_the_successor() {
 
 #[test]
 fn successions_fail_after_a_new_protocol_or_key() {
-    let (genesis, [a, b, _, p]) = lax(SHARED_WORK);
+    let (genesis, [a, b, _, p]) = lax(PROTOCOL_5);
     let mut world = World::of(&genesis);
     let replace = |key: &'static str| vec![Action::ReplaceParticipant(new_key(p.id(), &Org::new(key)))];
-    for change in [vec![Action::SetProtocol(SetProtocol { number: LIFETIMES })], replace("other")] {
+    for change in [vec![Action::SetProtocol(SetProtocol { number: PROTOCOL_6 })], replace("other")] {
         let id = world.propose(&a, replace("heir")).unwrap();
         assert_eq!(world.decide(&[&a, &b], change), Status::Accepted);
         world.accept(&a, id);
@@ -224,7 +224,7 @@ fn successions_fail_after_a_new_protocol_or_key() {
 
 #[test]
 fn a_reset_removes_a_key_that_vetoes_disclosure() {
-    let (mut genesis, [a, b, ..]) = lax(LIFETIMES);
+    let (mut genesis, [a, b, ..]) = lax(PROTOCOL_6);
     genesis.policies.insert(PolicyKey::Kind(ActionKind::GrantAuditor), Policy::Unanimous);
     let mut world = World::of(&genesis);
     let heir = Org::new("heir");
@@ -236,14 +236,14 @@ fn a_reset_removes_a_key_that_vetoes_disclosure() {
 
 #[test]
 fn members_link_a_replacement_of_an_earlier_protocol() {
-    let (genesis, [a, b, c, _]) = lax(SHARED_WORK);
+    let (genesis, [a, b, c, _]) = lax(PROTOCOL_5);
     let [heir, archive] = ["heir", "archive"].map(Org::new);
     let mut world = World::of(&genesis);
     world.decide(&[&b], vec![Action::ReplaceMember(new_key(a.id(), &heir))]);
     assert_eq!(actor_of(&world, &heir), Some(heir.id()));
     let link = |predecessor: ActorId| Action::LinkActor(LinkActor { id: heir.id(), predecessor });
     assert_eq!(refusal(&mut world, &b, link(a.id())), "KindNeedsProtocol");
-    world.decide(&[&b, &c], vec![Action::SetProtocol(SetProtocol { number: LIFETIMES })]);
+    world.decide(&[&b, &c], vec![Action::SetProtocol(SetProtocol { number: PROTOCOL_6 })]);
 
     assert_eq!(refusal(&mut world, &b, link(c.id())), "PredecessorIsActor");
     assert_eq!(world.decide(&[&heir, &b], vec![link(a.id())]), Status::Accepted);
@@ -264,7 +264,7 @@ fn members_link_a_replacement_of_an_earlier_protocol() {
 
 #[test]
 fn an_heir_renews_its_certificate_and_adds_nodes() {
-    let (genesis, [a, b, _, p]) = lax(LIFETIMES);
+    let (genesis, [a, b, _, p]) = lax(PROTOCOL_6);
     let heir = Org::new("heir");
     let mut world = World::of(&genesis);
     world.decide(&[&a, &b], vec![Action::ReplaceParticipant(new_key(p.id(), &heir))]);
@@ -288,7 +288,7 @@ fn revocation_lists_belong_to_their_key() {
     let org_of = |ca: &Holder| Org { name: "Bank", key: ca.key.clone(), certificate: ca.certificate.clone() };
     let [old, new] = ["old", "new"].map(|label| ca(label, None));
     let id = org_of(&old).id();
-    let (mut genesis, [a, b, ..]) = lax(LIFETIMES);
+    let (mut genesis, [a, b, ..]) = lax(PROTOCOL_6);
     genesis.actors.push((Role::Participant, org_of(&old).add()));
     let mut world = World::of(&genesis);
     let revoke =

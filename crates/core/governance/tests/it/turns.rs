@@ -1,7 +1,7 @@
 //! The setting for the turns of leaders.
 
 use synod_governance::document::{Document, diff, to_toml};
-use synod_governance::protocol::{LIFETIMES, SHARED_WORK};
+use synod_governance::protocol::{PROTOCOL_5, PROTOCOL_6};
 use synod_governance::*;
 use synod_types::{Decode, Encode};
 
@@ -23,8 +23,8 @@ fn shown(world: &World) -> Constitution {
 #[test]
 fn the_turn_needs_the_protocol_and_a_range() {
     let alpha = Org::new("Alpha");
-    assert_eq!(refusals(network(&alpha, SHARED_WORK).propose(&alpha, vec![turn(Some(60))])), ["KindNeedsProtocol"]);
-    let mut world = network(&alpha, LIFETIMES);
+    assert_eq!(refusals(network(&alpha, PROTOCOL_5).propose(&alpha, vec![turn(Some(60))])), ["KindNeedsProtocol"]);
+    let mut world = network(&alpha, PROTOCOL_6);
     for wrong in [0, 1, 3_601] {
         assert_eq!(refusals(world.propose(&alpha, vec![turn(Some(wrong))])), ["RuleOutOfRange"]);
     }
@@ -46,10 +46,10 @@ fn the_encoding_is_unchanged() {
 
 #[test]
 fn errors_in_a_document_have_their_line() {
-    for (protocol, wrong) in [(SHARED_WORK, "turn_seconds = 60"), (LIFETIMES, "turn_seconds = 1")] {
+    for (protocol, wrong) in [(PROTOCOL_5, "turn_seconds = 60"), (PROTOCOL_6, "turn_seconds = 1")] {
         let world = network(&Org::new("Alpha"), protocol);
         let text = to_toml(&shown(&world));
-        assert_eq!(text.contains("turn_seconds"), protocol == LIFETIMES, "earlier documents stay as they are");
+        assert_eq!(text.contains("turn_seconds"), protocol == PROTOCOL_6, "earlier documents stay as they are");
         let text = text.replace("\n[settings]\n", &format!("\n[settings]\n{wrong}\n"));
         let problems = Document::parse(&text).unwrap().genesis_writes(world.time).unwrap_err();
         assert_eq!(text.lines().nth(problems[0].line - 1), Some(wrong));
@@ -60,7 +60,7 @@ fn errors_in_a_document_have_their_line() {
 fn turns_need_cosignatures_and_the_protocol() {
     let alpha = Org::new("Alpha");
     for (protocol, cosigning, expected) in
-        [(SHARED_WORK, Some(true), false), (LIFETIMES, None, false), (LIFETIMES, Some(true), true)]
+        [(PROTOCOL_5, Some(true), false), (PROTOCOL_6, None, false), (PROTOCOL_6, Some(true), true)]
     {
         let world = World::of(&Constitution { protocol: Some(protocol), cosigning, ..constitution(&[&alpha]) });
         assert_eq!(Tables(&world.state).mode().unwrap().takes_turns(), expected);

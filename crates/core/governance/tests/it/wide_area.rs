@@ -1,7 +1,7 @@
-//! The rules that the protocol `WIDE_AREA` adds.
+//! The rules that the protocol `PROTOCOL_4` adds.
 
 use synod_governance::document::{Document, diff, to_toml};
-use synod_governance::protocol::{CLOUDS, WIDE_AREA};
+use synod_governance::protocol::{PROTOCOL_3, PROTOCOL_4};
 use synod_governance::*;
 use synod_types::{Decode, Encode, NodeId};
 
@@ -15,9 +15,9 @@ fn timeout(milliseconds: Option<u32>) -> Action {
 #[test]
 fn the_election_timeout_needs_the_protocol_and_a_range() {
     let alpha = Org::new("Alpha");
-    let mut world = World::of(&Constitution { protocol: Some(CLOUDS), ..constitution(&[&alpha]) });
+    let mut world = World::of(&Constitution { protocol: Some(PROTOCOL_3), ..constitution(&[&alpha]) });
     assert_eq!(refusals(world.propose(&alpha, vec![timeout(Some(900))])), ["KindNeedsProtocol"]);
-    world.decide(&[&alpha], vec![Action::SetProtocol(SetProtocol { number: WIDE_AREA })]);
+    world.decide(&[&alpha], vec![Action::SetProtocol(SetProtocol { number: PROTOCOL_4 })]);
     for wrong in [0, 299, 3_001] {
         assert_eq!(refusals(world.propose(&alpha, vec![timeout(Some(wrong))])), ["RuleOutOfRange"]);
     }
@@ -43,7 +43,7 @@ fn quorums(value: &str) -> Action {
 /// Nodes 1 to 4 of Alpha, and node 5 of Beta.
 fn five_nodes() -> (World, Org) {
     let [alpha, beta] = ["Alpha", "Beta"].map(Org::new);
-    let mut constitution = Constitution { protocol: Some(WIDE_AREA), ..constitution(&[&alpha]) };
+    let mut constitution = Constitution { protocol: Some(PROTOCOL_4), ..constitution(&[&alpha]) };
     constitution.actors.push((Role::Participant, beta.add()));
     for slot in 1..=5 {
         let owner = if slot < 5 { &alpha } else { &beta };

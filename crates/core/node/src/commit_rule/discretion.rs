@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_governance::gate::Gate;
+use synod_governance::protocol::{highest, is_raise};
 use synod_governance::{Event, NodeEntry, ProposalId, Refused, Request, Status, Tables};
 use synod_ledger::BlockKind;
 use synod_types::boundary::EntryKind;
@@ -55,8 +56,8 @@ pub fn endorses(
             !gate().can_spare(node) || cx.inventory().locks_vault(&gate(), &[node].into(), &gate().active())
         }
         Event::Closed { id, ref decision } if decision.status == Status::Accepted => {
-            let supported = protocol::reported_by_all(cx).max(parent.mode.protocol());
-            position.mode.protocol() > supported || leaves_too_little(cx, id, parent, position)
+            let supported = highest(protocol::reported_by_all(cx), parent.mode.protocol());
+            is_raise(supported, position.mode.protocol()) || leaves_too_little(cx, id, parent, position)
         }
         _ => false,
     };

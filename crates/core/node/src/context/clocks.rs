@@ -1,6 +1,6 @@
 //! The network's time, and the exchange of the hosts' times from which it follows.
 
-use synod_governance::protocol::CLOUDS;
+use synod_governance::protocol::Feature;
 use synod_types::{NodeId, Time};
 
 use crate::clocks::ClockReport;
@@ -38,7 +38,7 @@ impl Context {
 
     /// Tells `peer` the time of this node's host, if its program can read that.
     pub fn send_host_time(&mut self, now: Time, peer: NodeId) {
-        let can_read = self.channels.protocol(peer).is_some_and(|protocol| protocol >= CLOUDS);
+        let can_read = self.channels.protocol(peer).is_some_and(|protocol| Feature::HostTimes.is_in(protocol));
         if let Some(host) = self.clocks.host_time(now).filter(|_| can_read) {
             self.send(peer, &PeerMessage::HostTime(host));
         }

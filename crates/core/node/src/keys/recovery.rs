@@ -15,6 +15,7 @@ use rand_chacha::rand_core::SeedableRng;
 use synod_crypto::{HistoryKey, LedgerKeys, NetworkKeys, NodeKey, SecretRefused, VerifyingKey, sha256};
 use synod_governance::entries::shares_needed;
 use synod_governance::limits::AUDITORS_MAX;
+use synod_governance::protocol;
 use synod_governance::{Tables, UnchangedTables};
 use synod_kv::{EntryRefused, State, WriteSet};
 use synod_ledger::{BlockKind, CHAIN_START, EpochPublic, GenesisPublic, GovernancePublic, SealedBlock};
@@ -269,7 +270,7 @@ pub fn needs_new_record(before: &State, after: &State) -> Result<bool, EntryRefu
     let auditors = |tables| Tables::new(tables).auditors();
     let share_threshold = |tables| Tables::new(tables).settings().map(|settings| settings.share_threshold);
     // The protocol decides whether the owner of a suspended node holds a share.
-    let is_raised = Tables::new(before).protocol()? != Tables::new(after).protocol()?;
+    let is_raised = protocol::is_raise(Tables::new(before).protocol()?, Tables::new(after).protocol()?);
     Ok(!(unchanged.nodes() && unchanged.node_policy() && unchanged.operator_keys()) && rules(before)? != rules(after)?
         || (is_raised || !unchanged.share_keys()) && holders(before)? != holders(after)?
         || !unchanged.share_threshold() && share_threshold(before)? != share_threshold(after)?

@@ -1,6 +1,6 @@
 //! Client requests and queries: admission, forwarding to the leader, responses and expiry.
 
-use synod_governance::protocol::WIDE_AREA;
+use synod_governance::protocol::Feature;
 use synod_types::{ActorId, NodeId, Seqno, Time, TxId, View};
 
 use crate::commit_rule::answers::doubts;
@@ -76,7 +76,7 @@ impl Node {
         if self.cx.proxy(leader).is_some() {
             return self.forward_one_message(now, leader, view);
         }
-        let knows_light = self.cx.channels().protocol(leader).is_some_and(|protocol| protocol >= WIDE_AREA);
+        let knows_light = self.cx.channels().protocol(leader).is_some_and(|protocol| Feature::Lanes.is_in(protocol));
         // Governance requests go first, in messages of their own.
         for lane in self.requests.inbox.take_to_forward() {
             let (mut light, mut heavy) = (Vec::new(), Vec::new());

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use synod_governance::protocol::LATEST;
+use synod_governance::protocol::{self, LATEST};
 use synod_types::Time;
 
 use crate::event::Action;
@@ -75,14 +75,14 @@ impl Node {
 
     /// Stops a program that is older than the network's protocol, before it misjudges a block.
     pub(super) fn stop_if_outdated(&mut self) {
-        if self.cx.governance().mode().protocol() <= LATEST {
+        if protocol::is_known(self.cx.governance().mode().protocol()) {
             return;
         }
         // Co-signers refuse a protocol that a lying leader orders too early, and must keep running to discard its block.
         let committed = self.cx.log().chain.committed();
         let awaits_commit = committed.takes(Precaution::AwaitCommittedProtocol);
         let in_force = if awaits_commit { committed.mode } else { self.cx.governance().mode() }.protocol();
-        if in_force > LATEST {
+        if !protocol::is_known(in_force) {
             self.stop(StopReason::ProtocolUnknown { in_force, known: LATEST });
         }
     }

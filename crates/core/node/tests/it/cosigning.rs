@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use synod_consensus::Promise;
-use synod_governance::protocol::{LIFETIMES, SHARED_WORK};
+use synod_governance::protocol::{PROTOCOL_5, PROTOCOL_6};
 use synod_governance::{Action, AddNode, SetProtocol, Tables};
 use synod_ledger::RootProof;
 use synod_node::{Event, Query, QueryAnswer, Role};
@@ -17,7 +17,7 @@ use crate::unlisted_peers::{append, remembered_with};
 
 /// Four voters that co-sign from the genesis block on, under the protocol of release 46d60007.
 pub fn founded() -> Cluster {
-    founded_under(SHARED_WORK)
+    founded_under(PROTOCOL_5)
 }
 
 pub fn founded_under(protocol: u32) -> Cluster {
@@ -29,9 +29,9 @@ pub fn founded_under(protocol: u32) -> Cluster {
 
 pub fn raise_protocol(cluster: &mut Cluster, leader: NodeId) {
     for peer in (1..=4).map(NodeId).filter(|peer| *peer != leader) {
-        cluster.event(leader, Event::PeerProtocol { peer, protocol: LIFETIMES });
+        cluster.event(leader, Event::PeerProtocol { peer, protocol: PROTOCOL_6 });
     }
-    decided(cluster, leader, 10, vec![Action::SetProtocol(SetProtocol { number: LIFETIMES })]);
+    decided(cluster, leader, 10, vec![Action::SetProtocol(SetProtocol { number: PROTOCOL_6 })]);
 }
 
 /// Replaces the founding node `old` by a new machine of the same owner. Its slot is higher by four.
@@ -86,7 +86,7 @@ fn locks_change_their_format_only_after_members_decide() {
 
 #[test]
 fn a_network_outlives_all_its_founding_nodes() {
-    for mut cluster in [SHARED_WORK, LIFETIMES].map(founded_under) {
+    for mut cluster in [PROTOCOL_5, PROTOCOL_6].map(founded_under) {
         check(&mut cluster, &[1, 2, 3, 4], 1);
         (1..=4).for_each(|old| replace(&mut cluster, old));
         assert_eq!(check(&mut cluster, &[5, 6, 7, 8], 2), voters(&[5, 6, 7, 8]));
@@ -95,7 +95,7 @@ fn a_network_outlives_all_its_founding_nodes() {
 
 #[test]
 fn a_voter_returns_after_all_its_peers_were_replaced() {
-    for mut cluster in [SHARED_WORK, LIFETIMES].map(founded_under) {
+    for mut cluster in [PROTOCOL_5, PROTOCOL_6].map(founded_under) {
         check(&mut cluster, &[1, 2, 3, 4], 1);
         cluster.stop(NodeId(4));
         (1..=3).for_each(|old| replace(&mut cluster, old));
@@ -110,7 +110,7 @@ fn a_voter_returns_after_all_its_peers_were_replaced() {
 
 #[test]
 fn a_network_grows_after_each_recovery() {
-    for mut cluster in [SHARED_WORK, LIFETIMES].map(founded_under) {
+    for mut cluster in [PROTOCOL_5, PROTOCOL_6].map(founded_under) {
         check(&mut cluster, &[1, 2, 3, 4], 1);
         for (from, rescue, second) in [(1, 5, 6), (6, 7, 8)] {
             recover(&mut cluster, NodeId(from), NodeId(rescue));
@@ -125,7 +125,7 @@ fn a_network_grows_after_each_recovery() {
 
 #[test]
 fn a_false_list_of_voters_gets_no_cosignature() {
-    for mut cluster in [SHARED_WORK, LIFETIMES].map(founded_under) {
+    for mut cluster in [PROTOCOL_5, PROTOCOL_6].map(founded_under) {
         check(&mut cluster, &[1, 2, 3, 4], 1);
         let leader = cluster.run_until_leader();
         let [liar, node, down] = others(&cluster, &[leader])[..] else { panic!("four nodes") };
@@ -228,7 +228,7 @@ fn a_former_node_cannot_continue_a_recovery() {
 
 #[test]
 fn certified_receipts_outlive_a_recovery() {
-    for mut cluster in [SHARED_WORK, LIFETIMES].map(founded_under) {
+    for mut cluster in [PROTOCOL_5, PROTOCOL_6].map(founded_under) {
         let leader = cluster.run_until_leader();
         let before = cluster.write(leader, 1, put(1, "before")).unwrap().txid;
         cluster.run_idle();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use synod_governance::protocol::CLOUDS;
+use synod_governance::protocol::PROTOCOL_3;
 use synod_node::{EntryFault, Event, Slew};
 use synod_types::{NodeId, Time};
 
@@ -20,7 +20,7 @@ const IDLE: u64 = 365;
 #[test]
 fn nodes_keep_the_true_time_if_most_hosts_have_it() {
     for (hosts, load) in [([0, 0, 0], IDLE), ([0, 0, 5_000], BUSY)] {
-        let error = Year::new(Some(hosts), CLOUDS).run(load).unwrap();
+        let error = Year::new(Some(hosts), PROTOCOL_3).run(load).unwrap();
         assert!(error < Duration::from_secs(10), "{hosts:?}: {error:?}");
     }
 }
@@ -28,20 +28,20 @@ fn nodes_keep_the_true_time_if_most_hosts_have_it() {
 #[test]
 fn nodes_stay_together_if_no_host_has_the_true_time() {
     for load in [BUSY, IDLE] {
-        Year::new(Some(OSCILLATORS), CLOUDS).run(load).unwrap();
+        Year::new(Some(OSCILLATORS), PROTOCOL_3).run(load).unwrap();
     }
 }
 
 #[test]
 fn drift_causes_a_refusal_without_steering() {
     for load in [BUSY, IDLE] {
-        assert_eq!(Year::new(None, CLOUDS).run(load), Err(EntryFault::TimeAhead));
+        assert_eq!(Year::new(None, PROTOCOL_3).run(load), Err(EntryFault::TimeAhead));
     }
 }
 
 #[test]
 fn older_peers_are_sent_no_times() {
-    assert_eq!(Year::new(Some(OSCILLATORS), CLOUDS - 1).run(BUSY), Err(EntryFault::TimeAhead));
+    assert_eq!(Year::new(Some(OSCILLATORS), PROTOCOL_3 - 1).run(BUSY), Err(EntryFault::TimeAhead));
 }
 
 struct Year {

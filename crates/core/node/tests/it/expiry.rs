@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use synod_governance::protocol::{LIFETIMES, REQUEST_EXPIRY};
+use synod_governance::protocol::{PROTOCOL_6, PROTOCOL_7};
 use synod_node::{Answer, ClientRequest, Event, REQUEST_ID_WINDOW, Refusal};
 use synod_types::{AdapterId, Expiry, NodeId, RequestId, Seqno};
 
@@ -40,7 +40,7 @@ fn age(cluster: &mut Cluster, node: NodeId, first_id: u8, time: Duration) {
 
 #[test]
 fn a_copy_gets_the_first_response_or_is_refused() {
-    for (protocol, is_cosigned) in [(REQUEST_EXPIRY, false), (REQUEST_EXPIRY, true), (LIFETIMES, false)] {
+    for (protocol, is_cosigned) in [(PROTOCOL_7, false), (PROTOCOL_7, true), (PROTOCOL_6, false)] {
         let (mut cluster, leader, followers) = cluster(protocol, is_cosigned);
         let write = new_write(&cluster, leader);
         let first = send(&mut cluster, followers[0], &write).unwrap();
@@ -57,7 +57,7 @@ fn a_copy_gets_the_first_response_or_is_refused() {
 
 #[test]
 fn the_leader_judges_for_a_follower_that_lags() {
-    let (mut cluster, leader, followers) = cluster(REQUEST_EXPIRY, false);
+    let (mut cluster, leader, followers) = cluster(PROTOCOL_7, false);
     let write = new_write(&cluster, leader);
     cluster.partition(&[followers[0]], &[leader, followers[1]]);
     send(&mut cluster, leader, &write).unwrap();
@@ -70,7 +70,7 @@ fn the_leader_judges_for_a_follower_that_lags() {
 
 #[test]
 fn governance_requests_expire_too() {
-    let (mut cluster, leader, followers) = cluster(REQUEST_EXPIRY, false);
+    let (mut cluster, leader, followers) = cluster(PROTOCOL_7, false);
     let proposal = founder_of(&cluster).propose(network(&cluster, leader), 1, Vec::new());
     let request =
         ClientRequest { adapter: AdapterId::GOVERNANCE, calls: vec![proposal], ..new_write(&cluster, leader) };
@@ -93,7 +93,7 @@ fn neither_idle_time_nor_a_wrong_clock_ends_a_request() {
 
 #[test]
 fn an_expiry_after_a_future_transaction_is_refused() {
-    let (mut cluster, leader, followers) = cluster(REQUEST_EXPIRY, true);
+    let (mut cluster, leader, followers) = cluster(PROTOCOL_7, true);
     let write = ClientRequest { expiry: Some(Expiry::of_new_request(Seqno(u64::MAX))), ..new_write(&cluster, leader) };
     assert_eq!(send(&mut cluster, leader, &write), Err(Refusal::Expired));
     // A follower that lags would see the same, while a lying leader executes the write.
@@ -103,7 +103,7 @@ fn an_expiry_after_a_future_transaction_is_refused() {
 /// A follower complains about a leader if an actor always has a request in flight, and never gets a result.
 #[test]
 fn a_stream_of_expired_writes_ends_no_turn() {
-    let (mut cluster, leader, followers) = cluster(REQUEST_EXPIRY, true);
+    let (mut cluster, leader, followers) = cluster(PROTOCOL_7, true);
     let write = ClientRequest { expiry: Some(Expiry { after: Seqno(0), seconds: 1 }), ..new_write(&cluster, leader) };
     age(&mut cluster, leader, 10, Duration::from_secs(4));
     let view = cluster.status(leader).view;

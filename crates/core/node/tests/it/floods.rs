@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use synod_governance::Request;
 use synod_governance::bounded::List;
-use synod_governance::protocol::LIFETIMES;
+use synod_governance::protocol::PROTOCOL_6;
 use synod_node::{ClientRequest, Event, Refusal, Role, SessionValidity};
 use synod_types::boundary::FreeSpace;
 use synod_types::{AdapterId, Digest, Encode, Encoder, NodeId};
@@ -18,7 +18,7 @@ use crate::turns::{check_running, settled};
 
 #[test]
 fn requests_in_the_name_of_a_member_do_not_hold_up_its_ballot() {
-    let mut cluster = founded_under(LIFETIMES);
+    let mut cluster = founded_under(PROTOCOL_6);
     let (leader, followers) = settled(&mut cluster);
     let liar = followers[0];
     propose(&mut cluster, leader, 50, vec![removal(liar)]);
@@ -47,7 +47,7 @@ fn requests_in_the_name_of_a_member_do_not_hold_up_its_ballot() {
 
 #[test]
 fn a_follower_cannot_fill_the_links_between_other_voters() {
-    let mut cluster = founded_under(LIFETIMES);
+    let mut cluster = founded_under(PROTOCOL_6);
     let (leader, followers) = settled(&mut cluster);
     let liar = followers[0];
     // The format is that of `PeerMessage::Relayed`.
@@ -67,7 +67,7 @@ fn a_follower_cannot_fill_the_links_between_other_voters() {
 
 #[test]
 fn a_leader_that_ignores_the_reserve_loses_its_turn() {
-    let mut cluster = founded_under(LIFETIMES);
+    let mut cluster = founded_under(PROTOCOL_6);
     let (liar, followers) = settled(&mut cluster);
     cluster.hides_announcements_from = Some(liar);
     for &node in &followers {
@@ -91,7 +91,7 @@ fn a_leader_that_ignores_the_reserve_loses_its_turn() {
 
 #[test]
 fn promises_in_the_name_of_a_future_node_do_not_stop_it() {
-    let mut cluster = founded_under(LIFETIMES);
+    let mut cluster = founded_under(PROTOCOL_6);
     let (liar, followers) = settled(&mut cluster);
     let future = NodeId(5);
     // The format is that of `PeerMessage::Synced`.
@@ -110,7 +110,7 @@ fn promises_in_the_name_of_a_future_node_do_not_stop_it() {
 #[cfg(feature = "adversary")]
 #[test]
 fn no_voter_executes_a_block_on_forged_state() {
-    let mut cluster = founded_under(LIFETIMES);
+    let mut cluster = founded_under(PROTOCOL_6);
     let (liar, followers) = settled(&mut cluster);
     let before = cluster.entries(liar);
     cluster.partition(&[liar], &followers);
@@ -129,7 +129,7 @@ fn no_voter_executes_a_block_on_forged_state() {
 #[cfg(feature = "adversary")]
 #[test]
 fn a_leader_cannot_begin_epochs_early() {
-    let mut cluster = founded_under(LIFETIMES);
+    let mut cluster = founded_under(PROTOCOL_6);
     let (liar, followers) = settled(&mut cluster);
     cluster.write(liar, 1, put(1, "in this epoch")).unwrap();
     let epoch = cluster.status(liar).epoch;

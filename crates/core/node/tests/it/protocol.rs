@@ -2,7 +2,7 @@
 
 use synod_governance::bounded::List;
 use synod_governance::entries::SourceEntry;
-use synod_governance::protocol::{LATEST, LIFETIMES, SHARED_WORK};
+use synod_governance::protocol::{LATEST, PROTOCOL_5, PROTOCOL_6};
 use synod_governance::{Action, SetProtocol, Tables};
 use synod_node::{Event, Protocols};
 use synod_types::NodeId;
@@ -64,7 +64,7 @@ fn approve_source(cluster: &Cluster, leader: NodeId, method: &str) -> Action {
 
 #[test]
 fn a_source_with_writes_keeps_members_from_skipping_protocol_6() {
-    let mut cluster = Cluster::with_constitution(1, |constitution| constitution.protocol = Some(SHARED_WORK));
+    let mut cluster = Cluster::with_constitution(1, |constitution| constitution.protocol = Some(PROTOCOL_5));
     let leader = cluster.run_until_leader();
     let assert_skipped =
         |(status, text): (u16, String)| assert!(status == 422 && text.contains("ProtocolSkipped"), "{text}");
@@ -79,7 +79,7 @@ fn a_source_with_writes_keeps_members_from_skipping_protocol_6() {
     assert_skipped(body(&cluster.govern(leader, founder.id(), 2, ballot)));
     assert_skipped(propose(&mut cluster, leader, 3, LATEST));
 
-    let steps = [LIFETIMES, LATEST].map(|number| Action::SetProtocol(SetProtocol { number }));
+    let steps = [PROTOCOL_6, LATEST].map(|number| Action::SetProtocol(SetProtocol { number }));
     decided(&mut cluster, leader, 2, steps.into());
     assert_eq!(cluster.status(leader).protocol.in_force, LATEST);
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use synod_governance::bounded::{List, Name};
 use synod_governance::entries::{NodeGroup, QuorumSettings};
-use synod_governance::protocol::WIDE_AREA;
+use synod_governance::protocol::PROTOCOL_4;
 use synod_governance::{Action, SetProtocol, SetQuorums};
 use synod_node::{Answer, Event, Refusal, StopReason};
 use synod_types::{NodeId, View};
@@ -146,9 +146,9 @@ fn wide_area(nodes: u64) -> (Cluster, NodeId) {
     let mut cluster = Cluster::new(nodes);
     let leader = cluster.run_until_leader();
     for peer in others(&cluster, &[leader]) {
-        cluster.event(leader, Event::PeerProtocol { peer, protocol: WIDE_AREA });
+        cluster.event(leader, Event::PeerProtocol { peer, protocol: PROTOCOL_4 });
     }
-    decided(&mut cluster, leader, 0, vec![Action::SetProtocol(SetProtocol { number: WIDE_AREA })]);
+    decided(&mut cluster, leader, 0, vec![Action::SetProtocol(SetProtocol { number: PROTOCOL_4 })]);
     (cluster, leader)
 }
 

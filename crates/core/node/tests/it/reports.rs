@@ -8,7 +8,7 @@ use synod_companion::reports::{ReportCheck, ReportRefused, mandate, removed_aske
 use synod_crypto::x509::{Validity, actor_certificate};
 use synod_crypto::{NodeKey, Signature};
 use synod_governance::bounded::Name;
-use synod_governance::protocol::{LIFETIMES, SHARED_WORK, WIDE_AREA};
+use synod_governance::protocol::{PROTOCOL_4, PROTOCOL_5, PROTOCOL_6};
 use synod_governance::{Remedy, Role, SettleBitcoin, Tables};
 use synod_kv::{MapName, State, WriteSet};
 use synod_node::Genesis;
@@ -32,7 +32,7 @@ fn tables(cosigning: bool) -> State {
         genesis.add_node(NodeId(node.into()), &name, owner.actor_id(), key(node).verifying_key(), &address).unwrap();
     }
     genesis.add_adapter("log", "").unwrap();
-    (genesis.constitution.protocol, genesis.constitution.cosigning) = (Some(SHARED_WORK), Some(cosigning));
+    (genesis.constitution.protocol, genesis.constitution.cosigning) = (Some(PROTOCOL_5), Some(cosigning));
     let mut state = State::default();
     state.apply(&genesis.constitution.genesis_writes(Time(1)).unwrap(), Seqno(1));
     state
@@ -152,7 +152,7 @@ fn a_node_reports_only_for_itself_and_under_the_rule_in_force() {
 #[test]
 fn a_panel_may_lack_only_voters_that_do_not_cosign_yet() {
     let earlier = tables(true);
-    let current = with_entry(tables(true), "gov.protocol", b"", &LIFETIMES.to_le_bytes());
+    let current = with_entry(tables(true), "gov.protocol", b"", &PROTOCOL_6.to_le_bytes());
     let joined: BTreeSet<NodeId> = (1..=3).map(NodeId).collect();
     let report = report_call(Tables::new(&current), &joined, PLACE, fetched(1), None, &key(1)).unwrap();
     assert_eq!(Report::of_call(&report).unwrap().panel.nodes.len(), 3);
@@ -168,7 +168,7 @@ fn a_panel_may_lack_only_voters_that_do_not_cosign_yet() {
 #[test]
 fn earlier_protocols_have_no_reports() {
     let forged = call(&tables(false), 1, 2).unwrap();
-    let earlier = with_entry(tables(false), "gov.protocol", b"", &WIDE_AREA.to_le_bytes());
+    let earlier = with_entry(tables(false), "gov.protocol", b"", &PROTOCOL_4.to_le_bytes());
     assert_eq!(check(&earlier, &forged), Ok(()));
 }
 
@@ -187,7 +187,7 @@ fn malformed_tables_allow_no_report() {
 fn only_decided_settlements_reach_an_adapter() {
     let order = SettleBitcoin { debt: Name::new("reserve").unwrap(), amount: 7, remedy: Remedy::Pay, to: None };
     let released = with_entry(tables(true), "gov.settlements", &[0; 8], &order.to_bytes());
-    let current = with_entry(released.clone(), "gov.protocol", &[], &LIFETIMES.to_bytes());
+    let current = with_entry(released.clone(), "gov.protocol", &[], &PROTOCOL_6.to_bytes());
     let decided = mandate(Tables::new(&current), 0).unwrap();
     assert_eq!(decided.settlement, Some((0, order.clone())));
     assert_eq!(check(&current, &decided.to_call()), Ok(()));
@@ -204,7 +204,7 @@ fn only_decided_settlements_reach_an_adapter() {
 #[test]
 fn a_removed_actor_gets_only_the_reports_on_its_own_questions() {
     let earlier = tables(false);
-    let current = with_entry(tables(false), "gov.protocol", b"", &LIFETIMES.to_le_bytes());
+    let current = with_entry(tables(false), "gov.protocol", b"", &PROTOCOL_6.to_le_bytes());
     let report = call(&current, 1, 1).unwrap();
     let asker = fetched(1).asked.id.actor;
     let other_call = Bytes::from("another call");

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use synod_crypto::sha256;
 use synod_governance::bounded::{Name, TextBlob};
-use synod_governance::protocol::{LIFETIMES, SALTED_DIGESTS};
+use synod_governance::protocol::{PROTOCOL_6, PROTOCOL_7};
 use synod_governance::{Action, SetAdapter, SetProtocol};
 use synod_kv::State;
 use synod_ledger::{BlockKind, Content, Receipt, SealedBlock, open};
@@ -21,19 +21,19 @@ use crate::organisation::founder_of;
 /// Three nodes of protocol 6 that know protocol 7, and their leader. Followers may speculate.
 fn before_the_vote() -> (Cluster, NodeId) {
     let mut cluster = Cluster::with_constitution(3, |constitution| {
-        constitution.protocol = Some(LIFETIMES);
+        constitution.protocol = Some(PROTOCOL_6);
         constitution.speculation_gas_min = Some(0);
     });
     let leader = cluster.run_until_leader();
     for peer in others(&cluster, &[leader]) {
-        cluster.event(leader, Event::PeerProtocol { peer, protocol: SALTED_DIGESTS });
+        cluster.event(leader, Event::PeerProtocol { peer, protocol: PROTOCOL_7 });
     }
     cluster.run_idle();
     (cluster, leader)
 }
 
 fn vote(cluster: &mut Cluster, leader: NodeId) {
-    decided(cluster, leader, 0, vec![Action::SetProtocol(SetProtocol { number: SALTED_DIGESTS })]);
+    decided(cluster, leader, 0, vec![Action::SetProtocol(SetProtocol { number: PROTOCOL_7 })]);
     cluster.run_idle();
 }
 

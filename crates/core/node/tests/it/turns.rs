@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use synod_governance::protocol::LIFETIMES;
+use synod_governance::protocol::PROTOCOL_6;
 use synod_governance::{Action, Request, SetCosigning, SetProtocol, Tables};
 use synod_ledger::RootProof;
 use synod_misbehaviour::{Acknowledgement, EntryRef, VoteStatement};
@@ -41,7 +41,7 @@ fn append_views(cluster: &mut Cluster, node: NodeId, liar: NodeId, views: std::o
 
 pub fn leased(turn_seconds: u32) -> Cluster {
     Cluster::with_constitution(5, |constitution| {
-        constitution.protocol = Some(LIFETIMES);
+        constitution.protocol = Some(PROTOCOL_6);
         constitution.cosigning = Some(true);
         constitution.turn_seconds = Some(turn_seconds);
         constitution.lease_seconds = Some(40);
@@ -50,7 +50,7 @@ pub fn leased(turn_seconds: u32) -> Cluster {
 
 #[test]
 fn each_voter_leads_for_five_minutes() {
-    let mut cluster = founded_under(LIFETIMES);
+    let mut cluster = founded_under(PROTOCOL_6);
     let (mut leader, _) = settled(&mut cluster);
     for _ in 0..4 {
         for _ in 0..6 {
@@ -64,7 +64,7 @@ fn each_voter_leads_for_five_minutes() {
 
 #[test]
 fn no_peer_raises_a_view_or_leads_without_votes() {
-    let mut cluster = founded_under(LIFETIMES);
+    let mut cluster = founded_under(PROTOCOL_6);
     let (leader, followers) = settled(&mut cluster);
     let before = cluster.status(followers[0]);
     for (sender, ahead) in [(leader, 1 << 32), (followers[1], 1), (followers[1], 0)] {
@@ -174,10 +174,10 @@ fn turns_begin_although_the_protocol_was_raised_in_a_far_view() {
     let nodes = Vec::from_iter(cluster.nodes());
     for &node in &nodes {
         for peer in others(&cluster, &[node]) {
-            cluster.event(node, Event::PeerProtocol { peer, protocol: LIFETIMES });
+            cluster.event(node, Event::PeerProtocol { peer, protocol: PROTOCOL_6 });
         }
     }
-    propose(&mut cluster, leader, 1, vec![Action::SetProtocol(SetProtocol { number: LIFETIMES })]);
+    propose(&mut cluster, leader, 1, vec![Action::SetProtocol(SetProtocol { number: PROTOCOL_6 })]);
     let founder = founder_of(&cluster);
     let ballot = founder.accept_last(&cluster, leader);
     cluster.run_for(Duration::from_secs(1));
@@ -198,7 +198,7 @@ fn turns_begin_although_the_protocol_was_raised_in_a_far_view() {
 
 #[test]
 fn a_voter_that_has_missed_a_switch_helps_to_elect() {
-    let mut cluster = Cluster::with_constitution(4, |constitution| constitution.protocol = Some(LIFETIMES));
+    let mut cluster = Cluster::with_constitution(4, |constitution| constitution.protocol = Some(PROTOCOL_6));
     for (number, value) in [(1, true), (2, false), (3, true)] {
         let (leader, followers) = settled(&mut cluster);
         cluster.stop(followers[0]);
@@ -213,7 +213,7 @@ fn a_voter_that_has_missed_a_switch_helps_to_elect() {
 
 #[test]
 fn a_new_node_that_only_the_leader_sees_is_not_promoted() {
-    let mut cluster = founded_under(LIFETIMES);
+    let mut cluster = founded_under(PROTOCOL_6);
     let (leader, followers) = settled(&mut cluster);
     let added = NodeId(5);
     let adding = new_node(&mut cluster, added.0);
@@ -260,7 +260,7 @@ fn no_node_can_restart_several_voters_at_once() {
 
 #[test]
 fn one_of_four_voters_stays_until_its_successor_has_joined() {
-    let mut cluster = founded_under(LIFETIMES);
+    let mut cluster = founded_under(PROTOCOL_6);
     let (leader, followers) = settled(&mut cluster);
     let adding = new_node(&mut cluster, 5);
     let (status, text) = body(&decide(&mut cluster, leader, (3, 4), vec![adding.clone(), removal(followers[2])]));
@@ -277,7 +277,7 @@ fn one_of_four_voters_stays_until_its_successor_has_joined() {
 
 #[test]
 fn a_voter_returns_with_a_replaced_key_although_the_leader_falls_silent() {
-    let mut cluster = founded_under(LIFETIMES);
+    let mut cluster = founded_under(PROTOCOL_6);
     let (leader, followers) = settled(&mut cluster);
     cluster.stop(followers[2]);
     let replacing = other_key(&mut cluster, followers[2]);

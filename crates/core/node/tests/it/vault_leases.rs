@@ -6,7 +6,7 @@ use synod_crypto::NodeKey;
 use synod_governance::bounded::{Name, TextBlob};
 use synod_governance::entries::AdapterEntry;
 use synod_governance::gate::{Holding, VaultKey};
-use synod_governance::protocol::{CAUTIOUS_LEASES, LIFETIMES};
+use synod_governance::protocol::{PROTOCOL_6, PROTOCOL_7};
 use synod_governance::{CUSTODY_ADAPTER, Tables, Warning};
 use synod_node::{Event, Role};
 use synod_types::{NodeId, Threshold};
@@ -70,7 +70,7 @@ fn assert_no_restart(cluster: &mut Cluster, leader: NodeId) {
 
 #[test]
 fn the_next_node_restarts_once_the_last_has_all_its_shares() {
-    for protocol in [LIFETIMES, CAUTIOUS_LEASES] {
+    for protocol in [PROTOCOL_6, PROTOCOL_7] {
         let mut cluster = with_vault(4, protocol);
         let (leader, _) = settled(&mut cluster);
         // The leader has not read the vault yet.
@@ -89,7 +89,7 @@ fn the_next_node_restarts_once_the_last_has_all_its_shares() {
 
 #[test]
 fn a_vault_without_a_spare_share_outlives_the_leases() {
-    let mut cluster = with_vault(3, CAUTIOUS_LEASES);
+    let mut cluster = with_vault(3, PROTOCOL_7);
     let (leader, _) = settled(&mut cluster);
     report_to_all(&mut cluster, &[1, 2, 3], Some(&[1, 2, 3]));
     assert_no_restart(&mut cluster, leader);
@@ -97,7 +97,7 @@ fn a_vault_without_a_spare_share_outlives_the_leases() {
 
 #[test]
 fn the_key_of_the_deposit_addresses_is_kept_before_the_first_deposit() {
-    let mut cluster = with_vault(3, CAUTIOUS_LEASES);
+    let mut cluster = with_vault(3, PROTOCOL_7);
     let (leader, _) = settled(&mut cluster);
     let holders = points(&[1, 2, 3]);
     for node in cluster.nodes() {
@@ -110,7 +110,7 @@ fn the_key_of_the_deposit_addresses_is_kept_before_the_first_deposit() {
 
 #[test]
 fn no_lease_ends_whose_node_holds_a_needed_share_of_the_addresses() {
-    let mut cluster = with_vault(5, CAUTIOUS_LEASES);
+    let mut cluster = with_vault(5, PROTOCOL_7);
     let (leader, _) = settled(&mut cluster);
     cluster.stop(NodeId(5));
     cluster.run_until(|cluster| (challenged(cluster, leader) == [NodeId(5)]).then_some(()));
@@ -125,7 +125,7 @@ fn no_lease_ends_whose_node_holds_a_needed_share_of_the_addresses() {
 /// Under protocol 5, followers depose a leader that does not renew its own lease.
 #[test]
 fn a_leader_whose_lease_waits_for_a_repair_is_not_deposed() {
-    let mut cluster = with_vault(4, LIFETIMES - 1);
+    let mut cluster = with_vault(4, PROTOCOL_6 - 1);
     let leader = cluster.run_until_leader();
     cluster.run_idle();
     let view = cluster.status(leader).view;
@@ -136,7 +136,7 @@ fn a_leader_whose_lease_waits_for_a_repair_is_not_deposed() {
 
 #[test]
 fn a_node_that_never_fetches_its_share_loses_its_lease() {
-    let mut cluster = with_vault(5, CAUTIOUS_LEASES);
+    let mut cluster = with_vault(5, PROTOCOL_7);
     let (leader, followers) = settled(&mut cluster);
     assert_eq!(followers[3], NodeId(5));
     cluster.stop(NodeId(5));
@@ -150,7 +150,7 @@ fn a_node_that_never_fetches_its_share_loses_its_lease() {
 
 #[test]
 fn a_leader_cannot_restart_a_node_whose_share_is_needed() {
-    for (protocol, is_vetoed) in [(LIFETIMES, false), (CAUTIOUS_LEASES, true)] {
+    for (protocol, is_vetoed) in [(PROTOCOL_6, false), (PROTOCOL_7, true)] {
         let mut cluster = with_vault(4, protocol);
         let (leader, followers) = settled(&mut cluster);
         // Only the leader believes that node 4 has its share, so it acts like a liar.

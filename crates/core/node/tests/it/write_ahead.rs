@@ -1,6 +1,6 @@
 //! A follower writes a block before it has checked the signatures, but never keeps or acknowledges a wrong one.
 
-use synod_governance::protocol::{LATEST, SHARED_WORK};
+use synod_governance::protocol::{LATEST, PROTOCOL_5};
 use synod_node::{EntryFault, StartError};
 use synod_types::NodeId;
 
@@ -43,7 +43,7 @@ fn the_block_leaves_the_disk_and_counts_for_no_quorum() {
 
 #[test]
 fn under_a_released_protocol_the_block_is_never_written() {
-    let (mut cluster, leader, follower) = falsified_block_in_flight(SHARED_WORK);
+    let (mut cluster, leader, follower) = falsified_block_in_flight(PROTOCOL_5);
     cluster.crash_in_next_append(follower, 1);
     cluster.run_until_down(follower);
     assert_eq!(cluster.log(follower), cluster.log(leader));

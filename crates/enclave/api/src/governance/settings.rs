@@ -14,7 +14,7 @@ use synod_companion::{Objection, Query};
 use synod_governance::bounded::Name;
 use synod_governance::document::{Change, dry_run};
 use synod_governance::entries::{BondRule, SourceEntry};
-use synod_governance::protocol::LIFETIMES;
+use synod_governance::protocol::Feature;
 use synod_governance::statement::{proposal_digest, proposed};
 use synod_governance::{
     Action, ActionReason, BOND_ADAPTER, CUSTODY_ADAPTER, Env, ProposalBody, Read, Reason, Refused, SetAdapter, SetBond,
@@ -118,7 +118,9 @@ fn refused(service: &Service, tables: Tables<'_>, actions: &[Action]) -> Read<Ve
         let reason = match action {
             Action::SetAdapter(action) => reason_against_settings(service, action, protocol),
             Action::SetBond(SetBond { value }) => reason_against_bond_rule(worker, value, tables)?,
-            Action::SettleBitcoin(order) if protocol >= LIFETIMES && worker.find(CUSTODY_ADAPTER).is_some() => {
+            Action::SettleBitcoin(order)
+                if Feature::BitcoinRevision2.is_in(protocol) && worker.find(CUSTODY_ADAPTER).is_some() =>
+            {
                 orders.push(order.clone());
                 ask(worker, CustodyQuery::Settlement(orders.clone()).into())
                     .map(|why| Reason::SettlementRefused { why })
@@ -151,7 +153,7 @@ fn reason_against_settings(service: &Service, action: &SetAdapter, protocol: u32
     if worker.find(name.as_str()).is_none() {
         // If only some nodes have the adapter, the gate names one of the others.
         let is_in_a_program = service.node.inventory().copies.values().any(|node| node.adapters.contains(name));
-        if protocol < LIFETIMES || !is_in_a_program {
+        if !Feature::AddedAdapters.is_in(protocol) || !is_in_a_program {
             return Some(Reason::NoSuchAdapter { name: name.clone() });
         }
     }

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_companion::payloads::{PayloadIds, PayloadQuery, read_subset};
-use synod_governance::{Tables, protocol};
+use synod_governance::Tables;
+use synod_governance::protocol::Feature;
 use synod_peers::Peer;
 use synod_types::{ActorId, NodeId, Seqno};
 use tokio::task::JoinSet;
@@ -37,7 +38,7 @@ impl Payloads {
         if peer == self.network.own {
             return self.erase_here(actor, seqno).await;
         }
-        if self.protocol() < protocol::LIFETIMES {
+        if !Feature::PayloadErasure.is_in(self.protocol()) {
             return false;
         }
         if !self.network.peers.is_connected(peer.node) {

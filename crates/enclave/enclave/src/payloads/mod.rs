@@ -22,6 +22,7 @@ use synod_api::{PayloadErasure, PayloadStore, PayloadWrite, Service};
 use synod_companion::payloads::{PayloadQuery, Record, Refusal, read_record};
 use synod_crypto::sha256;
 use synod_governance::Tables;
+use synod_governance::protocol;
 use synod_jail::QueryFailed;
 use synod_peers::{Peer, PeerNetwork};
 use synod_transport::{Lock, Quota, TaskThread};
@@ -116,7 +117,7 @@ impl Payloads {
         record: Record,
         content: Bytes,
     ) -> Result<(), Refusal> {
-        if self.service.protocol() < self.protocol_min {
+        if !protocol::includes(self.service.protocol(), self.protocol_min) {
             return Err(Refusal::PayloadsNotSupported);
         }
         let written = self.on_disk(actor, move |payloads| payloads.store.write(id, &record, &content)).await;

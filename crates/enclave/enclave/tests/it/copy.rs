@@ -10,7 +10,7 @@ use synod_enclave::{
     CopyTarget, LockedNode, OlderRecords, Provision, ProvisionError, Setup, SnapshotSettings, StoredLedger,
     StoredSnapshots,
 };
-use synod_governance::protocol::{LIFETIMES, SHARED_WORK};
+use synod_governance::protocol::{PROTOCOL_5, PROTOCOL_6};
 use synod_governance::{Action, RemoveNode, SetCosigning};
 use synod_ledger::{BlockHeader, BlockKind, Moment, PublicChange, SealedBlock, Sealer, check_genesis, open_admin};
 use synod_types::boundary::{Append, EntryKind, Listener, LogRecord, SealedFiles};
@@ -176,7 +176,7 @@ async fn write_until_copied(
 
 #[tokio::test]
 async fn cosigning_ends_the_copies_of_earlier_snapshots() {
-    let network = Network::with_actors(2, |genesis| genesis.constitution.protocol = Some(SHARED_WORK));
+    let network = Network::with_actors(2, |genesis| genesis.constitution.protocol = Some(PROTOCOL_5));
     let served = Arc::new(Mutex::new(vec![network.genesis.clone()]));
     let (host, _other) = start_two(&network, &served);
     timeout(SOON, write_until_copied(&network, &host, &served)).await.unwrap();
@@ -191,7 +191,7 @@ async fn cosigning_ends_the_copies_of_earlier_snapshots() {
 #[tokio::test]
 async fn a_copy_that_only_its_sender_confirms_is_discarded() {
     let network = Network::with_actors(2, |genesis| {
-        genesis.constitution.protocol = Some(LIFETIMES);
+        genesis.constitution.protocol = Some(PROTOCOL_6);
         genesis.constitution.cosigning = Some(true);
     });
     let served = Arc::new(Mutex::new(vec![network.genesis.clone()]));

@@ -9,6 +9,7 @@ use synod_companion::CompanionKit;
 use synod_kv::{ReadBudget, State};
 use synod_lsm::Latest;
 use synod_types::limits::is_near_state_quota;
+use synod_types::protocol;
 use synod_types::{Encode, Encoder};
 use synod_worker::feed::{Page, Subscriber};
 use synod_worker::{
@@ -85,7 +86,7 @@ impl Sources {
             return Objection(Some("the program of this node lacks the adapter: upgrade all nodes first".into()));
         }
         Objection(match self.reader.protocol_needed(name, settings) {
-            needed if needed > protocol => {
+            needed if !protocol::includes(protocol, needed) => {
                 Some(format!("they need protocol {needed}: upgrade all nodes, and raise it first with set_protocol"))
             }
             _ => self.reader.try_settings(name, settings).err().map(|refused| refused.reason),

@@ -3,7 +3,7 @@
 use synod_governance::Action;
 use synod_governance::bounded::{Name, TextBlob};
 use synod_governance::entries::AdapterEntry;
-use synod_governance::protocol::LIFETIMES;
+use synod_governance::protocol::PROTOCOL_6;
 
 use super::operation::Operation;
 use super::operator::{Operator, Outcome};
@@ -17,7 +17,7 @@ impl Operator<'_> {
     pub async fn add_adapter(&self, operation: Operation) -> Checked<Outcome> {
         let Some(name) = operation.select(&lacking(&self.task.world())) else { return Ok(Outcome::Skipped) };
         let outcome = self.decide(vec![self.set_adapter(name)?]).await?;
-        if self.task.world().tables().protocol().expect(READABLE) < LIFETIMES {
+        if self.task.world().tables().protocol().expect(READABLE) < PROTOCOL_6 {
             return match outcome {
                 Outcome::Skipped => Ok(Outcome::Done),
                 Outcome::Done => violated("a released protocol keeps its rules", format!("members have added {name}")),
@@ -36,7 +36,7 @@ impl Operator<'_> {
             operators.push(party.user(self.task)?.actor.id);
         }
         // Below protocol 6, the proposal must be refused for its adapter, and not for its settings.
-        let protocol = LIFETIMES.max(self.task.world().tables().protocol().expect(READABLE));
+        let protocol = PROTOCOL_6.max(self.task.world().tables().protocol().expect(READABLE));
         let settings = TextBlob::new(settings(name, protocol, &operators).into_bytes()).expect("they are short");
         Ok(Action::SetAdapter(AdapterEntry { name: Name::new(name).expect("a name"), settings }))
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use synod_crypto::NodeKey;
 use synod_governance::bounded::{Blob, Name};
 use synod_governance::entries::Address;
-use synod_governance::protocol::LIFETIMES;
+use synod_governance::protocol::PROTOCOL_6;
 use synod_governance::{Action, AddNode, NodeEntry, NodeRole, RemoveNode, ReplaceNode};
 use synod_node::Role;
 use synod_types::{ActorId, NodeId};
@@ -150,7 +150,7 @@ impl Operator<'_> {
             return Ok(Outcome::Skipped);
         }
         // Under an earlier protocol, nodes must do what the last release does, and nothing guards the last copy.
-        if self.task.world().tables().protocol().expect(READABLE) < LIFETIMES {
+        if self.task.world().tables().protocol().expect(READABLE) < PROTOCOL_6 {
             self.pause_applications().await;
             self.give_up_payloads(nodes);
         }

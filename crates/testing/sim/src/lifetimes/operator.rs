@@ -2,7 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 
-use synod_governance::protocol::{LATEST, LIFETIMES};
+use synod_governance::protocol::{LATEST, PROTOCOL_6};
 use synod_governance::{Action, RotateServiceIdentity, SetCosigning, SetLease, SetSignedRequests};
 use synod_types::NodeId;
 
@@ -213,7 +213,7 @@ impl<'t> Operator<'t> {
     /// With an odd pick, members stop at protocol 6 on their way. The changelog asks them to vote for `unique_ids` afterwards.
     async fn raise_protocol(&self, operation: Operation) -> Checked<Outcome> {
         let in_force = self.task.world().tables().protocol().expect(READABLE);
-        let target = if in_force < LIFETIMES && operation.pick % 2 == 1 { LIFETIMES } else { LATEST };
+        let target = if in_force < PROTOCOL_6 && operation.pick % 2 == 1 { PROTOCOL_6 } else { LATEST };
         let steps = protocol_steps(self.task.world().tables(), target);
         self.decide_or_fail(steps).await?;
         if has_adapter(&self.task.world(), synod_payloads::NAME) {

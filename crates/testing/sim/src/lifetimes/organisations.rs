@@ -2,7 +2,7 @@
 
 use synod_governance::bounded::{Blob, Name};
 use synod_governance::entries::CertificateDer;
-use synod_governance::protocol::LIFETIMES;
+use synod_governance::protocol::PROTOCOL_6;
 use synod_governance::{Action, AddActor, Pins, RemoveActor, RemoveNode, ReplaceActor, Role, SetShareKey};
 
 use super::operation::Operation;
@@ -77,7 +77,7 @@ impl Operator<'_> {
         self.decide_or_fail(vec![action]).await?;
         let mut successor = number;
         // Under an earlier protocol, nodes must do what the last release does. The successor is another actor, and inherits no data.
-        if self.task.world().tables().protocol().expect(READABLE) < LIFETIMES {
+        if self.task.world().tables().protocol().expect(READABLE) < PROTOCOL_6 {
             successor = self.newest_number();
             self.give_up_payloads(&nodes);
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use synod_crypto::{AuditorKeys, LedgerKeys};
 use synod_governance::bounded::List;
-use synod_governance::protocol::LIFETIMES;
+use synod_governance::protocol::PROTOCOL_6;
 use synod_governance::{Action, NodeRole, RecoveryBody, RotateServiceIdentity, Tables};
 use synod_kv::State;
 use synod_node::{Audit, Config, KeyRecords, Recovered, Start};
@@ -98,7 +98,7 @@ impl Operator<'_> {
         }
         let mut nodes = tables.nodes().expect(READABLE);
         // Under an earlier protocol, a suspension takes its owner's share, as in the last release.
-        if tables.protocol().expect(READABLE) < LIFETIMES {
+        if tables.protocol().expect(READABLE) < PROTOCOL_6 {
             nodes.retain(|_, entry| !entry.is_suspended());
         }
         let owners = BTreeSet::from_iter(nodes.values().map(|entry| entry.owner)).len();
@@ -163,7 +163,7 @@ impl Operator<'_> {
         let kept = records.len();
         self.lost.extend(self.shared.records.replace(records).split_off(kept));
         // Under an earlier protocol, the ID of a payload is its seqno, which the recovered network uses again.
-        if Tables::new(&tables).protocol().expect(READABLE) < LIFETIMES {
+        if Tables::new(&tables).protocol().expect(READABLE) < PROTOCOL_6 {
             self.lost.retain(|record| !matches!(record.place, Place::Payload { .. }));
         }
         self.shared.parties.replace(parties);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use synod_governance::protocol::LIFETIMES;
+use synod_governance::protocol::PROTOCOL_6;
 use synod_governance::{Action, RemoveNode, ReplaceNode, SetCosigning};
 use synod_types::NodeId;
 
@@ -66,7 +66,7 @@ impl Change {
         match code {
             "CustodyNeedsCosigning" if self.adapter.as_deref() == Some(synod_bitcoin::NAME) => !is_cosigned(world),
             "CustodyNeedsCosigning" => self.cosigning == Some(false) && has_adapter(world, synod_bitcoin::NAME),
-            "NoSuchAdapter" => self.adapter.is_some() && world.tables().protocol().expect(READABLE) < LIFETIMES,
+            "NoSuchAdapter" => self.adapter.is_some() && world.tables().protocol().expect(READABLE) < PROTOCOL_6,
             "NoVoter" | "NodeCount" => remaining.is_empty(),
             "TooFewNodesStay" => {
                 2 * unchanged.len() <= remaining.len() || 2 * unchanged.len() <= before.len() && before.len() > 2

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use synod_governance::bounded::{Blob, List, Note};
-use synod_governance::protocol::LIFETIMES;
+use synod_governance::protocol::PROTOCOL_6;
 use synod_governance::statement::proposal_digest;
 use synod_governance::{AcceptLoss, Action, BallotBody, Choice, Loss, ProposalBody, Request, Status, Tables};
 use synod_worker::Reply;
@@ -95,7 +95,7 @@ impl Operator<'_> {
 
     /// These actions, and members' consent to lose the payloads that only the removed nodes have.
     pub fn accepting_lost_payloads(&self, mut actions: Vec<Action>) -> Vec<Action> {
-        if self.task.world().tables().protocol().expect(READABLE) >= LIFETIMES {
+        if self.task.world().tables().protocol().expect(READABLE) >= PROTOCOL_6 {
             actions.push(Action::AcceptLoss(AcceptLoss { loss: Loss::Payloads }));
         }
         actions
@@ -106,7 +106,7 @@ fn loses_its_id(member: &Party, actions: &[Action], tables: Tables<'_>) -> bool 
     let has_id = |id| member.actor_under(tables).is_some_and(|actor| actor.id == id);
     actions.iter().any(|action| match action {
         Action::RemoveMember(remove) => has_id(remove.id),
-        Action::ReplaceMember(replace) => tables.protocol().expect(READABLE) < LIFETIMES && has_id(replace.id),
+        Action::ReplaceMember(replace) => tables.protocol().expect(READABLE) < PROTOCOL_6 && has_id(replace.id),
         _ => false,
     })
 }

@@ -9,6 +9,7 @@ use synod_crypto::random_bytes;
 use synod_describe::pasted_keys::{PublishedIds, check_actions};
 use synod_describe::{evidence, proposal as show, settings_diff, succession};
 use synod_governance::bounded::{Blob, List, Note};
+use synod_governance::protocol;
 use synod_governance::{Action, ProposalBody, Refused, Request, SetProtocol, WithdrawalBody};
 use synod_types::Digest;
 
@@ -93,7 +94,7 @@ async fn body(session: &Session, path: &Path, terms: &ProposalTerms, signer: &Si
 async fn check_protocol(session: &Session, actions: &[Action]) -> Result<(), Failure> {
     let Some(number) = SetProtocol::requested(actions) else { return Ok(()) };
     match session.governance.client().protocol().await?.known_by_all {
-        known if number > known => {
+        known if !protocol::includes(known, number) => {
             let refused = Refused::ProtocolUnknown { number, known };
             Err(Failure::new(format!("{refused} ({})", refused.code()), refused.hint()))
         }

@@ -3,17 +3,22 @@
 use std::collections::BTreeMap;
 
 use synod_client::NodeProtocol;
+use synod_governance::protocol;
 
 /// The protocol in force, and what the nodes know that have responded.
 pub fn text(nodes: impl Iterator<Item = (u64, Option<NodeProtocol>)>) -> String {
     let reports: Vec<_> = nodes.filter_map(|(id, report)| Some((id, report?))).collect();
-    let Some(in_force) = reports.iter().map(|(_, report)| report.in_force).max() else { return String::new() };
+    let Some(in_force) = reports.iter().map(|(_, report)| report.in_force).reduce(protocol::highest) else {
+        return String::new();
+    };
     let mut by_known = BTreeMap::<u32, Vec<String>>::new();
     reports.iter().for_each(|(id, report)| by_known.entry(report.known).or_default().push(id.to_string()));
     let known: Vec<_> =
         by_known.iter().map(|(known, ids)| format!("up to {known} known by node {}", ids.join(", "))).collect();
-    let next = match reports.iter().map(|(_, report)| report.known_by_all).min() {
-        Some(of_all) if of_all > in_force => format!("; members can raise it to {of_all} with the action set_protocol"),
+    let next = match reports.iter().map(|(_, report)| report.known_by_all).reduce(protocol::common) {
+        Some(of_all) if protocol::is_raise(in_force, of_all) => {
+            format!("; members can raise it to {of_all} with the action set_protocol")
+        }
         _ => String::new(),
     };
     format!("\nprotocol {in_force} is in force; {}{next}\n", known.join("; "))

@@ -1,0 +1,151 @@
+//! Checks that only the table of features compares protocol numbers.
+//!
+//! The check knows no types. It recognises a protocol number by its name, and relies on the spaces that rustfmt puts around operators.
+
+use std::collections::BTreeSet;
+
+use crate::repository;
+use crate::sources::visit_production_code;
+use crate::tokens::{self, Token, is_in_word, starts_with};
+
+/// The module with the table.
+const TABLE: &str = "crates/base/types/src/protocol.rs";
+
+/// The names of the variables, fields, methods and constants that hold a protocol number.
+const NAMES: &[&str] = &[
+    "protocol",
+    "protocol_number",
+    "protocol_needed",
+    "protocol_min",
+    "protocol_of_all",
+    "common_protocol",
+    "known_by_all",
+    "reported_by_all",
+    "in_force",
+    "FIRST",
+    "LATEST",
+];
+
+/// The methods that compare their receiver with their argument.
+const METHODS: &[&str] = &["max", "min", "clamp", "cmp", "partial_cmp", "eq", "ne", "lt", "le", "gt", "ge"];
+
+#[test]
+fn only_the_table_compares_protocol_numbers() {
+    let mut found = Vec::new();
+    visit_production_code("crates", |file, tokens| {
+        if file != TABLE && !file.starts_with("crates/testing/") {
+            let lines = comparisons(&repository::read(file), tokens);
+            found.extend(lines.iter().map(|line| format!("{file}:{line}")));
+        }
+    });
+    assert!(found.is_empty(), "ask for a Feature, or use a function of {TABLE}:\n{}", found.join("\n"));
+}
+
+/// The lines of `source` that compare a protocol number, or name a numbered protocol.
+fn comparisons(source: &str, tokens: &[Token<'_>]) -> BTreeSet<usize> {
+    let mut found = BTreeSet::new();
+    if !tokens.iter().any(|token| token.text.to_lowercase().contains("protocol")) {
+        return found;
+    }
+    let lines: Vec<_> = source.lines().collect();
+    for (index, token) in tokens.iter().enumerate() {
+        let is_numbered = token.text.strip_prefix("PROTOCOL_").is_some_and(|rest| rest.parse::<u32>().is_ok());
+        // The enums with this name select HTTP versions and the gateway's interfaces.
+        let is_number = NAMES.contains(&token.text) && !lines[token.line - 1].contains(" Protocol::");
+        if is_numbered || (is_number && is_compared(&lines, &tokens[..index], &tokens[index + 1..])) {
+            found.insert(token.line);
+        }
+    }
+    found
+}
+
+/// Whether the name between `before` and `after` ends an operand of a comparison, a range or a match on numbers.
+fn is_compared(lines: &[&str], before: &[Token<'_>], after: &[Token<'_>]) -> bool {
+    let is_constant_of_type = matches!(before, [.., owner, last] if last.text == "::" && owner.text != "protocol");
+    if is_constant_of_type {
+        return false;
+    }
+    // Angle brackets have no space on their left.
+    let is_operator = |token: &Token<'_>| {
+        [" < ", " <= ", " > ", " >= "]
+            .iter()
+            .any(|spaced| spaced.contains(token.text) && lines[token.line - 1].contains(spaced))
+    };
+    let is_literal = |text: &str| text.parse::<u32>().is_ok();
+    let before = without_receiver(before);
+    let after = without_call(after);
+    let left: Vec<_> = before[before.len().saturating_sub(3)..].iter().map(|token| token.text).collect();
+    let right: Vec<_> = after.iter().take(3).map(|token| token.text).collect();
+    match (&left[..], &right[..]) {
+        (_, ["=" | "!", "=", ..] | [".", ".", ..]) => true,
+        (_, ["<" | ">", ..]) => is_operator(&after[0]),
+        (_, [".", method, ..]) => METHODS.contains(method),
+        (_, ["::", ..]) | ([.., "=" | "-", ">"], _) => false,
+        ([.., "match"] | ["matches", "!", "("], [_, pattern, ..]) => is_literal(pattern) || *pattern == ".",
+        ([.., "=" | "!" | ".", "="] | [.., ".", "."], _) => true,
+        ([.., "<" | ">"], _) => is_operator(&before[before.len() - 1]),
+        ([.., "<" | ">", "="], _) => is_operator(&before[before.len() - 2]),
+        ([".", method, "("], _) => METHODS.contains(method) || *method == "contains",
+        _ => false,
+    }
+}
+
+/// `tokens` without the path or the chain of calls at their end, such as `&work.tables().`.
+fn without_receiver<'a>(mut tokens: &'a [Token<'a>]) -> &'a [Token<'a>] {
+    let mut depth = 0;
+    let mut expects_name = false;
+    while let [rest @ .., previous, last] = tokens {
+        match last.text {
+            ")" if expects_name => depth += 1,
+            "(" if depth > 0 => depth -= 1,
+            _ if depth > 0 => {}
+            "." | "::" if previous.text != "." => expects_name = true,
+            "?" | "*" => {}
+            "&" if previous.text != "&" => {}
+            "(" if previous.text == "Some" => expects_name = true,
+            word if expects_name && word.starts_with(is_in_word) => expects_name = false,
+            _ => break,
+        }
+        tokens = &tokens[..=rest.len()];
+    }
+    tokens
+}
+
+/// `tokens` without the arguments and the question mark at their start.
+fn without_call<'a>(mut tokens: &'a [Token<'a>]) -> &'a [Token<'a>] {
+    let mut depth = 0;
+    while depth > 0 || starts_with(tokens, &["("]) || starts_with(tokens, &["?"]) {
+        match tokens[0].text {
+            "(" => depth += 1,
+            ")" => depth -= 1,
+            _ => {}
+        }
+        tokens = &tokens[1..];
+    }
+    tokens
+}
+
+#[test]
+fn every_form_of_comparison_is_found() {
+    for (source, is_found) in [
+        ("if tables.protocol()? < 6 {}", true),
+        ("if 6 <= Tables(tx).protocol()? {}", true),
+        ("if number > protocol::LATEST {}", true),
+        ("if number != Some(protocol::FIRST) {}", true),
+        ("if number >= Feature::Turns.protocol() {}", true),
+        ("channels.protocol(peer) == Some(3)", true),
+        ("(5..=6).contains(&protocol)", true),
+        ("for number in 2..=protocol::LATEST {}", true),
+        ("match self.protocol { ..6 => a, _ => b }", true),
+        ("matches!(mode.protocol(), 5 | 6)", true),
+        ("rules.protocol_number().max(6)", true),
+        ("protocol::includes(number, PROTOCOL_6)", true),
+        ("if Feature::Turns.is_in(protocol) && count > 3 {}", false),
+        ("match kind { A => protocol::FIRST }", false),
+        ("let number: Option<u32> = self.protocol;", false),
+        ("protocol == Protocol::Http2", false),
+        ("#[cfg(test)] fn old() -> bool { protocol < 6 }", false),
+    ] {
+        assert_eq!(!comparisons(source, &tokens::of_production_code(source)).is_empty(), is_found, "{source}");
+    }
+}
