@@ -62,7 +62,7 @@ impl SourceOptions {
         if self.content_type.as_ref().is_some_and(|content_type| !is_content_type(content_type)) {
             return Some("its content_type must be a media type, such as \"text/xml; charset=utf-8\"");
         }
-        let is_multipart = |content_type| media_type(content_type).eq_ignore_ascii_case("multipart/form-data");
+        let is_multipart = |content_type| media_type(content_type).to_ascii_lowercase().starts_with("multipart/");
         let has_secret_parameter = secrets.iter().any(|secret| matches!(secret.purpose, Purpose::Query(_)));
         if has_secret_parameter && self.content_type.as_ref().is_some_and(is_multipart) {
             return Some(
@@ -132,7 +132,7 @@ impl Decode for PlainHeaders {
 }
 
 /// How the names of secret headers end, without hyphens. A warning would come too late, because the ledger keeps each proposal.
-const NAMES_OF_SECRETS: [&str; 9] = [
+const NAMES_OF_SECRETS: [&str; 11] = [
     "authorization",
     "cookie",
     "password",
@@ -140,8 +140,10 @@ const NAMES_OF_SECRETS: [&str; 9] = [
     "secretkey",
     "apikey",
     "subscriptionkey",
-    "accesstoken",
-    "authtoken",
+    "accesskey",
+    "authkey",
+    "functionskey",
+    "token",
 ];
 
 /// `name` is in lower case. The value is from a [`Name`], and so has no line break.

@@ -61,7 +61,8 @@ impl Sources {
         let mut retry_after = http::retry_after(&response, calendar.now());
         match &bearer {
             Some(bearer) if status == 401 => retry_after = retry_after.max(Some(bearer.note_refusal())),
-            Some(bearer) if status < 300 => bearer.note_success(fetch.was_unauthorized),
+            // A declined payment has passed the login too.
+            Some(bearer) if !matches!(status, 403 | 429 | 500..) => bearer.note_success(fetch.was_unauthorized),
             _ => {}
         }
         let has_echo = |text: &[u8]| {

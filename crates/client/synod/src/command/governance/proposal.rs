@@ -65,7 +65,9 @@ async fn submit(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
 async fn prepare(args: ProposalPrepareArgs) -> Result<(), Failure> {
     let session = Session::open(&args.network)?;
     let signer = session.signer(args.out.signer.as_deref()).await?;
-    prepared::write(&args.out.out, &signer.unsigned(&body(&session, &args.file, &args.terms, &signer).await?)?)
+    let body = body(&session, &args.file, &args.terms, &signer).await?;
+    warn_of_sources(&signer.constitution, &body.actions);
+    prepared::write(&args.out.out, &signer.unsigned(&body)?)
 }
 
 async fn body(session: &Session, path: &Path, terms: &ProposalTerms, signer: &Signer) -> Result<ProposalBody, Failure> {
