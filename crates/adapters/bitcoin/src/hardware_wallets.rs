@@ -128,7 +128,7 @@ impl fmt::Display for KeyFlaw {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::OriginMissing => f.write_str(
-                "the origin is missing, so a hardware wallet cannot recognise its key; write [FINGERPRINT/PATH] before the key",
+                "the origin is missing, so a hardware wallet cannot recognise its key; write fingerprint and path before the key, as in [d34db33f/48h/0h/0h/3h]",
             ),
             Self::OriginTooLong => write!(
                 f,

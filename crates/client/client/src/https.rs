@@ -101,7 +101,14 @@ pub async fn get_with_headers(url: Uri) -> Result<Response<Bytes>, String> {
 /// # Errors
 /// As [`get`].
 pub async fn get_signed_document(url: Uri) -> Result<Response<Bytes>, String> {
-    let tls = pinned::config(rustls_native_certs::load_native_certs().certs);
+    let trusted = rustls_native_certs::load_native_certs();
+    if let Some(error) = trusted.errors.first()
+        && trusted.certs.is_empty()
+        && url.scheme_str() == Some("https")
+    {
+        return Err(format!("the trusted certificates cannot be read: {error}"));
+    }
+    let tls = pinned::config(trusted.certs);
     fetch(&Client::with_config(&url, &tls)?, url).await
 }
 
