@@ -56,6 +56,8 @@ pub struct Validation {
     kept: VecDeque<Kept>,
     /// The size of the blocks since the last one.
     grown: usize,
+    /// What the blocks since the oldest kept state had to meet, by the first block to which each entry applies.
+    required: BTreeMap<LogIndex, Requirements>,
 }
 
 /// A state that the worker keeps.
@@ -184,26 +186,27 @@ impl Validation {
         let Some(base) = self.kept.iter().copied().chain([committed]).rfind(|kept| kept.next <= header.index) else {
             return;
         };
-        // Older tables are gone.
-        let required = match cx.log().chain.at(header.index) {
-            Some(position) => Some(requirements(position)),
-            // A node may have begun to co-sign since the block, which changes no table.
-            None if cx.log().governed.0.seqno < header.first_seqno => {
-                Some(Requirements { cosigners: None, ..requirements(cx.log().chain.committed()) })
-            }
-            None => None,
-        };
+        // A check without the block's tables would miss a forged request, and so refute a true accuser.
+        let Some(required) = self.requirements_of(cx, header.index) else { return };
         let step = |index| {
             Some(Step {
                 record: cx.record_at(index)?,
                 content: None,
                 is_checked: index == header.index,
-                required: required.clone(),
+                required: Some(required.clone()),
             })
         };
         if let Some(steps) = (base.next.0..=header.index.0).map(LogIndex).map(step).collect() {
             self.is_confirming = true;
             reexecute(cx, Purpose::Confirm { accuser }, base.seqno, steps);
+        }
+    }
+
+    /// What the block at `index` had to meet, if this node still knows that.
+    fn requirements_of(&self, cx: &Context, index: LogIndex) -> Option<Requirements> {
+        match cx.log().chain.at(index) {
+            Some(position) => Some(requirements(position)),
+            None => self.required.range(..=index).next_back().map(|(_, required)| required.clone()),
         }
     }
 
@@ -248,6 +251,7 @@ impl Validation {
     /// Has the worker keep its state before the committed block `position`, if that is due.
     pub fn keep_state(&mut self, cx: &mut Context, position: &Position) {
         if !cx.governance().has_checkers() {
+            self.required.clear();
             return;
         }
         let time = position.tip.time;
@@ -261,7 +265,15 @@ impl Validation {
                 time,
             });
             self.grown = 0;
+            self.required = self.required.split_off(&self.kept[0].next);
+            self.required.insert(position.record.index, requirements(position));
             cx.emit(Action::Worker(ToWorker::Keep));
+        }
+        let last = self.required.values().next_back();
+        if position.events.is_some()
+            || last.is_none_or(|last| last.cosigners.as_ref() != position.certification.cosigners())
+        {
+            self.required.insert(position.record.index, requirements(position));
         }
         self.grown += position.record.payload.len();
     }

@@ -101,3 +101,32 @@ fn a_released_protocol_takes_only_batches_of_one() {
     assert_eq!(send(&mut cluster, follower, &pair), [Some(Refusal::SignatureInvalid); 2]);
     assert_eq!(send(&mut cluster, follower, &single), [None]);
 }
+
+#[cfg(feature = "adversary")]
+#[test]
+fn a_forged_request_is_proven_although_members_have_voted_since() {
+    use synod_governance::{Action, AddNode, NodeRole, SetLease, Tables};
+
+    use crate::membership::{decided, new_node};
+
+    let mut cluster = Cluster::with_constitution(3, |constitution| {
+        constitution.protocol = Some(LATEST);
+        constitution.signed_requests = Some(true);
+    });
+    let liar = cluster.run_until_leader();
+    let voter = others(&cluster, &[liar])[0];
+    let validator = NodeId(4);
+    let Action::AddNode(node) = new_node(&mut cluster, validator.0) else { unreachable!("it adds a node") };
+    decided(&mut cluster, liar, 10, vec![Action::AddNode(AddNode { role: NodeRole::Validator, ..node })]);
+    cluster.start(validator);
+    cluster.run_idle();
+
+    cluster.partition(&[validator], &[1, 2, 3].map(NodeId));
+    cluster.event(liar, Event::Lie(synod_node::Lie::ForgeCall));
+    cluster.event(liar, Event::Requests(batch(&cluster, 2)));
+    cluster.run_until(|cluster| cluster.read(voter, 0));
+    crate::organisation::propose(&mut cluster, liar, 50, vec![Action::SetLease(SetLease { seconds: Some(86_400) })]);
+    cluster.run_idle();
+    cluster.heal();
+    cluster.run_until(|cluster| Tables::new(&cluster.tables(voter)).convictions().unwrap().pop());
+}
