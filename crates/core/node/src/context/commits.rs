@@ -13,7 +13,9 @@ use crate::log::chain::Position;
 impl Context {
     /// Commits the next entry in the chain, and returns it for the other steps of its commit.
     pub fn commit_next(&mut self) -> Position {
-        self.log.chain.commit_next()
+        let position = self.log.chain.commit_next();
+        self.routes.note_committed(position.record.payload.len());
+        position
     }
 
     /// Notes the shares of keys in a committed block, and reports the keys if it begins an epoch.

@@ -52,6 +52,8 @@ enum Traffic {
     Control,
     /// The other lanes.
     Writes,
+    /// What a relay passes on in the leader's name. A liar can invent or repeat that, so this budget grows only with the committed blocks.
+    Blocks,
 }
 
 impl Traffic {
@@ -65,6 +67,16 @@ impl Traffic {
 }
 
 impl Routes {
+    /// Lets relays pass on a committed entry of this size twice: the leader may have had to repeat it.
+    pub(super) fn note_committed(&mut self, bytes: usize) {
+        for ((_, traffic), spent_until) in &mut self.spent_until {
+            if *traffic == Traffic::Blocks {
+                let refund = 2 * cost_of(bytes + Relayed::OVERHEAD_BYTES);
+                *spent_until = Time(0).after(spent_until.since(Time(0)).saturating_sub(refund));
+            }
+        }
+    }
+
     /// Stops using the proxy of `peer`. A leader then looks for another one.
     pub(super) fn forget_proxy(&mut self, peer: NodeId) {
         self.proxies.remove(&peer);
@@ -161,20 +173,19 @@ impl Context {
         }
         // Only the trees of large networks have relays below relays.
         let is_deep = self.log.chain.last().tip.signers.keys().nodes.len() > 1 + FANOUT + FANOUT * FANOUT;
-        if is_deep && !self.leads() && leader == Some(*origin) && *lane == Lane::Bulk {
-            return true;
-        }
-        // A proxy is a single hop. Over two, a liar could use up the budget of the first.
-        if *origin != sender {
+        let (traffic, copies, burst) = if is_deep && !self.leads() && leader == Some(*origin) && *lane == Lane::Bulk {
+            (Traffic::Blocks, 1, cost_of(PEER_MESSAGE_BYTES_MAX))
+        } else if *origin == sender {
+            (Traffic::of(*lane, message), branches(&hops[1..]).count(), RELAY_BURST)
+        } else {
+            // A proxy is a single hop. Over two, a liar could use up the budget of the first.
+            return false;
+        };
+        let spent_until = self.routes.spent_until.entry((sender, traffic)).or_default();
+        if *spent_until > now.after(burst) {
             return false;
         }
-        let spent_until = self.routes.spent_until.entry((sender, Traffic::of(*lane, message))).or_default();
-        if *spent_until > now.after(RELAY_BURST) {
-            return false;
-        }
-        let bytes = branches(&hops[1..]).count() * message.len() + size_of_val(&hops[..]);
-        *spent_until =
-            now.max(*spent_until).after(Duration::from_micros(bytes as u64 * 1_000_000 / RELAYED_BYTES_PER_SECOND_MAX));
+        *spent_until = now.max(*spent_until).after(cost_of(copies * message.len() + size_of_val(&hops[..])));
         true
     }
 
@@ -211,6 +222,11 @@ impl Context {
     fn leads(&self) -> bool {
         matches!(&self.engine, Engine::Running(consensus) if consensus.leader() == Some(self.id))
     }
+}
+
+/// The time in which a budget grows by so many bytes.
+const fn cost_of(bytes: usize) -> Duration {
+    Duration::from_micros(bytes as u64 * 1_000_000 / RELAYED_BYTES_PER_SECOND_MAX)
 }
 
 /// Both ends have the same key, so a tag covers the direction.

@@ -11,7 +11,7 @@ use synod_types::boundary::FreeSpace;
 use synod_types::{AdapterId, Digest, Encode, Encoder, NodeId};
 
 use crate::cosigning::{founded_under, replace};
-use crate::harness::put;
+use crate::harness::{Cluster, put};
 use crate::membership::{decided, removal};
 use crate::organisation::{body, founder_of, propose};
 use crate::turns::{check_running, settled};
@@ -63,6 +63,34 @@ fn a_follower_cannot_fill_the_links_between_other_voters() {
         let sent = cluster.sent_bytes[&leader];
         assert!((500_000..700_000).contains(&sent), "{sent}");
     }
+}
+
+#[test]
+fn a_relay_passes_on_little_more_than_the_committed_blocks() {
+    let mut cluster = Cluster::with_constitution(22, |constitution| {
+        constitution.protocol = Some(PROTOCOL_6);
+        constitution.cosigning = Some(true);
+    });
+    let (leader, followers) = settled(&mut cluster);
+    let [liar, relay, victim, ..] = followers[..] else { unreachable!("there are 21") };
+    let mut message = Encoder::default();
+    ((18u8, leader), 2u8).encode(&mut message);
+    message.list(&[((relay, 1u8), false), ((victim, 0), false)]);
+    message.raw(&vec![0; 1 << 20]);
+    let message = message.finish();
+    let mebibytes_relayed = |cluster: &mut Cluster| {
+        cluster.sent_bytes.clear();
+        (0..50).for_each(|_| cluster.deliver_message(relay, liar, message.clone()));
+        cluster.run_for(Duration::from_millis(200));
+        cluster.sent_bytes[&relay] >> 20
+    };
+    assert_eq!(mebibytes_relayed(&mut cluster), 33);
+
+    let calls = vec![put(1, "padded"), Bytes::from(vec![0xff; 2 << 20])];
+    cluster.event(leader, Event::Requests(vec![ClientRequest { calls, ..cluster.write_of(1_000, Bytes::new()) }]));
+    cluster.answer(1_000).unwrap();
+    cluster.run_idle();
+    assert!((4..=6).contains(&mebibytes_relayed(&mut cluster)));
 }
 
 #[test]
