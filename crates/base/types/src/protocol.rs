@@ -153,6 +153,8 @@ features! {
         CautiousLeases,
         /// Voters co-sign no block whose time is so far ahead that signatures would look expired.
         CloseTimes,
+        /// The vote record stores what each leader has used of the disk's reserve.
+        StoredReserveUse,
         /// Forwarded requests have an expiry, which the leader checks.
         RequestExpiry,
         /// The options of sources: the lifetime of idempotency keys, a content type and plain headers.

@@ -29,7 +29,6 @@ pub mod turns;
 mod waits;
 pub mod witnesses;
 
-use synod_agreement::Record;
 use synod_types::boundary::Ticket;
 use synod_types::{ActorId, LogIndex, NodeId, Time};
 
@@ -45,6 +44,7 @@ use self::turns::Turns;
 use self::waits::Waits;
 use self::witnesses::Witnesses;
 use crate::context::Context;
+use crate::log::vote_record::VoteRecord;
 use crate::reads::Reads;
 use crate::requests::Requests;
 use crate::resume::Promises;
@@ -92,8 +92,9 @@ impl CommitRule {
     }
 
     /// Continues from the disk's `record`, with a log that ends at `last`. `random` must differ between starts.
-    pub fn restore(&mut self, id: NodeId, record: Option<Record>, last: LogIndex, random: u64) {
-        self.turns = Turns::new(id, record, last, random);
+    pub fn restore(&mut self, id: NodeId, record: &VoteRecord, last: LogIndex, random: u64) {
+        self.turns = Turns::new(id, record.agreement().cloned(), last, random);
+        self.leader_shares = LeaderShares::restored(record);
     }
 
     /// Takes no further step of its own.
@@ -181,6 +182,7 @@ impl CommitRule {
 
     /// Stores the agreement's record, and performs its outputs.
     fn perform_agreement(&mut self, parts: Parts<'_>) {
+        self.leader_shares.store(parts.cx, &parts.requests.disk_space);
         let confirmed = self.turns.perform(parts.cx, &mut self.certificates);
         parts.reads.on_reads_confirmed(parts.cx, parts.requests, &confirmed);
     }

@@ -3,41 +3,69 @@
 
 use std::collections::BTreeMap;
 
+use synod_governance::protocol::Feature;
 use synod_ledger::BlockKind;
 use synod_types::NodeId;
 
 use crate::context::Context;
 use crate::log::chain::Position;
+use crate::log::vote_record::{ReserveUse, VoteRecord};
 use crate::requests::disk_space::DiskSpace;
 
 /// The most bytes of one leader's application blocks that co-signers accept while disk space is low, and of its other blocks.
 /// Together, that is an eighth of the default reserve.
-const RESERVE_BYTES_PER_LEADER_MAX: usize = 64 << 20;
+const RESERVE_BYTES_PER_LEADER_MAX: u64 = 64 << 20;
 
 /// What each leader has committed since the co-signers last had enough space.
 #[derive(Clone, Debug, Default)]
-pub struct LeaderShares(BTreeMap<NodeId, Used>);
-
-/// Bytes of blocks. A liar can hide from an honest leader that space is low, whose applications must then not displace ballots.
-#[derive(Clone, Copy, Debug, Default)]
-struct Used {
-    applications: usize,
-    others: usize,
+pub struct LeaderShares {
+    used: BTreeMap<NodeId, ReserveUse>,
+    /// Whether this node's own disk may still be low. No report of a peer renews the shares then.
+    are_kept: bool,
 }
 
 impl LeaderShares {
+    /// The shares in a vote record. They stay until the host reports enough space.
+    pub fn restored(record: &VoteRecord) -> Self {
+        let used = BTreeMap::from_iter(record.reserve_use().iter().copied());
+        Self { are_kept: !used.is_empty(), used }
+    }
+
+    /// Notes a report of this node's host.
+    pub const fn note_own_space(&mut self, is_low: bool) {
+        self.are_kept = is_low;
+    }
+
     /// Counts a committed entry.
     pub fn note_commit(&mut self, cx: &Context, space: &DiskSpace, position: &Position) {
         if are_cosigners_low(cx, space) {
             self.count(position);
-        } else if !self.0.is_empty() {
-            self.0.clear();
+        } else if !self.are_kept && !self.used.is_empty() {
+            self.used.clear();
         }
+    }
+
+    /// Puts the shares into the vote record, which is written before each co-signature.
+    ///
+    /// The uncommitted entries count there too, because a restart can precede their commit. They may then count twice.
+    pub fn store(&self, cx: &mut Context, space: &DiskSpace) {
+        let are_low = are_cosigners_low(cx, space);
+        let is_unused = !are_low && self.used.is_empty() && cx.log().vote_record.reserve_use().is_empty();
+        if is_unused || !Feature::StoredReserveUse.is_in(cx.log().chain.committed().mode.protocol()) {
+            return;
+        }
+        let mut stored = self.clone();
+        if are_low {
+            for position in cx.log().chain.uncommitted() {
+                stored.count(position);
+            }
+        }
+        cx.note_reserve_use(stored.used.into_iter().collect());
     }
 
     /// Whether `leader` must keep the rest of its share for members' decisions.
     pub fn is_kept_for_members(&self, leader: NodeId) -> bool {
-        self.0.get(&leader).is_some_and(|used| used.applications + used.others >= RESERVE_BYTES_PER_LEADER_MAX / 2)
+        self.used.get(&leader).is_some_and(|used| used.applications + used.others >= RESERVE_BYTES_PER_LEADER_MAX / 2)
     }
 
     /// As co-signer: whether the `added` entries stay within the shares of their leaders.
@@ -50,11 +78,11 @@ impl LeaderShares {
     }
 
     /// Returns what the signer of this entry has then used for such entries.
-    fn count(&mut self, position: &Position) -> usize {
+    fn count(&mut self, position: &Position) -> u64 {
         let Some(block) = &position.block else { return 0 };
-        let used = self.0.entry(block.header.signer).or_default();
+        let used = self.used.entry(block.header.signer).or_default();
         let bytes = if block.header.kind == BlockKind::Application { &mut used.applications } else { &mut used.others };
-        *bytes += position.record.payload.len();
+        *bytes += position.record.payload.len() as u64;
         *bytes
     }
 }

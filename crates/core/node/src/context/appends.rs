@@ -11,6 +11,7 @@ use crate::context::{Context, Engine};
 use crate::event::Action;
 use crate::log::chain::Position;
 use crate::log::synced::ANNOUNCE_DELAY;
+use crate::log::vote_record::ReserveUse;
 
 impl Context {
     /// Proposes a block that extends the last entry of the log.
@@ -115,6 +116,11 @@ impl Context {
     /// Puts the state of the agreement into the vote record, for the next write.
     pub fn note_agreement(&mut self, record: Record) {
         self.log.vote_record.note_agreement(record, self.log.synced.end());
+    }
+
+    /// Notes what leaders have used of the reserve of disk space, for the same write.
+    pub fn note_reserve_use(&mut self, reserve_use: Vec<(NodeId, ReserveUse)>) {
+        self.log.vote_record.note_reserve_use(reserve_use);
     }
 
     /// Writes that state now. Returns the ticket of the write.

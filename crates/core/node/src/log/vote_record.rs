@@ -27,6 +27,7 @@ use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::codec::DecodeReason;
 use synod_types::{
     CONFIGURATION_CHANGE_SIZE, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, View,
+    encode_fields,
 };
 
 use crate::log::legacy::CosignLock;
@@ -58,7 +59,18 @@ pub struct VoteRecord {
     led: Vec<View>,
     /// The highest view from which the engine has ever returned. The node may have signed votes up to there.
     highest_abandoned: View,
+    /// What each leader has written into the reserve of disk space: see [`crate::commit_rule::reserve`].
+    reserve_use: Vec<(NodeId, ReserveUse)>,
 }
+
+/// Bytes of blocks. A liar can hide from an honest leader that space is low, whose applications must then not displace ballots.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReserveUse {
+    pub applications: u64,
+    pub others: u64,
+}
+
+encode_fields! { ReserveUse { applications, others } }
 
 /// An unsigned entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -138,6 +150,16 @@ impl VoteRecord {
     pub fn note_agreement(&mut self, record: Record, synced: LogEnd) {
         self.agreement = Some(record);
         self.synced = synced;
+    }
+
+    /// What each leader has written into the reserve of disk space.
+    pub fn reserve_use(&self) -> &[(NodeId, ReserveUse)] {
+        &self.reserve_use
+    }
+
+    /// Replaces that. It is stored only together with the agreement's record.
+    pub fn note_reserve_use(&mut self, reserve_use: Vec<(NodeId, ReserveUse)>) {
+        self.reserve_use = reserve_use;
     }
 
     /// Lets the engine return to `view`, if it is in a later one. The [lock](Self::lock) stays: any vote without it could deny
@@ -307,9 +329,13 @@ const COSIGNED_FORMAT: u8 = 2;
 /// The format of records with the state of the agreement, from protocol 6 on.
 const AGREEMENT_FORMAT: u8 = 3;
 
+/// The format of such records while leaders use the reserve of disk space, from protocol 7 on.
+const RESERVE_FORMAT: u8 = 4;
+
 impl Encode for VoteRecord {
     fn encode(&self, out: &mut Encoder) {
         let format = match (&self.agreement, self.cosigned) {
+            (Some(_), _) if !self.reserve_use.is_empty() => RESERVE_FORMAT,
             (Some(_), _) => AGREEMENT_FORMAT,
             (None, Some(_)) => COSIGNED_FORMAT,
             (None, None) => FORMAT,
@@ -339,13 +365,16 @@ impl Encode for VoteRecord {
             }
             None => self.cosigned.iter().for_each(|lock| lock.encode(out)),
         }
+        if format == RESERVE_FORMAT {
+            out.list(&self.reserve_use);
+        }
     }
 }
 
 impl Decode for VoteRecord {
     fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let format = match input.reading("vote record").rest().first() {
-            Some(&later @ (COSIGNED_FORMAT | AGREEMENT_FORMAT)) => later,
+            Some(&later @ (COSIGNED_FORMAT | AGREEMENT_FORMAT | RESERVE_FORMAT)) => later,
             _ => FORMAT,
         };
         input.constant(format)?;
@@ -375,12 +404,15 @@ impl Decode for VoteRecord {
         if format == COSIGNED_FORMAT {
             record.cosigned = Some(CosignLock::decode(input)?);
         }
-        if format == AGREEMENT_FORMAT {
+        if format >= AGREEMENT_FORMAT {
             record.cosigned = Option::decode(input)?;
             record.agreement = Some(Record::decode(input)?);
             record.abandoned = View::decode(input)?;
             record.led = input.list(usize::MAX)?;
             record.highest_abandoned = View::decode(input)?;
+        }
+        if format == RESERVE_FORMAT {
+            record.reserve_use = input.list(usize::MAX)?;
         }
         Ok(record)
     }
@@ -395,6 +427,16 @@ mod tests {
     fn record(index: u64, view: u64, kind: EntryKind) -> LogRecord {
         let (index, view) = (LogIndex(index), View(view));
         LogRecord { index, view, kind, first_seqno: Seqno(2), count: 0, payload: Bytes::new() }
+    }
+
+    #[test]
+    fn the_use_of_the_reserve_follows_the_earlier_format() {
+        let mut record = VoteRecord { agreement: Some(Record::default()), ..VoteRecord::default() };
+        let earlier = record.to_bytes();
+        record.note_reserve_use(vec![(NodeId(5), ReserveUse { applications: 6, others: 7 })]);
+        let bytes = [&[4], &earlier[1..], &[1, 0, 0, 0], [5u64, 6, 7].map(u64::to_le_bytes).as_flattened()].concat();
+        assert_eq!((earlier[0], record.to_bytes()), (3, bytes.clone()));
+        assert_eq!(VoteRecord::from_bytes(&bytes), Ok(record));
     }
 
     #[test]
@@ -489,6 +531,7 @@ mod tests {
     #[test]
     fn vote_records_round_trip() {
         let full = VoteRecord {
+            reserve_use: Vec::new(),
             lock: EntryRef { view: View(6), index: LogIndex(11), ..EntryRef::default() },
             dropped: None,
             cosigned: None,

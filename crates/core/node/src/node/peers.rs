@@ -270,6 +270,7 @@ impl Node {
     /// Handles a report of this node's host. Peers learn of it with the next announcement of the synced end.
     pub(super) fn on_free_space(&mut self, now: Time, space: FreeSpace) {
         self.requests.free_space = space;
+        self.commit_rule.leader_shares.note_own_space(space.is_low());
         if self.requests.disk_space.is_low(self.cx.id()) != space.is_low() {
             self.requests.disk_space.update(self.cx.id(), space.is_low());
             self.cx.announce_by(now.after(ANNOUNCE_DELAY));

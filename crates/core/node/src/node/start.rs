@@ -400,8 +400,7 @@ impl Start {
         let config = synod_consensus::Config { seed: self.node.cx.generator().next_u64(), ..self.consensus };
         self.node.requests.inbox.number_from(self.node.cx.generator().next_u64());
         config.check()?;
-        let agreement = self.node.cx.log().vote_record.agreement().cloned();
-        self.node.commit_rule.restore(id, agreement, self.disk.last().0, config.seed);
+        self.node.commit_rule.restore(id, &self.node.cx.log().vote_record, self.disk.last().0, config.seed);
         self.node.ignored_leader = IgnoredLeader::new(config.election_timeout.1);
         self.node.unlisted_peers = UnlistedPeers::new(config.election_timeout.1);
         if self.node.cx.log().was_removed(id) && known_nodes.nodes().all(|node| node != id) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use synod_governance::Request;
 use synod_governance::bounded::List;
-use synod_governance::protocol::PROTOCOL_6;
+use synod_governance::protocol::{LATEST, PROTOCOL_6};
 use synod_node::{ClientRequest, Event, Refusal, Role, SessionValidity};
 use synod_types::boundary::FreeSpace;
 use synod_types::{AdapterId, Digest, Encode, Encoder, NodeId};
@@ -115,6 +115,41 @@ fn a_leader_that_ignores_the_reserve_loses_its_turn() {
     assert_eq!(write(1_010), Err(Refusal::DiskSpaceLow));
     assert_eq!(cluster.status(liar).role, Role::Follower);
     decided(&mut cluster, followers[0], 1, vec![removal(liar)]);
+}
+
+#[test]
+fn only_more_space_renews_a_share_of_the_reserve() {
+    for adds_space in [false, true] {
+        let mut cluster = founded_under(LATEST);
+        let (liar, followers) = settled(&mut cluster);
+        cluster.hides_announcements_from = Some(liar);
+        let report = |cluster: &mut Cluster, disk_low| {
+            for &node in &followers {
+                cluster.event(node, Event::FreeSpace(FreeSpace { disk_low, ..FreeSpace::default() }));
+            }
+            cluster.run_for(Duration::from_millis(200));
+        };
+        let write = |cluster: &mut Cluster, token, padding| {
+            let calls = vec![put(1, "padded"), Bytes::from(vec![0xff; padding])];
+            cluster
+                .event(liar, Event::Requests(vec![ClientRequest { calls, ..cluster.write_of(token, Bytes::new()) }]));
+            cluster.answer(token).is_ok()
+        };
+        report(&mut cluster, true);
+        assert!((1_000..1_009).all(|token| write(&mut cluster, token, 7 << 20)));
+        cluster.run_idle();
+        for &node in &followers {
+            cluster.restart(node);
+            cluster.run_idle();
+        }
+        if adds_space {
+            report(&mut cluster, false);
+        }
+        assert!(write(&mut cluster, 2_000, 1));
+        report(&mut cluster, true);
+        assert_eq!(cluster.status(liar).role, Role::Leader);
+        assert_eq!(write(&mut cluster, 2_001, 7 << 20), adds_space);
+    }
 }
 
 #[test]
