@@ -175,6 +175,8 @@ impl Agreement {
         self.confirm_reads(replica, &voters);
         // This step is last, because it may change the voters.
         self.certify(replica, &voters);
+        assert!(self.record.round() >= before.0, "no step returns to an earlier round");
+        self.record.assert_lock_fits();
         before != (self.record.round(), self.leader())
     }
 
@@ -192,6 +194,7 @@ impl Agreement {
     pub fn take_record(&mut self) -> Option<(Record, bool)> {
         let must_write = self.disk == Disk::Outdated;
         if must_write {
+            assert!(self.is_changed, "the caller gets each record that it must write");
             self.disk = Disk::Writing;
         }
         std::mem::take(&mut self.is_changed).then(|| (self.record.clone(), must_write))
@@ -232,6 +235,8 @@ impl Agreement {
     }
 
     fn sign(&mut self, replica: &impl Replica, text: SignedText) -> Signature {
+        assert_eq!(self.disk, Disk::Current, "each signature follows the write of its view and its lock");
+        assert!(replica.may_sign(), "a disk that no quorum has confirmed may lack a lock");
         if let Some(signature) = self.own_signature(&text) {
             return signature;
         }

@@ -35,6 +35,30 @@ impl Record {
         Round { view: self.view, base: self.base.entry.index }
     }
 
+    /// Asserts that this record may replace the `earlier` one.
+    ///
+    /// # Panics
+    /// If it has gone back. The node could then sign twice in one round.
+    pub fn assert_follows(&self, earlier: &Self) {
+        assert!(self.view >= earlier.view, "the view never decreases");
+        assert!(self.closed >= earlier.closed, "a closed view stays closed");
+        assert!(self.prepared >= earlier.prepared, "a prepared round stays prepared");
+        let has_same_base = self.base.entry == earlier.base.entry;
+        assert!(has_same_base || self.base.entry.index > earlier.base.entry.index, "a final entry is never replaced");
+        if has_same_base && let Some(lock) = &earlier.lock {
+            let is_released = self.lock.is_none();
+            assert!(!is_released || self.view > lock.proposal.round.view, "only a later election releases a lock");
+        }
+    }
+
+    /// Asserts that the lock belongs to the base, and to a view that has begun.
+    pub(crate) fn assert_lock_fits(&self) {
+        let Some(Prepared { proposal, .. }) = &self.lock else { return };
+        assert_eq!(proposal.round.base, self.base.entry.index, "a new base ends the lock");
+        assert!(proposal.statement.index > self.base.entry.index, "a final entry needs no lock");
+        assert!(proposal.round.view <= self.view, "a node locks only in its current view");
+    }
+
     /// The record after a start with a log that ends at `last`.
     pub(crate) fn after_start(self, last: LogIndex) -> Self {
         let possible = Round { view: self.view, base: LogIndex(last.0.saturating_sub(1)) };
@@ -52,6 +76,13 @@ mod tests {
 
     use super::*;
     use crate::statements::{Entry, Proposal};
+
+    #[test]
+    #[should_panic(expected = "never replaced")]
+    fn another_base_at_the_same_index_is_noticed() {
+        let base = Base { entry: Entry { index: LogIndex(0), chain: Digest([9; 32]) }, ..Base::default() };
+        Record { base, ..Record::default() }.assert_follows(&Record::default());
+    }
 
     #[test]
     fn the_format_of_the_record_is_unchanged() {

@@ -45,6 +45,7 @@ impl Agreement {
     }
 
     fn move_to(&mut self, replica: &impl Replica, base: Base) {
+        assert!(base.entry.index > self.base().entry.index, "the base only advances");
         let round = base.certificate.as_ref().and_then(|certificate| certificate.round);
         let takes_turns = base.takes_turns;
         let have_voters_changed = base.cosigners != self.base().cosigners;

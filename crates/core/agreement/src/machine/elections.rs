@@ -97,6 +97,7 @@ impl Agreement {
         if self.record.lock.as_ref().map(view_of) > proof.as_ref().map(view_of) {
             return self.show_lock(owner);
         }
+        assert!(round.view > self.record.closed, "a closed view may have had another leader");
         let signature = self.sign(replica, claim.text());
         match owner == self.id {
             true => self.count_vote(owner, signature),
@@ -138,6 +139,8 @@ impl Agreement {
 
     fn follow(&mut self, election: Election) {
         let Claim { round, entry, .. } = election.claim;
+        assert_eq!(round.view, self.view(), "a node enters a view before it follows its leader");
+        assert!(self.turn.election.is_none(), "a view has one leader");
         // If the locked entry had a certificate, an honest one of these voters would be locked on it too, and would have refused.
         let is_released = |Prepared { proposal, .. }: &mut Prepared| {
             proposal.round.base == round.base && proposal.round.view < round.view && proposal.entry() != entry

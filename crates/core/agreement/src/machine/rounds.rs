@@ -81,6 +81,7 @@ impl Agreement {
         if !(is_claimed || is_timely && replica.endorses(&proposal)) {
             return;
         }
+        assert!(proposal.round >= self.record.prepared, "a voter prepares rounds in order");
         self.record_mut().prepared = proposal.round;
         self.attempt.prepared = self.proposed.take();
         let signature = self.sign(replica, proposal.prepare_text());
@@ -158,6 +159,7 @@ impl Agreement {
         if !self.poll_readiness(replica, &proposal) {
             return;
         }
+        assert_eq!(proposal.round, self.record.round(), "a new view or base ends the attempt");
         if self.record.lock.as_ref().is_none_or(|lock| lock.proposal != proposal) {
             self.claimable.clone_from(&self.attempt.to_cosign);
             self.record_to_write().lock = self.attempt.to_cosign.clone();
@@ -191,6 +193,8 @@ impl Agreement {
             Phase::Locking(prepared, tally) => {
                 if let Some(signatures) = tally.quorum() {
                     let Proposal { statement, round } = prepared.proposal;
+                    assert_eq!(round, self.record.round(), "a new view or base ends the attempt");
+                    assert!(voters.are_quorum(&signatures), "the tally counts only the voters of this base");
                     return self.announce(replica, Certificate { statement, round: Some(round), signatures });
                 }
                 for voter in self.missing_voters(replica, voters, tally) {

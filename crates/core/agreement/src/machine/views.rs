@@ -138,6 +138,7 @@ impl Agreement {
     }
 
     fn keep_timeout(&mut self, timeout: Timeout) {
+        assert!(!self.has_left(timeout.node, timeout.view), "a timeout replaces only an earlier one");
         let timeouts = &mut self.record_mut().timeouts;
         timeouts.retain(|earlier| earlier.node != timeout.node);
         timeouts.push(timeout);

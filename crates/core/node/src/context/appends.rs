@@ -42,7 +42,10 @@ impl Context {
     pub fn append(&mut self, append: synod_consensus::Append) {
         let synod_consensus::Append { number, truncate_from, records, vote } = append;
         for record in &records {
-            if self.log.chain.checked(record.index, record.view).is_none() {
+            // A message that the engine has never got may have left another entry with this index and view.
+            let last = &self.log.chain.last().tip;
+            let is_this_entry = |known: &Position| record.kind == EntryKind::Block || known.is(record, last);
+            if !self.log.chain.checked(record.index, record.view).is_some_and(is_this_entry) {
                 // Only engine entries and this node's own configuration changes were not checked on arrival.
                 assert!(record.kind != EntryKind::Block, "block {} was appended unchecked", record.index);
                 let parent = self.log.chain.last();

@@ -24,6 +24,7 @@ impl Context {
             self.log.key_records.note(block).expect("the block was checked before");
         }
         if position.begins_epoch() {
+            assert_eq!(position.epochs.len(), position.tip.epoch.0 as usize, "each epoch has one record of its keys");
             self.emit(Action::EpochBegan(position.sealer.keys().clone()));
         }
     }

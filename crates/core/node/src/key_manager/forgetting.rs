@@ -135,6 +135,7 @@ impl KeyManager {
         let (epochs, lifetime) = (&cx.log().chain.committed().epochs, cx.governance().key_lifetime());
         self.forgetting.forgotten = epochs[1..].partition_point(|next| cx.local_time(next.time.after(lifetime)) <= now);
         let upto = Epoch(u32::try_from(self.forgetting.forgotten).expect("epochs are numbered with 32 bits"));
+        assert!(upto < cx.log().chain.committed().tip.epoch, "a node keeps the keys of the current epoch");
         cx.forget_session_keys(upto);
         cx.emit(Action::OldKeys(OldKeys::Forgotten { upto }));
     }

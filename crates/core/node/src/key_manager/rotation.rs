@@ -29,6 +29,7 @@ pub fn begin_epoch_if_due(now: Time, cx: &mut Context, is_idle_leader: bool) -> 
         return false;
     }
     let epoch = cx.log().chain.last().tip.epoch.next();
+    assert_eq!(epoch, cx.log().chain.committed().tip.epoch.next(), "share holders can restore all earlier keys");
     let keys = generate(epoch, cx.generator());
     cx.add_session_keys(keys.clone());
     let last = cx.log().chain.last();

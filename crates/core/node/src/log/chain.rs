@@ -311,6 +311,8 @@ impl Chain {
     pub fn append_checked(&mut self, index: LogIndex, view: View) -> &Position {
         let position = self.checked.remove(&(index, view)).expect("the engine appends only entries that were checked");
         assert_eq!(index, self.last().tip.index.next(), "the engine appends contiguous entries");
+        assert_eq!(position.parent_chain, self.last().tip.chain, "an entry was checked after the one that it follows");
+        assert!(position.tip.seqno >= self.last().tip.seqno, "no entry takes a transaction back");
         self.positions.push_back(position);
         // Other checked entries at this or an earlier index are superseded.
         self.checked = self.checked.split_off(&(index.next(), View(0)));

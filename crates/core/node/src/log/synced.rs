@@ -62,6 +62,7 @@ impl Synced {
 
     /// Notes the engine's pending append `number`, after which the log ends at `end`. Returns its ticket.
     pub fn appended(&mut self, number: u64, end: LogEnd) -> Ticket {
+        assert!(number >= self.numbers.0, "the engine numbers its appends in order");
         self.last_ticket = Ticket(self.last_ticket.0 + (number - self.numbers.0).max(1));
         self.numbers.0 = number;
         self.under_way.push_back(((self.last_ticket, number), end));

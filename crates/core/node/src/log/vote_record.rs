@@ -148,6 +148,9 @@ impl VoteRecord {
 
     /// Replaces them. `synced` covers the locked entry.
     pub fn note_agreement(&mut self, record: Record, synced: LogEnd) {
+        if let Some(earlier) = &self.agreement {
+            record.assert_follows(earlier);
+        }
         self.agreement = Some(record);
         self.synced = synced;
     }
@@ -241,6 +244,13 @@ impl VoteRecord {
     pub fn note_append(&mut self, vote: Option<Vote>, records: &[LogRecord], synced: LogEnd) {
         if let Some(vote) = vote {
             assert!(vote.view >= self.vote.view, "a node that returned to an earlier view could vote twice there");
+            // An appointed leader needs no vote of the engine.
+            if self.agreement.is_none()
+                && vote.view == self.vote.view
+                && let Some(candidate) = self.vote.voted_for
+            {
+                assert_eq!(vote.voted_for, Some(candidate), "a node votes once in each view");
+            }
             self.vote = vote;
         }
         self.add_unsigned(records);
