@@ -14,6 +14,7 @@ mod limits;
 mod profiles;
 mod protocols;
 mod repository;
+mod sizes;
 mod sources;
 mod tokens;
 mod zones;

@@ -122,7 +122,7 @@ fn code_lines(folder: &str) -> Vec<(String, String)> {
 }
 
 /// The numbered lines of a formatted source file, without the items after `#[cfg(test)]`.
-fn without_tests(text: &str) -> Vec<(usize, &str)> {
+pub fn without_tests(text: &str) -> Vec<(usize, &str)> {
     let mut lines = (1..).zip(text.lines());
     let mut code = Vec::new();
     while let Some((number, line)) = lines.next() {
