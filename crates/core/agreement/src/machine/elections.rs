@@ -3,6 +3,7 @@
 use synod_crypto::Signature;
 use synod_ledger::Cosigners;
 use synod_types::NodeId;
+use synod_types::ids::NUMBER_MAX;
 
 use super::{Agreement, Disk, Output};
 use crate::message::Message;
@@ -120,7 +121,7 @@ impl Agreement {
     pub(super) fn on_elected(&mut self, replica: &impl Replica, from: NodeId, election: Election) {
         let claim = election.claim;
         let view = claim.round.view;
-        if view < self.view() || view == self.view() && self.turn.election.is_some() {
+        if view < self.view() || view.0 > NUMBER_MAX || view == self.view() && self.turn.election.is_some() {
             return;
         }
         if self.base().voters().map(Cosigners::digest) != Some(claim.by) {

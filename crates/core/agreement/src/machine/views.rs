@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_ledger::Cosigners;
+use synod_types::ids::NUMBER_MAX;
 use synod_types::{LogIndex, NodeId, Time, View};
 
 use super::complaints::Supply;
@@ -80,8 +81,10 @@ impl Agreement {
     }
 
     /// Begins `view`, if it is new. A quorum must have left all earlier ones.
+    ///
+    /// A node that has missed the switch to co-signatures can be given invented voters, so even a proven view may be out of range.
     pub(super) fn enter(&mut self, view: View) {
-        if view <= self.view() {
+        if view <= self.view() || view.0 > NUMBER_MAX {
             return;
         }
         match (self.leader(), self.turn.is_late) {
@@ -161,6 +164,10 @@ impl Agreement {
         }
         let Some(left) = self.last_left(|view| voters.suffice(|node| self.has_left(node, view))) else { return };
         self.enter(View(left.0.saturating_add(1)));
+        if self.view() <= left {
+            // No view follows that one.
+            return;
+        }
         self.turn.repeat_at = self.schedule_repetition(replica);
         let Some(owner) = self.owner(self.view()).filter(|owner| *owner != self.id) else { return };
         if !replica.is_connected(owner) {

@@ -81,3 +81,14 @@ fn a_late_leader_gets_more_time_whatever_the_others_do() {
         voter.elect(claim(view + 1, 1, 1));
     }
 }
+
+#[test]
+fn no_quorum_begins_a_view_that_is_out_of_range() {
+    for view in [synod_types::ids::NUMBER_MAX, u64::MAX - 1, u64::MAX] {
+        let mut voter = idle();
+        let before = voter.agreement.view();
+        voter.receive(2, timeouts(view, &[2, 3, 4]));
+        voter.wait(60);
+        assert_eq!(voter.agreement.view(), before);
+    }
+}
