@@ -558,6 +558,7 @@ impl Node {
     fn on_role_changed(&mut self, now: Time, role: synod_consensus::Role, view: View, leader: Option<NodeId>) {
         self.stop_leading();
         self.commit_rule.forget_leader();
+        self.cx.renew_block_budgets();
         self.health.on_role_changed(now, &self.cx, view, leader);
         if let (Some(unconfirmed_peers), Some(_)) = (&mut self.promises.unconfirmed_peers, leader) {
             unconfirmed_peers.note_view(view);

@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use synod_crypto::{HmacKey, sha256};
 use synod_link::Lane;
-use synod_types::limits::PEER_MESSAGE_BYTES_MAX;
+use synod_types::limits::{NODES_MAX, PEER_MESSAGE_BYTES_MAX};
 use synod_types::{Digest, Encode, NodeId, Time};
 
 use crate::context::{Context, Engine};
@@ -27,6 +27,8 @@ const RELAYED_BYTES_PER_SECOND_MAX: u64 = 512 << 10;
 
 /// How much of that budget a follower may use in advance.
 const RELAY_BURST: Duration = Duration::from_secs(1);
+
+const _: () = assert!(NODES_MAX <= FANOUT.pow(3), "a tree has at most two levels of relays");
 
 /// What a node needs for relayed messages.
 #[derive(Default)]
@@ -173,7 +175,9 @@ impl Context {
         }
         // Only the trees of large networks have relays below relays.
         let is_deep = self.log.chain.last().tip.signers.keys().nodes.len() > 1 + FANOUT + FANOUT * FANOUT;
-        let (traffic, copies, burst) = if is_deep && !self.leads() && leader == Some(*origin) && *lane == Lane::Bulk {
+        // Below those are only leaves. With a longer path, a liar could use up this node's budget at the next relay.
+        let is_last_relay = is_deep && !self.leads() && hops[1..].iter().all(|hop| hop.below == 0);
+        let (traffic, copies, burst) = if is_last_relay && leader == Some(*origin) && *lane == Lane::Bulk {
             (Traffic::Blocks, 1, cost_of(PEER_MESSAGE_BYTES_MAX))
         } else if *origin == sender {
             (Traffic::of(*lane, message), branches(&hops[1..]).count(), RELAY_BURST)
@@ -187,6 +191,11 @@ impl Context {
         }
         *spent_until = now.max(*spent_until).after(cost_of(copies * message.len() + size_of_val(&hops[..])));
         true
+    }
+
+    /// Renews the budgets for blocks, which a lying leader may have used up through honest relays.
+    pub fn renew_block_budgets(&mut self) {
+        self.routes.spent_until.retain(|(_, traffic), _| *traffic != Traffic::Blocks);
     }
 
     /// Sends a message of `origin` to the first node of each tree in `hops`.

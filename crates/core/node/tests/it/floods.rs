@@ -73,24 +73,25 @@ fn a_relay_passes_on_little_more_than_the_committed_blocks() {
     });
     let (leader, followers) = settled(&mut cluster);
     let [liar, relay, victim, ..] = followers[..] else { unreachable!("there are 21") };
-    let mut message = Encoder::default();
-    ((18u8, leader), 2u8).encode(&mut message);
-    message.list(&[((relay, 1u8), false), ((victim, 0), false)]);
-    message.raw(&vec![0; 1 << 20]);
-    let message = message.finish();
-    let mebibytes_relayed = |cluster: &mut Cluster| {
+    let mebibytes_relayed = |cluster: &mut Cluster, path: &[(NodeId, u8)]| {
+        let mut message = Encoder::default();
+        ((18u8, leader), 2u8).encode(&mut message);
+        message.list(&Vec::from_iter(path.iter().map(|hop| (*hop, false))));
+        message.raw(&vec![0; 1 << 20]);
+        let message = message.finish();
         cluster.sent_bytes.clear();
         (0..50).for_each(|_| cluster.deliver_message(relay, liar, message.clone()));
         cluster.run_for(Duration::from_millis(200));
         cluster.sent_bytes[&relay] >> 20
     };
-    assert_eq!(mebibytes_relayed(&mut cluster), 33);
+    assert_eq!(mebibytes_relayed(&mut cluster, &[(relay, 2), (victim, 1), (liar, 0)]), 0);
+    assert_eq!(mebibytes_relayed(&mut cluster, &[(relay, 1), (victim, 0)]), 33);
 
     let calls = vec![put(1, "padded"), Bytes::from(vec![0xff; 2 << 20])];
     cluster.event(leader, Event::Requests(vec![ClientRequest { calls, ..cluster.write_of(1_000, Bytes::new()) }]));
     cluster.answer(1_000).unwrap();
     cluster.run_idle();
-    assert!((4..=6).contains(&mebibytes_relayed(&mut cluster)));
+    assert!((4..=6).contains(&mebibytes_relayed(&mut cluster, &[(relay, 1), (victim, 0)])));
 }
 
 #[test]
