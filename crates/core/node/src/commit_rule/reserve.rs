@@ -20,12 +20,12 @@ const RESERVE_BYTES_PER_LEADER_MAX: u64 = 64 << 20;
 #[derive(Clone, Debug, Default)]
 pub struct LeaderShares {
     used: BTreeMap<NodeId, ReserveUse>,
-    /// Whether this node's own disk may still be low. No report of a peer renews the shares then.
+    /// Whether the shares are from before this node's start, and it does not know yet who is low. They must not be renewed meanwhile.
     are_kept: bool,
 }
 
 impl LeaderShares {
-    /// The shares in a vote record. They stay until the host reports enough space.
+    /// The shares in a vote record. They stay until the host reports enough space, or the co-signers are known to be low.
     pub fn restored(record: &VoteRecord) -> Self {
         let used = BTreeMap::from_iter(record.reserve_use().iter().copied());
         Self { are_kept: !used.is_empty(), used }
@@ -33,12 +33,15 @@ impl LeaderShares {
 
     /// Notes a report of this node's host.
     pub const fn note_own_space(&mut self, is_low: bool) {
-        self.are_kept = is_low;
+        if !is_low {
+            self.are_kept = false;
+        }
     }
 
     /// Counts a committed entry.
     pub fn note_commit(&mut self, cx: &Context, space: &DiskSpace, position: &Position) {
         if are_cosigners_low(cx, space) {
+            self.are_kept = false;
             self.count(position);
         } else if !self.are_kept && !self.used.is_empty() {
             self.used.clear();
@@ -47,7 +50,7 @@ impl LeaderShares {
 
     /// Puts the shares into the vote record, which is written before each co-signature.
     ///
-    /// The uncommitted entries count there too, because a restart can precede their commit. They may then count twice.
+    /// The uncommitted entries count there too, because a restart can precede their commit. They then count again after each such restart.
     pub fn store(&self, cx: &mut Context, space: &DiskSpace) {
         let are_low = are_cosigners_low(cx, space);
         let is_unused = !are_low && self.used.is_empty() && cx.log().vote_record.reserve_use().is_empty();
