@@ -35,6 +35,11 @@ impl CommitRule {
         self.turns.protects_from(cx, entries)
     }
 
+    /// Whether these entries of a leader must wait until this node has learned of a certificate.
+    pub fn is_backlog_full(&self, cx: &Context, entries: &NewEntries) -> bool {
+        self.turns.is_backlog_full(cx, entries)
+    }
+
     /// Notes that the log of `leader` differs from this one where the engine sees no difference.
     pub fn discard_twins(&self, cx: &mut Context, leader: NodeId) {
         self.turns.discard_twins(cx, leader);

@@ -19,6 +19,7 @@ use synod_agreement::{Agreement, Base, Entry, Output, Record};
 use synod_consensus::{Appointment, NewEntries};
 use synod_ledger::{BlockKind, Certificate};
 use synod_types::boundary::Ticket;
+use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_types::{Decode, LogIndex, NodeId, Time, View};
 
 use super::certificates::{Certificates, Signatures};
@@ -45,6 +46,9 @@ pub struct Turns {
 /// How often a leader may have a follower truncate its log: a correct one needs to remove twins, and to replace a locked entry after its
 /// release. The vote record grows each time.
 const TRUNCATIONS_PER_VIEW_MAX: u32 = 4;
+
+/// The bytes without a certificate after which a follower stores no further entries. A correct leader stops at 8 MiB and one block.
+const UNCERTIFIED_BYTES_MAX: usize = 2 * BLOCK_BYTES_MAX;
 
 /// How long after a failed execution the node tries again.
 const EXECUTION_RETRY_DELAY: Duration = Duration::from_millis(250);
@@ -224,6 +228,18 @@ impl Turns {
     pub fn protects_from(&self, cx: &Context, entries: &NewEntries) -> bool {
         let truncates = || !entries.records.is_empty() && entries.after < cx.log().chain.last().tip.index;
         self.are_in_force(cx) && truncates() && (entries.after < self.last_kept(cx) || !self.may_truncate(cx))
+    }
+
+    /// Whether these entries of a leader would follow too many bytes without a certificate. A leader could otherwise fill the disk and
+    /// the memory of all voters with blocks that it never proposes.
+    pub fn is_backlog_full(&self, cx: &Context, entries: &NewEntries) -> bool {
+        // Voters may be locked on the claimed entry, so each node must be able to store it.
+        let Some(claimed) = self.agreement.claimed().filter(|_| self.are_in_force(cx)) else { return false };
+        let needed = claimed.index.max(self.agreement.base().entry.index);
+        let is_uncertified = |position: &&Position| needed < position.tip.index && position.tip.index <= entries.after;
+        let backlog = cx.log().chain.uncommitted().filter(is_uncertified);
+        !entries.records.is_empty()
+            && backlog.map(|position| position.record.payload.len()).sum::<usize>() > UNCERTIFIED_BYTES_MAX
     }
 
     /// Entries of the current view stay until the next one: peers would take their loss for a rollback.

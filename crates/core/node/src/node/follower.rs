@@ -79,6 +79,9 @@ impl Node {
         };
         let mut admitted = match admitted {
             Ok(admitted) if self.commit_rule.protects_from(&self.cx, admitted.entries()) => return,
+            Ok(admitted) if self.commit_rule.is_backlog_full(&self.cx, admitted.entries()) => {
+                return self.compare_progress(now, from);
+            }
             Ok(admitted) => admitted,
             Err(PeerMisbehaved::NotAppointed) => return self.compare_progress(now, from),
             Err(PeerMisbehaved::ConflictsWithCommitted { index, .. } | PeerMisbehaved::EntryDiffers { index, .. }) => {

@@ -154,6 +154,26 @@ fn only_more_space_renews_a_share_of_the_reserve() {
 }
 
 #[test]
+fn a_voter_stores_few_blocks_without_a_certificate() {
+    let mut cluster = founded_under(LATEST);
+    let (leader, followers) = settled(&mut cluster);
+    let voter = followers[0];
+    let before = cluster.entries(voter);
+    cluster.hides_agreement_from = Some(voter);
+    let calls = vec![put(1, "padded"), Bytes::from(vec![0xff; 7 << 20])];
+    for token in 1_000..1_012 {
+        let request = ClientRequest { calls: calls.clone(), ..cluster.write_of(token, Bytes::new()) };
+        cluster.event(leader, Event::Requests(vec![request]));
+        cluster.answer(token).unwrap();
+    }
+    cluster.run_for(Duration::from_millis(200));
+    assert_eq!(cluster.entries(voter) - before, 10);
+
+    cluster.hides_agreement_from = None;
+    cluster.run_until(|cluster| (cluster.status(voter).committed == cluster.status(leader).committed).then_some(()));
+}
+
+#[test]
 fn promises_in_the_name_of_a_future_node_do_not_stop_it() {
     let mut cluster = founded_under(PROTOCOL_6);
     let (liar, followers) = settled(&mut cluster);

@@ -90,6 +90,8 @@ pub struct Cluster {
     pub acknowledgements: BTreeMap<NodeId, Bytes>,
     /// The node that learns neither the ends of its peers' logs nor their free space.
     pub hides_announcements_from: Option<NodeId>,
+    /// The node that gets no message of the agreement, and so only the recorded certificates.
+    pub hides_agreement_from: Option<NodeId>,
     /// For each repeated execution, how many transactions gave the recorded results.
     pub confirmed: Vec<u64>,
     /// How many bytes each node has sent.
@@ -233,6 +235,7 @@ impl Cluster {
             drops_confirmations: false,
             drops_certificates: false,
             hides_announcements_from: None,
+            hides_agreement_from: None,
             confirmed: Vec::new(),
             sent_bytes: BTreeMap::new(),
             acknowledgements: BTreeMap::new(),

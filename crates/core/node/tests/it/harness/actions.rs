@@ -25,6 +25,8 @@ impl Cluster {
                 Action::Send { to, .. } if self.blocked.contains(&(id, to)) => {}
                 // The format is that of `PeerMessage::Synced`.
                 Action::Send { to, bytes, .. } if self.hides_announcements_from == Some(to) && bytes[0] == 5 => {}
+                // The format is that of `PeerMessage::Agreement`.
+                Action::Send { to, bytes, .. } if self.hides_agreement_from == Some(to) && bytes[0] == 29 => {}
                 // The format is that of `PeerMessage::Share`.
                 Action::Send { bytes, .. } if self.drops_shares && bytes.first() == Some(&10) => {}
                 // The format is that of `PeerMessage::Remembered`.
