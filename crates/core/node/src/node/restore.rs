@@ -80,6 +80,10 @@ impl Start {
         let events = parts.next(|part, _| Ok(Bytes::copy_from_slice(part)))?.ok_or(parts.damaged())?;
         let session_keys = seals.ring.find_all(&state.epochs).ok_or(SnapshotRefused::KeysUnknown)?;
         let Some(current) = session_keys.last().cloned() else { return Err(parts.damaged()) };
+        // A copy is from a peer, and the key manager asserts that each epoch has one record.
+        if !session_keys.iter().map(|keys| keys.epoch.0).eq(1..=state.tip.epoch.0) {
+            return Err(parts.damaged());
+        }
 
         let mut requests = self.node.requests.table.emptied(&state.requesters);
         let mut tables = StateBuilder::default();
