@@ -46,6 +46,8 @@ pub(super) struct Forgetting {
     round: Option<Round>,
     /// The node list, and a committed entry in which it was in force.
     node_list: Option<(BTreeMap<NodeId, NodeEntry>, LogEnd)>,
+    /// When this node has last handled a request for its share, for the peers that have asked recently.
+    asked_at: BTreeMap<NodeId, Time>,
 }
 
 /// A round of requests for shares.
@@ -181,6 +183,17 @@ impl KeyManager {
         ended
     }
 
+    /// Answers a peer's request for a share. That takes milliseconds, so it ignores a peer that asks much more often than a correct one.
+    pub fn on_request_share(&mut self, now: Time, cx: &mut Context, from: NodeId, record: &[u8]) {
+        let asked_at = &mut self.forgetting.asked_at;
+        asked_at.retain(|_, at| now.since(*at) < SHARES_RETRY_DELAY / 2);
+        if last_listed_epoch(cx, from).is_none() || asked_at.contains_key(&from) {
+            return;
+        }
+        asked_at.insert(from, now);
+        send_share(cx, from, record);
+    }
+
     /// Checks a peer's share against the commitments in the record.
     #[must_use]
     pub fn on_share(&mut self, now: Time, cx: &mut Context, from: NodeId, sealed: &SealedShare) -> Option<RoundEnded> {
@@ -238,11 +251,7 @@ impl KeyManager {
 }
 
 /// Sends the share of this node's owner to a listed node, encrypted to its key. The record must list this key too.
-pub fn on_request_share(cx: &mut Context, from: NodeId, record: &[u8]) {
-    // Before the record is decoded, which takes milliseconds.
-    if last_listed_epoch(cx, from).is_none() {
-        return;
-    }
+fn send_share(cx: &mut Context, from: NodeId, record: &[u8]) {
     let Ok(record) = RecoveryRecord::from_bytes(record) else { return };
     let Some((_, key)) = record.node(from) else { return };
     if cx.channels().key(from) != Some(&key.digest()) {

@@ -9,7 +9,7 @@ use crate::clocks::ClockReport;
 use crate::commit_rule::steps::Driver as _;
 use crate::commit_rule::witnesses::Claim;
 use crate::event::{Action, Report};
-use crate::key_manager::{KeysReceived, forgetting};
+use crate::key_manager::KeysReceived;
 use crate::log::synced::ANNOUNCE_DELAY;
 use crate::membership;
 use crate::node::{Node, speculation};
@@ -176,7 +176,7 @@ impl Node {
                     self.on_consensus_message(now, from, message);
                 }
             }
-            PeerMessage::RequestShare(record) => forgetting::on_request_share(&mut self.cx, from, &record),
+            PeerMessage::RequestShare(record) => self.keys.on_request_share(now, &mut self.cx, from, &record),
             PeerMessage::Share(share) => {
                 let round = self.keys.on_share(now, &mut self.cx, from, &share);
                 self.end_round(round);

@@ -8,7 +8,7 @@ use synod_governance::{Action, BeginEpoch, SetEpochs, SetShareThreshold};
 use synod_ledger::{BlockKind, EpochPublic, SealedBlock, open};
 use synod_node::{CLIENT_READS_WAITING_MAX, OldKeys, Query, QueryAnswer, Refusal, SHARES_TIMEOUT, StopReason};
 use synod_threshold::SealedShare;
-use synod_types::{ActorId, Decode, Epoch, NodeId, TxId};
+use synod_types::{ActorId, Decode, Encode, Epoch, NodeId, TxId};
 
 use crate::harness::{Cluster, put};
 use crate::membership::{check, decided, new_node, other_key, others, removal, run_until_removed, run_until_voter};
@@ -266,4 +266,16 @@ fn waiting_for_shares_delays_no_other_read_or_vote() {
 
     cluster.drops_shares = false;
     assert!(body(&cluster.govern(leader, founder.id(), 61, ballot)).1.contains("Accepted"));
+}
+
+#[test]
+fn a_flood_of_requests_gets_one_share() {
+    let (mut cluster, leader, _) = second_epoch(3);
+    let liar = others(&cluster, &[leader])[0];
+    // The format is that of `PeerMessage::RequestShare`.
+    let message = [vec![9], cluster.key_records(leader).recovery().unwrap().to_bytes()].concat();
+    (0..20).for_each(|_| cluster.deliver_message(leader, liar, message.clone()));
+    cluster.run_for(Duration::from_millis(100));
+    let sent = cluster.old_keys[&leader].iter().filter(|report| matches!(report, OldKeys::ShareSent { .. }));
+    assert_eq!(sent.count(), 1);
 }
