@@ -102,7 +102,9 @@ impl Adapter for EvmAdapter {
     fn execute(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8]) -> Reply {
         self.begin_metering(input.len());
         let reply = match Call::from_bytes(input) {
-            Ok(call) => self.call(tx, context, call).unwrap_or_else(|error| render::call_error(&error)),
+            Ok(call) => {
+                self.call(tx, context, call).unwrap_or_else(|error| render::call_error(&error, store::revision(tx)))
+            }
             Err(_) => HttpError::bad_request("the call does not decode").reply(),
         };
         reply.with_gas(self.meter.take())

@@ -75,7 +75,7 @@ pub enum Entry {
     },
 }
 
-/// Why rules are refused. Ledgers can record this text, and co-signers compare it, so a released text must not change.
+/// Why rules are refused. Under revision 3, ledgers record this text and co-signers compare it, so it must not change.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}{reason}", .entry.as_ref().map(|entry| format!("{entry:.200}: ")).unwrap_or_default())]
 pub struct RulesError {

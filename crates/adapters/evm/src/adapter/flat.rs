@@ -20,6 +20,7 @@ use crate::formats::signed::{DecodedTransaction, SignedTransaction};
 use crate::live::LiveBlock;
 use crate::rpc::error::RpcError;
 use crate::rpc::render;
+use crate::state::store;
 
 struct PreparedTransaction {
     instance: String,
@@ -57,7 +58,9 @@ impl FlatAdapter for EvmAdapter {
     ) -> Reply {
         let call: &PreparedTransaction = call.downcast_ref().expect("this adapter has prepared the call");
         self.begin_metering(call.input_size);
-        let reply = self.transact_flat(tx, context, call, draft).unwrap_or_else(|error| render::call_error(&error));
+        let reply = self
+            .transact_flat(tx, context, call, draft)
+            .unwrap_or_else(|error| render::call_error(&error, store::revision(tx)));
         reply.with_gas(self.meter.take())
     }
 

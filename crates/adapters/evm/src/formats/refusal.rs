@@ -55,6 +55,9 @@ pub(crate) enum TxRefused {
     /// The transaction is invalid in this state.
     #[error("{0}")]
     Invalid(String),
+    /// Like `Invalid`, for a cause that only revm has words for.
+    #[error("{0}")]
+    Unforeseen(String),
     /// An internal error of the node.
     #[error("internal error: {0}")]
     Broken(String),
@@ -110,7 +113,10 @@ impl TxRefused {
             RunError::Transaction(InvalidTransaction::NonceTooLow { tx: nonce, state: next }) => {
                 Self::NonceTooLow { next, nonce }
             }
-            RunError::Transaction(invalid) => Self::Invalid(describe(&invalid, instance, sender, tx)),
+            RunError::Transaction(invalid) => match describe(&invalid, instance, sender, tx) {
+                Some(message) => Self::Invalid(message),
+                None => Self::Unforeseen(invalid.to_string()),
+            },
             other => Self::Broken(other.to_string()),
         }
     }
@@ -135,10 +141,15 @@ impl Facts {
     }
 }
 
-/// go-ethereum's messages for invalid transactions (core/error.go, core/txpool/errors.go).
-pub(crate) fn describe(invalid: &InvalidTransaction, instance: &Instance, sender: Address, tx: &Facts) -> String {
+/// go-ethereum's messages for invalid transactions (core/error.go, core/txpool/errors.go). `None` for other causes.
+pub(crate) fn describe(
+    invalid: &InvalidTransaction,
+    instance: &Instance,
+    sender: Address,
+    tx: &Facts,
+) -> Option<String> {
     use InvalidTransaction as I;
-    match invalid {
+    let message = match invalid {
         I::NonceTooHigh { tx, state } => {
             format!("{}: address {sender}, tx: {tx} state: {state}", Mistimed::NonceTooHigh)
         }
@@ -180,6 +191,9 @@ pub(crate) fn describe(invalid: &InvalidTransaction, instance: &Instance, sender
         I::Eip2930NotSupported | I::Eip1559NotSupported | I::Eip4844NotSupported | I::Eip7702NotSupported => {
             "transaction type not supported".into()
         }
-        other => other.to_string(),
-    }
+        I::AuthorizationListNotSupported => "authorization list not supported".into(),
+        I::EmptyAuthorizationList => "empty authorization list".into(),
+        _ => return None,
+    };
+    Some(message)
 }

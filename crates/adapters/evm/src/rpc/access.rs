@@ -6,7 +6,7 @@ use alloy_primitives::Address;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use super::error::RpcError;
+use super::error::{Cause, RpcError};
 use super::json::Json;
 use super::params::{AddressParam, Params};
 use super::reader::Reader;
@@ -123,8 +123,16 @@ fn options(reader: &Reader<'_>) -> Result<Options, RpcError> {
     options?.ok_or_else(|| RpcError::server(NO_ACCESS_RULES))
 }
 
+/// Says what is wrong with `rules` that a call has refused with [`Cause::RulesInvalid`].
+pub(super) fn explain_invalid(rules: &str) -> RpcError {
+    match Rules::from_json(rules).and_then(|rules| rules.compile()) {
+        Err(error) => error.into(),
+        Ok(_) => Cause::RulesInvalid.into(),
+    }
+}
+
 impl From<RulesError> for RpcError {
     fn from(error: RulesError) -> Self {
-        Self::invalid_params(error.to_string())
+        Self { cause: Some(Cause::RulesInvalid), ..Self::invalid_params(error.to_string()) }
     }
 }

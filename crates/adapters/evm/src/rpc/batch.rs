@@ -39,6 +39,8 @@ pub(crate) enum Work {
     CallReceipt(Digest),
     /// Like `CallHash`, but an error if the transaction has failed, and its gas limit is an [untried estimate](super::estimate).
     CallUntried(Digest),
+    /// Like `Call`, for a call that sets these access rules. If they are invalid, the response says why.
+    CallRules(String),
     /// The replies of the next calls, which end the logins of the batch: one for each token.
     Revocations,
     /// A read of a committed snapshot.
@@ -60,6 +62,8 @@ impl Batch {
             Work::Read { method, .. } => !QUICK.contains(&method.as_str()),
             // A receipt may hold megabytes of logs.
             Work::CallReceipt(_) | Work::CallUntried(_) => true,
+            // Invalid rules are compiled again.
+            Work::CallRules(_) => true,
             Work::Call | Work::CallHash(_) | Work::Revocations | Work::Answer(_) => false,
         };
         self.asks_contract() || self.items.len() > QUICK_ITEMS_MAX || self.items.iter().any(is_long)
@@ -73,7 +77,7 @@ impl Batch {
     /// The number of calls whose replies belong to `item`.
     pub(crate) fn call_count(&self, item: &Item) -> usize {
         match (&item.work, &self.credential) {
-            (Work::Call | Work::CallHash(_) | Work::CallReceipt(_) | Work::CallUntried(_), _) => 1,
+            (Work::Call | Work::CallHash(_) | Work::CallReceipt(_) | Work::CallUntried(_) | Work::CallRules(_), _) => 1,
             (Work::Revocations, Credential::Tokens(tokens)) => tokens.len(),
             (Work::Revocations | Work::Read { .. } | Work::Answer(_), _) => 0,
         }
@@ -131,6 +135,7 @@ encode_variants! {
         4 => CallHash(hash),
         5 => CallUntried(hash),
         6 => Revocations,
+        7 => CallRules(rules: Text(REQUEST_BODY_BYTES_MAX)),
     }
 }
 

@@ -8,6 +8,7 @@ use super::json::Json;
 use crate::error::StateError;
 use crate::formats::jsonrpc::{self, BodyError, Mistimed, RequestError};
 use crate::formats::refusal::TxRefused;
+use crate::formats::signed::SignedRefused;
 
 /// An error object of JSON-RPC 2.0, with Ethereum's codes (EIP-1474) and go-ethereum's messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,6 +17,54 @@ pub(crate) struct RpcError {
     pub(crate) message: String,
     /// What a reverting contract returned.
     pub(crate) data: Option<Bytes>,
+    /// Set if a library may have worded a part of `message`.
+    pub(crate) cause: Option<Cause>,
+}
+
+/// What the reply of a call records in place of a library's words, from revision 4 on.
+///
+/// Co-signers compare replies, and two releases may contain different versions of a library.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    RulesInvalid,
+    TransactionMalformed,
+    TransactionInvalid,
+    ExecutionFailed,
+}
+
+impl Cause {
+    const ALL: [Self; 4] =
+        [Self::RulesInvalid, Self::TransactionMalformed, Self::TransactionInvalid, Self::ExecutionFailed];
+
+    /// The body of the reply. Ledgers contain it.
+    pub(crate) const fn code(self) -> &'static str {
+        match self {
+            Self::RulesInvalid => "RulesInvalid",
+            Self::TransactionMalformed => "TransactionMalformed",
+            Self::TransactionInvalid => "TransactionInvalid",
+            Self::ExecutionFailed => "ExecutionFailed",
+        }
+    }
+
+    /// The cause whose code is `body`.
+    pub(crate) fn of(body: &[u8]) -> Option<Self> {
+        Self::ALL.into_iter().find(|cause| cause.code().as_bytes() == body)
+    }
+}
+
+impl From<Cause> for RpcError {
+    fn from(cause: Cause) -> Self {
+        match cause {
+            Cause::RulesInvalid => Self::invalid_params("the rules are invalid; access_prepareRules names the cause"),
+            Cause::TransactionMalformed => Self::invalid_params("transaction does not decode"),
+            Cause::TransactionInvalid => {
+                Self::new(REJECTED, "invalid transaction; try it with eth_estimateGas to see the cause")
+            }
+            Cause::ExecutionFailed => {
+                Self::new(INTERNAL, "internal error: try the transaction with eth_estimateGas to see the cause")
+            }
+        }
+    }
 }
 
 /// The request is not JSON.
@@ -46,7 +95,7 @@ const REVERTED: i64 = jsonrpc::REVERTED;
 impl RpcError {
     /// An error with a code that only one method has.
     pub(super) fn new(code: i64, message: impl Into<String>) -> Self {
-        Self { code, message: message.into(), data: None }
+        Self { code, message: message.into(), data: None, cause: None }
     }
 
     /// No such method. ethers interprets this message as "not supported here".
@@ -127,7 +176,7 @@ impl RpcError {
             Some(reason) => format!("execution reverted: {reason}"),
             None => "execution reverted".into(),
         };
-        Self { code: REVERTED, message, data: Some(output) }
+        Self { code: REVERTED, message, data: Some(output), cause: None }
     }
 
     /// A call ended without returning or reverting.
@@ -183,14 +232,20 @@ impl From<RequestError<'_>> for RpcError {
 impl From<TxRefused> for RpcError {
     fn from(refused: TxRefused) -> Self {
         let code = match &refused {
-            TxRefused::Signed(crate::formats::signed::SignedRefused::Malformed(_)) => INVALID_PARAMS,
+            TxRefused::Signed(SignedRefused::Malformed(_)) => INVALID_PARAMS,
             TxRefused::Broken(_) => INTERNAL,
             TxRefused::Privacy(_) => PRIVACY,
             // Tools that retry after a lost response expect the message that every Ethereum node returns then.
             TxRefused::AlreadyKnown | TxRefused::NonceTooLow { .. } => SERVER,
             _ => REJECTED,
         };
-        Self::new(code, refused.to_string())
+        let cause = match &refused {
+            TxRefused::Signed(SignedRefused::Malformed(_)) => Some(Cause::TransactionMalformed),
+            TxRefused::Unforeseen(_) => Some(Cause::TransactionInvalid),
+            TxRefused::Broken(_) => Some(Cause::ExecutionFailed),
+            _ => None,
+        };
+        Self { cause, ..Self::new(code, refused.to_string()) }
     }
 }
 

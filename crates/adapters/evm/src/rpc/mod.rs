@@ -75,7 +75,7 @@ use synod_worker::{ActorFacts, ContentType, Reply};
 use crate::formats::instance::Instance;
 use crate::state::store::Store;
 use batch::{Batch, Item, Work};
-use error::{RpcError, not_executed, refused_by_worker};
+use error::{Cause, RpcError, not_executed, refused_by_worker};
 use params::Params;
 use reader::{Reader, write};
 use viewer::{Proof, Viewer};
@@ -145,6 +145,11 @@ fn member(reader: &Reader<'_>, item: &Item, replies: &mut impl Iterator<Item = R
             Some(reply) => return call_member(&reply),
             None => Err(not_executed()),
         },
+        Work::CallRules(rules) => match replies.next() {
+            Some(reply) if recorded_cause(&reply) == Some(Cause::RulesInvalid) => Err(access::explain_invalid(rules)),
+            Some(reply) => return call_member(&reply),
+            None => Err(not_executed()),
+        },
         Work::Revocations => return revocation_member(replies.collect()),
         Work::Read { method, params } => read(reader, method, params.as_deref()),
     };
@@ -180,14 +185,21 @@ fn read(reader: &Reader<'_>, method: &str, params: Option<&str>) -> Result<Strin
     write(reader, |json| quorum::answer(reader, method, &Params::parse(params)?, json))
 }
 
-/// Converts a reply of [`crate::adapter`] or the worker to a member: a binary hash, a member in JSON, or an error of
+/// Converts a reply of [`crate::adapter`] or the worker to a member: a binary hash, a member in JSON, a code, or an error of
 /// the worker, which has its own HTTP status.
 fn call_member(reply: &Reply) -> String {
+    if let Some(cause) = recorded_cause(reply) {
+        return RpcError::from(cause).member();
+    }
     match (reply.status, reply.content_type) {
         (200, ContentType::Binary) => hash_member(&reply.body),
         (200, _) => String::from_utf8_lossy(&reply.body).into_owned(),
         (status, _) => refused_by_worker(status).member(),
     }
+}
+
+fn recorded_cause(reply: &Reply) -> Option<Cause> {
+    if reply.status == 200 && reply.content_type == ContentType::Text { Cause::of(&reply.body) } else { None }
 }
 
 fn hash_member(hash: &[u8]) -> String {

@@ -13,6 +13,7 @@ use super::estimate;
 use super::params::{AddressParam, BlockId, Params};
 use super::privacy::RawTransaction;
 use crate::access::contract_login::{ContractLogin, LOGIN_SIGNATURE_BYTES_MAX};
+use crate::access::managers::ManagerCall;
 use crate::access::siwe::MessageRefused;
 use crate::access::{Credential, siwe};
 use crate::call::{Action, Call};
@@ -75,8 +76,12 @@ impl Planner<'_> {
             "synod_revoke" => self.revoke(),
             _ => match plan_call(self.actor, method, params)? {
                 Some(action) => {
+                    let work = match &action {
+                        Action::Manage(ManagerCall::SetRules(_, rules)) => Work::CallRules(rules.clone()),
+                        _ => Work::Call,
+                    };
                     self.add_call(action);
-                    Ok(Work::Call)
+                    Ok(work)
                 }
                 None => Ok(Work::Read { method: method.to_owned(), params: params.map(str::to_owned) }),
             },

@@ -11,15 +11,19 @@ use super::json::{Json, is_too_large};
 use super::reader::Reader;
 use super::trie;
 use super::visible::VisibleReceipt;
+use crate::access_rules::revision::Revision;
 use crate::chain::{blob_gas_price, effective_gas_price};
 use crate::error::StateError;
 use crate::formats::block::{Block, Position};
 use crate::formats::instance::Instance;
 use crate::formats::signed::{self, Envelope, SignedTransaction};
 
-/// The reply of a call to which there is no result: the member `"error"` of its answer.
-pub(crate) fn call_error(error: &RpcError) -> Reply {
-    Reply::json(200, error.member())
+/// The reply of a call to which there is no result, under this `revision`: the member `"error"` of its answer, or a code.
+pub(crate) fn call_error(error: &RpcError, revision: u8) -> Reply {
+    match error.cause {
+        Some(cause) if Revision::of(revision) >= Some(Revision::Fourth) => Reply::text(200, cause.code()),
+        _ => Reply::json(200, error.member()),
+    }
 }
 
 /// The reply of a call whose result is a quantity: the member `"result"` of its answer.

@@ -361,7 +361,8 @@ impl<'a> Simulation<'a> {
         let facts = Facts { gas_limit: self.tx.gas_limit, chain_id: self.tx.chain_id, input_size: self.tx.data.len() };
         match error {
             RunError::Transaction(invalid) => {
-                RpcError::server(describe(&invalid, self.reader.instance, self.tx.caller, &facts))
+                let message = describe(&invalid, self.reader.instance, self.tx.caller, &facts);
+                RpcError::server(message.unwrap_or_else(|| invalid.to_string()))
             }
             RunError::Database(error) => error.into(),
             other => RpcError::server(other.to_string()),

@@ -18,6 +18,7 @@ mod non_interference;
 mod privacy;
 mod proposed;
 mod reads;
+mod recorded_errors;
 mod refusals;
 mod replay;
 mod robustness;
