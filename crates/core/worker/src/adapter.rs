@@ -56,7 +56,7 @@ pub trait Adapter: Send {
     /// block on. Called between blocks: after [`Adapter::close`] of one, and before [`Adapter::open`] of the next.
     /// Nodes also use it to validate proposed settings on other states, and drop the writes.
     ///
-    /// The result must depend only on the state and the settings.
+    /// The result must depend only on the state and the settings. From protocol 7 on, nodes do not compare the wording of an error.
     ///
     /// # Errors
     /// If the new settings are invalid, or change something that cannot change. The old settings stay in force.

@@ -118,6 +118,12 @@ const BONDS_REFUSED: &str = "the adapter cannot hold the bonds of nodes: ";
 /// The maximum length of a stored reason in characters: one sentence per error.
 pub const REASON_CHARS_MAX: usize = 4_000;
 
+/// The maximum length of a stored reason in bytes: UTF-8 takes up to four for a character.
+const REASON_BYTES_MAX: usize = 4 * REASON_CHARS_MAX;
+
+/// The status of the reply to refused settings.
+const REFUSED: u16 = 422;
+
 impl AdapterSettings {
     /// The settings of the adapter `name`; `None` if the network lacks it.
     ///
@@ -300,7 +306,7 @@ fn record(
         Err(SetupError { reason, .. }) => {
             let known = AdapterSettings::of(tip, name).ok().flatten().unwrap_or_default();
             let reason = if decided.bonds().is_some() { format!("{BONDS_REFUSED}{reason}") } else { reason };
-            let reply = Reply::text(422, reason.clone());
+            let reply = Reply::text(REFUSED, reason.clone());
             let refused = Some(SettingsRefused { decided_at: decided.at, reason });
             (WriteSet::default(), AdapterSettings { refused, ..known }, reply)
         }
@@ -313,6 +319,38 @@ fn record(
 /// The outcome of new settings, for the manager.
 pub fn outcome(writes: &WriteSet, reply: Reply) -> Outcome {
     Outcome { write_set: Some(Bytes::from(writes.to_bytes())), claims: None, reply }
+}
+
+impl Outcome {
+    /// This refusal of settings by the adapter `name`, in the words of the `other` node that has refused them too.
+    ///
+    /// The wording comes from adapters and their libraries, and may differ between releases. `None` unless both are refusals of the
+    /// same kind.
+    #[doc(hidden)]
+    pub fn reworded(&self, name: &str, other: &Reply) -> Option<Self> {
+        if self.reply.status != REFUSED || other.status != REFUSED {
+            return None;
+        }
+        let Ok(reason) = str::from_utf8(&other.body) else { return None };
+        // Nodes could not read a longer reason from the state.
+        if reason.len() > REASON_BYTES_MAX {
+            return None;
+        }
+        let empty = State::default();
+        let mut tx = Tx::resume(&empty, WriteSet::from_bytes(self.write_set.as_ref()?).ok()?);
+        let mut settings = AdapterSettings::of(&tx, name).ok()??;
+        let refused = settings.refused.as_mut()?;
+        // Later orders about bonds clear only a refusal with this prefix.
+        if refused.reason.starts_with(BONDS_REFUSED) != reason.starts_with(BONDS_REFUSED) {
+            return None;
+        }
+        refused.reason = reason.to_owned();
+        if settings.to_bytes().len() > limits::VALUE_BYTES_MAX {
+            return None;
+        }
+        SETTINGS.put(&mut tx, &name.to_owned(), &settings);
+        Some(outcome(&tx.into_write_set(), Reply { body: other.body.clone(), ..self.reply.clone() }))
+    }
 }
 
 impl Encode for DecidedSettings {
@@ -364,7 +402,7 @@ impl Encode for SettingsRefused {
 
 impl Decode for SettingsRefused {
     fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        Ok(Self { decided_at: Seqno::decode(input)?, reason: input.text(4 * REASON_CHARS_MAX)?.into() })
+        Ok(Self { decided_at: Seqno::decode(input)?, reason: input.text(REASON_BYTES_MAX)?.into() })
     }
 }
 

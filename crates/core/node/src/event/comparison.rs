@@ -298,20 +298,37 @@ fn compare(
     let calls = content.requests.iter().flat_map(|request| request.calls.iter().map(move |call| (request, call)));
     let recorded: Vec<_> =
         calls.filter(|(_, call)| call.write_set.is_some() || compares_replies && !is_refusal(call)).collect();
-    let outcomes =
-        match settings::applied(content).filter(|decided| usize::from(decided.recipient().0) < adapters.len()) {
-            Some(decided) => reexecutor.configure(Configure { env, decided })?,
-            None => {
-                let calls = recorded.iter().map(|(request, call)| call_of(request, call));
-                reexecutor.execute(env, calls.collect(), content.is_packed.then_some(speculations), compares_replies)?
-            }
-        };
+    let outcomes = match settings::applied(content)
+        .filter(|decided| usize::from(decided.recipient().0) < adapters.len())
+    {
+        Some(decided) => {
+            let name = &adapters[usize::from(decided.recipient().0)];
+            let outcomes = reexecutor.configure(Configure { env, decided })?;
+            outcomes.into_iter().map(|outcome| in_recorded_words(content, name, &outcome).unwrap_or(outcome)).collect()
+        }
+        None => {
+            let calls = recorded.iter().map(|(request, call)| call_of(request, call));
+            reexecutor.execute(env, calls.collect(), content.is_packed.then_some(speculations), compares_replies)?
+        }
+    };
     Ok((0..).zip(&recorded).find_map(|(place, (request, call))| {
         let adapter = adapters.get(usize::from(request.adapter.0)).map_or("", String::as_str);
         let part = different_part(adapter, call, outcomes.get(place))?;
         let txid = txid_after(header, recorded[..place].iter().map(|(_, call)| *call));
         Some(Difference { txid, part, computed: None })
     }))
+}
+
+/// The `outcome` of the settings in `content` with the leader's reason, if the `adapter` has refused them on both nodes.
+///
+/// Nodes of earlier releases compare the wording too, and all nodes must judge a block alike. So this applies only from protocol 7
+/// on, whose blocks are salted.
+fn in_recorded_words(content: &Content, adapter: &str, outcome: &Outcome) -> Option<Outcome> {
+    if !content.is_salted {
+        return None;
+    }
+    let recorded = content.requests.first()?.calls.first()?;
+    outcome.reworded(adapter, &Reply::from_bytes(&recorded.reply).ok()?)
 }
 
 /// Whether the reply to a call may depend on the budgets and quotas of the leader.

@@ -1,11 +1,11 @@
-//! Who is at fault for a block with speculations.
+//! Who is at fault for a block with speculations or settings.
 
 use bytes::Bytes;
 use synod_crypto::NodeKey;
 use synod_kv::State;
 use synod_ledger::{ActorRecord, RequestRecord};
 use synod_types::{ActorId, AdapterId, Digest, Epoch, LogIndex, RequestId, Seqno, Time, View};
-use synod_worker::SpeculationContext;
+use synod_worker::{DecidedSettings, SpeculationContext, Worker};
 
 use super::*;
 
@@ -113,4 +113,34 @@ fn a_salted_forgery_convicts_its_follower_only_in_a_salted_block() {
     speculated.signature = Signed::new(statement, header().network, &NodeKey::from_seed(&[1; 32])).signature;
     assert_eq!(culprit(&content), Some(1), "an honest leader of protocol 6 cannot have used it");
     assert_eq!(culprit(&Content { is_salted: true, ..content }), Some(10));
+}
+
+/// The block of a leader that has refused these settings, in other words than those of the adapter. The log accepts only empty ones.
+fn refusal_of(settings: &'static str) -> Content {
+    let header = header();
+    let env = BlockEnv { view: header.view, first_seqno: header.first_seqno, time: header.time, seed: [0; 32] };
+    let decided = DecidedSettings { adapter: LOG, at: Seqno(1), settings: settings.into() };
+    let executed = Worker::new(&[synod_log::kit()]).refuse_settings(&Configure { env, decided: decided.clone() });
+    Content { requests: vec![settings::record(&decided, executed)], is_salted: true, ..Content::default() }
+}
+
+#[test]
+fn the_wording_of_a_refusal_counts_only_before_protocol_7() {
+    assert_eq!(culprit(&refusal_of("invalid")), None);
+    assert_eq!(culprit(&Content { is_salted: false, ..refusal_of("invalid") }), Some(1));
+}
+
+#[test]
+fn a_false_refusal_of_settings_convicts_the_leader() {
+    assert_eq!(culprit(&refusal_of("")), Some(1));
+}
+
+#[test]
+fn a_refusal_of_settings_hides_no_other_write() {
+    let mut content = refusal_of("invalid");
+    let stored = content.requests[0].calls[0].write_set.as_mut().unwrap();
+    let mut writes = synod_kv::WriteSet::from_bytes(stored).unwrap();
+    writes.put(&synod_kv::MapName::from_static("log.messages"), b"key", b"forged");
+    *stored = writes.to_bytes().into();
+    assert_eq!(culprit(&content), Some(1));
 }
