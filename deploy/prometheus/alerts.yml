@@ -58,6 +58,13 @@ groups:
           summary: "The worker of the node {{ $labels.instance }} has ended within the last hour."
           description: "The log of the node has the cause. Add memory if the kernel has killed the worker. Report a crash as a vulnerability."
 
+      - alert: SynodBlockNotExpanded
+        expr: increase(synod_worker_expansion_failures_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The node {{ $labels.instance }} has failed to expand or index a leader's block."
+          description: "The leader has lied, or an adapter has a defect. Run synod ledger replay. Report a failed assertion in the log as a vulnerability."
+
       - alert: SynodWorkerNotJailed
         expr: synod_worker_jailed == 0
         for: 5m

@@ -167,6 +167,7 @@ tests:
       - { series: 'synod_worker_up{job="synod", instance="a"}', values: '0x20' }
       - { series: 'synod_worker_jailed{job="synod", instance="b"}', values: '0x20' }
       - { series: 'synod_worker_restarts_total{job="synod", instance="c"}', values: '0x5 1x15' }
+      - { series: 'synod_worker_expansion_failures_total{job="synod", instance="c"}', values: '0x5 1x15' }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
@@ -174,6 +175,7 @@ tests:
           - { labels: '{alertname="SynodWorkerDown"}', value: 1 }
           - { labels: '{alertname="SynodWorkerNotJailed"}', value: 1 }
           - { labels: '{alertname="SynodWorkerRestarts"}', value: 1 }
+          - { labels: '{alertname="SynodBlockNotExpanded"}', value: 1 }
 
   - name: connections run out
     interval: 1m

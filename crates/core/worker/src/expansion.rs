@@ -1,7 +1,7 @@
 //! Restores the [abridged](crate::abridged) write sets in the block of another node.
 //!
 //! A lying leader can send any note. Expanding reads nothing that differs between nodes, and has a budget. If it fails, the write set
-//! applies as it is, with its notes, and validators convict the leader.
+//! applies as it is, with its notes, the worker counts the failure, and validators convict the leader.
 
 use bytes::Bytes;
 use synod_kv::{EncodedWriteSet, Payer, State, WriteSet};
@@ -92,6 +92,11 @@ impl Apply {
         };
         (self.first_seqno.0..).map(Seqno).zip(self.write_sets.iter()).map(expand).collect()
     }
+}
+
+/// Whether a transaction has notes.
+pub fn is_abridged(stored: &EncodedWriteSet) -> bool {
+    stored.find_map_name(adapter_of_notes).is_some()
 }
 
 fn adapter_of_notes(map: &str) -> Option<&str> {

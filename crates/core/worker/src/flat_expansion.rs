@@ -2,31 +2,45 @@
 //!
 //! That path applies writes map by map, and history later. The result equals that of [`crate::expansion`] only if the rest of the
 //! block leaves those maps alone. So this module first checks the whole block, and leaves all unusual ones to that module.
+//!
+//! All followers get the same block, so a panic here would end all their workers, and again after each restart. The ordinary path
+//! therefore takes over after any panic of the adapter, even one on the thread that builds the history.
 
 use std::collections::BTreeSet;
 
-use synod_kv::{Charges, Derivation, EncodedWriteSet, State, Write, WriteSet};
+use synod_kv::{Append, Appended, Charges, Derivation, EncodedWriteSet, MapName, State, Write, WriteSet};
+use synod_types::limits::VALUE_BYTES_MAX;
 use synod_types::{ActorId, Seqno};
 
-use crate::Apply;
 use crate::abridged::{CALL_NOTE, CLOSING_NOTE, INPUT};
-use crate::failure::guard;
-use crate::flat::{FlatBlock, NotedCall};
+use crate::failure::{AdapterFailed, ExpansionFailures};
+use crate::flat::{FlatAdapter, FlatBlock, NotedCall, NotedWrite};
 use crate::slot::{ABRIDGED_PREFIX, Slot, is_own_map};
 use crate::usage::{Payers, USED};
+use crate::{AdapterKit, Apply};
 
 /// Applies `block`, which has notes of the adapter in `slot`. Returns what completes its history. With `None`, nothing has changed.
-pub fn apply(slot: &mut Slot, block: &Apply, tip: &mut State, payers: &mut Payers) -> Option<Derivation> {
-    slot.adapter.flat()?;
+pub fn apply(
+    slot: &mut Slot,
+    block: &Apply,
+    tip: &mut State,
+    payers: &mut Payers,
+    failures: &ExpansionFailures,
+) -> Option<Derivation> {
+    run(slot, failures, |_| Some(()))?;
     let mut parts = Parts::default();
     for (seqno, (actor, stored)) in (block.first_seqno.0..).map(Seqno).zip(block.write_sets.iter()) {
         parts.add(slot, seqno, *actor, stored)?;
     }
     let Parts { calls, closing_note, plain_writes, plain_maps } = parts;
     let FlatBlock { writes, derived_maps, derive } =
-        guard(|| slot.adapter.flat()?.expand_block(&calls, closing_note?)).ok()??;
+        run(slot, failures, |flat| flat.expand_block(&calls, closing_note?))?;
     let mut noted_maps = writes.iter().map(|(map, _)| map).chain(&derived_maps);
     if noted_maps.any(|map| plain_maps.contains(map.as_str()) || !is_own_map(slot.name, map.as_str())) {
+        return None;
+    }
+    if !writes.iter().flat_map(|(_, noted)| noted).all(|write| fits(block, write)) {
+        failures.add_one();
         return None;
     }
 
@@ -45,7 +59,47 @@ pub fn apply(slot: &mut Slot, block: &Apply, tip: &mut State, payers: &mut Payer
     for (seqno, plain) in plain_writes {
         tip.apply_for(writer_of(seqno), &plain, seqno);
     }
-    Some(Box::new(move |history| derive(&calls, history)))
+
+    let kit = slot.kit();
+    let block = block.clone();
+    let failures = failures.clone();
+    Some(Box::new(move |history| {
+        if failures.guard(|| derive(&calls, history)).is_err() {
+            // After a second panic, the block lacks its history. The job must still end, because other threads wait for it.
+            let _ = failures.guard(|| derive_one_by_one(kit, &block, &derived_maps, history));
+        }
+    }))
+}
+
+/// Runs a `step` of the adapter's flat path. `None` if it has no such path, or panics.
+fn run<T>(
+    slot: &mut Slot,
+    failures: &ExpansionFailures,
+    step: impl FnOnce(&dyn FlatAdapter) -> Option<T>,
+) -> Option<T> {
+    failures.guard(|| step(slot.adapter.flat()?)).unwrap_or_else(|AdapterFailed| {
+        slot.renew();
+        None
+    })
+}
+
+/// Whether `write` belongs to a transaction of `block`, and the state can hold it.
+fn fits(block: &Apply, write: &NotedWrite<'_>) -> bool {
+    let seqnos = block.first_seqno..block.first_seqno.plus(block.write_sets.len() as u64);
+    seqnos.contains(&write.seqno) && write.value.is_none_or(|value| value.len() <= VALUE_BYTES_MAX)
+}
+
+/// Appends what the ordinary path writes to `maps`. These entries replace those that a failed derivation has left under their keys.
+fn derive_one_by_one(kit: AdapterKit, block: &Apply, maps: &[MapName], history: &mut Appended) {
+    for writes in block.expanded(&[kit], &mut []) {
+        for (map, key, value) in writes.iter() {
+            if let Some(value) = value
+                && maps.contains(map)
+            {
+                history.append(map, key.as_slice(), |out| out.extend_from_slice(value.as_slice()));
+            }
+        }
+    }
 }
 
 /// A block, split into the notes of one adapter and all other writes.

@@ -6,6 +6,7 @@ use synod_kv::State;
 use synod_types::{AdapterId, Seqno, Time};
 
 use crate::catalog::Catalog;
+use crate::failure::ExpansionFailures;
 use crate::settings::{review, try_first_settings, try_settings};
 use crate::slot::Slot;
 use crate::sources::{Asked, FirstAsked, QuestionId, asked_at, first_asked, open_questions};
@@ -30,15 +31,26 @@ struct Shared {
     /// Locked only to copy or replace the pointer.
     latest: RwLock<Arc<Committed>>,
     catalog: Catalog,
+    failures: ExpansionFailures,
 }
 
 impl Reader {
     pub(crate) fn new(catalog: Catalog) -> Self {
-        Self { shared: Arc::new(Shared { latest: RwLock::default(), catalog }) }
+        Self { shared: Arc::new(Shared { latest: RwLock::default(), catalog, failures: ExpansionFailures::default() }) }
     }
 
     pub(crate) fn catalog(&self) -> &Catalog {
         &self.shared.catalog
+    }
+
+    pub(crate) fn failures(&self) -> &ExpansionFailures {
+        &self.shared.failures
+    }
+
+    /// How often the worker has failed to expand or index what a leader has abridged: the leader has lied, or an adapter has a defect.
+    #[doc(hidden)]
+    pub fn expansion_failures(&self) -> u64 {
+        self.failures().count()
     }
 
     pub(crate) fn publish(&self, committed: Committed) {

@@ -25,6 +25,11 @@ impl Slot {
         Self { name: kit.name, adapter: (kit.adapter)(), frontend: Arc::clone(&kit.frontend), notes, make: kit.adapter }
     }
 
+    /// The kit from which another thread can make the same adapter.
+    pub fn kit(&self) -> AdapterKit {
+        AdapterKit { name: self.name, adapter: self.make, frontend: Arc::clone(&self.frontend) }
+    }
+
     /// Replaces an adapter that failed. All persistent data is in the maps.
     pub fn renew(&mut self) {
         self.adapter = (self.make)();

@@ -9,7 +9,7 @@ use synod_types::{AdapterId, Seqno};
 use crate::block::{Block, Closed, failed};
 use crate::catalog::Catalog;
 use crate::doubt::{Doubts, are_repeatable};
-use crate::expansion::Expansion;
+use crate::expansion::{Expansion, is_abridged};
 use crate::failure::AdapterFailed;
 use crate::settings::Delivery;
 use crate::slot::Slot;
@@ -239,8 +239,9 @@ impl Worker {
         assert!(!block.write_sets.is_empty(), "a block to apply holds a transaction");
         let abridging = block.first_abridging_adapter();
         let slot = self.slots.iter_mut().find(|slot| Some(slot.name) == abridging);
-        let derivation =
-            slot.and_then(|slot| flat_expansion::apply(slot, block, self.layers.tip_mut(), &mut self.payers));
+        let derivation = slot.and_then(|slot| {
+            flat_expansion::apply(slot, block, self.layers.tip_mut(), &mut self.payers, self.reader.failures())
+        });
         if derivation.is_none() {
             self.apply_one_by_one(block, abridging.is_some());
         }
@@ -253,6 +254,9 @@ impl Worker {
         for (seqno, (actor, writes)) in (first_seqno.0..).map(Seqno).zip(write_sets.iter()) {
             let expanded =
                 if has_notes { expansion.next(self.layers.tip(), (seqno, *actor), writes, None) } else { None };
+            if has_notes && expanded.is_none() && is_abridged(writes) {
+                self.reader.failures().add_one();
+            }
             // The counters are part of the writes, but a later leader needs the payers, too.
             self.layers.tip_mut().apply_for(self.payers.number(actor), expanded.as_ref().unwrap_or(writes), seqno);
         }

@@ -48,6 +48,10 @@ pub fn reply(service: &Service, worker: &WorkerFigures, valid_until: Time) -> Re
         let help = "Whether a file with history was damaged or unreadable since the node's start.";
         gauge("synod_history_damaged", help, is_damaged.into())
     });
+    let expansion_failures = worker.health.as_ref().map(|health| {
+        let help = "Failures to expand or index a leader's block since the worker's start.";
+        counter("synod_worker_expansion_failures_total", help, health.expansion_failures)
+    });
     let parts = [
         service.telemetry.metrics.text(),
         service.telemetry.links.text(),
@@ -77,6 +81,7 @@ pub fn reply(service: &Service, worker: &WorkerFigures, valid_until: Time) -> Re
         ),
         endorsements(service),
         damaged.unwrap_or_default(),
+        expansion_failures.unwrap_or_default(),
         worker.usage.as_ref().map(|usage| usage::metrics(service, usage)).unwrap_or_default(),
         gauge("synod_worker_up", "1 while the worker's process answers, else 0.", worker.health.is_some().into()),
         gauge(

@@ -12,7 +12,7 @@ use synod_kv::Appended;
 use synod_types::limits::{BLOCK_BYTES_MAX, VALUE_BYTES_MAX};
 use synod_worker::flat::{FlatBlock, NotedCall, NotedWrite};
 
-use super::note::{Ends, NoteReader, Target};
+use super::note::{Ends, NoteMalformed, NoteReader, Target};
 use crate::call::TransactCall;
 use crate::formats::parties::Parties;
 use crate::formats::receipt::Receipt;
@@ -50,6 +50,9 @@ const EXPANSION_MAX: usize = 33;
 /// The most bytes in the writes of a call that come neither from its input nor from its note: names of maps, keys, hash and parties.
 const CALL_OVERHEAD_MAX: usize = 1_024;
 
+/// Why deriving cannot fail. If it panics nevertheless, the worker derives the history on the ordinary path.
+const READ_BEFORE: &str = "`expand` has read these calls and notes";
+
 /// See [`synod_worker::flat::FlatAdapter::expand_block`].
 pub(crate) fn expand<'c>(calls: &'c [NotedCall], closing: &[u8]) -> Option<FlatBlock<'c>> {
     if !is_within_limits(calls) {
@@ -60,7 +63,7 @@ pub(crate) fn expand<'c>(calls: &'c [NotedCall], closing: &[u8]) -> Option<FlatB
         let TransactCall { instance, sender, raw } = TransactCall::of(&call.input)?;
         let envelope = Envelope::decode_2718_exact(raw).ok()?;
         let ends = Ends { sender, recipient: envelope.to() };
-        let mut note = NoteReader::new(&call.note, ends)?;
+        let mut note = NoteReader::new(&call.note, ends).ok()?;
         let instance = match instances.entry((note.is_imported, instance)) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
@@ -86,7 +89,7 @@ pub(crate) fn expand<'c>(calls: &'c [NotedCall], closing: &[u8]) -> Option<FlatB
     }
     let derive = move |calls: &[NotedCall], history: &mut Appended| {
         for block in blocks {
-            block.derive(calls, history).expect("these calls and notes were read before");
+            block.derive(calls, history).expect(READ_BEFORE);
         }
     };
     Some(FlatBlock { writes, derived_maps, derive: Box::new(derive) })
@@ -126,7 +129,7 @@ impl<'c> NotedInstance<'c> {
             return None;
         }
         self.block.transactions.push(transaction);
-        note.skip_logs()?;
+        note.skip_logs().ok()?;
         let mut is_ascending = true;
         note.read_writes(|target, key, value| {
             let writes = match target {
@@ -135,18 +138,19 @@ impl<'c> NotedInstance<'c> {
             };
             is_ascending &= writes.last().is_none_or(|last| last.seqno != call.seqno || last.key.as_slice() < key);
             writes.push(NotedWrite { seqno: call.seqno, key: key.into(), value });
-        })?;
+        })
+        .ok()?;
         is_ascending.then_some(())
     }
 }
 
 impl NotedBlock {
     /// Appends the records of the transactions, and the indexes of the block.
-    fn derive(self, calls: &[NotedCall], history: &mut Appended) -> Option<()> {
+    fn derive(self, calls: &[NotedCall], history: &mut Appended) -> Result<(), NoteMalformed> {
         let mut index = BlockIndex::default();
         for NotedTransaction { place, ends, parties } in self.transactions {
             let call = &calls[place];
-            let raw = TransactCall::of(&call.input)?.raw;
+            let raw = TransactCall::of(&call.input).expect(READ_BEFORE).raw;
             let mut note = NoteReader::new(&call.note, ends)?;
             note.read_logs()?;
             let receipt = Receipt { hash: keccak256(raw), parties, seqno: Some(call.seqno), ..note.receipt };
@@ -154,6 +158,6 @@ impl NotedBlock {
             index.add(note.position.index, &receipt);
         }
         index.write(history, &self.maps, self.number);
-        Some(())
+        Ok(())
     }
 }

@@ -73,9 +73,9 @@ impl Transacted {
 
     /// Writes what [`Self::abridge`] has left out. Returns the hash and whether it has succeeded; `None` if the note is malformed.
     pub(crate) fn expand(&self, tx: &mut Tx<'_>, call: &AbridgedCall<'_>, note: &[u8]) -> Option<(B256, bool)> {
-        let mut note = NoteReader::new(note, self.ends())?;
+        let mut note = NoteReader::new(note, self.ends()).ok()?;
         let maps = Maps::in_space(note.is_imported, &self.instance)?;
-        note.read_logs()?;
+        note.read_logs().ok()?;
         note.read_writes(|target, key, value| {
             let map = match target {
                 Target::Accounts => &maps.accounts,
@@ -85,7 +85,8 @@ impl Transacted {
                 Some(value) => tx.put(map, key, value),
                 None => tx.remove(map, key),
             }
-        })?;
+        })
+        .ok()?;
         let receipt = Receipt {
             hash: keccak256(&self.signed.raw),
             parties: note.is_confidential.then(|| Parties::of(call.actor, self.signed.sender, &self.envelope)),
@@ -126,7 +127,7 @@ pub(crate) fn abridge_closing(writes: &WriteSet) -> Option<Abridged> {
 pub(crate) fn expand_closing(tx: &mut Tx<'_>, note: &[u8]) -> Option<()> {
     let (note, mut closed) = (&mut Fields::new(note, "note"), BTreeSet::new());
     while !note.rest().is_empty() {
-        let name = str::from_utf8(sized(note)?).ok()?.strip_prefix("evm.").filter(|name| closed.insert(*name))?;
+        let name = str::from_utf8(sized(note).ok()?).ok()?.strip_prefix("evm.").filter(|name| closed.insert(*name))?;
         let imported = name.strip_prefix("import.");
         let maps = Maps::in_space(imported.is_some(), imported.unwrap_or(name))?;
         let (block, mut contents) = (note.number().ok()?, BlockIndex::default());

@@ -4,6 +4,7 @@ use alloy_primitives::{Address, B256, Bytes, Log, LogData, b256};
 use smallvec::SmallVec;
 use synod_kv::{Key, Value, WriteSet};
 
+use crate::error::StateError;
 use crate::formats::block::Position;
 use crate::formats::receipt::{GUARDED, Receipt, TOPICS_MAX};
 use crate::formats::varint::{self, Fields};
@@ -106,7 +107,31 @@ fn put_head(note: &mut Vec<u8>, position: Position, receipt: &Receipt, is_import
     receipt.gas_cap.iter().for_each(|gas| varint::put(note, *gas));
 }
 
-/// Reads a note: first the logs, then the writes. Each step returns `None` if the note is malformed.
+/// Why a note cannot be read. Only a lying leader writes such a note.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum NoteMalformed {
+    #[error("the field `{0}` is cut off, or its number is too large")]
+    FieldUnreadable(&'static str),
+    #[error("the note has a flag of a later format")]
+    FlagUnknown,
+    #[error("the index of the transaction exceeds 32 bits")]
+    IndexTooLarge,
+    #[error("the note refers to an address that is not known")]
+    AddressUnknown,
+    #[error("the note refers to a word that is not known")]
+    WordUnknown,
+    #[error("a log has more than {TOPICS_MAX} topics")]
+    TooManyTopics,
+    #[error("bytes follow the last write")]
+    TrailingBytes,
+}
+
+/// Names the field that was being read.
+fn field<T>(name: &'static str, read: Result<T, StateError>) -> Result<T, NoteMalformed> {
+    read.map_err(|_| NoteMalformed::FieldUnreadable(name))
+}
+
+/// Reads a note: first the logs, then the writes.
 pub(super) struct NoteReader<'n> {
     rest: Fields<'n>,
     known: Known,
@@ -126,27 +151,36 @@ pub(super) enum Target {
 
 impl<'n> NoteReader<'n> {
     /// Reads the fields before the logs.
-    pub(super) fn new(note: &'n [u8], ends: Ends) -> Option<Self> {
+    pub(super) fn new(note: &'n [u8], ends: Ends) -> Result<Self, NoteMalformed> {
         let mut rest = Fields::new(note, "note");
-        let flags = rest.byte().ok().filter(|flags| *flags < 2 * IMPORTED)?;
+        let flags = field("flags", rest.byte())?;
+        if flags >= 2 * IMPORTED {
+            return Err(NoteMalformed::FlagUnknown);
+        }
         let has = |flag| flags & flag != 0;
-        let position = Position { block: rest.number().ok()?, index: rest.number().ok()?.try_into().ok()? };
-        let receipt = Receipt {
+        let block = field("block", rest.number())?;
+        let index = field("index", rest.number())?;
+        let position = Position { block, index: index.try_into().map_err(|_| NoteMalformed::IndexTooLarge)? };
+        let mut receipt = Receipt {
             success: has(SUCCESS),
-            gas_used: rest.number().ok()?,
-            cumulative_gas_used: rest.number().ok()?,
-            first_log: rest.number().ok()?,
-            randomness: has(HAS_RANDOMNESS).then(|| rest.array().map(B256::new)).transpose().ok()?,
-            gas_cap: has(HAS_GAS_CAP).then(|| rest.number()).transpose().ok()?,
+            gas_used: field("gas used", rest.number())?,
+            cumulative_gas_used: field("gas in the block", rest.number())?,
+            first_log: field("first log", rest.number())?,
             ..Receipt::default()
         };
+        if has(HAS_RANDOMNESS) {
+            receipt.randomness = Some(B256::new(field("randomness", rest.array())?));
+        }
+        if has(HAS_GAS_CAP) {
+            receipt.gas_cap = Some(field("gas cap", rest.number())?);
+        }
         let known = Known::new(ends, has(CONFIDENTIAL));
-        Some(Self { rest, known, is_imported: has(IMPORTED), is_confidential: has(CONFIDENTIAL), position, receipt })
+        Ok(Self { rest, known, is_imported: has(IMPORTED), is_confidential: has(CONFIDENTIAL), position, receipt })
     }
 
     /// Adds the logs to the receipt.
-    pub(super) fn read_logs(&mut self) -> Option<()> {
-        for _ in 0..self.rest.number().ok()? {
+    pub(super) fn read_logs(&mut self) -> Result<(), NoteMalformed> {
+        for _ in 0..field("logs", self.rest.number())? {
             let log = self.known.log(&mut self.rest)?;
             let data = match log.data {
                 Data::Word(word) => word.into(),
@@ -156,29 +190,35 @@ impl<'n> NoteReader<'n> {
             self.receipt.guarded.extend(log.is_guarded.then_some(log.address));
             self.receipt.logs.push(Log { address: log.address, data });
         }
-        Some(())
+        Ok(())
     }
 
     /// Only checks the logs, without an allocation.
-    pub(super) fn skip_logs(&mut self) -> Option<()> {
-        (0..self.rest.number().ok()?).try_for_each(|_| self.known.log(&mut self.rest).map(drop))
+    pub(super) fn skip_logs(&mut self) -> Result<(), NoteMalformed> {
+        (0..field("logs", self.rest.number())?).try_for_each(|_| self.known.log(&mut self.rest).map(drop))
     }
 
     /// Passes each key with its new value to `write`. These end the note.
-    pub(super) fn read_writes(&mut self, mut write: impl FnMut(Target, &[u8], Option<&'n [u8]>)) -> Option<()> {
+    pub(super) fn read_writes(
+        &mut self,
+        mut write: impl FnMut(Target, &[u8], Option<&'n [u8]>),
+    ) -> Result<(), NoteMalformed> {
         let Self { rest, known, .. } = self;
-        for _ in 0..rest.number().ok()? {
+        for _ in 0..field("accounts", rest.number())? {
             write(Target::Accounts, known.address(rest)?.as_slice(), value(rest)?);
         }
-        for _ in 0..rest.number().ok()? {
+        for _ in 0..field("storage", rest.number())? {
             let mut key = [0; SLOT_KEY];
             key[..ADDRESS].copy_from_slice(known.address(rest)?.as_slice());
-            for _ in 0..rest.number().ok()? {
-                key[ADDRESS..].copy_from_slice(rest.bytes(SLOT_KEY - ADDRESS).ok()?);
+            for _ in 0..field("slots", rest.number())? {
+                key[ADDRESS..].copy_from_slice(field("slot", rest.bytes(SLOT_KEY - ADDRESS))?);
                 write(Target::Storage, &key, value(rest)?);
             }
         }
-        rest.rest().is_empty().then_some(())
+        if !rest.rest().is_empty() {
+            return Err(NoteMalformed::TrailingBytes);
+        }
+        Ok(())
     }
 }
 
@@ -221,10 +261,13 @@ impl Known {
         }
     }
 
-    fn address(&self, note: &mut Fields<'_>) -> Option<Address> {
-        match note.byte().ok()? {
-            OTHER_ADDRESS => note.array().ok().map(Address::new),
-            place => self.addresses.as_ref()?.get(usize::from(place)).copied(),
+    fn address(&self, note: &mut Fields<'_>) -> Result<Address, NoteMalformed> {
+        match field("address", note.byte())? {
+            OTHER_ADDRESS => field("address", note.array()).map(Address::new),
+            place => {
+                let known = self.addresses.as_ref().and_then(|addresses| addresses.get(usize::from(place)));
+                known.copied().ok_or(NoteMalformed::AddressUnknown)
+            }
         }
     }
 
@@ -238,10 +281,13 @@ impl Known {
     }
 
     /// The word that begins with the byte `first`.
-    fn word(&self, first: u8, note: &mut Fields<'_>) -> Option<B256> {
+    fn word(&self, first: u8, note: &mut Fields<'_>) -> Result<B256, NoteMalformed> {
         match first.checked_sub(KNOWN_WORD) {
-            Some(place) => self.words.as_ref()?.get(usize::from(place)).copied(),
-            None => note.bytes(first.into()).ok().map(B256::left_padding_from),
+            Some(place) => {
+                let known = self.words.as_ref().and_then(|words| words.get(usize::from(place)));
+                known.copied().ok_or(NoteMalformed::WordUnknown)
+            }
+            None => field("word", note.bytes(first.into())).map(B256::left_padding_from),
         }
     }
 
@@ -260,19 +306,22 @@ impl Known {
         }
     }
 
-    fn log<'n>(&self, note: &mut Fields<'n>) -> Option<NotedLog<'n>> {
+    fn log<'n>(&self, note: &mut Fields<'n>) -> Result<NotedLog<'n>, NoteMalformed> {
         let address = self.address(note)?;
-        let flagged_count = note.byte().ok()?;
+        let flagged_count = field("topics", note.byte())?;
         let topic_count = usize::from(flagged_count & !GUARDED);
-        let mut topics = [B256::ZERO; TOPICS_MAX];
-        for topic in topics.get_mut(..topic_count)? {
-            *topic = self.word(note.byte().ok()?, note)?;
+        if topic_count > TOPICS_MAX {
+            return Err(NoteMalformed::TooManyTopics);
         }
-        let data = match note.byte().ok()? {
-            OTHER_DATA => Data::Other(sized(note)?),
+        let mut topics = [B256::ZERO; TOPICS_MAX];
+        for topic in &mut topics[..topic_count] {
+            *topic = self.word(field("topic", note.byte())?, note)?;
+        }
+        let data = match field("data", note.byte())? {
+            OTHER_DATA => Data::Other(field("data", sized(note))?),
             first => Data::Word(self.word(first, note)?),
         };
-        Some(NotedLog { address, is_guarded: flagged_count & GUARDED != 0, topics, topic_count, data })
+        Ok(NotedLog { address, is_guarded: flagged_count & GUARDED != 0, topics, topic_count, data })
     }
 
     fn put_accounts<'w>(&self, note: &mut Vec<u8>, accounts: impl Iterator<Item = Entry<'w>> + Clone) {
@@ -304,12 +353,46 @@ fn put_value(note: &mut Vec<u8>, value: Option<&Value>) {
     note.extend_from_slice(value.map_or(&[], Value::as_slice));
 }
 
-/// A value, or `Some(None)` for a removal.
-fn value<'n>(note: &mut Fields<'n>) -> Option<Option<&'n [u8]>> {
-    note.size().ok()?.checked_sub(1).map(|size| note.bytes(size)).transpose().ok()
+/// A value, or `None` for a removal.
+fn value<'n>(note: &mut Fields<'n>) -> Result<Option<&'n [u8]>, NoteMalformed> {
+    match field("value", note.size())?.checked_sub(1) {
+        Some(size) => field("value", note.bytes(size)).map(Some),
+        None => Ok(None),
+    }
 }
 
-pub(super) fn sized<'n>(note: &mut Fields<'n>) -> Option<&'n [u8]> {
-    let size = note.size().ok()?;
-    note.bytes(size).ok()
+pub(super) fn sized<'n>(note: &mut Fields<'n>) -> Result<&'n [u8], StateError> {
+    let size = note.size()?;
+    note.bytes(size)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(note: &[u8]) -> Result<(), NoteMalformed> {
+        let mut reader = NoteReader::new(note, Ends { sender: Address::ZERO, recipient: None })?;
+        reader.read_logs()?;
+        reader.read_writes(|_, _, _| ())
+    }
+
+    #[test]
+    fn each_malformed_note_has_its_cause() {
+        let after_head = |rest: &[u8]| [&[0; 6], rest].concat();
+        assert_eq!(read(&after_head(&[0, 0, 0])), Ok(()));
+        for (note, cause) in [
+            (vec![], NoteMalformed::FieldUnreadable("flags")),
+            (vec![2 * IMPORTED], NoteMalformed::FlagUnknown),
+            (vec![0, 0, 0x80, 0x80, 0x80, 0x80, 0x10], NoteMalformed::IndexTooLarge),
+            (vec![HAS_RANDOMNESS, 0, 0, 0, 0, 0], NoteMalformed::FieldUnreadable("randomness")),
+            (vec![CONFIDENTIAL, 0, 0, 0, 0, 0, 1, 0], NoteMalformed::AddressUnknown),
+            (after_head(&[1, 3]), NoteMalformed::AddressUnknown),
+            (after_head(&[1, 0, 5]), NoteMalformed::TooManyTopics),
+            (after_head(&[1, 0, 1, KNOWN_WORD + 3]), NoteMalformed::WordUnknown),
+            (after_head(&[0, 1, 0, 2]), NoteMalformed::FieldUnreadable("value")),
+            (after_head(&[0, 0, 0, 0]), NoteMalformed::TrailingBytes),
+        ] {
+            assert_eq!(read(&note), Err(cause), "{note:?}");
+        }
+    }
 }

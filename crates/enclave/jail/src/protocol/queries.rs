@@ -170,6 +170,8 @@ pub struct Health {
     pub refused: Vec<(AdapterId, SettingsRefused)>,
     /// Whether a file with history was damaged or unreadable; `None` if history stays in memory.
     pub is_history_damaged: Option<bool>,
+    /// How often this worker has failed to expand or index what a leader has abridged.
+    pub expansion_failures: u64,
 }
 
 /// What a client gets of a reply. The body is not copied.
@@ -198,7 +200,7 @@ encode_fields! {
     ForCompanion as "answer for a companion" { 0: BYTES }
     Objection as "objection" { 0: Optional(REASON) }
     Usage as "usage" { own, total, near_quota, largest: List(ACTORS_LISTED_MAX) }
-    Health as "health" { refused: List(u8::MAX.into()), is_history_damaged }
+    Health as "health" { refused: List(u8::MAX.into()), is_history_damaged, expansion_failures }
 }
 
 encode_variants! { Effort { Quick, Write, Read, Brief } }

@@ -98,6 +98,7 @@ impl Sources {
         Health {
             refused: self.reader.adapters(state).into_iter().filter_map(refused).collect(),
             is_history_damaged: self.history.as_ref().map(|history| history.get().is_damaged()),
+            expansion_failures: self.reader.expansion_failures(),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The differential test of the flat path. The ordinary path is its oracle: that one expands each note, and compares the result.
 
+mod failures;
 mod workload;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
