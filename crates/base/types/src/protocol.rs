@@ -155,6 +155,8 @@ features! {
         CloseTimes,
         /// The vote record stores what each leader has used of the disk's reserve.
         StoredReserveUse,
+        /// All decided settings name their adapter, so that a vote restores an adapter that a lying leader has disabled.
+        NamedSettings,
         /// Forwarded requests have an expiry, which the leader checks.
         RequestExpiry,
         /// The options of sources: the lifetime of idempotency keys, a content type and plain headers.

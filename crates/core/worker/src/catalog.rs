@@ -2,6 +2,9 @@
 //!
 //! The genesis block fixes the first IDs. An adapter that members add later gets the next one, and the block with its first
 //! settings records that in the state. So truncations, snapshots and validators need no further care.
+//!
+//! Without co-signatures, a lying leader can change that record. So from protocol 7 on, all later settings repeat the adapter's
+//! name, and a vote restores the record.
 
 use std::sync::Arc;
 
@@ -21,6 +24,7 @@ pub struct Catalog {
 }
 
 /// An adapter that members have added.
+#[derive(PartialEq, Eq)]
 pub struct Added {
     pub name: String,
     /// False for as long as the adapter has refused all settings.
@@ -44,9 +48,14 @@ impl Catalog {
         Self { founding: founding.to_vec(), others, pending }
     }
 
+    /// The kit with this ID in the genesis block.
+    pub fn founding(&self, id: AdapterId) -> Option<&AdapterKit> {
+        self.founding.get(usize::from(id.0))
+    }
+
     /// The kit that serves `id` in this state; `None` if the state has no such ID.
     pub fn kit(&self, state: &State, id: AdapterId) -> Option<&AdapterKit> {
-        if let Some(kit) = self.founding.get(usize::from(id.0)) {
+        if let Some(kit) = self.founding(id) {
             return Some(kit);
         }
         let added = added(state, id)?;
@@ -86,6 +95,13 @@ impl Catalog {
 /// The entry of an added adapter. Only a lying leader writes one that cannot be decoded, and that must not stop the worker.
 pub fn added(state: &State, id: AdapterId) -> Option<Added> {
     ADDED.get(state, &id.0).ok().flatten()
+}
+
+/// Sets or removes the entry of `id`. Writes nothing if the state is correct already.
+pub fn restore_entry(tx: &mut Tx<'_>, id: AdapterId, entry: Option<&Added>) {
+    if !ADDED.get(tx, &id.0).is_ok_and(|stored| stored.as_ref() == entry) {
+        ADDED.set(tx, &id.0, entry);
+    }
 }
 
 /// Refuses everything, so that no adapter runs before its [`Adapter::genesis`].

@@ -11,10 +11,10 @@ use synod_types::codec::field::{SharedBlob, Text};
 use synod_types::{AdapterId, Decode, DecodeError, Decoder, Encode, Encoder, Seqno, encode_fields, limits};
 
 use crate::block::CALL_BYTES_MAX;
-use crate::catalog::{ADDED, Added, Catalog, NAME_BYTES_MAX, added};
+use crate::catalog::{ADDED, Added, Catalog, NAME_BYTES_MAX, added, restore_entry};
 use crate::failure::{AdapterFailed, guard};
 use crate::slot::{Slot, assert_own};
-use crate::{BlockEnv, BondOrders, Outcome, Reply, SetupError};
+use crate::{AdapterKit, BlockEnv, BondOrders, Outcome, Reply, SetupError};
 
 /// New settings for an adapter, executed as a block with one transaction.
 #[derive(Clone, Debug)]
@@ -63,10 +63,27 @@ impl DecidedSettings {
         Some((Self { adapter, at: self.at, settings }, name))
     }
 
+    /// These settings with the `name` of their adapter, which has had settings before. The worker then restores its entry.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_name(self, name: &str) -> Self {
+        let named = Named(Addition { adapter: self.adapter, name: name.to_owned(), settings: self.settings });
+        Self { adapter: AdapterId::SETTINGS, at: self.at, settings: named.to_bytes().into() }
+    }
+
+    /// The arguments of [`Self::with_name`], if these are its result.
+    fn named(&self) -> Option<(Self, String)> {
+        if self.adapter != AdapterId::SETTINGS {
+            return None;
+        }
+        let Named(Addition { adapter, name, settings }) = Named::from_shared(&self.settings).ok()?;
+        Some((Self { adapter, at: self.at, settings }, name))
+    }
+
     /// The adapter that gets them.
     pub fn recipient(&self) -> AdapterId {
-        if let Some((first, _)) = self.addition() {
-            return first.adapter;
+        if let Some((inner, _)) = self.named().or_else(|| self.addition()) {
+            return inner.adapter;
         }
         self.bonds().map_or(self.adapter, |orders| orders.terms.adapter)
     }
@@ -79,7 +96,15 @@ struct Addition {
     settings: Bytes,
 }
 
+/// Later settings of any adapter, with the same fields as the first ones of an added adapter.
+struct Named(Addition);
+
+/// The first byte of [`Named`]. An [`Addition`] begins with the ID of its adapter, which is never that of governance.
+const NAMED: u8 = AdapterId::GOVERNANCE.0;
+
 encode_fields! {
+    #[format(NAMED)]
+    Named as "named settings" { 0 }
     Addition as "new adapter" { adapter, name: Text(NAME_BYTES_MAX), settings: SharedBlob(limits::VALUE_BYTES_MAX) }
 }
 
@@ -162,13 +187,48 @@ pub enum Delivery {
 
 /// Gives decided settings to their adapter on the state `tip`. Returns the writes, and the reply for the ledger.
 pub fn deliver(catalog: &Catalog, tip: &State, decided: &DecidedSettings, delivery: Delivery) -> (WriteSet, Reply) {
+    if let Some((later, name)) = decided.named() {
+        return deliver_named(catalog, tip, &later, name, delivery);
+    }
     if let Some((first, name)) = decided.addition() {
         return deliver_first(catalog, tip, &first, name, delivery);
     }
     if let Some(Added { name, is_set_up: false }) = added(tip, decided.adapter) {
         return deliver_first(catalog, tip, decided, name, delivery);
     }
-    let mut slot = Slot::new(catalog.kit(tip, decided.recipient()).unwrap_or(catalog.pending()));
+    deliver_to(catalog.kit(tip, decided.recipient()).unwrap_or(catalog.pending()), tip, decided, delivery)
+}
+
+/// Like [`deliver`], but takes the adapter's `name` from governance, and corrects the state if a lying leader has written another one.
+fn deliver_named(
+    catalog: &Catalog,
+    tip: &State,
+    decided: &DecidedSettings,
+    name: String,
+    delivery: Delivery,
+) -> (WriteSet, Reply) {
+    let (kit, entry) = match catalog.founding(decided.adapter) {
+        Some(kit) => (kit, None),
+        None if is_set_up(tip, decided.adapter, &name) => (catalog.other(&name), Some(Added { name, is_set_up: true })),
+        None => return deliver_first(catalog, tip, decided, name, delivery),
+    };
+    let (writes, reply) = deliver_to(kit, tip, decided, delivery);
+    let mut tx = Tx::resume(tip, writes);
+    restore_entry(&mut tx, decided.adapter, entry.as_ref());
+    // An entry under this ID would divert the orders about bonds.
+    restore_entry(&mut tx, AdapterId::GOVERNANCE, None);
+    (tx.into_write_set(), reply)
+}
+
+/// Whether an added adapter has ever accepted settings. Either record suffices, because a second genesis could overwrite its data.
+fn is_set_up(tip: &State, id: AdapterId, name: &str) -> bool {
+    let has_entry = added(tip, id).is_some_and(|entry| entry.is_set_up && entry.name == name);
+    has_entry || matches!(AdapterSettings::of(tip, name), Ok(Some(settings)) if settings.decided_at != Seqno::default())
+}
+
+/// Like [`deliver`], for an adapter that is set up.
+fn deliver_to(kit: &AdapterKit, tip: &State, decided: &DecidedSettings, delivery: Delivery) -> (WriteSet, Reply) {
+    let mut slot = Slot::new(kit);
     let tried = match delivery {
         Delivery::Attempt => try_decided(&mut slot, tip, decided),
         Delivery::Refuse => Err(adapter_failed(slot.name)),

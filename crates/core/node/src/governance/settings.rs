@@ -10,6 +10,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use synod_governance::protocol::Feature;
 use synod_governance::{Tables, bonds_decided, settings_decided};
 use synod_kv::State;
 use synod_ledger::{ActorRecord, CallRecord, Content, RequestRecord};
@@ -104,7 +105,13 @@ impl SettingsProgress {
         let settings = Bytes::copy_from_slice(&entry.settings);
         let adapter = AdapterId(u8::try_from(place).expect("adapters' ids are bytes"));
         let decided = DecidedSettings { adapter, at: self.0[place].decided, settings };
-        Some(if self.0[place].applied == NEVER { decided.of_new_adapter(entry.name.as_str()) } else { decided })
+        if self.0[place].applied == NEVER {
+            return Some(decided.of_new_adapter(entry.name.as_str()));
+        }
+        // A lying leader may have removed the name from the worker's state.
+        let repeats_name =
+            Tables::new(tables).has(Feature::NamedSettings).expect("governance has read and written the tables");
+        Some(if repeats_name { decided.with_name(entry.name.as_str()) } else { decided })
     }
 }
 
@@ -154,6 +161,10 @@ mod tests {
 
     /// The tables of a network with two adapters. `seqno` decided their settings.
     fn tables(settings: &str, seqno: u64) -> State {
+        tables_of_protocol(6, settings, seqno)
+    }
+
+    fn tables_of_protocol(protocol: u32, settings: &str, seqno: u64) -> State {
         let mut genesis = Genesis::new("network", Time(1)).unwrap();
         let validity = synod_crypto::x509::Validity { from: Time(0), until: Time(4_000_000_000_000_000) };
         let key = synod_crypto::ActorKey::from_seed(&[1; 32]);
@@ -163,6 +174,7 @@ mod tests {
         genesis.add_node(synod_types::NodeId(1), "node 1", certificate.actor_id(), &key, "127.0.0.1:7001").unwrap();
         genesis.add_adapter("log", settings).unwrap();
         genesis.add_adapter("evm", settings).unwrap();
+        genesis.constitution.protocol = Some(protocol);
         let mut state = State::default();
         state.apply(&genesis.constitution.genesis_writes(Time(1)).unwrap(), Seqno(seqno));
         state
@@ -203,6 +215,19 @@ mod tests {
         let progress = progress.applied(&addition);
         assert!(progress.is_due(), "the orders are repeated after new settings");
         assert!(!progress.applied(&orders(7)).is_due());
+    }
+
+    #[test]
+    fn all_settings_name_their_adapter_from_protocol_7_on() {
+        let first = tables_of_protocol(7, "first", 1);
+        let later = tables_of_protocol(7, "second", 7);
+        let progress = SettingsProgress::begin(&first).with_governance(&first, &later);
+        let named = decided(0, 7, "second").with_name("log");
+        assert_eq!(progress.due(&later), Some(named.clone()));
+        for forged in [decided(0, 7, "second"), decided(0, 7, "second").with_name("evm")] {
+            assert!(!is_as_decided(&content(&[forged]), &progress, &later));
+        }
+        assert_eq!(progress.applied(&named).due(&later), Some(decided(1, 7, "second").with_name("evm")));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use synod_kv::{MapName, State, Tx, WriteSet};
+use synod_kv::{Lookup, MapName, State, Tx, WriteSet};
 use synod_types::{ActorId, AdapterId, Decode, Encode, Seqno, Time, View};
 use synod_worker::*;
 
@@ -42,8 +42,12 @@ impl Frontend for Shop {
 
 const ACTOR: ActorFacts = ActorFacts { id: ActorId([1; 32]), kind: ActorKind::Member };
 
+fn kit() -> AdapterKit {
+    AdapterKit { name: "shop", adapter: || Box::new(Shop), frontend: Arc::new(Shop) }
+}
+
 fn worker() -> Worker {
-    Worker::with_program(&[], &[AdapterKit { name: "shop", adapter: || Box::new(Shop), frontend: Arc::new(Shop) }])
+    Worker::with_program(&[], &[kit()])
 }
 
 fn env(worker: &Worker) -> BlockEnv {
@@ -114,4 +118,59 @@ fn an_addition_keeps_its_encoding() {
     let addition = settings("y").of_new_adapter("s");
     assert_eq!(addition.recipient(), SHOP);
     assert_eq!(addition.to_bytes(), b"\x01\xfe\x09\0\0\0\0\0\0\0\x0b\0\0\0\0\x01\0\0\0s\x01\0\0\0y");
+}
+
+#[test]
+fn named_settings_keep_their_encoding() {
+    let named = settings("y").with_name("s");
+    assert_eq!(named.recipient(), SHOP);
+    assert_eq!(named.to_bytes(), b"\x01\xfe\x09\0\0\0\0\0\0\0\x0c\0\0\0\xff\0\x01\0\0\0s\x01\0\0\0y");
+}
+
+const ENTRIES: MapName = MapName::from_static("worker.adapters");
+
+/// The entry of an adapter `shop` that has accepted no settings.
+const NOT_SET_UP: &[u8] = b"\x04\0\0\0shop\0";
+
+/// Applies the block of a lying leader, which replaces or removes the entry of `id`.
+fn forge_entry(worker: &mut Worker, id: AdapterId, entry: Option<&[u8]>) {
+    let mut writes = WriteSet::default();
+    match entry {
+        Some(entry) => writes.put(&ENTRIES, [id.0], entry),
+        None => writes.remove(&ENTRIES, [id.0]),
+    }
+    worker.handle(ToWorker::Apply(Apply::one(worker.tip().next(), &writes)));
+}
+
+#[test]
+fn a_vote_restores_an_adapter_that_a_liar_has_disabled() {
+    for entry in [None, Some(NOT_SET_UP), Some(b"\x05\0\0\0other\x01"), Some(b"malformed")] {
+        let mut worker = worker();
+        configure(&mut worker, settings("yes").of_new_adapter("shop"));
+        forge_entry(&mut worker, SHOP, entry);
+        assert_eq!(statuses(&mut worker), [503, 503]);
+
+        let outcome = configure(&mut worker, settings("again").with_name("shop"));
+        assert_eq!(statuses(&mut worker), [200, 200]);
+        assert_eq!(outcome.reply.body, "it is open already", "its genesis must not run again");
+    }
+}
+
+#[test]
+fn a_restored_adapter_without_settings_gets_its_genesis() {
+    let mut worker = worker();
+    configure(&mut worker, settings("no").of_new_adapter("shop"));
+    forge_entry(&mut worker, SHOP, None);
+    assert_eq!(configure(&mut worker, settings("yes").with_name("shop")).reply.status, 200);
+    assert_eq!(statuses(&mut worker), [200, 200]);
+}
+
+#[test]
+fn a_vote_removes_entries_that_divert_settings_or_bonds() {
+    for id in [SHOP, AdapterId::GOVERNANCE] {
+        let mut worker = Worker::new(&[kit()]);
+        forge_entry(&mut worker, id, Some(NOT_SET_UP));
+        assert_eq!(configure(&mut worker, settings("again").with_name("shop")).reply.body, "it is open already");
+        assert!(!worker.layers().tip().has(&ENTRIES, &[id.0]));
+    }
 }
