@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use synod_kv::Tx;
-use synod_types::{ActorId, Decode};
-use synod_worker::{Adapter, CallContext, Reply, SetupError};
+use synod_adapter::codec::Decode;
+use synod_adapter::{ActorId, Adapter, CallContext, Reply, SetupError, Tx};
 
 use crate::request::{Act, Call};
 use crate::store::{AUCTIONS, Auction, BIDS, Sale};

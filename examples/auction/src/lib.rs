@@ -11,7 +11,7 @@ mod store;
 
 use std::sync::Arc;
 
-use synod_worker::AdapterKit;
+use synod_adapter::AdapterKit;
 
 pub use refusal::Refusal;
 

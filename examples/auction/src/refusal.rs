@@ -1,6 +1,6 @@
 //! The adapter's errors. A refused call writes nothing and takes no seqno.
 
-use synod_worker::Reply;
+use synod_adapter::Reply;
 
 /// The reason why a request was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,9 +1,7 @@
 //! The frontend: parses requests. It is stateless and runs on any thread of any node.
 
-use bytes::Bytes;
-use synod_kv::State;
-use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder};
-use synod_worker::{ActorFacts, Frontend, Method, Plan, Reply, Request, Then};
+use synod_adapter::codec::{Decode, DecodeError, DecodeReason, Decoder, Encode, Encoder};
+use synod_adapter::{ActorFacts, Bytes, Frontend, Method, Plan, Reply, Request, State, Then};
 
 use crate::Refusal;
 use crate::store::{AUCTIONS, BIDS};
@@ -109,7 +107,7 @@ impl Decode for Call {
             0 => Act::Open(number),
             1 => Act::Bid(number),
             2 => Act::Close,
-            _ => return Err(input.error(synod_types::codec::DecodeReason::ValueNotAllowed)),
+            _ => return Err(input.error(DecodeReason::ValueNotAllowed)),
         };
         Ok(Self { auction, act })
     }

@@ -1,7 +1,7 @@
 //! The maps and their entries.
 
-use synod_kv::Map;
-use synod_types::{ActorId, Time, encode_fields};
+use synod_adapter::codec::encode_fields;
+use synod_adapter::{ActorId, Map, Time};
 
 /// Auctions by id. A map's name begins with the adapter's.
 pub static AUCTIONS: Map<u64, Auction> = Map::from_static("auction.auctions");

@@ -18,6 +18,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
     ("synod-link", &["synod-types"]),
     ("synod-consensus", &["synod-types", "synod-crypto"]),
     ("synod-worker", &["synod-types", "synod-crypto", "synod-kv"]),
+    ("synod-adapter", &["synod-types", "synod-crypto", "synod-kv", "synod-worker"]),
     ("synod-agreement", &["synod-types", "synod-crypto", "synod-ledger"]),
     ("synod-misbehaviour", &["synod-types", "synod-crypto", "synod-ledger"]),
     ("synod-governance", &["synod-types", "synod-crypto", "synod-kv", "synod-attest", "synod-misbehaviour"]),

@@ -8,6 +8,7 @@ const PUBLIC: &[&str] = &[
     "crates/client/client/Cargo.toml",
     "crates/client/gateway/Cargo.toml",
     "crates/client/synod/Cargo.toml",
+    "crates/core/adapter/Cargo.toml",
     "crates/core/kv/Cargo.toml",
     "crates/core/worker/Cargo.toml",
 ];
