@@ -13,6 +13,7 @@ mod libraries;
 mod limits;
 mod profiles;
 mod protocols;
+mod recorded_texts;
 mod repository;
 mod sizes;
 mod sources;
