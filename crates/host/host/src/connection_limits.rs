@@ -8,7 +8,8 @@
 //! - Client listener: the limits exceed those on sessions, which the enclave shares among actors. So a new client can always
 //!   authenticate.
 //! - Peer listener: the addresses that `node.toml` lists have a quota for each node listed there. All other addresses share
-//!   a small quota, such as those of nodes behind network address translation.
+//!   a small quota, such as those of nodes behind network address translation. The enclave reports only a few connections of
+//!   each key as authenticated, so one node cannot hold that quota from many addresses.
 //!
 //! A source address proves nothing. It decides which quota a connection uses, and nothing else.
 

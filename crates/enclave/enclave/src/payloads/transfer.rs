@@ -99,7 +99,7 @@ impl Payloads {
     /// # Errors
     /// In all these cases.
     pub async fn serve(self: Arc<Self>, accepted: AcceptedPeer) -> io::Result<()> {
-        let AcceptedPeer { peer, exporter, tls } = accepted;
+        let AcceptedPeer { peer, exporter, tls, protection: _protection } = accepted;
         let check_listed = || self.owner(peer).ok_or_else(|| io::Error::other("the peer is not in the node list"));
         check_listed()?;
         let mut tls = self.network.attest(peer, exporter, tls).await?;

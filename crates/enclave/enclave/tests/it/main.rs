@@ -9,6 +9,7 @@ mod keys;
 mod locked;
 mod membership;
 mod panics;
+mod peer_connections;
 mod removal;
 mod serving;
 mod shares;

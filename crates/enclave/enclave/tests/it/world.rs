@@ -17,7 +17,7 @@ use synod_governance::Role;
 use synod_ledger::SealedBlock;
 use synod_node::{Genesis, KeyRecords};
 use synod_tee::{Build, Platform};
-use synod_types::boundary::{EntryKind, LogRecord, SessionLimits};
+use synod_types::boundary::{EntryKind, Listener, LogRecord, SessionLimits};
 use synod_types::{Decode, Epoch, GOVERNANCE_NAME, LogIndex, NodeId, Time, Untrusted};
 use tokio::io::{DuplexStream, duplex};
 use tokio_rustls::TlsConnector;
@@ -204,10 +204,22 @@ impl Network {
         chain: Vec<Vec<u8>>,
         key: &ActorKey,
         host: &Arc<MemoryHost>,
+        names: (&'static str, &str),
+    ) -> TlsStream<DuplexStream> {
+        self.dial_at(Listener::Client, chain, key, host, names).await
+    }
+
+    /// The same for any listener.
+    pub async fn dial_at(
+        &self,
+        listener: Listener,
+        chain: Vec<Vec<u8>>,
+        key: &ActorKey,
+        host: &Arc<MemoryHost>,
         (name, protocol): (&'static str, &str),
     ) -> TlsStream<DuplexStream> {
         let (near, far) = duplex(1 << 20);
-        host.accept(far);
+        host.accept_at(listener, far);
         let tls = self.tls(chain.into_iter().map(CertificateDer::from).collect(), key, protocol);
         TlsConnector::from(tls).connect(ServerName::try_from(name).unwrap(), near).await.unwrap()
     }

@@ -4,6 +4,7 @@ mod clones;
 mod dial;
 mod evidence;
 mod keys;
+mod protection;
 mod renewal;
 
 use std::io;
@@ -13,7 +14,8 @@ use std::time::Instant;
 
 use rustls::pki_types::CertificateDer;
 use synod_transport::{
-    Attester, Calendar, Clock, Connections, Credentials, Lock, ManagerPort, Stream, TaskThread, TlsSetupError, exporter,
+    Attester, Calendar, Clock, Connections, Credentials, Lock, ManagerPort, Permit, Stream, TaskThread, TlsSetupError,
+    exporter,
 };
 use synod_types::boundary::ConnectionId;
 use synod_types::{NodeId, limits};
@@ -25,6 +27,7 @@ use tokio_rustls::server::TlsStream;
 use crate::channels::{Claim, Peers, is_replaced};
 use crate::network::clones::{End, ShortChannels};
 use crate::network::dial::{dial_all, probe_isolated_peers};
+use crate::network::protection::ProtectedConnections;
 use crate::nodes::{NodeKeys, Peer, PeerStatus};
 use crate::provider::KeyProvider;
 use crate::renewal::RENEWAL_TIME_MAX;
@@ -77,6 +80,7 @@ pub struct PeerNetwork {
     calendar: Calendar,
     acceptor: TlsAcceptor,
     dialler: Dialler,
+    protected: ProtectedConnections,
     /// Limits the channels to unlisted peers.
     unlisted: Semaphore,
     /// Limits the requests of unlisted peers for shares.
@@ -98,6 +102,8 @@ pub struct AcceptedPeer {
     pub exporter: [u8; 32],
     /// The connection.
     pub tls: TlsStream<Stream>,
+    /// Set if the host never evicts the connection. Keep it as long as the connection is open.
+    pub protection: Option<Permit>,
 }
 
 impl AcceptedPeer {
@@ -142,6 +148,7 @@ impl PeerNetwork {
             calendar,
             acceptor,
             dialler,
+            protected: ProtectedConnections::new(),
             unlisted: Semaphore::new(UNLISTED_MAX),
             share_requests: Semaphore::new(SHARE_REQUESTS_MAX),
             open_channels: AtomicUsize::new(0),
@@ -172,9 +179,13 @@ impl PeerNetwork {
             return timeout(RENEWAL_TIME_MAX, self.serve_renewal(tls)).await?.map(|()| None);
         }
         let certificates = tls.get_ref().1.peer_certificates();
+        let mut protection = None;
         let peer = match self.peer(certificates) {
             Ok(peer) => {
-                self.connections.report_authenticated(id);
+                protection = self.protected.take(peer, &self.nodes);
+                if protection.is_some() {
+                    self.connections.report_authenticated(id);
+                }
                 peer
             }
             // Its certificate may be from a stolen key, so the host may still evict the connection.
@@ -183,7 +194,7 @@ impl PeerNetwork {
             }
             Err(error) => return Err(error),
         };
-        Ok(Some(AcceptedPeer { peer, exporter: exporter(tls.get_ref().1)?, tls }))
+        Ok(Some(AcceptedPeer { peer, exporter: exporter(tls.get_ref().1)?, tls, protection }))
     }
 
     /// Attests a peer, then hands it the keys or exchanges messages with it until the channel closes.
@@ -191,7 +202,7 @@ impl PeerNetwork {
     /// # Errors
     /// If one of the two refuses the other, or the connection fails.
     pub async fn serve(&self, accepted: AcceptedPeer) -> io::Result<()> {
-        let AcceptedPeer { peer, exporter, tls } = accepted;
+        let AcceptedPeer { peer, exporter, tls, protection: _protection } = accepted;
         // A removed node learns of its removal when it connects again: see [`NodeKeys`].
         let status = self.nodes.begin(peer, self.clock.now());
         if has_chosen(tls.get_ref().1, &KEYS_PROTOCOLS) {
