@@ -8,6 +8,8 @@ mod clients;
 mod commit;
 mod follower;
 mod governance;
+#[cfg(test)]
+mod key_tests;
 mod layers;
 mod leader;
 mod lifecycle;

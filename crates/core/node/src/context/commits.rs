@@ -80,6 +80,11 @@ impl Context {
         self.log.seals.ring.add(keys);
     }
 
+    /// Forgets the session keys of epochs whose first block was refused or truncated.
+    pub fn forget_unused_session_keys(&mut self) {
+        self.log.seals.ring.retain(&self.log.chain.epoch_checks());
+    }
+
     /// Forgets the session keys of the epochs up to `upto`.
     pub fn forget_session_keys(&mut self, upto: Epoch) {
         self.log.seals.ring.forget_up_to(upto);

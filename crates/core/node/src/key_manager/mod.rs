@@ -17,6 +17,8 @@ pub struct KeyManager {
     /// A block, until the keys for its check arrive.
     deferred: Option<DeferredMessage>,
     forgetting: Forgetting,
+    /// How many keys peers have sent since the unused ones were last forgotten.
+    received_count: usize,
 }
 
 /// A message with a block whose check needs unknown keys, until the node that was asked has sent them.
@@ -70,12 +72,27 @@ impl KeyManager {
             let history = cx.log().seals.history_key(&keys);
             self.restore_keys(now, cx, &history, vec![from])
         } else {
-            cx.add_session_keys(keys);
+            self.keep_received(cx, keys);
             None
         };
         Some(KeysReceived { round, from: deferred.from, message: Untrusted::new(deferred.message) })
     }
+
+    /// Keeps keys from a peer, whose block may never reach the log. They need not expire either, because the peer chooses their epoch.
+    /// Forgetting unused keys is safe: if their block arrives again, the node asks again.
+    fn keep_received(&mut self, cx: &mut Context, keys: SessionKeys) {
+        if self.received_count == UNUSED_KEYS_MAX {
+            cx.forget_unused_session_keys();
+            self.received_count = 0;
+        }
+        self.received_count += 1;
+        cx.add_session_keys(keys);
+    }
 }
+
+/// A node forgets unused session keys whenever peers have sent this many. The search visits all epochs, which would slow down a
+/// node that catches up if it followed each key.
+const UNUSED_KEYS_MAX: usize = 64;
 
 /// The last epoch in which this node's log lists the key of `peer`; `None` if the peer is unlisted or was removed.
 fn last_listed_epoch(cx: &Context, peer: NodeId) -> Option<Epoch> {

@@ -9,7 +9,7 @@
 //! the current one is as old as the constitution allows. Only listed nodes get the keys. Nodes forget those of old epochs:
 //! see [`crate::key_manager::forgetting`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -110,6 +110,11 @@ impl KeyRing {
     /// Erases the keys of `epoch` and all earlier ones.
     pub fn forget_up_to(&mut self, epoch: Epoch) {
         Arc::make_mut(&mut self.0).retain(|_, keys| keys.epoch > epoch);
+    }
+
+    /// Erases all keys but those with these check values.
+    pub fn retain(&mut self, checks: &BTreeSet<Digest>) {
+        Arc::make_mut(&mut self.0).retain(|check, _| checks.contains(check));
     }
 
     /// Decrypts a checked block, and returns the right keys too; `None` if they are unknown.

@@ -1,6 +1,6 @@
 //! The uncommitted part of the log, with the state after each entry.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -287,6 +287,12 @@ impl Chain {
             Some(place) => new.get(place as usize) == Some(&chain),
             None => self.at(index).is_none_or(|own| own.tip.chain == chain),
         }
+    }
+
+    /// The check values of the session keys of all epochs in the log, and of those that checked entries begin.
+    pub fn epoch_checks(&self) -> BTreeSet<Digest> {
+        let checked = self.checked.values().filter_map(|position| position.epochs.last());
+        self.last().epochs.iter().chain(checked).map(|epoch| epoch.check).collect()
     }
 
     /// Stores a checked entry until the engine appends it.
