@@ -5,7 +5,8 @@
 //! ```
 //! Each block's header contains the chain over all earlier entries. So the anchor determines the entries before it, and neither the
 //! sender nor a leader that has signed two histories can offer others. The chain leaves out the signatures, and the seqnos of
-//! unsigned entries. These are checked one by one.
+//! unsigned entries. These are checked one by one. A signature counts only if its key was in force at that block, because the sender
+//! may still have earlier keys.
 
 use std::ops::Range;
 
@@ -16,10 +17,10 @@ use synod_types::{ConfigurationChange, Decode, DecodeError, Digest, LogIndex, Se
 use crate::block::SealedBlock;
 use crate::chain::{chain_next, configuration_entry_digest, engine_entry_digest};
 use crate::check::{BlockRefused, check_alone};
-use crate::genesis::{NodeKeys, check_genesis};
+use crate::genesis::check_genesis;
 use crate::governance::GovernancePublic;
 use crate::header::BlockKind;
-use crate::signers::{KeyHistory, MaySign};
+use crate::signers::Signers;
 
 /// Consecutive records that must begin with a block, and lead to the anchor.
 #[derive(Clone, Debug)]
@@ -66,8 +67,8 @@ pub enum ExcerptRefused {
 }
 
 impl Excerpt {
-    /// Expects the records from the block `start` up to `anchor`, and keeps the `wanted` ones among them. `keys` must cover the
-    /// ledger at least up to `start`.
+    /// Expects the records from the block `start` up to `anchor`, and keeps the `wanted` ones among them. `keys` must be those
+    /// before `start`. If that block is not wanted, they may also be those after it.
     pub const fn new(keys: KnownKeys, start: LogIndex, wanted: Range<LogIndex>, anchor: LogRecord) -> Self {
         Self { keys, wanted, anchor, next_index: start, end: None, records: Vec::new(), bytes: 0 }
     }
@@ -102,7 +103,9 @@ impl Excerpt {
             }
             return Ok(Some(std::mem::take(&mut self.records)));
         }
-        self.end = Some(End { chain, next_seqno: record.first_seqno.plus(record.count.into()) });
+        // The sender has chosen these numbers, and only the anchor will confirm them.
+        let next_seqno = Seqno(record.first_seqno.0.saturating_add(record.count.into()));
+        self.end = Some(End { chain, next_seqno });
         self.next_index = record.index.next();
         if self.wanted.contains(&record.index) {
             self.bytes += record.payload.len();
@@ -122,7 +125,11 @@ impl Excerpt {
         if self.end.is_some_and(|end| end.chain != block.header.chain) {
             return Err(BlockRefused::OtherHistory.into());
         }
-        self.keys.check(&block)?;
+        // The node still has such a block, and needs only its chain from the sender.
+        let is_known = record.index <= self.keys.last_block && !self.wanted.contains(&record.index);
+        if !is_known {
+            self.keys.check(&block)?;
+        }
         Ok(chain_next(block.header.chain, block.entry_digest()))
     }
 
@@ -142,33 +149,46 @@ impl Excerpt {
     }
 }
 
-/// The keys that have signed a network's blocks, as far as its genesis block and later signed blocks have shown them.
+/// The keys that may sign the next block, as far as the genesis block and later signed blocks have shown them.
 #[derive(Clone, Debug)]
 pub struct KnownKeys {
     network: Digest,
     /// `None` before the genesis block.
-    history: Option<KeyHistory>,
+    signers: Option<Signers>,
+    last_block: LogIndex,
+    /// The transaction after `last_block`, if it is known.
+    next_seqno: Option<Seqno>,
 }
 
 impl KnownKeys {
-    /// Begins with the authentic `history` of `network`. Without one, the first block must be the genesis block.
-    pub const fn new(network: Digest, history: Option<KeyHistory>) -> Self {
-        Self { network, history }
+    /// Begins before the genesis block of `network`.
+    pub const fn new(network: Digest) -> Self {
+        Self { network, signers: None, last_block: LogIndex(0), next_seqno: None }
     }
 
-    /// Learns the keys that the next record of the ledger announces.
+    /// Begins with the authentic `signers` after `last_block`. The next block must not be left out.
+    pub const fn after(network: Digest, last_block: LogIndex, signers: Signers) -> Self {
+        Self { network, signers: Some(signers), last_block, next_seqno: None }
+    }
+
+    /// The block after which these keys are in force; 0 before the genesis block.
+    pub const fn last_block(&self) -> LogIndex {
+        self.last_block
+    }
+
+    /// Learns the keys that the next record of the ledger announces. Application blocks may be left out.
     ///
     /// # Errors
-    /// If it is a block that may announce keys, and the known ones have not signed it.
+    /// If it is a block that may announce keys, and the known ones have not signed it. Nothing has changed then.
     pub fn learn(&mut self, record: &LogRecord) -> Result<(), ExcerptRefused> {
         if record.kind != EntryKind::Block {
             return Ok(());
         }
         let block = SealedBlock::from_shared(&record.payload)?;
         if block.header.kind == BlockKind::Genesis || block.header.kind.is_governance() {
-            self.check(&block)?;
+            return Ok(self.check(&block)?);
         }
-        Ok(())
+        Ok(self.advance(&block)?)
     }
 
     /// Checks the digests and the signatures of `block`, and learns the keys that it announces.
@@ -176,20 +196,30 @@ impl KnownKeys {
         if block.header.network != self.network {
             return Err(BlockRefused::OtherNetwork);
         }
-        if block.header.kind == BlockKind::Genesis {
+        match &self.signers {
+            Some(signers) => check_alone(block, signers)?,
             // The ID of the network is derived from these keys.
-            let (public, _) = check_genesis(block)?;
-            self.history.get_or_insert_with(|| KeyHistory::new(&public.keys));
-            return Ok(());
+            None => self.signers = Some(Signers::new(check_genesis(block)?.0.keys)),
         }
-        let history = self.history.as_mut().ok_or(BlockRefused::NotAGenesisBlock)?;
-        check_alone(block, &*history)?;
-        if block.header.kind.is_governance() {
+        self.advance(block)
+    }
+
+    /// Moves past `block`, with the rules of [`crate::Tip`].
+    fn advance(&mut self, block: &SealedBlock) -> Result<(), BlockRefused> {
+        let header = &block.header;
+        let signers = self.signers.as_mut().ok_or(BlockRefused::NotAGenesisBlock)?;
+        if header.kind.is_governance() {
             let public = GovernancePublic::from_bytes(&block.public).map_err(BlockRefused::PublicPartUnreadable)?;
-            let known = history.service_keys().next().expect("a key of the service has signed the block").clone();
-            history
-                .note(&NodeKeys { service: public.service.unwrap_or(known), nodes: public.nodes.unwrap_or_default() });
+            *signers = signers.after(&public);
         }
+        // A removed key may open views until the next transaction, which may be in a block that was left out.
+        let has_skipped_transactions = self.next_seqno.is_some_and(|next| next != header.first_seqno);
+        let ends_retirement = header.kind != BlockKind::Governance && (header.count > 0 || has_skipped_transactions);
+        if ends_retirement && signers.has_retiring() {
+            *signers = signers.without_retiring();
+        }
+        self.last_block = header.index;
+        self.next_seqno = Some(Seqno(header.first_seqno.0.saturating_add(header.count.into())));
         Ok(())
     }
 }

@@ -117,6 +117,17 @@ impl KeyHistory {
         self.nodes.get(&node).into_iter().flatten().rev()
     }
 
+    /// The only key of the service and of each slot; `None` if one of them has had several.
+    pub fn sole_keys(&self) -> Option<NodeKeys> {
+        let [service] = &self.services[..] else { return None };
+        let mut nodes = BTreeMap::new();
+        for (slot, keys) in &self.nodes {
+            let [key] = &keys[..] else { return None };
+            nodes.insert(*slot, key.clone());
+        }
+        Some(NodeKeys { service: service.clone(), nodes })
+    }
+
     /// Adds new keys. Returns whether the service key is new.
     pub fn note(&mut self, keys: &NodeKeys) -> bool {
         let is_new_service = !self.services.contains(&keys.service);

@@ -1,6 +1,6 @@
 //! Records that another node sends again.
 
-use synod_crypto::NodeKey;
+use synod_crypto::{NodeKey, ServiceKey};
 use synod_ledger::{AdminRecord, BlockRefused, Excerpt, ExcerptRefused, KnownKeys, PublicChange, SealedBlock, Sealer};
 use synod_types::boundary::LogRecord;
 use synod_types::{Decode, LogIndex, NodeId, Seqno, View};
@@ -15,7 +15,7 @@ fn receive(
     anchor: usize,
 ) -> Result<Option<Vec<LogRecord>>, ExcerptRefused> {
     let network = SealedBlock::from_bytes(&own[0].payload).unwrap().header.network;
-    let mut keys = KnownKeys::new(network, None);
+    let mut keys = KnownKeys::new(network);
     for record in &own[..start - 1] {
         keys.learn(record).unwrap();
     }
@@ -113,4 +113,53 @@ fn another_network_cannot_supply_the_genesis_block() {
     let own = records(&Network::new());
     let other = records(&Network::seeded(50));
     assert_eq!(receive(&own, &other, 1, 3), Err(BlockRefused::OtherNetwork.into()));
+}
+
+/// Entry 4 replaces the keys of node 1 and of the service. Entry 7 opens a view after the next transaction.
+#[test]
+fn signatures_of_earlier_keys_are_refused() {
+    let network = Network::new();
+    let (elected, opening) = network.elect(1, &network.genesis.tip);
+    let view = elected.entry_view;
+    let old_key = network.node(1).node_key().clone();
+    let new_key = NodeKey::from_seed(&[77; 32]);
+    let new_service = ServiceKey::from_seed(&[78; 32]);
+    let sealer = |key: &NodeKey, service: &ServiceKey| {
+        Sealer::new(NodeId(1), key.clone(), service.clone(), network.keys.clone())
+    };
+
+    let mut nodes = network.node_keys().nodes;
+    nodes.insert(NodeId(1), new_key.verifying_key().clone());
+    let admin = AdminRecord { write_set: "writes".into(), detail: "ballots".into() };
+    let change =
+        PublicChange { nodes: Some(nodes), service: Some(new_service.verifying_key().clone()), recovery: None };
+    let replaced = network.node(1).governance(&opening.tip, moment(&opening.tip, view), &admin, change).unwrap();
+    let honest = sealer(&new_key, &new_service);
+    let written = honest.application(&replaced.tip, moment(&replaced.tip, view), &content(1)).unwrap();
+    let next = written.tip.after_engine_entry(written.tip.index.next(), View(9)).unwrap();
+    let open_view = |sealer: &Sealer| sealer.view_start(&next, moment(&next, View(9)), [9; 32]);
+    let opened = open_view(&honest);
+    let anchor = honest.application(&opened.tip, moment(&opened.tip, View(9)), &content(1)).unwrap();
+    let own = [
+        network.genesis.block.to_record(),
+        engine_record(&elected),
+        opening.block.to_record(),
+        replaced.block.to_record(),
+        written.block.to_record(),
+        engine_record(&next),
+        opened.block.to_record(),
+        anchor.block.to_record(),
+    ];
+
+    for (liar, refusal) in [
+        (sealer(&old_key, &new_service), BlockRefused::NodeSignatureInvalid { signer: NodeId(1) }),
+        (sealer(&new_key, &network.service), BlockRefused::ServiceSignatureInvalid),
+    ] {
+        let mut sent = own.clone();
+        sent[6] = open_view(&liar).block.to_record();
+        for start in [3, 5, 7] {
+            assert_eq!(receive(&own, &own, start, 8), Ok(Some(own[start - 1..7].to_vec())));
+            assert_eq!(receive(&own, &sent, start, 8), Err(refusal.clone().into()));
+        }
+    }
 }

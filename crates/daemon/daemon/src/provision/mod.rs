@@ -86,16 +86,16 @@ pub fn unlock(
 
 /// What the node finds on its disk when it starts.
 pub fn stored_ledger(host: &Host) -> StoredLedger {
-    let reader = host.record_reader();
+    ledger_of(host.record_reader(), StoredSnapshots::new(host.snapshots()))
+}
+
+fn ledger_of(reader: RecordReader, snapshots: StoredSnapshots) -> StoredLedger {
+    let records = record_source(reader.clone());
     let outline = move |before, bytes_min| {
         let parts = reader.outline(before, bytes_min).map_err(io::Error::other)?;
         Ok(parts.map(|parts| Box::new(parts.map(|part| part.map_err(io::Error::other))) as Outline))
     };
-    StoredLedger {
-        records: record_source(host.record_reader()),
-        outline: Some(Arc::new(outline)),
-        snapshots: StoredSnapshots::new(host.snapshots()),
-    }
+    StoredLedger { records, outline: Some(Arc::new(outline)), snapshots }
 }
 
 fn record_source(reader: RecordReader) -> RecordSource {

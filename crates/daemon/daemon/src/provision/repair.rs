@@ -20,7 +20,7 @@ use synod_types::chunk::file_name;
 use tokio::runtime::Builder;
 use tokio::time::timeout;
 
-use super::{SlotKey, record_source};
+use super::{SlotKey, ledger_of};
 use crate::failure::{Failure, Hint};
 use crate::log;
 use crate::node_dir::NodeDir;
@@ -89,14 +89,14 @@ impl Repairer {
     fn repair_parts(&self, file: LogIndex) -> Result<(), Failure> {
         for _ in 0..DAMAGED_PARTS_MAX {
             let Some(part) = self.files.inspect(file).hint(DISK)? else { return Ok(()) };
-            let records = self.fetch(&part)?;
+            let records = self.fetch(file, &part)?;
             self.files.repair(&part, &records).hint(DISK)?;
         }
         Err(Failure::new(format!("the file has {DAMAGED_PARTS_MAX} damaged parts or more"), DISK))
     }
 
     /// Asks one peer after the other for the lost records, and returns the first authentic ones.
-    fn fetch(&self, part: &DamagedPart) -> Result<Vec<LogRecord>, Failure> {
+    fn fetch(&self, file: LogIndex, part: &DamagedPart) -> Result<Vec<LogRecord>, Failure> {
         let Some(anchor) = &part.anchor else {
             let hint = "a running node repairs it after the next write; otherwise, see Troubleshooting in the manual";
             return Err(Failure::new("no intact block follows the damage, so no copy can be authenticated", hint));
@@ -106,13 +106,9 @@ impl Repairer {
         let slots = SlotKey::read_all(&self.dir, &self.platform)?;
         let empty = StoredLedger::of(std::iter::empty);
         let nodes = SlotKey::lock_all(&slots, config.network, &self.platform, &empty)?;
-        let ledger = StoredLedger {
-            records: record_source(self.files.reader.clone()),
-            snapshots: StoredSnapshots::new(Arc::clone(&self.files.snapshots)),
-            ..empty
-        };
-        let keys = nodes.first().expect("a node has at least one key").known_keys(&ledger);
-        let excerpt = Excerpt::new(keys, part.block_before, part.lost.clone(), anchor.clone());
+        let ledger = ledger_of(self.files.reader.clone(), StoredSnapshots::new(Arc::clone(&self.files.snapshots)));
+        let own = nodes.first().expect("a node has at least one key");
+        let excerpt = own.excerpt_for(&ledger, file, part.block_before, part.lost.clone(), anchor.clone());
 
         let runtime =
             Builder::new_current_thread().enable_all().build().hint("let the process open files and sockets")?;

@@ -11,7 +11,7 @@ use synod_enclave::{
     StoredSnapshots,
 };
 use synod_governance::protocol::{PROTOCOL_5, PROTOCOL_6};
-use synod_governance::{Action, RemoveNode, SetCosigning};
+use synod_governance::{Action, RemoveNode, RotateServiceIdentity, SetCosigning};
 use synod_ledger::{BlockHeader, BlockKind, Moment, PublicChange, SealedBlock, Sealer, check_genesis, open_admin};
 use synod_types::boundary::{Append, EntryKind, Listener, LogRecord, SealedFiles};
 use synod_types::chunk::{FILE_HEADER_SIZE, RECORD_OVERHEAD};
@@ -134,8 +134,8 @@ async fn removed_nodes_get_no_copies() {
     assert!(matches!(refused, Err(ProvisionError::Connection(_) | ProvisionError::Removed)), "{refused:?}");
 }
 
-/// Starts nodes 1 and 2. Both take snapshots, because the leader announces their digests. The first reads its ledger from `served`.
-fn start_two(network: &Network, served: &Arc<Mutex<Vec<LogRecord>>>) -> (Arc<MemoryHost>, Arc<MemoryHost>) {
+/// The ledger with the records in `served`, and its outline.
+fn outlined(served: &Arc<Mutex<Vec<LogRecord>>>) -> StoredLedger {
     let read = Arc::clone(served);
     let mut ledger = StoredLedger::of(move || read.lock().unwrap().clone().into_iter().map(Ok));
     let read = Arc::clone(served);
@@ -145,13 +145,18 @@ fn start_two(network: &Network, served: &Arc<Mutex<Vec<LogRecord>>>) -> (Arc<Mem
             .filter(|record| kind(record).is_some_and(|kind| kind != BlockKind::Application) || record.index == before);
         Ok(Some(Box::new(std::iter::once(Ok(part.map(Untrusted::new).collect())))))
     }));
+    ledger
+}
+
+/// Starts nodes 1 and 2. Both take snapshots, because the leader announces their digests. The first reads its ledger from `served`.
+fn start_two(network: &Network, served: &Arc<Mutex<Vec<LogRecord>>>) -> (Arc<MemoryHost>, Arc<MemoryHost>) {
     let start = |id, ledger| {
         let mut setup = Setup { ledger, ..network.setup(id) };
         setup.ledger.snapshots = StoredSnapshots::new(Arc::<Files>::default());
         setup.snapshots = Some(SnapshotSettings { interval: 10_000, kept: 2, history: Arc::<Files>::default() });
         network.try_start(id, setup).unwrap()
     };
-    (start(1, ledger), start(2, network.setup(2).ledger))
+    (start(1, outlined(served)), start(2, network.setup(2).ledger))
 }
 
 /// Writes until `host` has a snapshot to copy. Returns the copy of its ledger.
@@ -170,6 +175,29 @@ async fn write_until_copied(
         if copy.len() > 1 {
             assert_eq!(copy, log[..copy.len()]);
             return copy;
+        }
+    }
+}
+
+#[tokio::test]
+async fn each_record_around_a_rotation_can_be_repaired() {
+    let network = Network::new(2);
+    let served = Arc::new(Mutex::new(vec![network.genesis.clone()]));
+    let (host, _other) = start_two(&network, &served);
+    let rotation = Action::RotateServiceIdentity(RotateServiceIdentity {});
+    timeout(SOON, decide(&network, &host, vec![rotation])).await.unwrap();
+    let log = timeout(SOON, write_until_copied(&network, &host, &served)).await.unwrap();
+    let node = locked(&network, 2);
+    let blocks: Vec<_> = log.iter().filter(|record| record.kind == EntryKind::Block).collect();
+    // With only the genesis block, as before a gap, the node learns the keys from the excerpt.
+    for ledger in [outlined(&served), network.setup(2).ledger] {
+        for window in blocks.windows(3) {
+            let lost = window[0].index.next()..window[2].index;
+            let mut excerpt = node.excerpt_for(&ledger, lost.start, window[0].index, lost.clone(), window[2].clone());
+            let (from, to) = excerpt.missing();
+            let mut sent = log.iter().filter(|record| (from..=to).contains(&record.index));
+            let repaired = sent.find_map(|record| excerpt.push(record.clone()).unwrap()).unwrap();
+            assert!(repaired.iter().eq(log.iter().filter(|record| lost.contains(&record.index))));
         }
     }
 }

@@ -1,7 +1,9 @@
 //! Fetches records again that this node's disk has damaged. The request is that for [older records](super::older_records).
 
+use std::ops::Range;
+
 use bytes::BytesMut;
-use synod_ledger::{Excerpt, KnownKeys};
+use synod_ledger::{Excerpt, KnownKeys, Signers};
 use synod_types::LogIndex;
 use synod_types::boundary::LogRecord;
 use synod_types::chunk::Scan;
@@ -15,17 +17,56 @@ use crate::provisioning::ProvisionError;
 use crate::stored::StoredLedger;
 
 impl LockedNode {
-    /// The network's keys as this node's own `ledger` shows them: up to its newest snapshot, and from there up to the first damage.
-    /// So they cover the blocks before the first damaged record of the ledger.
-    pub fn known_keys(&self, ledger: &StoredLedger) -> KnownKeys {
-        // Without a snapshot, the ledger shows the same keys.
-        let snapshots = ledger.snapshots.list().unwrap_or_default();
-        let public = |index| public_part(&ledger.snapshots, index, self.network, &self.own);
-        let snapshot = snapshots.into_iter().find_map(public);
-        let from = snapshot.as_ref().map_or(LogIndex(1), |state| state.index.next());
-        let mut keys = KnownKeys::new(self.network, snapshot.map(|state| state.key_history));
-        for record in (ledger.records)(from) {
-            let Ok(record) = record else { break };
+    /// What to ask for in place of the `lost` records, which lie between the intact blocks `block_before` and `anchor`. `file` is the
+    /// first record of their file.
+    ///
+    /// The excerpt begins at the last block for which this node's own `ledger` shows the keys in force. That is earlier than
+    /// `block_before` if other records are unreadable too.
+    pub fn excerpt_for(
+        &self,
+        ledger: &StoredLedger,
+        file: LogIndex,
+        block_before: LogIndex,
+        lost: Range<LogIndex>,
+        anchor: LogRecord,
+    ) -> Excerpt {
+        let mut keys = self
+            .keys_from_snapshots(ledger, block_before, lost.start)
+            .unwrap_or_else(|| self.keys_from_outline(ledger, file));
+        learn(&mut keys, ledger, lost.start);
+        let start = keys.last_block().max(LogIndex(1));
+        Excerpt::new(keys, start, lost, anchor)
+    }
+
+    /// The keys after a block before `first_lost`, if a snapshot shows them.
+    fn keys_from_snapshots(
+        &self,
+        ledger: &StoredLedger,
+        block_before: LogIndex,
+        first_lost: LogIndex,
+    ) -> Option<KnownKeys> {
+        for index in ledger.snapshots.list().unwrap_or_default() {
+            let Some(state) = public_part(&ledger.snapshots, index, self.network, &self.own) else { continue };
+            if state.index < first_lost {
+                return Some(KnownKeys::after(self.network, state.index, Signers::clone(&state.signers)));
+            }
+            // A later snapshot suffices if no key was ever replaced, because the chain covers the slot of each block's signer.
+            if block_before < first_lost
+                && let Some(keys) = state.key_history.sole_keys()
+            {
+                return Some(KnownKeys::after(self.network, block_before, Signers::new(keys)));
+            }
+        }
+        None
+    }
+
+    /// The keys after a block before `file`. The outline leaves out the application blocks, which are most of a ledger.
+    fn keys_from_outline(&self, ledger: &StoredLedger, file: LogIndex) -> KnownKeys {
+        let mut keys = KnownKeys::new(self.network);
+        learn(&mut keys, ledger, file.min(LogIndex(2)));
+        let Some(read_outline) = &ledger.outline else { return keys };
+        let Ok(Some(outline)) = read_outline(LogIndex(file.0.saturating_sub(1)), 0) else { return keys };
+        for record in outline.map_while(Result::ok).flatten() {
             if record.check(|record| keys.learn(&record)).is_err() {
                 break;
             }
@@ -64,6 +105,17 @@ impl LockedNode {
             if excerpt.missing() == before {
                 return Err(invalid("a frame has no records"));
             }
+        }
+    }
+}
+
+/// Advances `keys` over the stored records before `end`, up to the first one that is unreadable or invalid.
+fn learn(keys: &mut KnownKeys, ledger: &StoredLedger, end: LogIndex) {
+    let from = keys.last_block().next();
+    for (_, record) in (from.0..end.0).zip((ledger.records)(from)) {
+        let Ok(record) = record else { break };
+        if record.check(|record| keys.learn(&record)).is_err() {
+            break;
         }
     }
 }
