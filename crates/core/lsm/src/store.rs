@@ -39,6 +39,8 @@ pub struct Snapshots {
     pub kept: usize,
     /// The number on disk that are older than the one with the manifest.
     pub older: usize,
+    /// The number on disk that the node has set aside. A later start may still use them.
+    pub set_aside: usize,
 }
 
 /// The latest files, for the thread that executes blocks.
@@ -92,7 +94,7 @@ impl Store {
     pub fn open(
         files: Arc<dyn SealedFiles>,
         manifest: &[u8],
-        Snapshots { kept, older }: Snapshots,
+        Snapshots { kept, older, set_aside }: Snapshots,
         seed: [u8; 32],
     ) -> Result<Self, ManifestRefused> {
         let present = files.list()?.check(check_numbers)?;
@@ -105,7 +107,9 @@ impl Store {
         // An older snapshot may use any file, except for those that were written later.
         let newest = listed.last().copied().unwrap_or_default();
         let unknown = present.iter().copied().filter(|number| *number <= newest || listed.is_empty()).collect();
-        let snapshots = std::iter::repeat_n(unknown, older).chain([listed]).collect();
+        let mut snapshots: VecDeque<_> = std::iter::repeat_n(unknown, older).chain([listed]).collect();
+        // Those that are set aside are newer, and may use any file.
+        snapshots.extend(std::iter::repeat_n(present.clone(), set_aside));
         let is_continued = !files_listed.is_empty();
         let current = SortedFiles { pages: Arc::new(Pages::new(files)), files: files_listed };
         let mut store = Self {

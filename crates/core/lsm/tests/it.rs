@@ -94,7 +94,7 @@ struct Node {
 }
 
 const MEMTABLE_BYTES: usize = 2_000;
-const SNAPSHOTS: Snapshots = Snapshots { kept: 1, older: 0 };
+const SNAPSHOTS: Snapshots = Snapshots { kept: 1, older: 0, set_aside: 0 };
 
 impl Node {
     fn new() -> Self {
@@ -261,6 +261,19 @@ fn a_restart_does_not_wait_for_merges() {
     node.flush().unwrap();
     assert_eq!(node.store.latest().get().files().len(), 2);
     node.check(0, &[2]).unwrap();
+}
+
+#[test]
+fn a_snapshot_that_is_set_aside_keeps_its_files_until_it_is_replaced() {
+    let node = large();
+    let files = node.disk.numbers();
+    let snapshots = Snapshots { kept: 2, older: 0, set_aside: 1 };
+    let mut store = Store::open(node.disk.clone(), &[], snapshots, [8; 32]).unwrap();
+    for _ in 0..snapshots.kept {
+        assert_eq!(node.disk.numbers(), files);
+        store.snapshot_completed(&*store.latest().get());
+    }
+    assert!(node.disk.numbers().is_empty());
 }
 
 #[test]

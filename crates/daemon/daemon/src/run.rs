@@ -138,6 +138,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
             kept: host.snapshots_kept(),
             history: host.history(),
         }),
+        snapshots_set_aside: Default::default(),
         payloads: Some(host.payloads()),
         payloads_protocol: if host.is_on_device() { Feature::PayloadsOnDevices.protocol() } else { protocol::FIRST },
         operator,

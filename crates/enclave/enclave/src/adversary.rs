@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use std::{env, fs, thread};
 
+use synod_ledger::Checkpoint;
 use synod_node::{Event, Lie};
 use synod_transport::ManagerPort;
 use synod_types::NodeId;
@@ -23,4 +24,13 @@ pub fn watch(id: NodeId, manager: ManagerPort) {
             thread::sleep(Duration::from_millis(20));
         }
     });
+}
+
+/// What the node announces for a snapshot: another digest, if that directory has the file `false-digests`.
+pub fn claimed_checkpoint(mut checkpoint: Checkpoint) -> Checkpoint {
+    let directory = env::var_os("SYNOD_TEST_ADVERSARY").map(PathBuf::from);
+    if directory.is_some_and(|directory| directory.join("false-digests").exists()) {
+        checkpoint.digest.0[0] ^= 1;
+    }
+    checkpoint
 }

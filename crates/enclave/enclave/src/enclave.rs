@@ -1,5 +1,6 @@
 //! Starts the enclave: replays the ledger, connects the threads, and routes the host's messages.
 
+use std::collections::BTreeSet;
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -65,6 +66,8 @@ pub struct Setup {
     pub ledger: StoredLedger,
     /// How the node takes snapshots; `None` if it takes none.
     pub snapshots: Option<SnapshotSettings>,
+    /// The snapshots that the node neither uses nor removes, until newer ones replace them.
+    pub snapshots_set_aside: BTreeSet<LogIndex>,
     /// The files with payloads; `None` if the node cannot store any.
     pub payloads: Option<Arc<dyn SealedFiles>>,
     /// The first protocol under which the node writes these files. Earlier releases overwrite those on a raw device.
@@ -467,7 +470,8 @@ fn resume(
     nodes.govern(&state);
     service.govern(GovernanceSnapshot::new(TxId::new(tip.tx_view, tip.seqno), tip.time, state));
     let mut publisher = Publisher { service, nodes, keys: Arc::new(keys), rotation, identities };
-    let restored = snapshots::restore(&mut start, &mut worker, &snapshots, setup.snapshots.as_ref());
+    let restored =
+        snapshots::restore(&mut start, &mut worker, &snapshots, setup.snapshots.as_ref(), &setup.snapshots_set_aside);
     worker.check().map_err(EnclaveError::Worker)?;
     restored.map_err(EnclaveError::LedgerUnreadable)?;
     *copied = start.copied();
@@ -499,6 +503,7 @@ fn resume(
         genesis,
         ledger: setup.ledger,
         snapshots: setup.snapshots,
+        set_aside: Lock::new(setup.snapshots_set_aside),
     };
     Ok(Resumed { own, node, worker, supervisor, credentials, publisher })
 }

@@ -1,5 +1,6 @@
 //! Snapshots: a thread seals them, and a starting node continues from the newest one.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::io;
 use std::sync::Arc;
@@ -42,6 +43,8 @@ pub fn run(inbox: &Receiver<FullSnapshot>, snapshots: &StoredSnapshots, kept: us
                 snapshots.remove(index);
             }
         }
+        #[cfg(feature = "adversary")]
+        let written = written.map(crate::adversary::claimed_checkpoint);
         manager.event(Event::SnapshotEnded(written.ok()));
     }
 }
@@ -88,6 +91,8 @@ const MEMTABLE_BYTES: u64 = 32 << 20;
 
 /// Continues from the newest snapshot that is not damaged, and removes the others: they would count among those to keep.
 ///
+/// The snapshots that are `set_aside` are neither used nor removed. They keep their history files until newer snapshots replace them.
+///
 /// # Errors
 /// If the host cannot list its files, or the worker ends. This says nothing about the snapshots.
 pub fn restore(
@@ -95,13 +100,19 @@ pub fn restore(
     worker: &mut Loader,
     snapshots: &StoredSnapshots,
     settings: Option<&SnapshotSettings>,
+    set_aside: &BTreeSet<LogIndex>,
 ) -> io::Result<()> {
     if let Some(settings) = settings {
         settings.history.list()?;
     }
     let indexes = snapshots.list()?;
+    let mut skipped = 0;
     for (older, index) in indexes.iter().copied().rev().enumerate().rev() {
-        worker.reset(older);
+        if set_aside.contains(&index) {
+            skipped += 1;
+            continue;
+        }
+        worker.reset(older, skipped);
         match start.restore_into(snapshots.parts(index), worker) {
             Ok(txid) => {
                 tracing::info!(%txid, "starting from a snapshot");
@@ -119,7 +130,7 @@ pub fn restore(
     if !indexes.is_empty() {
         tracing::info!("applying the whole ledger, because no snapshot is usable");
     }
-    worker.reset(0);
+    worker.reset(0, skipped);
     if let Err(error) = worker.finish(Seqno(0), &[], &[]) {
         worker.check()?;
         tracing::warn!(%error, "history stays in memory");

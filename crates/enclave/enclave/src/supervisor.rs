@@ -3,6 +3,7 @@
 //! The new worker gets its state the way the first one did: a second [`Start`] checks and opens the newest snapshot and the ledger after
 //! it. That never becomes a node. It must arrive at the running node's own commit, so the host cannot pass off another history.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
@@ -13,9 +14,9 @@ use synod_crypto::LedgerKeys;
 use synod_jail::{Attached, Launcher, Loader, PendingReexecution, WorkerHandle};
 use synod_node::{Action, CommitPoint, Config, Event, Refusal, Start};
 use synod_peers::{KeyProvider, StoredLedger};
-use synod_transport::ManagerPort;
+use synod_transport::{Lock, ManagerPort};
 use synod_types::boundary::LogRecord;
-use synod_types::{NodeId, Untrusted};
+use synod_types::{LogIndex, NodeId, Untrusted};
 use tokio::runtime::{Builder, Handle};
 
 use crate::snapshots::{self, SnapshotSettings};
@@ -29,6 +30,8 @@ pub struct Supervisor {
     pub genesis: Untrusted<LogRecord>,
     pub ledger: StoredLedger,
     pub snapshots: Option<SnapshotSettings>,
+    /// The snapshots on disk that no new worker gets.
+    pub set_aside: Lock<BTreeSet<LogIndex>>,
 }
 
 impl Supervisor {
@@ -78,7 +81,8 @@ impl Supervisor {
         };
         let mut start = Start::new(config, self.genesis.clone()).map_err(io::Error::other)?;
         let mut loader = launch(&self.launcher, handle, self.snapshots.as_ref())?;
-        snapshots::restore(&mut start, &mut loader, &self.ledger.snapshots, self.snapshots.as_ref())?;
+        let set_aside = self.set_aside.lock().clone();
+        snapshots::restore(&mut start, &mut loader, &self.ledger.snapshots, self.snapshots.as_ref(), &set_aside)?;
         handle.attach(loader, sessions, |loader, target| self.replay(&mut start, loader, target))
     }
 
@@ -88,9 +92,8 @@ impl Supervisor {
             while let Some(action) = start.poll_action() {
                 match action {
                     Action::Worker(message) => loader.replay(message),
-                    // The last worker may have falsified it.
                     Action::StateCompared { index, is_equal: false, .. } => {
-                        self.ledger.snapshots.remove(index);
+                        self.set_snapshot_aside(index)?;
                         return Err(io::Error::other(format!("the snapshot {index} differs from that of the leader")));
                     }
                     _ => {}
@@ -110,6 +113,17 @@ impl Supervisor {
             return Err(io::Error::other(format!("the ledger on disk lacks the committed entry {}", target.index)));
         }
         pass_on(start)
+    }
+
+    /// Gives no further worker the snapshot of entry `index`, which differs from the leader's. The last worker may have falsified it.
+    /// But the leader may have lied too, so the file stays.
+    fn set_snapshot_aside(&self, index: LogIndex) -> io::Result<()> {
+        snapshots::compared(&self.service, index, false);
+        let on_disk = self.ledger.snapshots.list()?;
+        let mut set_aside = self.set_aside.lock();
+        set_aside.retain(|earlier| on_disk.contains(earlier));
+        set_aside.insert(index);
+        Ok(())
     }
 }
 

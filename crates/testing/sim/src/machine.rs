@@ -416,7 +416,7 @@ pub fn blocks<'r>(records: impl IntoIterator<Item = &'r LogRecord>) -> impl Iter
 /// Continues from the newest snapshot that is not damaged.
 fn restore(start: &mut Start, disk: &Disk, facts: StartFacts) -> Store {
     let open = |manifest: &[u8], older| {
-        let snapshots = Snapshots { kept: SNAPSHOTS_KEPT, older };
+        let snapshots = Snapshots { kept: SNAPSHOTS_KEPT, older, set_aside: 0 };
         Store::open(disk.history.clone(), manifest, snapshots, facts.seed)
     };
     let count = disk.snapshots().count();

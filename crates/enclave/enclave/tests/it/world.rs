@@ -119,6 +119,7 @@ impl Network {
             launcher: synod_enclave::Launcher::Threads(vec![synod_log::kit()]),
             ledger: stored(vec![self.genesis.clone()]),
             snapshots: None,
+            snapshots_set_aside: Default::default(),
             payloads: None,
             vote: None,
             sessions: SessionLimits { total_max: 4_096, per_origin_max: 4_096 },

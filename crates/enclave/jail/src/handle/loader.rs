@@ -43,6 +43,7 @@ pub struct Loader {
     pub(super) files: Option<FileServer>,
     history: Option<HistorySettings>,
     snapshots_older: usize,
+    snapshots_set_aside: usize,
     entries: EntryBatch,
     frames: Vec<u8>,
     is_lost: bool,
@@ -67,6 +68,7 @@ impl Loader {
             answers,
             history,
             snapshots_older: 0,
+            snapshots_set_aside: 0,
             entries: EntryBatch::default(),
             frames: Vec::new(),
             is_lost: false,
@@ -83,8 +85,9 @@ impl Loader {
         self.process.confinement
     }
 
-    /// Drops what the worker has loaded, before a snapshot with so many older ones on disk.
-    pub fn reset(&mut self, snapshots_older: usize) {
+    /// Drops what the worker has loaded, before a snapshot with so many older ones on disk, and so many newer ones that are set aside.
+    pub fn reset(&mut self, snapshots_older: usize, snapshots_set_aside: usize) {
+        self.snapshots_set_aside = snapshots_set_aside;
         self.snapshots_older = snapshots_older;
         self.entries = EntryBatch::default();
         self.send(&Load::Reset);
@@ -145,6 +148,7 @@ impl MapsSink for Loader {
             manifest: Bytes::copy_from_slice(manifest),
             snapshots_kept: settings.snapshots_kept as u64,
             snapshots_older: self.snapshots_older as u64,
+            snapshots_set_aside: self.snapshots_set_aside as u64,
             memtable_bytes: settings.memtable_bytes,
             seed: synod_crypto::random_bytes(),
         });

@@ -32,7 +32,11 @@ type Flush = fn(&mut Store, &dyn Fn() -> State) -> io::Result<()>;
 
 impl HistoryStore {
     pub fn open(files: Arc<dyn SealedFiles>, history: &History) -> Result<Self, ManifestRefused> {
-        let snapshots = Snapshots { kept: history.snapshots_kept as usize, older: history.snapshots_older as usize };
+        let snapshots = Snapshots {
+            kept: history.snapshots_kept as usize,
+            older: history.snapshots_older as usize,
+            set_aside: history.snapshots_set_aside as usize,
+        };
         let store = Store::open(files, &history.manifest, snapshots, history.seed)?;
         Ok(Self { store, memtable_bytes: history.memtable_bytes as usize })
     }
