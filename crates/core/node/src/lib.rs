@@ -74,7 +74,7 @@ pub use keys::recovery::{HistoryShares, KeyRecords, RecoveryRecord};
 pub use log::NewService;
 pub use log::certification::{CosignersUnreadable, cosigners_among};
 pub use log::sealing::CheckRefused;
-pub use log::vote_record::follower_vote;
+pub use log::vote_record::{follower_vote, move_vote};
 pub use membership::attestation::{AttestationRefused, check_peer};
 pub use node::Node;
 pub use node::recover::{RecoverError, Recovered};

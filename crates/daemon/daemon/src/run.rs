@@ -26,7 +26,7 @@ use crate::failure::{Failure, Hint, REFUSED, cannot_read, hint_for_system_error,
 use crate::file::{Access, write};
 use crate::host_failure::{THREADS, WORKER, host_failure};
 use crate::ledger_presence::Presence;
-use crate::node_dir::{ADOPTED_COLLATERAL, DISK, NEXT_SLOT_KEY_FILE, NodeDir, OPERATOR_KEY, SLOT_CERTIFICATE};
+use crate::node_dir::{ADOPTED_COLLATERAL, DISK, NEXT_SLOT_KEY_FILE, NodeDir, OPERATOR_KEY, SLOT_KEY_FILE};
 use crate::provision::{self, Fetcher, NEXT_KEY, Repairer, Scanner, SlotKey, is_caused_by_gap};
 use crate::setup::{Orders, Routes};
 use crate::{decryptor, ledger_origin, log, platform, stall, vm};
@@ -102,8 +102,8 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         repair_and_start_again(&repairer, failure, options, &is_asked_to_stop)
     };
     let unlocked = orders.unlock(&mut host, until_true(is_asked_to_stop.clone()));
-    let keys = match unlocked {
-        Ok(Some(keys)) => keys,
+    let (keys, standing) = match unlocked {
+        Ok(Some(unlocked)) => unlocked,
         Ok(None) => return Ok(()),
         Err(failure) if is_caused_by_gap(failure.error()) => return fetch_first(&host),
         Err(failure) => return repair_first(&mut host, failure),
@@ -117,16 +117,18 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     let (clients, peers) = (config.client_address.clone(), config.peer_address.clone());
     let known = config.peers.iter().map(|(slot, address)| (*slot, address.clone())).collect();
     let vote = host.vote().hint("check the disk of the ledger's directory")?;
-    // A renewal may have replaced the key.
-    let tls_key = stall::watched(|| SlotKey::read_current(dir, &platform))?.key.verifying_key().actor_id();
+    let accepted = standing.key();
+    let is_next_key = accepted.is_next;
+    let (key_file, _) = if is_next_key { NEXT_SLOT_KEY_FILE } else { SLOT_KEY_FILE };
+    let tls_key = accepted.key.verifying_key().actor_id();
     let operator = stall::watched(|| Routes::new(dir, tls_key, &host, order_port))?.into_running();
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let to_host = host.port();
     let sockets = host.port();
     let setup = Setup {
         platform: Arc::clone(&platform),
-        slot_certificate: stall::watched(|| synod_files::pem_text(&dir.join(SLOT_CERTIFICATE)))?.to_string(),
-        slot_key: read(dir, "slot.key")?,
+        slot_certificate: accepted.certificate.to_pem(),
+        slot_key: read(dir, key_file)?,
         keys,
         peers: known,
         adapters: kits.to_vec(),
@@ -138,7 +140,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
             kept: host.snapshots_kept(),
             history: host.history(),
         }),
-        snapshots_set_aside: Default::default(),
+        snapshots_set_aside: standing.snapshots_of_old_key(&host)?,
         payloads: Some(host.payloads()),
         payloads_protocol: if host.is_on_device() { Feature::PayloadsOnDevices.protocol() } else { protocol::FIRST },
         operator,
@@ -172,11 +174,14 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
             let hint = "make the ledger and its archive readable; synod ledger verify names a damaged file";
             return repair_first(&mut host, Failure::new(error, hint));
         }
-        Err(error) if dir.join(NEXT_SLOT_KEY_FILE.0).exists() => return Err(Failure::new(error, NEXT_KEY)),
+        Err(error) if !is_next_key && dir.join(NEXT_SLOT_KEY_FILE.0).exists() => {
+            return Err(Failure::new(error, NEXT_KEY));
+        }
         Err(error) => return Err(Failure::new(error, COMPARE)),
     };
     enclave.port().watch_log(log::health);
-    if let Some(fetcher) = Fetcher::of(dir, &platform, &host) {
+    let is_refuted = standing.settle(enclave.port(), &host)?;
+    if let Some(fetcher) = Fetcher::of(dir, &platform, &host).map(Fetcher::without_renewal) {
         let port = enclave.port();
         port.report_missing_records(fetcher.size());
         // It ends with the process.
@@ -195,15 +200,18 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
 
     let port = enclave.port();
     let reason = host
-        .run(move |message| port.send(message), until_true(is_asked_to_stop.clone()))
+        .run(move |message| port.send(message), until_stopped_or_refuted(is_asked_to_stop.clone(), is_refuted.clone()))
         .map_err(|error| presence.explain(&config, &error))?;
     tracing::info!(target: log::RUN, %reason, "stopped");
     if *is_asked_to_stop.borrow() {
         return Ok(());
     }
     // In a VM, the enclave is the whole machine.
-    if restarts.load(Ordering::Relaxed) && options.vm_disk.is_none() {
+    if (restarts.load(Ordering::Relaxed) || *is_refuted.borrow()) && options.vm_disk.is_none() {
         return Err(start_again());
+    }
+    if *is_refuted.borrow() {
+        return Err(Failure::new("the node has run with the wrong key or slot", "start the node again"));
     }
     let next_key = dir.join(NEXT_SLOT_KEY_FILE.0);
     let hint = if last_access(move || fs::metadata(&next_key).map(drop)).is_ok() {
@@ -369,6 +377,14 @@ async fn serve_clients(mut acceptor: Acceptor, node: StartingNode, routes: Optio
 async fn until_true(mut value: watch::Receiver<bool>) {
     // The sender sets it before it ends.
     let _ = value.wait_for(|value| *value).await;
+}
+
+async fn until_stopped_or_refuted(is_asked_to_stop: watch::Receiver<bool>, mut is_refuted: watch::Receiver<bool>) {
+    tokio::select! {
+        () = until_true(is_asked_to_stop) => {}
+        // If the key and the slot are right, the sender ends without setting the value.
+        Ok(_) = is_refuted.wait_for(|is_refuted| *is_refuted) => {}
+    }
 }
 
 /// Waits for a signal to stop, or for the supervisor to close standard input.

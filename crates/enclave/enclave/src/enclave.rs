@@ -176,6 +176,18 @@ impl EnclavePort {
         telemetry.metrics.files_damaged.set(damaged as u64);
     }
 
+    /// The slot under which the committed ledger lists this node's key.
+    pub fn listed_slot(&self) -> Option<NodeId> {
+        let network = &self.sessions.network;
+        network.nodes.slot_of(network.own.key)
+    }
+
+    /// Waits until there is a [listed slot](Self::listed_slot), and returns it.
+    pub async fn until_listed(&self) -> NodeId {
+        let network = &self.sessions.network;
+        network.nodes.until_listed(network.own.key).await
+    }
+
     /// Lets the metrics show the condition of the process's log.
     pub fn watch_log(&self, health: fn() -> LogHealth) {
         self.sessions.service.telemetry.log.get_or_init(|| health);

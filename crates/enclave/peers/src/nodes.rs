@@ -300,8 +300,19 @@ impl NodeKeys {
     }
 
     /// The slot of a key in the node list.
-    pub(crate) fn slot_of(&self, key: ActorId) -> Option<NodeId> {
+    pub fn slot_of(&self, key: ActorId) -> Option<NodeId> {
         self.list.borrow().slot_of(key)
+    }
+
+    /// Waits until the node list contains `key`, and returns its slot.
+    pub async fn until_listed(&self, key: ActorId) -> NodeId {
+        let mut seen = self.seen();
+        loop {
+            if let Some(slot) = self.slot_of(key) {
+                return slot;
+            }
+            self.changed(&mut seen).await;
+        }
     }
 
     /// The nodes in consensus with a higher slot than `own`. Empty if `own` was removed.

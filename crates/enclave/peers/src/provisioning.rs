@@ -36,7 +36,7 @@ use crate::attestation::RefusedByPeer;
 /// What a node needs to start.
 #[derive(Debug)]
 pub struct Provision {
-    /// Its slot.
+    /// Its slot. Only the ledger can confirm it.
     pub slot: NodeId,
     /// The genesis block.
     pub genesis: LogRecord,
@@ -75,6 +75,9 @@ pub enum ProvisionError {
     /// The key was in the node list before.
     #[error("this node was removed or suspended, or its key was replaced")]
     Removed,
+    /// The node's certificate names another slot than the node list.
+    #[error("the other node lists this node's key under another slot than slot.crt")]
+    OtherSlot,
     /// The other node does not accept this node's evidence.
     #[error(transparent)]
     Refused(RefusedByPeer),
@@ -112,6 +115,7 @@ impl From<io::Error> for ProvisionError {
                 Some(rustls::Error::AlertReceived(AlertDescription::AccessDenied)) => Self::NotListed,
                 Some(rustls::Error::AlertReceived(AlertDescription::CertificateRevoked)) => Self::Removed,
                 Some(rustls::Error::AlertReceived(AlertDescription::NoApplicationProtocol)) => Self::OtherVersion,
+                Some(rustls::Error::AlertReceived(AlertDescription::BadCertificate)) => Self::OtherSlot,
                 _ => Self::Connection(error),
             },
         }
@@ -209,6 +213,9 @@ const GENESIS: u8 = 2;
 impl Provision {
     fn read(input: &mut Decoder<'_>, network: Digest, records: &KeyRecords) -> Result<Self, ProvisionError> {
         let slot = NodeId::decode(input.reading("slot"))?;
+        if slot == NodeId(0) {
+            return Err(input.error(DecodeReason::ValueNotAllowed).into());
+        }
         let count = input.reading("peer addresses").count(2 * NODES_MAX)?;
         let address = |input: &mut Decoder<'_>| Ok((NodeId::decode(input)?, input.text(ADDRESS_BYTES_MAX)?.to_owned()));
         let peers = (0..count).map(|_| address(input)).collect::<Result<_, DecodeError>>()?;

@@ -66,7 +66,7 @@ pub async fn log_join_status(own: Peer, nodes: &NodeKeys) {
             Ok(()) if nodes.slot_of(own.key).is_none() => {}
             Ok(()) => return tracing::info!(target: LOG_TARGET, %slot, "added to the node list"),
             Err(error) => {
-                let hint = "stop the node and recreate its directory for that slot";
+                let hint = "restart the node, unless it does so by itself";
                 return tracing::error!(target: LOG_TARGET, %error, hint, "this node cannot join the network");
             }
         }

@@ -1,11 +1,14 @@
 //! What a starting node finds on its disk.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use synod_crypto::NodeKey;
+use synod_node::{PublicState, public_state};
 use synod_types::boundary::{LogRecord, SealedFiles};
-use synod_types::{LogIndex, Untrusted};
+use synod_types::{Digest, LogIndex, Untrusted};
 
 /// The ledger on a node's disk, and the snapshots of its state.
 #[derive(Clone)]
@@ -68,6 +71,21 @@ impl StoredSnapshots {
         let mut numbers = files.list()?.danger_unchecked("only names: each snapshot is authenticated when it is read");
         numbers.sort_unstable();
         Ok(numbers.into_iter().rev().map(LogIndex).collect())
+    }
+
+    /// The entries of the snapshots that the node has taken with `key`.
+    ///
+    /// # Errors
+    /// If the disk is unreadable.
+    pub fn taken_with(&self, network: Digest, key: &NodeKey) -> io::Result<BTreeSet<LogIndex>> {
+        let is_of_key = |index: &LogIndex| self.public_part(*index, network, std::slice::from_ref(key)).is_some();
+        Ok(self.list()?.into_iter().filter(is_of_key).collect())
+    }
+
+    /// What everyone can read in the ledger up to a snapshot, if the node has taken it with one of its `own` keys.
+    pub(crate) fn public_part(&self, index: LogIndex, network: Digest, own: &[NodeKey]) -> Option<PublicState> {
+        let part = self.parts(index).next()?.ok()?;
+        part.check(|part| public_state(&part, network, own.iter()).ok_or(())).ok()
     }
 
     /// The parts of a snapshot, in order.

@@ -15,7 +15,7 @@ use synod_ledger::{
     KeyHistory, Moment, PublicChange, Sealed, Sealer, ServiceIdentity, Tip, check_genesis,
 };
 use synod_misbehaviour::{Evidence, Proof};
-use synod_types::boundary::{LogRecord, VOTE_IN_PLACE};
+use synod_types::boundary::LogRecord;
 use synod_types::{Decode, Digest, Encode, Epoch, NodeId, Time};
 
 use crate::governance::Governance;
@@ -267,10 +267,7 @@ impl Seals {
 
     /// Decrypts a record from [`Self::seal_vote`]; `None` for other data.
     pub fn open_vote(&self, sealed: &[u8]) -> Option<VoteRecord> {
-        let sealed = sealed.strip_suffix(VOTE_IN_PLACE).unwrap_or(sealed);
-        let (view, sealed) = sealed.split_first_chunk::<8>()?;
-        let plain = self.vote_key().open(u64::from_le_bytes(*view), 0, &self.network.0, sealed).ok()?;
-        VoteRecord::from_bytes(&plain).ok()
+        VoteRecord::open(sealed, &self.vote_key(), self.network)
     }
 
     fn vote_key(&self) -> SealingKey {

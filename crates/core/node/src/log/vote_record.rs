@@ -23,7 +23,7 @@ use synod_consensus::{Promise, Vote};
 use synod_crypto::{SealingKey, ServiceKey};
 use synod_ledger::Cosigned;
 use synod_misbehaviour::{EntryRef, Proof};
-use synod_types::boundary::{EntryKind, LogRecord};
+use synod_types::boundary::{EntryKind, LogRecord, VOTE_IN_PLACE};
 use synod_types::codec::DecodeReason;
 use synod_types::{
     CONFIGURATION_CHANGE_SIZE, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, View,
@@ -230,6 +230,14 @@ impl VoteRecord {
         Bytes::from([&view.to_le_bytes()[..], &sealed].concat())
     }
 
+    /// Decrypts a record from [`Self::seal`]; `None` for other data.
+    pub fn open(sealed: &[u8], key: &SealingKey, network: Digest) -> Option<Self> {
+        let sealed = sealed.strip_suffix(VOTE_IN_PLACE).unwrap_or(sealed);
+        let (view, sealed) = sealed.split_first_chunk::<8>()?;
+        let plain = key.open(u64::from_le_bytes(*view), 0, &network.0, sealed).ok()?;
+        Self::from_bytes(&plain).ok()
+    }
+
     /// The first engine entry at the end of the log that the record does not name. `log` iterates backwards.
     pub fn first_unrecorded_entry<'l>(&self, log: impl Iterator<Item = &'l LogRecord>) -> Option<LogIndex> {
         let trailing = log.take_while(|record| record.kind != EntryKind::Block);
@@ -329,6 +337,13 @@ pub fn follower_vote(service: &ServiceKey, node: NodeId, network: Digest, last: 
     let (_, view) = last;
     let record = VoteRecord::first(Vote { view, voted_for: None }, last, &[]);
     record.seal(&SealingKey::vote(service, node), network)
+}
+
+/// Seals the vote record of a new node for the slot `to`, after a peer has given it the wrong slot `from`. The content stays, so the
+/// node keeps its promises. `None` if the record is not sealed for `from`.
+pub fn move_vote(service: &ServiceKey, network: Digest, sealed: &[u8], from: NodeId, to: NodeId) -> Option<Bytes> {
+    let record = VoteRecord::open(sealed, &SealingKey::vote(service, from), network)?;
+    Some(record.seal(&SealingKey::vote(service, to), network))
 }
 
 const FORMAT: u8 = 1;

@@ -15,37 +15,80 @@ const WITNESSES_AWAITED_FOR: Duration = Duration::from_secs(3);
 /// Which key of a node a peer has accepted, by its place, and for which slot.
 pub type Acceptance = (usize, NodeId);
 
-/// The answers to a new node, or to one with a next key. With the wrong key or slot, it would stop again, or overwrite the listed key.
+/// The peers whose answers count.
+#[derive(Clone)]
+pub struct Witnesses {
+    /// The nodes that the ledger lists. For a node that has never run, those that its operator has configured.
+    pub known: BTreeSet<NodeId>,
+    /// The other nodes in `node.toml`.
+    pub asked: BTreeSet<NodeId>,
+}
+
+/// The answers to a new node, or to one with a next key. With the wrong key or slot, it cannot take part until it starts again.
 #[derive(Default)]
 pub struct Acceptances {
     /// `None` for a peer that accepts no key of the node.
     by_peer: BTreeMap<NodeId, Option<Acceptance>>,
+    /// The peers to which a request has ended, in whatever way.
+    heard: BTreeSet<NodeId>,
     first_at: Option<Instant>,
 }
 
 impl Acceptances {
+    /// Notes what `peer` accepts.
+    pub fn note(&mut self, peer: NodeId, acceptance: Acceptance) {
+        self.heard.insert(peer);
+        self.by_peer.insert(peer, Some(acceptance));
+    }
+
     /// Notes that `peer` accepts no key of the node.
     pub fn note_refusal(&mut self, peer: NodeId) {
+        self.heard.insert(peer);
         self.by_peer.insert(peer, None);
     }
 
     /// Forgets the outdated answer of `peer`.
     pub fn forget(&mut self, peer: NodeId) {
+        self.heard.insert(peer);
         self.by_peer.remove(&peer);
     }
 
-    /// Notes the answer of `peer`, and returns whether the node acts on it. Only the `known` nodes count as witnesses.
-    pub fn confirm(&mut self, now: Instant, known: &BTreeSet<NodeId>, peer: NodeId, acceptance: Acceptance) -> bool {
-        if known.len() < Threshold::PARTIES_TO_TOLERATE_A_LIAR {
+    /// Notes the answer of `peer`, and returns whether the node starts with it.
+    pub fn confirm(&mut self, now: Instant, witnesses: &Witnesses, peer: NodeId, acceptance: Acceptance) -> bool {
+        self.note(peer, acceptance);
+        if self.is_witnessed(witnesses, acceptance) {
             return true;
         }
-        self.by_peer.insert(peer, Some(acceptance));
-        let witnesses =
-            |claim: Option<Acceptance>| known.iter().filter(|node| self.by_peer.get(node) == Some(&claim)).count();
-        let supporters = witnesses(Some(acceptance));
-        let has_most = self.by_peer.values().all(|other| witnesses(*other) <= supporters);
+        let supporters = self.supporters(witnesses, Some(acceptance));
+        let has_most = self.by_peer.values().all(|other| self.supporters(witnesses, *other) <= supporters);
         let is_overdue = now >= *self.first_at.get_or_insert(now) + WITNESSES_AWAITED_FOR;
-        Threshold::Witnesses.is_met(supporters, known.len()) || is_overdue && has_most
+        if witnesses.known.len() < Threshold::PARTIES_TO_TOLERATE_A_LIAR {
+            // There may be no second witness, but the fastest peer must not decide alone.
+            return is_overdue || has_most && witnesses.asked.is_subset(&self.heard);
+        }
+        is_overdue && has_most
+    }
+
+    /// Whether so many peers agree on `acceptance` that one of them is honest.
+    pub fn is_witnessed(&self, witnesses: &Witnesses, acceptance: Acceptance) -> bool {
+        let supporters = self.supporters(witnesses, Some(acceptance));
+        supporters > 1 && Threshold::Witnesses.is_met(supporters, witnesses.known.len())
+    }
+
+    /// Whether `acceptance` is witnessed, or the node has no peer that could still say something else.
+    pub fn is_conclusive(&self, witnesses: &Witnesses, acceptance: Acceptance) -> bool {
+        let agrees = |peer| self.by_peer.get(peer) == Some(&Some(acceptance));
+        self.is_witnessed(witnesses, acceptance) || witnesses.asked.iter().all(agrees)
+    }
+
+    /// Whether the peers have conclusively accepted something else than `own`.
+    pub fn refute(&self, witnesses: &Witnesses, own: Acceptance) -> bool {
+        let mut others = self.by_peer.values().flatten().filter(|other| **other != own);
+        !self.is_witnessed(witnesses, own) && others.any(|other| self.is_conclusive(witnesses, *other))
+    }
+
+    fn supporters(&self, witnesses: &Witnesses, claim: Option<Acceptance>) -> usize {
+        witnesses.known.iter().filter(|node| self.by_peer.get(node) == Some(&claim)).count()
     }
 }
 
@@ -64,11 +107,37 @@ mod tests {
         slots.into_iter().map(NodeId).collect()
     }
 
+    /// The witnesses of node 1 in a network with this many nodes.
+    fn among(nodes: u64) -> Witnesses {
+        Witnesses { known: slots(1..=nodes), asked: slots(2..=nodes) }
+    }
+
+    #[test]
+    fn the_fastest_of_few_peers_does_not_decide_alone() {
+        let mut acceptances = Acceptances::default();
+        let now = Instant::now();
+        assert!(!acceptances.confirm(now, &among(3), NodeId(2), (0, NodeId(1))));
+        acceptances.forget(NodeId(3));
+        assert!(acceptances.confirm(now, &among(3), NodeId(2), (0, NodeId(1))), "the other peer is down");
+    }
+
+    #[test]
+    fn one_peer_cannot_restart_a_running_node() {
+        let mut acceptances = Acceptances::default();
+        let own = (0, NodeId(1));
+        for peer in [2, 99] {
+            acceptances.note(NodeId(peer), (1, NodeId(1)));
+            assert!(!acceptances.refute(&among(4), own));
+        }
+        acceptances.note(NodeId(3), (1, NodeId(1)));
+        assert!(acceptances.refute(&among(4), own));
+    }
+
     #[test]
     fn one_peer_of_four_chooses_neither_the_key_nor_the_slot() {
         let mut acceptances = Acceptances::default();
         let now = Instant::now();
-        let mut confirm = |peer, key, slot| acceptances.confirm(now, &slots(1..=4), NodeId(peer), (key, NodeId(slot)));
+        let mut confirm = |peer, key, slot| acceptances.confirm(now, &among(4), NodeId(peer), (key, NodeId(slot)));
         assert!(!confirm(2, 0, 1));
         assert!(!confirm(2, 0, 1), "a repetition");
         assert!(!confirm(99, 0, 1), "an invented peer");
@@ -82,8 +151,8 @@ mod tests {
         let mut acceptances = Acceptances::default();
         let now = Instant::now();
         let acceptance = (0, NodeId(1));
-        assert!(!acceptances.confirm(now, &slots(1..=4), NodeId(2), acceptance));
-        assert!(acceptances.confirm(now + WITNESSES_AWAITED_FOR, &slots(1..=4), NodeId(2), acceptance));
+        assert!(!acceptances.confirm(now, &among(4), NodeId(2), acceptance));
+        assert!(acceptances.confirm(now + WITNESSES_AWAITED_FOR, &among(4), NodeId(2), acceptance));
     }
 
     #[test]
@@ -93,7 +162,7 @@ mod tests {
         acceptances.note_refusal(NodeId(4));
         let start = Instant::now();
         for now in [start, start + 10 * WITNESSES_AWAITED_FOR] {
-            assert!(!acceptances.confirm(now, &slots(1..=4), NodeId(2), (0, NodeId(1))));
+            assert!(!acceptances.confirm(now, &among(4), NodeId(2), (0, NodeId(1))));
         }
     }
 

@@ -11,34 +11,37 @@ mod repair;
 mod requests;
 mod scan;
 mod slot_key;
+mod standing;
 
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::{fs, io};
 
-use synod_crypto::LedgerKeys;
 use synod_crypto::rotated::reissued;
 use synod_crypto::slot::issued_slot;
 use synod_crypto::x509::{Validity, service_certificate};
+use synod_crypto::{Certificate, LedgerKeys};
 use synod_enclave::{Answer, Outline, Provision, ProvisionError, RecordSource, Stored, StoredLedger, StoredSnapshots};
 use synod_host::{Host, RecordReader};
+use synod_node::move_vote;
 use synod_tee::Platform;
 use synod_types::LogIndex;
-use synod_types::boundary::Listener;
+use synod_types::boundary::{Append, Listener};
 use tokio::runtime::Builder;
 
 use self::renewal::PendingRenewal;
-use self::requests::{KeyRequests, ask_once};
+use self::requests::{Granted, KeyRequests, ask_once};
 use crate::clock::now;
-use crate::failure::{Failure, Hint, unwritable};
+use crate::failure::{Failure, Hint};
 use crate::file::{Access, write};
-use crate::node_dir::{NEXT_SLOT_CERTIFICATE, NEXT_SLOT_KEY_FILE, NodeDir, PROPOSAL, SERVICE_CERTIFICATE};
+use crate::node_dir::{NEXT_SLOT_KEY_FILE, NodeDir, SERVICE_CERTIFICATE, SLOT_CERTIFICATE, read_certificate};
 use crate::{ledger_files, log, platform, stall, vm};
 
 pub use self::older_records::{Fetcher, is_caused_by_gap};
 pub use self::repair::Repairer;
 pub use self::scan::Scanner;
 pub use self::slot_key::SlotKey;
+pub use self::standing::Standing;
 
 /// Gets the keys of the network for the node in this directory. Waits until members accept the node, and until enough other
 /// nodes can be reached. Returns `None` if `stop` completes first. `vm_disk` keeps the files of a VM.
@@ -51,37 +54,56 @@ pub fn unlock(
     host: &mut Host,
     platform: &Arc<Platform>,
     stop: impl Future<Output = ()>,
-) -> Result<Option<LedgerKeys>, Failure> {
-    let slots = stall::watched(|| SlotKey::read_all(dir, platform))?;
+) -> Result<Option<(LedgerKeys, Standing)>, Failure> {
     let runtime = Builder::new_current_thread().enable_all().build().hint("let the process open files and sockets")?;
-    let renewal = stall::watched(|| PendingRenewal::read(dir, &slots, host))?;
-    let requests = KeyRequests::new(dir, &slots, host, platform)?;
+    let mut stop = std::pin::pin!(stop);
     // A node that restarts during a long copy must know its slot, to renew its key.
-    let before_copy = |slot: &SlotKey, provision: &Provision| {
+    let before_copy = |slot: &SlotKey, provision: &Provision, host: &mut Host| {
         stall::watched(|| {
-            install(dir, slot, provision, platform)?;
+            certify(dir, slot, provision, host)?;
             vm_disk.map_or(Ok(()), |disk| vm::store(dir, &dir.written_config()?, disk))
         })
     };
-    let found = runtime.block_on(async {
-        let acceptor = host.acceptor(Listener::Peer).hint("let the process open files and sockets")?;
-        tokio::select! {
-            found = requests.run(host, acceptor, before_copy) => found.map(Some),
-            never = PendingRenewal::repeat(renewal, dir) => match never {},
-            () = stop => Ok(None),
+    loop {
+        let mut slots = stall::watched(|| SlotKey::read_all(dir, platform))?;
+        let renewal = stall::watched(|| PendingRenewal::read(dir, &slots, host))?;
+        let requests = KeyRequests::new(dir, &slots, host, platform)?;
+        let granted = runtime.block_on(async {
+            let acceptor = host.acceptor(Listener::Peer).hint("let the process open files and sockets")?;
+            tokio::select! {
+                granted = requests.run(host, acceptor, before_copy) => granted.map(Some),
+                never = PendingRenewal::repeat(renewal, dir) => match never {},
+                () = &mut stop => Ok(None),
+            }
+        })?;
+        let Some(Granted { place, provision, doubt }) = granted else {
+            // The process may continue with this ledger, after an order of the operator.
+            host.discard_unchecked_copy().hint("check the ledger's directory")?;
+            return Ok(None);
+        };
+        let slot = provision.slot;
+        let certificate = stall::watched(|| certify(dir, &slots[place], &provision, host))?;
+        // Peers send a copy only to a node with the right certificate, so the requests begin again.
+        if !slots[place].is_next && slots[place].names_other_slot(slot) {
+            tracing::warn!(target: log::PROVISION, %slot, "slot.crt named the wrong slot, and is corrected");
+            continue;
         }
-    })?;
-    let Some((slot, provision)) = found else {
-        // The process may continue with this ledger, after an order of the operator.
-        host.discard_unchecked_copy().hint("check the ledger's directory")?;
-        return Ok(None);
-    };
-    stall::watched(|| install(dir, &slots[slot], &provision, platform))?;
-    // Only now, because a copy must come from a peer that the operator has configured.
-    let peers = provision.peers.iter().filter(|(peer, _)| *peer != provision.slot).cloned();
-    stall::watched(|| dir.add_reported_peers(peers))?;
-    tracing::info!(target: log::PROVISION, slot = %provision.slot, "got the network's keys");
-    Ok(Some(provision.keys))
+        slots[place].certificate = certificate;
+        // Only now, because a copy must come from a peer that the operator has configured.
+        let peers = provision.peers.iter().filter(|(peer, _)| *peer != slot).cloned();
+        stall::watched(|| dir.add_reported_peers(peers))?;
+        tracing::info!(target: log::PROVISION, %slot, "got the network's keys");
+        let standing = Standing {
+            dir: dir.clone(),
+            vm_disk: vm_disk.map(Path::to_path_buf),
+            platform: Arc::clone(platform),
+            keys: slots,
+            place,
+            slot,
+            doubt,
+        };
+        return Ok(Some((provision.keys, standing)));
+    }
 }
 
 /// What the node finds on its disk when it starts.
@@ -108,24 +130,49 @@ fn record_source(reader: RecordReader) -> RecordSource {
     })
 }
 
-/// Writes the accepted key and the certificates to the node's directory. It may be repeated.
-fn install(dir: &NodeDir, slot: &SlotKey, provision: &Provision, platform: &Platform) -> Result<(), Failure> {
-    let SlotKey { is_next, key, certificate, .. } = slot;
+/// Returns a certificate for the accepted key and slot, and stores it unless it is for the next key. A later call can correct the slot.
+fn certify(dir: &NodeDir, accepted: &SlotKey, provision: &Provision, host: &mut Host) -> Result<Certificate, Failure> {
     let service = &provision.keys.service;
-    if *is_next || issued_slot(certificate.der(), service.verifying_key(), None).is_err() {
-        let certificate = reissued(service, provision.slot, certificate).hint(CREATE)?;
-        dir.write_slot(key, &certificate, platform)?;
-    }
-    let accepted = if *is_next { &[PROPOSAL, NEXT_SLOT_KEY_FILE.0, NEXT_SLOT_CERTIFICATE][..] } else { &[PROPOSAL] };
-    for path in accepted.iter().map(|file| dir.join(file)).filter(|path| path.exists()) {
-        fs::remove_file(&path).map_err(unwritable(&path))?;
-    }
+    let certificate = if accepted.is_next {
+        reissued(service, provision.slot, &accepted.certificate).hint(CREATE)?
+    } else {
+        certify_current_key(dir, accepted, provision, host)?
+    };
     let path = dir.join(SERVICE_CERTIFICATE);
     if !path.exists() {
-        let certificate = service_certificate(service, Validity::endless(now()));
-        write(&path, certificate.to_pem().as_bytes(), Access::Public)?;
+        write(&path, service_certificate(service, Validity::endless(now())).to_pem().as_bytes(), Access::Public)?;
     }
-    Ok(())
+    Ok(certificate)
+}
+
+fn certify_current_key(
+    dir: &NodeDir,
+    current: &SlotKey,
+    provision: &Provision,
+    host: &mut Host,
+) -> Result<Certificate, Failure> {
+    let service = &provision.keys.service;
+    let path = dir.join(SLOT_CERTIFICATE);
+    let stored = read_certificate(&path, CREATE)?;
+    // With the certificate of another key, a host could pass off the vote record of another node.
+    if stored.actor_id() == current.key.verifying_key().actor_id()
+        && let Ok(earlier_slot) = issued_slot(stored.der(), service.verifying_key(), None)
+    {
+        if earlier_slot == provision.slot {
+            return Ok(stored);
+        }
+        // The vote record moves first, because only the certificate remembers its slot.
+        let network = dir.config().hint("correct node.toml")?.network;
+        if let Some(vote) = host.vote().hint("check the ledger's directory")?
+            && let Ok(moved) =
+                vote.check(|sealed| move_vote(service, network, &sealed, earlier_slot, provision.slot).ok_or(()))
+        {
+            host.write(&Append { vote: Some(moved), ..Append::default() }).hint("check the ledger's directory")?;
+        }
+    }
+    let certificate = reissued(service, provision.slot, &current.certificate).hint(CREATE)?;
+    write(&path, certificate.to_pem().as_bytes(), Access::Public)?;
+    Ok(certificate)
 }
 
 /// Asks the running nodes for the keys that open this node's ledger, with the key of the node. The node may be running.
@@ -180,11 +227,15 @@ pub const NEXT_KEY: &str =
 
 #[cfg(test)]
 mod tests {
-    use synod_crypto::NodeKey;
+    use std::fs;
+
     use synod_crypto::x509::applicant_certificate;
+    use synod_crypto::{NodeKey, ServiceKey};
+    use synod_node::follower_vote;
+    use synod_types::{NodeId, View};
 
     use super::*;
-    use crate::node_dir::SLOT_KEY_FILE;
+    use crate::node_dir::{NEXT_SLOT_CERTIFICATE, SLOT_KEY_FILE};
     use crate::testing::made_for_test;
 
     #[test]
@@ -193,9 +244,33 @@ mod tests {
         let dir = NodeDir::new(net.path().join("node-1"));
         for start in 0..3 {
             let slots = [u64::MAX].into_iter().chain(start * 100..start * 100 + 100);
-            dir.add_reported_peers(slots.map(|slot| (synod_types::NodeId(slot), "\"\\".repeat(130)))).unwrap();
+            dir.add_reported_peers(slots.map(|slot| (NodeId(slot), "\"\\".repeat(130)))).unwrap();
         }
         assert_eq!(dir.config().unwrap().peers.len(), 128);
+    }
+
+    #[test]
+    fn the_vote_record_follows_a_corrected_slot() {
+        let net = made_for_test(1);
+        let dir = NodeDir::new(net.path().join("node-1"));
+        let config = dir.config().unwrap();
+        let key = SlotKey::read_current(&dir, &platform::of_node(&dir).unwrap()).unwrap();
+        let service = ServiceKey::generate();
+        let vote_of = |slot| follower_vote(&service, NodeId(slot), config.network, (LogIndex(1), View(1)));
+        let mut provision = Provision {
+            slot: NodeId(7),
+            genesis: ledger_files::first_record(&config.directory).unwrap(),
+            keys: LedgerKeys { service: service.clone(), session: Vec::new() },
+            peers: Vec::new(),
+        };
+        let mut host = Host::open(config.clone()).unwrap();
+        certify(&dir, &key, &provision, &mut host).unwrap();
+        host.write(&Append { vote: Some(vote_of(7)), ..Append::default() }).unwrap();
+
+        provision.slot = NodeId(4);
+        certify(&dir, &key, &provision, &mut host).unwrap();
+        assert_eq!(slot_key::certified_slot(&dir), Some(NodeId(4)));
+        assert_eq!(host.vote().unwrap().unwrap().danger_unchecked("the test has written it"), vote_of(4));
     }
 
     #[test]

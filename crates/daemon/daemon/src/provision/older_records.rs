@@ -40,6 +40,11 @@ impl Fetcher {
         Some(Self { dir: dir.clone(), platform: Arc::clone(platform), gap, ledger: host.record_reader(), renewal })
     }
 
+    /// For a node that runs. Its [`super::Standing`] renews its key, if that is still needed.
+    pub fn without_renewal(self) -> Self {
+        Self { renewal: None, ..self }
+    }
+
     /// The number of records in the gap.
     pub fn size(&self) -> u64 {
         self.gap.end().0 - 2

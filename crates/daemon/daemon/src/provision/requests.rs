@@ -17,8 +17,8 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep_until};
 
 use super::approvals::AwaitedApprovals;
-use super::claims::{Acceptances, confirm_removal};
-use super::slot_key::SlotKey;
+use super::claims::{Acceptances, Witnesses, confirm_removal};
+use super::slot_key::{SlotKey, certified_slot};
 use super::{key_replaced_hint, stored_ledger};
 use crate::failure::{Failure, Hint, REMOVED};
 use crate::log;
@@ -39,7 +39,19 @@ pub struct KeyRequests<'a> {
     /// The missing shares that the log reports.
     missing: Option<MissingShares>,
     acceptances: Acceptances,
+    /// The slot that `slot.crt` names, if the node has had one.
+    certified_slot: Option<NodeId>,
     rounds: u32,
+}
+
+/// The network's keys, and the key with which the node has got them.
+pub struct Granted {
+    /// The place of that key.
+    pub place: usize,
+    /// The keys and the slot.
+    pub provision: Provision,
+    /// The peers to ask again, if a liar alone may have chosen the key or the slot.
+    pub doubt: Option<Witnesses>,
 }
 
 impl<'a> KeyRequests<'a> {
@@ -71,14 +83,15 @@ impl<'a> KeyRequests<'a> {
             errors: BTreeMap::new(),
             missing: None,
             acceptances: Acceptances::default(),
+            certified_slot: certified_slot(dir),
             rounds: 0,
         };
         requests.read_ledger(host)?;
         Ok(requests)
     }
 
-    /// Repeats the requests until the node can start. Returns the place of the key that was accepted. A new node calls
-    /// `before_copy` with that key, before it copies the ledger.
+    /// Repeats the requests until the node can start. A new node calls
+    /// `before_copy` with the accepted key, before it copies the ledger.
     ///
     /// # Errors
     /// If members removed the node, the settings list no other node, or the ledger's directory is not writable.
@@ -86,14 +99,14 @@ impl<'a> KeyRequests<'a> {
         mut self,
         host: &mut Host,
         mut acceptor: Acceptor,
-        before_copy: impl Fn(&SlotKey, &Provision) -> Result<(), Failure>,
-    ) -> Result<(usize, Provision), Failure> {
+        before_copy: impl Fn(&SlotKey, &Provision, &mut Host) -> Result<(), Failure>,
+    ) -> Result<Granted, Failure> {
         let (mut answers, mut answered) = unbounded_channel();
         let (mut next, mut delay) = (Instant::now(), RETRY_DELAY_MIN);
         let mut approvals = AwaitedApprovals::default();
         loop {
-            if let Some(restored) = self.restored() {
-                return Ok(restored);
+            if let Some((place, provision)) = self.restored() {
+                return Ok(Granted { place, provision, doubt: None });
             }
             tokio::select! {
                 () = sleep_until(next) => {
@@ -106,17 +119,19 @@ impl<'a> KeyRequests<'a> {
                     delay = (delay * 2).min(RETRY_DELAY_MAX);
                 }
                 Some((peer, slot, answer)) = answered.recv() => match self.receive(peer, answer)? {
-                    Some(Answer::Provision(provision)) => {
+                    Some(Answer::Provision(mut provision)) => {
+                        provision.slot = self.nodes[slot].slot_in_ledger().unwrap_or(provision.slot);
                         if !self.is_confirmed(peer, slot, &provision) {
                             continue;
                         }
                         host.begin(&provision.genesis).hint("check the ledger's directory")?;
-                        if !host.may_copy().hint("check the ledger's directory")? {
-                            return Ok((slot, *provision));
+                        let may_copy = host.may_copy().hint("check the ledger's directory")?;
+                        if !may_copy || self.slots[slot].names_other_slot(provision.slot) {
+                            return Ok(self.granted(slot, *provision));
                         }
-                        before_copy(&self.slots[slot], &provision)?;
+                        before_copy(&self.slots[slot], &provision, host)?;
                         if !self.copy(peer, slot, &provision, host).await? {
-                            return Ok((slot, *provision));
+                            return Ok(self.granted(slot, *provision));
                         }
                         // The keys of later epochs are still missing. Answers to earlier requests do not contain them.
                         self.read_ledger(host)?;
@@ -319,14 +334,38 @@ impl<'a> KeyRequests<'a> {
 
     /// Whether the node may start with the key at this place, for which `peer` has sent `provision`.
     fn is_confirmed(&mut self, peer: NodeId, place: usize, provision: &Provision) -> bool {
-        let known = if self.slots[0].is_next {
-            self.listed().listed_nodes()
-        } else if self.nodes[place].is_listed() {
+        if !self.needs_witnesses() {
             return true;
-        } else {
-            self.config.peers.keys().copied().collect()
-        };
-        self.acceptances.confirm(Instant::now(), &known, peer, (place, provision.slot))
+        }
+        let witnesses = self.witnesses();
+        let acceptance = (place, provision.slot);
+        let may_start = self.acceptances.confirm(Instant::now(), &witnesses, peer, acceptance);
+        let known_slot = self.nodes[place].slot_in_ledger().or(self.certified_slot);
+        if known_slot.is_some_and(|slot| slot != provision.slot) {
+            return self.acceptances.is_conclusive(&witnesses, acceptance);
+        }
+        may_start
+    }
+
+    /// Whether the node's own ledger leaves its key or its slot open.
+    fn needs_witnesses(&self) -> bool {
+        self.slots[0].is_next || !self.nodes[0].is_listed()
+    }
+
+    fn witnesses(&self) -> Witnesses {
+        let peers = &self.config.peers;
+        let others = peers.iter().filter(|(_, address)| **address != self.config.peer_address);
+        let has_run = self.certified_slot.is_some() && self.listed().has_ledger();
+        Witnesses {
+            known: if has_run { self.listed().listed_nodes() } else { peers.keys().copied().collect() },
+            asked: others.map(|(peer, _)| *peer).collect(),
+        }
+    }
+
+    fn granted(&self, place: usize, provision: Provision) -> Granted {
+        let witnesses = self.witnesses();
+        let is_doubtful = self.needs_witnesses() && !self.acceptances.is_witnessed(&witnesses, (place, provision.slot));
+        Granted { place, provision, doubt: is_doubtful.then_some(witnesses) }
     }
 
     /// The node with the key that its ledger lists.
@@ -366,6 +405,7 @@ pub(super) fn hint(error: &ProvisionError, dir: &NodeDir) -> Option<&'static str
         ProvisionError::Malformed(_)
         | ProvisionError::NoCosigners(_)
         | ProvisionError::Share(_)
+        | ProvisionError::OtherSlot
         | ProvisionError::Busy
         | ProvisionError::Copy(_)
         | ProvisionError::Connection(_) => None,
@@ -391,7 +431,12 @@ fn load(dir: &NodeDir) -> Result<NodeConfig, Failure> {
 type Answered = (NodeId, usize, Result<Option<Answer>, ProvisionError>);
 
 /// Asks a peer, with one key after the other until it answers.
-async fn ask(peer: NodeId, address: String, nodes: Vec<Arc<LockedNode>>, answers: UnboundedSender<Answered>) {
+pub(super) async fn ask(
+    peer: NodeId,
+    address: String,
+    nodes: Vec<Arc<LockedNode>>,
+    answers: UnboundedSender<Answered>,
+) {
     let mut last = None;
     for (slot, node) in nodes.iter().enumerate() {
         let answer = ask_once(&address, node).await;
@@ -407,7 +452,10 @@ async fn ask(peer: NodeId, address: String, nodes: Vec<Arc<LockedNode>>, answers
 
 /// Asks the node at this address.
 pub async fn ask_once(address: &str, node: &LockedNode) -> Result<Option<Answer>, ProvisionError> {
-    node.ask(dial(address).await?).await
+    match node.ask(dial(address).await?).await {
+        Err(ProvisionError::OtherSlot) => node.ask_for_slot(dial(address).await?).await,
+        answer => answer,
+    }
 }
 
 /// The hint for a node that has lost its own share with its key. No running node has the keys of an epoch that was never committed.
@@ -438,7 +486,7 @@ mod tests {
         let mut host = Host::open(load(dir).unwrap()).unwrap();
         let acceptor = host.acceptor(Listener::Peer).unwrap();
         let requests = KeyRequests::new(dir, &slots, &host, &platform).unwrap();
-        requests.run(&mut host, acceptor, |_, _| Ok(())).await.map(|(_, provision)| provision)
+        requests.run(&mut host, acceptor, |_, _, _| Ok(())).await.map(|granted| granted.provision)
     }
 
     /// Answers each request with the TLS alert `certificate_revoked`, as if members had removed the node.

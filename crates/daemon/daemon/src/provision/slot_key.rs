@@ -1,7 +1,8 @@
 //! The keys with which a node proves who it is while it starts.
 
+use std::fs;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use synod_crypto::slot::slot_of;
 use synod_crypto::{Certificate, NodeKey};
@@ -10,9 +11,10 @@ use synod_tee::Platform;
 use synod_types::{Digest, NodeId};
 
 use super::{CREATE, VERIFY};
-use crate::failure::{Failure, Hint};
+use crate::failure::{Failure, Hint, unwritable};
 use crate::node_dir::{
-    KeyFile, NEXT_SLOT_CERTIFICATE, NEXT_SLOT_KEY_FILE, SLOT_CERTIFICATE, SLOT_KEY_FILE, read_certificate,
+    KeyFile, NEXT_SLOT_CERTIFICATE, NEXT_SLOT_KEY_FILE, NodeDir, PROPOSAL, SLOT_CERTIFICATE, SLOT_KEY_FILE,
+    read_certificate,
 };
 use crate::platform;
 
@@ -31,6 +33,7 @@ pub struct SlotKey {
 impl SlotKey {
     /// The next key, if this build created one, then the current one, if this build can read it.
     pub fn read_all(dir: &Path, platform: &Platform) -> Result<Vec<Self>, Failure> {
+        let _turn = KEY_FILES.lock().unwrap_or_else(PoisonError::into_inner);
         let is_readable = |file| platform::unsealed(dir, platform, file).is_ok();
         let read = |file: KeyFile, certificate, is_next| {
             let key = NodeKey::from_pem(&platform::unsealed(dir, platform, file)?).hint(CREATE)?;
@@ -50,8 +53,7 @@ impl SlotKey {
                 keys.push(current);
             }
         } else {
-            let current = read_certificate(&dir.join(SLOT_CERTIFICATE), CREATE).ok();
-            keys[0].replaces = current.and_then(|certificate| slot_of(certificate.der()).ok());
+            keys[0].replaces = certified_slot(dir);
         }
         Ok(keys)
     }
@@ -59,6 +61,29 @@ impl SlotKey {
     /// The last key of [`Self::read_all`].
     pub fn read_current(dir: &Path, platform: &Platform) -> Result<Self, Failure> {
         Ok(Self::read_all(dir, platform)?.pop().expect("a node has at least one key"))
+    }
+
+    /// Whether its certificate names another slot than `slot`. Peers that list the key under `slot` refuse that certificate.
+    pub fn names_other_slot(&self, slot: NodeId) -> bool {
+        slot_of(self.certificate.der()).is_ok_and(|named| named != slot)
+    }
+
+    /// Makes this the current key, and removes its proposal. Call it only once the committed ledger lists the key. It may be repeated.
+    pub(super) fn install(&self, dir: &NodeDir, platform: &Platform) -> Result<(), Failure> {
+        let _turn = KEY_FILES.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut obsolete = vec![PROPOSAL];
+        if self.is_next {
+            dir.write_slot(&self.key, &self.certificate, platform)?;
+            // The operator may have created yet another key while the node was catching up.
+            let next = read_certificate(&dir.join(NEXT_SLOT_CERTIFICATE), CREATE);
+            if next.is_ok_and(|next| next.actor_id() == self.certificate.actor_id()) {
+                obsolete.extend([NEXT_SLOT_KEY_FILE.0, NEXT_SLOT_CERTIFICATE]);
+            }
+        }
+        for path in obsolete.iter().map(|file| dir.join(file)).filter(|path| path.exists()) {
+            fs::remove_file(&path).map_err(unwritable(&path))?;
+        }
+        Ok(())
     }
 
     /// Checks that TLS accepts the key together with its certificate.
@@ -84,3 +109,12 @@ impl SlotKey {
         slots.iter().map(lock).collect()
     }
 }
+
+/// The slot that `slot.crt` names; `None` for a node that has never had one.
+pub fn certified_slot(dir: &Path) -> Option<NodeId> {
+    let certificate = read_certificate(&dir.join(SLOT_CERTIFICATE), CREATE).ok()?;
+    slot_of(certificate.der()).ok()
+}
+
+/// Held while a thread reads or replaces the files of the keys. A node may fetch records while it installs its next key.
+static KEY_FILES: Mutex<()> = Mutex::new(());

@@ -135,7 +135,11 @@ impl<'a> Orders<'a> {
     ///
     /// # Errors
     /// As [`provision::unlock`].
-    pub fn unlock(mut self, host: &mut Host, stop: impl Future<Output = ()>) -> Result<Option<LedgerKeys>, Failure> {
+    pub fn unlock(
+        mut self,
+        host: &mut Host,
+        stop: impl Future<Output = ()>,
+    ) -> Result<Option<(LedgerKeys, provision::Standing)>, Failure> {
         let mut stop = pin!(stop);
         loop {
             let is_idle = self.publish_status(host)? == Awaited::Network || self.has_upload;
@@ -148,9 +152,10 @@ impl<'a> Orders<'a> {
             };
             if is_idle {
                 Builder::new_current_thread().build().hint("let the process open files")?.block_on(interruption);
-            } else if let Some(keys) = provision::unlock(self.dir, self.vm_disk, host, self.platform, interruption)? {
+            } else if let Some(unlocked) = provision::unlock(self.dir, self.vm_disk, host, self.platform, interruption)?
+            {
                 self.status.send_modify(|status| status.waits_for = Awaited::Nothing);
-                return Ok(Some(keys));
+                return Ok(Some(unlocked));
             }
             let Some((order, respond)) = next else { return Ok(None) };
             // The order may have interrupted a copy from a peer.

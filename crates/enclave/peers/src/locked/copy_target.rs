@@ -115,7 +115,7 @@ impl LockedNode {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let mut tls = self.connect(io).await?;
+        let mut tls = self.connect(io, &self.certificate).await?;
         let connection = tls.get_ref().1;
         let exporter = exporter(connection)?;
         let sender = connection.peer_certificates().and_then(|certificates| certificates.first());

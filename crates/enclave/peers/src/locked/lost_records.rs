@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use crate::copy::{Asked, BUSY, FRAME_BYTES_MAX, RECORDS, SILENCE_MAX, invalid};
 use crate::frame::read_frame_into;
 use crate::idle::IdleTimeout;
-use crate::locked::{LockedNode, public_part};
+use crate::locked::LockedNode;
 use crate::provisioning::ProvisionError;
 use crate::stored::StoredLedger;
 
@@ -46,7 +46,7 @@ impl LockedNode {
         first_lost: LogIndex,
     ) -> Option<KnownKeys> {
         for index in ledger.snapshots.list().unwrap_or_default() {
-            let Some(state) = public_part(&ledger.snapshots, index, self.network, &self.own) else { continue };
+            let Some(state) = ledger.snapshots.public_part(index, self.network, &self.own) else { continue };
             if state.index < first_lost {
                 return Some(KnownKeys::after(self.network, state.index, Signers::clone(&state.signers)));
             }

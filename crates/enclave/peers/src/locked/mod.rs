@@ -16,12 +16,14 @@ use std::io;
 use std::sync::Arc;
 
 use rustls::ServerConfig;
+use synod_crypto::rotated::validity_of;
 use synod_crypto::slot::slot_of;
+use synod_crypto::x509::applicant_certificate;
 use synod_crypto::{Certificate, LedgerKeys, NodeKey, VerifyingKey};
 use synod_governance::Tables;
 use synod_kv::State;
 use synod_ledger::{BlockKind, GovernancePublic, KeyHistory, SealedBlock, check_alone, check_genesis};
-use synod_node::{KeyRecords, PublicState, RecoveryRecord, check_peer, public_state};
+use synod_node::{KeyRecords, RecoveryRecord, check_peer};
 use synod_tee::Platform;
 use synod_threshold::{KeyShares, PrivateKey, SealedKeyShares, ShareRefused};
 use synod_transport::{Attester, Calendar, Clock, Credentials, HANDSHAKE_TIME_MAX, Lock, TlsSetupError, exporter};
@@ -42,7 +44,7 @@ use crate::provisioning::{
     Answer, KEYS_BYTES_MAX, ONLY_LISTED, PROVISION_TIME_MAX, Provision, ProvisionError, check_recipient,
     is_later_record,
 };
-use crate::stored::{RecordSource, StoredLedger, StoredSnapshots};
+use crate::stored::{RecordSource, StoredLedger};
 use crate::tls::{KEYS_PROTOCOLS, applicant_tls, dial_name, has_chosen, peer_tls};
 
 /// A node that waits for the network's keys.
@@ -137,7 +139,12 @@ impl LockedNode {
 
     /// Whether its ledger lists the node with this key.
     pub fn is_listed(&self) -> bool {
-        self.ledger.as_ref().is_some_and(|ledger| self.listed_slot(&ledger.tables).is_some())
+        self.slot_in_ledger().is_some()
+    }
+
+    /// The slot under which its ledger lists this key.
+    pub fn slot_in_ledger(&self) -> Option<NodeId> {
+        self.listed_slot(&self.ledger.as_ref()?.tables)
     }
 
     /// The slots that its ledger lists.
@@ -194,8 +201,30 @@ impl LockedNode {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
+        self.ask_with(io, &self.certificate).await
+    }
+
+    /// Like [`Self::ask`], with a certificate that names no slot. A node that has answered [`ProvisionError::OtherSlot`] then says
+    /// under which slot it lists the key.
+    ///
+    /// # Errors
+    /// As [`Self::ask`].
+    pub async fn ask_for_slot<S>(&self, io: S) -> Result<Option<Answer>, ProvisionError>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let certificate = applicant_certificate(&self.key, &[], validity_of(&self.certificate));
+        self.ask_with(io, &certificate.map_err(io::Error::other)?).await
+    }
+
+    async fn ask_with<S>(&self, io: S, certificate: &Certificate) -> Result<Option<Answer>, ProvisionError>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
         let records = self.ledger.as_ref().map(|ledger| ledger.records.clone()).unwrap_or_default();
-        let answer = timeout(PROVISION_TIME_MAX, self.request_keys(io, &records)).await.map_err(io::Error::from)??;
+        let answer = timeout(PROVISION_TIME_MAX, self.request_keys(io, certificate, &records))
+            .await
+            .map_err(io::Error::from)??;
         match (&answer, &self.ledger) {
             (Answer::Shares(holder, sealed), Some(_)) => {
                 self.add_shares(*holder, sealed)?;
@@ -208,11 +237,16 @@ impl LockedNode {
     }
 
     /// Requests the network's keys over a connection to the peer listener of a node. `records` are those in this node's ledger.
-    async fn request_keys<S>(&self, io: S, records: &KeyRecords) -> Result<Answer, ProvisionError>
+    async fn request_keys<S>(
+        &self,
+        io: S,
+        certificate: &Certificate,
+        records: &KeyRecords,
+    ) -> Result<Answer, ProvisionError>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let mut tls = self.connect(io).await?;
+        let mut tls = self.connect(io, certificate).await?;
         let exporter = exporter(tls.get_ref().1)?;
         let evidence = prepare(self.calendar.now(), &mut tls, exporter, &self.attester).await?;
         exchange(&mut tls, &evidence, |_| async { Ok(Ok(())) }).await?;
@@ -221,8 +255,12 @@ impl LockedNode {
     }
 
     /// Begins TLS with another node. This node's certificate may be from any issuer.
-    async fn connect<S: AsyncRead + AsyncWrite + Unpin>(&self, io: S) -> io::Result<TlsStream<S>> {
-        let config = applicant_tls(&self.certificate, &self.key).map_err(io::Error::other)?;
+    async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        io: S,
+        certificate: &Certificate,
+    ) -> io::Result<TlsStream<S>> {
+        let config = applicant_tls(certificate, &self.key).map_err(io::Error::other)?;
         TlsConnector::from(config).connect(dial_name(), io).await
     }
 
@@ -327,7 +365,7 @@ impl PublicLedger {
         let mut history = KeyHistory::new(&keys);
         key_records.note(&first).map_err(malformed)?;
         let snapshots = ledger.snapshots.list().map_err(LockedError::Unreadable)?;
-        let public = |index| public_part(&ledger.snapshots, index, network, own);
+        let public = |index| ledger.snapshots.public_part(index, network, own);
         if let Some(state) = snapshots.into_iter().find_map(public) {
             (index, keys) = (state.index, state.signers.keys().clone());
             (history, key_records) = (state.key_history, state.records);
@@ -380,10 +418,4 @@ impl PublicLedger {
         let key = VerifyingKey::from_spki_der(certificate.spki_der()).map_err(io::Error::other)?;
         Ok((peer, key))
     }
-}
-
-/// What everyone can read in the ledger up to a snapshot, if this node has taken it.
-fn public_part(snapshots: &StoredSnapshots, index: LogIndex, network: Digest, own: &[NodeKey]) -> Option<PublicState> {
-    let part = snapshots.parts(index).next()?.ok()?;
-    part.check(|part| public_state(&part, network, own.iter()).ok_or(())).ok()
 }

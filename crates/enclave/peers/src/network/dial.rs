@@ -137,7 +137,7 @@ fn hint(error: &io::Error) -> &'static str {
     let error = error.get_ref().and_then(|error| error.downcast_ref::<rustls::Error>());
     match error {
         Some(rustls::Error::AlertReceived(AlertDescription::BadCertificate)) => {
-            "the node list has this node's key under another slot than slot.crt: create a new key for that slot with `synod node join --id`"
+            "the node list has this node's key under another slot than slot.crt: list the other nodes under [peers], and restart the node"
         }
         Some(rustls::Error::AlertReceived(AlertDescription::CertificateRevoked)) => {
             "this node was removed or suspended, or its key was replaced: start it with its new key, or create one: synod node renew"
