@@ -295,9 +295,21 @@ impl Stopped {
     ///
     /// # Panics
     /// If the sandbox is not ready in time.
-    pub fn resume(mut self) -> Sandbox {
+    pub fn resume(self) -> Sandbox {
+        self.resume_with(None)
+    }
+
+    /// Like [`Self::resume`], with nodes that can lie.
+    ///
+    /// # Panics
+    /// If the sandbox is not ready in time.
+    pub fn resume_lying(self) -> Sandbox {
+        self.resume_with(Some(("SYNOD_TEST_ADVERSARY", "")))
+    }
+
+    fn resume_with(mut self, variable: Option<(&str, &str)>) -> Sandbox {
         let options = Options { dir: Some(self.dir.clone()), arguments: Vec::new() };
-        let mut sandbox = Sandbox::begin(&self.program, options, None);
+        let mut sandbox = Sandbox::begin(&self.program, options, variable);
         sandbox.folder = self.folder.take();
         sandbox
     }

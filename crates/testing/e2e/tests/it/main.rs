@@ -21,6 +21,7 @@ mod doctor;
 mod documents;
 mod event_receipts;
 mod execution_apis;
+mod false_claims;
 mod faults;
 mod forgetting;
 mod format_switch;

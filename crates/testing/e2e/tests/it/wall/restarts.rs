@@ -35,6 +35,33 @@ fn a_single_node_loses_no_write() {
     kill_under_load(&with_frequent_snapshots(with_probe(&["--nodes=1"])), 6);
 }
 
+#[test]
+fn a_false_digest_deletes_no_snapshot() {
+    let stopped = Sandbox::with_arguments(&["--nodes=1"]).stop();
+    stopped.nodes[0].configure([("snapshot_interval_mib", 1.into())]);
+    let sandbox = stopped.resume_lying();
+    std::fs::write(sandbox.dir.join("false-digests"), "").unwrap();
+    let mut client = sandbox.client(0);
+    // A snapshot is due after 1 MiB.
+    for _ in 0..20 {
+        client.put("/app/log/1", "x".repeat(64_000)).unwrap();
+    }
+    wait_until("the ledger has the false digest", || {
+        sandbox.put(2, "after the snapshot");
+        (metric(&mut client, "synod_state_confirmed_entry") > 0).then_some(())
+    });
+    let node = &sandbox.nodes[0];
+    let snapshots = sealed(&node.dir, "snapshot");
+
+    replace_worker(&sandbox, 0);
+    assert!(node.log().contains("differs from that of the leader"));
+    assert!(snapshots.last().unwrap().exists());
+    assert_eq!(client.get("/app/log/2").unwrap().text(), "after the snapshot");
+
+    let sandbox = sandbox.stop().resume();
+    assert!(!sandbox.nodes[0].log().contains("a snapshot that is not usable"));
+}
+
 /// Without a snapshot, the new worker needs the blocks of all epochs.
 #[test]
 fn new_workers_get_the_state_of_forgotten_epochs() {
