@@ -58,8 +58,8 @@ pub struct NodeJoinArgs {
     /// In that case, the directory contains only `slot.key` and `slot.crt`. Copy them to the node's own directory after
     /// members accept the printed proposal.
     ///
-    /// `synod constitution show` lists the nodes. If the network assigns another slot, the node reports it and does not
-    /// take part.
+    /// `synod constitution show` lists the nodes. If the network assigns another slot, the node reports it, and takes that
+    /// slot once enough peers name it.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub id: u64,
     #[command(flatten)]
