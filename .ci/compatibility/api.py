@@ -8,14 +8,26 @@ from collections.abc import Iterable, Iterator
 from fnmatch import fnmatchcase
 from re import findall, fullmatch
 
-from .facts import needs
+from .facts import needs, parts
 from .rust.items import Item, fields, variants
 from .rust.tokens import Group, Tokens, at, generics, inside, is_word, levels, partition, spell, split
 from .rust.workspace import Definition, Module, Target, Workspace
 
-# All items of these crates are public. So are the types of other crates in their signatures, with the types of their
-# fields, and with the methods that need no further types except errors.
-PUBLIC = ("synod_types::", "synod_kv::", "synod_worker::", "synod_client::", "synod_gateway::", "synod::")
+# Programs can use the items of these crates, and the types of other crates in their signatures, with the types of their
+# fields, and with the methods that need no further types except errors. Only the recorded ones are stable.
+PUBLIC = (
+    "synod_adapter::",
+    "synod_types::",
+    "synod_kv::",
+    "synod_worker::",
+    "synod_client::",
+    "synod_gateway::",
+    "synod::",
+)
+
+# A release records only the new lines that begin like one of these. All other new items stay internal. If a user needs
+# one, add it here with the reason: "synod_client::Feed:" for a type, or "synod_client::Client: fn feed(" for a method.
+PROMISED = ("synod_adapter::",)
 
 # Users pass the types of these modules to the client, also where a signature names only a trait.
 PUBLIC_TYPES = ("synod_governance::bounded::", "synod_governance::statement::", "synod_governance::view::")
@@ -46,6 +58,26 @@ def facts(workspace: Workspace, recorded: Iterable[str]) -> set[str]:
     """The lines for all public items. An item with several paths keeps the name that it has in `recorded`."""
     names = {name for line in recorded if ": same as " not in line for name in findall(r"synod_\w+(?:::\w+)+", line)}
     return set(_Api(workspace, names).lines())
+
+
+def stable(lines: set[str], recorded: Iterable[str], promised: tuple[str, ...] = PROMISED) -> set[str]:
+    """The lines that a release records: the `recorded` ones, the `promised` ones, and those of the types they need."""
+    released = set(recorded)
+    by_subject: dict[str, set[str]] = defaultdict(set)
+    for line in lines:
+        by_subject[parts(line)[0]].add(line)
+    known = {parts(line)[0] for line in released}
+    chosen = {line for line in lines if line.startswith(promised)}
+    waiting = list(chosen)
+    while waiting:
+        subject, fact = parts(waiting.pop())
+        names = set(findall(r"synod\w*(?:::\w+)+", fact))
+        # A re-export promises the whole item. A signature promises only the types that no release has recorded.
+        needed = names if fact.startswith("same as ") else names - known
+        for name in [*needed, subject.partition("::")[0]]:
+            waiting += by_subject[name] - chosen
+            chosen |= by_subject[name]
+    return released | chosen
 
 
 class _Api:

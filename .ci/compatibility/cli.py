@@ -7,6 +7,7 @@
   .ci/promises self-test         the tests of this check
 
 The lists are in .ci/compatibility/recorded. With --record, `sources` and `program` add what is new to them.
+New Rust items are added only if synod-adapter exports them, or if PROMISED in compatibility/api.py names them.
 The file `commit` there names the releases, one a line, oldest first.
 """
 
@@ -84,6 +85,8 @@ def _is_kept(name: str, lines: set[str], *, record: bool) -> bool:
     if broken := list(facts.broken(recorded, lines)):
         print(f"error: users would lose this, of {file.relative_to(ROOT)}:", *broken, "", sep="\n\n", file=sys.stderr)
         return False
+    if name == "rust":
+        lines = api.stable(lines, recorded)
     if record:
         file.write_text("".join(f"{line}\n" for line in sorted(lines)))
     new = set(map(facts.parts, lines)) - set(map(facts.parts, recorded))

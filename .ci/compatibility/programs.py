@@ -20,6 +20,7 @@ DOCUMENTED = (
     "crates/base/types",
     "crates/core/kv",
     "crates/core/worker",
+    "crates/core/adapter",
     "crates/client/client",
     "crates/client/gateway",
 )
@@ -57,7 +58,7 @@ def test(root: Path, releases: list[str], build: Path) -> None:
         print(f"the doc examples of {', '.join(trees)}", flush=True)
         page = scratch / "examples.md"
         page.write_text(page_of_examples(trees))
-        crates = (tree / folder for tree in trees.values() for folder in DOCUMENTED)
+        crates = (tree / folder for tree in trees.values() for folder in DOCUMENTED if (tree / folder).exists())
         names = {name for crate in crates for name in _dependencies(crate, with_itself=True)}
         used = names & set(re.findall(r"(\w+)::", page.read_text()))
         subprocess.run(["rustdoc", "--test", page, *_options(used, libraries, search)], check=True)
@@ -94,7 +95,9 @@ def doc_examples(source: str) -> Iterator[str]:
 def _extract(root: Path, release: str, folder: Path) -> Path:
     """Writes the folders with the examples of `release` to `folder`, and returns that."""
     folder.mkdir()
-    archive = subprocess.check_output(["git", "archive", release, ADAPTER, *DOCUMENTED], cwd=root)
+    # Earlier releases lack some of the crates.
+    present = subprocess.check_output(["git", "ls-tree", "--name-only", release, *DOCUMENTED], cwd=root, text=True)
+    archive = subprocess.check_output(["git", "archive", release, ADAPTER, *present.split()], cwd=root)
     subprocess.run(["tar", "--extract", "--directory", folder], input=archive, check=True)
     return folder
 

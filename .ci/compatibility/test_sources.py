@@ -1,10 +1,13 @@
 """Each test changes a small workspace, and compares it with the lists of its first version."""
 
+import contextlib
+import io
 import tempfile
 import unittest
 from pathlib import Path
+from unittest import mock
 
-from . import api, facts, names
+from . import api, cli, facts, names
 from .rust.workspace import Workspace
 
 RELEASED = {
@@ -127,3 +130,46 @@ class Sources(unittest.TestCase):
     def test_an_object_can_become_a_struct(self):
         derived = "} #[derive(Serialize)] struct Status { view: u64, leader: u64"
         self.assertEqual(broken(('json!({"view": 1, "leader": 2})', derived)), "")
+
+
+class Recording(unittest.TestCase):
+    """The next release has the crate for adapters, and new items in another crate."""
+
+    def setUp(self):
+        worker = "crates/core/worker/src/lib.rs"
+        additions = """
+            pub struct Exported; pub struct Internal; pub struct Budget { pub gas: u64 }
+            impl Call { pub fn budget(&self) -> Budget {} }
+            impl Clone for Seqno {}
+            impl Method { pub fn is_safe(self) -> bool {} }
+        """
+        files = RELEASED | {
+            "Cargo.toml": RELEASED["Cargo.toml"].replace("[", '["crates/core/adapter", '),
+            "crates/core/adapter/Cargo.toml": 'package.name = "synod-adapter"',
+            "crates/core/adapter/src/lib.rs": "pub use synod_worker::{Exported, Method}; pub fn actor() {}",
+            worker: RELEASED[worker] + additions,
+        }
+        self.released = lines(RELEASED, [])
+        self.current = lines(files, self.released)
+
+    def test_only_what_the_adapter_crate_exports_is_added(self):
+        with tempfile.TemporaryDirectory() as folder, mock.patch.object(cli, "RECORDED", Path(folder)):
+            file = Path(folder, "rust.txt")
+            file.write_text("\n".join(self.released))
+            with contextlib.redirect_stdout(io.StringIO()):
+                self.assertTrue(cli._is_kept("rust", self.current, record=True))
+            recorded = set(file.read_text().splitlines())
+        added = {
+            "synod_adapter: in crates/core/adapter",
+            "synod_adapter::Exported: same as synod_worker::Exported",
+            "synod_adapter::Method: same as synod_worker::Method",
+            "synod_adapter::actor: fn actor()",
+            "synod_worker::Exported: needs",
+            "synod_worker::Exported: struct",
+            "synod_worker::Method: fn is_safe(self) -> bool",
+        }
+        self.assertEqual(recorded, self.released | added)
+
+    def test_a_promised_method_brings_the_types_of_its_signature(self):
+        added = api.stable(self.current, self.released, ("synod_worker::Call: fn budget(",)) - self.released
+        self.assertEqual({facts.parts(line)[0] for line in added}, {"synod_worker::Call", "synod_worker::Budget"})
