@@ -62,6 +62,8 @@ pub const SIGN_ACKNOWLEDGEMENT: &str = "synod acknowledgement v1";
 pub const SIGN_VOTE: &str = "synod vote statement v1";
 /// The prefix of a voter's report of a deposit.
 pub const SIGN_DEPOSIT: &str = "synod deposit v1";
+/// The prefix of a node's report that it has joined.
+pub const SIGN_JOIN: &str = "synod join v1";
 /// The prefix of a node's report on a question to a source.
 pub const SIGN_REPORT: &str = "synod report v1";
 /// The `info` of HPKE for the credential of a source.

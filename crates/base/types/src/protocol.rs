@@ -165,6 +165,12 @@ features! {
         NormalisedDecimals,
         /// Revision 4 of the adapter `evm`.
         EvmRevision4,
+        /// The tables record that a node has joined, and that it has all older records.
+        RecordedJoins,
+        /// Neither an overdue node nor a late repair of a vault's share holds up the leases of other nodes.
+        IndependentLeases,
+        /// The leader chooses which node without a bond to suspend.
+        ChosenBondSuspensions,
     }
 }
 

@@ -22,6 +22,7 @@ use crate::context::Work;
 use crate::entries::{Bond, BondRule, BondStatus, Deposit, NodeEntry};
 use crate::event::Event;
 use crate::format::bounded::Blob;
+use crate::protocol::Feature;
 use crate::refused::Refused;
 use crate::request::DepositReport;
 use crate::tables::{BOND_DEADLINES, BOND_ORDERS, BOND_RULE, BONDS, DEPOSITS, NODES, Read, Tables};
@@ -64,7 +65,7 @@ impl Statement for DepositStatement<'_> {
 enum Step {
     Bond(Digest, Bond),
     Deadline(NodeId, Option<u64>),
-    Suspend(NodeId, NodeEntry),
+    Suspend(NodeId),
 }
 
 impl Tables<'_> {
@@ -127,21 +128,40 @@ impl Tables<'_> {
             };
             steps.extend((next != bond && steps.len() < ENDED_MAX).then_some(Step::Bond(key, next)));
         }
-        let mut suspension = None;
-        for (node, entry) in nodes {
-            let is_bonded = open.iter().any(|(_, bond, holder)| *holder == Some(node) && bond.amount >= rule.amount);
-            match (is_required && !is_bonded && !entry.is_suspended(), self.bond_deadline(node)?) {
+        let unbonded = self.unbonded()?;
+        for node in nodes.into_keys() {
+            match (unbonded.contains(&node), self.bond_deadline(node)?) {
                 (false, Some(_)) => steps.push(Step::Deadline(node, None)),
                 (true, None) => steps.push(Step::Deadline(node, Some(notice_end))),
-                // One at a time, because each changes what a quorum needs.
-                (true, Some(at)) if at <= now.0 && suspension.is_none() && self.gate()?.can_spare(node) => {
-                    suspension = Some(Step::Suspend(node, entry));
-                }
                 _ => {}
             }
         }
-        // A leader refuses a suspension while too few nodes run, and that must not hold up the other steps.
-        Ok(if steps.is_empty() { Vec::from_iter(suspension) } else { steps })
+        // Older protocols suspend the first node. A leader may refuse that, which must not hold up the other steps.
+        if steps.is_empty() && !self.has(Feature::ChosenBondSuspensions)? {
+            steps.extend(self.unbonded_to_suspend(now)?.first().copied().map(Step::Suspend));
+        }
+        Ok(steps)
+    }
+
+    /// The nodes that have missed the deadline for their bonds, and each of which the listed nodes can spare.
+    pub fn unbonded_to_suspend(&self, now: Time) -> Read<Vec<NodeId>> {
+        let mut late = Vec::new();
+        for node in self.unbonded()? {
+            if self.bond_deadline(node)?.is_some_and(|at| at <= now.0) && self.gate()?.can_spare(node) {
+                late.push(node);
+            }
+        }
+        Ok(late)
+    }
+
+    /// The nodes that lack a required bond, and are not suspended.
+    fn unbonded(&self) -> Read<Vec<NodeId>> {
+        let Some(rule) = self.bond_rule()?.filter(|rule| rule.amount.0 > 0) else { return Ok(Vec::new()) };
+        let open = self.open_bonds()?;
+        let is_bonded = |node| open.iter().any(|(_, bond, holder)| *holder == Some(node) && bond.amount >= rule.amount);
+        let mut nodes = self.nodes()?;
+        nodes.retain(|node, entry| !entry.is_suspended() && !is_bonded(*node));
+        Ok(nodes.into_keys().collect())
     }
 
     /// Whether an open proposal would settle the bond, or admit its first node. Anyone may propose a former node's key again.
@@ -227,7 +247,7 @@ pub(crate) fn report(work: &mut Work<'_>, report: &DepositReport) -> Result<(), 
     Ok(())
 }
 
-/// Takes all steps that are due: binds bonds to their nodes, begins and ends notices, and suspends a node without a bond.
+/// Takes all steps that are due: binds bonds to their nodes, and begins and ends notices.
 pub(crate) fn advance(work: &mut Work<'_>) -> Result<(), Refused> {
     let steps = work.tables().bond_steps(work.env.time)?;
     if steps.is_empty() {
@@ -237,13 +257,26 @@ pub(crate) fn advance(work: &mut Work<'_>) -> Result<(), Refused> {
         match step {
             Step::Bond(key, bond) => announce(work, key, bond),
             Step::Deadline(node, at) => BOND_DEADLINES.set(&mut work.tx, &node, at.as_ref()),
-            Step::Suspend(node, entry) => {
-                NODES.put(&mut work.tx, &node, &entry.suspended());
-                BOND_DEADLINES.remove(&mut work.tx, &node);
-                work.events.push(Event::BondMissing { node });
-            }
+            Step::Suspend(node) => suspend(work, node)?,
         }
     }
+    Ok(())
+}
+
+/// Suspends a node that has missed its deadline. The leader names it, because the tables do not show which nodes run.
+pub(crate) fn suspend_unbonded(work: &mut Work<'_>, node: NodeId) -> Result<(), Refused> {
+    let tables = work.tables();
+    if !tables.has(Feature::ChosenBondSuspensions)? || !tables.unbonded_to_suspend(work.env.time)?.contains(&node) {
+        return Err(Refused::NotDue);
+    }
+    suspend(work, node)
+}
+
+fn suspend(work: &mut Work<'_>, node: NodeId) -> Result<(), Refused> {
+    let entry = work.tables().node(node)?.ok_or(Refused::NotANode { node })?;
+    NODES.put(&mut work.tx, &node, &entry.suspended());
+    BOND_DEADLINES.remove(&mut work.tx, &node);
+    work.events.push(Event::BondMissing { node });
     Ok(())
 }
 

@@ -26,7 +26,7 @@ use crate::refused::Refused;
 use crate::request::Request;
 use crate::revocation::{revoke, revoke_below};
 use crate::tables::{PAUSE, ProposalId};
-use crate::{bonds, departure, key_renewal, lease};
+use crate::{bonds, departure, joins, key_renewal, lease};
 
 /// The result of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,7 +68,10 @@ pub fn execute(state: &State, env: &Env, caller: &Caller, request: &Request) -> 
         Request::AdvanceBonds => done(bonds::advance(&mut work))?,
         Request::AnnounceDeparture(nodes) => done(departure::announce(&mut work, nodes))?,
         Request::RenewLease(renewal) => done(lease::renew(&mut work, renewal))?,
+        Request::ReportJoin(report) => done(joins::report(&mut work, report))?,
+        Request::SuspendUnbonded(node) => done(bonds::suspend_unbonded(&mut work, *node))?,
     };
+    joins::follow_node_list(&mut work, request)?;
     let status = proposal.map(|id| status_of(&work, id)).transpose()?;
     Ok(Outcome { writes: work.tx.into_write_set(), events: work.events, proposal, status })
 }

@@ -69,6 +69,11 @@ impl Lease {
         length / 4
     }
 
+    /// Whether the node has been challenged, and its time to respond has passed.
+    pub fn is_overdue(&self, now: Time, length: Duration) -> bool {
+        self.challenge.is_some() && now >= self.next_step_at(length)
+    }
+
     /// The earliest time of the next step.
     pub fn next_step_at(&self, length: Duration) -> Time {
         match self.challenge {

@@ -30,6 +30,7 @@ mod execute;
 pub mod format;
 pub mod gate;
 pub mod identity;
+mod joins;
 mod key_renewal;
 mod lease;
 pub mod legacy;
@@ -70,7 +71,7 @@ pub use proposals::standing::{Condition, Predicate, RuleRefused, StandingRule, S
 pub use proposals::tally::{Choice, Tally};
 pub use recovery::RecoveryBody;
 pub use refused::Refused;
-pub use request::{DepositReport, KeyRenewal, Request, Statement, SubCaChain};
+pub use request::{DepositReport, JoinReport, KeyRenewal, Request, Statement, SubCaChain};
 pub use statement::{BallotBody, ProposalBody, RuleBody, RuleRemovalBody, StatementRefused, WithdrawalBody};
 #[doc(inline)]
 pub use synod_types::protocol;

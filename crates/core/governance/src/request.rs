@@ -64,6 +64,10 @@ tagged! {
         16 => AdvanceBonds,
         /// Records a [departure](crate::departure) of these nodes. Only nodes make this request.
         17 => AnnounceDeparture(List<NodeId, NODES_MAX>),
+        /// Records that a node has joined. Only nodes make this request and the next.
+        18 => ReportJoin(JoinReport),
+        /// Suspends a node that has missed the deadline for its bond.
+        19 => SuspendUnbonded(NodeId),
     }
 }
 
@@ -95,6 +99,19 @@ record! {
     }
 }
 
+record! {
+    /// A node's statement that it has caught up since its key was listed.
+    #[derive(PartialOrd, Ord)]
+    pub struct JoinReport {
+        /// The node.
+        pub node: NodeId,
+        /// Whether it also has all older records.
+        pub has_records: bool,
+        /// Its signature over the other fields, the network, and the seqno of the transaction that has listed its key.
+        pub signature: Blob<SIGNATURE_SIZE>,
+    }
+}
+
 impl Request {
     /// Whether only nodes may make this request.
     pub const fn is_for_nodes(&self) -> bool {
@@ -108,6 +125,8 @@ impl Request {
                 | Self::ReportDeposit(_)
                 | Self::AdvanceBonds
                 | Self::AnnounceDeparture(_)
+                | Self::ReportJoin(_)
+                | Self::SuspendUnbonded(_)
         )
     }
 

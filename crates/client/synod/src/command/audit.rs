@@ -322,6 +322,8 @@ pub const fn request_name(request: &Request) -> &'static str {
         Request::ReportDeposit(_) => "report_deposit",
         Request::AdvanceBonds => "advance_bonds",
         Request::AnnounceDeparture(_) => "announce_departure",
+        Request::ReportJoin(_) => "report_join",
+        Request::SuspendUnbonded(_) => "suspend_unbonded",
         Request::RenewLease(_) => "renew_lease",
     }
 }

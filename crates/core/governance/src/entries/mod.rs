@@ -5,6 +5,7 @@ mod actor;
 mod bonds;
 mod code;
 mod credential;
+mod join;
 mod node;
 mod origin;
 mod proposal;
@@ -24,6 +25,7 @@ pub use code::{
 };
 pub(crate) use credential::Shown;
 pub use credential::{Credential, Purpose, Secret};
+pub use join::{Join, JoinStage};
 pub use node::{Address, AddressRefused, NodeEntry, NodeRole, suspended_key};
 pub(crate) use origin::is_plain;
 pub use origin::{host_and_port, split_url};

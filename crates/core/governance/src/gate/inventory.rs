@@ -18,7 +18,7 @@ use crate::limits::ADAPTERS_MAX;
 /// What one node knows about the holdings of all nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Inventory {
-    /// The last announcement of each node. A node without one has all records.
+    /// The last announcement of each node.
     pub copies: BTreeMap<NodeId, Copies>,
     /// What the nodes may have whose count of payloads is missing; `None` in a network without payloads.
     pub duties: Option<PayloadDuties>,
@@ -205,9 +205,10 @@ impl Inventory {
         self.duties.as_ref().and_then(|duties| duties.groups.get(&node)).map_or(&[], Vec::as_slice)
     }
 
-    /// Whether `node` has the older records, provided that it has joined.
-    pub(super) fn has_records(&self, node: NodeId) -> bool {
-        self.copies.get(&node).is_none_or(|copies| !copies.lacks_records)
+    /// Whether `node` has announced that it lacks older records. That overrides a complete join: an operator can empty a disk, and
+    /// keep the node's key.
+    pub fn lacks_records(&self, node: NodeId) -> bool {
+        self.copies.get(&node).is_some_and(|copies| copies.lacks_records)
     }
 }
 

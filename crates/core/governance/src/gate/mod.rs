@@ -7,7 +7,7 @@
 //! |---|---|
 //! | the leader, before it orders a change of the nodes; co-signers; dry runs | [`Transition`], with the [`Inventory`] that companions report |
 //! | convictions | [`Tables::may_suspend`], [`Tables::may_remove`] |
-//! | leases, bonds | [`Gate::can_spare`]; the leader also [`Gate::joined_can_spare`] and [`Gate::can_renew_key`] |
+//! | leases, bonds | [`Gate::can_spare`]; the leader and co-signers also [`Gate::joined_can_spare`] and [`Gate::can_renew_key`] |
 //! | the leader and co-signers, before a new voter joins | [`Gate::must_join_later`] |
 //! | the reserve of disk space | [`Gate::commits`] |
 //! | the key manager | [`Gate::majorities_have_shares`] |
@@ -29,7 +29,7 @@ pub use self::inventory::{
 };
 pub use self::transition::{Shortfall, Transition, dry_run};
 use crate::constitution::Constitution;
-use crate::entries::{NodeEntry, shares_needed, voters};
+use crate::entries::{JoinStage, NodeEntry, shares_needed, voters};
 use crate::protocol::Feature;
 use crate::tables::{Read, Tables};
 
@@ -50,7 +50,9 @@ pub enum Need {
 #[derive(Clone, Debug)]
 pub struct Gate {
     protocol: u32,
-    nodes: BTreeMap<NodeId, NodeEntry>,
+    pub(crate) nodes: BTreeMap<NodeId, NodeEntry>,
+    /// How far each of these nodes has joined.
+    pub(crate) stages: BTreeMap<NodeId, JoinStage>,
     /// The voters, including suspended ones.
     voters: BTreeSet<NodeId>,
     /// They never count as running.
@@ -75,7 +77,10 @@ impl Gate {
                 share_keys.insert(node.owner);
             }
         }
+        let joins = tables.joins()?;
+        let stage = |node| joins.get(node).map_or(JoinStage::Complete, |join| join.stage);
         Ok(Self {
+            stages: nodes.keys().map(|node| (*node, stage(node))).collect(),
             protocol: tables.protocol()?,
             voters: voters(&nodes),
             suspended: suspended(&nodes),
@@ -91,6 +96,7 @@ impl Gate {
     pub fn of_constitution(constitution: &Constitution) -> Self {
         let nodes = constitution.nodes.clone();
         Self {
+            stages: nodes.keys().map(|node| (*node, JoinStage::Complete)).collect(),
             protocol: constitution.protocol_number(),
             voters: voters(&nodes),
             suspended: suspended(&nodes),
@@ -103,8 +109,18 @@ impl Gate {
     }
 
     /// This gate with only those listed voters that vote in consensus. A new node does so once it has caught up.
+    ///
+    /// The log records that promotion, so a new voter can neither hasten nor delay its join with its report.
     #[must_use]
     pub fn among(mut self, voters: &BTreeSet<NodeId>) -> Self {
+        for voter in &self.voters {
+            let stage = self.stages.get_mut(voter).expect("every listed node has a stage");
+            if !voters.contains(voter) {
+                *stage = JoinStage::Admitted;
+            } else if *stage == JoinStage::Admitted {
+                *stage = JoinStage::Joined;
+            }
+        }
         self.voters.retain(|voter| voters.contains(voter));
         self
     }
@@ -124,9 +140,9 @@ impl Gate {
         self.nodes.keys().copied().filter(|node| !self.suspended.contains(node)).collect()
     }
 
-    /// The active nodes that may have joined, given the `voters` of consensus. Only the leader knows more about other roles.
-    pub fn possibly_joined(&self, voters: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
-        &self.active() - &(&self.voters - voters)
+    /// The listed nodes whose join has reached `stage`, even if they are down or suspended.
+    pub fn nodes_from(&self, stage: JoinStage) -> BTreeSet<NodeId> {
+        self.stages.iter().filter(|(_, reached)| **reached >= stage).map(|(node, _)| *node).collect()
     }
 
     /// Whether the `running` nodes meet `need`.
@@ -172,13 +188,13 @@ impl Gate {
         after.liars_tolerated() > 0 && after.tolerance().covers(self.tolerance())
     }
 
-    /// Whether the nodes that have `joined` can spare `node`. An admitted node may never join, which the tables do not show.
-    pub fn joined_can_spare(&self, node: NodeId, joined: &BTreeSet<NodeId>) -> bool {
+    /// Whether the nodes that have joined can spare `node`. This gate must be [among](Self::among) the voters of consensus.
+    pub fn joined_can_spare(&self, node: NodeId) -> bool {
         if !self.has(Feature::GatedSuspensions) {
             return true;
         }
-        let with_shares = self.joined_or_leaving(joined, &BTreeSet::from([node]));
-        self.clone().among(joined).can_spare(node)
+        let with_shares = self.with_shares(&BTreeSet::from([node]));
+        self.can_spare(node)
             && self.with_suspension(node).missing_shares(&with_shares) <= self.missing_shares(&with_shares)
     }
 
@@ -231,11 +247,9 @@ impl Gate {
         has_quorum && (!self.has(Feature::OfflineShares) || self.is_met(Need::Shares, &active))
     }
 
-    /// The nodes that have `joined`, and the validators and replicas among those `leaving`.
-    ///
-    /// A new leader cannot tell whether a stopped node without a vote ever joined. In doubt, its departure counts as a loss.
-    fn joined_or_leaving(&self, joined: &BTreeSet<NodeId>, leaving: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
-        joined | &(leaving - &voters(&self.nodes))
+    /// The nodes whose shares count in a step that takes the `leaving` nodes away.
+    fn with_shares(&self, leaving: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+        &self.nodes_from(JoinStage::Joined) | &(leaving & &self.nodes_from(JoinStage::Unconfirmed))
     }
 
     /// How many more share holders than the owners of these `nodes` a restart needs.
@@ -243,7 +257,9 @@ impl Gate {
         self.shares_needed().saturating_sub(self.owners_of(&(nodes - &self.suspended)).len())
     }
 
-    fn with_suspension(&self, node: NodeId) -> Self {
+    /// This gate after a suspension of `node`.
+    #[must_use]
+    pub fn with_suspension(&self, node: NodeId) -> Self {
         let mut after = self.clone();
         after.suspended.insert(node);
         after

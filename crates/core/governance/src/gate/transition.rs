@@ -1,6 +1,6 @@
 //! Whether enough remains after a governance transaction.
 //!
-//! The tables show which nodes are listed, but neither which run nor what they hold. The leader knows that, and refuses to order a
+//! The tables show which nodes are listed and have joined, but neither which run nor all that they hold. The leader knows that, and refuses to order a
 //! transaction after which too little remains. That affects when a decision is executed, not its result, so audits do not repeat
 //! the check. The last voter can send its ballot again. Co-signers that take turns do repeat it, because their leader may lie.
 //!
@@ -15,7 +15,7 @@ use synod_types::NodeId;
 use super::{Gate, Inventory, Need, PayloadGroup};
 use crate::actions::{AcceptLoss, Action, Loss};
 use crate::context::Env;
-use crate::entries::{shares_needed, voters};
+use crate::entries::{JoinStage, shares_needed};
 use crate::proposals::decide::apply_actions;
 use crate::protocol::{self, Feature};
 use crate::tables::{Read, Tables};
@@ -31,9 +31,6 @@ pub struct Transition<'t> {
     pub actions: &'t [Action],
     /// The nodes that respond.
     pub reachable: &'t BTreeSet<NodeId>,
-    /// The nodes that are known to have the ledger, even if they are down. A node that members have only admitted lacks it. A
-    /// validator that stopped before the last election is missing here too.
-    pub joined: &'t BTreeSet<NodeId>,
     /// What the nodes hold.
     pub inventory: &'t Inventory,
 }
@@ -160,7 +157,8 @@ impl Transition<'_> {
         if !changed.is_disjoint(&self.before.voters) || self.after.rule != self.before.rule {
             self.check_voters(&running)?;
         }
-        let changes_cosigners = !self.before.is_cosigned || self.after.nodes != self.before.nodes;
+        let changes_cosigners =
+            !self.before.is_cosigned || !changed.is_empty() || self.after.nodes != self.before.nodes;
         if !changes_cosigners || self.after.is_met(Need::Certificates, &running) {
             return Ok(());
         }
@@ -277,7 +275,7 @@ impl Transition<'_> {
         if self.locks_vault() {
             return Err(Shortfall::Vault);
         }
-        match self.changed().into_iter().find(|node| !self.before.joined_can_spare(*node, self.joined)) {
+        match self.changed().into_iter().find(|node| !self.before.joined_can_spare(*node)) {
             Some(node) => Err(Shortfall::Needed { node }),
             None => Ok(()),
         }
@@ -320,7 +318,7 @@ impl Transition<'_> {
 
     /// The nodes that are removed, suspended, or get a new key.
     fn changed(&self) -> BTreeSet<NodeId> {
-        let mut changed = BTreeSet::new();
+        let mut changed = &self.after.suspended - &self.before.suspended;
         for (slot, node) in &self.before.nodes {
             if self.after.nodes.get(slot).is_none_or(|after| after.public_key != node.public_key) {
                 changed.insert(*slot);
@@ -361,31 +359,36 @@ impl Transition<'_> {
 
     fn loses_records(&self) -> bool {
         let removed = self.removed();
-        let joined = self.before.joined_or_leaving(self.joined, &removed);
-        let has_records = |node: &NodeId| joined.contains(node) && self.inventory.has_records(*node);
         let are_kept = match self.before.liars_tolerated() {
-            0 => self.reachable.difference(&removed).any(has_records),
+            0 => !self.keeping_records().is_empty(),
             liars => self.voters_keeping_records() > liars,
         };
-        removed.iter().any(has_records) && !are_kept
+        // A node may have fetched the last record just before it stopped.
+        let with_ledger = &removed & &self.before.nodes_from(JoinStage::Unconfirmed);
+        with_ledger.iter().any(|node| !self.inventory.lacks_records(*node)) && !are_kept
     }
 
-    /// How many of the remaining voters respond, and claim to have the older records.
+    /// The remaining nodes that respond, and have the older records.
+    fn keeping_records(&self) -> BTreeSet<NodeId> {
+        let mut keepers = self.reachable & &self.before.nodes_from(JoinStage::Complete);
+        keepers.retain(|node| self.after.lists(*node) && !self.inventory.lacks_records(*node));
+        keepers
+    }
+
     fn voters_keeping_records(&self) -> usize {
-        self.after.voters.intersection(self.reachable).filter(|node| self.inventory.has_records(**node)).count()
+        self.after.voters.intersection(&self.keeping_records()).count()
     }
 
     /// A new organisation raises the threshold at once, but its node can open the share only after it has joined.
     fn lost_shares(&self) -> Option<Shortfall> {
         let Self { before, after, .. } = *self;
-        let joined = &before.joined_or_leaving(self.joined, &self.removed());
-        // Stopped validators may have joined, so the network may have a margin to lose even if the leader knows of none.
-        let at_most = &(joined | &(&before.active() - &voters(&before.nodes)));
-        if after.missing_shares(joined) <= before.missing_shares(joined) || !before.is_met(Need::Shares, at_most) {
+        let joined = &before.with_shares(&self.removed());
+        let with_ledger = &before.nodes_from(JoinStage::Unconfirmed);
+        if after.missing_shares(joined) <= before.missing_shares(joined) || !before.is_met(Need::Shares, with_ledger) {
             return None;
         }
         // Where even one more organisation takes the margin, as in a network of one, growth has no safer order.
-        let present = before.owners_of(&(at_most - &before.suspended)).len();
+        let present = before.owners_of(&(with_ledger - &before.suspended)).len();
         if shares_needed(before.share_threshold, present + 1) > present {
             return None;
         }
@@ -416,11 +419,10 @@ pub fn dry_run(
     if !apply_actions(&mut tx, env, actions)?.is_empty() {
         return Ok(Vec::new());
     }
-    let joined = listed.possibly_joined(voters);
     let before = listed.among(voters);
+    let running = &before.nodes_from(JoinStage::Unconfirmed) & &before.active();
     let after = Gate::of(Tables::new(&tx))?.among(voters);
-    let transition =
-        Transition { before: &before, after: &after, actions, reachable: &joined, joined: &joined, inventory };
+    let transition = Transition { before: &before, after: &after, actions, reachable: &running, inventory };
     let mut shortfalls = Vec::from_iter(transition.check_quorums().err());
     shortfalls.extend(transition.check_tolerance().err());
     shortfalls.extend(transition.check_adapters(&Tables::new(state).adapter_names()?).err());

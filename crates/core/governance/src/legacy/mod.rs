@@ -1,3 +1,4 @@
 //! What only networks need that run an older protocol, or began with one. A reader of the latest protocol can skip this module.
 
 pub mod idempotency_keys;
+mod joins;

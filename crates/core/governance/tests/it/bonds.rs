@@ -196,3 +196,18 @@ fn the_token_changes_only_after_all_bonds_have_ended() {
     let shown = Constitution::from_state(&world.state).unwrap().unwrap();
     assert_eq!(Document::parse(&to_toml(&shown)).unwrap().constitution().bond, shown.bond);
 }
+
+#[test]
+fn a_leader_can_name_only_a_late_node_that_is_spare() {
+    let (mut world, [alpha, beta, _]) = network(rule(100));
+    let suspends = |world: &mut World, node| world.request(&alpha, &Request::SuspendUnbonded(NodeId(node))).is_ok();
+    assert!(advance(&mut world, &alpha, Duration::ZERO));
+    assert_eq!(world.tables().unbonded_to_suspend(world.time).unwrap(), []);
+    world.time = world.time.after(NOTICE);
+    assert!(!suspends(&mut world, 4), "older protocols lack the request");
+    world.decide(&[&alpha, &beta], vec![Action::SetProtocol(SetProtocol { number: protocol::PROTOCOL_7 })]);
+    assert!(!advance(&mut world, &alpha, Duration::ZERO));
+    lock(&mut world, &alpha, 1, 100);
+    assert_eq!([1, 9, 4, 4, 3].map(|node| suspends(&mut world, node)), [false, false, true, false, false]);
+    assert_eq!(suspended(&world), [4]);
+}

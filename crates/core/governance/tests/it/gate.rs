@@ -18,12 +18,12 @@ use crate::world::{Org, START, World, constitution, new_node, node, node_key};
 const LEASE: Duration = Duration::from_secs(60);
 
 /// The organisation with a letter from `a` to `f`.
-fn org(letter: u8) -> Org {
+pub fn org(letter: u8) -> Org {
     Org::new(["Alpha", "Beta", "Gamma", "Delta", "Echo", "Foxtrot"][usize::from(letter - b'a')])
 }
 
 /// Alpha is the only member. There is one voter for each letter of `owners`.
-fn network(owners: &str) -> Constitution {
+pub fn network(owners: &str) -> Constitution {
     let mut network = Constitution { protocol: Some(PROTOCOL_6), ..constitution(&[&org(b'a')]) };
     network.actors.extend((b'b'..=b'f').map(|letter| (Role::Participant, org(letter).add())));
     for (slot, letter) in (1..).zip(owners.bytes()) {
@@ -42,11 +42,11 @@ fn with_validator(owners: &str, slot: u64) -> Constitution {
     network
 }
 
-fn slots(slots: &[u64]) -> BTreeSet<NodeId> {
+pub fn slots(slots: &[u64]) -> BTreeSet<NodeId> {
     slots.iter().copied().map(NodeId).collect()
 }
 
-fn removal(slot: u64) -> Action {
+pub fn removal(slot: u64) -> Action {
     Action::RemoveNode(RemoveNode { node: NodeId(slot) })
 }
 
@@ -57,10 +57,9 @@ fn accept(loss: Loss) -> Action {
 /// What is missing after `actions`, if the nodes `running` vote and respond, and no other has joined.
 fn shortfalls(network: &Constitution, running: &[u64], inventory: &Inventory, actions: &[Action]) -> Vec<Shortfall> {
     let running = slots(running);
-    let before = Gate::of_constitution(network).among(&running);
+    let before = Gate::of_constitution(network).among(&running).with_estimated_joins(&running);
     let after = Gate::of_constitution(&network.after(actions, START)).among(&running);
-    let transition =
-        Transition { before: &before, after: &after, actions, reachable: &running, joined: &running, inventory };
+    let transition = Transition { before: &before, after: &after, actions, reachable: &running, inventory };
     transition.check_quorums().and(transition.check_tolerance()).err().into_iter().chain(transition.losses()).collect()
 }
 
@@ -177,7 +176,7 @@ fn a_voter_changes_its_owner_only_once_another_organisation_has_joined() {
         let joined = &slots(joined);
         let before = &Gate::of_constitution(&cosigned("abcde")).among(joined);
         let after = &Gate::of_constitution(&cosigned("abcae")).among(joined);
-        Transition { before, after, actions: &[], reachable: joined, joined, inventory: &Inventory::default() }
+        Transition { before, after, actions: &[], reachable: joined, inventory: &Inventory::default() }
             .check_tolerance()
     };
     assert_eq!(check(&[1, 2, 3, 4]), Err(Shortfall::RemovedTooEarly { node: NodeId(4) }));
@@ -263,11 +262,11 @@ fn a_suspension_counts_only_on_nodes_that_have_joined() {
     let check = |mut network: Constitution, joined: &[u64]| {
         let joined = &slots(joined);
         let inventory = &Inventory::default();
-        let before = &Gate::of_constitution(&network).among(joined);
+        let before = &Gate::of_constitution(&network).among(joined).with_estimated_joins(joined);
         assert!(Gate::of_constitution(&network).can_spare(NodeId(2)));
         network.nodes.get_mut(&NodeId(2)).unwrap().public_key = Blob::new(suspended_key().to_spki_der()).unwrap();
         let after = &Gate::of_constitution(&network).among(joined);
-        Transition { before, after, actions: &[], reachable: joined, joined, inventory }.check_suspension()
+        Transition { before, after, actions: &[], reachable: joined, inventory }.check_suspension()
     };
     assert_eq!(check(cosigned("abcde"), &[1, 2, 3, 4]), Err(Shortfall::Needed { node: NodeId(2) }));
     assert_eq!(check(cosigned("abcde"), &[1, 2, 3, 4, 5]), Ok(()));
@@ -384,7 +383,7 @@ fn a_removal_waits_for_the_counts_of_enough_cosigners() {
     let mut inventory = counted_by_delta();
     for (slot, expected) in [(1, Err(Shortfall::Uncounted { node: NodeId(2) })), (2, Ok(()))] {
         inventory.note(NodeId(slot), Holding::Payloads(PayloadCopies { departure: 1, groups: Vec::new() }));
-        let transition = Transition { before, after, actions, reachable: joined, joined, inventory: &inventory };
+        let transition = Transition { before, after, actions, reachable: joined, inventory: &inventory };
         assert_eq!(transition.check_cosigners_counted(1), expected);
     }
 }

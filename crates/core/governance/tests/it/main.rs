@@ -11,6 +11,7 @@ mod cost;
 mod document;
 mod gate;
 mod identity;
+mod joins;
 mod key_renewal;
 mod mode;
 mod model;

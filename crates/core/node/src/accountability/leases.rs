@@ -10,6 +10,9 @@
 //! Any node may lose its key in a restart, whatever its platform claims, and with the key its shares of the vault. So the leader
 //! restarts no node whose share the vault needs, and restarts the next node only once the shares of the last one are repaired.
 //!
+//! Both waits end, so that one node cannot hold up all leases. If the network cannot spare an overdue node, its challenge stays open,
+//! and the leader continues with those nodes that can return without it.
+//!
 //! A voter reads its challenge in the ledger, so a leader cannot restart it at will. A validator gets it in a message, because
 //! load can put its log far behind.
 
@@ -19,6 +22,7 @@ use std::time::Duration;
 use synod_attest::Binding;
 use synod_governance::entries::{Challenge, Lease};
 use synod_governance::gate::Gate;
+use synod_governance::protocol::Feature;
 use synod_governance::{CUSTODY_ADAPTER, NodeEntry, Renewal, Request};
 use synod_types::{Digest, NodeId, Time, View};
 
@@ -27,6 +31,7 @@ use crate::accountability::Duty;
 use crate::context::Context;
 use crate::event::Action;
 use crate::membership::reconfigure::CAUGHT_UP_WITHIN;
+use crate::membership::{legacy, remainder};
 use crate::peer::PeerMessage;
 use crate::precautions::Precaution;
 
@@ -43,12 +48,23 @@ pub struct Leases {
     challenged: Option<Lease>,
     /// When to replace evidence that governance has refused.
     attest_again_at: Option<Time>,
-    /// What this node waits for in a view, and since when.
-    waiting: Option<((Option<View>, Awaited), Time)>,
-    /// When it last looked at that.
-    looked: Time,
+    /// What this node waits for: at most one entry for each challenge, and one for the leader.
+    waits: Vec<Wait>,
     /// Since when no share of the vault has awaited its repair.
     shares_repaired_since: Option<Time>,
+    /// Since when the next restart has waited for repairs.
+    repairs_awaited_since: Option<Time>,
+}
+
+#[derive(Debug)]
+struct Wait {
+    awaited: Awaited,
+    /// The view in which the wait began, if it begins again in the next one.
+    view: Option<View>,
+    /// The time that has counted so far.
+    elapsed: Duration,
+    /// When this node last looked at it.
+    looked: Time,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,49 +85,69 @@ const WAIT_INTERRUPTED_AFTER: Duration = Duration::from_secs(2);
 /// would end the leader's turn if they had to judge the challenge before that.
 const PAUSE_AFTER_REPAIR: Duration = Duration::from_secs(2);
 
+/// How long a restart waits for the repair of shares: thirty of the longest attempts. A liar could delay its own repair for ever.
+const REPAIR_WAIT_MAX: Duration = Duration::from_secs(30 * 60);
+
 impl Leases {
     /// `launch` identifies this start of the enclave.
     pub fn new(launch: Digest) -> Self {
         Self { launch, ..Self::default() }
     }
 
-    /// The next duty about leases, if there is one.
-    pub(super) fn review(&mut self, now: Time, cx: &mut Context, is_leading: bool) -> Option<Duty> {
-        let length = cx.governance().lease()?;
+    /// The duties about this node's lease, and about those of other nodes.
+    pub(super) fn review(&mut self, now: Time, cx: &mut Context, is_leading: bool) -> Vec<Duty> {
+        let Some(length) = cx.governance().lease() else {
+            self.repairs_awaited_since = None;
+            return Vec::new();
+        };
         let tables = cx.committed_tables();
         let nodes = tables.nodes().expect(READABLE).into_iter().filter(|(_, entry)| !entry.is_suspended());
         let holders: Vec<Holder> =
             nodes.map(|(node, entry)| (node, entry.clone(), tables.lease(node, &entry).expect(READABLE))).collect();
         self.started.get_or_insert(now);
-        if challenged(&holders).is_some() {
-            self.shares_repaired_since = None;
+        self.watch_repairs(now, cx, awaits_response(now, cx, length, &holders));
+        let own = self.review_own(now, cx, length, &holders);
+        if matches!(own, Some(Duty::Restart)) {
+            return vec![Duty::Restart];
         }
-        let is_learner = cx.governance().learners().contains(&cx.id());
-        let own = match is_learner {
-            true => self.challenged.take(),
-            false => holders.iter().find(|(node, ..)| *node == cx.id()).and_then(|(.., lease)| *lease),
+        own.into_iter().chain(self.review_others(now, cx, length, &holders, is_leading)).collect()
+    }
+
+    fn review_own(&mut self, now: Time, cx: &mut Context, length: Duration, holders: &[Holder]) -> Option<Duty> {
+        let lease = match cx.governance().learners().contains(&cx.id()) {
+            true => self.challenged.take()?,
+            false => holders.iter().find(|(node, ..)| *node == cx.id()).and_then(|(.., lease)| *lease)?,
         };
-        if let Some((lease, challenge)) = own.and_then(|lease| Some((lease, lease.challenge?))) {
-            // The network may have lost a voter since the challenge.
-            let duty = self.respond_to_challenge(now, cx, length, &lease, &challenge);
-            return duty.filter(|duty| !(matches!(duty, Duty::Restart) && must_keep_running(cx, &holders, cx.id())));
-        }
+        let duty = self.respond_to_challenge(now, cx, length, &lease, &lease.challenge?);
+        // The network may have lost a voter since the challenge.
+        duty.filter(|duty| !(matches!(duty, Duty::Restart) && must_keep_running(cx, holders, cx.id())))
+    }
+
+    fn review_others(
+        &mut self,
+        now: Time,
+        cx: &mut Context,
+        length: Duration,
+        holders: &[Holder],
+        is_leading: bool,
+    ) -> Option<Duty> {
         if cx.takes(Precaution::TimeChallenges) {
-            self.watch_challenge(now, cx, &holders);
+            self.watch_challenges(now, cx, holders);
             // The next leader challenges one that has not renewed its own lease.
             if !is_leading {
                 return None;
             }
         }
         if !is_leading {
-            return if is_learner { None } else { self.watch_leader(now, cx, length, &holders) };
+            let is_learner = cx.governance().learners().contains(&cx.id());
+            return if is_learner { None } else { self.watch_leader(now, cx, length, holders) };
         }
-        for (node, entry, lease) in &holders {
+        for (node, entry, lease) in holders {
             if let Some(lease) = lease.filter(|lease| lease.challenge.is_some() && !entry.role.is_voter()) {
                 cx.send(*node, &PeerMessage::Challenge(Box::new(lease)));
             }
         }
-        self.next_to_advance(now, cx, length, &holders).map(|node| Request::AdvanceLease(node).into())
+        self.next_to_advance(now, cx, length, holders).map(|node| Request::AdvanceLease(node).into())
     }
 
     /// Keeps a challenge of the leader for the next review.
@@ -168,19 +204,29 @@ impl Leases {
         if let Some((node, ..)) = holders.iter().find(|(.., lease)| lease.is_none()) {
             return Some(*node);
         }
-        let consensus = cx.consensus()?;
-        if let Some((node, challenge)) = challenged(holders) {
-            let view = (!cx.takes(Precaution::TimeChallenges)).then(|| consensus.view());
-            if !may_suspend(cx, node, &cx.joined(now)) {
+        let view = (!cx.takes(Precaution::TimeChallenges)).then_some(cx.consensus()?.view());
+        let mut must_wait = awaits_response(now, cx, length, holders);
+        for (node, challenge) in challenges(holders).filter(|(node, _)| *node != cx.id()) {
+            let awaited = Awaited::Response(challenge);
+            if !may_suspend(cx, &legacy::estimate_joins(now, cx, committed_gate(cx)), node) {
                 // The node may be starting just when the network can spare it again. It then gets the full time.
-                self.waiting.take_if(|_| view.is_some());
-                return None;
+                if view.is_some() {
+                    self.stop_waiting(awaited);
+                }
+            } else if self.wait(now, view, awaited).count_until(now) < Lease::response_time(length) {
+                must_wait = true;
+            } else if remainder::allows_suspension(now, cx, node) {
+                return Some(node);
             }
-            let waited = self.waited(now, view, Awaited::Response(challenge));
-            return (waited >= Lease::response_time(length)).then_some(node);
         }
+        if must_wait { None } else { self.next_to_challenge(now, cx, length, holders) }
+    }
+
+    /// As leader, the node with the oldest lease among those that are due, and may restart now.
+    fn next_to_challenge(&self, now: Time, cx: &Context, length: Duration, holders: &[Holder]) -> Option<NodeId> {
+        let consensus = cx.consensus()?;
         let gate = committed_gate(cx);
-        let waits_for_shares = self.waits_for_shares(now, cx, &gate);
+        let waits_for_shares = self.waits_for_shares(now, cx);
         let reachable = cx.reachable(now);
         let mut ready = reachable.clone();
         for (node, peer) in cx.peer_liveness(now) {
@@ -189,8 +235,10 @@ impl Leases {
             }
         }
         let all_are_ready = (&gate.active() & gate.voters()).is_subset(&ready);
+        let unchallenged = unchallenged(holders);
+        let keeping_keys = &ready & &unchallenged;
         let may_restart = |(node, entry, _): &&Holder| {
-            if cx.needs_share_of(&gate, *node, &ready) {
+            if !unchallenged.contains(node) || cx.must_keep_running(&gate, *node, entry, &keeping_keys) {
                 return false;
             }
             // A node that is down needs no restart, and may be the reason for the wait. Its lease ends as usual.
@@ -200,43 +248,58 @@ impl Leases {
             if !gate.voters().contains(node) {
                 return true;
             }
-            if Context::survives_restart(&gate, *node, entry, &ready) {
+            if gate.continues(&(&ready - &BTreeSet::from([*node]))) {
                 return true;
             }
             // With two voters, or three that co-sign, none can ever be spared. Commits then wait for the restart.
-            let may_interrupt = all_are_ready || !reachable.contains(node);
-            entry.seals_keys() && gate.voters().len() > 1 && may_interrupt
+            all_are_ready || !reachable.contains(node)
         };
         let candidates = holders.iter().filter(may_restart);
         let due = candidates.filter_map(|(node, _, lease)| Some((lease.as_ref()?.next_step_at(length), *node)));
         due.filter(|(at, _)| *at <= cx.network_time(now)).min().map(|(_, node)| node)
     }
 
-    /// Whether the next restart must wait for the repair of a share of the vault. So does a leader that has just started, and has
-    /// not read the vault yet.
-    fn waits_for_shares(&mut self, now: Time, cx: &Context, gate: &Gate) -> bool {
+    /// Notes whether shares of the vault await their repair. So it seems to a node that has not read the vault yet.
+    ///
+    /// Followers do this too, because the wait may exceed a turn.
+    fn watch_repairs(&mut self, now: Time, cx: &Context, is_node_restarting: bool) {
         if !has_vault(cx) {
-            return false;
+            return;
         }
-        if !cx.inventory().are_shares_repaired(gate) {
+        if is_node_restarting {
             self.shares_repaired_since = None;
-            return true;
+            self.repairs_awaited_since = Some(now);
+        } else if !cx.inventory().are_shares_repaired(&committed_gate(cx)) {
+            self.shares_repaired_since = None;
+            self.repairs_awaited_since.get_or_insert(now);
+        } else if now.since(*self.shares_repaired_since.get_or_insert(now)) >= PAUSE_AFTER_REPAIR {
+            self.repairs_awaited_since = None;
+        } else {
+            self.repairs_awaited_since.get_or_insert(now);
         }
-        now.since(*self.shares_repaired_since.get_or_insert(now)) < PAUSE_AFTER_REPAIR
     }
 
-    /// Counts the time in which a challenged node could respond, and the network could spare it.
-    fn watch_challenge(&mut self, now: Time, cx: &Context, holders: &[Holder]) {
-        let is_spare = |node| may_suspend(cx, node, &listed_gate(cx).possibly_joined(cx.voters()));
-        let Some((_, challenge)) = challenged(holders).filter(|(node, _)| is_spare(*node)) else {
-            return self.waiting = None;
-        };
-        let since_last_review = now.since(self.looked);
-        let waited = self.waited(now, None, Awaited::Response(challenge));
+    /// Whether the next restart must wait for the repair of a share of the vault.
+    fn waits_for_shares(&self, now: Time, cx: &Context) -> bool {
+        let Some(since) = self.repairs_awaited_since else { return false };
+        // Only a node that has read the vault knows which shares it must keep.
+        let may_give_up = are_independent(cx) && cx.inventory().address_key.is_some();
+        !may_give_up || now.since(since) < REPAIR_WAIT_MAX
+    }
+
+    /// Counts the time in which each challenged node could respond, and the network could spare it.
+    fn watch_challenges(&mut self, now: Time, cx: &Context, holders: &[Holder]) {
         let can_commit =
             cx.consensus().is_some_and(|consensus| consensus.leader().is_some()) && cx.reaches_enough_cosigners();
-        if let Some((_, since)) = self.waiting.as_mut().filter(|_| !can_commit) {
-            *since = since.after(since_last_review.min(waited));
+        for (node, challenge) in challenges(holders) {
+            let awaited = Awaited::Response(challenge);
+            if !may_suspend(cx, &committed_gate(cx), node) {
+                self.stop_waiting(awaited);
+            } else if can_commit {
+                self.wait(now, None, awaited).count_until(now);
+            } else {
+                self.wait(now, None, awaited).looked = now;
+            }
         }
     }
 
@@ -247,18 +310,13 @@ impl Leases {
         let has_expired = |leader: &NodeId| {
             holders.iter().any(|(node, _, lease)| node == leader && !lease.as_ref().is_some_and(is_valid))
         };
-        // A follower cannot tell which validators have joined. In doubt it deposes, so that they are no excuse for a leader.
-        let is_needed = |node| !may_suspend(cx, node, &listed_gate(cx).possibly_joined(cx.voters()));
-        let is_waiting = challenged(holders).is_some_and(|(node, _)| is_needed(node))
-            || has_vault(cx) && !cx.inventory().are_shares_repaired(&committed_gate(cx));
-        let is_blocked = |leader| is_waiting || must_keep_running(cx, holders, leader);
-        match consensus.leader().filter(|leader| has_expired(leader) && !is_blocked(*leader)) {
-            Some(leader) if self.waited(now, Some(consensus.view()), Awaited::Leader) >= length => {
-                self.waiting = None;
+        match consensus.leader().filter(|leader| has_expired(leader) && !is_excused(cx, holders, *leader)) {
+            Some(leader) if self.wait(now, Some(consensus.view()), Awaited::Leader).count_until(now) >= length => {
+                self.stop_waiting(Awaited::Leader);
                 return Some(Duty::Depose { leader, view: consensus.view() });
             }
             Some(_) => {}
-            None => self.waiting = None,
+            None => self.stop_waiting(Awaited::Leader),
         }
         None
     }
@@ -268,21 +326,32 @@ impl Leases {
         self.attest_again_at = Some(now.after(ATTEST_AGAIN_AFTER));
     }
 
-    /// For how long this node has been waiting for `awaited` in `view`, or in any view.
-    fn waited(&mut self, now: Time, view: Option<View>, awaited: Awaited) -> Duration {
-        let is_interrupted = now.since(std::mem::replace(&mut self.looked, now)) > WAIT_INTERRUPTED_AFTER;
-        self.waiting.take_if(|(other, _)| is_interrupted || *other != (view, awaited));
-        now.since(self.waiting.get_or_insert(((view, awaited), now)).1)
+    /// The wait for `awaited` in `view`, or in any view. It begins now, unless it is running.
+    fn wait(&mut self, now: Time, view: Option<View>, awaited: Awaited) -> &mut Wait {
+        self.waits.retain(|wait| wait.view == view && now.since(wait.looked) <= WAIT_INTERRUPTED_AFTER);
+        let place = self.waits.iter().position(|wait| wait.awaited == awaited).unwrap_or(self.waits.len());
+        if place == self.waits.len() {
+            self.waits.push(Wait { awaited, view, elapsed: Duration::ZERO, looked: now });
+        }
+        &mut self.waits[place]
+    }
+
+    fn stop_waiting(&mut self, awaited: Awaited) {
+        self.waits.retain(|wait| wait.awaited != awaited);
+    }
+}
+
+impl Wait {
+    /// Counts the time since the last look, and returns the total.
+    fn count_until(&mut self, now: Time) -> Duration {
+        self.elapsed += now.since(self.looked);
+        self.looked = now;
+        self.elapsed
     }
 }
 
 /// A node that is not suspended, with its lease.
 type Holder = (NodeId, NodeEntry, Option<Lease>);
-
-/// The committed gate as governance sees it, with the voters that have not yet joined.
-fn listed_gate(cx: &Context) -> Gate {
-    cx.committed_tables().gate().expect(READABLE)
-}
 
 fn committed_gate(cx: &Context) -> Gate {
     cx.gate(cx.governance().committed())
@@ -292,20 +361,49 @@ fn has_vault(cx: &Context) -> bool {
     cx.committed_tables().has_adapter(CUSTODY_ADAPTER).expect(READABLE)
 }
 
-/// Whether a restart of `node` would do harm even if all other nodes ran.
+fn are_independent(cx: &Context) -> bool {
+    cx.governance().mode().has(Feature::IndependentLeases)
+}
+
+/// Whether a restart of `node` would do harm even if all other nodes ran that have no open challenge.
 fn must_keep_running(cx: &Context, holders: &[Holder], node: NodeId) -> bool {
     let holder = holders.iter().find(|(holder, ..)| *holder == node);
-    holder.is_some_and(|(_, entry, _)| cx.must_keep_running(&committed_gate(cx), node, entry))
+    holder.is_some_and(|(_, entry, _)| cx.must_keep_running(&committed_gate(cx), node, entry, &unchallenged(holders)))
 }
 
-/// Whether enough remains if `node` is suspended. Governance counts the listed voters, and the leader those that have joined.
-fn may_suspend(cx: &Context, node: NodeId, joined: &BTreeSet<NodeId>) -> bool {
-    let gate = listed_gate(cx);
-    let is_spare = gate.can_spare(node) && committed_gate(cx).joined_can_spare(node, joined);
-    is_spare && !cx.needs_share_of(&gate, node, &gate.active())
+/// Whether a correct `leader` could have a reason not to restart now.
+fn is_excused(cx: &Context, holders: &[Holder], leader: NodeId) -> bool {
+    let gate = committed_gate(cx);
+    if must_keep_running(cx, holders, leader) || has_vault(cx) && !cx.inventory().are_shares_repaired(&gate) {
+        return true;
+    }
+    if challenges(holders).all(|(node, _)| may_suspend(cx, &gate, node)) {
+        return false;
+    }
+    // A challenged node stays, so the leader must wait if too few others run.
+    let others = cx.channels().connected().chain([cx.id()]).filter(|node| *node != leader).collect();
+    !are_independent(cx) || !gate.continues(&others)
 }
 
-/// The node with an open challenge.
-fn challenged(holders: &[Holder]) -> Option<(NodeId, Challenge)> {
-    holders.iter().find_map(|(node, _, lease)| Some((*node, lease.as_ref()?.challenge?)))
+/// Whether enough remains if `node` is suspended. Governance counts the listed nodes, and `gate` those that have joined.
+fn may_suspend(cx: &Context, gate: &Gate, node: NodeId) -> bool {
+    let listed = cx.committed_tables().gate().expect(READABLE);
+    listed.can_spare(node) && gate.joined_can_spare(node) && !cx.needs_share_of(gate, node, &gate.active())
+}
+
+/// Whether an open challenge forbids the next one, because its node still has time to restart.
+fn awaits_response(now: Time, cx: &Context, length: Duration, holders: &[Holder]) -> bool {
+    let mut open = holders.iter().filter_map(|(.., lease)| *lease).filter(|lease| lease.challenge.is_some());
+    open.any(|lease| !are_independent(cx) || !lease.is_overdue(cx.network_time(now), length))
+}
+
+/// The open challenges, with their nodes.
+fn challenges(holders: &[Holder]) -> impl Iterator<Item = (NodeId, Challenge)> {
+    holders.iter().filter_map(|(node, _, lease)| Some((*node, lease.as_ref()?.challenge?)))
+}
+
+/// The nodes without an open challenge. Any other node may restart, and lose its key, at any time.
+fn unchallenged(holders: &[Holder]) -> BTreeSet<NodeId> {
+    let calm = holders.iter().filter(|(.., lease)| lease.is_none_or(|lease| lease.challenge.is_none()));
+    calm.map(|(node, ..)| *node).collect()
 }

@@ -31,6 +31,7 @@ use crate::accountability::proofs::Proofs;
 use crate::accountability::statements::Statements;
 use crate::context::Context;
 use crate::event::{Action, Report};
+use crate::membership::joins;
 use crate::requests::Requests;
 use crate::types::{ClientRequest, Response, SessionValidity};
 
@@ -81,10 +82,12 @@ impl Accountability {
         Self { leases: Leases::new(launch), ..Self::default() }
     }
 
-    /// When to call [`Self::review`]; `None` if no proof, rotation or lease needs it.
+    /// When to call [`Self::review`]; `None` if no proof, rotation, lease or join needs it.
     pub fn review_at(&self, cx: &Context) -> Option<Time> {
-        let is_needed =
-            self.proofs.are_pending() || cx.governance().is_rotation_due() || cx.governance().lease().is_some();
+        let is_needed = self.proofs.are_pending()
+            || cx.governance().is_rotation_due()
+            || cx.governance().lease().is_some()
+            || joins::unreported(cx).is_some();
         (cx.is_running() && is_needed).then_some(self.review_at)
     }
 
@@ -95,7 +98,7 @@ impl Accountability {
         let conviction = self.review_proofs(now, cx);
         let rotation = (is_leading && cx.governance().is_rotation_due()).then_some(Request::RotateServiceKey);
         let lease = self.leases.review(now, cx, is_leading);
-        [conviction, rotation].into_iter().flatten().map(Duty::from).chain(lease).collect()
+        [conviction, rotation, joins::report(cx)].into_iter().flatten().map(Duty::from).chain(lease).collect()
     }
 
     /// Chooses one of the `due` requests for the node to admit, unless an earlier one waits for its response.

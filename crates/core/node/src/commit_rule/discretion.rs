@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_governance::gate::Gate;
-use synod_governance::protocol::{highest, is_raise};
+use synod_governance::protocol::{Feature, highest, is_raise};
 use synod_governance::{Event, NodeEntry, ProposalId, Refused, Request, Status, Tables};
 use synod_ledger::BlockKind;
 use synod_types::boundary::EntryKind;
@@ -53,7 +53,12 @@ pub fn endorses(
         }
         Event::LeaseEnded { node } | Event::BondMissing { node, .. } => {
             // Governance also counts on admitted voters that have not joined.
-            !gate().can_spare(node) || cx.inventory().locks_vault(&gate(), &[node].into(), &gate().active())
+            let is_spare = if parent.mode.has(Feature::RecordedJoins) {
+                gate().joined_can_spare(node)
+            } else {
+                gate().can_spare(node)
+            };
+            !is_spare || cx.inventory().locks_vault(&gate(), &[node].into(), &gate().active())
         }
         Event::Closed { id, ref decision } if decision.status == Status::Accepted => {
             let supported = highest(protocol::reported_by_all(cx), parent.mode.protocol());
@@ -64,19 +69,32 @@ pub fn endorses(
     // Each challenged node restarts.
     let earlier = challenged(parent);
     let may_be_challenged = |(node, entry): (&NodeId, &NodeEntry)| {
-        earlier.contains_key(node) || earlier.is_empty() && !refuses_restart(cx, parent, &gate(), *node, entry)
+        earlier.contains_key(node)
+            || may_challenge(parent, position.tip.time) && !refuses_restart(cx, parent, &gate(), *node, entry)
     };
     !events.iter().any(is_harmful) && challenged(position).iter().all(may_be_challenged)
+}
+
+/// Whether the challenges that are open after `parent` allow another one at this ledger `time`.
+fn may_challenge(parent: &Position, time: Time) -> bool {
+    let tables = Tables::new(&parent.tables);
+    let length = Duration::from_secs(tables.settings().expect(READABLE).lease_seconds.unwrap_or_default());
+    challenged(parent).iter().all(|(node, entry)| {
+        let lease = tables.lease(*node, entry).expect(READABLE);
+        parent.mode.has(Feature::IndependentLeases) && lease.is_some_and(|lease| lease.is_overdue(time, length))
+    })
 }
 
 /// Whether this voter objects to the challenge that would restart `node`.
 fn refuses_restart(cx: &Context, parent: &Position, gate: &Gate, node: NodeId, entry: &NodeEntry) -> bool {
     if parent.mode.distrusts_sealing() {
-        return cx.must_keep_running(gate, node, entry);
+        // An overdue node may have lost its key in its restart.
+        let running = &gate.active() - &challenged(parent).into_keys().collect();
+        return cx.must_keep_running(gate, node, entry, &running);
     }
     // Honest leaders of release 0.2.0 trust a platform that seals keys, and keep only funded keys. They would lose each of their turns.
     let locks_vault = !entry.seals_keys() && cx.inventory().locks_vault(gate, &[node].into(), &gate.active());
-    locks_vault || Context::restart_stops_network(gate, node, entry)
+    locks_vault || Context::restart_stops_network(gate, node, entry, &gate.active())
 }
 
 /// Whether the entry `position` advances the time of `parent` too far beyond the network's `time`.

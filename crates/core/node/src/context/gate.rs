@@ -30,14 +30,6 @@ impl Context {
         gate.among(self.voters())
     }
 
-    /// Whether the other `running` nodes can commit while `node` restarts, and are sure to let it return.
-    pub fn survives_restart(gate: &Gate, node: NodeId, entry: &NodeEntry, running: &BTreeSet<NodeId>) -> bool {
-        if entry.seals_keys() {
-            return gate.continues(&(running - &BTreeSet::from([node])));
-        }
-        gate.can_renew_key(node, running)
-    }
-
     /// Whether the other `running` nodes could not sign for the vault, or repair the shares of `node`, if it lost its key.
     ///
     /// Every restart risks that, whatever the platform claims: an update of its firmware can make a sealed key unreadable.
@@ -46,17 +38,17 @@ impl Context {
         self.inventory.locks_vault(gate, &lost, running) || self.inventory.locks_addresses(gate, &lost, running)
     }
 
-    /// Whether a restart of `node` would do harm even if all other nodes ran.
-    pub fn must_keep_running(&self, gate: &Gate, node: NodeId, entry: &NodeEntry) -> bool {
-        self.needs_share_of(gate, node, &gate.active()) || Self::restart_stops_network(gate, node, entry)
+    /// Whether a restart of `node` would do harm even if all these nodes were `running`.
+    pub fn must_keep_running(&self, gate: &Gate, node: NodeId, entry: &NodeEntry, running: &BTreeSet<NodeId>) -> bool {
+        self.needs_share_of(gate, node, running) || Self::restart_stops_network(gate, node, entry, running)
     }
 
-    /// Whether a restart of `node` could stop the network even if all other nodes ran.
-    pub fn restart_stops_network(gate: &Gate, node: NodeId, entry: &NodeEntry) -> bool {
+    /// Whether a restart of `node` could stop the network even if all these nodes were `running`.
+    pub fn restart_stops_network(gate: &Gate, node: NodeId, entry: &NodeEntry, running: &BTreeSet<NodeId>) -> bool {
         if !gate.voters().contains(&node) {
             return false;
         }
-        gate.voters().len() == 1 || !entry.seals_keys() && !gate.can_renew_key(node, &gate.active())
+        gate.voters().len() == 1 || !entry.seals_keys() && !gate.can_renew_key(node, running)
     }
 
     /// Whether this node has channels to enough co-signers for the next certificate, if the log needs one.
@@ -82,12 +74,6 @@ impl Context {
         }
         // Writes wait behind a held ballot. A liar that never responds must leave most of the turn for both.
         began.after(consensus.election_timeout().0.min(self.governance.turn_length() / 4))
-    }
-
-    /// As leader: the voters of consensus, and the other participants that have acknowledged an entry in this view.
-    pub fn joined(&self, now: Time) -> BTreeSet<NodeId> {
-        let with_log = self.peer_liveness(now).into_iter().filter(|(_, peer)| peer.matched > LogIndex(0));
-        with_log.map(|(node, _)| node).chain(self.voters().iter().copied()).collect()
     }
 
     /// What this node and its peers hold beside their logs.

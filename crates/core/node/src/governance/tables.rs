@@ -4,12 +4,12 @@
 //! change them. Each uncommitted governance block adds a layer. Ordering uses the tables at the tip, so a removal
 //! applies from the next transaction on. Readers see the committed tables.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use synod_companion::reports::removed_asker;
-use synod_governance::entries::{Pause, Restart};
+use synod_governance::entries::{Join, Pause, Restart};
 use synod_governance::limits::TURN_SECONDS;
 use synod_governance::{LastChange, Mode, Role, Rules, Settings, Tables, UnchangedTables};
 use synod_kv::{EntryRefused, State, WriteSet};
@@ -39,6 +39,7 @@ struct View {
     pause: Option<Pause>,
     learners: Arc<BTreeSet<NodeId>>,
     replicas: BTreeSet<NodeId>,
+    joins: BTreeMap<NodeId, Join>,
     mode: Mode,
     sample_percent: u32,
     lease: Option<Duration>,
@@ -158,6 +159,11 @@ impl GovernanceTables {
         &self.committed.learners
     }
 
+    /// The join of `node` in the committed tables, unless it is complete.
+    pub fn join(&self, node: NodeId) -> Option<Join> {
+        self.committed.joins.get(&node).copied()
+    }
+
     /// Whether `node` executes every block again, in the committed tables.
     pub fn is_validator(&self, node: NodeId) -> bool {
         self.committed.learners.contains(&node) && !self.committed.replicas.contains(&node)
@@ -262,6 +268,7 @@ impl View {
             pause,
             learners,
             replicas: tables.replicas()?,
+            joins: tables.joins()?,
             mode: tables.mode()?,
             sample_percent,
             lease,

@@ -13,7 +13,9 @@
 
 pub mod attestation;
 pub mod ignored_leader;
+pub mod joins;
 pub mod key_renewal;
+pub mod legacy;
 pub mod protocol;
 pub mod reconfigure;
 pub mod remainder;

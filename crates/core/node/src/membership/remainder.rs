@@ -6,16 +6,18 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use synod_governance::bounded::List;
 use synod_governance::departure::Departure;
+use synod_governance::entries::JoinStage;
 use synod_governance::gate::{Shortfall, Transition};
 use synod_governance::statement::proposed;
 use synod_governance::{Action, Event, ProposalId, Request, Status, Tables, UnchangedTables};
 use synod_kv::State;
-use synod_types::Time;
+use synod_types::{NodeId, Time};
 use synod_worker::Reply;
 
 use crate::context::Context;
 use crate::governance::error;
 use crate::log::chain::Position;
+use crate::membership::legacy;
 use crate::precautions::Precaution;
 use crate::types::ClientRequest;
 
@@ -62,11 +64,10 @@ pub fn check(
     // repeat their counts. For a stopped node, the records decide, as they would after a new departure.
     let inventory = cx.inventory().counted_by(&reachable);
     let transition = Transition {
-        before: &cx.gate(before),
+        before: &legacy::estimate_joins(now, cx, cx.gate(before)),
         after: &cx.gate(after),
         actions: &actions,
         reachable: &reachable,
-        joined: &cx.joined(now),
         inventory: &inventory,
     };
     if accepted.is_none() {
@@ -85,24 +86,31 @@ pub fn check(
     Ok(())
 }
 
+/// As leader: whether [`check`] would let a lease or a missing bond suspend `node` now.
+pub fn allows_suspension(now: Time, cx: &Context, node: NodeId) -> bool {
+    let before = &legacy::estimate_joins(now, cx, cx.gate(cx.governance().state()));
+    let after = &before.with_suspension(node);
+    let transition =
+        Transition { before, after, actions: &[], reachable: &cx.reachable(now), inventory: cx.inventory() };
+    transition.check_quorums().is_ok() && transition.check_suspension().is_ok()
+}
+
 /// Checks the decision for these `actions`, which follows `parent` and leads to the tables `after`.
 ///
-/// All remaining nodes that may have joined count as running. Otherwise, a liar could respond to the leader alone, and so make
+/// All remaining nodes count as running, unless they have never joined. Otherwise, a liar could respond to the leader alone, and so make
 /// voters refuse any change of the nodes.
 ///
 /// # Errors
 /// If too little would remain.
 pub fn check_as_cosigner(cx: &Context, parent: &Position, after: &State, actions: &[Action]) -> Result<(), Postponed> {
     let voters = parent.certification.voters();
-    let before = Tables::new(&parent.tables).gate().expect(READABLE);
-    let after = Tables::new(after).gate().expect(READABLE);
-    let joined = &before.possibly_joined(voters) | voters;
+    let before = Tables::new(&parent.tables).gate().expect(READABLE).among(voters);
+    let after = Tables::new(after).gate().expect(READABLE).among(voters);
     let connected: BTreeSet<_> = cx.channels().connected().chain([cx.id()]).collect();
     let transition = Transition {
-        reachable: &(&joined & &after.active()),
-        joined: &joined,
-        before: &before.among(voters),
-        after: &after.among(voters),
+        reachable: &(&before.nodes_from(JoinStage::Unconfirmed) & &after.active()),
+        before: &before,
+        after: &after,
         actions,
         inventory: &cx.inventory().counted_by(&connected),
     };

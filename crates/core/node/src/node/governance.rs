@@ -2,6 +2,7 @@
 
 use synod_governance::Request;
 use synod_governance::entries::Deposit;
+use synod_governance::protocol::Feature;
 use synod_kv::WriteSet;
 use synod_ledger::Content;
 use synod_types::{Encode, Time, TxId};
@@ -128,7 +129,12 @@ impl Node {
         let reporter = (last.tip.network, self.cx.id(), last.sealer.node_key());
         let report = bonds::report(tables, reporter, terms, deposits).expect(READABLE);
         let is_due = self.leader.is_leading() && tables.are_bonds_due(self.cx.network_time(now)).expect(READABLE);
-        let due: Vec<_> = report.into_iter().chain(is_due.then_some(Request::AdvanceBonds)).collect();
+        let mut due: Vec<_> = report.into_iter().chain(is_due.then_some(Request::AdvanceBonds)).collect();
+        if self.leader.is_leading() && self.cx.governance().mode().has(Feature::ChosenBondSuspensions) {
+            let late = tables.unbonded_to_suspend(self.cx.network_time(now)).expect(READABLE);
+            let spare = late.into_iter().find(|node| remainder::allows_suspension(now, &self.cx, *node));
+            due.extend(spare.map(Request::SuspendUnbonded));
+        }
         self.request_one_of(now, &due);
     }
 

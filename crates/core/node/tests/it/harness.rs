@@ -22,7 +22,7 @@ use bytes::Bytes;
 use synod_crypto::{
     ActorKey, AuditorKeys, Certificate, LedgerKeys, NodeKey, ServiceKey, SessionKeys, VerifyingKey, x509,
 };
-use synod_governance::{CUSTODY_ADAPTER, Constitution};
+use synod_governance::{BOND_ADAPTER, CUSTODY_ADAPTER, Constitution};
 use synod_ledger::{Receipt, SealedBlock};
 use synod_node::{
     Answer, Availability, EntryFault, Event, Genesis, GovernanceCommitted, KeyRecords, Node, OldKeys, Opening,
@@ -198,9 +198,11 @@ impl Cluster {
         genesis.add_adapter("log", "").unwrap();
         change(&mut genesis.constitution);
         let mut kits = vec![settable::kit()];
-        if genesis.constitution.adapters.iter().any(|adapter| adapter.name.as_str() == CUSTODY_ADAPTER) {
-            // A node knows the vault only from the reports of its companion, which the tests make themselves.
-            kits.push(AdapterKit { name: CUSTODY_ADAPTER, ..synod_log::kit() });
+        // A node knows the vault and the deposits only from the reports of its companions, which the tests make themselves.
+        for name in [CUSTODY_ADAPTER, BOND_ADAPTER] {
+            if genesis.constitution.adapters.iter().any(|adapter| adapter.name.as_str() == name) {
+                kits.push(AdapterKit { name, ..synod_log::kit() });
+            }
         }
         let first = genesis.seal(&kits, &service_key, &session_keys, [1; 32]).unwrap();
         let network = SealedBlock::from_bytes(&first.payload).unwrap().header.network;

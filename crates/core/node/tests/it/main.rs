@@ -20,6 +20,7 @@ mod governance;
 mod harness;
 mod health;
 mod interrupted;
+mod joins;
 mod keys;
 mod leases;
 mod membership;

@@ -14,7 +14,7 @@ use synod_types::{NodeId, Threshold};
 use crate::harness::Cluster;
 use crate::turns::settled;
 
-const LEASE: Duration = Duration::from_secs(20);
+pub const LEASE: Duration = Duration::from_secs(20);
 
 /// The seed of a key that no node has any more.
 const FORMER_KEY: u8 = 99;
@@ -51,7 +51,7 @@ fn report_to_all(cluster: &mut Cluster, holders: &[u8], repaired: Option<&[u8]>)
     report(cluster, &nodes, holders, repaired);
 }
 
-fn challenged(cluster: &Cluster, reader: NodeId) -> Vec<NodeId> {
+pub fn challenged(cluster: &Cluster, reader: NodeId) -> Vec<NodeId> {
     let state = cluster.tables(reader);
     let tables = Tables::new(&state);
     let mut nodes = tables.nodes().unwrap();
@@ -160,4 +160,20 @@ fn a_leader_cannot_restart_a_node_whose_share_is_needed() {
         assert_eq!(challenged(&cluster, followers[0]).is_empty(), is_vetoed);
         assert!(followers.iter().all(|follower| cluster.nodes().any(|node| node == *follower)));
     }
+}
+
+#[test]
+fn a_delayed_repair_holds_up_leases_only_for_a_while() {
+    let mut cluster = with_vault(4, PROTOCOL_7);
+    let (leader, _) = settled(&mut cluster);
+    let holders = [1, 2, 3, FORMER_KEY];
+    report_to_all(&mut cluster, &holders, None);
+    for node in cluster.nodes() {
+        let key = VaultKey { holders: points(&holders), threshold: 3 };
+        cluster.event(node, Event::Holding(Holding::AddressKey(Some(key))));
+    }
+    assert_no_restart(&mut cluster, leader);
+    cluster.skip(Duration::from_secs(30 * 60), |_, time| time);
+    cluster.run_until_down(NodeId(4));
+    assert_eq!(cluster.nodes().count(), 3, "the vault needs the other shares");
 }

@@ -81,6 +81,7 @@ async fn lock(depositor: &mut Wallet<'_>, key: Digest) -> Checked {
 /// Whether governance has nothing left to do under the current rule.
 fn have_all_notices(world: &World) -> bool {
     !world.tables().are_bonds_due(world.latest_block).expect(READABLE)
+        && world.tables().unbonded_to_suspend(world.latest_block).expect(READABLE).is_empty()
 }
 
 /// Forfeits a bond if it is frozen, and tries to pay it out twice. Returns its last status.

@@ -1,0 +1,117 @@
+//! Joins: the tables record which nodes have the ledger, so that leaders, co-signers and dry runs agree on it.
+//!
+//! ```text
+//! new slot ──▶ admitted ────┬── report ──▶ joined ── report of all older records ──▶ complete
+//! new key ───▶ unconfirmed ─┘
+//! ```
+//! Only incomplete joins have an entry. So three kinds of nodes need no report: the founders, the node of a recovery, and the nodes
+//! that were listed when members raised the protocol, for which all of them had to be connected.
+//!
+//! A node signs its report for one join, and each report must advance that join. So a key causes at most two transactions, and a
+//! replay causes none. A node that reports too early is like one that erases its disk later: the [gate](crate::gate) gives it no
+//! vote for that, and relies on no single node where it tolerates liars.
+
+use std::collections::BTreeMap;
+
+use synod_crypto::{NodeKey, Signature, VerifyingKey, labels};
+use synod_kv::Map;
+use synod_misbehaviour::Statement;
+use synod_types::{Digest, Encode, Encoder, NodeId};
+
+use crate::context::Work;
+use crate::entries::{Join, JoinStage, NodeEntry};
+use crate::format::bounded::Blob;
+use crate::protocol::Feature;
+use crate::refused::Refused;
+use crate::request::{JoinReport, Request};
+use crate::tables::{Read, Tables};
+
+const JOINS: Map<NodeId, Join> = Map::from_static("gov.joins");
+
+impl Tables<'_> {
+    /// The joins that are not complete.
+    pub fn joins(&self) -> Read<BTreeMap<NodeId, Join>> {
+        JOINS.range(self.0, ..).collect()
+    }
+}
+
+impl JoinReport {
+    /// Signs a report for the join that began with the transaction `since`.
+    #[doc(hidden)]
+    pub fn new(network: Digest, node: NodeId, since: u64, has_records: bool, key: &NodeKey) -> Self {
+        let signature = JoinStatement { node, since, has_records }.signature(network, key);
+        Self { node, has_records, signature: Blob::new(signature.0.to_vec()).expect("a signature has this size") }
+    }
+
+    fn is_signed(&self, network: Digest, since: u64, entry: &NodeEntry) -> bool {
+        let Ok(key) = VerifyingKey::from_spki_der(&entry.public_key) else { return false };
+        let Ok(signature) = self.signature[..].try_into().map(Signature) else { return false };
+        JoinStatement { node: self.node, since, has_records: self.has_records }.is_signed(network, &key, &signature)
+    }
+}
+
+/// "My log has the transaction `since`, which lists my key."
+struct JoinStatement {
+    node: NodeId,
+    since: u64,
+    has_records: bool,
+}
+
+impl Encode for JoinStatement {
+    fn encode(&self, out: &mut Encoder) {
+        self.node.encode(out);
+        self.since.encode(out);
+        self.has_records.encode(out);
+    }
+}
+
+impl Statement for JoinStatement {
+    const LABEL: &'static str = labels::SIGN_JOIN;
+}
+
+/// Advances the join of the node that has signed `report`.
+pub(crate) fn report(work: &mut Work<'_>, report: &JoinReport) -> Result<(), Refused> {
+    let node = report.node;
+    let join = JOINS.get(&work.tx, &node)?.ok_or(Refused::NotDue)?;
+    let stage = JoinStage::reported(report.has_records);
+    if stage <= join.stage {
+        return Err(Refused::NotDue);
+    }
+    let entry = work.tables().node(node)?.filter(|entry| !entry.is_suspended());
+    if !entry.is_some_and(|entry| report.is_signed(work.env.network, join.since, &entry)) {
+        return Err(Refused::NotANode { node });
+    }
+    match stage {
+        JoinStage::Complete => JOINS.remove(&mut work.tx, &node),
+        _ => JOINS.put(&mut work.tx, &node, &Join { stage, ..join }),
+    }
+    Ok(())
+}
+
+/// Begins a join for each key that `request` has listed, and drops the joins of the nodes that it has removed.
+pub(crate) fn follow_node_list(work: &mut Work<'_>, request: &Request) -> Read<()> {
+    if !work.tables().has(Feature::RecordedJoins)? {
+        return Ok(());
+    }
+    let after = work.tables().nodes()?;
+    for node in work.tables().joins()?.keys() {
+        if !after.contains_key(node) {
+            JOINS.remove(&mut work.tx, node);
+        }
+    }
+    // The new node writes this transaction into its own ledger.
+    if matches!(request, Request::Recover(_)) {
+        return Ok(());
+    }
+    let before = Tables(work.state).nodes()?;
+    for (node, entry) in &after {
+        let stage = match before.get(node) {
+            None => JoinStage::Admitted,
+            // A suspension takes the key, but leaves the disk as it is.
+            Some(old) if old.public_key == entry.public_key || entry.is_suspended() => continue,
+            Some(_) => JoinStage::Unconfirmed,
+        };
+        JOINS.put(&mut work.tx, node, &Join { since: work.env.seqno.0, stage });
+    }
+    Ok(())
+}

@@ -1,0 +1,122 @@
+//! Nodes report their joins, and no node that must stay holds up the leases or bonds of others.
+
+use std::time::Duration;
+
+use synod_governance::bounded::{Name, TextBlob};
+use synod_governance::entries::{Account, AdapterEntry, Amount, BondRule, JoinStage};
+use synod_governance::gate::Holding;
+use synod_governance::protocol::{PROTOCOL_6, PROTOCOL_7};
+use synod_governance::{Action, AddNode, NodeRole, SetLease, Tables};
+use synod_node::Event;
+use synod_types::NodeId;
+
+use crate::harness::Cluster;
+use crate::membership::{check, decided, new_node, other_key, removal};
+use crate::turns::settled;
+use crate::vault_leases::{LEASE, challenged};
+
+fn stages(cluster: &Cluster, reader: NodeId) -> Vec<JoinStage> {
+    Tables::new(&cluster.tables(reader)).joins().unwrap().values().map(|join| join.stage).collect()
+}
+
+fn admission(cluster: &mut Cluster, slot: u64, role: NodeRole) -> AddNode {
+    let Action::AddNode(node) = new_node(cluster, slot) else { unreachable!() };
+    AddNode { role, ..node }
+}
+
+#[test]
+fn a_node_reports_its_join_its_records_and_its_next_key() {
+    let new = NodeId(4);
+    for role in [NodeRole::Voter, NodeRole::Validator] {
+        let mut cluster = Cluster::with_constitution(3, |constitution| constitution.protocol = Some(PROTOCOL_7));
+        let leader = cluster.run_until_leader();
+        let node = admission(&mut cluster, new.0, role);
+        decided(&mut cluster, leader, 0, vec![Action::AddNode(node)]);
+        cluster.start(new);
+        for (are_missing, expected) in [(true, vec![JoinStage::Joined]), (false, vec![])] {
+            cluster.event(new, Event::Holding(Holding::Records { are_missing }));
+            cluster.run_for(Duration::from_secs(3));
+            assert_eq!(stages(&cluster, leader), expected);
+        }
+        cluster.stop(new);
+        let replacement = other_key(&mut cluster, new);
+        decided(&mut cluster, leader, 1, vec![replacement]);
+        assert_eq!(stages(&cluster, leader), [JoinStage::Unconfirmed]);
+        cluster.start(new);
+        cluster.run_until(|cluster| stages(cluster, leader).is_empty().then_some(()));
+        check(&mut cluster, &[1, 2, 3, 4], 1);
+    }
+}
+
+/// Node 1 never returns from its restart. Only the share of a validator that has never started could replace its own.
+#[test]
+fn a_validator_that_never_starts_costs_no_leader_its_office() {
+    let mut third_owner = None;
+    let mut cluster = Cluster::with_constitution(4, |constitution| {
+        constitution.protocol = Some(PROTOCOL_7);
+        third_owner = Some(constitution.nodes[&NodeId(4)].owner);
+        let second_owner = constitution.nodes[&NodeId(2)].owner;
+        constitution.nodes.get_mut(&NodeId(3)).unwrap().owner = second_owner;
+    });
+    cluster.stop(NodeId(4));
+    let leader = cluster.run_until_leader();
+    let validator = AddNode { owner: third_owner.unwrap(), ..admission(&mut cluster, 5, NodeRole::Validator) };
+    let leases = Action::SetLease(SetLease { seconds: Some(LEASE.as_secs()) });
+    decided(&mut cluster, leader, 0, vec![removal(NodeId(4)), Action::AddNode(validator), leases]);
+    cluster.run_until_down(NodeId(1));
+    let leader = cluster.run_until_leader();
+    let view = cluster.status(leader).view;
+    // The validator's lease ends first. That lowers the share threshold, so that node 1 is spare too.
+    for remaining in [&[1, 2, 3][..], &[2, 3]] {
+        cluster.run_until(|cluster| {
+            assert_eq!(cluster.status(leader).view, view, "followers have deposed the leader");
+            let active = Tables::new(&cluster.tables(leader)).gate().unwrap().active();
+            active.iter().map(|node| &node.0).eq(remaining).then_some(())
+        });
+    }
+}
+
+/// Seven co-signers tolerate two liars, so they suspend none of them. They commit without two, but not without three.
+#[test]
+fn an_overdue_node_holds_up_no_other_lease() {
+    for (protocol, expected) in [(PROTOCOL_6, 1), (PROTOCOL_7, 2)] {
+        let mut cluster = Cluster::with_constitution(7, |constitution| {
+            constitution.protocol = Some(protocol);
+            constitution.cosigning = Some(true);
+            constitution.lease_seconds = Some(LEASE.as_secs());
+        });
+        settled(&mut cluster);
+        cluster.run_until_down(NodeId(1));
+        cluster.run_for(LEASE / 10);
+        assert_eq!(challenged(&cluster, NodeId(7)), [NodeId(1)]);
+        cluster.run_for(LEASE);
+        assert_eq!(challenged(&cluster, NodeId(7)).len(), expected);
+        assert_eq!(cluster.nodes().count(), 7 - expected);
+    }
+}
+
+/// No node has a bond. While node 3 is down, the network can spare no other.
+#[test]
+fn a_needed_node_does_not_shield_another_without_a_bond() {
+    let mut cluster = Cluster::with_constitution(3, |constitution| {
+        constitution.protocol = Some(PROTOCOL_7);
+        constitution.adapters.push(AdapterEntry { name: Name::new("evm").unwrap(), settings: TextBlob::default() });
+        constitution.bond = Some(BondRule {
+            instance: Name::new("main").unwrap(),
+            token: Account([1; 20]),
+            amount: Amount(1),
+            notice_seconds: 60,
+            fund: Account([2; 20]),
+            forfeit_contradictions: false,
+        });
+    });
+    cluster.stop(NodeId(3));
+    let leader = cluster.run_until_leader();
+    let terms = synod_companion::bonds::bond_terms(Tables::new(&cluster.tables(leader))).unwrap().unwrap();
+    for _ in 0..8 {
+        cluster.run_for(Duration::from_secs(10));
+        cluster.event(leader, Event::Deposits(Box::new(terms.clone()), Vec::new()));
+    }
+    cluster.run_idle();
+    assert_eq!(Tables::new(&cluster.tables(leader)).gate().unwrap().active(), [NodeId(1), NodeId(2)].into());
+}
