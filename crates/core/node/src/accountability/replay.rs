@@ -122,7 +122,7 @@ impl Replay {
             // Blocks do not show when a listed voter began to co-sign.
             let required = Requirements { tables: self.tables.clone(), mode, cosigners: None };
             let difference =
-                first_fault(&mut self.reexecutor, &self.verifier, &self.adapters, header, &content, Some(&required));
+                first_fault(&mut self.reexecutor, &self.verifier, &self.adapters, header, &content, &required);
             return Ok(difference.map_or(Replayed::NotRepeatable, Replayed::of));
         }
         Ok(open_admin(block, keys.admin)?.map_or(Replayed::Same, |admin| replayed(&self.tables, block, &admin)))

@@ -193,7 +193,7 @@ impl Validation {
                 record: cx.record_at(index)?,
                 content: None,
                 is_checked: index == header.index,
-                required: Some(required.clone()),
+                required: required.clone(),
             })
         };
         if let Some(steps) = (base.next.0..=header.index.0).map(LogIndex).map(step).collect() {
@@ -330,7 +330,7 @@ fn first_repeating(chain: &Chain, table: &mut RequestTable, after: LogIndex, new
 
 fn step((position, is_checked): (&Position, bool)) -> Step {
     let (record, content) = (position.record.clone(), position.content.clone());
-    Step { record, content, is_checked, required: Some(requirements(position)) }
+    Step { record, content, is_checked, required: requirements(position) }
 }
 
 /// An application block changes no tables, so those after it are also those before it.
@@ -343,7 +343,7 @@ fn reexecute(cx: &mut Context, purpose: Purpose, base: Seqno, mut steps: Vec<Ste
     steps.retain(|step| step.record.count > 0);
     let mut adapters = cx.governance().adapters().to_vec();
     // The blocks may use an adapter whose addition this node has not committed yet.
-    if let Some(Requirements { tables, .. }) = steps.last().and_then(|step| step.required.as_ref())
+    if let Some(Requirements { tables, .. }) = steps.last().map(|step| &step.required)
         && settings_decided(tables).count() > adapters.len()
     {
         adapters = Tables::new(tables).adapter_names().expect("governance has read and written the tables");

@@ -115,9 +115,6 @@ impl Requirements {
 
 /// Checks an application block on the state before it.
 ///
-/// `required` is `None` only for an accused block whose tables have left the memory. Its results are then compared, but its
-/// signatures are not checked.
-///
 /// # Errors
 /// If a difference would not prove that the leader has lied.
 pub(crate) fn first_fault(
@@ -126,10 +123,10 @@ pub(crate) fn first_fault(
     adapters: &[String],
     header: &BlockHeader,
     content: &Content,
-    required: Option<&Requirements>,
+    required: &Requirements,
 ) -> Result<Option<Difference>, Inconclusive> {
-    let checks = required.map(|required| (required, begin_signature_checks(verifier, header, content, required)));
-    let compares_replies = required.is_some_and(|required| required.takes(Precaution::CompareReplies));
+    let verdicts = begin_signature_checks(verifier, header, content, required);
+    let compares_replies = required.takes(Precaution::CompareReplies);
     let difference = first_difference(reexecutor, adapters, header, content, compares_replies);
     if settings::applied(content).is_some() {
         return difference;
@@ -142,7 +139,7 @@ pub(crate) fn first_fault(
         // The calls of a migrated block have an older form.
         Err(_) => return difference,
     }
-    let doubted = match sources(adapters, header, content, checks) {
+    let doubted = match sources(adapters, header, content, required, verdicts) {
         Err(place) => Some(place),
         Ok(sources) => {
             let calls = content
@@ -185,10 +182,9 @@ fn sources(
     adapters: &[String],
     header: &BlockHeader,
     content: &Content,
-    checks: Option<(&Requirements, Verdicts)>,
+    Requirements { tables, mode, cosigners }: &Requirements,
+    verdicts: Verdicts,
 ) -> Result<Vec<Source>, usize> {
-    let unsigned = || vec![Source::Peer; content.requests.len()];
-    let Some((Requirements { tables, mode, cosigners }, verdicts)) = checks else { return Ok(unsigned()) };
     let cosigns = |node: NodeId| cosigners.as_ref().is_some_and(|cosigners| cosigners.key(node).is_some());
     let reports = ReportCheck {
         network: header.network,
@@ -202,7 +198,7 @@ fn sources(
         reports.request(request.adapter, calls).map_err(|_| place)?;
     }
     if !mode.requires_signatures() {
-        return Ok(unsigned());
+        return Ok(vec![Source::Peer; content.requests.len()]);
     }
     let mut sources = vec![Source::Scheduled; content.requests.len()];
     for ((place, signed), verdict) in content.signed.iter().zip(verdicts.wait()) {

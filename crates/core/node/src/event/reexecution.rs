@@ -51,8 +51,8 @@ pub(crate) struct Step {
     pub content: Option<Arc<Readable>>,
     /// Whether to execute it again.
     pub is_checked: bool,
-    /// What members required of it, if that is still known.
-    pub required: Option<Requirements>,
+    /// What members required of it.
+    pub required: Requirements,
 }
 
 /// The result of a [`Reexecution`].
@@ -127,7 +127,7 @@ impl Reexecution {
             let Some(readable) = content.clone().or_else(|| self.open(&block)) else { return };
             if *is_checked {
                 let Self { verifier, adapters, .. } = self;
-                match first_fault(reexecutor, verifier, adapters, &block.header, &readable.content, required.as_ref()) {
+                match first_fault(reexecutor, verifier, adapters, &block.header, &readable.content, required) {
                     Ok(None) => {
                         result.confirmed += u64::from(record.count);
                         result.valid.push((record.index, EntryRef::of_block(&block.header).chain));
@@ -135,7 +135,7 @@ impl Reexecution {
                     Ok(Some(difference)) => {
                         result.invalid.push((block, difference.computed));
                         // Forged writes could lift the limits of later calls, which would then occupy the workers of all voters.
-                        if required.as_ref().is_some_and(|required| required.takes(Precaution::StopAtInvalidBlock)) {
+                        if required.takes(Precaution::StopAtInvalidBlock) {
                             return;
                         }
                     }
