@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use synod_crypto::sha256;
-use synod_governance::entries::{SourceEntry, SourceOptions};
+use synod_governance::entries::{Purpose, SourceEntry, SourceOptions};
 use synod_governance::{Read, Tables};
 use synod_types::{AdapterId, Digest, Encode, NodeId, Time};
 use synod_worker::sources::{Asked, Failure, FirstAsked, Question};
 
-use crate::companion::{Attempt, Facts};
+use crate::companion::Attempt;
 
 /// The value of the header `Idempotency-Key`.
 pub fn idempotency_key(tables: Tables<'_>, place: (Digest, AdapterId), asked: &Asked) -> Read<String> {
@@ -29,12 +29,18 @@ pub fn idempotency_key(tables: Tables<'_>, place: (Digest, AdapterId), asked: &A
 
 /// Whether earlier copies of this write may have had another idempotency key than [`idempotency_key`] returns now.
 /// A key belongs to one account at the server, so a new approval of the source counts too.
-pub fn may_have_lost_key(tables: Tables<'_>, asked: &Asked) -> Read<bool> {
-    if asked.question.is_write() && tables.has_approved_source_after(&asked.question.source, asked.id.seqno) {
+pub fn may_have_lost_key(tables: Tables<'_>, asked: &Asked, first: Option<FirstAsked>) -> Read<bool> {
+    if asked.question.is_write() && has_new_approval(tables, asked, first) {
         return Ok(true);
     }
     let has_derived_key = asked.question.is_write() && asked.question.key().is_none();
     Ok(has_derived_key && tables.may_have_lost_protocol_at(asked.id.seqno)?)
+}
+
+/// Whether members have approved the source again since the first question with this key.
+fn has_new_approval(tables: Tables<'_>, asked: &Asked, first: Option<FirstAsked>) -> bool {
+    let first_seqno = first.map_or(asked.id.seqno, |first| first.seqno);
+    tables.has_approved_source_after(&asked.question.source, first_seqno)
 }
 
 /// The date after which nodes send no copy of a write, because the server may have forgotten the key of an earlier one.
@@ -72,11 +78,11 @@ pub fn pause(attempt: &Attempt, attempts: u32, entropy: u8) -> Option<Duration> 
 }
 
 /// Whether another copy of this write may have been executed, although this node's last `attempt` says otherwise.
-pub fn is_inconclusive(facts: &Facts<'_>, asked: &Asked, first: Option<FirstAsked>, attempt: &Attempt) -> bool {
+pub fn is_inconclusive(tables: Tables<'_>, asked: &Asked, first: Option<FirstAsked>, attempt: &Attempt) -> bool {
     match attempt.observation {
         // An earlier approval may have allowed it, or another actor's question with the same key.
         Err(Failure::SourceUnknown | Failure::NotAllowed | Failure::CredentialUnusable) => {
-            facts.tables.has_decided_since(asked.id.seqno) || first.is_some_and(|first| first.seqno < asked.id.seqno)
+            tables.has_decided_since(asked.id.seqno) || first.is_some_and(|first| first.seqno < asked.id.seqno)
         }
         Err(Failure::Unreachable | Failure::CertificateRefused | Failure::CertificateExpired) => true,
         Err(_) => false,
@@ -84,7 +90,7 @@ pub fn is_inconclusive(facts: &Facts<'_>, asked: &Asked, first: Option<FirstAske
             ..400 => false,
             // These depend only on the request, or the server stores them under its key.
             400 | 402 | 405 | 406 | 411 | 413..=415 => {
-                attempt.retry_after.is_some() || may_copies_differ(facts, asked, first, attempt.status())
+                attempt.retry_after.is_some() || may_copies_differ(tables, asked, first, attempt.status())
             }
             // Other errors can come from a proxy, or from a server that is busy with the key. Adyen sends 422 for that.
             _ => true,
@@ -93,15 +99,15 @@ pub fn is_inconclusive(facts: &Facts<'_>, asked: &Asked, first: Option<FirstAske
 }
 
 /// Whether the server may refuse this node's copy for a reason that an earlier copy did not give it.
-fn may_copies_differ(facts: &Facts<'_>, asked: &Asked, first: Option<FirstAsked>, status: u16) -> bool {
-    let name = &asked.question.source;
+fn may_copies_differ(tables: Tables<'_>, asked: &Asked, first: Option<FirstAsked>, status: u16) -> bool {
     // A new approval can change the headers, the content type and the account.
-    if facts.tables.has_approved_source_after(name, first.map_or(asked.id.seqno, |first| first.seqno)) {
+    if has_new_approval(tables, asked, first) {
         return true;
     }
-    let Ok(Some(source)) = facts.tables.source(name) else { return true };
-    // nginx answers an expired client certificate with status 400.
-    status == 400 && source.entry.client_expiry().is_some_and(|expiry| expiry < facts.time)
+    let Ok(Some(source)) = tables.source(&asked.question.source) else { return true };
+    // nginx answers with status 400 once a client certificate has expired or is revoked.
+    let has_certificate = source.entry.secrets().iter().any(|secret| matches!(secret.purpose, Purpose::Certificate(_)));
+    status == 400 && has_certificate
 }
 
 /// The shortest time over which voters spread their copies of a write: about what a payment takes.

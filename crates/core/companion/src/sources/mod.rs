@@ -303,7 +303,8 @@ impl Fetcher {
         if deadline.is_some_and(|deadline| facts.time > deadline) {
             return self.begin_reporting(now, facts, ticket, Err(Failure::Interrupted).into());
         }
-        if copies::may_have_lost_key(facts.tables, &open.asked).expect("governance has written these tables") {
+        let may_have_lost_key = copies::may_have_lost_key(facts.tables, &open.asked, open.first);
+        if may_have_lost_key.expect("governance has written these tables") {
             return self.begin_reporting(now, facts, ticket, Err(Failure::Interrupted).into());
         }
         if open.attempts == 0 {
@@ -365,7 +366,7 @@ impl Fetcher {
     fn begin_reporting(&mut self, now: Time, facts: &Facts<'_>, ticket: Ticket, attempt: Attempt) {
         let open = self.open.get_mut(&ticket).expect("the caller has the ticket from this map");
         let is_unknown =
-            open.asked.question.is_write() && copies::is_inconclusive(facts, &open.asked, open.first, &attempt);
+            open.asked.question.is_write() && copies::is_inconclusive(facts.tables, &open.asked, open.first, &attempt);
         let failure = if is_unknown { Some(Failure::Interrupted) } else { attempt.failure };
         let mut observation = attempt.observation;
         if let Ok(response) = &mut observation

@@ -40,11 +40,33 @@ fn a_repeated_key_counts_from_its_first_question() {
 }
 
 #[test]
-fn a_refusal_under_a_new_approval_proves_nothing() {
+fn a_contract_repeats_a_write_only_under_the_same_approval() {
     let mut driver = leader(600);
     send(&mut driver, Method::Post, "/#1", || Failure::TimedOut.into());
+    approve(&mut driver, "headers", json!({"Stripe-Account": "another"}));
+    for (path, expected) in [("/#1", Some(Failure::Interrupted)), ("/#2", None)] {
+        put_request(&mut driver, 0, "prices", Method::Post, path);
+        driver.wait(SECOND);
+        assert_eq!(failure_of_next(&mut driver), expected, "{path}");
+    }
+}
+
+#[test]
+fn a_refusal_after_a_new_approval_proves_nothing() {
+    let mut driver = leader(600);
+    put_request(&mut driver, 0, "prices", Method::Post, "/#1");
+    let actions = driver.commit();
+    let (ticket, _) = fetch(&mut driver, actions);
     approve(&mut driver, "content_type", "text/xml".into());
-    let failures = ["/#1", "/#2"].map(|path| send(&mut driver, Method::Post, path, || response(415)).1.unwrap());
+    assert_eq!(reported_failure(driver.send(Event::Fetched(ticket, response(415)))), Some(Failure::Interrupted));
+}
+
+#[test]
+fn status_400_may_refuse_only_the_client_certificate() {
+    let mut driver = leader(600);
+    let secret = json!({"origin": "https://prices.example", "purpose": {"certificate": []}, "encrypted": "00"});
+    approve(&mut driver, "credential", json!({"certificate": secret}));
+    let failures = [400, 402].map(|status| send(&mut driver, Method::Post, "/", || response(status)).1.unwrap());
     assert_eq!(failures, [Failure::Interrupted, Failure::ServerRefused]);
 }
 
