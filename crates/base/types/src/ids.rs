@@ -222,6 +222,12 @@ impl Time {
         Self(self.0.saturating_add(u64::try_from(delay.as_micros()).unwrap_or(u64::MAX)))
     }
 
+    /// The time `lead` before this one, saturating.
+    #[must_use]
+    pub fn before(self, lead: Duration) -> Self {
+        Self(self.0.saturating_sub(u64::try_from(lead.as_micros()).unwrap_or(u64::MAX)))
+    }
+
     /// The duration since `earlier`; zero if `earlier` is later.
     pub const fn since(self, earlier: Self) -> Duration {
         Duration::from_micros(self.0.saturating_sub(earlier.0))

@@ -1,6 +1,7 @@
 //! The interface between a companion and its driver.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -134,8 +135,8 @@ pub struct Fetch {
     pub options: SourceOptions,
     /// The question.
     pub question: Question,
-    /// After this date, the server may have forgotten an earlier copy. The driver checks it again just before it sends the request.
-    pub deadline: Option<Time>,
+    /// The dates between which a write may be sent. The driver checks them by the hosts' clocks, just before it sends the request.
+    pub period: Option<RangeInclusive<Time>>,
     /// Whether the server has answered this node's previous copy with status 401.
     pub was_unauthorized: bool,
     /// The value of the header `Idempotency-Key`. It is the same on all nodes.

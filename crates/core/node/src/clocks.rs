@@ -35,6 +35,8 @@ pub struct Clocks {
     voters: BTreeSet<NodeId>,
     /// The offset of this node's host at the last reading.
     own_host: Option<i64>,
+    /// When this node's host has stepped forward, if that is less than [`STEP_CONFIRMED_AFTER`] ago.
+    own_host_stepped_at: Option<Time>,
     /// A peer that is down keeps its entry, so that the median stays.
     peers: BTreeMap<NodeId, Readings>,
     /// The median offset of the voters' hosts, if enough of them have sent their time.
@@ -56,7 +58,8 @@ pub struct Clocks {
 pub struct ClockReport {
     /// By how many microseconds the network's time is ahead of the node's local time.
     pub correction_micros: i64,
-    /// By how many microseconds the time on which the hosts agree is ahead of this node's host.
+    /// By how many microseconds the time on which the hosts agree is ahead of this node's host. It is not negative soon after a
+    /// step of that host.
     pub host_correction_micros: i64,
     /// How far the node's corrected time is from the time on which the hosts agree.
     pub node_error: Duration,
@@ -84,6 +87,7 @@ impl Clocks {
             id,
             voters: BTreeSet::new(),
             own_host: None,
+            own_host_stepped_at: None,
             peers: BTreeMap::new(),
             median: None,
             offered_block: None,
@@ -113,6 +117,10 @@ impl Clocks {
     /// should approach.
     pub fn note_own_host(&mut self, now: Time, host: Time, nodes: &[NodeId], voters: BTreeSet<NodeId>) -> Time {
         let own_host = ahead(host, now);
+        self.own_host_stepped_at.take_if(|stepped_at| now.since(*stepped_at) >= STEP_CONFIRMED_AFTER);
+        if self.own_host.is_some_and(|last| own_host > last && distance(own_host, last) > NODE_CLOCK_ERROR_MAX) {
+            self.own_host_stepped_at = Some(now);
+        }
         self.own_host = Some(own_host);
         self.peers.retain(|peer, _| nodes.contains(peer));
         self.review(voters);
@@ -162,9 +170,11 @@ impl Clocks {
             .filter(|(_, offset)| can_judge && distance(*offset, agreed) > NODE_CLOCK_ERROR_MAX)
             .map(|(node, offset)| (node, rounded_seconds(offset.saturating_sub(agreed))))
             .collect();
+        // After a suspension of all machines, this host may be right, and the readings of the others only old.
+        let trusted_host = if self.own_host_stepped_at.is_some() { agreed.max(own_host) } else { agreed };
         Some(ClockReport {
             correction_micros: self.correction,
-            host_correction_micros: agreed.saturating_sub(own_host),
+            host_correction_micros: trusted_host.saturating_sub(own_host),
             node_error: distance(self.correction, agreed),
             host_error: distance(own_host, agreed),
             wrong_hosts,
@@ -222,6 +232,9 @@ impl Clocks {
 /// How long after its start a node takes any step, while some voters have not sent their time. A voter that is down or silent
 /// must not keep the guard against large steps off for good.
 const ABSENT_VOTERS_AWAITED_FOR: Duration = CLOCK_COMPARISON_INTERVAL.saturating_mul(3);
+
+/// How long after a step of its own host a node has new readings from all peers that run.
+const STEP_CONFIRMED_AFTER: Duration = CLOCK_COMPARISON_INTERVAL.saturating_mul(3);
 
 impl Readings {
     fn offset(&self) -> i64 {

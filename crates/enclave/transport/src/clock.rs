@@ -1,5 +1,6 @@
 //! The node's clock.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
@@ -84,11 +85,11 @@ impl Calendar {
         self.host_correction.store(micros, Ordering::Relaxed);
     }
 
-    /// Whether `deadline` has passed by the network's time, or by that of the hosts. The network's time follows no large step of
-    /// the hosts, so it lags behind the outside world after all machines were suspended.
-    pub fn may_have_passed(&self, deadline: Time) -> bool {
+    /// Whether both the network's time and that of the hosts are in `period`. The network's time lags behind the outside world
+    /// after all machines were suspended, and is ahead of it after fast clocks were corrected.
+    pub fn is_surely_within(&self, period: &RangeInclusive<Time>) -> bool {
         let of_hosts = Clock::system_time().0.saturating_add_signed(self.host_correction.load(Ordering::Relaxed));
-        self.now().max(Time(of_hosts)) > deadline
+        period.contains(&self.now()) && period.contains(&Time(of_hosts))
     }
 
     /// The current time. A correction can set it back, but not behind the ledger.
@@ -118,14 +119,18 @@ mod tests {
     }
 
     #[test]
-    fn a_deadline_passes_by_the_hosts_unless_this_one_is_wrong() {
+    fn a_period_holds_only_if_the_hosts_agree() {
+        const DAY: Duration = Duration::from_secs(86_400);
         const DAY_MICROS: i64 = 86_400_000_000;
-        let calendar = Calendar::new(Clock::start());
-        calendar.correct(-2 * DAY_MICROS);
-        let yesterday = calendar.now().after(Duration::from_secs(86_400));
-        assert!(calendar.may_have_passed(yesterday));
-        calendar.correct_host(-2 * DAY_MICROS);
-        assert!(!calendar.may_have_passed(yesterday));
+        for network_ahead in [-2 * DAY_MICROS, 2 * DAY_MICROS] {
+            let calendar = Calendar::new(Clock::start());
+            calendar.correct(network_ahead);
+            let period = calendar.now().before(DAY)..=calendar.now().after(DAY);
+            assert!(!calendar.is_surely_within(&period));
+            // Only this node's host is wrong.
+            calendar.correct_host(network_ahead);
+            assert!(calendar.is_surely_within(&period));
+        }
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! off. No node knows what the other copies of a write have done. It reports a refusal only if the server would refuse them all.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use synod_crypto::sha256;
@@ -43,12 +44,17 @@ fn has_new_approval(tables: Tables<'_>, asked: &Asked, first: Option<FirstAsked>
     tables.has_approved_source_after(&asked.question.source, first_seqno)
 }
 
-/// The date after which nodes send no copy of a write, because the server may have forgotten the key of an earlier one.
-pub fn deadline(options: &SourceOptions, question: &Question, first: Option<FirstAsked>) -> Option<Time> {
+/// The dates between which nodes may send copies of a write. Later, the server may have forgotten the key of an earlier copy.
+///
+/// The period has a beginning because the ledger's time is ahead after fast clocks were corrected. Its lead would otherwise extend
+/// the period. The whole period takes three quarters of the key's lifetime.
+pub fn period(options: &SourceOptions, question: &Question, first: Option<FirstAsked>) -> Option<RangeInclusive<Time>> {
     if !question.is_write() {
         return None;
     }
-    first.map(|first| first.time.after(options.write_window()))
+    let asked_at = first?.time;
+    let window = options.write_window();
+    Some(asked_at.before(window / 2)..=asked_at.after(window))
 }
 
 /// The form of version 4 (RFC 9562), which is what payment services ask for.

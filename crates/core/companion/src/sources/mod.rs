@@ -299,8 +299,8 @@ impl Fetcher {
             self.turns.remove(&open.asked.question.source, ticket);
             return self.enqueue(now, facts, ticket);
         }
-        let deadline = copies::deadline(&source.options, &open.asked.question, open.first);
-        if deadline.is_some_and(|deadline| facts.time > deadline) {
+        let period = copies::period(&source.options, &open.asked.question, open.first);
+        if period.as_ref().is_some_and(|period| facts.time > *period.end()) {
             return self.begin_reporting(now, facts, ticket, Err(Failure::Interrupted).into());
         }
         let may_have_lost_key = copies::may_have_lost_key(facts.tables, &open.asked, open.first);
@@ -319,7 +319,7 @@ impl Fetcher {
             source: source.entry,
             options: source.options,
             question,
-            deadline,
+            period,
             was_unauthorized: open.was_unauthorized,
             idempotency_key,
             selects_value: self.selects_values,

@@ -158,3 +158,13 @@ fn two_hosts_that_differ_are_named_only_if_no_third_exists() {
         assert_eq!(observer.wrong_hosts(), expected);
     }
 }
+
+#[test]
+fn old_readings_do_not_refute_a_host_that_has_just_stepped() {
+    let mut observer = Observer::established();
+    let corrections = [(); 4].map(|()| {
+        observer.compare(&[7_200, 0, 0]);
+        rounded_seconds(observer.clocks.take_report(|_| true).unwrap().host_correction_micros)
+    });
+    assert_eq!(corrections, [0, 0, 0, -7_200]);
+}

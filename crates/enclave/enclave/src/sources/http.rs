@@ -1,5 +1,6 @@
 //! One request and its response in HTTP/1.1 (RFC 9112).
 
+use std::ops::RangeInclusive;
 use std::time::{Duration, UNIX_EPOCH};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
@@ -24,8 +25,8 @@ pub struct Request<'r> {
     pub headers: Vec<(String, SecretBytes)>,
     pub content_type: &'r str,
     pub body: SecretBytes,
-    /// The date after which the request must not be sent.
-    pub deadline: Option<Time>,
+    /// The dates between which the request may be sent.
+    pub period: Option<RangeInclusive<Time>>,
 }
 
 impl<'r> Request<'r> {
@@ -39,7 +40,7 @@ impl<'r> Request<'r> {
             headers: Vec::new(),
             content_type,
             body: Vec::new().into(),
-            deadline: None,
+            period: None,
         }
     }
 

@@ -89,7 +89,7 @@ impl Sources {
         let bearer = self.tokens.bearer(client).await?;
         let mut request = Request::new(question.method, source.origin.as_str(), question.target());
         request.body = question.body.to_vec().into();
-        request.deadline = fetch.deadline;
+        request.period = fetch.period.clone();
         if let Some(content_type) = &options.content_type {
             request.content_type = content_type.as_str();
         }

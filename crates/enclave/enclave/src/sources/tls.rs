@@ -53,9 +53,9 @@ impl Client<'_> {
         let certificate = certificate.filter(|der| der.len() <= SOURCE_CERTIFICATE_BYTES_MAX);
         let certificate = Bytes::copy_from_slice(certificate.ok_or(Failure::CertificateRefused)?);
         // The node may have been frozen since the companion has checked this.
-        if request.deadline.is_some_and(|deadline| self.calendar.may_have_passed(deadline)) {
+        if request.period.as_ref().is_some_and(|period| !self.calendar.is_surely_within(period)) {
             let hint = "if this repeats, check the clocks with `synod doctor`";
-            tracing::warn!(origin, hint, "a request to a source is too old to be sent");
+            tracing::warn!(origin, hint, "a write to a source is too old to be sent, or its date is in the future");
             return Err(Failure::Interrupted);
         }
         let version = tls.get_ref().1.protocol_version();
