@@ -62,7 +62,9 @@ impl Sources {
         match &bearer {
             Some(bearer) if status == 401 => retry_after = retry_after.max(Some(bearer.note_refusal())),
             // A declined payment has passed the login too.
-            Some(bearer) if !matches!(status, 403 | 429 | 500..) => bearer.note_success(fetch.was_unauthorized),
+            Some(bearer) if fetch.was_unauthorized && !matches!(status, 403 | 429 | 500..) => {
+                bearer.note_helpful_replacement();
+            }
             _ => {}
         }
         let has_echo = |text: &[u8]| {

@@ -89,9 +89,9 @@ impl Bearer {
         self.slot.cache.lock().note_refusal(Instant::now(), &self.header)
     }
 
-    /// See [`TokenCache::note_success`].
-    pub fn note_success(&self, was_unauthorized: bool) {
-        self.slot.cache.lock().note_success(was_unauthorized);
+    /// See [`TokenCache::note_helpful_replacement`].
+    pub fn note_helpful_replacement(&self) {
+        self.slot.cache.lock().note_helpful_replacement();
     }
 }
 

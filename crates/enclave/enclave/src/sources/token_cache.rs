@@ -16,10 +16,6 @@ pub struct TokenCache {
     token: Option<Token>,
     /// Whether the source has answered that token with status 401.
     is_refused: bool,
-    /// The first and the last refusal of that token since the source has last accepted it.
-    refusals: Option<(Instant, Instant)>,
-    /// Whether the source had long refused the previous token on all paths, and has not responded to this one yet.
-    follows_dead_token: bool,
     replacements: Backoff,
     requests: Backoff,
 }
@@ -67,7 +63,6 @@ impl TokenCache {
         }
         self.token = Some(token);
         self.is_refused = false;
-        self.follows_dead_token = self.refusals.take().is_some_and(|(first, last)| last - first >= DEAD_AFTER);
         self.requests = Backoff::default();
     }
 
@@ -87,19 +82,13 @@ impl TokenCache {
             return Duration::ZERO;
         }
         self.is_refused = true;
-        self.follows_dead_token = false;
-        let first = self.refusals.map_or(now, |(first, _)| first);
-        self.refusals = Some((first, now));
         self.wait(now)
     }
 
-    /// Notes that the source has accepted a request. `was_unauthorized` says that it had refused the previous copy with status 401.
-    pub fn note_success(&mut self, was_unauthorized: bool) {
-        if was_unauthorized || self.follows_dead_token {
-            self.replacements = Backoff::default();
-        }
-        self.follows_dead_token = false;
-        self.refusals = None;
+    /// Notes that the source has accepted a request whose previous copy it had refused with status 401. Other successes do not
+    /// count, because an asker could alternate between two paths.
+    pub fn note_helpful_replacement(&mut self) {
+        self.replacements = Backoff::default();
     }
 }
 
@@ -113,9 +102,6 @@ impl Backoff {
         self.until.map_or(Duration::ZERO, |until| until.saturating_duration_since(now))
     }
 }
-
-/// A token that the source has refused for so long, without a success in between, is taken for revoked.
-const DEAD_AFTER: Duration = Duration::from_secs(60);
 
 /// The longest wait after a token URL has given no token. The source cannot be asked meanwhile.
 const REQUEST_PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -165,28 +151,10 @@ mod tests {
     fn a_revoked_token_is_always_replaced_at_once() {
         let seconds = requests(Some(86_400), |cache, now, second| match second % 10 {
             9 => refuse(cache, now),
-            0 => cache.note_success(true),
+            0 => cache.note_helpful_replacement(),
             _ => {}
         });
         assert_eq!(seconds, Vec::from_iter((0..7_200).step_by(10)));
-    }
-
-    #[test]
-    fn the_wait_ends_once_a_new_token_has_ended_an_outage() {
-        let seconds = requests(Some(86_400), |cache, now, second| match second {
-            ..586 | 1_000 => refuse(cache, now),
-            _ => cache.note_success(false),
-        });
-        assert_eq!(seconds[5..], [586, 1_001]);
-    }
-
-    #[test]
-    fn successes_on_other_paths_do_not_end_the_wait() {
-        let seconds = requests(Some(86_400), |cache, now, _| {
-            cache.note_success(false);
-            refuse(cache, now);
-        });
-        assert_eq!(seconds.len(), 7);
     }
 
     #[test]
