@@ -76,7 +76,8 @@ impl Turns {
             (429, pause) => pause.unwrap_or_default().clamp(RATE_LIMIT_PAUSE_MIN, SOURCE_PAUSE_MAX),
             // GitHub reports its limits with 403, and Binance a ban with 418. Other errors of the client concern one request.
             (403 | 418 | 500.., Some(pause)) => pause.min(SOURCE_PAUSE_MAX),
-            (200..300, _) => return queue.note_success(now),
+            // A declined payment or an unknown ID shows that the server is working too.
+            (200..500, None) | (200..300, _) => return queue.note_progress(now),
             _ => return,
         };
         if now.since(queue.paused_until) > SERIES_ENDS_AFTER {
@@ -105,7 +106,7 @@ impl Turns {
 
 impl Queue {
     /// Ends a series of pauses. The rest of a current pause begins the next one.
-    fn note_success(&mut self, now: Time) {
+    fn note_progress(&mut self, now: Time) {
         self.paused_since = if self.paused_until > now { Some(now) } else { None };
     }
 

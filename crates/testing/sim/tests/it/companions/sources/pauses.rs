@@ -69,14 +69,16 @@ fn a_leader_tries_one_new_token() {
 }
 
 #[test]
-fn a_late_success_ends_a_series_of_pauses() {
-    let mut driver = leader(600);
-    let slow = fetch_next(&mut driver);
-    let refused = fetch_next(&mut driver);
-    driver.send(Event::Fetched(refused, busy(429, 160 * SECOND)));
-    driver.wait(25 * SECOND);
-    driver.send(Event::Fetched(slow, response(200)));
-    driver.wait(135 * SECOND);
-    let refused = fetch_next(&mut driver);
-    assert!(matches!(only(driver.send(Event::Fetched(refused, busy(429, 160 * SECOND)))), Action::Submit(..)));
+fn a_late_response_ends_a_series_of_pauses() {
+    for status in [200, 402, 404] {
+        let mut driver = leader(600);
+        let slow = fetch_next(&mut driver);
+        let refused = fetch_next(&mut driver);
+        driver.send(Event::Fetched(refused, busy(429, 160 * SECOND)));
+        driver.wait(25 * SECOND);
+        driver.send(Event::Fetched(slow, response(status)));
+        driver.wait(135 * SECOND);
+        let refused = fetch_next(&mut driver);
+        assert!(matches!(only(driver.send(Event::Fetched(refused, busy(429, 160 * SECOND)))), Action::Submit(..)));
+    }
 }
