@@ -121,7 +121,8 @@ pub const SOURCE_HEADERS_MAX: usize = 16;
 /// The shortest lifetime of idempotency keys that members can state, in seconds. Half of it must outlast an election.
 pub const IDEMPOTENCY_KEY_SECONDS_MIN: u32 = 10;
 
-/// The longest lifetime of idempotency keys that members can state, in seconds. An hour in milliseconds is above it.
+/// The longest lifetime of idempotency keys that members can state, in seconds. This catches a lifetime that was given in
+/// milliseconds by mistake.
 pub const IDEMPOTENCY_KEY_SECONDS_MAX: u32 = 31 * 86_400;
 
 /// The most secrets of a source: a certificate, OAuth, and some headers.

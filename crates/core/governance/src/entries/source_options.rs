@@ -132,35 +132,24 @@ impl Decode for PlainHeaders {
 }
 
 /// How the names of secret headers end, without hyphens. A warning would come too late, because the ledger keeps each proposal.
-const NAMES_OF_SECRETS: [&str; 11] = [
-    "authorization",
-    "cookie",
-    "password",
-    "secret",
-    "secretkey",
-    "apikey",
-    "subscriptionkey",
-    "accesskey",
-    "authkey",
-    "functionskey",
-    "token",
-];
+const NAMES_OF_SECRETS: [&str; 9] =
+    ["auth", "authentication", "authorization", "cookie", "key", "passphrase", "password", "secret", "token"];
 
 /// `name` is in lower case. The value is from a [`Name`], and so has no line break.
 fn flaw_of_header(name: &str, value: &str) -> Option<&'static str> {
     if name == "content-type" {
         return Some("its content type belongs in content_type, and not in headers");
     }
-    let letters = name.replace(['-', '_'], "");
-    if NAMES_OF_SECRETS.iter().any(|ending| letters.ends_with(ending)) {
-        return Some(
-            "its headers are public, and one has the name of a secret; encrypt it with `synod source credential`",
-        );
-    }
     if !Credential::may_use(name) {
         return Some(
             "the names of its headers may have only letters, digits, - and _, and may not be Host, Connection, Upgrade, \
              Transfer-Encoding, Accept-Encoding, Idempotency-Key or Content-*",
+        );
+    }
+    let letters = name.replace(['-', '_'], "");
+    if NAMES_OF_SECRETS.iter().any(|ending| letters.ends_with(ending)) {
+        return Some(
+            "its headers are public, and one has the name of a secret; encrypt it with `synod source credential`",
         );
     }
     if !value.is_ascii() {

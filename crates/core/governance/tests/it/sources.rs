@@ -129,6 +129,9 @@ fn flawed_options_are_refused_with_their_reason() {
         ("headers = { Content-Type = 'text/xml' }", "belongs in content_type"),
         ("headers = { Authorization = 'Bearer a' }", "public"),
         ("headers = { X-Api-Key = 'a' }", "public"),
+        ("headers = { DD-APPLICATION-KEY = 'a' }", "public"),
+        ("headers = { X-Auth = 'a' }", "public"),
+        ("headers = { OK-ACCESS-PASSPHRASE = 'a' }", "public"),
         (
             "content_type = 'multipart/form-data; boundary=a'\n\
              credential.a = { origin = 'https://a.example', purpose = { query = 'key' }, encrypted = '00' }",
@@ -139,7 +142,7 @@ fn flawed_options_are_refused_with_their_reason() {
         ("headers = { 'a: b' = 'c' }", "names of its headers"),
         ("headers = { a = 'é' }", "ASCII"),
         ("headers = { a = '1', A = '2' }", "twice"),
-        ("headers = { X-Key = '1' }\ncredential = { header = 'x-key', encrypted = '00' }", "twice"),
+        ("headers = { X-Id = '1' }\ncredential = { header = 'x-id', encrypted = '00' }", "twice"),
     ] {
         let refused = refusal(&mut world, &org, approval(&org, change));
         assert!(refused.contains(reason), "{change}: {refused}");

@@ -189,7 +189,7 @@ fn a_dry_run_refuses_what_would_cost_a_second_vote() {
         assert!(tried.status == 1 && tried.stderr.contains(reason), "{reason}: {}", tried.stderr);
     }
 
-    fs::write(&file, format!("[[action]]\n{valid}methods = ['POST']\nheaders = {{ X-Key = 'a' }}")).unwrap();
+    fs::write(&file, format!("[[action]]\n{valid}methods = ['POST']\nheaders = {{ X-Key-Id = 'a' }}")).unwrap();
     for options in ["--dry-run", "--dry-run --json", ""] {
         let command =
             format!("synod proposal submit {} {options} --identity $SYNOD_DIR/members/member-1 2>&1", file.display());
