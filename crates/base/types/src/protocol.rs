@@ -57,7 +57,7 @@ features! {
     PROTOCOL_4 {
         /// Members set the election timeout and the quorums.
         ConsensusSettings,
-        /// A link between nodes has lanes, so that small messages overtake large ones.
+        /// A link between nodes has lanes, so that small messages overtake large ones. Followers forward small requests in the light one.
         Lanes,
     }
     PROTOCOL_5 {
@@ -157,6 +157,8 @@ features! {
         StoredReserveUse,
         /// All decided settings name their adapter, so that a vote restores an adapter that a lying leader has disabled.
         NamedSettings,
+        /// A check of refused settings does not compare the reason, which a library may have worded.
+        UncomparedReasons,
         /// Forwarded requests have an expiry, which the leader checks.
         RequestExpiry,
         /// The options of sources: the lifetime of idempotency keys, a content type and plain headers.
@@ -167,7 +169,7 @@ features! {
         EvmRevision4,
         /// The tables record that a node has joined, and that it has all older records.
         RecordedJoins,
-        /// Neither an overdue node nor a late repair of a vault's share holds up the leases of other nodes.
+        /// The leader passes over an overdue node that it cannot suspend, and waits only for a while for the repair of a vault's share.
         IndependentLeases,
         /// The leader chooses which node without a bond to suspend.
         ChosenBondSuspensions,

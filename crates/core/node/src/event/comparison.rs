@@ -11,6 +11,7 @@ use synod_ledger::{
     BlockHeader, BlockKind, CallRecord, Content, Cosigners, RequestRecord, SignedRequest, Speculated, adapter_claims,
 };
 use synod_misbehaviour::{Computation, Signed};
+use synod_types::protocol::Feature;
 use synod_types::{Decode, Encode, NodeId, TxId};
 use synod_worker::{
     ActorFacts, ActorKind, Apply, BlockEnv, Call, Configure, Execute, Inconclusive, Outcome, Provenance, Reexecutor,
@@ -113,6 +114,15 @@ impl Requirements {
     }
 }
 
+/// What a check compares besides the results of transactions.
+#[derive(Clone, Copy)]
+struct Scope {
+    /// The replies to other calls that do not look refused, because followers pass them on.
+    has_replies: bool,
+    /// The wording with which an adapter has refused its settings. Earlier releases compare it, and all nodes must judge a block alike.
+    has_reasons: bool,
+}
+
 /// Checks an application block on the state before it.
 ///
 /// # Errors
@@ -127,7 +137,8 @@ pub(crate) fn first_fault(
 ) -> Result<Option<Difference>, Inconclusive> {
     let verdicts = begin_signature_checks(verifier, header, content, required);
     let compares_replies = required.takes(Precaution::CompareReplies);
-    let difference = first_difference(reexecutor, adapters, header, content, compares_replies);
+    let scope = Scope { has_replies: compares_replies, has_reasons: !required.mode.has(Feature::UncomparedReasons) };
+    let difference = first_difference(reexecutor, adapters, header, content, scope);
     if settings::applied(content).is_some() {
         return difference;
     }
@@ -223,16 +234,16 @@ fn txid_after<'c>(header: &BlockHeader, earlier: impl Iterator<Item = &'c CallRe
     TxId::new(header.view, header.first_seqno.plus(before.min(u64::from(header.count.max(1) - 1))))
 }
 
-/// Executes the transactions again. If the check `compares_replies`, also the other calls that do not look refused: followers pass on their replies.
+/// Executes the transactions again, and the other calls in `scope`.
 fn first_difference(
     reexecutor: &mut dyn BlockExecutor,
     adapters: &[String],
     header: &BlockHeader,
     content: &Content,
-    compares_replies: bool,
+    scope: Scope,
 ) -> Result<Option<Difference>, Inconclusive> {
     debug_assert_eq!(header.kind, BlockKind::Application);
-    let mut compare = |speculations| compare(reexecutor, adapters, header, content, speculations, compares_replies);
+    let mut compare = |speculations| compare(reexecutor, adapters, header, content, speculations, scope);
     let Some(difference) = compare(Speculations::default())? else { return Ok(None) };
     let all = &content.speculated[..];
     if all.is_empty() || compare(speculations_of_transactions(content, all))?.is_some() {
@@ -288,15 +299,16 @@ fn compare(
     header: &BlockHeader,
     content: &Content,
     speculations: Speculations,
-    compares_replies: bool,
+    scope: Scope,
 ) -> Result<Option<Difference>, Inconclusive> {
     let env = BlockEnv { view: header.view, first_seqno: header.first_seqno, time: header.time, seed: content.seed };
     let calls = content.requests.iter().flat_map(|request| request.calls.iter().map(move |call| (request, call)));
     let recorded: Vec<_> =
-        calls.filter(|(_, call)| call.write_set.is_some() || compares_replies && !is_refusal(call)).collect();
+        calls.filter(|(_, call)| call.write_set.is_some() || scope.has_replies && !is_refusal(call)).collect();
     let outcomes = match settings::applied(content)
         .filter(|decided| usize::from(decided.recipient().0) < adapters.len())
     {
+        Some(decided) if scope.has_reasons => reexecutor.configure(Configure { env, decided })?,
         Some(decided) => {
             let name = &adapters[usize::from(decided.recipient().0)];
             let outcomes = reexecutor.configure(Configure { env, decided })?;
@@ -304,7 +316,7 @@ fn compare(
         }
         None => {
             let calls = recorded.iter().map(|(request, call)| call_of(request, call));
-            reexecutor.execute(env, calls.collect(), content.is_packed.then_some(speculations), compares_replies)?
+            reexecutor.execute(env, calls.collect(), content.is_packed.then_some(speculations), scope.has_replies)?
         }
     };
     Ok((0..).zip(&recorded).find_map(|(place, (request, call))| {
@@ -316,13 +328,7 @@ fn compare(
 }
 
 /// The `outcome` of the settings in `content` with the leader's reason, if the `adapter` has refused them on both nodes.
-///
-/// Nodes of earlier releases compare the wording too, and all nodes must judge a block alike. So this applies only from protocol 7
-/// on, whose blocks are salted.
 fn in_recorded_words(content: &Content, adapter: &str, outcome: &Outcome) -> Option<Outcome> {
-    if !content.is_salted {
-        return None;
-    }
     let recorded = content.requests.first()?.calls.first()?;
     outcome.reworded(adapter, &Reply::from_bytes(&recorded.reply).ok()?)
 }
