@@ -8,7 +8,7 @@ use synod_kv::{Lookup, Tx};
 use synod_types::{Digest, Time};
 
 use crate::deposits::{self, Deposit, QUEUE_SEARCH_MAX, State};
-use crate::plan::{Planner, first_revision};
+use crate::plan::{Planner, legacy};
 use crate::proof::Proof;
 use crate::refusal::Refusal;
 use crate::settings::Settings;
@@ -180,8 +180,8 @@ fn fly(tx: &mut Tx<'_>, id: Digest, planner: &Planner<'_>) {
     let next = match &before {
         Some((flight, latest)) if revision::is_second(tx) => planner.next(tx, flight, latest),
         None if revision::is_second(tx) => planner.first(tx),
-        Some((flight, latest)) => first_revision::next(planner, tx, flight, latest),
-        None => first_revision::first(planner, tx),
+        Some((flight, latest)) => legacy::next(planner, tx, flight, latest),
+        None => legacy::first(planner, tx),
     };
     match (next, before.map(|(flight, _)| flight)) {
         (Some(next), before) => {

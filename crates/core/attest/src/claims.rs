@@ -142,23 +142,6 @@ impl Claims {
         FirmwareId::new(self.tee(), &Vec::from_iter(parts))
     }
 
-    /// What the same evidence proves in networks before protocol 6, whose nodes must all agree with earlier releases. These know
-    /// nothing of PCR 7, chip IDs, a cloud's certificate, and an image's own ACPI tables.
-    #[must_use]
-    pub fn before_protocol_6(mut self) -> Self {
-        self.tcb.remove(Self::CLOUD_CERTIFICATE);
-        if self.tcb.remove(Self::OWN_ACPI_TABLES).is_some()
-            && let Some(measurement) = self.measurements.get("MEASUREMENT")
-        {
-            self.code = CodeId::new(Platform::SevSnp, &[measurement]);
-        }
-        if self.firmware_parts().contains(&"PCR7") {
-            let firmware = self.firmware_of(FirmwareId::parts(self.tee()));
-            self = self.with_firmware(Some(firmware));
-        }
-        self.with_chip_id(None)
-    }
-
     /// What AMD's versions do not express. `None` without a SEV-SNP report.
     pub fn amd(&self) -> Option<AmdClaims> {
         AmdClaims::from_bytes(self.measurements.get(AMD_FLAGS)?).ok()

@@ -41,6 +41,7 @@ mod claims;
 mod cloud;
 mod dcap;
 mod evidence;
+mod legacy;
 mod pcr7;
 mod platform;
 mod policy;

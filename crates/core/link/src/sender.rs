@@ -1,5 +1,7 @@
 //! The sending end of a link.
 
+mod legacy;
+
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -155,25 +157,6 @@ impl Sender {
             self.fastest_pong = Some((difference, now));
         }
         delay
-    }
-
-    fn transmit_plain(&mut self, now: Time, out: &mut BytesMut) {
-        let (queue, before) = (&mut self.queues[Lane::Bulk as usize], out.len());
-        while out.len() - before < FRAME_BYTES_MAX {
-            if queue.rest.is_empty() {
-                let Some((_, message)) = queue.pop() else { break };
-                let size = u32::try_from(message.len()).expect("`push` has checked the size");
-                out.extend_from_slice(&size.to_le_bytes());
-                queue.rest = message;
-            }
-            queue.write(queue.rest.len().min(FRAME_BYTES_MAX), out);
-        }
-        if out.len() == before && now >= self.ping_at {
-            out.extend_from_slice(&0u32.to_le_bytes());
-        }
-        if out.len() > before {
-            self.ping_at = now.after(PING_INTERVAL);
-        }
     }
 
     fn transmit_lanes(&mut self, now: Time, out: &mut BytesMut) {

@@ -3,7 +3,7 @@
 //! The first version takes what waits, and each user pays as if it were alone. A [replacement] raises the fee, or drops what
 //! cannot be mined. The reserve pays for rotations and announcements, and for what users do not cover of a replacement.
 
-pub mod first_revision;
+pub mod legacy;
 mod replacement;
 
 use std::collections::BTreeMap;
