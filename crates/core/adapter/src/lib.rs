@@ -87,21 +87,29 @@
 pub mod testing;
 
 pub use bytes::Bytes;
-pub use synod_kv::{AppendOnly, EntryRefused, HistoryError, Lookup, Map, MapName, State, Tx, Value};
-pub use synod_types::{ActorId, Digest, Seqno, Time};
+pub use synod_crypto::sha256;
+pub use synod_kv::{AppendOnly, Entries, EntryRefused, HistoryError, Lookup, Map, MapName, State, Tx, Value};
+pub use synod_types::{ActorId, Digest, Seqno, Time, View};
 pub use synod_worker::{
     ActorFacts, ActorKind, ActorNames, Adapter, AdapterKit, BlockEnv, CallContext, ContentType, Due, Frontend, Group,
     Method, Plan, Readers, Reply, Request, SetupError, Then, may_read,
 };
 
-/// The binary encoding of calls, and of the values in a [`Map`].
+/// The binary encoding of calls, and of the keys and values in a [`Map`].
 pub mod codec {
+    pub use synod_kv::{FixedKey, KeyBuffer, KeyCodec};
     pub use synod_types::codec::DecodeReason;
     pub use synod_types::codec::field::{Blob, List, Optional, Text};
     pub use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, encode_fields, encode_variants};
 }
 
+/// The limits of requests and calls.
+pub mod limits {
+    pub use synod_types::limits::{REQUEST_BODY_BYTES_MAX, REQUEST_CALLS_MAX};
+    pub use synod_worker::CALL_BYTES_MAX;
+}
+
 /// Questions to servers outside the network. Their results arrive in [`Adapter::answer`].
 pub mod sources {
-    pub use synod_worker::sources::{Answer, Failure, Question, QuestionRefused, ask_and_record, is_report};
+    pub use synod_worker::sources::{Answer, Failure, Question, QuestionRefused, ask, ask_and_record, is_report};
 }

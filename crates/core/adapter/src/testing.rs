@@ -10,8 +10,8 @@ use synod_kv::State;
 use synod_types::limits::REQUEST_CALLS_MAX;
 use synod_types::{ActorId, AdapterId, Encode, Seqno, Time, View};
 use synod_worker::{
-    ActorFacts, ActorKind, AdapterKit, Apply, BlockEnv, Call, Configure, DecidedSettings, Due, Execute, Method,
-    Outcome, Plan, Reexecutor, Reply, Request, SetupError, Speculations, Then, ToWorker, Worker,
+    ActorFacts, ActorKind, AdapterKit, Apply, BlockEnv, Call, Configure, DecidedSettings, Due, Execute, Inconclusive,
+    Method, Outcome, Plan, Reexecutor, Reply, Request, SetupError, Speculations, Then, ToWorker, Worker,
 };
 
 /// A network with one adapter and a clock of its own. Every write commits at once.
@@ -22,6 +22,8 @@ pub struct TestNetwork {
     kit: AdapterKit,
     leader: Worker,
     now: Time,
+    /// Whether every call must be repeatable.
+    has_cosigners: bool,
     /// The actors that have sent calls, for the calls that the adapter schedules in their name.
     actors: Vec<ActorFacts>,
 }
@@ -48,13 +50,19 @@ impl TestNetwork {
         let mut leader = Worker::new(kits);
         leader.handle(ToWorker::Apply(Apply::one(Seqno(1), &genesis)));
         leader.handle(ToWorker::Commit { upto: Seqno(1) });
-        Ok(Self { kit, leader, now: FOUNDED_AT, actors: Vec::new() })
+        Ok(Self { kit, leader, now: FOUNDED_AT, has_cosigners: true, actors: Vec::new() })
+    }
+
+    /// Accepts calls that are not [repeatable](crate::Adapter::is_repeatable). A network with co-signatures refuses them.
+    #[must_use]
+    pub fn without_cosigners(self) -> Self {
+        Self { has_cosigners: false, ..self }
     }
 
     /// Sends a request, and returns the response. `target` is what follows `/app/<name>/`, and may end with a query.
     ///
     /// # Panics
-    /// If other nodes would plan other calls, [doubt](crate::Frontend::verify) them, or get other results from them.
+    /// If other nodes would plan other calls, [doubt](crate::Frontend::verify) them, could not repeat them, or would get other results.
     #[track_caller]
     pub fn request(&mut self, actor: ActorFacts, method: Method, target: &str, body: impl AsRef<[u8]>) -> Reply {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
@@ -128,7 +136,13 @@ impl TestNetwork {
     pub fn fork(&self) -> Self {
         let mut leader = Worker::new(std::slice::from_ref(&self.kit));
         leader.handle(ToWorker::Restore(self.leader.snapshot()));
-        Self { kit: self.kit.clone(), leader, now: self.now, actors: self.actors.clone() }
+        Self {
+            kit: self.kit.clone(),
+            leader,
+            now: self.now,
+            has_cosigners: self.has_cosigners,
+            actors: self.actors.clone(),
+        }
     }
 
     /// The committed state, with all hidden records.
@@ -159,9 +173,13 @@ impl TestNetwork {
         for (mut node, checker) in checkers {
             let all = calls.iter().cloned().zip(outcomes.iter().cloned());
             let (checked, recorded): (Vec<_>, Vec<_>) = all.filter(|(_, outcome)| checker.repeats(outcome)).unzip();
-            // An error means that the adapter does not claim to repeat these calls.
-            if let Ok(repeated) = node.execute_as(env, &checked, Some(&Speculations::default()), false) {
-                assert_same(&recorded, &repeated);
+            match node.execute_as(env, &checked, Some(&Speculations::default()), false) {
+                Ok(repeated) => assert_same(&recorded, &repeated),
+                Err(Inconclusive::NotRepeatable) => assert!(
+                    !self.has_cosigners,
+                    "co-signers refuse this call; implement `Adapter::is_repeatable`, or test `without_cosigners`"
+                ),
+                Err(other) => panic!("another node cannot check this call: {other:?}"),
             }
         }
         outcomes.into_iter().map(|outcome| outcome.reply).collect()

@@ -110,7 +110,13 @@ fn scheduled_calls_run_and_leave_a_fork_alone() {
 
 #[test]
 fn refusals_and_unrepeatable_calls_may_differ() {
-    after(&["add", "refused", "unrepeatable"]);
+    after(&["add", "refused"]).without_cosigners().request(member("north"), Method::Post, "unrepeatable", "");
+}
+
+#[test]
+#[should_panic = "co-signers refuse this call"]
+fn calls_must_be_repeatable_by_default() {
+    after(&["unrepeatable"]);
 }
 
 #[test]
