@@ -26,6 +26,9 @@ const NAMES: &[&str] = &[
     "LATEST",
 ];
 
+/// The functions of the table that compare their arguments.
+const FUNCTIONS: &[&str] = &["includes", "is_in", "is_raise", "highest", "common"];
+
 /// The methods that compare their receiver with their argument.
 const METHODS: &[&str] = &["max", "min", "clamp", "cmp", "partial_cmp", "eq", "ne", "lt", "le", "gt", "ge"];
 
@@ -52,11 +55,23 @@ fn comparisons(source: &str, tokens: &[Token<'_>]) -> BTreeSet<usize> {
         let is_numbered = token.text.strip_prefix("PROTOCOL_").is_some_and(|rest| rest.parse::<u32>().is_ok());
         // The enums with this name select HTTP versions and the gateway's interfaces.
         let is_number = NAMES.contains(&token.text) && !lines[token.line - 1].contains(" Protocol::");
-        if is_numbered || (is_number && is_compared(&lines, &tokens[..index], &tokens[index + 1..])) {
+        if is_numbered
+            || has_literal_argument(&tokens[index..])
+            || (is_number && is_compared(&lines, &tokens[..index], &tokens[index + 1..]))
+        {
             found.insert(token.line);
         }
     }
     found
+}
+
+/// Whether `tokens` begin with a call that gives a literal number to one of the table's [`FUNCTIONS`].
+fn has_literal_argument(tokens: &[Token<'_>]) -> bool {
+    if !FUNCTIONS.iter().any(|function| starts_with(tokens, &[function, "("])) {
+        return false;
+    }
+    let call = &tokens[..tokens.len() - without_call(&tokens[1..]).len()];
+    call.windows(2).any(|pair| matches!(pair[0].text, "(" | ",") && pair[1].text.parse::<u32>().is_ok())
 }
 
 /// Whether the name between `before` and `after` ends an operand of a comparison, a range or a match on numbers.
@@ -140,6 +155,7 @@ fn every_form_of_comparison_is_found() {
         ("matches!(mode.protocol(), 5 | 6)", true),
         ("rules.protocol_number().max(6)", true),
         ("protocol::includes(number, PROTOCOL_6)", true),
+        ("protocol::includes(number, 6)", true),
         ("if Feature::Turns.is_in(protocol) && count > 3 {}", false),
         ("match kind { A => protocol::FIRST }", false),
         ("let number: Option<u32> = self.protocol;", false),
