@@ -28,13 +28,15 @@ pub enum Warning {
     NoShareKeys(Tee),
     /// Any firmware or any microcode of AMD is accepted on this platform, in this processor family.
     #[error(
-        "{0} has no minimum version{family}, so nodes may run firmware with known flaws, and are only operator-vouched from protocol {needed} on; require both snp and microcode in tcb_min", needed = Feature::FirmwareRules.protocol(),
+        "{0} has no minimum version{family}, so nodes may run firmware with known flaws, and are only operator-vouched from protocol {needed} on; require both snp and microcode in tcb_min",
+        needed = Feature::FirmwareRules.protocol(),
         family = .1.as_ref().map(|family| format!(" for {:?}", family.as_str())).unwrap_or_default()
     )]
     NoAmdMinimum(Tee, Option<Name>),
     /// AMD's alias check is optional.
     #[error(
-        "on {0}, a host with altered memory modules can forge evidence; require alias_check in tcb_min, from protocol {needed} on", needed = Feature::FirmwareRules.protocol()
+        "on {0}, a host with altered memory modules can forge evidence; require alias_check in tcb_min, from protocol {needed} on",
+        needed = Feature::FirmwareRules.protocol()
     )]
     NoAliasCheck(Tee),
     /// Azure may store the TPM's secrets outside the VM.
@@ -53,10 +55,18 @@ pub enum Warning {
     )]
     NoFirmware(Tee),
     /// The protocol has no rules for this platform's firmware.
-    #[error("on {0}, {what} is not checked; raise the protocol to {needed}", needed = Feature::FirmwareRules.protocol(), what = unchecked(*.0))]
+    #[error(
+        "on {0}, {what} is not checked; raise the protocol to {needed}",
+        needed = Feature::FirmwareRules.protocol(),
+        what = unchecked(*.0)
+    )]
     OldProtocol(Tee),
     /// Members admitted this node before protocol 3.
-    #[error("node {0} was admitted before protocol {needed}, so {what} is not checked; renew it with new evidence", needed = Feature::FirmwareRules.protocol(), what = unchecked(*.1))]
+    #[error(
+        "node {0} was admitted before protocol {needed}, so {what} is not checked; renew it with new evidence",
+        needed = Feature::FirmwareRules.protocol(),
+        what = unchecked(*.1)
+    )]
     OldAdmission(NodeId, Tee),
     /// The quorums cannot do without this node, although majorities could.
     #[error(
@@ -96,12 +106,14 @@ pub enum Warning {
     LeaseTooShort(u64),
     /// SEV-SNP does not measure the host's ACPI tables.
     #[error(
-        "on AMD SEV-SNP, the operator can read all data through ACPI tables, so nodes are only operator-vouched from protocol {needed} on; under that protocol, admit each node again with an image that has its own tables, and then require own_acpi_tables in tcb_min", needed = Feature::MachineClaims.protocol()
+        "on AMD SEV-SNP, the operator can read all data through ACPI tables, so nodes are only operator-vouched from protocol {needed} on; under that protocol, admit each node again with an image that has its own tables, and then require own_acpi_tables in tcb_min",
+        needed = Feature::MachineClaims.protocol()
     )]
     HostTables,
     /// The protocol does not judge PCR 7.
     #[error(
-        "on {0}, the host can turn on the firmware's debugger unnoticed; approve the firmware IDs that synod image doctor accepts on machines of your own, and raise the protocol to {needed}", needed = Feature::MachineClaims.protocol()
+        "on {0}, the host can turn on the firmware's debugger unnoticed; approve the firmware IDs that synod image doctor accepts on machines of your own, and raise the protocol to {needed}",
+        needed = Feature::MachineClaims.protocol()
     )]
     UncheckedDebugger(Tee),
     /// Members admitted this node before protocol 6.
@@ -111,12 +123,14 @@ pub enum Warning {
     AdmittedWithoutPcr7(NodeId),
     /// Nothing ties this platform of Azure to Azure.
     #[error(
-        "on {0}, anyone who has broken a processor of the same vendor can forge evidence; require cloud_certificate in tcb_min, from protocol {needed} on", needed = Feature::MachineClaims.protocol()
+        "on {0}, anyone who has broken a processor of the same vendor can forge evidence; require cloud_certificate in tcb_min, from protocol {needed} on",
+        needed = Feature::MachineClaims.protocol()
     )]
     AnyChip(Tee),
     /// The rule requires a flag that evidence has only from protocol 6 on.
     #[error(
-        "on {0}, no node can meet {1} before protocol {needed}; raise the protocol, or remove the flag from tcb_min", needed = Feature::MachineClaims.protocol()
+        "on {0}, no node can meet {1} before protocol {needed}; raise the protocol, or remove the flag from tcb_min",
+        needed = Feature::MachineClaims.protocol()
     )]
     FlagNeedsProtocol(Tee, &'static str),
     /// The rule requires a flag that only other platforms have.
@@ -134,7 +148,8 @@ pub enum Warning {
     VaultOutlivesLeases(usize),
     /// This source allows writes, and members have not stated the lifetime of its idempotency keys.
     #[error(
-        "source {name:?} allows writes, and nodes assume that its server keeps idempotency keys for {seconds} s; state the true time in idempotency_key_seconds, from protocol {needed} on", needed = Feature::SourceOptions.protocol(),
+        "source {name:?} allows writes, and nodes assume that its server keeps idempotency keys for {seconds} s; state the true time in idempotency_key_seconds, from protocol {needed} on",
+        needed = Feature::SourceOptions.protocol(),
         name = .0.as_str(),
         seconds = SourceOptions::DEFAULT_KEY_SECONDS
     )]
