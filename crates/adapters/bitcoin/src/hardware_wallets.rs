@@ -128,7 +128,8 @@ impl fmt::Display for KeyFlaw {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::OriginMissing => f.write_str(
-                "the origin is missing, so a hardware wallet cannot recognise its key; write fingerprint and path before the key, as in [d34db33f/48h/0h/0h/3h]",
+                "the origin is missing, so a hardware wallet cannot recognise its key; copy the key as the device exports it, \
+                 with its fingerprint and path in square brackets",
             ),
             Self::OriginTooLong => write!(
                 f,
