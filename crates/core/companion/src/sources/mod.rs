@@ -295,12 +295,17 @@ impl Fetcher {
             Err(failure) => return self.begin_reporting(now, facts, ticket, Err(failure).into()),
         };
         // The pause may have begun after the turn.
-        if self.turns.is_paused(now, &open.asked.question.source) {
+        if !self.turns.remaining_pause(now, &open.asked.question.source).is_zero() {
             self.turns.remove(&open.asked.question.source, ticket);
             return self.enqueue(now, facts, ticket);
         }
         let period = copies::period(&source.options, &open.asked.question, open.first);
         if period.as_ref().is_some_and(|period| facts.time > *period.end()) {
+            let warning = format!(
+                "a write to the source {:?} is not sent, because half of idempotency_key_seconds has passed",
+                open.asked.question.source
+            );
+            self.actions.push_back(Action::Warn(warning));
             return self.begin_reporting(now, facts, ticket, Err(Failure::Interrupted).into());
         }
         let may_have_lost_key = copies::may_have_lost_key(facts.tables, &open.asked, open.first);
@@ -353,8 +358,9 @@ impl Fetcher {
     /// Ends the questions that wait for a source which has asked for a long pause.
     fn fail_waiting(&mut self, now: Time, facts: &Facts<'_>, source: &str) {
         // The host sees such a pause anyway, because no connection follows.
+        let seconds = self.turns.remaining_pause(now, source).as_secs();
         let warning =
-            format!("the source {source:?} has asked for a long pause, so questions to it fail for up to an hour");
+            format!("the source {source:?} has asked for a long pause, so questions to it fail for {seconds} s");
         self.actions.push_back(Action::Warn(warning));
         for ticket in self.tickets(|stage| matches!(stage, Stage::Waiting)) {
             if self.open[&ticket].asked.question.source == source {

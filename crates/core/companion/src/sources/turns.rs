@@ -87,9 +87,9 @@ impl Turns {
         queue.paused_until = queue.paused_until.max(now.after(pause));
     }
 
-    /// Whether `source` may get no request now.
-    pub fn is_paused(&self, now: Time, source: &str) -> bool {
-        self.queues.get(source).is_some_and(|queue| queue.paused_until > now)
+    /// For how long `source` may get no request.
+    pub fn remaining_pause(&self, now: Time, source: &str) -> Duration {
+        self.queues.get(source).map_or(Duration::ZERO, |queue| queue.paused_until.since(now))
     }
 
     /// Whether the pause of `source` is too long for questions to wait. Pauses in a row count as one.

@@ -5,7 +5,9 @@ use super::*;
 /// Lets the next question reach the source. Returns the failure if the node reports one instead.
 fn failure_of_next(driver: &mut Driver) -> Option<Failure> {
     assert!(matches!(only(driver.commit()), Action::CatchUp));
-    match only(driver.send(CURRENT)) {
+    let mut actions = driver.send(CURRENT);
+    actions.retain(|action| !matches!(action, Action::Warn(_)));
+    match only(actions) {
         Action::Fetch(..) => None,
         report => reported_failure(vec![report]),
     }
@@ -88,4 +90,13 @@ fn a_new_leader_repeats_a_write_only_under_the_same_approval() {
 
     approve(&mut driver, "headers", json!({"Stripe-Account": "another"}));
     assert_eq!(reported_failure(vec![next_action_under(&mut driver, 7)]), Some(Failure::Interrupted));
+}
+
+#[test]
+fn a_write_that_is_too_old_leaves_a_warning() {
+    let mut driver = leader(600);
+    put_request(&mut driver, 0, "prices", Method::Post, "/");
+    driver.now = driver.now.after(301 * SECOND);
+    driver.commit();
+    assert!(matches!(&driver.send(CURRENT)[0], Action::Warn(warning) if warning.contains("idempotency_key_seconds")));
 }
