@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_crypto::sha256;
-use synod_kv::State;
+use synod_kv::{State, Value, WriteSet};
 use synod_types::limits::REQUEST_CALLS_MAX;
-use synod_types::{ActorId, AdapterId, Encode, Seqno, Time, View};
+use synod_types::{ActorId, AdapterId, Decode, Encode, Seqno, Time, View};
 use synod_worker::{
     ActorFacts, ActorKind, AdapterKit, Apply, BlockEnv, Call, Configure, DecidedSettings, Due, Execute, Inconclusive,
     Method, Outcome, Plan, Reexecutor, Reply, Request, SetupError, Speculations, Then, ToWorker, Worker,
@@ -226,11 +226,33 @@ impl Checker {
 fn assert_same(recorded: &[Outcome], repeated: &[Outcome]) {
     assert!(recorded.len() == repeated.len(), "the adapter panics on another node");
     for (recorded, repeated) in recorded.iter().zip(repeated) {
+        assert_same_writes(&writes_of(recorded), &writes_of(repeated));
         assert!(recorded.write_set == repeated.write_set, "another node gets other writes");
         assert!(recorded.claims == repeated.claims, "another node gets other claims");
         // The encoding omits the gas, which may differ.
         assert!(recorded.reply.to_bytes() == repeated.reply.to_bytes(), "another node gets another reply");
     }
+}
+
+#[track_caller]
+fn assert_same_writes(recorded: &WriteSet, repeated: &WriteSet) {
+    for (map, key, _) in recorded.iter().chain(repeated.iter()) {
+        let key = key.as_slice();
+        let written = |writes: &WriteSet| writes.get(map, key).map(|value| value.map(Value::to_bytes));
+        assert!(
+            written(recorded) == written(repeated),
+            "another node gets other writes: the key \"{}\" differs in the map {}\n\
+             hint: a call must not depend on the adapter's fields, the system clock, or the order of a hash table",
+            key.escape_ascii(),
+            map.as_str(),
+        );
+    }
+}
+
+/// The writes of a call, for a message. An abridged write set may not decode, and is then only compared as bytes.
+fn writes_of(outcome: &Outcome) -> WriteSet {
+    let Some(encoded) = &outcome.write_set else { return WriteSet::default() };
+    WriteSet::from_bytes(encoded).unwrap_or_default()
 }
 
 const ADAPTER: AdapterId = AdapterId(0);

@@ -120,7 +120,7 @@ fn calls_must_be_repeatable_by_default() {
 }
 
 #[test]
-#[should_panic = "another node gets other writes"]
+#[should_panic = "differs in the map counter.count"]
 fn a_write_must_not_depend_on_a_field() {
     after(&["add", "store-field"]);
 }
