@@ -20,7 +20,6 @@ use synod_host::{HostError, NodeConfig, begin_ledger, is_locked};
 use synod_ledger::SealedBlock;
 use synod_tee::Platform;
 use synod_types::boundary::LogRecord;
-use synod_types::limits::NODES_MAX;
 use synod_types::{Decode, Digest, NodeId};
 
 use crate::failure::{Failure, Hint};
@@ -157,15 +156,6 @@ impl NodeDir {
         write(&file, if is_complete { extended } else { config.to_toml() }.as_bytes(), Access::Public)
     }
 
-    /// Like [`Self::add_peers`], for those that another node has reported. It cannot make the file invalid, or too large.
-    pub(crate) fn add_reported_peers(&self, peers: impl Iterator<Item = (NodeId, String)>) -> Result<(), Failure> {
-        let known = self.written_config()?.peers;
-        let is_usable = |(slot, address): &(NodeId, String)| {
-            slot.0 > 0 && !known.contains_key(slot) && address.bytes().all(|byte| byte.is_ascii_graphic())
-        };
-        self.add_peers(peers.filter(is_usable).take((2 * NODES_MAX).saturating_sub(known.len())))
-    }
-
     /// Whether the node in this directory creates its own keys: it is from `synod node init --keys-at-start`, and not admitted yet.
     pub fn creates_keys_at_start(&self) -> bool {
         self.join(REQUEST).exists() && !self.join(SERVICE_CERTIFICATE).exists()
@@ -213,6 +203,9 @@ pub const SERVICE_CERTIFICATE: &str = "service.crt";
 
 /// The file name of a node's configuration.
 pub const NODE_CONFIG: &str = "node.toml";
+
+/// The entries of `[peers]` that other nodes have reported, in a node's directory.
+pub(crate) const REPORTED_PEERS: &str = "reported-peers";
 
 /// The directory of the node, in that of its organisation.
 pub const NODE: &str = "node";

@@ -102,7 +102,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         repair_and_start_again(&repairer, failure, options, &is_asked_to_stop)
     };
     let unlocked = orders.unlock(&mut host, until_true(is_asked_to_stop.clone()));
-    let (keys, standing) = match unlocked {
+    let (keys, accepted_key) = match unlocked {
         Ok(Some(unlocked)) => unlocked,
         Ok(None) => return Ok(()),
         Err(failure) if is_caused_by_gap(failure.error()) => return fetch_first(&host),
@@ -117,7 +117,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     let (clients, peers) = (config.client_address.clone(), config.peer_address.clone());
     let known = config.peers.iter().map(|(slot, address)| (*slot, address.clone())).collect();
     let vote = host.vote().hint("check the disk of the ledger's directory")?;
-    let accepted = standing.key();
+    let accepted = accepted_key.key();
     let is_next_key = accepted.is_next;
     let (key_file, _) = if is_next_key { NEXT_SLOT_KEY_FILE } else { SLOT_KEY_FILE };
     let tls_key = accepted.key.verifying_key().actor_id();
@@ -140,7 +140,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
             kept: host.snapshots_kept(),
             history: host.history(),
         }),
-        snapshots_set_aside: standing.snapshots_of_old_key(&host)?,
+        snapshots_set_aside: accepted_key.snapshots_of_old_key(&host)?,
         payloads: Some(host.payloads()),
         payloads_protocol: if host.is_on_device() { Feature::PayloadsOnDevices.protocol() } else { protocol::FIRST },
         operator,
@@ -180,7 +180,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         Err(error) => return Err(Failure::new(error, COMPARE)),
     };
     enclave.port().watch_log(log::health);
-    let is_refuted = standing.settle(enclave.port(), &host)?;
+    let must_start_again = accepted_key.confirm(enclave.port(), &host)?;
     if let Some(fetcher) = Fetcher::of(dir, &platform, &host).map(Fetcher::without_renewal) {
         let port = enclave.port();
         port.report_missing_records(fetcher.size());
@@ -200,17 +200,20 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
 
     let port = enclave.port();
     let reason = host
-        .run(move |message| port.send(message), until_stopped_or_refuted(is_asked_to_stop.clone(), is_refuted.clone()))
+        .run(
+            move |message| port.send(message),
+            until_stopped_or_misled(is_asked_to_stop.clone(), must_start_again.clone()),
+        )
         .map_err(|error| presence.explain(&config, &error))?;
     tracing::info!(target: log::RUN, %reason, "stopped");
     if *is_asked_to_stop.borrow() {
         return Ok(());
     }
     // In a VM, the enclave is the whole machine.
-    if (restarts.load(Ordering::Relaxed) || *is_refuted.borrow()) && options.vm_disk.is_none() {
+    if (restarts.load(Ordering::Relaxed) || *must_start_again.borrow()) && options.vm_disk.is_none() {
         return Err(start_again());
     }
-    if *is_refuted.borrow() {
+    if *must_start_again.borrow() {
         return Err(Failure::new("the node has run with the wrong key or slot", "start the node again"));
     }
     let next_key = dir.join(NEXT_SLOT_KEY_FILE.0);
@@ -379,11 +382,11 @@ async fn until_true(mut value: watch::Receiver<bool>) {
     let _ = value.wait_for(|value| *value).await;
 }
 
-async fn until_stopped_or_refuted(is_asked_to_stop: watch::Receiver<bool>, mut is_refuted: watch::Receiver<bool>) {
+async fn until_stopped_or_misled(is_asked_to_stop: watch::Receiver<bool>, mut must_start_again: watch::Receiver<bool>) {
     tokio::select! {
         () = until_true(is_asked_to_stop) => {}
         // If the key and the slot are right, the sender ends without setting the value.
-        Ok(_) = is_refuted.wait_for(|is_refuted| *is_refuted) => {}
+        Ok(_) = must_start_again.wait_for(|must_start_again| *must_start_again) => {}
     }
 }
 

@@ -1,7 +1,8 @@
 //! What a starting node believes of its peers. It can verify the network's keys, but not what members have decided about the node
 //! since the end of its ledger.
 //!
-//! Once the node has run, only peers that this ledger lists are witnesses: a liar may have added others to `node.toml`.
+//! Only peers that the operator has configured are witnesses, because a liar may have [reported](super::reported_peers) the others. If the
+//! node's ledger lists the node, it must list them too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,15 +13,15 @@ use tokio::time::Instant;
 /// How long a node waits for more witnesses: several rounds of requests. After that, the other peers count as failed.
 const WITNESSES_AWAITED_FOR: Duration = Duration::from_secs(3);
 
-/// Which key of a node a peer has accepted, by its place, and for which slot.
+/// Which key of a node a peer has accepted, by its index among the node's keys, and for which slot.
 pub type Acceptance = (usize, NodeId);
 
 /// The peers whose answers count.
 #[derive(Clone)]
 pub struct Witnesses {
-    /// The nodes that the ledger lists. For a node that has never run, those that its operator has configured.
+    /// The nodes that the ledger lists. If it does not list this node, those that the operator has configured.
     pub known: BTreeSet<NodeId>,
-    /// The other nodes in `node.toml`.
+    /// The other nodes that the operator has configured.
     pub asked: BTreeSet<NodeId>,
 }
 
@@ -82,13 +83,13 @@ impl Acceptances {
     }
 
     /// Whether the peers have conclusively accepted something else than `own`.
-    pub fn refute(&self, witnesses: &Witnesses, own: Acceptance) -> bool {
+    pub fn agree_on_other_than(&self, witnesses: &Witnesses, own: Acceptance) -> bool {
         let mut others = self.by_peer.values().flatten().filter(|other| **other != own);
         !self.is_witnessed(witnesses, own) && others.any(|other| self.is_conclusive(witnesses, *other))
     }
 
     fn supporters(&self, witnesses: &Witnesses, claim: Option<Acceptance>) -> usize {
-        witnesses.known.iter().filter(|node| self.by_peer.get(node) == Some(&claim)).count()
+        witnesses.known.intersection(&witnesses.asked).filter(|node| self.by_peer.get(node) == Some(&claim)).count()
     }
 }
 
@@ -127,10 +128,10 @@ mod tests {
         let own = (0, NodeId(1));
         for peer in [2, 99] {
             acceptances.note(NodeId(peer), (1, NodeId(1)));
-            assert!(!acceptances.refute(&among(4), own));
+            assert!(!acceptances.agree_on_other_than(&among(4), own));
         }
         acceptances.note(NodeId(3), (1, NodeId(1)));
-        assert!(acceptances.refute(&among(4), own));
+        assert!(acceptances.agree_on_other_than(&among(4), own));
     }
 
     #[test]

@@ -3,15 +3,16 @@
 //! A running node hands them over. If none runs, the nodes of M actors restore them together. A new node first
 //! gets the genesis block.
 
+mod accepted_key;
 pub mod approvals;
 mod claims;
 mod older_records;
 mod renewal;
 mod repair;
+mod reported_peers;
 mod requests;
 mod scan;
 mod slot_key;
-mod standing;
 
 use std::io;
 use std::path::Path;
@@ -37,11 +38,11 @@ use crate::file::{Access, write};
 use crate::node_dir::{NEXT_SLOT_KEY_FILE, NodeDir, SERVICE_CERTIFICATE, SLOT_CERTIFICATE, read_certificate};
 use crate::{ledger_files, log, platform, stall, vm};
 
+pub use self::accepted_key::AcceptedKey;
 pub use self::older_records::{Fetcher, is_caused_by_gap};
 pub use self::repair::Repairer;
 pub use self::scan::Scanner;
 pub use self::slot_key::SlotKey;
-pub use self::standing::Standing;
 
 /// Gets the keys of the network for the node in this directory. Waits until members accept the node, and until enough other
 /// nodes can be reached. Returns `None` if `stop` completes first. `vm_disk` keeps the files of a VM.
@@ -54,7 +55,7 @@ pub fn unlock(
     host: &mut Host,
     platform: &Arc<Platform>,
     stop: impl Future<Output = ()>,
-) -> Result<Option<(LedgerKeys, Standing)>, Failure> {
+) -> Result<Option<(LedgerKeys, AcceptedKey)>, Failure> {
     let runtime = Builder::new_current_thread().enable_all().build().hint("let the process open files and sockets")?;
     let mut stop = std::pin::pin!(stop);
     // A node that restarts during a long copy must know its slot, to renew its key.
@@ -76,33 +77,33 @@ pub fn unlock(
                 () = &mut stop => Ok(None),
             }
         })?;
-        let Some(Granted { place, provision, doubt }) = granted else {
+        let Some(Granted { key_index, provision, recheck_with }) = granted else {
             // The process may continue with this ledger, after an order of the operator.
             host.discard_unchecked_copy().hint("check the ledger's directory")?;
             return Ok(None);
         };
         let slot = provision.slot;
-        let certificate = stall::watched(|| certify(dir, &slots[place], &provision, host))?;
+        let certificate = stall::watched(|| certify(dir, &slots[key_index], &provision, host))?;
         // Peers send a copy only to a node with the right certificate, so the requests begin again.
-        if !slots[place].is_next && slots[place].names_other_slot(slot) {
+        if !slots[key_index].is_next && slots[key_index].names_other_slot(slot) {
             tracing::warn!(target: log::PROVISION, %slot, "slot.crt named the wrong slot, and is corrected");
             continue;
         }
-        slots[place].certificate = certificate;
+        slots[key_index].certificate = certificate;
         // Only now, because a copy must come from a peer that the operator has configured.
         let peers = provision.peers.iter().filter(|(peer, _)| *peer != slot).cloned();
-        stall::watched(|| dir.add_reported_peers(peers))?;
+        stall::watched(|| reported_peers::add(dir, peers))?;
         tracing::info!(target: log::PROVISION, %slot, "got the network's keys");
-        let standing = Standing {
+        let accepted_key = AcceptedKey {
             dir: dir.clone(),
             vm_disk: vm_disk.map(Path::to_path_buf),
             platform: Arc::clone(platform),
             keys: slots,
-            place,
+            key_index,
             slot,
-            doubt,
+            recheck_with,
         };
-        return Ok(Some((provision.keys, standing)));
+        return Ok(Some((provision.keys, accepted_key)));
     }
 }
 
@@ -244,7 +245,7 @@ mod tests {
         let dir = NodeDir::new(net.path().join("node-1"));
         for start in 0..3 {
             let slots = [u64::MAX].into_iter().chain(start * 100..start * 100 + 100);
-            dir.add_reported_peers(slots.map(|slot| (NodeId(slot), "\"\\".repeat(130)))).unwrap();
+            reported_peers::add(&dir, slots.map(|slot| (NodeId(slot), "\"\\".repeat(130)))).unwrap();
         }
         assert_eq!(dir.config().unwrap().peers.len(), 128);
     }

@@ -40,7 +40,7 @@ impl Fetcher {
         Some(Self { dir: dir.clone(), platform: Arc::clone(platform), gap, ledger: host.record_reader(), renewal })
     }
 
-    /// For a node that runs. Its [`super::Standing`] renews its key, if that is still needed.
+    /// For a node that runs. Its [`super::AcceptedKey`] renews its key, if that is still needed.
     pub fn without_renewal(self) -> Self {
         Self { renewal: None, ..self }
     }

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep_until};
 use super::approvals::AwaitedApprovals;
 use super::claims::{Acceptances, Witnesses, confirm_removal};
 use super::slot_key::{SlotKey, certified_slot};
-use super::{key_replaced_hint, stored_ledger};
+use super::{key_replaced_hint, reported_peers, stored_ledger};
 use crate::failure::{Failure, Hint, REMOVED};
 use crate::log;
 use crate::node_dir::{NO_NETWORK, NodeDir, REQUEST};
@@ -39,6 +39,8 @@ pub struct KeyRequests<'a> {
     /// The missing shares that the log reports.
     missing: Option<MissingShares>,
     acceptances: Acceptances,
+    /// The peers that have named another slot than the known one. The log reports each once.
+    dissenters: BTreeSet<NodeId>,
     /// The slot that `slot.crt` names, if the node has had one.
     certified_slot: Option<NodeId>,
     rounds: u32,
@@ -46,12 +48,12 @@ pub struct KeyRequests<'a> {
 
 /// The network's keys, and the key with which the node has got them.
 pub struct Granted {
-    /// The place of that key.
-    pub place: usize,
+    /// The index of that key among the node's keys.
+    pub key_index: usize,
     /// The keys and the slot.
     pub provision: Provision,
     /// The peers to ask again, if a liar alone may have chosen the key or the slot.
-    pub doubt: Option<Witnesses>,
+    pub recheck_with: Option<Witnesses>,
 }
 
 impl<'a> KeyRequests<'a> {
@@ -83,6 +85,7 @@ impl<'a> KeyRequests<'a> {
             errors: BTreeMap::new(),
             missing: None,
             acceptances: Acceptances::default(),
+            dissenters: BTreeSet::new(),
             certified_slot: certified_slot(dir),
             rounds: 0,
         };
@@ -105,8 +108,8 @@ impl<'a> KeyRequests<'a> {
         let (mut next, mut delay) = (Instant::now(), RETRY_DELAY_MIN);
         let mut approvals = AwaitedApprovals::default();
         loop {
-            if let Some((place, provision)) = self.restored() {
-                return Ok(Granted { place, provision, doubt: None });
+            if let Some((key_index, provision)) = self.restored() {
+                return Ok(Granted { key_index, provision, recheck_with: None });
             }
             tokio::select! {
                 () = sleep_until(next) => {
@@ -332,19 +335,28 @@ impl<'a> KeyRequests<'a> {
         Ok(None)
     }
 
-    /// Whether the node may start with the key at this place, for which `peer` has sent `provision`.
-    fn is_confirmed(&mut self, peer: NodeId, place: usize, provision: &Provision) -> bool {
+    /// Whether the node may start with the key at `key_index`, for which `peer` has sent `provision`.
+    fn is_confirmed(&mut self, peer: NodeId, key_index: usize, provision: &Provision) -> bool {
         if !self.needs_witnesses() {
             return true;
         }
         let witnesses = self.witnesses();
-        let acceptance = (place, provision.slot);
+        let acceptance = (key_index, provision.slot);
         let may_start = self.acceptances.confirm(Instant::now(), &witnesses, peer, acceptance);
-        let known_slot = self.nodes[place].slot_in_ledger().or(self.certified_slot);
-        if known_slot.is_some_and(|slot| slot != provision.slot) {
-            return self.acceptances.is_conclusive(&witnesses, acceptance);
+        let known_slot = self.nodes[key_index].slot_in_ledger().or(self.certified_slot);
+        let Some(known_slot) = known_slot.filter(|slot| *slot != provision.slot) else { return may_start };
+        let is_conclusive = self.acceptances.is_conclusive(&witnesses, acceptance);
+        if !is_conclusive && self.dissenters.insert(peer) {
+            tracing::info!(
+                target: log::KEY_REQUESTS,
+                %peer,
+                slot = %provision.slot,
+                %known_slot,
+                hint = "list all nodes under [peers]",
+                "this peer names another slot for the node; waiting for more peers to agree"
+            );
         }
-        may_start
+        is_conclusive
     }
 
     /// Whether the node's own ledger leaves its key or its slot open.
@@ -353,19 +365,23 @@ impl<'a> KeyRequests<'a> {
     }
 
     fn witnesses(&self) -> Witnesses {
-        let peers = &self.config.peers;
+        let peers = reported_peers::without_reported(self.dir, &self.config.peers);
         let others = peers.iter().filter(|(_, address)| **address != self.config.peer_address);
-        let has_run = self.certified_slot.is_some() && self.listed().has_ledger();
+        // A ledger from before the node's admission may be the genesis block alone, whose nodes may be few or gone.
+        let listed = self.listed().listed_nodes();
+        let lists_this_node =
+            self.listed().is_listed() || self.slots[0].replaces.is_some_and(|slot| listed.contains(&slot));
         Witnesses {
-            known: if has_run { self.listed().listed_nodes() } else { peers.keys().copied().collect() },
+            known: if lists_this_node { listed } else { peers.keys().copied().collect() },
             asked: others.map(|(peer, _)| *peer).collect(),
         }
     }
 
-    fn granted(&self, place: usize, provision: Provision) -> Granted {
+    fn granted(&self, key_index: usize, provision: Provision) -> Granted {
         let witnesses = self.witnesses();
-        let is_doubtful = self.needs_witnesses() && !self.acceptances.is_witnessed(&witnesses, (place, provision.slot));
-        Granted { place, provision, doubt: is_doubtful.then_some(witnesses) }
+        let is_witnessed = self.acceptances.is_witnessed(&witnesses, (key_index, provision.slot));
+        let needs_recheck = self.needs_witnesses() && !is_witnessed;
+        Granted { key_index, provision, recheck_with: needs_recheck.then_some(witnesses) }
     }
 
     /// The node with the key that its ledger lists.
@@ -427,7 +443,7 @@ fn load(dir: &NodeDir) -> Result<NodeConfig, Failure> {
     dir.config().hint("correct node.toml")
 }
 
-/// What a peer answered to the key at this place.
+/// What a peer answered to the key at this index.
 type Answered = (NodeId, usize, Result<Option<Answer>, ProvisionError>);
 
 /// Asks a peer, with one key after the other until it answers.
@@ -472,13 +488,16 @@ const ROUNDS_BEFORE_REPORT: u32 = 6;
 
 #[cfg(test)]
 mod tests {
+    use synod_crypto::x509::{Validity, node_certificate};
+    use synod_crypto::{LedgerKeys, NodeKey, ServiceKey};
     use synod_types::boundary::Listener;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::platform;
+    use crate::clock::now;
     use crate::testing::made_for_test;
+    use crate::{ledger_files, platform};
 
     async fn request_keys(dir: &NodeDir) -> Result<Provision, Failure> {
         let platform = Arc::new(platform::of_node(dir).unwrap());
@@ -487,6 +506,43 @@ mod tests {
         let acceptor = host.acceptor(Listener::Peer).unwrap();
         let requests = KeyRequests::new(dir, &slots, &host, &platform).unwrap();
         requests.run(&mut host, acceptor, |_, _, _| Ok(())).await.map(|granted| granted.provision)
+    }
+
+    /// A node that has taken slot 9 and the genesis block from node 1. That is the only founder, and one of three configured peers.
+    /// It has also reported itself as these nodes. Returns with which of the `answers`, each a peer and a slot, the node would start.
+    fn starts_of_misled_node<const N: usize>(reported: &[u64], answers: [(u64, u64); N]) -> [bool; N] {
+        let net = made_for_test(1);
+        let dir = NodeDir::new(net.path().join("node-1"));
+        let platform = Arc::new(platform::of_node(&dir).unwrap());
+        let service = ServiceKey::generate();
+        let key = NodeKey::generate();
+        let names = ["localhost".into()];
+        let certificate = node_certificate(&service, NodeId(9), key.verifying_key(), &names, Validity::endless(now()));
+        dir.write_slot(&key, &certificate.unwrap(), &platform).unwrap();
+        let address = |peer: u64| format!("node-{peer}.invalid:7001");
+        dir.add_peers((1..=3).map(|peer| (NodeId(peer), address(peer)))).unwrap();
+        reported_peers::add(&dir, reported.iter().map(|peer| (NodeId(*peer), address(1)))).unwrap();
+
+        let config = NodeConfig { peer_address: "127.0.0.1:0".into(), ..load(&dir).unwrap() };
+        let genesis = ledger_files::first_record(&config.directory).unwrap();
+        let host = Host::open(config).unwrap();
+        let slots = SlotKey::read_all(&dir, &platform).unwrap();
+        let mut requests = KeyRequests::new(&dir, &slots, &host, &platform).unwrap();
+        answers.map(|(peer, slot)| {
+            let keys = LedgerKeys { service: service.clone(), session: Vec::new() };
+            let provision = Provision { slot: NodeId(slot), genesis: genesis.clone(), keys, peers: Vec::new() };
+            requests.is_confirmed(NodeId(peer), 0, &provision)
+        })
+    }
+
+    #[test]
+    fn peers_that_are_no_founders_correct_a_false_slot() {
+        assert_eq!(starts_of_misled_node(&[], [(2, 4), (1, 9), (3, 4)]), [false, false, true]);
+    }
+
+    #[test]
+    fn a_liar_is_one_witness_under_all_slots_that_it_reports() {
+        assert_eq!(starts_of_misled_node(&[5, 6], [(1, 9), (5, 9), (6, 9)]), [false; 3]);
     }
 
     /// Answers each request with the TLS alert `certificate_revoked`, as if members had removed the node.

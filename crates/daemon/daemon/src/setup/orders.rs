@@ -139,7 +139,7 @@ impl<'a> Orders<'a> {
         mut self,
         host: &mut Host,
         stop: impl Future<Output = ()>,
-    ) -> Result<Option<(LedgerKeys, provision::Standing)>, Failure> {
+    ) -> Result<Option<(LedgerKeys, provision::AcceptedKey)>, Failure> {
         let mut stop = pin!(stop);
         loop {
             let is_idle = self.publish_status(host)? == Awaited::Network || self.has_upload;

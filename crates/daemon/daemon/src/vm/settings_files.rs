@@ -14,7 +14,7 @@ use crate::failure::{Failure, Hint, unreadable, unwritable};
 use crate::file::{Access, write};
 use crate::node_dir::{
     ADOPTED_COLLATERAL, APPROVALS, LIFT_QUARANTINE, NEXT_SLOT_CERTIFICATE, NEXT_SLOT_KEY_FILE, OPERATOR_KEY, PROPOSAL,
-    RELEASE, REQUEST, SERVICE_CERTIFICATE, SLOT_CERTIFICATE, SLOT_KEY_FILE,
+    RELEASE, REPORTED_PEERS, REQUEST, SERVICE_CERTIFICATE, SLOT_CERTIFICATE, SLOT_KEY_FILE,
 };
 
 /// Files of the node's directory, in base64.
@@ -27,7 +27,7 @@ pub const ENDORSEMENTS: &str = "platform.crt";
 pub(super) const OPERATOR_FILES: [&str; 5] = [REQUEST, RELEASE, APPROVALS, OPERATOR_KEY, LIFT_QUARANTINE];
 
 /// The files that the node changes.
-pub(super) const NODE_FILES: [&str; 7] = [
+pub(super) const NODE_FILES: [&str; 8] = [
     PROPOSAL,
     OWN_KEY[0],
     OWN_KEY[1],
@@ -35,6 +35,7 @@ pub(super) const NODE_FILES: [&str; 7] = [
     NEXT_SLOT_CERTIFICATE,
     SERVICE_CERTIFICATE,
     ADOPTED_COLLATERAL,
+    REPORTED_PEERS,
 ];
 
 /// The files that every node has after its first start.

@@ -11,6 +11,7 @@ use synod_e2e::{RunningNode, copy_files, wait_until};
 use synod_types::{Digest, NodeId};
 
 use crate::provisioning::{Machine, World, founded_by};
+use crate::snapshots::sealed;
 
 /// Which connections a relay passes on.
 #[derive(Clone, Copy)]
@@ -62,6 +63,16 @@ fn pass_on(near: &TcpStream, target: &str, passes: Passes) -> io::Result<()> {
 
 fn init(world: &World, name: &str) -> Machine {
     world.init_of(name, name, &[])
+}
+
+/// Like [`init`], for a node that takes a snapshot after each MiB.
+fn init_with_snapshots(world: &World, name: &str) -> Machine {
+    let machine = init(world, name);
+    let dir = NodeDir::new(&machine.dir);
+    let mut config = dir.config().unwrap();
+    config.snapshot_interval_mib = 1;
+    dir.write_config(&config).unwrap();
+    machine
 }
 
 fn wait_for(node: &RunningNode, line: &str) {
@@ -120,6 +131,30 @@ fn a_node_keeps_its_key_until_the_ledger_lists_the_next() {
     let _renewed = RunningNode::start(&east.dir);
     wait_until("the next key is installed", || (!east.dir.join("slot.key.next").exists()).then_some(()));
     assert!(current_key() != listed_key);
+}
+
+#[test]
+fn a_misled_node_keeps_the_snapshots_of_its_old_key() {
+    let (world, machines, network, mut nodes) = founded_by(["north", "south", "east"], init_with_snapshots);
+    let message = "x".repeat(64_000);
+    for _ in 0..20 {
+        world.synod(&["log", "put", "--key", "1", "--message", &message]).succeeded();
+    }
+    wait_for(&nodes[2], "wrote a snapshot");
+    nodes.iter_mut().for_each(RunningNode::stop);
+    let [north, south, east] = &machines;
+    let snapshots = sealed(&east.dir, "snapshot");
+    let renewal = world.synod(&["node", "renew", "--dir", "machine-east/node"]).succeeded().stdout;
+    fs::write(world.path("renewal.toml"), renewal).unwrap();
+    relay(east, &network, 1, north, Passes::KeyRequests);
+    relay(east, &network, 2, south, Passes::Nothing);
+
+    let _liars = start(&world, &machines[..2]);
+    world.decide("renewal.toml");
+    world.synod(&["log", "put", "--key", "1", "--message", "after the decision"]).succeeded();
+    let misled = RunningNode::start(&east.dir);
+    wait_for(&misled, "does not list this node's key yet");
+    assert!(snapshots.last().unwrap().exists(), "{}", misled.said());
 }
 
 #[test]

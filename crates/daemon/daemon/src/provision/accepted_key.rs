@@ -9,7 +9,6 @@
 //! ```
 
 use std::collections::BTreeSet;
-use std::future::pending;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread;
@@ -34,28 +33,34 @@ use crate::node_dir::NodeDir;
 use crate::{log, stall, vm};
 
 /// The key and the slot that peers have accepted.
-pub struct Standing {
+pub struct AcceptedKey {
     pub(super) dir: NodeDir,
     pub(super) vm_disk: Option<PathBuf>,
     pub(super) platform: Arc<Platform>,
     /// All keys of the node, the newest one first.
     pub(super) keys: Vec<SlotKey>,
-    /// The place of the accepted one.
-    pub(super) place: usize,
+    /// The index of the accepted one.
+    pub(super) key_index: usize,
     pub(super) slot: NodeId,
     /// The peers to ask again, if a liar alone may have chosen the key or the slot.
-    pub(super) doubt: Option<Witnesses>,
+    pub(super) recheck_with: Option<Witnesses>,
 }
 
-impl Standing {
+/// What the ledger or the peers say about the key and the slot.
+enum Verdict {
+    Right,
+    Wrong,
+}
+
+impl AcceptedKey {
     /// The accepted key, with a certificate for the slot.
     pub fn key(&self) -> &SlotKey {
-        &self.keys[self.place]
+        &self.keys[self.key_index]
     }
 
     /// The snapshots that only the old key opens, if the node may still return to that key.
     pub fn snapshots_of_old_key(&self, host: &Host) -> Result<BTreeSet<LogIndex>, Failure> {
-        let Some(old) = self.keys.get(self.place + 1).filter(|_| self.doubt.is_some()) else {
+        let Some(old) = self.keys.get(self.key_index + 1).filter(|_| self.recheck_with.is_some()) else {
             return Ok(BTreeSet::new());
         };
         let network = self.dir.config().hint("correct node.toml")?.network;
@@ -67,81 +72,99 @@ impl Standing {
     ///
     /// # Errors
     /// If the node's directory is not usable, or no thread starts.
-    pub fn settle(self, enclave: EnclavePort, host: &Host) -> Result<watch::Receiver<bool>, Failure> {
-        let (refute, is_refuted) = watch::channel(false);
-        if self.doubt.is_none() && enclave.listed_slot() == Some(self.slot) {
+    pub fn confirm(self, enclave: EnclavePort, host: &Host) -> Result<watch::Receiver<bool>, Failure> {
+        let (order_restart, must_start_again) = watch::channel(false);
+        if self.recheck_with.is_none() && enclave.listed_slot() == Some(self.slot) {
             stall::watched(|| self.install())?;
-            return Ok(is_refuted);
+            return Ok(must_start_again);
         }
         let network = self.dir.config().hint("correct node.toml")?.network;
         let nodes = SlotKey::lock_all(&self.keys, network, &self.platform, &StoredLedger::of(std::iter::empty))?;
         // A liar may have accepted the key before any honest peer has submitted it.
-        let renewal = PendingRenewal::read(&self.dir, &self.keys, host)?.filter(|_| self.doubt.is_some());
+        let renewal = PendingRenewal::read(&self.dir, &self.keys, host)?.filter(|_| self.recheck_with.is_some());
         let runtime = Builder::new_current_thread().enable_all().build().hint(THREADS)?;
-        let settle = move || {
-            if !runtime.block_on(self.holds(&enclave, &nodes, renewal)) {
+        let confirm = move || {
+            let from_ledger = self.verdict_of_ledger(&enclave, renewal);
+            let verdict = if self.has_newer_key() {
+                runtime.block_on(self.check_old_key(&nodes, from_ledger))
+            } else {
+                runtime.block_on(self.check_unlisted_key(&nodes, from_ledger))
+            };
+            if let Verdict::Wrong = verdict {
                 let hint = "a peer has lied or lags behind; list all nodes under [peers]";
                 tracing::warn!(target: log::PROVISION, hint, "this node runs with the wrong key or slot, and starts again");
-                refute.send_replace(true);
+                order_restart.send_replace(true);
+            } else if let Err(failure) = self.install() {
+                let error = failure.message();
+                tracing::warn!(target: log::PROVISION, error, hint = failure.hint(), "cannot install the node's key; the next start tries again");
             }
         };
         // It ends with the process, which the installation survives at any step.
-        thread::Builder::new().name("standing".into()).spawn(settle).hint(THREADS)?;
-        Ok(is_refuted)
+        thread::Builder::new().name("key check".into()).spawn(confirm).hint(THREADS)?;
+        Ok(must_start_again)
     }
 
-    /// Waits until the key and the slot are known to be right or wrong, and installs a right key.
-    async fn holds(&self, enclave: &EnclavePort, nodes: &[Arc<LockedNode>], renewal: Option<PendingRenewal>) -> bool {
-        // The ledger on this disk lists the old key in any case. If members have replaced it, honest peers send no further blocks.
-        if self.has_newer_key() && self.is_refuted_by_peers(nodes).await {
-            return false;
+    /// Checks the old key of a node that also has a next one.
+    ///
+    /// The peers must agree first. The ledger on this disk lists the old key in any case: if members have replaced it, honest peers send
+    /// no further blocks.
+    async fn check_old_key(&self, nodes: &[Arc<LockedNode>], from_ledger: impl Future<Output = Verdict>) -> Verdict {
+        match self.verdict_of_peers(nodes).await {
+            Verdict::Right => from_ledger.await,
+            Verdict::Wrong => Verdict::Wrong,
         }
-        let refuted = async {
-            if !self.is_refuted_by_peers(nodes).await {
-                pending::<()>().await;
-            }
-        };
+    }
+
+    /// Checks a key that the ledger on this disk may not list yet.
+    ///
+    /// Only the ledger can confirm it. But with a wrong key or slot, the node gets no blocks, so the peers can reject it.
+    async fn check_unlisted_key(
+        &self,
+        nodes: &[Arc<LockedNode>],
+        from_ledger: impl Future<Output = Verdict>,
+    ) -> Verdict {
+        tokio::select! {
+            biased;
+            verdict = from_ledger => verdict,
+            Verdict::Wrong = self.verdict_of_peers(nodes) => Verdict::Wrong,
+        }
+    }
+
+    /// Waits until the committed ledger lists the key, and compares the slot.
+    async fn verdict_of_ledger(&self, enclave: &EnclavePort, renewal: Option<PendingRenewal>) -> Verdict {
         let listed_slot = tokio::select! {
             biased;
             slot = enclave.until_listed() => slot,
-            () = refuted => return false,
             never = PendingRenewal::repeat(renewal, &self.dir) => match never {},
         };
-        if listed_slot != self.slot {
-            return false;
-        }
-        if let Err(failure) = self.install() {
-            let error = failure.message();
-            tracing::warn!(target: log::PROVISION, error, hint = failure.hint(), "cannot install the node's key; the next start tries again");
-        }
-        true
+        if listed_slot == self.slot { Verdict::Right } else { Verdict::Wrong }
     }
 
     const fn has_newer_key(&self) -> bool {
-        self.place > 0
+        self.key_index > 0
     }
 
     /// Asks the peers again and again, until enough of them agree.
-    async fn is_refuted_by_peers(&self, nodes: &[Arc<LockedNode>]) -> bool {
-        let Some(witnesses) = &self.doubt else { return false };
-        let own = (self.place, self.slot);
+    async fn verdict_of_peers(&self, nodes: &[Arc<LockedNode>]) -> Verdict {
+        let Some(witnesses) = &self.recheck_with else { return Verdict::Right };
+        let own = (self.key_index, self.slot);
         let mut delay = RECHECK_DELAY_MIN;
         loop {
             sleep(delay).await;
             delay = (delay * 2).min(RECHECK_DELAY_MAX);
             let acceptances = self.ask_peers(witnesses, nodes).await;
-            if acceptances.refute(witnesses, own) {
-                return true;
+            if acceptances.agree_on_other_than(witnesses, own) {
+                return Verdict::Wrong;
             }
             // No ledger ends the questions of a node with its old key, and it may have only one peer.
             let has_heard_all = self.has_newer_key() && acceptances.is_conclusive(witnesses, own);
             if acceptances.is_witnessed(witnesses, own) || has_heard_all {
-                return false;
+                return Verdict::Right;
             }
         }
     }
 
-    /// Asks each peer once. Those that a peer has reported since the start are left out, because a liar may have invented them.
+    /// Asks each of the `witnesses` once.
     async fn ask_peers(&self, witnesses: &Witnesses, nodes: &[Arc<LockedNode>]) -> Acceptances {
         let (answers, mut answered) = unbounded_channel();
         // Operators may correct the addresses. The host reports errors in the settings.
@@ -155,9 +178,9 @@ impl Standing {
         }
         drop(answers);
         let mut acceptances = Acceptances::default();
-        while let Some((peer, place, answer)) = answered.recv().await {
+        while let Some((peer, key_index, answer)) = answered.recv().await {
             if let Ok(Some(Answer::Provision(provision))) = answer {
-                acceptances.note(peer, (place, provision.slot));
+                acceptances.note(peer, (key_index, provision.slot));
             }
         }
         acceptances

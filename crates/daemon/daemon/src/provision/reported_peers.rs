@@ -1,0 +1,70 @@
+//! The addresses that a starting node learns from the peer that hands it the keys.
+//!
+//! The node needs them to catch up, so it adds them to `[peers]`. But no ledger confirms an address, and a liar can report its own
+//! under many slots. So the node also lists them in a file of its own, with a slot and an address on each line, and does not count them as
+//! witnesses. An entry becomes the operator's if the operator changes its address, or deletes its line.
+
+use std::collections::BTreeMap;
+
+use synod_types::NodeId;
+use synod_types::limits::NODES_MAX;
+
+use crate::failure::Failure;
+use crate::file::{Access, write};
+use crate::node_dir::{NodeDir, REPORTED_PEERS};
+use crate::stall;
+
+/// Adds those of the `reported` peers to `node.toml` that it lacks. They cannot make the file invalid, or too large.
+pub fn add(dir: &NodeDir, reported: impl Iterator<Item = (NodeId, String)>) -> Result<(), Failure> {
+    let known = dir.written_config()?.peers;
+    let is_usable = |(slot, address): &(NodeId, String)| {
+        slot.0 > 0 && !known.contains_key(slot) && address.bytes().all(|byte| byte.is_ascii_graphic())
+    };
+    let added: BTreeMap<_, _> = reported.filter(is_usable).take((2 * NODES_MAX).saturating_sub(known.len())).collect();
+    if added.is_empty() {
+        return Ok(());
+    }
+    let configured = without_reported(dir, &known);
+    let earlier = known.iter().filter(|(slot, _)| !configured.contains_key(slot));
+    let text: String = earlier.chain(&added).map(|(slot, address)| line(*slot, address) + "\n").collect();
+    // First, so that no crash leaves a reported peer as the operator's.
+    write(&dir.join(REPORTED_PEERS), text.as_bytes(), Access::Public)?;
+    dir.add_peers(added)
+}
+
+/// Those of the `peers` in `node.toml` that the operator has configured.
+pub fn without_reported(dir: &NodeDir, peers: &BTreeMap<NodeId, String>) -> BTreeMap<NodeId, String> {
+    // Most nodes have no such file.
+    let text = stall::watched(|| synod_files::text(&dir.join(REPORTED_PEERS), synod_files::SMALL_FILE_BYTES_MAX));
+    let text = text.unwrap_or_default();
+    let mut configured = peers.clone();
+    configured.retain(|slot, address| {
+        let entry = line(*slot, address);
+        text.lines().all(|reported| reported != entry)
+    });
+    configured
+}
+
+fn line(slot: NodeId, address: &str) -> String {
+    format!("{slot} {address}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::made_for_test;
+
+    #[test]
+    fn a_reported_peer_counts_once_the_operator_changes_it() {
+        let net = made_for_test(2);
+        let dir = NodeDir::new(net.path().join("node-1"));
+        for slot in [2, 3, 4] {
+            add(&dir, [(NodeId(slot), "liar.invalid:7001".into())].into_iter()).unwrap();
+        }
+        let mut peers = dir.config().unwrap().peers;
+        assert!(peers.keys().eq(&[2, 3, 4].map(NodeId)));
+        assert!(without_reported(&dir, &peers).keys().eq(&[NodeId(2)]));
+        peers.insert(NodeId(4), "node-4.invalid:7001".into());
+        assert!(without_reported(&dir, &peers).keys().eq(&[2, 4].map(NodeId)));
+    }
+}
