@@ -109,6 +109,10 @@ impl Repairer {
         let ledger = ledger_of(self.files.reader.clone(), StoredSnapshots::new(Arc::clone(&self.files.snapshots)));
         let own = nodes.first().expect("a node has at least one key");
         let excerpt = own.excerpt_for(&ledger, file, part.block_before, part.lost.clone(), anchor.clone());
+        let excerpt = excerpt.map_err(|error| {
+            let what = format!("the earlier files, which show the keys of that time, are unreadable: {error}");
+            Failure::new(what, "make the archive readable; or copy the file from a backup while this node is stopped")
+        })?;
 
         let runtime =
             Builder::new_current_thread().enable_all().build().hint("let the process open files and sockets")?;

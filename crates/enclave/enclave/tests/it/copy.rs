@@ -15,13 +15,13 @@ use synod_governance::{Action, RemoveNode, RotateServiceIdentity, SetCosigning};
 use synod_ledger::{BlockHeader, BlockKind, Moment, PublicChange, SealedBlock, Sealer, check_genesis, open_admin};
 use synod_types::boundary::{Append, EntryKind, Listener, LogRecord, SealedFiles};
 use synod_types::chunk::{FILE_HEADER_SIZE, RECORD_OVERHEAD};
-use synod_types::{Decode, Encode, NodeId, Seqno, Untrusted, View};
+use synod_types::{Decode, Encode, LogIndex, NodeId, Seqno, Untrusted, View};
 use tokio::io::duplex;
 use tokio::time::timeout;
 
 use crate::membership::SOON;
 use crate::removal::decide;
-use crate::world::{MemoryHost, Network, platform};
+use crate::world::{MemoryHost, Network, platform, stored};
 
 /// Files in memory.
 #[derive(Debug, Default)]
@@ -192,14 +192,73 @@ async fn each_record_around_a_rotation_can_be_repaired() {
     // With only the genesis block, as before a gap, the node learns the keys from the excerpt.
     for ledger in [outlined(&served), network.setup(2).ledger] {
         for window in blocks.windows(3) {
-            let lost = window[0].index.next()..window[2].index;
-            let mut excerpt = node.excerpt_for(&ledger, lost.start, window[0].index, lost.clone(), window[2].clone());
-            let (from, to) = excerpt.missing();
-            let mut sent = log.iter().filter(|record| (from..=to).contains(&record.index));
-            let repaired = sent.find_map(|record| excerpt.push(record.clone()).unwrap()).unwrap();
-            assert!(repaired.iter().eq(log.iter().filter(|record| lost.contains(&record.index))));
+            repair(&node, &ledger, &log, window).unwrap();
         }
     }
+}
+
+/// Repairs the records between the first and the last of three `blocks` from the `log` of a peer. Returns the first record that it needs.
+fn repair(node: &LockedNode, ledger: &StoredLedger, log: &[LogRecord], blocks: &[&LogRecord]) -> io::Result<LogIndex> {
+    let lost = blocks[0].index.next()..blocks[2].index;
+    let mut excerpt = node.excerpt_for(ledger, lost.start, blocks[0].index, lost.clone(), blocks[2].clone())?;
+    let (from, to) = excerpt.missing();
+    let mut sent = log.iter().filter(|record| (from..=to).contains(&record.index));
+    let repaired = sent.find_map(|record| excerpt.push(record.clone()).unwrap()).unwrap();
+    assert!(repaired.iter().eq(log.iter().filter(|record| lost.contains(&record.index))));
+    Ok(from)
+}
+
+/// Node 1 takes a snapshot after the decision for these `actions`, and its archive goes offline. Returns, for damage before and after that
+/// snapshot, whether a repair needs only the records from the last intact block on.
+async fn repairs_without_archive(actions: Vec<Action>) -> [io::Result<bool>; 2] {
+    let network = Network::new(2);
+    let files = Arc::<Files>::default();
+    let mut setup = network.setup(1);
+    setup.ledger.snapshots = StoredSnapshots::new(files.clone());
+    setup.snapshots = Some(SnapshotSettings { interval: 10_000, kept: 2, history: Arc::<Files>::default() });
+    let host = network.try_start(1, setup).unwrap();
+    let _other = network.start(2);
+    if !actions.is_empty() {
+        decide(&network, &host, actions).await;
+    }
+    let mut client = network.connect(&host).await;
+    let snapshot_min = host.log().len() as u64 + 5;
+    let (snapshot, content) = loop {
+        client.put(1, &"x".repeat(1_000)).await;
+        if let Some((index, content)) = files.0.lock().unwrap().range(snapshot_min..).next() {
+            break (*index, content.clone());
+        }
+    };
+    while (host.log().len() as u64) < snapshot + 5 {
+        client.put(1, "after the snapshot").await;
+    }
+
+    let log = host.log();
+    let ledger = StoredLedger {
+        outline: Some(Arc::new(|_, _| Err(io::ErrorKind::NotFound.into()))),
+        snapshots: StoredSnapshots::new(Arc::new(Files(Mutex::new([(snapshot, content)].into())))),
+        ..stored(log.clone())
+    };
+    let node = locked(&network, 1);
+    let blocks: Vec<_> = log.iter().filter(|record| record.kind == EntryKind::Block).collect();
+    let before = blocks.partition_point(|block| block.index.0 < snapshot);
+    [&blocks[before - 3..before], &blocks[blocks.len() - 3..]]
+        .map(|window| Ok(repair(&node, &ledger, &log, window)? == window[0].index))
+}
+
+#[tokio::test]
+async fn a_repair_needs_no_archive_while_no_key_is_replaced() {
+    let [before, after] = timeout(SOON, repairs_without_archive(Vec::new())).await.unwrap();
+    assert!(before.unwrap());
+    assert!(after.unwrap());
+}
+
+#[tokio::test]
+async fn a_repair_reports_the_archive_that_shows_earlier_keys() {
+    let rotation = Action::RotateServiceIdentity(RotateServiceIdentity {});
+    let [before, after] = timeout(SOON, repairs_without_archive(vec![rotation])).await.unwrap();
+    assert_eq!(before.unwrap_err().kind(), io::ErrorKind::NotFound);
+    assert!(after.unwrap());
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! Fetches records again that this node's disk has damaged. The request is that for [older records](super::older_records).
 
+use std::io;
 use std::ops::Range;
 
 use bytes::BytesMut;
@@ -22,6 +23,9 @@ impl LockedNode {
     ///
     /// The excerpt begins at the last block for which this node's own `ledger` shows the keys in force. That is earlier than
     /// `block_before` if other records are unreadable too.
+    ///
+    /// # Errors
+    /// If only the files before `file` show these keys, and are unreadable. The excerpt could then be as long as the whole ledger.
     pub fn excerpt_for(
         &self,
         ledger: &StoredLedger,
@@ -29,13 +33,14 @@ impl LockedNode {
         block_before: LogIndex,
         lost: Range<LogIndex>,
         anchor: LogRecord,
-    ) -> Excerpt {
-        let mut keys = self
-            .keys_from_snapshots(ledger, block_before, lost.start)
-            .unwrap_or_else(|| self.keys_from_outline(ledger, file));
+    ) -> io::Result<Excerpt> {
+        let mut keys = match self.keys_from_snapshots(ledger, block_before, lost.start) {
+            Some(keys) => keys,
+            None => self.keys_from_outline(ledger, file)?,
+        };
         learn(&mut keys, ledger, lost.start);
         let start = keys.last_block().max(LogIndex(1));
-        Excerpt::new(keys, start, lost, anchor)
+        Ok(Excerpt::new(keys, start, lost, anchor))
     }
 
     /// The keys after a block before `first_lost`, if a snapshot shows them.
@@ -61,17 +66,19 @@ impl LockedNode {
     }
 
     /// The keys after a block before `file`. The outline leaves out the application blocks, which are most of a ledger.
-    fn keys_from_outline(&self, ledger: &StoredLedger, file: LogIndex) -> KnownKeys {
+    fn keys_from_outline(&self, ledger: &StoredLedger, file: LogIndex) -> io::Result<KnownKeys> {
         let mut keys = KnownKeys::new(self.network);
         learn(&mut keys, ledger, file.min(LogIndex(2)));
-        let Some(read_outline) = &ledger.outline else { return keys };
-        let Ok(Some(outline)) = read_outline(LogIndex(file.0.saturating_sub(1)), 0) else { return keys };
-        for record in outline.map_while(Result::ok).flatten() {
-            if record.check(|record| keys.learn(&record)).is_err() {
-                break;
+        let Some(read_outline) = &ledger.outline else { return Ok(keys) };
+        let Some(outline) = read_outline(LogIndex(file.0.saturating_sub(1)), 0)? else { return Ok(keys) };
+        for part in outline {
+            for record in part? {
+                if record.check(|record| keys.learn(&record)).is_err() {
+                    return Ok(keys);
+                }
             }
         }
-        keys
+        Ok(keys)
     }
 
     /// Asks another node for `excerpt`, and returns its wanted records. The other node is not trusted.
