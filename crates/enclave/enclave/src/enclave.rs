@@ -228,17 +228,19 @@ impl Enclave {
         let Setup { cores, payloads_protocol, .. } = setup;
         let operator = setup.operator.clone();
         let connections = Connections::new(Arc::clone(&host), Arc::clone(&setup.lend_thread));
-        let mut copied = None;
-        let resumed = match (resume(setup.clone(), &manager, &clock, &mut copied), copied) {
-            (Err(error), Some(index)) if !matches!(error, EnclaveError::Worker(_)) => {
-                tracing::warn!(%error, "the state from another node is not usable; applying the whole ledger");
-                stored_snapshots.remove(index);
-                resume(setup, &manager, &clock, &mut None)
-            }
-            (resumed, _) => resumed,
-        };
-        let Resumed { own, mut node, worker, supervisor, credentials, publisher } = resumed?;
+        let mut has_disputed_snapshot = false;
+        let resumed = snapshots::avoid_disputed(&setup.snapshots_set_aside, |set_aside| {
+            let setup = Setup { snapshots_set_aside: set_aside.clone(), ..setup.clone() };
+            let resumed = resume_without_false_copy(setup, &manager, &clock)?;
+            let disputed = resumed.disputed_snapshot;
+            has_disputed_snapshot |= disputed.is_some();
+            Ok::<_, EnclaveError>((resumed, disputed))
+        });
+        // It has the keys of all epochs, which the node forgets.
+        drop(setup);
+        let Resumed { own, mut node, worker, supervisor, credentials, publisher, .. } = resumed?;
         let service = Arc::clone(&publisher.service);
+        service.telemetry.metrics.state_differs.set(has_disputed_snapshot.into());
         service.note_replayed();
 
         pools::start(&mut node, cores).map_err(EnclaveError::Thread)?;
@@ -409,6 +411,21 @@ struct Resumed {
     supervisor: Supervisor,
     credentials: Credentials,
     publisher: Publisher,
+    /// The snapshot from which the node has continued, if it differs from the digest in the ledger.
+    disputed_snapshot: Option<LogIndex>,
+}
+
+/// Replays the ledger. If that fails with a snapshot from another node, removes the snapshot and tries again.
+fn resume_without_false_copy(setup: Setup, manager: &ManagerPort, clock: &Clock) -> Result<Resumed, EnclaveError> {
+    let mut copied = None;
+    match (resume(setup.clone(), manager, clock, &mut copied), copied) {
+        (Err(error), Some(index)) if !matches!(error, EnclaveError::Worker(_)) => {
+            tracing::warn!(%error, "the state from another node is not usable; applying the whole ledger");
+            setup.ledger.snapshots.remove(index);
+            resume(setup, manager, clock, &mut None)
+        }
+        (resumed, _) => resumed,
+    }
 }
 
 /// Replays the ledger. Sets `copied` to the entry of the snapshot with which it begins, if another node has sent that.
@@ -488,7 +505,7 @@ fn resume(
     restored.map_err(EnclaveError::LedgerUnreadable)?;
     *copied = start.copied();
     start.take_snapshots(setup.snapshots.as_ref().map(|settings| settings.interval));
-    replay(&mut start, &mut worker, &mut publisher)?;
+    let mut disputed_snapshot = replay(&mut start, &mut worker, &mut publisher)?;
     let mut logged = Instant::now();
     for record in records(start.next_index()) {
         if logged.elapsed() >= PROGRESS_EVERY {
@@ -496,7 +513,7 @@ fn resume(
             logged = Instant::now();
         }
         start.push(record.map_err(EnclaveError::LedgerUnreadable)?)?;
-        replay(&mut start, &mut worker, &mut publisher)?;
+        disputed_snapshot = replay(&mut start, &mut worker, &mut publisher)?.or(disputed_snapshot);
     }
     let Publisher { service, nodes, keys, .. } = &publisher;
     check_listed(own, nodes)?;
@@ -517,18 +534,23 @@ fn resume(
         snapshots: setup.snapshots,
         set_aside: Lock::new(setup.snapshots_set_aside),
     };
-    Ok(Resumed { own, node, worker, supervisor, credentials, publisher })
+    Ok(Resumed { own, node, worker, supervisor, credentials, publisher, disputed_snapshot })
 }
 
-/// Applies the node's actions for the records read so far.
-fn replay(start: &mut Start, worker: &mut Loader, publisher: &mut Publisher) -> Result<(), EnclaveError> {
+/// Applies the node's actions for the records read so far. Returns the node's snapshot, if these records have another digest for it.
+fn replay(start: &mut Start, worker: &mut Loader, publisher: &mut Publisher) -> Result<Option<LogIndex>, EnclaveError> {
+    let mut disputed_snapshot = None;
     while let Some(action) = start.poll_action() {
+        if let Action::StateCompared { index, is_equal: false, .. } = action {
+            disputed_snapshot = Some(index);
+        }
         match action {
             Action::Worker(message) => worker.replay(message),
             other => publisher.publish(other),
         }
     }
-    worker.check().map_err(EnclaveError::Worker)
+    worker.check().map_err(EnclaveError::Worker)?;
+    Ok(disputed_snapshot)
 }
 
 /// How often the log reports progress while the node reads its ledger.

@@ -137,3 +137,63 @@ pub fn restore(
     }
     Ok(())
 }
+
+/// Calls `resume` with more and more snapshots set aside, until it continues from one that the ledger does not dispute, or from none.
+/// `resume` also returns its snapshot, if the ledger has another digest for it.
+///
+/// A worker may have falsified such a snapshot. But the leader may have lied too, which must not keep the node from starting. So the
+/// node uses the snapshot after all if it cannot do without, for example because its archive is offline.
+///
+/// # Errors
+/// If `resume` fails with only the snapshots in `set_aside` left out.
+pub fn avoid_disputed<T, E: Error>(
+    set_aside: &BTreeSet<LogIndex>,
+    mut resume: impl FnMut(&BTreeSet<LogIndex>) -> Result<(T, Option<LogIndex>), E>,
+) -> Result<T, E> {
+    let mut avoided = set_aside.clone();
+    // Each round sets another snapshot on the disk aside.
+    let error = loop {
+        match resume(&avoided) {
+            Ok((_, Some(snapshot))) if avoided.insert(snapshot) => {
+                tracing::warn!(%snapshot, "starting again without a snapshot that differs from the leader's");
+            }
+            Ok((resumed, _)) => return Ok(resumed),
+            Err(error) => break error,
+        }
+    };
+    if avoided == *set_aside {
+        return Err(error);
+    }
+    let hint = "make the whole ledger readable, and restart the node";
+    tracing::error!(%error, hint, "cannot start without a snapshot that differs from the leader's; using it");
+    resume(set_aside).map(|(resumed, _)| resumed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The snapshot from which a node starts, if it has those of the entries 10 and 20, and the ledger disputes some. `None` for the whole ledger.
+    fn start(disputed: &[u64], has_whole_ledger: bool) -> Option<u64> {
+        let resume = |set_aside: &BTreeSet<LogIndex>| {
+            let snapshot = [20, 10].into_iter().find(|index| !set_aside.contains(&LogIndex(*index)));
+            if snapshot.is_none() && !has_whole_ledger {
+                return Err(io::Error::from(io::ErrorKind::NotFound));
+            }
+            Ok((snapshot, snapshot.filter(|index| disputed.contains(index)).map(LogIndex)))
+        };
+        avoid_disputed(&BTreeSet::new(), resume).unwrap()
+    }
+
+    #[test]
+    fn a_start_avoids_disputed_snapshots() {
+        assert_eq!(start(&[10], true), Some(20));
+        assert_eq!(start(&[20], false), Some(10));
+        assert_eq!(start(&[10, 20], true), None);
+    }
+
+    #[test]
+    fn false_digests_do_not_keep_a_node_from_starting() {
+        assert_eq!(start(&[10, 20], false), Some(20));
+    }
+}

@@ -35,8 +35,8 @@ fn a_single_node_loses_no_write() {
     kill_under_load(&with_frequent_snapshots(with_probe(&["--nodes=1"])), 6);
 }
 
-#[test]
-fn a_false_digest_deletes_no_snapshot() {
+/// A single node whose ledger has a false digest for its snapshot.
+fn with_disputed_snapshot() -> Sandbox {
     let stopped = Sandbox::with_arguments(&["--nodes=1"]).stop();
     stopped.nodes[0].configure([("snapshot_interval_mib", 1.into())]);
     let sandbox = stopped.resume_lying();
@@ -50,6 +50,25 @@ fn a_false_digest_deletes_no_snapshot() {
         sandbox.put(2, "after the snapshot");
         (metric(&mut client, "synod_state_confirmed_entry") > 0).then_some(())
     });
+    sandbox.put(2, "after the snapshot");
+    sandbox
+}
+
+#[test]
+fn a_restarted_node_avoids_a_disputed_snapshot() {
+    let sandbox = with_disputed_snapshot().stop().resume();
+    let log = sandbox.nodes[0].log();
+    let (_, afterwards) = log.split_once("starting again without a snapshot that differs").expect(&log);
+    assert!(afterwards.contains("applying the whole ledger"), "{log}");
+    let mut client = sandbox.client(0);
+    assert_eq!(metric(&mut client, "synod_state_differs"), 1);
+    assert_eq!(client.get("/app/log/2").unwrap().text(), "after the snapshot");
+}
+
+#[test]
+fn a_false_digest_deletes_no_snapshot() {
+    let sandbox = with_disputed_snapshot();
+    let mut client = sandbox.client(0);
     let node = &sandbox.nodes[0];
     let snapshots = sealed(&node.dir, "snapshot");
 
