@@ -7,6 +7,8 @@ mod keys;
 mod protection;
 mod renewal;
 
+use std::convert::Infallible;
+use std::future::pending;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -20,14 +22,14 @@ use synod_transport::{
 use synod_types::boundary::ConnectionId;
 use synod_types::{NodeId, limits};
 use tokio::sync::Semaphore;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use crate::channels::{Claim, Peers, is_replaced};
 use crate::network::clones::{End, ShortChannels};
 use crate::network::dial::{dial_all, probe_isolated_peers};
-use crate::network::protection::ProtectedConnections;
+use crate::network::protection::{PROTECTION_RETRY_DELAY, ProtectedConnections};
 use crate::nodes::{NodeKeys, Peer, PeerStatus};
 use crate::provider::KeyProvider;
 use crate::renewal::RENEWAL_TIME_MAX;
@@ -202,7 +204,7 @@ impl PeerNetwork {
     /// # Errors
     /// If one of the two refuses the other, or the connection fails.
     pub async fn serve(&self, accepted: AcceptedPeer) -> io::Result<()> {
-        let AcceptedPeer { peer, exporter, tls, protection: _protection } = accepted;
+        let AcceptedPeer { peer, exporter, tls, protection } = accepted;
         // A removed node learns of its removal when it connects again: see [`NodeKeys`].
         let status = self.nodes.begin(peer, self.clock.now());
         if has_chosen(tls.get_ref().1, &KEYS_PROTOCOLS) {
@@ -215,7 +217,24 @@ impl PeerNetwork {
             return Err(io::Error::other("this node dials the peer, not the reverse"));
         }
         let protocol = common_protocol(tls.get_ref().1);
-        self.carry(peer, status, protocol, self.attest(peer, exporter, tls).await?.into()).await
+        let id = tls.get_ref().0.id();
+        let channel =
+            async { self.carry(peer, status, protocol, self.attest(peer, exporter, tls).await?.into()).await };
+        tokio::select! {
+            result = channel => result,
+            never = self.protect_later(id, peer), if protection.is_none() => match never {},
+        }
+    }
+
+    /// Protects a channel from eviction as soon as its quota allows, for example once the node list contains `peer`.
+    async fn protect_later(&self, id: ConnectionId, peer: Peer) -> Infallible {
+        loop {
+            sleep(PROTECTION_RETRY_DELAY).await;
+            if let Some(_permit) = self.protected.take(peer, &self.nodes) {
+                self.connections.report_authenticated(id);
+                return pending().await;
+            }
+        }
     }
 
     /// Authenticates the peer with these certificates, against the node list in force.

@@ -4,6 +4,7 @@
 //! only a few connections of each key. Further ones are served too, but they make room when the listener is full.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use synod_transport::{Permit, Quota};
 
@@ -36,3 +37,6 @@ const PROTECTED_PER_KEY_MAX: usize = 4;
 
 /// Connections of all unlisted keys together that the host never evicts. A liar has the service key, and can certify any number of keys.
 const PROTECTED_UNLISTED_MAX: usize = 16;
+
+/// How often an unprotected channel asks for a permit again. If the host evicts it meanwhile, the peer dials again.
+pub const PROTECTION_RETRY_DELAY: Duration = Duration::from_secs(1);
