@@ -13,7 +13,7 @@ use synod_types::{AdapterId, Decode, DecodeError, Decoder, Encode, Encoder, Seqn
 use crate::block::CALL_BYTES_MAX;
 use crate::catalog::{ADDED, Added, Catalog, NAME_BYTES_MAX, added, restore_entry};
 use crate::failure::{AdapterFailed, guard};
-use crate::slot::{Slot, assert_own};
+use crate::slot::{Slot, assert_own, is_own_map};
 use crate::{AdapterKit, BlockEnv, BondOrders, Outcome, Reply, SetupError};
 
 /// New settings for an adapter, executed as a block with one transaction.
@@ -220,10 +220,14 @@ fn deliver_named(
     (tx.into_write_set(), reply)
 }
 
-/// Whether an added adapter has ever accepted settings. Either record suffices, because a second genesis could overwrite its data.
+/// Whether an added adapter has ever accepted settings. Any trace suffices, because a liar can delete the worker's records, and a second
+/// genesis could overwrite the adapter's data.
 fn is_set_up(tip: &State, id: AdapterId, name: &str) -> bool {
     let has_entry = added(tip, id).is_some_and(|entry| entry.is_set_up && entry.name == name);
-    has_entry || matches!(AdapterSettings::of(tip, name), Ok(Some(settings)) if settings.decided_at != Seqno::default())
+    let has_settings =
+        matches!(AdapterSettings::of(tip, name), Ok(Some(settings)) if settings.decided_at != Seqno::default());
+    let has_data = tip.maps().any(|map| is_own_map(name, map.as_str()));
+    has_entry || has_settings || has_data
 }
 
 /// Like [`deliver`], for an adapter that is set up.

@@ -157,6 +157,19 @@ fn a_vote_restores_an_adapter_that_a_liar_has_disabled() {
 }
 
 #[test]
+fn no_genesis_runs_over_the_data_of_an_adapter() {
+    let mut worker = worker();
+    configure(&mut worker, settings("yes").of_new_adapter("shop"));
+    forge_entry(&mut worker, SHOP, None);
+    let mut writes = WriteSet::default();
+    writes.remove(&MapName::from_static("worker.settings"), b"shop");
+    worker.handle(ToWorker::Apply(Apply::one(worker.tip().next(), &writes)));
+    assert!(AdapterSettings::of(worker.layers().tip(), "shop").unwrap().is_none());
+
+    assert_eq!(configure(&mut worker, settings("again").with_name("shop")).reply.body, "it is open already");
+}
+
+#[test]
 fn a_restored_adapter_without_settings_gets_its_genesis() {
     let mut worker = worker();
     configure(&mut worker, settings("no").of_new_adapter("shop"));
