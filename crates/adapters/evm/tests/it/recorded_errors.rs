@@ -5,7 +5,8 @@
 
 use alloy_primitives::{Address, Bytes};
 use serde_json::{Value, json};
-use synod_worker::{Reply, Worker};
+use synod_kv::{MapName, WriteSet};
+use synod_worker::{Apply, Method, Plan, Reply, Then, ToWorker, Worker};
 
 use crate::common::paths::call_head;
 use crate::common::wallet::{self, CHAIN_ID, Wallet};
@@ -83,6 +84,43 @@ fn only_revision_3_records_the_words_of_the_decoder() {
         network.execute(vec![call.finish().into()]);
         assert_eq!(recorded(&network), expected);
     }
+}
+
+#[test]
+fn revision_4_records_a_code_for_a_failed_execution() {
+    for revision in [3, 4] {
+        let mut network = network(revision);
+        let recipient = Address::repeat_byte(7);
+        let mut damage = WriteSet::default();
+        damage.put(&MapName::from_static("evm.main.accounts_"), recipient.as_slice(), [0xff]);
+        network.worker.handle(ToWorker::Apply(Apply::one(network.worker.tip().next(), &damage)));
+        network.worker.handle(ToWorker::Commit { upto: network.worker.tip() });
+
+        let raw = Wallet::new(1).send(0, recipient, 0, Bytes::new());
+        let (code, message) = network.error("eth_sendRawTransaction", json!([raw]));
+        assert_eq!(code, -32603);
+        if revision == 3 {
+            assert_eq!(recorded(&network), member(code, &message));
+            assert_eq!(message, "internal error: database error: a stored account does not decode");
+        } else {
+            assert_eq!(recorded(&network), "ExecutionFailed");
+            assert_eq!(message, "internal error: try the transaction with eth_estimateGas to see the cause");
+        }
+    }
+}
+
+/// Only a later version of revm can refuse a transaction for a cause that has no message of ours.
+#[test]
+fn a_client_gets_a_message_for_an_unforeseen_refusal() {
+    let network = network(4);
+    let raw = Wallet::new(1).send(0, Address::ZERO, 0, Bytes::new());
+    let request = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_sendRawTransaction", "params": [raw]});
+    let plan = network.plan(Method::Post, "main", request.to_string().as_bytes());
+    let Plan::Execute { then: Then::Finish(token), .. } = plan else { panic!("the transaction is not executed") };
+    let response = network.finish(&token, vec![Reply::text(200, "TransactionInvalid")]);
+    let response: Value = serde_json::from_slice(&response.body).unwrap();
+    let message = "invalid transaction; try it with eth_estimateGas to see the cause";
+    assert_eq!(response["error"], json!({"code": -32003, "message": message}));
 }
 
 #[test]
