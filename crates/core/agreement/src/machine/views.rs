@@ -1,6 +1,6 @@
 //! Step 7: when a voter leaves a view, and when the next one begins. Only progress depends on these timers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use synod_ledger::Cosigners;
@@ -129,13 +129,23 @@ impl Agreement {
         self.timeout_of(node).is_some_and(|timeout| timeout.view >= view)
     }
 
+    /// Keeps the new timeouts. A message can cost only one verification in vain, and one for each voter that has signed a new timeout.
+    ///
+    /// A correct peer sends a wrong signature only if it has another base, in which that voter has another key. The two then exchange
+    /// their bases, and repeat their timeouts.
     pub(super) fn on_timeouts(&mut self, replica: &impl Replica, timeouts: &[Timeout]) {
         let Some(voters) = self.base().voters().cloned() else { return };
+        let mut verified = BTreeSet::new();
         for timeout @ Timeout { node, view, signature } in timeouts {
             let is_news = *view >= self.view() && !self.has_left(*node, *view);
-            if is_news && voters.has_signed(*node, &Timeout::text(voters.network(), *view), signature) {
-                self.keep_timeout(*timeout);
+            if !is_news || voters.key(*node).is_none() {
+                continue;
             }
+            let is_repeated = !verified.insert(*node);
+            if is_repeated || !voters.has_signed(*node, &Timeout::text(voters.network(), *view), signature) {
+                break;
+            }
+            self.keep_timeout(*timeout);
         }
         self.count_timeouts(replica);
     }

@@ -1,6 +1,7 @@
 //! When views end.
 
-use synod_agreement::{Complaint, Election, Message};
+use synod_agreement::{Complaint, Election, Message, Timeout};
+use synod_types::ids::NUMBER_MAX;
 use synod_types::{NodeId, View};
 
 use crate::voter::*;
@@ -84,11 +85,34 @@ fn a_late_leader_gets_more_time_whatever_the_others_do() {
 
 #[test]
 fn no_quorum_begins_a_view_that_is_out_of_range() {
-    for view in [synod_types::ids::NUMBER_MAX, u64::MAX - 1, u64::MAX] {
+    for view in [NUMBER_MAX, u64::MAX - 1, u64::MAX] {
         let mut voter = idle();
         let before = voter.agreement.view();
         voter.receive(2, timeouts(view, &[2, 3, 4]));
         voter.wait(60);
         assert_eq!(voter.agreement.view(), before);
+    }
+}
+
+#[test]
+fn no_election_begins_a_view_that_is_out_of_range() {
+    let mut voter = idle();
+    voter.elect(claim(NUMBER_MAX + 1, 5, 5));
+    assert_eq!((voter.agreement.view(), voter.agreement.leader()), (View(1), Some(NodeId(owner(1)))));
+}
+
+#[test]
+fn timeouts_end_at_a_wrong_signature_or_a_repeated_voter() {
+    let timeout = |node, view, signer| {
+        let signature = Timeout::text(NETWORK, View(view)).sign(&key(signer));
+        Timeout { node: NodeId(node), view: View(view), signature }
+    };
+    let of_another_term = timeout(5, 8, 5);
+    let forged = timeout(2, 8, 5);
+    let earlier = timeout(3, 7, 3);
+    for (first, view) in [(of_another_term, 9), (forged, 1), (earlier, 1)] {
+        let mut voter = idle();
+        voter.receive(5, Message::Timeouts(vec![first, timeout(3, 8, 3), timeout(4, 8, 4)]));
+        assert_eq!(voter.agreement.view(), View(view), "{first:?}");
     }
 }
