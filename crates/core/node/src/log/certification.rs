@@ -40,13 +40,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use synod_crypto::VerifyingKey;
+use synod_governance::protocol::Feature;
 use synod_governance::{Mode, Tables};
 use synod_kv::{EntryRefused, State};
 use synod_ledger::{BlockHeader, BlockKind, Certificate, Cosigned, Cosigners, Handover, TREES_MAX, Tip};
-use synod_types::codec::field::FieldCodec;
+use synod_types::boundary::LogRecord;
+use synod_types::codec::DecodeReason;
+use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_types::{
-    ConfigurationChange, ConfigurationStep, DecodeError, Decoder, Digest, Encoder, LogIndex, NodeId, Seqno,
-    encode_fields,
+    ConfigurationChange, ConfigurationStep, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId,
+    Seqno, encode_fields,
 };
 
 use crate::precautions::CertificateNeed;
@@ -72,6 +75,8 @@ pub struct Records {
     handovers: Arc<Vec<Handover>>,
     /// Whether the configuration follows a recovery block, with no leader to certify each step.
     is_recovering: bool,
+    /// The index and the size of each large block after `last`, from protocol 7 on.
+    large_blocks: Vec<(LogIndex, u32)>,
 }
 
 impl Records {
@@ -83,6 +88,11 @@ impl Records {
     /// The co-signers before a change whose certificate is not recorded yet.
     pub fn departing(&self) -> Option<&Cosigners> {
         self.open.as_ref().map(|open| &open.from)
+    }
+
+    fn move_to(&mut self, last: Recorded) {
+        self.last = last;
+        self.large_blocks.retain(|(index, _)| *index > last.index);
     }
 }
 
@@ -104,21 +114,41 @@ struct OpenHandover {
 }
 
 encode_fields! {
-    Records as "certificates" { last, open, handovers: SharedList, is_recovering }
     Recorded { index, chain, seqno }
     OpenHandover { from, statement }
 }
 
-/// The codec of a list that positions share.
-struct SharedList;
+/// The flags in the encoding of [`Records`]. Up to protocol 6, only the first one occurs.
+const IS_RECOVERING: u8 = 1;
+const HAS_LARGE_BLOCKS: u8 = 2;
 
-impl FieldCodec<Arc<Vec<Handover>>> for SharedList {
-    fn encode(&self, handovers: &Arc<Vec<Handover>>, out: &mut Encoder) {
-        out.list(handovers);
+impl Encode for Records {
+    fn encode(&self, out: &mut Encoder) {
+        self.last.encode(out);
+        self.open.encode(out);
+        out.list(&self.handovers);
+        let flags = if self.is_recovering { IS_RECOVERING } else { 0 };
+        if self.large_blocks.is_empty() {
+            flags.encode(out);
+        } else {
+            (flags | HAS_LARGE_BLOCKS).encode(out);
+            out.list(&self.large_blocks);
+        }
     }
+}
 
-    fn decode(&self, input: &mut Decoder<'_>) -> Result<Arc<Vec<Handover>>, DecodeError> {
-        input.list(usize::MAX).map(Arc::new)
+impl Decode for Records {
+    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let last = Recorded::decode(input.reading("certificates"))?;
+        let open = Option::decode(input)?;
+        let handovers = Arc::new(input.list(usize::MAX)?);
+        let flags = u8::decode(input)?;
+        let has_large_blocks = flags & HAS_LARGE_BLOCKS != 0;
+        let large_blocks = if has_large_blocks { input.list(usize::MAX)? } else { Vec::new() };
+        if flags > (IS_RECOVERING | HAS_LARGE_BLOCKS) || (has_large_blocks && large_blocks.is_empty()) {
+            return Err(input.error(DecodeReason::ValueNotAllowed));
+        }
+        Ok(Self { last, open, handovers, is_recovering: flags & IS_RECOVERING != 0, large_blocks })
     }
 }
 
@@ -140,7 +170,14 @@ pub enum Uncertified {
 /// uncommitted blocks. It bounds what a leader can make a node keep in memory, and the search for the certificate of a receipt.
 pub const UNRECORDED_MAX: u64 = 256;
 
-/// The most entries of any kind after it. Each election adds two, and each epoch one.
+/// The most bytes of large blocks after it that a block with transactions may follow. A lagging node must store all of them before it
+/// can tell whether they lead to a certificate. A correct leader records one every 100 ms, so it seldom waits.
+const UNRECORDED_BYTES_MAX: u64 = 2 * BLOCK_BYTES_MAX as u64;
+
+/// The size from which a block counts as large. The smaller ones have at most 32 MiB together, because their number is limited.
+const LARGE_BLOCK_BYTES_MIN: usize = BLOCK_BYTES_MAX / UNRECORDED_MAX as usize;
+
+/// The most entries of any kind after the last recorded certificate. Each election adds two, and each epoch one.
 const BACKLOG_MAX: u64 = 1 << 14;
 
 /// The part of the backlog that voters leave for a new leader, which may open its view and an epoch before it records a certificate.
@@ -261,8 +298,27 @@ impl Certification {
 
     /// Whether a block with transactions may follow `tip`.
     pub fn accepts_transactions(&self, tip: &Tip) -> bool {
-        let is_recent = !self.needs_certificate() || tip.index.0 - self.records.last.index.0 <= UNRECORDED_MAX;
-        self.records.open.is_none() && is_recent
+        if self.records.open.is_some() {
+            return false;
+        }
+        if !self.needs_certificate() {
+            return true;
+        }
+        let entries = tip.index.0 - self.records.last.index.0;
+        let bytes: u64 = self.records.large_blocks.iter().map(|(_, size)| u64::from(*size)).sum();
+        entries <= UNRECORDED_MAX && bytes <= UNRECORDED_BYTES_MAX
+    }
+
+    /// Counts the next entry, if it is a large block. `mode` is the one before it.
+    ///
+    /// Only blocks with transactions count, because only these make a leader record their certificate.
+    #[inline]
+    pub fn note_size(&mut self, record: &LogRecord, mode: Mode) {
+        let is_large = record.payload.len() >= LARGE_BLOCK_BYTES_MIN && record.count > 0;
+        if is_large && self.needs_certificate() && mode.has(Feature::StoredReserveUse) {
+            let size = u32::try_from(record.payload.len()).expect("blocks have a size limit");
+            Arc::make_mut(&mut self.records).large_blocks.push((record.index, size));
+        }
     }
 
     /// Checks a leader's new entry with this `tip`, which has led to this state.
@@ -372,7 +428,7 @@ impl Certification {
         let Cosigned { index, chain, seqno, by, next, .. } = certificate.statement;
         let mut after = self.clone();
         let records = Arc::make_mut(&mut after.records);
-        records.last = Recorded { index, chain, seqno };
+        records.move_to(Recorded { index, chain, seqno });
         if let Some(OpenHandover { from, .. }) = records.open.take().filter(|_| next != Some(by)) {
             Arc::make_mut(&mut records.handovers).push(Handover { from, certificate: certificate.clone() });
         }
@@ -388,8 +444,8 @@ impl Certification {
                 Arc::make_mut(&mut self.records).open = Some(OpenHandover { from, statement });
             }
             None if next.is_some() => {
-                Arc::make_mut(&mut self.records).last =
-                    Recorded { index: tip.index, chain: tip.chain, seqno: tip.seqno };
+                let first = Recorded { index: tip.index, chain: tip.chain, seqno: tip.seqno };
+                Arc::make_mut(&mut self.records).move_to(first);
             }
             _ => {}
         }
@@ -444,6 +500,30 @@ mod tests {
     use synod_kv::{MapName, WriteSet};
 
     use super::*;
+
+    #[test]
+    fn large_blocks_extend_the_earlier_format() {
+        for is_recovering in [false, true] {
+            let mut records = Records { is_recovering, ..Records::default() };
+            // The entry, no open handover and no recorded one.
+            let start = [0; 48 + 1 + 4];
+            assert_eq!(records.to_bytes(), [&start[..], &[u8::from(is_recovering)]].concat());
+
+            records.large_blocks.push((LogIndex(5), 6));
+            let list = [1, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0, 6, 0, 0, 0];
+            let bytes = [&start[..], &[2 + u8::from(is_recovering)], &list].concat();
+            assert_eq!(records.to_bytes(), bytes);
+            assert_eq!(Records::from_bytes(&bytes), Ok(records));
+            assert!((0..bytes.len()).all(|end| Records::from_bytes(&bytes[..end]).is_err()));
+        }
+    }
+
+    #[test]
+    fn a_record_releases_only_the_blocks_that_it_certifies() {
+        let mut records = Records { large_blocks: vec![(LogIndex(5), 1), (LogIndex(6), 2)], ..Records::default() };
+        records.move_to(Recorded { index: LogIndex(5), ..Recorded::default() });
+        assert_eq!(records.large_blocks, [(LogIndex(6), 2)]);
+    }
 
     #[test]
     fn a_malformed_node_list_is_not_an_empty_one() {

@@ -277,7 +277,9 @@ impl Seals {
 
 fn position(parent: &Position, sealed: Sealed) -> Position {
     let record = sealed.block.to_record();
-    Position::after(parent, sealed.tip, record, Some(sealed.block))
+    let mut position = Position::after(parent, sealed.tip, record, Some(sealed.block));
+    position.certification.note_size(&position.record, parent.mode);
+    position
 }
 
 #[cfg(test)]

@@ -162,7 +162,8 @@ impl Seals {
                 (tip, Some(block), certification)
             }
         };
-        let position = Position { certification, ..Position::after(parent, tip, record.clone(), block) };
+        let mut position = Position { certification, ..Position::after(parent, tip, record.clone(), block) };
+        position.certification.note_size(record, parent.mode);
         match position.block.clone() {
             Some(block) if record.count > 0 => self.opened(&block, parent, position),
             Some(block) if block.header.kind == BlockKind::EpochStart => self.epoch_started(&block, parent, position),
