@@ -30,6 +30,9 @@ const RELAY_BURST: Duration = Duration::from_secs(1);
 
 const _: () = assert!(NODES_MAX <= FANOUT.pow(3), "a tree has at most two levels of relays");
 
+/// How much of its budget for blocks a relay may use in advance: the largest message, for each leaf.
+const BLOCK_BURST: Duration = cost_of(FANOUT * PEER_MESSAGE_BYTES_MAX);
+
 /// What a node needs for relayed messages.
 #[derive(Default)]
 pub struct Routes {
@@ -66,14 +69,22 @@ impl Traffic {
             Lane::Light | Lane::Bulk => Self::Writes,
         }
     }
+
+    /// How much of this budget a sender may use in advance.
+    const fn burst(self) -> Duration {
+        match self {
+            Self::Reads | Self::Control | Self::Writes => RELAY_BURST,
+            Self::Blocks => BLOCK_BURST,
+        }
+    }
 }
 
 impl Routes {
-    /// Lets relays pass on a committed entry of this size twice: the leader may have had to repeat it.
+    /// Lets relays pass on a committed entry of this size to each leaf twice: the leader may have had to repeat it.
     pub(super) fn note_committed(&mut self, bytes: usize) {
         for ((_, traffic), spent_until) in &mut self.spent_until {
             if *traffic == Traffic::Blocks {
-                let refund = 2 * cost_of(bytes + Relayed::OVERHEAD_BYTES);
+                let refund = cost_of(2 * FANOUT * (bytes + Relayed::OVERHEAD_BYTES));
                 *spent_until = Time(0).after(spent_until.since(Time(0)).saturating_sub(refund));
             }
         }
@@ -177,18 +188,20 @@ impl Context {
         let is_deep = self.log.chain.last().tip.signers.keys().nodes.len() > 1 + FANOUT + FANOUT * FANOUT;
         // Below those are only leaves. With a longer path, a liar could use up this node's budget at the next relay.
         let is_last_relay = is_deep && !self.leads() && hops[1..].iter().all(|hop| hop.below == 0);
-        let (traffic, copies, burst) = if is_last_relay && leader == Some(*origin) && *lane == Lane::Bulk {
-            (Traffic::Blocks, 1, cost_of(PEER_MESSAGE_BYTES_MAX))
+        let traffic = if is_last_relay && leader == Some(*origin) && *lane == Lane::Bulk {
+            Traffic::Blocks
         } else if *origin == sender {
-            (Traffic::of(*lane, message), branches(&hops[1..]).count(), RELAY_BURST)
+            Traffic::of(*lane, message)
         } else {
             // A proxy is a single hop. Over two, a liar could use up the budget of the first.
             return false;
         };
         let spent_until = self.routes.spent_until.entry((sender, traffic)).or_default();
-        if *spent_until > now.after(burst) {
+        if *spent_until > now.after(traffic.burst()) {
             return false;
         }
+        // The leaves may get a block in one message, or each in its own. Both must cost the same.
+        let copies = branches(&hops[1..]).count();
         *spent_until = now.max(*spent_until).after(cost_of(copies * message.len() + size_of_val(&hops[..])));
         true
     }
