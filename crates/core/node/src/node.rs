@@ -9,7 +9,7 @@ mod commit;
 mod follower;
 mod governance;
 #[cfg(test)]
-mod key_tests;
+mod input_tests;
 mod layers;
 mod leader;
 mod lifecycle;
@@ -390,7 +390,7 @@ impl Node {
                 self.on_timer(now, timer);
             }
         }
-        self.commit_rule.on_time(now, &self.cx);
+        self.commit_rule.on_legacy_time(now, &self.cx);
     }
 
     fn on_timer(&mut self, now: Time, timer: Timer) {

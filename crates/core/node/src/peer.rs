@@ -4,6 +4,7 @@
 
 pub mod batch;
 pub mod legacy;
+pub mod rate_limit;
 pub mod relayed;
 
 use std::collections::BTreeSet;

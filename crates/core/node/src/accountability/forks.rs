@@ -9,18 +9,20 @@
 //! its ledger and restarts.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use synod_consensus::Consensus;
 use synod_governance::Tables;
 use synod_misbehaviour::{EntryRef, Proof, VoteStatement};
 use synod_types::boundary::{EntryKind, LogRecord, Ticket};
-use synod_types::{ConfigurationChange, ConfigurationStep, Decode, LogIndex, NodeId, View};
+use synod_types::{ConfigurationChange, ConfigurationStep, Decode, LogIndex, NodeId, Time, View};
 
 use crate::accountability::Accountability;
 use crate::context::Context;
 use crate::event::Event;
 use crate::log::quorums;
 use crate::peer::PeerMessage;
+use crate::peer::rate_limit::{Rate, RateLimit};
 use crate::precautions::Precaution;
 use crate::reads::Reads;
 use crate::types::StopReason;
@@ -33,7 +35,13 @@ pub struct Forks {
     votes: BTreeMap<NodeId, VoteStatement>,
     /// The truncation that drops this node's branch, and its first entry. The node stops once it is on disk.
     dropping: Option<(Ticket, LogIndex)>,
+    /// The peers' requests for acknowledgements.
+    requests: RateLimit,
 }
+
+/// How many acknowledgements each peer can have this node sign: 200 a second. A whole search needs fewer than 40, and continues with each
+/// announcement of this node's log.
+const ACKNOWLEDGEMENT_RATE: Rate = Rate { interval: Duration::from_millis(5), burst: Duration::from_secs(1) };
 
 /// The search for the first entry in which a peer's log differs.
 #[derive(Clone, Copy, Debug)]
@@ -123,19 +131,34 @@ impl Accountability {
         self.search_fork(cx, peer);
     }
 
-    /// Acknowledges the last synced entry that has at most this view and this index.
+    /// Answers a peer's request for an acknowledgement, unless the peer asks much more often than a correct one.
     pub fn on_request_acknowledgement(
         &mut self,
+        now: Time,
         cx: &mut Context,
         reads: &mut Reads,
         from: NodeId,
         view: View,
         index: LogIndex,
     ) {
+        if self.forks.requests.admits(now, from, ACKNOWLEDGEMENT_RATE, 1) {
+            self.send_acknowledgement(cx, reads, from, view, index);
+        }
+    }
+
+    /// Acknowledges the last synced entry that has at most this view and this index.
+    pub(super) fn send_acknowledgement(
+        &mut self,
+        cx: &mut Context,
+        reads: &mut Reads,
+        to: NodeId,
+        view: View,
+        index: LogIndex,
+    ) {
         let Some(consensus) = cx.consensus() else { return };
         let index = consensus.last_up_to(index.min(cx.log().synced.end().0), view);
         if let Some(acknowledged) = self.acknowledge(cx, reads, index) {
-            cx.send(from, &PeerMessage::Acknowledged(acknowledged));
+            cx.send(to, &PeerMessage::Acknowledged(acknowledged));
         }
     }
 
@@ -145,7 +168,7 @@ impl Accountability {
         let mut records =
             (1..=index.min(cx.log().synced.end().0).0).rev().map_while(|index| cx.record_at(LogIndex(index)));
         if let Some(block) = records.find(|record| record.kind == EntryKind::Block) {
-            self.on_request_acknowledgement(cx, reads, leader, block.view, block.index);
+            self.send_acknowledgement(cx, reads, leader, block.view, block.index);
         }
     }
 

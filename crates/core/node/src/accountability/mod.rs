@@ -32,6 +32,7 @@ use crate::accountability::statements::Statements;
 use crate::context::Context;
 use crate::event::{Action, Report};
 use crate::membership::joins;
+use crate::peer::rate_limit::RateLimit;
 use crate::requests::Requests;
 use crate::types::{ClientRequest, Response, SessionValidity};
 
@@ -42,6 +43,10 @@ pub struct Accountability {
     forks: Forks,
     headers: Headers,
     proofs: Proofs,
+    /// The signatures in the proofs that peers have sent.
+    received_proofs: RateLimit,
+    /// How often this node has reviewed its proofs.
+    reviews: usize,
     leases: Leases,
     /// The earliest time of the next [`Self::review`].
     review_at: Time,

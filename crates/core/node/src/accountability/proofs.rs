@@ -22,6 +22,7 @@ use crate::context::Context;
 use crate::event::comparison::Computed;
 use crate::event::{Action, Report};
 use crate::peer::PeerMessage;
+use crate::peer::rate_limit::Rate;
 
 /// For each key of a node and each kind of offence: the latest proof, and the one about the view in which this log ends. The
 /// culprit can make up the former, and this node needs the latter to leave a fork.
@@ -50,6 +51,10 @@ struct Held {
 /// How long nodes ignore a culprit whose fate members decide: enough for an election and the conviction. It must end by
 /// itself, because a node that lags behind may get the conviction only from the culprit.
 const DEPOSITION: Duration = Duration::from_secs(10);
+
+/// How many signatures in each peer's proofs a node verifies: 1,000 a second. That suffices for three proofs of the largest network in
+/// each review, or for 80 without findings.
+const PROOF_SIGNATURE_RATE: Rate = Rate { interval: Duration::from_millis(1), burst: Duration::from_secs(1) };
 
 impl Proofs {
     /// Whether any proof waits for its conviction.
@@ -130,6 +135,9 @@ impl Accountability {
         if !is_ours || cx.key_of_peer(from).is_none() {
             return;
         }
+        if !self.received_proofs.admits(now, from, PROOF_SIGNATURE_RATE, signature_count(&proof)) {
+            return;
+        }
         let own_view = cx.log().chain.last().tip.entry_view;
         if self.proofs.covers(charge(&proof), proof.evidence.view(), own_view) {
             return self.add_findings(now, cx, &proof);
@@ -202,11 +210,23 @@ impl Accountability {
             }
         }
         let conviction = conviction.map(|proof| EncodedProof::new(proof.to_bytes()).expect("proofs have a limit"));
+        // Peers drop the proofs beyond their rate, so each one must come first at some time.
+        self.reviews = self.reviews.wrapping_add(1);
+        let first = self.reviews.checked_rem(pending.len()).unwrap_or(0);
+        pending.rotate_left(first);
         for proof in pending {
             let (culprit, message) = (proof.node, PeerMessage::Proof(Box::new(proof)));
             cx.peers().into_iter().filter(|peer| *peer != culprit).for_each(|peer| cx.send(peer, &message));
         }
         conviction.map(Request::Convict)
+    }
+}
+
+/// The most signatures that a check of `proof` verifies: the service's, two of the culprit, and the findings.
+fn signature_count(proof: &Proof) -> u32 {
+    match &proof.evidence {
+        Evidence::InvalidBlock(invalid) => 3 + invalid.findings.len() as u32,
+        Evidence::Equivocation(_) | Evidence::Denial(_) => 3,
     }
 }
 

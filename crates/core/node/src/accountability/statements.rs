@@ -169,7 +169,7 @@ impl Accountability {
         {
             // A node holds no proof against itself, and no other node may have seen its block.
             if ours.header.signer == cx.id() && theirs.header.signer == cx.id() {
-                self.on_request_acknowledgement(cx, reads, from, ours.header.view, entry.index);
+                self.send_acknowledgement(cx, reads, from, ours.header.view, entry.index);
             }
             self.accuse(now, cx, ours.header.signer, Evidence::Equivocation(Box::new([ours, theirs.clone()])));
         }

@@ -39,7 +39,7 @@ use self::discretion::Discarded;
 use self::legacy::SinglePhase;
 pub use self::replica::Executions;
 use self::replica::LocalReplica;
-use self::reserve::LeaderShares;
+use self::reserve::LeaderQuotas;
 use self::turns::Turns;
 use self::waits::Waits;
 use self::witnesses::Witnesses;
@@ -60,7 +60,7 @@ pub struct CommitRule {
     unverified: Unverified,
     waits: Waits,
     pub witnesses: Witnesses,
-    pub leader_shares: LeaderShares,
+    pub leader_quotas: LeaderQuotas,
     /// Whether the node is removed or has stopped. It then only answers.
     is_retired: bool,
 }
@@ -86,7 +86,7 @@ impl CommitRule {
             unverified: Unverified::default(),
             waits: Waits::default(),
             witnesses: Witnesses::default(),
-            leader_shares: LeaderShares::default(),
+            leader_quotas: LeaderQuotas::default(),
             is_retired: false,
         }
     }
@@ -94,7 +94,7 @@ impl CommitRule {
     /// Continues from the disk's `record`, with a log that ends at `last`. `random` must differ between starts.
     pub fn restore(&mut self, id: NodeId, record: &VoteRecord, last: LogIndex, random: u64) {
         self.turns = Turns::new(id, record.agreement().cloned(), last, random);
-        self.leader_shares = LeaderShares::restored(record);
+        self.leader_quotas = LeaderQuotas::restored(record);
     }
 
     /// Takes no further step of its own.
@@ -102,15 +102,18 @@ impl CommitRule {
         self.is_retired = true;
     }
 
-    /// When a step is due without an event. A leader that `is_sealing` a block can propose no other.
+    /// When a step is due without an event.
     pub fn deadline(&self, cx: &Context, is_sealing: bool) -> Option<Time> {
-        let of_certificates = [self.certificates.deadline(), self.legacy.deadline(&self.certificates)];
-        let of_leaders = [self.turns.agreement.deadline().filter(|_| self.runs_agreement(cx)), self.legacy.depose_at()];
-        of_certificates.into_iter().filter(|_| !is_sealing).chain(of_leaders).flatten().min()
+        // A leader can propose no other block while it seals one, so the timers for certificates are suspended.
+        let record_at = if is_sealing { None } else { self.certificates.deadline() };
+        let legacy_step_at = if is_sealing { None } else { self.legacy.deadline(&self.certificates) };
+        // The agreement's timer is suspended unless the agreement acts on its own.
+        let agree_at = self.turns.agreement.deadline().filter(|_| self.runs_agreement(cx));
+        [record_at, legacy_step_at, agree_at, self.legacy.depose_at()].into_iter().flatten().min()
     }
 
-    /// Does what must precede an event at `now`. All other timers are served [after the event](steps::advance).
-    pub fn on_time(&mut self, now: Time, cx: &Context) {
+    /// Serves the one timer that must precede an event at `now`, under protocol 5. All others are served [after the event](steps::advance).
+    pub fn on_legacy_time(&mut self, now: Time, cx: &Context) {
         if self.legacy.depose_at().is_some_and(|at| at <= now) {
             self.legacy.depose(now, cx);
             self.waits.clear();
@@ -164,7 +167,7 @@ impl CommitRule {
             return;
         }
         if self.runs_agreement(parts.cx) {
-            self.turns.agreement.complain(&parts.replica(now, &self.leader_shares));
+            self.turns.agreement.complain(&parts.replica(now, &self.leader_quotas));
         } else {
             self.legacy.complain(now, parts.cx);
         }
@@ -182,7 +185,7 @@ impl CommitRule {
 
     /// Stores the agreement's record, and performs its outputs.
     fn perform_agreement(&mut self, parts: Parts<'_>) {
-        self.leader_shares.store(parts.cx, &parts.requests.disk_space);
+        self.leader_quotas.store(parts.cx, &parts.requests.disk_space);
         let confirmed = self.turns.perform(parts.cx, &mut self.certificates);
         parts.reads.on_reads_confirmed(parts.cx, parts.requests, &confirmed);
     }
@@ -190,7 +193,7 @@ impl CommitRule {
 
 impl Parts<'_> {
     /// The node as the agreement reads it. Its engine must run.
-    fn replica<'a>(&'a self, now: Time, leader_shares: &'a LeaderShares) -> LocalReplica<'a> {
+    fn replica<'a>(&'a self, now: Time, leader_quotas: &'a LeaderQuotas) -> LocalReplica<'a> {
         LocalReplica {
             now,
             cx: self.cx,
@@ -198,7 +201,7 @@ impl Parts<'_> {
             is_continuous: self.is_continuous,
             executions: self.executions,
             disk_space: &self.requests.disk_space,
-            leader_shares,
+            leader_quotas,
         }
     }
 }

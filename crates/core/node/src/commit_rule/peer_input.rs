@@ -16,13 +16,13 @@ impl CommitRule {
         }
         #[cfg(feature = "adversary")]
         let Some(message) = parts.cx.collude_in_agreement(from, message) else { return };
-        self.turns.agreement.handle(&parts.replica(now, &self.leader_shares), from, message);
+        self.turns.agreement.handle(&parts.replica(now, &self.leader_quotas), from, message);
         self.perform_agreement(parts);
     }
 
     /// Exchanges proofs with a peer that follows another rule, view or leader.
     pub fn compare_progress(&mut self, now: Time, parts: &Parts<'_>, peer: NodeId) {
-        self.turns.agreement.ask(&parts.replica(now, &self.leader_shares), peer);
+        self.turns.agreement.ask(&parts.replica(now, &self.leader_quotas), peer);
     }
 
     /// Whether the appends of `peer` are worth a check.

@@ -10,7 +10,7 @@ use synod_types::tolerances::BLOCK_TIME_BEHIND_MAX;
 use synod_types::{LogIndex, NodeId, Threshold, Time, View};
 
 use super::discretion;
-use crate::commit_rule::reserve::LeaderShares;
+use crate::commit_rule::reserve::LeaderQuotas;
 use crate::context::Context;
 use crate::log::chain::{Chain, Position};
 use crate::log::quorums;
@@ -27,7 +27,7 @@ pub struct LocalReplica<'a> {
     pub is_continuous: bool,
     pub executions: &'a dyn Executions,
     pub disk_space: &'a DiskSpace,
-    pub leader_shares: &'a LeaderShares,
+    pub leader_quotas: &'a LeaderQuotas,
 }
 
 /// Executes the blocks of other nodes.
@@ -180,7 +180,7 @@ impl Replica for LocalReplica<'_> {
     fn endorses(&self, Proposal { statement, round }: &Proposal) -> bool {
         let added = round.base.next()..=statement.index;
         let positions = self.chain().uncommitted().filter(|position| added.contains(&position.tip.index));
-        if !self.leader_shares.endorses(self.cx, self.disk_space, positions) {
+        if !self.leader_quotas.endorses(self.cx, self.disk_space, positions) {
             return false;
         }
         let pairs = self.chain().positions().zip(self.chain().uncommitted());

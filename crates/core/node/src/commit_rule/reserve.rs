@@ -18,37 +18,26 @@ const RESERVE_BYTES_PER_LEADER_MAX: u64 = 64 << 20;
 
 /// What each leader has committed since the co-signers last had enough space.
 #[derive(Clone, Debug, Default)]
-pub struct LeaderShares {
+pub struct LeaderQuotas {
     used: BTreeMap<NodeId, ReserveUse>,
-    /// Whether the shares are from before this node's start, and it does not know yet who is low. They must not be renewed meanwhile.
-    are_kept: bool,
 }
 
-impl LeaderShares {
-    /// The shares in a vote record. They stay until the host reports enough space, or the co-signers are known to be low.
+impl LeaderQuotas {
+    /// The quotas in a vote record.
     pub fn restored(record: &VoteRecord) -> Self {
-        let used = BTreeMap::from_iter(record.reserve_use().iter().copied());
-        Self { are_kept: !used.is_empty(), used }
+        Self { used: BTreeMap::from_iter(record.reserve_use().iter().copied()) }
     }
 
-    /// Notes a report of this node's host.
-    pub const fn note_own_space(&mut self, is_low: bool) {
-        if !is_low {
-            self.are_kept = false;
-        }
-    }
-
-    /// Counts a committed entry.
+    /// Counts a committed entry, or renews the quotas.
     pub fn note_commit(&mut self, cx: &Context, space: &DiskSpace, position: &Position) {
         if are_cosigners_low(cx, space) {
-            self.are_kept = false;
             self.count(position);
-        } else if !self.are_kept && !self.used.is_empty() {
+        } else if !self.used.is_empty() && have_cosigners_space(cx, space) {
             self.used.clear();
         }
     }
 
-    /// Puts the shares into the vote record, which is written before each co-signature.
+    /// Puts the quotas into the vote record, which is written before each co-signature.
     ///
     /// The uncommitted entries count there too, because a restart can precede their commit. They then count again after each such restart.
     pub fn store(&self, cx: &mut Context, space: &DiskSpace) {
@@ -66,12 +55,12 @@ impl LeaderShares {
         cx.note_reserve_use(stored.used.into_iter().collect());
     }
 
-    /// Whether `leader` must keep the rest of its share for members' decisions.
+    /// Whether `leader` must keep the rest of its quota for members' decisions.
     pub fn is_kept_for_members(&self, leader: NodeId) -> bool {
         self.used.get(&leader).is_some_and(|used| used.applications + used.others >= RESERVE_BYTES_PER_LEADER_MAX / 2)
     }
 
-    /// As co-signer: whether the `added` entries stay within the shares of their leaders.
+    /// As co-signer: whether the `added` entries stay within the quotas of their leaders.
     pub fn endorses<'p>(&self, cx: &Context, space: &DiskSpace, mut added: impl Iterator<Item = &'p Position>) -> bool {
         if !space.is_low(cx.id()) || !are_cosigners_low(cx, space) {
             return true;
@@ -97,4 +86,10 @@ pub fn are_cosigners_low(cx: &Context, space: &DiskSpace) -> bool {
         return false;
     }
     committed.certification.cosigners().is_some_and(|cosigners| !cosigners.suffice(|node| !space.is_low(node)))
+}
+
+/// Whether the co-signers that have reported enough space can commit alone. A voter that has reported nothing since this node's start may
+/// be low, so it does not count.
+fn have_cosigners_space(cx: &Context, space: &DiskSpace) -> bool {
+    cx.log().chain.committed().certification.can_certify(|node| space.has_reported_enough(node))
 }

@@ -56,7 +56,7 @@ pub fn agree(now: Time, node: &mut impl Driver) {
             return;
         }
         rule.count_confirmations(parts.cx, parts.promises);
-        let has_changed = rule.turns.agreement.advance(&parts.replica(now, &rule.leader_shares));
+        let has_changed = rule.turns.agreement.advance(&parts.replica(now, &rule.leader_quotas));
         if !follow_agreement(now, node) && !has_changed {
             break;
         }
@@ -71,7 +71,7 @@ pub(super) fn follow_agreement(now: Time, node: &mut impl Driver) -> bool {
     while !node.has_stopped() {
         let (rule, parts) = node.rule();
         let committed = parts.cx.log().chain.committed().tip.index;
-        rule.turns.follow_log(&parts.replica(now, &rule.leader_shares), rule.certificates.latest());
+        rule.turns.follow_log(&parts.replica(now, &rule.leader_quotas), rule.certificates.latest());
         rule.perform_agreement(parts);
         commit_certified(now, node);
 

@@ -47,8 +47,8 @@ pub struct Turns {
 /// release. The vote record grows each time.
 const TRUNCATIONS_PER_VIEW_MAX: u32 = 4;
 
-/// The bytes without a certificate after which a follower stores no further entries. A correct leader stops at 8 MiB and one block.
-const UNCERTIFIED_BYTES_MAX: usize = 2 * BLOCK_BYTES_MAX;
+/// The bytes without a certificate after which a follower stores no further entries. A correct leader adds no block that could exceed this.
+pub const UNCERTIFIED_BYTES_MAX: usize = 2 * BLOCK_BYTES_MAX;
 
 /// How long after a failed execution the node tries again.
 const EXECUTION_RETRY_DELAY: Duration = Duration::from_millis(250);
@@ -191,9 +191,13 @@ impl Turns {
         if wanted == current {
             return false;
         }
-        keep.flatten().into_iter().for_each(|last| consensus.discard_after(last));
+        if let Some(last) = keep.flatten() {
+            consensus.discard_after(last);
+        }
         consensus.appoint(wanted);
-        wanted.into_iter().for_each(|wanted| cx.abandon_views_after(wanted.view));
+        if let Some(wanted) = wanted {
+            cx.abandon_views_after(wanted.view);
+        }
         true
     }
 
@@ -232,6 +236,9 @@ impl Turns {
 
     /// Whether these entries of a leader would follow too many bytes without a certificate. A leader could otherwise fill the disk and
     /// the memory of all voters with blocks that it never proposes.
+    ///
+    /// The entries up to the base are exempt, or a lagging node could not catch up. Their size is limited by
+    /// [`accepts_transactions`](crate::log::certification::Certification::accepts_transactions).
     pub fn is_backlog_full(&self, cx: &Context, entries: &NewEntries) -> bool {
         // Voters may be locked on the claimed entry, so each node must be able to store it.
         let Some(claimed) = self.agreement.claimed().filter(|_| self.are_in_force(cx)) else { return false };

@@ -42,16 +42,9 @@ impl Context {
     pub fn append(&mut self, append: synod_consensus::Append) {
         let synod_consensus::Append { number, truncate_from, records, vote } = append;
         for record in &records {
-            // A message that the engine has never got may have left another entry with this index and view.
-            let last = &self.log.chain.last().tip;
-            let is_this_entry = |known: &Position| record.kind == EntryKind::Block || known.is(record, last);
-            if !self.log.chain.checked(record.index, record.view).is_some_and(is_this_entry) {
-                // Only engine entries and this node's own configuration changes were not checked on arrival.
-                assert!(record.kind != EntryKind::Block, "block {} was appended unchecked", record.index);
-                let parent = self.log.chain.last();
-                let position =
-                    self.log.seals.check(record, parent).expect("an engine entry of our own follows the log");
-                self.log.chain.note_checked(position);
+            // A block was checked or sealed just before the engine got it, and has replaced any other checked entry.
+            if record.kind != EntryKind::Block {
+                self.check_unsigned(record);
             }
             self.log.chain.append_checked(record.index, record.view);
         }
@@ -66,6 +59,18 @@ impl Context {
         let vote = needs_vote_record.then(|| self.sealed_vote_record());
         let ticket = self.log.synced.appended(number, self.log.chain.end());
         self.emit(Action::Append(Append { ticket, truncate_from, records, vote }));
+    }
+
+    /// Checks an engine entry or a configuration change against the end of the log, unless that was done on its arrival.
+    fn check_unsigned(&mut self, record: &LogRecord) {
+        let parent = self.log.chain.last();
+        // A message that the engine has never got may have left another entry with this index and view.
+        let known = self.log.chain.checked(record.index, record.view);
+        if known.is_some_and(|known| known.is(record, &parent.tip)) {
+            return;
+        }
+        let position = self.log.seals.check(record, parent).expect("an engine entry of our own follows the log");
+        self.log.chain.note_checked(position);
     }
 
     /// The write `ticket` and all earlier ones are on disk.
@@ -108,9 +113,9 @@ impl Context {
         self.log.vote_record.lock_acknowledged(entry);
     }
 
-    /// Locks this node on an entry that it is about to co-sign. Returns the ticket of the write that must be on disk before.
-    pub fn lock_cosigned(&mut self, statement: &Cosigned) -> Ticket {
-        self.log.vote_record.lock_cosigned(statement, self.log.synced.end());
+    /// Locks this node on an entry that it is about to co-sign under protocol 5. Returns the ticket of the write that must be on disk before.
+    pub fn take_legacy_lock(&mut self, statement: &Cosigned) -> Ticket {
+        self.log.vote_record.take_legacy_lock(statement, self.log.synced.end());
         let ticket = self.log.synced.written();
         self.write_vote_record(ticket);
         ticket

@@ -86,8 +86,11 @@ pub struct Context {
 }
 
 impl Context {
-    /// Whether the node takes this precaution now. While a switch of the commit rule is uncommitted, either end of the log may
-    /// prevail, so the stricter one counts.
+    /// Whether the node takes this precaution now.
+    ///
+    /// While a switch of the commit rule is uncommitted, either end of the log may prevail. The stricter end counts only for the rows of
+    /// [`Precautions::include`] that compare the [need of certificates](crate::precautions::CertificateNeed). Rows that ask the mode
+    /// follow the last entry alone, although it may be uncommitted.
     #[inline]
     pub fn takes(&self, precaution: Precaution) -> bool {
         let chain = &self.log.chain;

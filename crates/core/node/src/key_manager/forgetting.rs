@@ -22,6 +22,7 @@ use crate::key_manager::{KeyManager, last_listed_epoch};
 use crate::keys::recovery::RecoveryRecord;
 use crate::log::synced::LogEnd;
 use crate::peer::PeerMessage;
+use crate::peer::rate_limit::{Rate, RateLimit};
 use crate::requests::inbox::Waiting;
 use crate::resume::PeerPromises;
 use crate::types::Refusal;
@@ -36,6 +37,9 @@ pub const SHARES_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a node waits before it asks for shares again: a channel may have been closed.
 const SHARES_RETRY_DELAY: Duration = Duration::from_millis(500);
 
+/// How often a node answers each peer's requests for its share: twice as often as a correct peer asks.
+const SHARE_RATE: Rate = Rate { interval: Duration::from_millis(250), burst: Duration::ZERO };
+
 /// Which keys a node has forgotten, and its attempt to restore them.
 #[derive(Default)]
 pub(super) struct Forgetting {
@@ -46,8 +50,8 @@ pub(super) struct Forgetting {
     round: Option<Round>,
     /// The node list, and a committed entry in which it was in force.
     node_list: Option<(BTreeMap<NodeId, NodeEntry>, LogEnd)>,
-    /// When this node has last handled a request for its share, for the peers that have asked recently.
-    asked_at: BTreeMap<NodeId, Time>,
+    /// The peers' requests for this node's share.
+    requests: RateLimit,
 }
 
 /// A round of requests for shares.
@@ -185,13 +189,9 @@ impl KeyManager {
 
     /// Answers a peer's request for a share. That takes milliseconds, so it ignores a peer that asks much more often than a correct one.
     pub fn on_request_share(&mut self, now: Time, cx: &mut Context, from: NodeId, record: &[u8]) {
-        let asked_at = &mut self.forgetting.asked_at;
-        asked_at.retain(|_, at| now.since(*at) < SHARES_RETRY_DELAY / 2);
-        if last_listed_epoch(cx, from).is_none() || asked_at.contains_key(&from) {
-            return;
+        if last_listed_epoch(cx, from).is_some() && self.forgetting.requests.admits(now, from, SHARE_RATE, 1) {
+            send_share(cx, from, record);
         }
-        asked_at.insert(from, now);
-        send_share(cx, from, record);
     }
 
     /// Checks a peer's share against the commitments in the record.

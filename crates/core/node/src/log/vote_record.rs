@@ -50,7 +50,7 @@ pub struct VoteRecord {
     /// The proof against the leader of the last branch that the node has dropped: see [`crate::accountability::forks`].
     dropped: Option<Proof>,
     /// The last entry that the node has co-signed under protocol 5.
-    cosigned: Option<CosignLock>,
+    legacy_lock: Option<CosignLock>,
     /// The node's view, base and lock, once voters have taken turns.
     agreement: Option<Record>,
     /// The view from which the engine has returned to a proven one, until a block of that one is committed: see [`crate::commit_rule::turns`].
@@ -136,9 +136,9 @@ impl VoteRecord {
         self.dropped.as_ref()
     }
 
-    /// The last entry that the node has co-signed.
-    pub const fn cosigned(&self) -> Option<CosignLock> {
-        self.cosigned
+    /// The last entry that the node has co-signed under protocol 5.
+    pub const fn legacy_lock(&self) -> Option<CosignLock> {
+        self.legacy_lock
     }
 
     /// The node's view, base and lock, once voters have taken turns.
@@ -286,13 +286,13 @@ impl VoteRecord {
         self.lock = std::cmp::max_by_key(self.lock, acknowledged, EntryRef::rank);
     }
 
-    /// Locks the node on the entry of a `statement` that it is about to co-sign.
+    /// Locks the node on the entry of a `statement` that it is about to co-sign under protocol 5.
     ///
     /// # Panics
     /// If the entry is not synced. Callers check this first.
-    pub fn lock_cosigned(&mut self, statement: &Cosigned, synced: LogEnd) {
+    pub fn take_legacy_lock(&mut self, statement: &Cosigned, synced: LogEnd) {
         assert!(statement.index <= synced.0, "a co-signature promises that the entry is on this disk");
-        self.cosigned = Some(CosignLock::on(statement));
+        self.legacy_lock = Some(CosignLock::on(statement));
         self.synced = synced;
     }
 
@@ -300,7 +300,7 @@ impl VoteRecord {
     pub fn note_truncation(&mut self, from: LogIndex, chain_at: impl Fn(LogIndex) -> Option<Digest>) {
         // After a copy, `committed` is the word of the sender. With co-signatures, a leader may still replace such entries.
         self.committed = self.committed.min(LogIndex(from.0 - 1));
-        if let Some(lock) = &mut self.cosigned {
+        if let Some(lock) = &mut self.legacy_lock {
             lock.truncate(from, chain_at);
         }
     }
@@ -359,7 +359,7 @@ const RESERVE_FORMAT: u8 = 4;
 
 impl Encode for VoteRecord {
     fn encode(&self, out: &mut Encoder) {
-        let format = match (&self.agreement, self.cosigned) {
+        let format = match (&self.agreement, self.legacy_lock) {
             (Some(_), _) if !self.reserve_use.is_empty() => RESERVE_FORMAT,
             (Some(_), _) => AGREEMENT_FORMAT,
             (None, Some(_)) => COSIGNED_FORMAT,
@@ -382,13 +382,13 @@ impl Encode for VoteRecord {
         self.dropped.encode(out);
         match &self.agreement {
             Some(agreement) => {
-                self.cosigned.encode(out);
+                self.legacy_lock.encode(out);
                 agreement.encode(out);
                 self.abandoned.encode(out);
                 out.list(&self.led);
                 self.highest_abandoned.encode(out);
             }
-            None => self.cosigned.iter().for_each(|lock| lock.encode(out)),
+            None => self.legacy_lock.iter().for_each(|lock| lock.encode(out)),
         }
         if format == RESERVE_FORMAT {
             out.list(&self.reserve_use);
@@ -427,10 +427,10 @@ impl Decode for VoteRecord {
             ..Self::default()
         };
         if format == COSIGNED_FORMAT {
-            record.cosigned = Some(CosignLock::decode(input)?);
+            record.legacy_lock = Some(CosignLock::decode(input)?);
         }
         if format >= AGREEMENT_FORMAT {
-            record.cosigned = Option::decode(input)?;
+            record.legacy_lock = Option::decode(input)?;
             record.agreement = Some(Record::decode(input)?);
             record.abandoned = View::decode(input)?;
             record.led = input.list(usize::MAX)?;
@@ -559,7 +559,7 @@ mod tests {
             reserve_use: Vec::new(),
             lock: EntryRef { view: View(6), index: LogIndex(11), ..EntryRef::default() },
             dropped: None,
-            cosigned: None,
+            legacy_lock: None,
             agreement: None,
             abandoned: View(0),
             led: Vec::new(),
@@ -577,7 +577,7 @@ mod tests {
         };
         let lock =
             CosignLock { index: LogIndex(8), chain: Digest([1; 32]), dropped: Some((LogIndex(7), Digest([2; 32]))) };
-        let cosigned = VoteRecord { cosigned: Some(lock), ..full.clone() };
+        let cosigned = VoteRecord { legacy_lock: Some(lock), ..full.clone() };
         let with_turns = VoteRecord {
             agreement: Some(Record::default()),
             abandoned: View(12),

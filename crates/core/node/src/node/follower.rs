@@ -97,7 +97,7 @@ impl Node {
             self.cx.note_heard(now, from);
         }
         let is_ignored = admitted.view().is_some_and(|view| self.ignored_leader.ignores(now, from, view));
-        if self.commit_rule.ignores_suspect(now, &self.cx, from, &admitted, is_ignored) || is_ignored {
+        if self.commit_rule.ignores_legacy_suspect(now, &self.cx, from, &admitted, is_ignored) || is_ignored {
             return;
         }
         if is_unlisted
@@ -152,7 +152,9 @@ impl Node {
         }
         self.commit_rule.step_engine(&mut self.cx, admitted);
         self.drain_effects(now);
-        before.into_iter().for_each(|before| self.commit_rule.note_election(now, &self.cx, from, before));
+        if let Some(before) = before {
+            self.commit_rule.note_legacy_election(now, &self.cx, from, before);
+        }
     }
 
     /// Checks the new entries of a message one after the other, from the point where they join the chain.

@@ -17,12 +17,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_ledger::{Cosigners, SignedRequest, Speculated};
+use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_types::{AdapterId, Time, TxId, View};
 use synod_worker::{ActorFacts, ActorKind, BlockEnv, Call, DecidedSettings, Execute, Executed, Speculations, ToWorker};
 
 use self::sealing::Unsealed;
 use self::signatures::{Verdict, check_signature, provenance, verify_signatures};
 use crate::commit_rule::reserve::are_cosigners_low;
+use crate::commit_rule::turns::UNCERTIFIED_BYTES_MAX;
 use crate::event::Action;
 use crate::key_manager::rotation;
 use crate::node::layers::{Done, Layer, Layers, in_order};
@@ -184,11 +186,17 @@ impl Node {
 
     /// Whether the uncommitted blocks are few and small enough for another one.
     fn can_add_layer(&self) -> bool {
-        let bytes = self.cx.log().chain.uncommitted().map(|position| position.record.payload.len());
+        if self.leader.layers.count() >= self.cx.governance().rules().blocks_uncommitted_max as usize {
+            return false;
+        }
+        let sizes = self.cx.log().chain.uncommitted().map(|position| position.record.payload.len());
         let unsealed_bytes = self.leader.unsealed().map_or(0, |block| block.size_max);
+        let bytes = sizes.sum::<usize>() + unsealed_bytes;
+        if self.is_governance_next() {
+            return bytes < UNCOMMITTED_GOVERNANCE_BYTES_MAX;
+        }
         let is_full = self.leader.term.as_ref().is_some_and(|term| term.pacing.is_full(unsealed_bytes));
-        self.leader.layers.count() < self.cx.governance().rules().blocks_uncommitted_max as usize
-            && (self.is_governance_next() || !is_full && bytes.sum::<usize>() + unsealed_bytes < UNCOMMITTED_BYTES_MAX)
+        !is_full && bytes < UNCOMMITTED_BYTES_MAX
     }
 
     /// Whether the next entry needs the end of the log, and so must wait for the block that is being sealed.
@@ -420,7 +428,7 @@ impl Node {
     /// Whether this request of `actor` may use the reserve of disk space. A deletion is counted at once.
     fn admit_to_reserve(&mut self, waiting: &Waiting, actor: ActorFacts) -> bool {
         let space = &mut self.requests.disk_space;
-        if self.commit_rule.leader_shares.is_kept_for_members(self.cx.id()) {
+        if self.commit_rule.leader_quotas.is_kept_for_members(self.cx.id()) {
             return actor.kind == ActorKind::Member && space.may_use_reserve(waiting);
         }
         space.may_use_reserve(waiting)
@@ -494,3 +502,6 @@ const BLOCK_REQUEST_BYTES_MAX: usize = 4 << 20;
 /// Applications wait while the uncommitted blocks have this many bytes, and governance only if they have the next turn. A follower
 /// needs up to 100 ms to check this much.
 const UNCOMMITTED_BYTES_MAX: usize = 8 << 20;
+
+/// Governance waits while the uncommitted blocks have this many bytes, so that co-signers store the next block whatever its size.
+const UNCOMMITTED_GOVERNANCE_BYTES_MAX: usize = UNCERTIFIED_BYTES_MAX - BLOCK_BYTES_MAX;

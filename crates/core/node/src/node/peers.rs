@@ -135,7 +135,7 @@ impl Node {
                 rule.on_legacy_message(now, parts, from, *message);
             }
             PeerMessage::Complaint(view) => {
-                if self.commit_rule.on_complaint(now, &mut self.cx, from, view) {
+                if self.commit_rule.on_legacy_complaint(now, &mut self.cx, from, view) {
                     membership::transfer_leadership(&mut self.cx);
                 }
             }
@@ -183,7 +183,7 @@ impl Node {
             }
             PeerMessage::RequestAcknowledgement { .. } if self.cx.key_of_peer(from).is_none() => {}
             PeerMessage::RequestAcknowledgement { view, index } => {
-                self.accountability.on_request_acknowledgement(&mut self.cx, &mut self.reads, from, view, index)
+                self.accountability.on_request_acknowledgement(now, &mut self.cx, &mut self.reads, from, view, index)
             }
             PeerMessage::Acknowledged(acknowledged) => {
                 if self.accountability.on_acknowledged(now, &mut self.cx, &mut self.reads, from, &acknowledged) {
@@ -270,9 +270,9 @@ impl Node {
     /// Handles a report of this node's host. Peers learn of it with the next announcement of the synced end.
     pub(super) fn on_free_space(&mut self, now: Time, space: FreeSpace) {
         self.requests.free_space = space;
-        self.commit_rule.leader_shares.note_own_space(space.is_low());
-        if self.requests.disk_space.is_low(self.cx.id()) != space.is_low() {
-            self.requests.disk_space.update(self.cx.id(), space.is_low());
+        let was_low = self.requests.disk_space.is_low(self.cx.id());
+        self.requests.disk_space.update(self.cx.id(), space.is_low());
+        if was_low != space.is_low() {
             self.cx.announce_by(now.after(ANNOUNCE_DELAY));
         }
     }

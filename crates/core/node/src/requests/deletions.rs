@@ -1,6 +1,6 @@
 //! Deletions of payloads may use the reserve of disk space: they free more than they take, and a law may require them.
 //!
-//! Each actor has a share for them, apart from its share for governance. So a member that deletes much can still vote.
+//! Each actor has a quota for them, apart from its quota for governance. So a member that deletes much can still vote.
 
 use std::collections::BTreeMap;
 
@@ -24,9 +24,9 @@ pub struct Deletions {
 }
 
 impl Deletions {
-    /// Counts `request`, if it is a deletion within its actor's share. Returns whether it is. `adapters` has the names by ID.
+    /// Counts `request`, if it is a deletion within its actor's quota. Returns whether it is. `adapters` has the names by ID.
     ///
-    /// A deletion counts before its execution, so that a full block of them cannot exceed the share.
+    /// A deletion counts before its execution, so that a full block of them cannot exceed the quota.
     pub fn admit(&mut self, forwarder: Option<NodeId>, request: &ClientRequest, adapters: &[String]) -> bool {
         if adapters.get(usize::from(request.adapter.0)).is_none_or(|name| name != NAME) {
             return false;
@@ -86,6 +86,6 @@ mod tests {
         let mut deletions = Deletions::default();
         let admitted = (0..2_000).filter(|id| admit(&mut deletions, 1, 1, &[Call::Delete(*id)])).count();
         assert!((1_000..=DELETIONS_BYTES_PER_ACTOR_MAX / DELETION_BYTES).contains(&admitted), "{admitted}");
-        assert!(admit(&mut deletions, 2, 1, &[Call::Delete(7)]), "others have their share");
+        assert!(admit(&mut deletions, 2, 1, &[Call::Delete(7)]), "others have their quota");
     }
 }

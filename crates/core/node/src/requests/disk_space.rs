@@ -20,7 +20,7 @@ use crate::types::SessionValidity;
 /// proposal. The default reserve is enough for more than a hundred actors.
 pub const RESERVE_BYTES_PER_ACTOR_MAX: usize = 8 << 20;
 
-/// Whose share of the reserve a governance request uses.
+/// Whose quota of the reserve a governance request uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Payer {
     Actor(ActorId),
@@ -42,6 +42,8 @@ impl Payer {
 pub struct DiskSpace {
     /// The nodes that last reported little space.
     low: BTreeSet<NodeId>,
+    /// The nodes that last reported enough. Those in neither set have reported nothing since this node's start.
+    enough: BTreeSet<NodeId>,
     /// The bytes of governance blocks that this node has written as leader for each actor, since space was last
     /// sufficient.
     used: BTreeMap<Payer, usize>,
@@ -54,8 +56,10 @@ impl DiskSpace {
     pub fn update(&mut self, node: NodeId, is_low: bool) {
         if is_low {
             self.low.insert(node);
+            self.enough.remove(&node);
         } else {
             self.low.remove(&node);
+            self.enough.insert(node);
         }
     }
 
@@ -69,7 +73,12 @@ impl DiskSpace {
         self.low.contains(&node)
     }
 
-    /// Resets the actors' shares of the reserve: space is sufficient again.
+    /// Whether `node` is known not to be low.
+    pub fn has_reported_enough(&self, node: NodeId) -> bool {
+        self.enough.contains(&node)
+    }
+
+    /// Resets the actors' quotas of the reserve: space is sufficient again.
     pub fn is_sufficient(&mut self) {
         self.used.clear();
         self.deletions = Deletions::default();
@@ -117,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn each_actor_has_a_share_of_the_reserve_for_governance() {
+    fn each_actor_has_a_quota_of_the_reserve_for_governance() {
         let request = |actor, adapter| forwarded(actor, adapter, SessionValidity::default());
         let ballot = request(1, AdapterId::GOVERNANCE);
         let mut space = DiskSpace::default();
@@ -132,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_cannot_spend_the_share_of_a_member_that_it_names() {
+    fn a_node_cannot_spend_the_quota_of_a_member_that_it_names() {
         let of_node = |actor| forwarded(actor, AdapterId::GOVERNANCE, SessionValidity::OF_NODE);
         let mut space = DiskSpace::default();
         space.charge(&of_node(1), RESERVE_BYTES_PER_ACTOR_MAX);

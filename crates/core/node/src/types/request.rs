@@ -121,7 +121,7 @@ pub enum Refusal {
     /// Governance has changed since the session was authenticated, or its certificates have expired.
     #[error("the caller's authorization may have changed; retry the request")]
     Reauthenticate = 12,
-    /// Too many nodes have little disk space. The rest is reserved for governance, with a share for each actor.
+    /// Too many nodes have little disk space. The rest is reserved for governance, with a quota for each actor.
     #[error("too many nodes are low on disk space or memory; the rest is reserved for governance")]
     DiskSpaceLow = 13,
     /// The node has forgotten keys that the request needs, and too few share holders have responded.

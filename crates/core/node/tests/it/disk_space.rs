@@ -93,5 +93,5 @@ fn no_member_uses_up_the_reserve_of_all() {
 
     let third = Organisation::new("Customs", 8).add("Customs");
     let proposal = other.propose(network, 1, vec![Action::AddParticipant(third)]);
-    assert_eq!(body(&cluster.govern(node, other.id(), 1, proposal)).0, 200, "others have their share");
+    assert_eq!(body(&cluster.govern(node, other.id(), 1, proposal)).0, 200, "others have their quota");
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use synod_crypto::NodeKey;
-use synod_governance::{Action, RotateServiceIdentity, SetProposalExpiry};
+use synod_governance::{Action, BeginEpoch, RotateServiceIdentity, SetProposalExpiry};
 use synod_node::{CosignersUnreadable, SnapshotRefused, StartError};
 use synod_types::NodeId;
 use synod_types::boundary::{EntryKind, LogRecord};
@@ -109,6 +109,28 @@ fn copies_with_an_invalid_voter_key_are_refused() {
     });
     let refused = cluster.restore(other, &forged).unwrap_err();
     assert!(matches!(refused, SnapshotRefused::Voters(CosignersUnreadable::Key { node: NodeId(2) })), "{refused:?}");
+}
+
+#[test]
+fn copies_whose_epochs_do_not_match_their_keys_are_refused() {
+    let (mut cluster, leader) = cluster();
+    decide(&mut cluster, leader, (1, 2), vec![Action::BeginEpoch(BeginEpoch {})]).unwrap();
+    cluster.write(leader, 3, put(7, "hello")).unwrap();
+    cluster.run_idle();
+    let other = cluster.nodes().find(|node| *node != leader).unwrap();
+    let honest = cluster.copy_snapshot(leader, other, |_| ());
+    cluster.restore(other, &honest).unwrap();
+
+    let checks = Vec::from_iter(cluster.ledger_keys(leader).session.iter().map(|keys| keys.check_value().0));
+    let [first, second] = checks[..] else { panic!("two epochs") };
+    // The second epoch claims the keys of the first.
+    let forged = cluster.copy_snapshot(leader, other, |part| {
+        if let Some(offset) = part.windows(second.len()).position(|found| found == second) {
+            part[offset..][..first.len()].copy_from_slice(&first);
+        }
+    });
+    let refused = cluster.restore(other, &forged).unwrap_err();
+    assert!(matches!(refused, SnapshotRefused::Damaged { .. }), "{refused:?}");
 }
 
 #[test]

@@ -192,7 +192,7 @@ impl SinglePhase {
             && !needs_two_phases(cx, statement.index)
             && cosigners.key(cx.id()) == Some(cx.log().seals.own_key())
             && statement.index <= cx.log().synced.end().0
-            && cx.log().vote_record.cosigned().is_none_or(|lock| is_kept(cx, &lock) || is_released(cx, &lock));
+            && cx.log().vote_record.legacy_lock().is_none_or(|lock| is_kept(cx, &lock) || is_released(cx, &lock));
         may_sign.then_some((statement.index, !*is_tried))
     }
 
@@ -203,9 +203,9 @@ impl SinglePhase {
         let index = statement.index;
         // A committed entry is certified already. To lock on it could lower the lock.
         let is_locked = index <= cx.log().chain.committed().tip.index
-            || cx.log().vote_record.cosigned().is_some_and(|lock| lock.index >= index && is_kept(cx, &lock));
+            || cx.log().vote_record.legacy_lock().is_some_and(|lock| lock.index >= index && is_kept(cx, &lock));
         if !is_locked {
-            self.locking = Some(cx.lock_cosigned(&statement));
+            self.locking = Some(cx.take_legacy_lock(&statement));
             return;
         }
         self.asked = None;

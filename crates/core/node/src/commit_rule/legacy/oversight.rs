@@ -28,7 +28,7 @@ impl CommitRule {
     }
 
     /// Whether to drop a message with which a suspect would lead, or raise the view. A leader that `is_ignored` becomes one.
-    pub fn ignores_suspect(
+    pub fn ignores_legacy_suspect(
         &mut self,
         now: Time,
         cx: &Context,
@@ -55,7 +55,7 @@ impl CommitRule {
     }
 
     /// Notes what a message of the leader or candidate `from` has changed. `before` is this node's view and leader before it.
-    pub fn note_election(&mut self, now: Time, cx: &Context, from: NodeId, before: (View, Option<NodeId>)) {
+    pub fn note_legacy_election(&mut self, now: Time, cx: &Context, from: NodeId, before: (View, Option<NodeId>)) {
         let Some(consensus) = cx.consensus() else { return };
         if !has_suspects(cx) {
             return;
@@ -70,7 +70,7 @@ impl CommitRule {
     /// Handles a complaint. Returns whether this node leads, and must hand over. A follower passes the complaint on, because a liar could
     /// hide it from an honest leader.
     #[must_use]
-    pub fn on_complaint(&mut self, now: Time, cx: &mut Context, from: NodeId, view: View) -> bool {
+    pub fn on_legacy_complaint(&mut self, now: Time, cx: &mut Context, from: NodeId, view: View) -> bool {
         let Some(consensus) = cx.consensus() else { return false };
         let Some(leader) = consensus.leader().filter(|_| consensus.view() == view) else { return false };
         if !has_suspects(cx) || cx.is_unlisted(from) || !self.legacy.note_complaint(now, cx, from) {
