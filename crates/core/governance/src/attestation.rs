@@ -73,18 +73,15 @@ impl Constitution {
 
     /// The assurance of a node whose fresh claims violate no rule.
     pub fn assurance(&self, claims: &Claims) -> Assurance {
-        match self.node_policy() {
-            Some(policy) if self.has(Feature::MachineClaims) => {
-                let hides_debugger = claims.has_unusual_pcr7() && !claims.firmware_parts().contains(&"PCR7");
-                match hides_debugger || policy.allows_host_tables(claims.tee(), Some(&claims.family)) {
-                    true => Assurance::OperatorVouched,
-                    false => policy.assurance(claims),
-                }
-            }
-            Some(policy) if self.has(Feature::FirmwareRules) => policy.assurance(&claims.clone().before_protocol_6()),
-            Some(policy) if !policy.allows_unknown_code => claims.tee().assurance(),
-            _ => Assurance::OperatorVouched,
+        let Some(policy) = self.node_policy() else { return Assurance::OperatorVouched };
+        if !self.has(Feature::MachineClaims) {
+            return self.legacy_assurance(&policy, claims);
         }
+        let hides_debugger = claims.has_unusual_pcr7() && !claims.firmware_parts().contains(&"PCR7");
+        if hides_debugger || policy.allows_host_tables(claims.tee(), Some(&claims.family)) {
+            return Assurance::OperatorVouched;
+        }
+        policy.assurance(claims)
     }
 
     /// Whether the rules for what nodes run allow the node in `action` at the time `now`.

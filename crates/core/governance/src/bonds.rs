@@ -65,7 +65,6 @@ impl Statement for DepositStatement<'_> {
 enum Step {
     Bond(Digest, Bond),
     Deadline(NodeId, Option<u64>),
-    Suspend(NodeId),
 }
 
 impl Tables<'_> {
@@ -101,7 +100,7 @@ impl Tables<'_> {
 
     /// Whether [`crate::Request::AdvanceBonds`] would change anything at `now`.
     pub fn are_bonds_due(&self, now: Time) -> Read<bool> {
-        Ok(!self.bond_steps(now)?.is_empty())
+        Ok(!self.bond_steps(now)?.is_empty() || self.legacy_bond_suspension(now)?.is_some())
     }
 
     /// The bonds that have not ended, each with the listed node that it belongs to.
@@ -135,10 +134,6 @@ impl Tables<'_> {
                 (true, None) => steps.push(Step::Deadline(node, Some(notice_end))),
                 _ => {}
             }
-        }
-        // Older protocols suspend the first node. A leader may refuse that, which must not hold up the other steps.
-        if steps.is_empty() && !self.has(Feature::ChosenBondSuspensions)? {
-            steps.extend(self.unbonded_to_suspend(now)?.first().copied().map(Step::Suspend));
         }
         Ok(steps)
     }
@@ -251,13 +246,13 @@ pub(crate) fn report(work: &mut Work<'_>, report: &DepositReport) -> Result<(), 
 pub(crate) fn advance(work: &mut Work<'_>) -> Result<(), Refused> {
     let steps = work.tables().bond_steps(work.env.time)?;
     if steps.is_empty() {
-        return Err(Refused::NotDue);
+        let node = work.tables().legacy_bond_suspension(work.env.time)?.ok_or(Refused::NotDue)?;
+        return suspend(work, node);
     }
     for step in steps {
         match step {
             Step::Bond(key, bond) => announce(work, key, bond),
             Step::Deadline(node, at) => BOND_DEADLINES.set(&mut work.tx, &node, at.as_ref()),
-            Step::Suspend(node) => suspend(work, node)?,
         }
     }
     Ok(())
