@@ -16,16 +16,16 @@ use crate::check::check;
 use crate::context::Env;
 use crate::entries::{
     AdapterEntry, AdminPart, AuditorEntry, AutoVote, BondRule, ChipList, CodeEntry, CodeVerdict, Consequences, Epochs,
-    FirmwareEntry, Measurement, NetworkEntry, NodeEntry, Platform, Proposers, QuorumSettings, ReleaseRule, Restart,
-    Role, Rules, ServiceEntry, SourceApproval, SourceEntry, SourceOptions, Tee, TeeRule,
+    FirmwareEntry, Join, JoinStage, Measurement, NetworkEntry, NodeEntry, Platform, Proposers, QuorumSettings,
+    ReleaseRule, Restart, Role, Rules, ServiceEntry, SourceApproval, SourceEntry, SourceOptions, Tee, TeeRule,
 };
 use crate::format::bounded::{List, Name};
 use crate::limits::ADAPTERS_MAX;
 use crate::policy::Policy;
 use crate::protocol::{self, Feature};
 use crate::tables::{
-    ADAPTERS, CODE, NETWORK, NODES, NODES_LAST, POLICIES, PROPOSERS, PROTOCOL, PublicKeyDer, Read, SERVICE, SHARE_KEYS,
-    Tables,
+    ADAPTERS, CODE, JOINS, NETWORK, NODES, NODES_LAST, POLICIES, PROPOSERS, PROTOCOL, PublicKeyDer, Read, SERVICE,
+    SHARE_KEYS, Tables,
 };
 
 /// The constitution. Fields that are `None` and missing list entries have their documented defaults.
@@ -446,6 +446,10 @@ impl Constitution {
             genesis.refuse(Location::Node(*slot), reasons);
             NODES.put(&mut genesis.tx, slot, node);
             NODES_LAST.put(&mut genesis.tx, &(), &slot.0);
+            // The network runs without a founder that does not vote, so that node may never start.
+            if self.has(Feature::RecordedJoins) && !node.role.is_voter() {
+                JOINS.put(&mut genesis.tx, slot, &Join { since: genesis.env.seqno.0, stage: JoinStage::Admitted });
+            }
         }
         for (node, key) in &self.operator_keys {
             let action = SetOperatorKey { node: *node, public_key: Some(key.clone()) };

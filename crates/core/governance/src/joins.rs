@@ -4,8 +4,9 @@
 //! new slot ──▶ admitted ────┬── report ──▶ joined ── report of all older records ──▶ complete
 //! new key ───▶ unconfirmed ─┘
 //! ```
-//! Only incomplete joins have an entry. So three kinds of nodes need no report: the founders, the node of a recovery, and the nodes
-//! that were listed when members raised the protocol, for which all of them had to be connected.
+//! Only incomplete joins have an entry. Founding voters need no report, and neither do the node of a recovery and the voters at the
+//! time when members raise the protocol. No log shows whether a validator or a replica has ever started, so each of these reports.
+//! The renewal of a [lease](crate::Renewal) counts as the first report of a voter with a new key.
 //!
 //! A node signs its report for one join, and each report must advance that join. So a key causes at most two transactions, and a
 //! replay causes none. A node that reports too early is like one that erases its disk later: the [gate](crate::gate) gives it no
@@ -14,7 +15,6 @@
 use std::collections::BTreeMap;
 
 use synod_crypto::{NodeKey, Signature, VerifyingKey, labels};
-use synod_kv::Map;
 use synod_misbehaviour::Statement;
 use synod_types::{Digest, Encode, Encoder, NodeId};
 
@@ -24,9 +24,7 @@ use crate::format::bounded::Blob;
 use crate::protocol::Feature;
 use crate::refused::Refused;
 use crate::request::{JoinReport, Request};
-use crate::tables::{Read, Tables};
-
-const JOINS: Map<NodeId, Join> = Map::from_static("gov.joins");
+use crate::tables::{JOINS, Read, Tables};
 
 impl Tables<'_> {
     /// The joins that are not complete.
@@ -104,11 +102,14 @@ pub(crate) fn follow_node_list(work: &mut Work<'_>, request: &Request) -> Read<(
         return Ok(());
     }
     let before = Tables(work.state).nodes()?;
+    let has_raised_protocol = !Tables(work.state).has(Feature::RecordedJoins)?;
     for (node, entry) in &after {
         let stage = match before.get(node) {
             None => JoinStage::Admitted,
             // A suspension takes the key, but leaves the disk as it is.
-            Some(old) if old.public_key == entry.public_key || entry.is_suspended() => continue,
+            Some(_) if entry.is_suspended() => continue,
+            Some(_) if has_raised_protocol && !entry.role.is_voter() => JoinStage::Unconfirmed,
+            Some(old) if old.public_key == entry.public_key => continue,
             Some(_) => JoinStage::Unconfirmed,
         };
         JOINS.put(&mut work.tx, node, &Join { since: work.env.seqno.0, stage });

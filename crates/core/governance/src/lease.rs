@@ -15,14 +15,14 @@ use synod_crypto::{NodeKey, SIGNATURE_SIZE, Signature, VerifyingKey, labels, sha
 use synod_types::{Decode, Digest, Encode, NodeId, Time};
 
 use crate::context::Work;
-use crate::entries::{Challenge, Lease, NodeEntry};
+use crate::entries::{Challenge, Join, JoinStage, Lease, NodeEntry};
 use crate::event::Event;
 use crate::format::bounded::Blob;
 use crate::format::macros::record;
 use crate::limits::EVIDENCE_BYTES_MAX;
 use crate::protocol::Feature;
 use crate::refused::Refused;
-use crate::tables::{LEASES, NODES, Read, Tables};
+use crate::tables::{JOINS, LEASES, NODES, Read, Tables};
 
 record! {
     /// A node's response to a [`Challenge`].
@@ -136,7 +136,19 @@ pub(crate) fn renew(work: &mut Work<'_>, renewal: &Renewal) -> Result<(), Refuse
     let renewed =
         Lease { since: work.env.time.0, launch: Some(renewal.launch), platform_launch, challenge: None, ..lease };
     LEASES.put(&mut work.tx, &node, &renewed);
+    confirm_join(work, node, &entry)?;
     work.events.push(Event::LeaseRenewed { node });
+    Ok(())
+}
+
+/// Counts a renewal as the report that a voter with a new key has joined. A liar could otherwise keep its lease, and never report.
+///
+/// A voter has read its challenge in its own log. A validator gets the challenge in a message, which shows nothing about its log.
+fn confirm_join(work: &mut Work<'_>, node: NodeId, entry: &NodeEntry) -> Read<()> {
+    let Some(join) = JOINS.get(&work.tx, &node)? else { return Ok(()) };
+    if entry.role.is_voter() && join.stage == JoinStage::Unconfirmed {
+        JOINS.put(&mut work.tx, &node, &Join { stage: JoinStage::Joined, ..join });
+    }
     Ok(())
 }
 

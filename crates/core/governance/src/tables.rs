@@ -12,9 +12,9 @@ use synod_types::{ActorId, AdapterId, Decode, Decoder, Digest, NodeId, QuorumRul
 use crate::actions::{ActionKind, PolicyKey, SettleBitcoin};
 use crate::entries::{
     ActorEntry, AdapterEntry, AuditorEntry, AutoVote, BallotRecord, Bond, BondRule, ChipList, CodeEntry, Consequences,
-    Conviction, CrlEntry, Decision, Deposit, Epochs, FirmwareEntry, KeyRenewals, Lease, Measurement, NetworkEntry,
-    NodeEntry, Pause, Proposal, Proposers, QuorumSettings, ReleaseRule, Restart, Role, RuleRecord, Rules, ServiceEntry,
-    Settings, SourceApproval, Status, Tee, TeeRule,
+    Conviction, CrlEntry, Decision, Deposit, Epochs, FirmwareEntry, Join, KeyRenewals, Lease, Measurement,
+    NetworkEntry, NodeEntry, Pause, Proposal, Proposers, QuorumSettings, ReleaseRule, Restart, Role, RuleRecord, Rules,
+    ServiceEntry, Settings, SourceApproval, Status, Tee, TeeRule,
 };
 use crate::format::bounded::{Blob, List, Name};
 use crate::format::macros::record;
@@ -104,6 +104,8 @@ pub(crate) const BOND_DEADLINES: Map<NodeId, u64> = Map::from_static("gov.bond_d
 pub(crate) const DEPOSITS: Map<NodeId, Deposit> = Map::from_static("gov.deposits");
 /// The orders for the vault, by their consecutive numbers.
 pub(crate) const SETTLEMENTS: Map<u64, SettleBitcoin> = Map::from_static("gov.settlements");
+/// The joins that are not complete.
+pub(crate) const JOINS: Map<NodeId, Join> = Map::from_static("gov.joins");
 pub(crate) const LEASES: Map<NodeId, Lease> = Map::from_static("gov.leases");
 /// Entries of removed nodes stay, and have no effect.
 pub(crate) const OPERATOR_KEYS: Map<NodeId, PublicKeyDer> = Map::from_static("gov.operator_keys");

@@ -19,7 +19,7 @@ tagged! {
     pub enum JoinStage {
         /// It has nothing yet, so its removal loses nothing.
         0 => Admitted,
-        /// It has a new key, and either its former disk or an empty one. Nothing relies on it, but its removal can be a loss.
+        /// It may have a ledger or an empty disk, as after a new key. Nothing relies on it, but its removal can be a loss.
         1 => Unconfirmed,
         /// It follows the log, and can open its owner's share. It still fetches older records.
         2 => Joined,

@@ -69,6 +69,10 @@ pub enum Shortfall {
     Records,
     #[error("a restart of all nodes would need {needed} organisations, but the nodes of only {joined} have joined")]
     Shares { needed: usize, joined: usize },
+    #[error(
+        "a restart of all nodes would need {needed} organisations, but node {node} has not joined with its current key"
+    )]
+    ShareUnconfirmed { needed: usize, node: NodeId },
     #[error("too few running nodes would have a share of a key that holds bitcoin, so the vault may be locked")]
     Vault,
     #[error("node {node} has not reported that its program contains the new adapter")]
@@ -93,7 +97,11 @@ impl Shortfall {
             Self::SwitchedTooEarly => "VotersMustJoinFirst",
             Self::Disputed => "VotersDisagree",
             Self::Uncounted { .. } => Self::UNCOUNTED,
-            Self::Payloads { .. } | Self::Records | Self::Shares { .. } | Self::Vault => "LossNotAccepted",
+            Self::Payloads { .. }
+            | Self::Records
+            | Self::Shares { .. }
+            | Self::ShareUnconfirmed { .. }
+            | Self::Vault => "LossNotAccepted",
             Self::Adapter { .. } => "NodeLacksAdapter",
         }
     }
@@ -131,10 +139,15 @@ impl Shortfall {
                  or add the action accept_loss with loss = \"payloads\""
             }
             Self::Records => {
-                "wait until the remaining nodes have fetched them, or add the action accept_loss with loss = \"records\""
+                "wait until the remaining nodes have fetched them, and change none of their keys in this proposal, \
+                 or add the action accept_loss with loss = \"records\""
             }
             Self::Shares { .. } => {
                 "start the admitted nodes first and admit fewer at once, or add the action accept_loss with loss = \"shares\""
+            }
+            Self::ShareUnconfirmed { .. } => {
+                "start that node, and remove it if it runs but never reports its join, \
+                 or add the action accept_loss with loss = \"shares\""
             }
             Self::Adapter { .. } => "start that node with a program that contains the adapter, or remove the node",
             Self::Vault => {
@@ -372,6 +385,10 @@ impl Transition<'_> {
     fn keeping_records(&self) -> BTreeSet<NodeId> {
         let mut keepers = self.reachable & &self.before.nodes_from(JoinStage::Complete);
         keepers.retain(|node| self.after.lists(*node) && !self.inventory.lacks_records(*node));
+        if self.before.has(Feature::RecordedJoins) {
+            // A node may return with an empty disk after a new key, and a suspended node serves no records.
+            keepers = &keepers - &self.changed();
+        }
         keepers
     }
 
@@ -392,8 +409,16 @@ impl Transition<'_> {
         if shares_needed(before.share_threshold, present + 1) > present {
             return None;
         }
-        let joined = after.owners_of(&(joined - &after.suspended)).len();
-        Some(Shortfall::Shares { needed: after.shares_needed(), joined })
+        let needed = after.shares_needed();
+        let joined_owners = after.owners_of(&(joined - &after.suspended));
+        if before.has(Feature::RecordedJoins) {
+            for node in &before.active() & &after.active() {
+                if !joined_owners.contains(&after.nodes[&node].owner) {
+                    return Some(Shortfall::ShareUnconfirmed { needed, node });
+                }
+            }
+        }
+        Some(Shortfall::Shares { needed, joined: joined_owners.len() })
     }
 }
 

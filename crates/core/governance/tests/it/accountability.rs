@@ -6,7 +6,7 @@ use synod_attest::SoftwareReport;
 use synod_crypto::x509::{Validity, platform_certificate};
 use synod_crypto::{PlatformKey, ServiceKey, labels};
 use synod_governance::bounded::Blob;
-use synod_governance::entries::{Consequence, Consequences};
+use synod_governance::entries::{Consequence, Consequences, JoinStage};
 use synod_governance::*;
 use synod_ledger::{BlockHeader, BlockKind};
 use synod_misbehaviour::{Evidence, InvalidBlock, Offence, Proof, SignedHeader, Statement};
@@ -173,6 +173,26 @@ fn a_lease_is_renewed_by_a_new_enclave_with_approved_code() {
     challenge(&mut world, &org, node);
     assert_eq!(world.request(&org, &renewal(&world, &org, node, 1, BUILD)), Err(Refused::NotRestarted { node }));
     world.request(&org, &renewal(&world, &org, node, 2, BUILD)).unwrap();
+}
+
+#[test]
+fn a_voter_with_a_new_key_joins_by_renewing_its_lease() {
+    let org = Org::new("Alpha");
+    let slot = NodeId(2);
+    for (role, expected) in [(NodeRole::Voter, JoinStage::Joined), (NodeRole::Validator, JoinStage::Unconfirmed)] {
+        let mut network = constitution(&[&org]);
+        network.protocol = Some(protocol::PROTOCOL_7);
+        network.lease_seconds = Some(LEASE.as_secs());
+        network.nodes.insert(NodeId(3), node("vn3", org.id()));
+        network.nodes.insert(slot, NodeEntry { role, ..node("former", org.id()) });
+        let mut world = World::of(&network);
+        let public_key = Some(node("vn2", org.id()).public_key);
+        let new_key = ReplaceNode { node: slot, name: None, owner: None, public_key, address: None, evidence: None };
+        assert_eq!(world.decide(&[&org], vec![Action::ReplaceNode(new_key)]), Status::Accepted);
+        challenge(&mut world, &org, slot);
+        world.request(&org, &renewal(&world, &org, slot, 1, BUILD)).unwrap();
+        assert_eq!(world.tables().joins().unwrap()[&slot].stage, expected);
+    }
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The tables record which nodes have joined, and the gate relies on that.
 
 use synod_governance::entries::{Join, JoinStage};
-use synod_governance::gate::{Holding, Inventory, Shortfall, Transition};
+use synod_governance::gate::{Holding, Inventory, Shortfall, Transition, dry_run};
 use synod_governance::protocol::{PROTOCOL_6, PROTOCOL_7};
 use synod_governance::*;
 use synod_types::{Decode, Digest, Encode, NodeId};
@@ -99,15 +99,63 @@ fn only_the_node_can_report_and_only_for_its_last_join() {
 }
 
 #[test]
-fn a_raise_begins_only_the_joins_of_its_own_proposal() {
+fn a_raise_asks_only_validators_and_new_nodes_for_a_report() {
     let raise = Action::SetProtocol(SetProtocol { number: PROTOCOL_7 });
-    let mut world = founded(PROTOCOL_6);
-    decide(&mut world, vec![admission(NodeRole::Validator)]);
-    decide(&mut world, vec![raise.clone()]);
-    assert_eq!(stages(&world), []);
+    for (role, expected) in [(NodeRole::Voter, vec![]), (NodeRole::Validator, vec![JoinStage::Unconfirmed])] {
+        let mut world = founded(PROTOCOL_6);
+        decide(&mut world, vec![admission(role)]);
+        decide(&mut world, vec![raise.clone()]);
+        assert_eq!(stages(&world), expected);
+    }
     let mut world = founded(PROTOCOL_6);
     decide(&mut world, vec![admission(NodeRole::Validator), raise]);
     assert_eq!(stages(&world), [JoinStage::Admitted]);
+}
+
+/// What a dry run misses after `actions`.
+fn shortfalls(world: &World, voters: &[u64], inventory: &Inventory, actions: &[Action]) -> Vec<Shortfall> {
+    let World { time, vendors, .. } = *world;
+    let env = Env { network: NETWORK, seqno: world.seqno.next(), time, root: Digest::default(), vendors };
+    dry_run(&world.state, &env, actions, &slots(voters), inventory).unwrap()
+}
+
+/// Without node 1, a restart needs the validator's share.
+#[test]
+fn a_founding_validator_counts_only_after_its_report() {
+    let mut founders = network("abbc");
+    founders.nodes.get_mut(&NEW).unwrap().role = NodeRole::Validator;
+    assert_eq!(stages(&World::of(&founders)), [], "the genesis of protocol 6 has no joins");
+    let mut world = World::of(&Constitution { protocol: Some(PROTOCOL_7), ..founders });
+    let check = |world: &World| shortfalls(world, &[1, 2, 3], &Inventory::default(), &[removal(1)]);
+    assert_eq!(check(&world).len(), 1);
+    let joined = report(&world, "vn4", true);
+    send(&mut world, &joined).unwrap();
+    assert_eq!(check(&world), []);
+}
+
+#[test]
+fn a_refusal_names_the_node_that_has_not_reported() {
+    let mut world = World::of(&Constitution { protocol: Some(PROTOCOL_7), ..network("aabc") });
+    decide(&mut world, vec![new_key("other")]);
+    let fourth_organisation = Action::AddNode(new_node("new", org(b'd').id()));
+    let found = shortfalls(&world, &[1, 2, 3, 4], &Inventory::default(), &[fourth_organisation]);
+    assert_eq!(found, [Shortfall::ShareUnconfirmed { needed: 3, node: NEW }]);
+}
+
+/// Only the nodes 1 and 4 have the older records.
+#[test]
+fn a_node_that_gets_a_new_key_does_not_keep_the_records() {
+    let mut inventory = Inventory::default();
+    for slot in [2, 3, 5] {
+        inventory.note(NodeId(slot), Holding::Records { are_missing: true });
+    }
+    for (protocol, expected) in [(PROTOCOL_6, vec![]), (PROTOCOL_7, vec![Shortfall::Records])] {
+        let world = World::of(&Constitution { protocol: Some(protocol), ..network("aaaaa") });
+        let check = |actions: &[Action]| shortfalls(&world, &[1, 2, 3, 4, 5], &inventory, actions);
+        assert_eq!(check(&[removal(1), new_key("other")]), expected);
+        assert_eq!(check(&[removal(1)]), []);
+        assert_eq!(check(&[new_key("other")]), []);
+    }
 }
 
 /// A restart needs two organisations, so the new node's share decides whether node 3 can be spared.

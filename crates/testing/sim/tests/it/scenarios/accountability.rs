@@ -140,10 +140,18 @@ fn a_validator_that_lags_behind_renews_its_lease() {
     assert!(!is_suspended(&world, validator));
 }
 
-#[test]
-fn a_wrong_speculation_convicts_the_follower_and_not_the_leader() {
+/// A network whose next transaction can use a speculation, and its leader.
+fn ready_to_speculate() -> (World, NodeId) {
     let mut world = calm_with_rules(5, RuleSet::Validated);
     let leader = world.await_leader();
+    // The validator's join is the second transaction, and the simulated adapter refuses the speculation of every third.
+    write(&mut world, leader);
+    (world, leader)
+}
+
+#[test]
+fn a_wrong_speculation_convicts_the_follower_and_not_the_leader() {
+    let (mut world, leader) = ready_to_speculate();
     let liar = world.lie(Lie::ForgeSpeculation);
     write(&mut world, liar);
     assert_eq!(world.probes().speculations_used, 1);
@@ -154,8 +162,7 @@ fn a_wrong_speculation_convicts_the_follower_and_not_the_leader() {
 
 #[test]
 fn a_leader_cannot_blame_its_forgery_on_a_speculation() {
-    let mut world = calm_with_rules(5, RuleSet::Validated);
-    world.await_leader();
+    let (mut world, _) = ready_to_speculate();
     let leader = world.lie(Lie::ForgeWriteSet);
     let follower = world.others(leader)[0];
     write(&mut world, follower);
