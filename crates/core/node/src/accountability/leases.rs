@@ -10,11 +10,15 @@
 //! Any node may lose its key in a restart, whatever its platform claims, and with the key its shares of the vault. So the leader
 //! restarts no node whose share the vault needs, and restarts the next node only once the shares of the last one are repaired.
 //!
-//! Both waits end, so that one node cannot hold up all leases. If the network cannot spare an overdue node, its challenge stays open,
-//! and the leader continues with those nodes that can return without it.
+//! Both waits end. If the network cannot spare an overdue node, its challenge stays open, and the leader continues with those nodes
+//! that the quorum and the vault can spare as well. There may be none: a vault of four to six organisations has one spare share. While
+//! one holder is overdue or lacks its share, no other holder restarts, because no platform guarantees that a key survives a restart.
 //!
 //! A voter reads its challenge in the ledger, so a leader cannot restart it at will. A validator gets it in a message, because
 //! load can put its log far behind.
+
+mod legacy;
+mod repairs;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,16 +26,17 @@ use std::time::Duration;
 use synod_attest::Binding;
 use synod_governance::entries::{Challenge, Lease};
 use synod_governance::gate::Gate;
-use synod_governance::protocol::Feature;
 use synod_governance::{CUSTODY_ADAPTER, NodeEntry, Renewal, Request};
 use synod_types::{Digest, NodeId, Time, View};
 
+use self::repairs::Repairs;
 use super::READABLE;
 use crate::accountability::Duty;
 use crate::context::Context;
 use crate::event::Action;
+use crate::membership::legacy::estimate_joins;
 use crate::membership::reconfigure::CAUGHT_UP_WITHIN;
-use crate::membership::{legacy, remainder};
+use crate::membership::remainder;
 use crate::peer::PeerMessage;
 use crate::precautions::Precaution;
 
@@ -50,10 +55,8 @@ pub struct Leases {
     attest_again_at: Option<Time>,
     /// What this node waits for: at most one entry for each challenge, and one for the leader.
     waits: Vec<Wait>,
-    /// Since when no share of the vault has awaited its repair.
-    shares_repaired_since: Option<Time>,
-    /// Since when the next restart has waited for repairs.
-    repairs_awaited_since: Option<Time>,
+    /// How long each node has waited for the repair of shares of the vault.
+    repairs: Repairs,
 }
 
 #[derive(Debug)]
@@ -81,13 +84,6 @@ const ATTEST_AGAIN_AFTER: Duration = Duration::from_secs(5);
 /// A wait begins again after this long without a review: members had turned leases off, or the machine stood still.
 const WAIT_INTERRUPTED_AFTER: Duration = Duration::from_secs(2);
 
-/// The pause between the repair of the last share and the next challenge. Voters learn of the repair from their own workers, and
-/// would end the leader's turn if they had to judge the challenge before that.
-const PAUSE_AFTER_REPAIR: Duration = Duration::from_secs(2);
-
-/// How long a restart waits for the repair of shares: thirty of the longest attempts. A liar could delay its own repair for ever.
-const REPAIR_WAIT_MAX: Duration = Duration::from_secs(30 * 60);
-
 impl Leases {
     /// `launch` identifies this start of the enclave.
     pub fn new(launch: Digest) -> Self {
@@ -97,7 +93,7 @@ impl Leases {
     /// The duties about this node's lease, and about those of other nodes.
     pub(super) fn review(&mut self, now: Time, cx: &mut Context, is_leading: bool) -> Vec<Duty> {
         let Some(length) = cx.governance().lease() else {
-            self.repairs_awaited_since = None;
+            self.repairs = Repairs::default();
             return Vec::new();
         };
         let tables = cx.committed_tables();
@@ -105,7 +101,11 @@ impl Leases {
         let holders: Vec<Holder> =
             nodes.map(|(node, entry)| (node, entry.clone(), tables.lease(node, &entry).expect(READABLE))).collect();
         self.started.get_or_insert(now);
-        self.watch_repairs(now, cx, awaits_response(now, cx, length, &holders));
+        if has_vault(cx) {
+            // To a node that has not read the vault yet, no share seems repaired.
+            let are_shares_repaired = cx.inventory().are_shares_repaired(&committed_gate(cx));
+            self.repairs.watch(now, are_shares_repaired, leases(&holders), &restarting(now, cx, length, &holders));
+        }
         let own = self.review_own(now, cx, length, &holders);
         if matches!(own, Some(Duty::Restart)) {
             return vec![Duty::Restart];
@@ -204,16 +204,21 @@ impl Leases {
         if let Some((node, ..)) = holders.iter().find(|(.., lease)| lease.is_none()) {
             return Some(*node);
         }
-        let view = (!cx.takes(Precaution::TimeChallenges)).then_some(cx.consensus()?.view());
-        let mut must_wait = awaits_response(now, cx, length, holders);
+        // Unless all nodes time the challenges, each leader begins to count when it takes office.
+        let counts_alone = !cx.takes(Precaution::TimeChallenges);
+        let view = counts_alone.then_some(cx.consensus()?.view());
+        let mut must_wait = !restarting(now, cx, length, holders).is_empty();
         for (node, challenge) in challenges(holders).filter(|(node, _)| *node != cx.id()) {
             let awaited = Awaited::Response(challenge);
-            if !may_suspend(cx, &legacy::estimate_joins(now, cx, committed_gate(cx)), node) {
+            if !may_suspend(cx, &estimate_joins(now, cx, committed_gate(cx)), node) {
                 // The node may be starting just when the network can spare it again. It then gets the full time.
-                if view.is_some() {
+                if counts_alone {
                     self.stop_waiting(awaited);
                 }
-            } else if self.wait(now, view, awaited).count_until(now) < Lease::response_time(length) {
+                continue;
+            }
+            let waited = self.wait(now, view, awaited).count_until(now);
+            if waited < Lease::response_time(length) {
                 must_wait = true;
             } else if remainder::allows_suspension(now, cx, node) {
                 return Some(node);
@@ -226,7 +231,6 @@ impl Leases {
     fn next_to_challenge(&self, now: Time, cx: &Context, length: Duration, holders: &[Holder]) -> Option<NodeId> {
         let consensus = cx.consensus()?;
         let gate = committed_gate(cx);
-        let waits_for_shares = self.waits_for_shares(now, cx);
         let reachable = cx.reachable(now);
         let mut ready = reachable.clone();
         for (node, peer) in cx.peer_liveness(now) {
@@ -242,7 +246,7 @@ impl Leases {
                 return false;
             }
             // A node that is down needs no restart, and may be the reason for the wait. Its lease ends as usual.
-            if waits_for_shares && reachable.contains(node) {
+            if reachable.contains(node) && self.waits_for_shares(now, cx, *node) {
                 return false;
             }
             if !gate.voters().contains(node) {
@@ -259,32 +263,14 @@ impl Leases {
         due.filter(|(at, _)| *at <= cx.network_time(now)).min().map(|(_, node)| node)
     }
 
-    /// Notes whether shares of the vault await their repair. So it seems to a node that has not read the vault yet.
-    ///
-    /// Followers do this too, because the wait may exceed a turn.
-    fn watch_repairs(&mut self, now: Time, cx: &Context, is_node_restarting: bool) {
-        if !has_vault(cx) {
-            return;
+    /// Whether the restart of `node` must wait for the repair of a share of the vault.
+    fn waits_for_shares(&self, now: Time, cx: &Context, node: NodeId) -> bool {
+        if !has_vault(cx) || self.repairs.are_complete(now) {
+            return false;
         }
-        if is_node_restarting {
-            self.shares_repaired_since = None;
-            self.repairs_awaited_since = Some(now);
-        } else if !cx.inventory().are_shares_repaired(&committed_gate(cx)) {
-            self.shares_repaired_since = None;
-            self.repairs_awaited_since.get_or_insert(now);
-        } else if now.since(*self.shares_repaired_since.get_or_insert(now)) >= PAUSE_AFTER_REPAIR {
-            self.repairs_awaited_since = None;
-        } else {
-            self.repairs_awaited_since.get_or_insert(now);
-        }
-    }
-
-    /// Whether the next restart must wait for the repair of a share of the vault.
-    fn waits_for_shares(&self, now: Time, cx: &Context) -> bool {
-        let Some(since) = self.repairs_awaited_since else { return false };
         // Only a node that has read the vault knows which shares it must keep.
-        let may_give_up = are_independent(cx) && cx.inventory().address_key.is_some();
-        !may_give_up || now.since(since) < REPAIR_WAIT_MAX
+        let has_read_vault = cx.inventory().address_key.is_some();
+        legacy::waits_for_ever(cx) || !has_read_vault || !self.repairs.has_waited_enough(node)
     }
 
     /// Counts the time in which each challenged node could respond, and the network could spare it.
@@ -361,10 +347,6 @@ fn has_vault(cx: &Context) -> bool {
     cx.committed_tables().has_adapter(CUSTODY_ADAPTER).expect(READABLE)
 }
 
-fn are_independent(cx: &Context) -> bool {
-    cx.governance().mode().has(Feature::IndependentLeases)
-}
-
 /// Whether a restart of `node` would do harm even if all other nodes ran that have no open challenge.
 fn must_keep_running(cx: &Context, holders: &[Holder], node: NodeId) -> bool {
     let holder = holders.iter().find(|(holder, ..)| *holder == node);
@@ -382,7 +364,7 @@ fn is_excused(cx: &Context, holders: &[Holder], leader: NodeId) -> bool {
     }
     // A challenged node stays, so the leader must wait if too few others run.
     let others = cx.channels().connected().chain([cx.id()]).filter(|node| *node != leader).collect();
-    !are_independent(cx) || !gate.continues(&others)
+    legacy::waits_for_ever(cx) || !gate.continues(&others)
 }
 
 /// Whether enough remains if `node` is suspended. Governance counts the listed nodes, and `gate` those that have joined.
@@ -391,19 +373,24 @@ fn may_suspend(cx: &Context, gate: &Gate, node: NodeId) -> bool {
     listed.can_spare(node) && gate.joined_can_spare(node) && !cx.needs_share_of(gate, node, &gate.active())
 }
 
-/// Whether an open challenge forbids the next one, because its node still has time to restart.
-fn awaits_response(now: Time, cx: &Context, length: Duration, holders: &[Holder]) -> bool {
-    let mut open = holders.iter().filter_map(|(.., lease)| *lease).filter(|lease| lease.challenge.is_some());
-    open.any(|lease| !are_independent(cx) || !lease.is_overdue(cx.network_time(now), length))
+/// The leases of the challenged nodes that still have time to restart. Each forbids the next challenge.
+fn restarting(now: Time, cx: &Context, length: Duration, holders: &[Holder]) -> Vec<Lease> {
+    let has_time = |lease: &Lease| legacy::waits_for_ever(cx) || !lease.is_overdue(cx.network_time(now), length);
+    leases(holders).map(|(_, lease)| lease).filter(|lease| lease.challenge.is_some() && has_time(lease)).collect()
+}
+
+/// The leases that have begun, with their nodes.
+fn leases(holders: &[Holder]) -> impl Iterator<Item = (NodeId, Lease)> {
+    holders.iter().filter_map(|(node, _, lease)| Some((*node, (*lease)?)))
 }
 
 /// The open challenges, with their nodes.
 fn challenges(holders: &[Holder]) -> impl Iterator<Item = (NodeId, Challenge)> {
-    holders.iter().filter_map(|(node, _, lease)| Some((*node, lease.as_ref()?.challenge?)))
+    leases(holders).filter_map(|(node, lease)| Some((node, lease.challenge?)))
 }
 
 /// The nodes without an open challenge. Any other node may restart, and lose its key, at any time.
 fn unchallenged(holders: &[Holder]) -> BTreeSet<NodeId> {
-    let calm = holders.iter().filter(|(.., lease)| lease.is_none_or(|lease| lease.challenge.is_none()));
-    calm.map(|(node, ..)| *node).collect()
+    let without_challenge = holders.iter().filter(|(.., lease)| lease.is_none_or(|lease| lease.challenge.is_none()));
+    without_challenge.map(|(node, ..)| *node).collect()
 }

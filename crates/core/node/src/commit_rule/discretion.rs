@@ -3,11 +3,13 @@
 //!
 //! That ends a turn, so a liar must not be able to make honest leaders add such entries again and again.
 
+mod legacy;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_governance::gate::Gate;
-use synod_governance::protocol::{Feature, highest, is_raise};
+use synod_governance::protocol::{highest, is_raise};
 use synod_governance::{Event, NodeEntry, ProposalId, Refused, Request, Status, Tables};
 use synod_ledger::BlockKind;
 use synod_types::boundary::EntryKind;
@@ -46,20 +48,7 @@ pub fn endorses(
     let gate = || Tables::new(&parent.tables).gate().expect(READABLE).among(parent.certification.voters());
     let is_harmful = |event: &Event| match *event {
         Event::Paused { .. } => is_continuous,
-        Event::LeaseEnded { node }
-            if parent.mode.distrusts_sealing() && cx.needs_share_of(&gate(), node, &gate().active()) =>
-        {
-            true
-        }
-        Event::LeaseEnded { node } | Event::BondMissing { node, .. } => {
-            // Governance also counts on admitted voters that have not joined.
-            let is_spare = if parent.mode.has(Feature::RecordedJoins) {
-                gate().joined_can_spare(node)
-            } else {
-                gate().can_spare(node)
-            };
-            !is_spare || cx.inventory().locks_vault(&gate(), &[node].into(), &gate().active())
-        }
+        Event::LeaseEnded { .. } | Event::BondMissing { .. } => refuses_suspension(cx, parent, &gate(), event),
         Event::Closed { id, ref decision } if decision.status == Status::Accepted => {
             let supported = highest(protocol::reported_by_all(cx), parent.mode.protocol());
             is_raise(supported, position.mode.protocol()) || leaves_too_little(cx, id, parent, position)
@@ -69,32 +58,43 @@ pub fn endorses(
     // Each challenged node restarts.
     let earlier = challenged(parent);
     let may_be_challenged = |(node, entry): (&NodeId, &NodeEntry)| {
-        earlier.contains_key(node)
-            || may_challenge(parent, position.tip.time) && !refuses_restart(cx, parent, &gate(), *node, entry)
+        earlier.contains_key(node) || !refuses_restart(cx, parent, position.tip.time, &gate(), *node, entry)
     };
     !events.iter().any(is_harmful) && challenged(position).iter().all(may_be_challenged)
 }
 
-/// Whether the challenges that are open after `parent` allow another one at this ledger `time`.
-fn may_challenge(parent: &Position, time: Time) -> bool {
-    let tables = Tables::new(&parent.tables);
-    let length = Duration::from_secs(tables.settings().expect(READABLE).lease_seconds.unwrap_or_default());
-    challenged(parent).iter().all(|(node, entry)| {
-        let lease = tables.lease(*node, entry).expect(READABLE);
-        parent.mode.has(Feature::IndependentLeases) && lease.is_some_and(|lease| lease.is_overdue(time, length))
-    })
+/// Whether this voter objects to `event`, because it suspends a node that the network needs.
+fn refuses_suspension(cx: &Context, parent: &Position, gate: &Gate, event: &Event) -> bool {
+    if !parent.mode.distrusts_sealing() {
+        return legacy::refuses_suspension(cx, gate, event);
+    }
+    let active = gate.active();
+    let (node, is_share_needed) = match *event {
+        Event::LeaseEnded { node } => (node, cx.needs_share_of(gate, node, &active)),
+        Event::BondMissing { node } => (node, cx.inventory().locks_vault(gate, &[node].into(), &active)),
+        _ => return false,
+    };
+    // Governance also counts on admitted nodes that have not joined.
+    is_share_needed || !gate.joined_can_spare(node)
 }
 
-/// Whether this voter objects to the challenge that would restart `node`.
-fn refuses_restart(cx: &Context, parent: &Position, gate: &Gate, node: NodeId, entry: &NodeEntry) -> bool {
-    if parent.mode.distrusts_sealing() {
-        // An overdue node may have lost its key in its restart.
-        let running = &gate.active() - &challenged(parent).into_keys().collect();
-        return cx.must_keep_running(gate, node, entry, &running);
+/// Whether this voter objects to the challenge that would restart `node` at this ledger `time`.
+fn refuses_restart(cx: &Context, parent: &Position, time: Time, gate: &Gate, node: NodeId, entry: &NodeEntry) -> bool {
+    let open = challenged(parent);
+    if !parent.mode.distrusts_sealing() {
+        return legacy::refuses_restart(cx, gate, node, entry, open.len());
     }
-    // Honest leaders of release 0.2.0 trust a platform that seals keys, and keep only funded keys. They would lose each of their turns.
-    let locks_vault = !entry.seals_keys() && cx.inventory().locks_vault(gate, &[node].into(), &gate.active());
-    locks_vault || Context::restart_stops_network(gate, node, entry, &gate.active())
+    let tables = Tables::new(&parent.tables);
+    let length = Duration::from_secs(tables.settings().expect(READABLE).lease_seconds.unwrap_or_default());
+    for (other, other_entry) in &open {
+        let lease = tables.lease(*other, other_entry).expect(READABLE).expect("a challenged node has a lease");
+        if !lease.is_overdue(time, length) {
+            return true;
+        }
+    }
+    // An overdue node may have lost its key in its restart.
+    let running = &gate.active() - &open.into_keys().collect();
+    cx.must_keep_running(gate, node, entry, &running)
 }
 
 /// Whether the entry `position` advances the time of `parent` too far beyond the network's `time`.
@@ -137,12 +137,19 @@ fn challenged(position: &Position) -> BTreeMap<NodeId, NodeEntry> {
     nodes
 }
 
-/// As leader, refuses to advance a lease for another node. Only the leader knows when a node can be spared.
+/// As leader, refuses to challenge or suspend a node at the request of a peer. Only the leader knows which node can be spared.
 pub fn check_origin(cx: &Context, Waiting { origin, request, .. }: &Waiting) -> Result<(), Refused> {
-    let is_refused = cx.governance().mode().takes_turns()
-        && matches!(origin, Origin::Peer(..))
-        && request.calls.iter().any(|call| matches!(Request::from_bytes(call), Ok(Request::AdvanceLease(_))));
-    if is_refused { Err(Refused::NotDue) } else { Ok(()) }
+    if !matches!(origin, Origin::Peer(..)) {
+        return Ok(());
+    }
+    for call in &request.calls {
+        match Request::from_bytes(call) {
+            Ok(Request::AdvanceLease(_)) if cx.governance().mode().takes_turns() => return Err(Refused::NotDue),
+            Ok(Request::SuspendUnbonded(_)) => return Err(Refused::NotDue),
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 /// The pauses after discarded entries. A liar can tell the leader something else than the other voters, and would otherwise end each

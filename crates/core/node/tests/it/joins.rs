@@ -4,16 +4,17 @@ use std::time::Duration;
 
 use synod_governance::bounded::{Name, TextBlob};
 use synod_governance::entries::{Account, AdapterEntry, Amount, BondRule, JoinStage};
-use synod_governance::gate::Holding;
+use synod_governance::gate::{Holding, VaultKey};
 use synod_governance::protocol::{PROTOCOL_6, PROTOCOL_7};
-use synod_governance::{Action, AddNode, NodeRole, SetLease, Tables};
-use synod_node::Event;
-use synod_types::NodeId;
+use synod_governance::{Action, AddNode, NodeRole, ReplaceNode, Request, SetLease, Tables};
+use synod_node::{Event, Role};
+use synod_types::{Encode, NodeId};
 
 use crate::harness::Cluster;
-use crate::membership::{check, decided, new_node, other_key, removal};
+use crate::membership::{check, decided, new_node, other_key, others, public, removal};
+use crate::organisation::{body, founder_of};
 use crate::turns::settled;
-use crate::vault_leases::{LEASE, challenged};
+use crate::vault_leases::{LEASE, challenged, points, renew};
 
 fn stages(cluster: &Cluster, reader: NodeId) -> Vec<JoinStage> {
     Tables::new(&cluster.tables(reader)).joins().unwrap().values().map(|join| join.stage).collect()
@@ -48,6 +49,16 @@ fn a_node_reports_its_join_its_records_and_its_next_key() {
     }
 }
 
+#[test]
+fn a_founding_validator_reports_its_join() {
+    let mut cluster = Cluster::with_constitution(4, |constitution| {
+        constitution.protocol = Some(PROTOCOL_7);
+        constitution.nodes.get_mut(&NodeId(4)).unwrap().role = NodeRole::Validator;
+    });
+    let leader = cluster.run_until_leader();
+    cluster.run_until(|cluster| stages(cluster, leader).is_empty().then_some(()));
+}
+
 /// Node 1 never returns from its restart. Only the share of a validator that has never started could replace its own.
 #[test]
 fn a_validator_that_never_starts_costs_no_leader_its_office() {
@@ -64,8 +75,21 @@ fn a_validator_that_never_starts_costs_no_leader_its_office() {
     let leases = Action::SetLease(SetLease { seconds: Some(LEASE.as_secs()) });
     decided(&mut cluster, leader, 0, vec![removal(NodeId(4)), Action::AddNode(validator), leases]);
     cluster.run_until_down(NodeId(1));
+    for node in cluster.nodes() {
+        cluster.event(node, Event::PeerClosed(NodeId(1)));
+    }
     let leader = cluster.run_until_leader();
     let view = cluster.status(leader).view;
+    // Each new key gives the validator a new lease. So the leader outlives its own by more than followers wait without a reason.
+    for number in 1..=4 {
+        let public_key = Some(public(&cluster.replace_credential(NodeId(5), 80 + number)));
+        let new_key =
+            ReplaceNode { node: NodeId(5), name: None, owner: None, public_key, address: None, evidence: None };
+        decided(&mut cluster, leader, number, vec![Action::ReplaceNode(new_key)]);
+        cluster.run_for(LEASE / 2);
+        assert_eq!(cluster.status(leader).view, view, "followers have deposed the leader");
+        assert_eq!(cluster.status(leader).role, Role::Leader);
+    }
     // The validator's lease ends first. That lowers the share threshold, so that node 1 is spare too.
     for remaining in [&[1, 2, 3][..], &[2, 3]] {
         cluster.run_until(|cluster| {
@@ -76,29 +100,72 @@ fn a_validator_that_never_starts_costs_no_leader_its_office() {
     }
 }
 
-/// Seven co-signers tolerate two liars, so they suspend none of them. They commit without two, but not without three.
-#[test]
-fn an_overdue_node_holds_up_no_other_lease() {
-    for (protocol, expected) in [(PROTOCOL_6, 1), (PROTOCOL_7, 2)] {
-        let mut cluster = Cluster::with_constitution(7, |constitution| {
-            constitution.protocol = Some(protocol);
-            constitution.cosigning = Some(true);
-            constitution.lease_seconds = Some(LEASE.as_secs());
-        });
-        settled(&mut cluster);
-        cluster.run_until_down(NodeId(1));
-        cluster.run_for(LEASE / 10);
-        assert_eq!(challenged(&cluster, NodeId(7)), [NodeId(1)]);
-        cluster.run_for(LEASE);
-        assert_eq!(challenged(&cluster, NodeId(7)).len(), expected);
-        assert_eq!(cluster.nodes().count(), 7 - expected);
+/// Tells `nodes` that the vault needs the shares of all these `holders`.
+fn report_needed(cluster: &mut Cluster, nodes: &[NodeId], holders: &[u8]) {
+    let key = VaultKey { holders: points(holders), threshold: holders.len() as u16 };
+    for node in nodes {
+        cluster.event(*node, Event::Holding(Holding::VaultKeys(vec![key.clone()])));
     }
 }
 
-/// No node has a bond. While node 3 is down, the network can spare no other.
+/// The vault needs node 1. Only the leader believes that it needs all other nodes too, so the leader acts like a liar.
 #[test]
-fn a_needed_node_does_not_shield_another_without_a_bond() {
-    let mut cluster = Cluster::with_constitution(3, |constitution| {
+fn an_overdue_node_shields_no_leader_with_an_expired_lease() {
+    let mut cluster = Cluster::with_constitution(5, |constitution| {
+        constitution.protocol = Some(PROTOCOL_7);
+        constitution.lease_seconds = Some(LEASE.as_secs());
+    });
+    cluster.run_until_down(NodeId(1));
+    let leader = cluster.run_until_leader();
+    let followers = others(&cluster, &[leader]);
+    for &node in followers.iter().chain([&leader]) {
+        cluster.event(node, Event::PeerClosed(NodeId(1)));
+    }
+    report_needed(&mut cluster, &followers, &[1]);
+    report_needed(&mut cluster, &[leader], &[1, 2, 3, 4, 5]);
+    cluster.run_for(LEASE / 2);
+    assert_eq!(cluster.status(leader).role, Role::Leader);
+    assert_eq!(challenged(&cluster, leader), [NodeId(1)]);
+    cluster.run_until(|cluster| (cluster.status(leader).role != Role::Leader).then_some(()));
+}
+
+/// Seven co-signers tolerate two liars, so they suspend none of them. They commit without two, but not without three.
+fn with_overdue_node(protocol: u32) -> Cluster {
+    let mut cluster = Cluster::with_constitution(7, |constitution| {
+        constitution.protocol = Some(protocol);
+        constitution.cosigning = Some(true);
+        constitution.lease_seconds = Some(LEASE.as_secs());
+    });
+    settled(&mut cluster);
+    cluster.run_until_down(NodeId(1));
+    cluster.run_for(LEASE / 10);
+    assert_eq!(challenged(&cluster, NodeId(7)), [NodeId(1)]);
+    cluster
+}
+
+#[test]
+fn an_overdue_node_holds_up_no_other_lease() {
+    let mut cluster = with_overdue_node(PROTOCOL_7);
+    for slot in 2..=4 {
+        renew(&mut cluster, NodeId(slot));
+    }
+    cluster.run_until_down(NodeId(5));
+    cluster.run_for(LEASE);
+    assert_eq!(challenged(&cluster, NodeId(7)), [NodeId(1), NodeId(5)]);
+    assert_eq!(cluster.nodes().count(), 5);
+}
+
+#[test]
+fn an_overdue_node_holds_up_all_leases_under_protocol_6() {
+    let mut cluster = with_overdue_node(PROTOCOL_6);
+    cluster.run_for(LEASE);
+    assert_eq!(challenged(&cluster, NodeId(7)), [NodeId(1)]);
+    assert_eq!(cluster.nodes().count(), 6);
+}
+
+/// Three voters, none of which has the required bond.
+fn unbonded() -> Cluster {
+    Cluster::with_constitution(3, |constitution| {
         constitution.protocol = Some(PROTOCOL_7);
         constitution.adapters.push(AdapterEntry { name: Name::new("evm").unwrap(), settings: TextBlob::default() });
         constitution.bond = Some(BondRule {
@@ -109,7 +176,13 @@ fn a_needed_node_does_not_shield_another_without_a_bond() {
             fund: Account([2; 20]),
             forfeit_contradictions: false,
         });
-    });
+    })
+}
+
+/// While node 3 is down, the network can spare no other.
+#[test]
+fn a_needed_node_does_not_shield_another_without_a_bond() {
+    let mut cluster = unbonded();
     cluster.stop(NodeId(3));
     let leader = cluster.run_until_leader();
     let terms = synod_companion::bonds::bond_terms(Tables::new(&cluster.tables(leader))).unwrap().unwrap();
@@ -119,4 +192,17 @@ fn a_needed_node_does_not_shield_another_without_a_bond() {
     }
     cluster.run_idle();
     assert_eq!(Tables::new(&cluster.tables(leader)).gate().unwrap().active(), [NodeId(1), NodeId(2)].into());
+}
+
+#[test]
+fn no_peer_chooses_which_node_without_a_bond_is_suspended() {
+    let mut cluster = unbonded();
+    let (leader, followers) = settled(&mut cluster);
+    let actor = founder_of(&cluster).id();
+    assert_eq!(body(&cluster.govern(leader, actor, 1, Request::AdvanceBonds.to_bytes().into())).0, 200);
+    (0..2).for_each(|_| cluster.run_for(Duration::from_secs(31)));
+    let suspension = || Request::SuspendUnbonded(followers[1]).to_bytes().into();
+    let (_, text) = body(&cluster.govern(followers[0], actor, 2, suspension()));
+    assert!(text.contains("NotDue"), "{text}");
+    assert_eq!(body(&cluster.govern(leader, actor, 3, suspension())).0, 200);
 }

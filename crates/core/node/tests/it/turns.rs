@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use synod_governance::protocol::PROTOCOL_6;
+use synod_governance::protocol::{PROTOCOL_6, PROTOCOL_7};
 use synod_governance::{Action, Request, SetCosigning, SetProtocol, Tables};
 use synod_ledger::RootProof;
 use synod_misbehaviour::{Acknowledgement, EntryRef, VoteStatement};
@@ -40,8 +40,12 @@ fn append_views(cluster: &mut Cluster, node: NodeId, liar: NodeId, views: std::o
 }
 
 pub fn leased(turn_seconds: u32) -> Cluster {
+    leased_under(PROTOCOL_6, turn_seconds)
+}
+
+pub fn leased_under(protocol: u32, turn_seconds: u32) -> Cluster {
     Cluster::with_constitution(5, |constitution| {
-        constitution.protocol = Some(PROTOCOL_6);
+        constitution.protocol = Some(protocol);
         constitution.cosigning = Some(true);
         constitution.turn_seconds = Some(turn_seconds);
         constitution.lease_seconds = Some(40);
@@ -240,22 +244,24 @@ fn a_lease_ends_although_turns_are_shorter() {
 
 #[test]
 fn no_node_can_restart_several_voters_at_once() {
-    let mut cluster = leased(300);
-    let (leader, followers) = settled(&mut cluster);
-    cluster.run_until_down(NodeId(1));
-    cluster.run_for(Duration::from_secs(2));
-    let actor = Tables::new(&cluster.tables(leader)).node(leader).unwrap().unwrap().owner;
-    let second_challenge = || Request::AdvanceLease(NodeId(2)).to_bytes().into();
+    for protocol in [PROTOCOL_6, PROTOCOL_7] {
+        let mut cluster = leased_under(protocol, 300);
+        let (leader, followers) = settled(&mut cluster);
+        cluster.run_until_down(NodeId(1));
+        cluster.run_for(Duration::from_secs(2));
+        let actor = Tables::new(&cluster.tables(leader)).node(leader).unwrap().unwrap().owner;
+        let second_challenge = || Request::AdvanceLease(NodeId(2)).to_bytes().into();
 
-    let refused = cluster.govern(followers[3], actor, 1, second_challenge()).unwrap();
-    assert!(refused.replies[0].status >= 400);
-    assert_eq!(cluster.status(leader).role, Role::Leader);
+        let refused = cluster.govern(followers[3], actor, 1, second_challenge()).unwrap();
+        assert!(refused.replies[0].status >= 400);
+        assert_eq!(cluster.status(leader).role, Role::Leader);
 
-    // The leader orders its own request, and loses its turn.
-    let refused = cluster.govern(leader, actor, 2, second_challenge()).unwrap();
-    assert!(refused.replies[0].status >= 400);
-    assert_eq!(cluster.status(leader).role, Role::Follower);
-    assert_eq!(cluster.nodes().count(), 4);
+        // The leader orders its own request, and loses its turn.
+        let refused = cluster.govern(leader, actor, 2, second_challenge()).unwrap();
+        assert!(refused.replies[0].status >= 400);
+        assert_eq!(cluster.status(leader).role, Role::Follower);
+        assert_eq!(cluster.nodes().count(), 4);
+    }
 }
 
 #[test]

@@ -7,11 +7,12 @@ use synod_governance::bounded::{Name, TextBlob};
 use synod_governance::entries::AdapterEntry;
 use synod_governance::gate::{Holding, VaultKey};
 use synod_governance::protocol::{PROTOCOL_6, PROTOCOL_7};
-use synod_governance::{CUSTODY_ADAPTER, Tables, Warning};
+use synod_governance::{CUSTODY_ADAPTER, Renewal, Request, Tables, Warning};
 use synod_node::{Event, Role};
-use synod_types::{NodeId, Threshold};
+use synod_types::{Digest, Encode, NodeId, Threshold};
 
 use crate::harness::Cluster;
+use crate::organisation::body;
 use crate::turns::settled;
 
 pub const LEASE: Duration = Duration::from_secs(20);
@@ -32,7 +33,7 @@ fn with_vault(voters: u64, protocol: u32) -> Cluster {
     })
 }
 
-fn points(seeds: &[u8]) -> Vec<[u8; 65]> {
+pub fn points(seeds: &[u8]) -> Vec<[u8; 65]> {
     seeds.iter().map(|seed| *NodeKey::from_seed(&[*seed; 32]).verifying_key().point()).collect()
 }
 
@@ -57,6 +58,24 @@ pub fn challenged(cluster: &Cluster, reader: NodeId) -> Vec<NodeId> {
     let mut nodes = tables.nodes().unwrap();
     nodes.retain(|node, entry| tables.lease(*node, entry).unwrap().is_some_and(|lease| lease.challenge.is_some()));
     nodes.into_keys().collect()
+}
+
+/// Stops `node` before it learns of its challenge, responds in its name, and starts it again. The harness has no platform to ask.
+pub fn renew(cluster: &mut Cluster, node: NodeId) {
+    cluster.run_until(|cluster| cluster.nodes().find(|reader| challenged(cluster, *reader).contains(&node)));
+    cluster.stop(node);
+    let leader = cluster.run_until_leader();
+    cluster.run_until(|cluster| challenged(cluster, leader).contains(&node).then_some(()));
+    let state = cluster.tables(leader);
+    let entry = Tables::new(&state).node(node).unwrap().unwrap();
+    let lease = Tables::new(&state).lease(node, &entry).unwrap().unwrap();
+    let launch = Digest([1; 32]);
+    let binding = lease.challenge.unwrap().binding(cluster.network, lease.key, launch);
+    let key = NodeKey::from_seed(&[node.0 as u8; 32]);
+    let renewal = Request::RenewLease(Renewal::new(node, launch, &binding, b"evidence", &key).unwrap());
+    let (status, text) = body(&cluster.govern(leader, entry.owner, 200, renewal.to_bytes().into()));
+    assert_eq!(status, 200, "{text}");
+    cluster.start(node);
 }
 
 #[track_caller]
@@ -162,18 +181,54 @@ fn a_leader_cannot_restart_a_node_whose_share_is_needed() {
     }
 }
 
+/// Tells all nodes that these `holders` have the shares of the funded key and of the addresses.
+fn report_with_addresses(cluster: &mut Cluster, holders: &[u8], repaired: Option<&[u8]>) {
+    report_to_all(cluster, holders, repaired);
+    let threshold = Threshold::VaultSignature.of(holders.len()) as u16;
+    for node in cluster.nodes() {
+        let key = VaultKey { holders: points(holders), threshold };
+        cluster.event(node, Event::Holding(Holding::AddressKey(Some(key))));
+    }
+}
+
 #[test]
 fn a_delayed_repair_holds_up_leases_only_for_a_while() {
     let mut cluster = with_vault(4, PROTOCOL_7);
     let (leader, _) = settled(&mut cluster);
-    let holders = [1, 2, 3, FORMER_KEY];
-    report_to_all(&mut cluster, &holders, None);
-    for node in cluster.nodes() {
-        let key = VaultKey { holders: points(&holders), threshold: 3 };
-        cluster.event(node, Event::Holding(Holding::AddressKey(Some(key))));
-    }
+    report_with_addresses(&mut cluster, &[1, 2, 3, FORMER_KEY], None);
     assert_no_restart(&mut cluster, leader);
     cluster.skip(Duration::from_secs(30 * 60), |_, time| time);
     cluster.run_until_down(NodeId(4));
     assert_eq!(cluster.nodes().count(), 3, "the vault needs the other shares");
+}
+
+/// The liar never fetches its share. It falls silent during the wait, so that the leader challenges it at once.
+#[test]
+fn a_liars_own_renewals_do_not_prolong_the_wait() {
+    let liar = NodeId(7);
+    let mut cluster = with_vault(7, PROTOCOL_7);
+    let (leader, _) = settled(&mut cluster);
+    report_with_addresses(&mut cluster, &[1, 2, 3, 4, 5, 6, FORMER_KEY], None);
+    cluster.run_for(Duration::from_secs(3));
+    cluster.stop(liar);
+    cluster.skip(Duration::from_secs(20 * 60), |_, time| time);
+    cluster.run_until(|cluster| (challenged(cluster, leader) == [liar]).then_some(()));
+    cluster.run_idle();
+    renew(&mut cluster, liar);
+    cluster.run_for(Duration::from_secs(3));
+    cluster.skip(Duration::from_secs(11 * 60), |_, time| time);
+    cluster.run_until_down(NodeId(1));
+}
+
+/// Seven voters and their vault can spare two nodes, so only the wait keeps the next one running.
+#[test]
+fn the_wait_for_a_repair_precedes_each_restart() {
+    let mut cluster = with_vault(7, PROTOCOL_7);
+    settled(&mut cluster);
+    report_with_addresses(&mut cluster, &[1, 2, 3, 4, 5, 6, 7], None);
+    cluster.run_for(Duration::from_secs(3));
+    cluster.skip(Duration::from_secs(30 * 60), |_, time| time);
+    cluster.run_until_down(NodeId(1));
+    cluster.run_for(LEASE);
+    assert_eq!(challenged(&cluster, NodeId(7)), [NodeId(1)]);
 }

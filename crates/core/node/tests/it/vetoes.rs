@@ -7,7 +7,7 @@ use synod_crypto::NodeKey;
 use synod_governance::bounded::{List, Name, Set, TextBlob};
 use synod_governance::entries::AutoVote;
 use synod_governance::gate::{Copies, Holding, PayloadCopies, PayloadDuties, PayloadGroup, VaultKey};
-use synod_governance::protocol::PROTOCOL_6;
+use synod_governance::protocol::{PROTOCOL_6, PROTOCOL_7};
 use synod_governance::{
     AcceptLoss, Action, ActionKind, Condition, Loss, Predicate, Request, RuleBody, SetAdapter, SetAutoVote,
     StandingRule, Tables,
@@ -19,7 +19,8 @@ use crate::cosigning::founded_under;
 use crate::harness::Cluster;
 use crate::membership::{decided, others, removal};
 use crate::organisation::{Organisation, body, decide, founder_of, network, propose};
-use crate::turns::{check_running, leased, settled};
+use crate::turns::{check_running, leased, leased_under, settled};
+use crate::vault_leases::{challenged, points};
 
 const GROUP: PayloadGroup = PayloadGroup { holders: Digest([1; 32]), gaps: None };
 
@@ -163,6 +164,65 @@ fn a_leader_cannot_lock_the_vault_by_ending_a_lease() {
     cluster.run_until(|cluster| (cluster.status(leader).role == Role::Follower).then_some(()));
     cluster.run_for(Duration::from_secs(20));
     assert!(!Tables::new(&cluster.tables(leader)).node(NodeId(1)).unwrap().unwrap().is_suspended());
+}
+
+/// Makes `leader` order the next step of the lease of `node`. Returns whether the voters have certified it.
+fn advance_lease(cluster: &mut Cluster, leader: NodeId, node: NodeId) -> bool {
+    let actor = founder_of(cluster).id();
+    let call = Request::AdvanceLease(node).to_bytes().into();
+    let is_certified = body(&cluster.govern(leader, actor, node.0 as u8, call)).0 == 200;
+    assert_eq!(cluster.status(leader).role == Role::Leader, is_certified, "only a veto ends the turn");
+    is_certified
+}
+
+/// One key keeps node 1 from its suspension. The other key needs two of the nodes 1, 3 and 4.
+#[test]
+fn a_leader_cannot_count_on_the_share_of_an_overdue_node() {
+    let mut cluster = leased_under(PROTOCOL_7, 300);
+    settled(&mut cluster);
+    cluster.run_until_down(NodeId(1));
+    for node in cluster.nodes() {
+        let keeps_node = VaultKey { holders: points(&[1]), threshold: 1 };
+        let needs_two = VaultKey { holders: points(&[1, 3, 4]), threshold: 2 };
+        cluster.event(node, Event::Holding(Holding::VaultKeys(vec![keeps_node, needs_two])));
+    }
+    cluster.run_for(Duration::from_secs(15));
+    let leader = cluster.run_until_leader();
+    assert_eq!(challenged(&cluster, leader), [NodeId(1)]);
+    assert!(!advance_lease(&mut cluster, leader, NodeId(3)));
+    let (leader, _) = settled(&mut cluster);
+    assert!(advance_lease(&mut cluster, leader, NodeId(5)));
+}
+
+/// A restart needs five organisations. Without node 1, it would depend on two validators that have never started.
+#[cfg(feature = "adversary")]
+#[test]
+fn a_leader_cannot_suspend_a_voter_before_others_have_joined() {
+    use synod_governance::{AddNode, NodeRole};
+
+    let owners = [Organisation::new("first", 201), Organisation::new("second", 202)];
+    let mut cluster = Cluster::with_constitution(5, |constitution| {
+        constitution.protocol = Some(PROTOCOL_7);
+        constitution.cosigning = Some(true);
+        constitution.lease_seconds = Some(40);
+        constitution.share_threshold = Some(5);
+        for (owner, name) in owners.iter().zip(["first", "second"]) {
+            constitution.actors.push((synod_governance::Role::Participant, owner.add(name)));
+        }
+    });
+    let (leader, _) = settled(&mut cluster);
+    cluster.run_for(Duration::from_secs(15));
+    let mut admissions = Vec::new();
+    for (slot, owner) in (6..).zip(&owners) {
+        let Action::AddNode(node) = crate::membership::new_node(&mut cluster, slot) else { unreachable!() };
+        admissions.push(Action::AddNode(AddNode { owner: owner.id(), role: NodeRole::Validator, ..node }));
+    }
+    decided(&mut cluster, leader, 1, admissions);
+    cluster.run_until_down(NodeId(1));
+    cluster.run_for(Duration::from_secs(12));
+    let leader = cluster.run_until_leader();
+    cluster.event(leader, Event::Lie(synod_node::Lie::SkipGate));
+    assert!(!advance_lease(&mut cluster, leader, NodeId(1)));
 }
 
 #[test]
