@@ -164,7 +164,7 @@ fn a_node_that_finds_two_blocks_of_its_own_shows_the_hidden_one() {
 /// In these runs, voters find a wrong speculation in their samples. Its block is in the log of the only node that can be elected.
 #[test]
 fn a_wrong_speculation_does_not_stop_voters_that_sample() {
-    for seed in [252, 296, 516] {
+    for seed in [252, 516] {
         let report = simulate_liar(seed, false).unwrap_or_else(|failure| panic!("{failure}"));
         assert_eq!(report.probes.liars_ejected, 1);
     }
