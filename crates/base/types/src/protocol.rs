@@ -155,6 +155,8 @@ features! {
         CloseTimes,
         /// The vote record stores what each leader has used of the disk's reserve.
         StoredReserveUse,
+        /// A transaction follows only a limited size of blocks without a recorded certificate.
+        UnrecordedBytes,
         /// All decided settings name their adapter, so that a vote restores an adapter that a lying leader has disabled.
         NamedSettings,
         /// A check of refused settings does not compare the reason, which a library may have worded.

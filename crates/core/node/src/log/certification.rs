@@ -315,7 +315,7 @@ impl Certification {
     #[inline]
     pub fn note_size(&mut self, record: &LogRecord, mode: Mode) {
         let is_large = record.payload.len() >= LARGE_BLOCK_BYTES_MIN && record.count > 0;
-        if is_large && self.needs_certificate() && mode.has(Feature::StoredReserveUse) {
+        if is_large && self.needs_certificate() && mode.has(Feature::UnrecordedBytes) {
             let size = u32::try_from(record.payload.len()).expect("blocks have a size limit");
             Arc::make_mut(&mut self.records).large_blocks.push((record.index, size));
         }
