@@ -141,7 +141,7 @@ impl Custodian {
         if facts.is_leader {
             calls.extend(news_of_governance(facts, duties, &voters));
         }
-        if facts.tables.mode().is_ok_and(Mode::is_cosigned) {
+        if facts.tables.mode().is_ok_and(Mode::allows_custody) {
             calls.extend(self.sign(duties, &voters, facts.entropy));
         }
         calls.into_iter().map(|call| OwnCall { actor: entry.owner, adapter: self.adapter, call }).collect()

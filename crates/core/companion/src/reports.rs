@@ -252,7 +252,7 @@ fn panel(
 
 /// One voter's key for each organisation that co-signs.
 fn voters_by_owner(tables: Tables<'_>, mode: Mode) -> Result<Voters, ReportRefused> {
-    if !mode.is_cosigned() {
+    if !mode.allows_custody() {
         return Ok(Voters::default());
     }
     let mut voters = Vec::from_iter(tables.nodes()?);

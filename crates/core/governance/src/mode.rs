@@ -101,6 +101,11 @@ impl Mode {
         self.is_cosigned
     }
 
+    /// Whether the voters may hold and use the key of a bitcoin vault. Otherwise, one lying leader could have any payment signed.
+    pub const fn allows_custody(self) -> bool {
+        self.is_cosigned
+    }
+
     /// Whether every voter fetches the response of a source. Otherwise, only the leader does.
     pub const fn voters_fetch(self) -> bool {
         self.is_cosigned

@@ -17,14 +17,13 @@ const OWNERS: &[&str] = &[
     "crates/core/consensus/",
     "crates/core/governance/src/mode.rs",
     "crates/core/governance/src/tables.rs",
-    "crates/core/governance/src/gate/",
+    "crates/core/governance/src/gate/liars.rs",
 ];
 
 /// The names whose values tell the rules apart.
 const QUESTIONS: &[&str] = &[
     "is_cosigned",
     "takes_turns",
-    "knows_turns",
     "needs_certificate",
     "expects_certificates",
     "has_ever_needed_certificate",
@@ -53,17 +52,20 @@ fn few_lines_ask_for_the_commit_rule() {
 
 #[test]
 fn each_form_of_the_question_is_found() {
-    let source =
-        "mode.takes_turns();\n// is_cosigned\nmap(Mode::is_cosigned);\nlog.cosigners().is_none();\nlog.cosigners();";
-    assert_eq!(lines_with_questions(&tokens::of_production_code(source)), [1, 3, 4].into());
+    let source = "mode.takes_turns();\n// is_cosigned\nmap(Mode::is_cosigned);\nlog.cosigners().is_none();\nlog.cosigners();\n\
+         rules.cosigning != Some(true);\nstruct Gate { is_cosigned: bool }";
+    assert_eq!(lines_with_questions(&tokens::of_production_code(source)), [1, 3, 4, 6].into());
 }
 
 fn lines_with_questions(tokens: &[Token<'_>]) -> BTreeSet<usize> {
     let mut lines = BTreeSet::new();
     for (place, token) in tokens.iter().enumerate() {
         let tests_cosigners = |test| starts_with(&tokens[place..], &["cosigners", "(", ")", ".", test]);
-        if QUESTIONS.contains(&token.text)
+        let tests_setting = |operator| starts_with(&tokens[place..], &["cosigning", operator, "="]);
+        let declares_field = starts_with(&tokens[place + 1..], &[":", "bool"]);
+        if (QUESTIONS.contains(&token.text) && !declares_field)
             || ["is_some", "is_none", "is_some_and", "is_none_or"].into_iter().any(tests_cosigners)
+            || ["=", "!"].into_iter().any(tests_setting)
         {
             lines.insert(token.line);
         }

@@ -54,7 +54,7 @@ impl SetAdapter {
         if count >= ADAPTERS_MAX {
             return Ok(Some(Reason::TooManyEntries { what: "adapters" }));
         }
-        if self.name.as_str() == CUSTODY_ADAPTER && !tables.mode()?.is_cosigned() {
+        if self.name.as_str() == CUSTODY_ADAPTER && !tables.mode()?.allows_custody() {
             return Ok(Some(Reason::CustodyNeedsCosigning));
         }
         Ok(None)

@@ -1,10 +1,11 @@
-//! Steps that leave fewer co-signers for a while.
+//! What the commit rule means for the gate. Its other modules do not ask whether voters co-sign.
 //!
-//! Only a certificate ends that time. Liars who reach a third meanwhile can withhold it, and so stop the network for good.
+//! Some steps leave fewer co-signers for a while. Only a certificate ends that time. Liars who reach a third meanwhile can withhold it,
+//! and so stop the network for good.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use synod_types::{ActorId, NodeId, Threshold};
+use synod_types::{ActorId, NodeId, Threshold, are_two_thirds};
 
 use super::{Gate, Need, Shortfall, Transition};
 use crate::entries::voters;
@@ -45,6 +46,46 @@ impl Tolerance {
 }
 
 impl Gate {
+    /// Whether the `running` nodes can make a certificate, if one is needed.
+    pub(super) fn certifies(&self, running: &BTreeSet<NodeId>) -> bool {
+        !self.is_cosigned || are_two_thirds(self.cosigners().map(|(node, owner)| (owner, running.contains(&node))))
+    }
+
+    /// How many of the `voting` nodes may fail. They must [make a certificate](Self::certifies).
+    pub(super) fn certificate_margin(&self, voting: &BTreeSet<NodeId>) -> usize {
+        if !self.is_cosigned {
+            return voting.len();
+        }
+        let mut organisations = BTreeMap::<ActorId, Vec<NodeId>>::new();
+        for (node, owner) in self.cosigners() {
+            organisations.entry(owner).or_default().push(node);
+        }
+        // For each organisation that counts: the failures that end the majority of its nodes.
+        let mut costs = Vec::new();
+        for nodes in organisations.values() {
+            let running = nodes.iter().filter(|node| voting.contains(*node)).count();
+            if running > nodes.len() / 2 {
+                costs.push(running - nodes.len() / 2);
+            }
+        }
+        costs.sort_unstable();
+        let spare_organisations = costs.len() - Threshold::Certificate.of(organisations.len());
+        let fatal_failures: usize = costs[..=spare_organisations].iter().sum();
+        let spare_nodes = voting.len() - Threshold::Certificate.of(self.cosigners().count());
+        spare_nodes.min(fatal_failures - 1)
+    }
+
+    /// Whether the network tolerates a liar `after` the suspension of a voter, and as many as now.
+    pub(super) fn is_as_safe_from_liars(&self, after: &Self) -> bool {
+        if !self.is_cosigned {
+            return true;
+        }
+        if !self.has(Feature::Turns) {
+            return after.cosigners().count() >= Threshold::PARTIES_TO_TOLERATE_A_LIAR;
+        }
+        after.liars_tolerated() > 0 && after.tolerance().covers(self.tolerance())
+    }
+
     /// How many co-signers may lie without stopping the network, while all others run.
     pub(super) fn liars_tolerated(&self) -> usize {
         if !self.is_cosigned || !self.has(Feature::Turns) {
@@ -103,6 +144,11 @@ impl Gate {
 }
 
 impl Transition<'_> {
+    /// Whether voters have co-signed before, and the nodes stay as they are.
+    pub(super) fn keeps_cosigners(&self) -> bool {
+        self.before.is_cosigned && self.changed().is_empty() && self.after.nodes == self.before.nodes
+    }
+
     /// Checks that a replacement of voters tolerates on its way all liars that it tolerates at both its start and its end. Members
     /// may still choose to have fewer voters. Likewise, co-signatures begin only once they tolerate what the listed voters would.
     ///

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use synod_types::{ActorId, NodeId, Threshold};
+use synod_types::{NodeId, Threshold};
 
 use super::{Gate, Need};
 
@@ -19,8 +19,7 @@ impl Gate {
         Some(match need {
             Need::Commits => self.commit_margin(&voting),
             Need::Elections => voting.len() - self.election_size(),
-            Need::Certificates if self.is_cosigned => self.certificate_margin(&voting),
-            Need::Certificates => voting.len(),
+            Need::Certificates => self.certificate_margin(&voting),
             Need::Shares => self.owners_of(&running).len() - self.shares_needed(),
         })
     }
@@ -55,26 +54,5 @@ impl Gate {
             }
         }
         margin
-    }
-
-    /// The `voting` nodes must make a certificate: see [`synod_types::are_two_thirds`].
-    fn certificate_margin(&self, voting: &BTreeSet<NodeId>) -> usize {
-        let mut organisations = BTreeMap::<ActorId, Vec<NodeId>>::new();
-        for (node, owner) in self.cosigners() {
-            organisations.entry(owner).or_default().push(node);
-        }
-        // For each organisation that counts: the failures that end the majority of its nodes.
-        let mut costs = Vec::new();
-        for nodes in organisations.values() {
-            let running = nodes.iter().filter(|node| voting.contains(*node)).count();
-            if running > nodes.len() / 2 {
-                costs.push(running - nodes.len() / 2);
-            }
-        }
-        costs.sort_unstable();
-        let spare_organisations = costs.len() - Threshold::Certificate.of(organisations.len());
-        let fatal_failures: usize = costs[..=spare_organisations].iter().sum();
-        let spare_nodes = voting.len() - Threshold::Certificate.of(self.cosigners().count());
-        spare_nodes.min(fatal_failures - 1)
     }
 }

@@ -22,7 +22,7 @@ mod transition;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use synod_types::{ActorId, NodeId, QuorumRule, Quorums, Threshold, are_two_thirds};
+use synod_types::{ActorId, NodeId, QuorumRule, Quorums};
 
 pub use self::inventory::{
     Copies, Holding, Inventory, PAYLOAD_GROUPS_MAX, PayloadCopies, PayloadDuties, PayloadGroup, VaultKey,
@@ -153,9 +153,7 @@ impl Gate {
             // A leader steps down without a majority, even if fewer voters commit.
             Need::Commits => QuorumRule::default().elects(&self.voters, runs) && self.rule.commits(&self.voters, runs),
             Need::Elections => self.rule.elects(&self.voters, runs),
-            Need::Certificates => {
-                !self.is_cosigned || are_two_thirds(self.cosigners().map(|(node, owner)| (owner, runs(node))))
-            }
+            Need::Certificates => self.certifies(&running),
             Need::Shares => self.owners_of(&running).len() >= self.shares_needed(),
         }
     }
@@ -176,16 +174,7 @@ impl Gate {
     /// caused the suspension, by holding back the node's response in their turns.
     pub fn can_spare(&self, node: NodeId) -> bool {
         let after = self.with_suspension(node);
-        if !after.is_viable() {
-            return false;
-        }
-        if !self.is_cosigned || !self.voters.contains(&node) {
-            return true;
-        }
-        if !self.has(Feature::Turns) {
-            return after.cosigners().count() >= Threshold::PARTIES_TO_TOLERATE_A_LIAR;
-        }
-        after.liars_tolerated() > 0 && after.tolerance().covers(self.tolerance())
+        after.is_viable() && (!self.voters.contains(&node) || self.is_as_safe_from_liars(&after))
     }
 
     /// Whether the nodes that have joined can spare `node`. This gate must be [among](Self::among) the voters of consensus.

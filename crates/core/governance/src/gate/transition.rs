@@ -170,9 +170,7 @@ impl Transition<'_> {
         if !changed.is_disjoint(&self.before.voters) || self.after.rule != self.before.rule {
             self.check_voters(&running)?;
         }
-        let changes_cosigners =
-            !self.before.is_cosigned || !changed.is_empty() || self.after.nodes != self.before.nodes;
-        if !changes_cosigners || self.after.is_met(Need::Certificates, &running) {
+        if self.keeps_cosigners() || self.after.is_met(Need::Certificates, &running) {
             return Ok(());
         }
         let unchanged = &self.after.voters - &changed;
@@ -330,7 +328,7 @@ impl Transition<'_> {
     }
 
     /// The nodes that are removed, suspended, or get a new key.
-    fn changed(&self) -> BTreeSet<NodeId> {
+    pub(super) fn changed(&self) -> BTreeSet<NodeId> {
         let mut changed = &self.after.suspended - &self.before.suspended;
         for (slot, node) in &self.before.nodes {
             if self.after.nodes.get(slot).is_none_or(|after| after.public_key != node.public_key) {
