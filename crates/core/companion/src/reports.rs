@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use synod_crypto::{NodeKey, Signature, VerifyingKey, labels};
 use synod_governance::entries::Agreement;
+use synod_governance::protocol::Feature;
 use synod_governance::{Mode, Tables};
 use synod_kv::EntryRefused;
 use synod_misbehaviour::{Proof, Statement};
@@ -68,8 +69,11 @@ pub fn report_call(
 ) -> Option<Bytes> {
     let Ok(mode) = tables.mode() else { return None };
     let Ok(panel) = panel(tables, mode, &fetched, |node| voters.contains(&node)) else { return None };
-    let content =
-        if mode.reports_selected_values() { failure.map_or(Content::Value, Content::Missing) } else { Content::Body };
+    let content = if mode.has(Feature::SelectedValues) {
+        failure.map_or(Content::Value, Content::Missing)
+    } else {
+        Content::Body
+    };
     if let Some(failure) = failure
         && (content == Content::Body || fetched.observation.is_err())
     {
@@ -90,7 +94,7 @@ pub fn removed_asker<'c>(
     adapter: AdapterId,
     calls: impl IntoIterator<Item = &'c Bytes>,
 ) -> Option<ActorFacts> {
-    if !mode.answers_removed_actors() || adapter == AdapterId::GOVERNANCE {
+    if !mode.has(Feature::AnswersToRemovedActors) || adapter == AdapterId::GOVERNANCE {
         return None;
     }
     let mut calls = calls.into_iter();
@@ -142,7 +146,7 @@ impl ReportCheck<'_> {
         adapter: AdapterId,
         calls: impl IntoIterator<Item = &'c Bytes>,
     ) -> Result<(), ReportRefused> {
-        if !self.mode.has_reports() {
+        if !self.mode.has(Feature::Reports) {
             return Ok(());
         }
         let mut reports = calls.into_iter().filter(|call| is_report(call) || Voters::is_call(call));
@@ -155,7 +159,7 @@ impl ReportCheck<'_> {
 
     fn voters(&self, call: &[u8]) -> Result<(), ReportRefused> {
         let claimed = match Mandate::of_call(call) {
-            Some(mandate) if self.mode.has_mandates() => {
+            Some(mandate) if self.mode.has(Feature::BitcoinRevision2) => {
                 self.mandate(&mandate)?;
                 mandate.voters
             }
@@ -194,7 +198,7 @@ impl ReportCheck<'_> {
             return Err(ReportRefused::WrongPanel);
         }
         // The content also selects the rules of agreement.
-        if (content != Content::Body) != self.mode.reports_selected_values() {
+        if (content != Content::Body) != self.mode.has(Feature::SelectedValues) {
             return Err(ReportRefused::Malformed);
         }
         let entry = self.tables.node(node)?.ok_or(ReportRefused::NotFromVoter { node })?;

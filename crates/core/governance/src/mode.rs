@@ -1,7 +1,7 @@
 //! [`Mode`]: which formats and checks members require of the next block.
 //!
-//! Code that needs to know the mode asks a question that is named after its purpose, so that each rule is decided only here. The
-//! checks of governance's own requests ask the tables for a [`Feature`].
+//! Code asks for a [`Feature`] by its name. Where a rule also depends on a decision of members, code asks a question that is named
+//! after its purpose, so that each rule is decided only here.
 
 use crate::protocol::Feature;
 
@@ -28,70 +28,10 @@ impl Mode {
         feature.is_in(self.protocol)
     }
 
-    /// Whether blocks may be packed, and have abridged write sets.
-    pub const fn packs_blocks(self) -> bool {
-        self.has(Feature::PackedBlocks)
-    }
-
-    /// Whether application blocks must be salted, so that neither a receipt nor a proof of misbehaviour confirms a guess.
-    pub const fn salts_digests(self) -> bool {
-        self.has(Feature::SaltedDigests)
-    }
-
-    /// Whether a follower tells the leader when a forwarded request expires.
-    pub const fn forwards_expiries(self) -> bool {
-        self.has(Feature::RequestExpiry)
-    }
-
-    /// Whether all nodes can pass on the messages of other nodes.
-    pub const fn relays_messages(self) -> bool {
-        self.has(Feature::Relays)
-    }
-
-    /// Whether all nodes can decode a forwarded request with its actor's signature.
-    pub const fn forwards_signatures(self) -> bool {
-        self.has(Feature::SignedRequests)
-    }
-
-    /// Whether an actor may sign several requests at once.
-    pub const fn allows_signed_batches(self) -> bool {
-        self.has(Feature::SignedBatches)
-    }
-
     /// Whether a follower may store a block before it has checked its signatures. Earlier releases cannot start after an invalid one.
     /// Co-signatures and signed requests add checks that a start would not repeat.
     pub const fn writes_ahead(self) -> bool {
         self.has(Feature::WriteAhead) && !self.is_cosigned && !self.requires_signatures
-    }
-
-    /// Whether calls can be reports of nodes. In earlier protocols, a call that looks like a report is an input like any other.
-    pub const fn has_reports(self) -> bool {
-        self.has(Feature::Reports)
-    }
-
-    /// Whether a node selects the value in a source's response, and reports only that. Otherwise, it reports the whole body.
-    pub const fn reports_selected_values(self) -> bool {
-        self.has(Feature::SelectedValues)
-    }
-
-    /// Whether a node reports a decimal such as `.50` as `0.50`, if the answer is a median.
-    pub const fn normalises_decimals(self) -> bool {
-        self.has(Feature::NormalisedDecimals)
-    }
-
-    /// Whether a write to a source may have a key that its asker has chosen.
-    pub const fn has_keyed_writes(self) -> bool {
-        self.has(Feature::KeyedWrites)
-    }
-
-    /// Whether nodes report on the open questions of an actor that members have removed.
-    pub const fn answers_removed_actors(self) -> bool {
-        self.has(Feature::AnswersToRemovedActors)
-    }
-
-    /// Whether nodes pass convictions and the orders of members to the adapter `bitcoin`, which then follows its second revision.
-    pub const fn has_mandates(self) -> bool {
-        self.has(Feature::BitcoinRevision2)
     }
 
     /// Whether members have decided that voters co-sign.
@@ -134,21 +74,6 @@ impl Mode {
     /// Whether voters co-sign only blocks whose time is at most a few seconds ahead of theirs.
     pub const fn certifies_only_close_times(self) -> bool {
         self.is_cosigned && self.has(Feature::CloseTimes)
-    }
-
-    /// Whether the protocol knows turns, so that leaders may have taken them earlier.
-    pub const fn knows_turns(self) -> bool {
-        self.has(Feature::Turns)
-    }
-
-    /// Whether all nodes can decode the announcement of a node's [copies](crate::gate::Copies).
-    pub const fn announces_copies(self) -> bool {
-        self.has(Feature::AnnouncedCopies)
-    }
-
-    /// Whether every leader expects that a restart may cost a node its key, even on a platform that seals keys.
-    pub const fn distrusts_sealing(self) -> bool {
-        self.has(Feature::CautiousLeases)
     }
 
     /// Whether actors must sign the requests with which they write.

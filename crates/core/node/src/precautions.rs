@@ -4,6 +4,7 @@
 //! peers, and a new precaution does not compile until it has a row in [`Precautions::include`].
 
 use synod_governance::Mode;
+use synod_governance::protocol::Feature;
 
 /// Something that a node does only because a peer may lie.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,7 +110,7 @@ impl Precautions {
             | TimeChallenges
             | DoubtPrefixes
             | AwaitCommittedProtocol => self.mode.takes_turns(),
-            TolerateAbandonedViews => self.mode.knows_turns() && self.certificates >= CertificateNeed::Formerly,
+            TolerateAbandonedViews => self.mode.has(Feature::Turns) && self.certificates >= CertificateNeed::Formerly,
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use synod_governance::protocol::Feature;
 use synod_governance::{Action, RemoveNode, Tables};
 use synod_ledger::{RequestBatch, RootProof, SealedBlock, SignedMessage, SignedRequest};
 use synod_node::{ClientRequest, Event, Lie, cosigners_among, method_name};
@@ -113,7 +114,7 @@ impl World {
         let mut signed = SignedRequest { chain: vec![signer.certificate.der().to_vec().into()], message };
         let mut texts = vec![signed.to_be_signed(self.consortium.network, request.request_id)];
         // Nodes that lag behind a raise of the protocol would refuse a batch.
-        if Tables::new(&self.consortium.tables).mode().expect(READABLE).allows_signed_batches() {
+        if Tables::new(&self.consortium.tables).mode().expect(READABLE).has(Feature::SignedBatches) {
             texts.resize(1 + time.0 as usize % 3, b"a request that was lost".into());
         }
         let batch = RequestBatch::new(&texts);

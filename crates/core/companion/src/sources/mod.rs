@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_governance::entries::Agreement;
+use synod_governance::protocol::Feature;
 use synod_governance::{Mode, Read, Tables};
 use synod_types::{AdapterId, Decode, Time};
 use synod_worker::sources::{Asked, Failure, Fetched, FirstAsked, normalised_decimal};
@@ -105,7 +106,7 @@ impl Companion for Fetcher {
     fn handle(&mut self, now: Time, facts: &Facts<'_>, event: Event) -> Result<(), AnswerRefused> {
         // A node that cannot read its tables fetches nothing.
         let is_fetcher = self.is_fetcher(facts).unwrap_or(false);
-        let selects_values = facts.tables.mode().is_ok_and(Mode::reports_selected_values);
+        let selects_values = facts.tables.mode().is_ok_and(|mode| mode.has(Feature::SelectedValues));
         // A body cannot be reported as a value. The commit that has raised the protocol begins a round, which starts over.
         if !is_fetcher || selects_values != self.selects_values {
             self.close_all();
@@ -160,7 +161,7 @@ impl Fetcher {
     /// Only the leader fetches, unless blocks need co-signatures: then all voters do.
     fn is_fetcher(&self, facts: &Facts<'_>) -> Read<bool> {
         let mode = facts.tables.mode()?;
-        if !mode.has_reports() {
+        if !mode.has(Feature::Reports) {
             return Ok(false);
         }
         if facts.is_leader {
@@ -395,7 +396,7 @@ impl Fetcher {
             }
             // The leader would refuse the report until members raise the protocol number.
             if let Ok(None) = facts.tables.actor(&open.asked.id.actor)
-                && !facts.tables.mode().is_ok_and(Mode::answers_removed_actors)
+                && !facts.tables.mode().is_ok_and(|mode| mode.has(Feature::AnswersToRemovedActors))
             {
                 reporting.repeat_later(now);
                 continue;
@@ -459,7 +460,7 @@ impl Reporting {
 /// Whether the answer to this question is the median of normalised decimals. Other values stay as the server has written them.
 fn takes_normalised_median(tables: Tables<'_>, asked: &Asked) -> Read<bool> {
     let Some(source) = tables.source(&asked.question.source)? else { return Ok(false) };
-    Ok(source.entry.agreement == Agreement::Median && tables.mode()?.normalises_decimals())
+    Ok(source.entry.agreement == Agreement::Median && tables.mode()?.has(Feature::NormalisedDecimals))
 }
 
 /// How often a node looks for new questions while commits arrive.

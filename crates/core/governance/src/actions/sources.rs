@@ -67,7 +67,7 @@ impl ActionHandler for SourceApproval {
         let Self { entry, options } = self;
         let flaws = entry.flaws(context.tables)?.chain(options.flaw(&entry.secrets()));
         reasons.extend(flaws.map(|why| Reason::SourceMalformed { why }));
-        let selects_values = context.tables.mode()?.reports_selected_values();
+        let selects_values = context.tables.mode()?.has(Feature::SelectedValues);
         if !options.is_empty() && !context.tables.has(Feature::SourceOptions)? {
             reasons.push(Reason::KindNeedsProtocol { kind: context.kind, needed: Feature::SourceOptions.protocol() });
         } else if !context.tables.has(Feature::CredentialLists)?

@@ -1,6 +1,6 @@
 //! The mode that the tables select.
 
-use synod_governance::protocol::{FIRST, PROTOCOL_4, PROTOCOL_5};
+use synod_governance::protocol::{FIRST, Feature, PROTOCOL_4, PROTOCOL_5};
 use synod_governance::{Mode, Read, Tables};
 use synod_kv::{MapName, State, WriteSet};
 use synod_types::Seqno;
@@ -29,7 +29,12 @@ fn new_formats_begin_with_their_protocol() {
     for (protocol, expected) in [(FIRST, false), (PROTOCOL_4, false), (PROTOCOL_5, true)] {
         let mode = mode(&[("gov.protocol", &protocol.to_le_bytes())]).unwrap();
         assert_eq!(mode.protocol(), protocol);
-        let answers = [mode.packs_blocks(), mode.relays_messages(), mode.forwards_signatures(), mode.has_reports()];
+        let answers = [
+            mode.has(Feature::PackedBlocks),
+            mode.has(Feature::Relays),
+            mode.has(Feature::SignedRequests),
+            mode.has(Feature::Reports),
+        ];
         assert_eq!(answers, [expected; 4], "protocol {protocol}");
     }
 }

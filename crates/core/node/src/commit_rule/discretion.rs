@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_governance::gate::Gate;
+use synod_governance::protocol::Feature;
 use synod_governance::protocol::{highest, is_raise};
 use synod_governance::{Event, NodeEntry, ProposalId, Refused, Request, Status, Tables};
 use synod_ledger::BlockKind;
@@ -65,7 +66,7 @@ pub fn endorses(
 
 /// Whether this voter objects to `event`, because it suspends a node that the network needs.
 fn refuses_suspension(cx: &Context, parent: &Position, gate: &Gate, event: &Event) -> bool {
-    if !parent.mode.distrusts_sealing() {
+    if !parent.mode.has(Feature::CautiousLeases) {
         return legacy::refuses_suspension(cx, gate, event);
     }
     let active = gate.active();
@@ -81,7 +82,7 @@ fn refuses_suspension(cx: &Context, parent: &Position, gate: &Gate, event: &Even
 /// Whether this voter objects to the challenge that would restart `node` at this ledger `time`.
 fn refuses_restart(cx: &Context, parent: &Position, time: Time, gate: &Gate, node: NodeId, entry: &NodeEntry) -> bool {
     let open = challenged(parent);
-    if !parent.mode.distrusts_sealing() {
+    if !parent.mode.has(Feature::CautiousLeases) {
         return legacy::refuses_restart(cx, gate, node, entry, open.len());
     }
     let tables = Tables::new(&parent.tables);

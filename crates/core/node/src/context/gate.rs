@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use synod_consensus::PeerProgress;
 use synod_governance::gate::{Copies, Gate, Holding, Inventory};
+use synod_governance::protocol::Feature;
 use synod_governance::{NodeEntry, Tables};
 use synod_kv::State;
 use synod_types::{LogIndex, NodeId, Time};
@@ -115,7 +116,7 @@ impl Context {
 
     /// Sends this node's copies to these `peers`, if it has counted any.
     pub fn announce_copies(&mut self, peers: &[NodeId]) {
-        if !self.governance.mode().announces_copies() {
+        if !self.governance.mode().has(Feature::AnnouncedCopies) {
             return;
         }
         let Some(copies) = self.inventory.copies.get(&self.id) else { return };

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_crypto::{HmacKey, sha256};
+use synod_governance::protocol::Feature;
 use synod_link::Lane;
 use synod_types::limits::{NODES_MAX, PEER_MESSAGE_BYTES_MAX};
 use synod_types::{Digest, Encode, NodeId, Time};
@@ -163,7 +164,7 @@ impl Context {
 
     /// The proxy that a leader tries with its next small message for `peer`.
     fn next_proxy(&mut self, peer: NodeId, lane: Lane) -> Option<NodeId> {
-        if lane != Lane::Control || !self.leads() || !self.governance.mode().relays_messages() {
+        if lane != Lane::Control || !self.leads() || !self.governance.mode().has(Feature::Relays) {
             return None;
         }
         let open: Vec<_> = self.peers().into_iter().filter(|node| self.may_be_proxy(*node)).collect();

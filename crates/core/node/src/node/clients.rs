@@ -45,7 +45,7 @@ impl Node {
         } else if !request.fits_a_message() {
             // A request that exceeds a message exceeds a block too.
             Some(Refusal::TooLarge)
-        } else if request.is_in_batch() && !self.cx.governance().mode().allows_signed_batches() {
+        } else if request.is_in_batch() && !self.cx.governance().mode().has(Feature::SignedBatches) {
             // A leader of an earlier release would drop all requests that are forwarded with this one.
             Some(Refusal::SignatureInvalid)
         } else {
@@ -176,7 +176,7 @@ impl Node {
     /// Why `waiting` is not forwarded. Before protocol 7, the leader does not learn its expiry, so this node has to check it.
     fn refusal_to_forward(&mut self, waiting: &Waiting) -> Option<Refusal> {
         let Waiting { origin: Origin::Client(_), request, .. } = waiting else { return Some(Refusal::NoLeader) };
-        if self.cx.governance().mode().forwards_expiries() {
+        if self.cx.governance().mode().has(Feature::RequestExpiry) {
             return None;
         }
         let verdict = judge_expiry(&self.cx, &mut self.requests.table, request);
@@ -186,7 +186,7 @@ impl Node {
     /// Notes that `waiting` is sent to the leader, and returns what the leader gets.
     fn note_forwarded(&mut self, now: Time, to: (NodeId, View), waiting: Waiting) -> ClientRequest {
         let mut request = self.requests.inbox.forwarded(now, to, waiting);
-        if !self.cx.governance().mode().forwards_expiries() {
+        if !self.cx.governance().mode().has(Feature::RequestExpiry) {
             request.expiry = None;
         }
         request
@@ -343,7 +343,7 @@ impl Node {
 /// The message with `requests` for the leader.
 fn forwarding(cx: &Context, priority: Priority, requests: Vec<ClientRequest>) -> PeerMessage {
     let is_light = priority == Priority::Light;
-    if cx.governance().mode().forwards_signatures() && requests.iter().any(|request| request.signed.is_some()) {
+    if cx.governance().mode().has(Feature::SignedRequests) && requests.iter().any(|request| request.signed.is_some()) {
         PeerMessage::ForwardSigned { is_light, requests }
     } else if is_light {
         PeerMessage::ForwardLight(requests)

@@ -154,7 +154,7 @@ impl Node {
         // No client uses this ID, but all nodes note it when they apply the block.
         let key = self.requests.table.key(record.actor.id, record.request_id);
         let done = Done { key, answer: answer_of(&record, txid), waiting: Vec::new() };
-        let is_salted = self.cx.log().chain.last().mode.salts_digests();
+        let is_salted = self.cx.log().chain.last().mode.has(Feature::SaltedDigests);
         let content = Content { seed: env.seed, requests: vec![record], is_salted, ..Content::default() };
         let moment = self.cx.log().moment(env.view, env.time);
         let block = self.cx.log().seals.seal(self.cx.log().chain.last(), moment, &content, &mut *self.probe);

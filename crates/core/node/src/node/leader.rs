@@ -16,6 +16,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use synod_governance::protocol::Feature;
 use synod_ledger::{Cosigners, SignedRequest, Speculated};
 use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_types::{AdapterId, Time, TxId, View};
@@ -344,7 +345,7 @@ impl Node {
         if !uses_reserve {
             self.requests.disk_space.is_sufficient();
         }
-        let is_packed = self.cx.governance().mode().packs_blocks();
+        let is_packed = self.cx.governance().mode().has(Feature::PackedBlocks);
         let mut executing = Executing {
             env,
             base,

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use synod_consensus::Promise;
+use synod_governance::protocol::Feature;
 use synod_types::boundary::{FreeSpace, LogRecord};
 use synod_types::{LogIndex, NodeId, Time, Untrusted};
 
@@ -279,7 +280,7 @@ impl Node {
 
     /// Announces the synced end to the peers whose turn it is.
     pub(super) fn announce_synced(&mut self, now: Time) {
-        let count = if self.cx.governance().mode().relays_messages() { FANOUT } else { usize::MAX };
+        let count = if self.cx.governance().mode().has(Feature::Relays) { FANOUT } else { usize::MAX };
         let peers = self.cx.take_turn_to_announce(now, count);
         let (unconfirmed, confirmed): (Vec<_>, Vec<_>) =
             peers.into_iter().partition(|peer| self.promises.is_unconfirmed(*peer));

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use synod_companion::reports::removed_asker;
+use synod_governance::protocol::Feature;
 use synod_governance::{Mode, Tables};
 use synod_ledger::{
     BlockHeader, BlockKind, BlockRefused, Certificate, Content, EpochPublic, GovernancePublic, OpenRefused,
@@ -229,10 +230,10 @@ impl Seals {
             (Some(content), _) if !is_as_decided(&content, &parent.settings, &parent.tables) => {
                 return Err(CheckRefused::SettingsNotDue);
             }
-            (Some(content), _) if content.is_packed && !parent.mode.packs_blocks() => {
+            (Some(content), _) if content.is_packed && !parent.mode.has(Feature::PackedBlocks) => {
                 return Err(CheckRefused::FormatNotDecided);
             }
-            (Some(content), _) if content.is_salted != parent.mode.salts_digests() => {
+            (Some(content), _) if content.is_salted != parent.mode.has(Feature::SaltedDigests) => {
                 return Err(CheckRefused::FormatNotDecided);
             }
             (Some(content), _) if !may_be_speculated(&content, Tables::new(&parent.tables), parent.mode) => {
@@ -241,7 +242,7 @@ impl Seals {
             (Some(content), _) if !content.signed.is_empty() && !parent.mode.requires_signatures() => {
                 return Err(CheckRefused::FormatNotDecided);
             }
-            (Some(content), _) if content.has_signed_batches() && !parent.mode.allows_signed_batches() => {
+            (Some(content), _) if content.has_signed_batches() && !parent.mode.has(Feature::SignedBatches) => {
                 return Err(CheckRefused::FormatNotDecided);
             }
             (Some(content), _) if parent.takes(Precaution::CheckRequests) && !may_be_recorded(&content, parent) => {

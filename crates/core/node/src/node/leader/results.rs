@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_governance::protocol::Feature;
 use synod_ledger::{Checkpoint, Content, Speculated, application_size};
 use synod_types::TxId;
 use synod_worker::{Executed, Outcome, ToWorker};
@@ -174,7 +175,7 @@ impl Node {
         }
         let checkpoint = self.next_checkpoint();
         let (seed, is_packed) = (executing.env.seed, executing.is_packed);
-        let is_salted = self.cx.log().chain.last().mode.salts_digests();
+        let is_salted = self.cx.log().chain.last().mode.has(Feature::SaltedDigests);
         let content =
             Content { seed, requests: records, setup: None, checkpoint, speculated, is_packed, is_salted, signed };
         #[cfg(feature = "adversary")]
