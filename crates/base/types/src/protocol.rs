@@ -171,7 +171,7 @@ features! {
         EvmRevision4,
         /// The tables record that a node has joined, and that it has all older records.
         RecordedJoins,
-        /// The leader passes over an overdue node that it cannot suspend, and waits only for a while for the repair of a vault's share.
+        /// An overdue node, or a late repair of a vault's share, holds up only the leases of nodes that the network cannot spare as well.
         IndependentLeases,
         /// The leader chooses which node without a bond to suspend.
         ChosenBondSuspensions,

@@ -220,6 +220,11 @@ pub enum Report {
     Proof(Box<synod_misbehaviour::Proof>),
     /// Governance does not accept the evidence for this node's lease.
     RenewalRefused,
+    /// A node has not renewed its lease in time, and the network cannot suspend it. Reported once for each challenge.
+    LeaseNotEnforced {
+        /// That node.
+        node: NodeId,
+    },
     /// This follower has refused an entry, and falls behind until it accepts one. Repetitions are reported once a minute.
     EntryRefused {
         /// The node that has sent it as a leader.

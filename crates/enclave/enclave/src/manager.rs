@@ -308,6 +308,10 @@ impl Manager {
                     "compare `synod verify node` with the rules for what nodes run, before the node is suspended";
                 tracing::error!(hint, "the network does not accept the evidence for this node's lease");
             }
+            Report::LeaseNotEnforced { node } => {
+                let hint = "repair, replace or remove that node; until then, other nodes may not renew their leases";
+                tracing::warn!(%node, hint, "a node has not renewed its lease, and the network cannot suspend it");
+            }
             Report::EntryRefused { leader, index, fault } => {
                 let hint = "see Troubleshooting in the manual";
                 tracing::warn!(%leader, %index, reason = %fault, hint, "this node refuses an entry of a leader");

@@ -87,6 +87,8 @@ impl World {
             Report::EntryRefused { .. } => return Ok(()),
             // Liars and lost disks cause these.
             Report::DiskDisputed { .. } => return Ok(()),
+            // Long outages cause these.
+            Report::LeaseNotEnforced { .. } => return Ok(()),
             // Failed reads cause these.
             Report::HandsOver { .. } => return Ok(()),
             // Stalled and slow disks cause these.

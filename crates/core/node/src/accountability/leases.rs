@@ -33,7 +33,7 @@ use self::repairs::Repairs;
 use super::READABLE;
 use crate::accountability::Duty;
 use crate::context::Context;
-use crate::event::Action;
+use crate::event::{Action, Report};
 use crate::membership::legacy::estimate_joins;
 use crate::membership::reconfigure::CAUGHT_UP_WITHIN;
 use crate::membership::remainder;
@@ -57,6 +57,8 @@ pub struct Leases {
     waits: Vec<Wait>,
     /// How long each node has waited for the repair of shares of the vault.
     repairs: Repairs,
+    /// The open challenges about which this node has warned its operator.
+    reported: Vec<Challenge>,
 }
 
 #[derive(Debug)]
@@ -106,11 +108,27 @@ impl Leases {
             let are_shares_repaired = cx.inventory().are_shares_repaired(&committed_gate(cx));
             self.repairs.watch(now, are_shares_repaired, leases(&holders), &restarting(now, cx, length, &holders));
         }
+        self.report_overdue(now, cx, length, &holders);
         let own = self.review_own(now, cx, length, &holders);
         if matches!(own, Some(Duty::Restart)) {
             return vec![Duty::Restart];
         }
         own.into_iter().chain(self.review_others(now, cx, length, &holders, is_leading)).collect()
+    }
+
+    /// Warns the operator of each overdue node that the network cannot suspend.
+    fn report_overdue(&mut self, now: Time, cx: &mut Context, length: Duration, holders: &[Holder]) {
+        self.reported.retain(|reported| challenges(holders).any(|(_, open)| open == *reported));
+        for (node, lease) in leases(holders) {
+            let Some(challenge) = lease.challenge else { continue };
+            if self.reported.contains(&challenge) || !lease.is_overdue(cx.network_time(now), length) {
+                continue;
+            }
+            if !may_suspend(cx, &committed_gate(cx), node) {
+                self.reported.push(challenge);
+                cx.emit(Action::Report(Report::LeaseNotEnforced { node }));
+            }
+        }
     }
 
     fn review_own(&mut self, now: Time, cx: &mut Context, length: Duration, holders: &[Holder]) -> Option<Duty> {
