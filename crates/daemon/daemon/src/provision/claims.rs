@@ -1,8 +1,8 @@
 //! What a starting node believes of its peers. It can verify the network's keys, but not what members have decided about the node
 //! since the end of its ledger.
 //!
-//! Only peers that the operator has configured are witnesses, because a liar may have [reported](super::reported_peers) the others. If the
-//! node's ledger lists the node, it must list them too.
+//! The witnesses are the nodes that its ledger lists. If that ledger does not list the node itself, they are the peers that the operator has
+//! configured, because a liar may have [reported](super::reported_peers) the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub type Acceptance = (usize, NodeId);
 pub struct Witnesses {
     /// The nodes that the ledger lists. If it does not list this node, those that the operator has configured.
     pub known: BTreeSet<NodeId>,
-    /// The other nodes that the operator has configured.
+    /// The other nodes that it asks.
     pub asked: BTreeSet<NodeId>,
 }
 

@@ -1,8 +1,8 @@
 //! The addresses that a starting node learns from the peer that hands it the keys.
 //!
 //! The node needs them to catch up, so it adds them to `[peers]`. But no ledger confirms an address, and a liar can report its own
-//! under many slots. So the node also lists them in a file of its own, with a slot and an address on each line, and does not count them as
-//! witnesses. An entry becomes the operator's if the operator changes its address, or deletes its line.
+//! under many slots. So the node also lists them in a file of its own, with a slot and an address on each line, and neither chooses
+//! its slot nor deletes a file on their word. An entry becomes the operator's if the operator changes its address, or deletes its line.
 
 use std::collections::BTreeMap;
 

@@ -164,7 +164,7 @@ impl<'a> KeyRequests<'a> {
             return Ok(false);
         }
         // Only peers that the operator has configured: a removed node could send a ledger with a false end.
-        let mut peers = self.config.peers.clone();
+        let mut peers = self.configured_peers();
         let peers: Vec<_> = peers.remove_entry(&first).into_iter().chain(peers).collect();
         // Nodes of release 3541c2ab send only whole ledgers, and so do those of 46d60007 to a device.
         let limits = [Some(host.whole_copy_bytes()), None].into_iter();
@@ -352,7 +352,7 @@ impl<'a> KeyRequests<'a> {
                 %peer,
                 slot = %provision.slot,
                 %known_slot,
-                hint = "list all nodes under [peers]",
+                hint = "check that [peers] has the addresses of all nodes, and then delete any file reported-peers",
                 "this peer names another slot for the node; waiting for more peers to agree"
             );
         }
@@ -364,22 +364,32 @@ impl<'a> KeyRequests<'a> {
         self.slots[0].is_next || !self.nodes[0].is_listed()
     }
 
+    /// The other nodes whose addresses the operator has configured. If only reported ones are left, these take their place.
+    fn configured_peers(&self) -> BTreeMap<NodeId, String> {
+        let configured = reported_peers::without_reported(self.dir, &self.config.peers);
+        if self.others_among(&configured).is_empty() { self.config.peers.clone() } else { configured }
+    }
+
+    fn others_among(&self, peers: &BTreeMap<NodeId, String>) -> BTreeSet<NodeId> {
+        peers.iter().filter(|(_, address)| **address != self.config.peer_address).map(|(peer, _)| *peer).collect()
+    }
+
     fn witnesses(&self) -> Witnesses {
-        let peers = reported_peers::without_reported(self.dir, &self.config.peers);
-        let others = peers.iter().filter(|(_, address)| **address != self.config.peer_address);
-        // A ledger from before the node's admission may be the genesis block alone, whose nodes may be few or gone.
         let listed = self.listed().listed_nodes();
-        let lists_this_node =
-            self.listed().is_listed() || self.slots[0].replaces.is_some_and(|slot| listed.contains(&slot));
-        Witnesses {
-            known: if lists_this_node { listed } else { peers.keys().copied().collect() },
-            asked: others.map(|(peer, _)| *peer).collect(),
+        if self.listed().is_listed() || self.slots[0].replaces.is_some_and(|slot| listed.contains(&slot)) {
+            return Witnesses { known: listed, asked: self.others_among(&self.config.peers) };
         }
+        // A ledger from before the node's admission may be the genesis block alone, whose nodes may be few or gone.
+        let peers = self.configured_peers();
+        Witnesses { known: peers.keys().copied().collect(), asked: self.others_among(&peers) }
     }
 
     fn granted(&self, key_index: usize, provision: Provision) -> Granted {
         let witnesses = self.witnesses();
-        let is_witnessed = self.acceptances.is_witnessed(&witnesses, (key_index, provision.slot));
+        // Without a recheck, the node deletes the snapshots of its old key. Reported peers may all be one liar, so they do not count.
+        let configured = reported_peers::without_reported(self.dir, &self.config.peers);
+        let distinct = Witnesses { asked: self.others_among(&configured), ..witnesses.clone() };
+        let is_witnessed = self.acceptances.is_witnessed(&distinct, (key_index, provision.slot));
         let needs_recheck = self.needs_witnesses() && !is_witnessed;
         Granted { key_index, provision, recheck_with: needs_recheck.then_some(witnesses) }
     }
@@ -543,6 +553,30 @@ mod tests {
     #[test]
     fn a_liar_is_one_witness_under_all_slots_that_it_reports() {
         assert_eq!(starts_of_misled_node(&[5, 6], [(1, 9), (5, 9), (6, 9)]), [false; 3]);
+    }
+
+    #[test]
+    fn reported_peers_start_a_listed_node_but_end_no_doubt() {
+        let net = made_for_test(4);
+        let dir = NodeDir::new(net.path().join("node-1"));
+        let mut config = load(&dir).unwrap();
+        let reported = config.peers.split_off(&NodeId(3));
+        dir.write_config(&config).unwrap();
+        reported_peers::add(&dir, reported.into_iter()).unwrap();
+
+        let platform = Arc::new(platform::of_node(&dir).unwrap());
+        let mut slots = SlotKey::read_all(&dir, &platform).unwrap();
+        slots[0].is_next = true;
+        let genesis = ledger_files::first_record(&config.directory).unwrap();
+        let host = Host::open(NodeConfig { peer_address: "127.0.0.1:0".into(), ..config }).unwrap();
+        let mut requests = KeyRequests::new(&dir, &slots, &host, &platform).unwrap();
+        let keys = LedgerKeys { service: ServiceKey::generate(), session: Vec::new() };
+        let provision = Provision { slot: NodeId(1), genesis, keys, peers: Vec::new() };
+
+        // The only configured peer lags behind.
+        requests.acceptances.note_refusal(NodeId(2));
+        assert_eq!([3, 4].map(|peer| requests.is_confirmed(NodeId(peer), 0, &provision)), [false, true]);
+        assert!(requests.granted(0, provision).recheck_with.is_some());
     }
 
     /// Answers each request with the TLS alert `certificate_revoked`, as if members had removed the node.
