@@ -254,11 +254,23 @@ async fn a_repair_needs_no_archive_while_no_key_is_replaced() {
 }
 
 #[tokio::test]
-async fn a_repair_reports_the_archive_that_shows_earlier_keys() {
+async fn a_small_ledger_is_repaired_without_its_archive() {
     let rotation = Action::RotateServiceIdentity(RotateServiceIdentity {});
     let [before, after] = timeout(SOON, repairs_without_archive(vec![rotation])).await.unwrap();
-    assert_eq!(before.unwrap_err().kind(), io::ErrorKind::NotFound);
+    assert!(before.is_ok());
     assert!(after.unwrap());
+}
+
+#[tokio::test]
+async fn a_repair_reports_an_archive_that_is_too_long_to_fetch() {
+    let network = Network::new(2);
+    let host = network.start(1);
+    let log = host.log();
+    let ledger =
+        StoredLedger { outline: Some(Arc::new(|_, _| Err(io::ErrorKind::NotFound.into()))), ..stored(log.clone()) };
+    let lost = LogIndex(1_000_000)..LogIndex(1_000_001);
+    let excerpt = locked(&network, 1).excerpt_for(&ledger, lost.start, LogIndex(999_999), lost, log[0].clone());
+    assert_eq!(excerpt.err().map(|error| error.kind()), Some(io::ErrorKind::NotFound));
 }
 
 #[tokio::test]

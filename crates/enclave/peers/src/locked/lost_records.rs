@@ -25,7 +25,7 @@ impl LockedNode {
     /// `block_before` if other records are unreadable too.
     ///
     /// # Errors
-    /// If only the files before `file` show these keys, and are unreadable. The excerpt could then be as long as the whole ledger.
+    /// If only the files before `file` show these keys, are unreadable, and are too long to fetch them instead.
     pub fn excerpt_for(
         &self,
         ledger: &StoredLedger,
@@ -34,12 +34,19 @@ impl LockedNode {
         lost: Range<LogIndex>,
         anchor: LogRecord,
     ) -> io::Result<Excerpt> {
-        let mut keys = match self.keys_from_snapshots(ledger, block_before, lost.start) {
-            Some(keys) => keys,
-            None => self.keys_from_outline(ledger, file)?,
+        let (mut keys, outline) = match self.keys_from_snapshots(ledger, block_before, lost.start) {
+            Some(keys) => (keys, Ok(())),
+            None => {
+                let mut keys = KnownKeys::new(self.network);
+                let outline = learn_from_outline(&mut keys, ledger, file);
+                (keys, outline)
+            }
         };
         learn(&mut keys, ledger, lost.start);
         let start = keys.last_block().max(LogIndex(1));
+        if lost.start.0.saturating_sub(start.0) > SUBSTITUTE_ENTRIES_MAX {
+            outline?;
+        }
         Ok(Excerpt::new(keys, start, lost, anchor))
     }
 
@@ -63,22 +70,6 @@ impl LockedNode {
             }
         }
         None
-    }
-
-    /// The keys after a block before `file`. The outline leaves out the application blocks, which are most of a ledger.
-    fn keys_from_outline(&self, ledger: &StoredLedger, file: LogIndex) -> io::Result<KnownKeys> {
-        let mut keys = KnownKeys::new(self.network);
-        learn(&mut keys, ledger, file.min(LogIndex(2)));
-        let Some(read_outline) = &ledger.outline else { return Ok(keys) };
-        let Some(outline) = read_outline(LogIndex(file.0.saturating_sub(1)), 0)? else { return Ok(keys) };
-        for part in outline {
-            for record in part? {
-                if record.check(|record| keys.learn(&record)).is_err() {
-                    return Ok(keys);
-                }
-            }
-        }
-        Ok(keys)
     }
 
     /// Asks another node for `excerpt`, and returns its wanted records. The other node is not trusted.
@@ -126,3 +117,21 @@ fn learn(keys: &mut KnownKeys, ledger: &StoredLedger, end: LogIndex) {
         }
     }
 }
+
+/// Learns the keys after a block before `file`. The outline leaves out the application blocks, which are most of a ledger.
+fn learn_from_outline(keys: &mut KnownKeys, ledger: &StoredLedger, file: LogIndex) -> io::Result<()> {
+    learn(keys, ledger, file.min(LogIndex(2)));
+    let Some(read_outline) = &ledger.outline else { return Ok(()) };
+    let Some(outline) = read_outline(LogIndex(file.0.saturating_sub(1)), 0)? else { return Ok(()) };
+    for part in outline {
+        for record in part? {
+            if record.check(|record| keys.learn(&record)).is_err() {
+                return Ok(());
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The most entries that a repair fetches in place of unreadable earlier files. A peer sends so many small blocks within a minute.
+const SUBSTITUTE_ENTRIES_MAX: u64 = 100_000;
