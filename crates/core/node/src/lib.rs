@@ -21,7 +21,7 @@
 //! | modules | role |
 //! |---|---|
 //! | `node` | dispatches events, drives a write from admission to commit, and connects the parts |
-//! | `accountability`, `membership`, `key_manager`, `commit_rule`, `reads`, `continuity`, `health` | the parts: each has private state, borrows the context, and returns what the node must do next |
+//! | `accountability`, `membership`, `key_manager`, `commit_rule`, `reads`, `continuity`, `health` | the parts: each owns its state, and acts through the context, which it borrows. The commit rule also calls back into the node |
 //! | `context` | the log, the governance tables, the engine, the network's time, the generator and the queue of actions; only its methods change them |
 //! | `event`, `snapshot`, `resume` | events and actions, the work for other threads, and rollback detection |
 //! | `log` | seals and checks entries, and keeps the state after each |

@@ -1,7 +1,7 @@
 //! The precautions that nodes take against each other, and the one table that says under which [commit rule](crate::commit_rule).
 //!
-//! Code asks for a precaution by its name, and never for the rule. So an auditor finds here all that a node omits while it trusts its
-//! peers, and a new precaution does not compile until it has a row in [`Precautions::include`].
+//! Code asks for a precaution by its name, and never for the rule. A new precaution does not compile until it has a row in
+//! [`Precautions::include`]. What else a node omits while it trusts its peers is in the commit rule itself, and in the questions of [`Mode`].
 
 use synod_governance::Mode;
 use synod_governance::protocol::Feature;
