@@ -44,6 +44,10 @@ impl Repairs {
         let is_waiting = !are_shares_repaired && restarting.is_empty();
         let elapsed = if is_waiting { now.since(self.looked.unwrap_or(now)) } else { Duration::ZERO };
         self.looked = Some(now);
+        // Due restarts have had their chance, so an old wait must not shorten the next one.
+        if self.complete_since.is_some_and(|since| now.since(since) >= REPAIR_WAIT_MAX) {
+            self.waited.clear();
+        }
         let earlier = std::mem::take(&mut self.waited);
         for (node, lease) in leases {
             let begins_again = restarting.iter().any(|other| other.since <= lease.since);
@@ -58,9 +62,9 @@ impl Repairs {
         self.complete_since.is_some_and(|since| now.since(since) >= PAUSE_AFTER_REPAIR)
     }
 
-    /// Whether `node` has waited as long as any restart must.
+    /// Whether `node` has waited as long as any restart must. A repair that has just ended is still followed by its pause.
     pub(super) fn has_waited_enough(&self, node: NodeId) -> bool {
-        self.waited.get(&node).is_some_and(|waited| *waited >= REPAIR_WAIT_MAX)
+        self.complete_since.is_none() && self.waited.get(&node).is_some_and(|waited| *waited >= REPAIR_WAIT_MAX)
     }
 }
 
@@ -79,6 +83,17 @@ mod tests {
 
     fn lease(since: Time) -> Lease {
         Lease { key: Digest::default(), since: since.0, launch: None, platform_launch: None, challenge: None }
+    }
+
+    #[test]
+    fn a_long_repair_does_not_shorten_a_much_later_wait() {
+        let mut repairs = Repairs::default();
+        let steps = [(0, false), (35, false), (36, true), (70, true), (71, false)];
+        let waited_enough = steps.map(|(now, are_shares_repaired)| {
+            repairs.watch(minute(now), are_shares_repaired, [(HONEST, lease(minute(0)))].into_iter(), &[]);
+            repairs.has_waited_enough(HONEST)
+        });
+        assert_eq!(waited_enough, [false, true, false, false, false]);
     }
 
     /// Every twenty minutes, the liar fetches its share, and then has itself challenged.
