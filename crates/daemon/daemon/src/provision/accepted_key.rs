@@ -157,8 +157,8 @@ impl AcceptedKey {
                 return Verdict::Wrong;
             }
             // No ledger ends the questions of a node with its old key, and it may have only one peer.
-            let has_heard_all = self.has_newer_key() && acceptances.is_conclusive(witnesses, own);
-            if acceptances.is_witnessed(witnesses, own) || has_heard_all {
+            let has_heard_all = self.has_newer_key() && acceptances.is_unanimous(witnesses, own);
+            if acceptances.is_witnessed(&witnesses.configured(), own) || has_heard_all {
                 return Verdict::Right;
             }
         }

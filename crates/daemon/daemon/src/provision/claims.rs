@@ -23,6 +23,15 @@ pub struct Witnesses {
     pub known: BTreeSet<NodeId>,
     /// The other nodes that it asks.
     pub asked: BTreeSet<NodeId>,
+    /// Those of them that the operator has not configured. They may all be one liar.
+    pub reported: BTreeSet<NodeId>,
+}
+
+impl Witnesses {
+    /// The witnesses that are certainly different nodes.
+    pub fn configured(&self) -> Self {
+        Self { known: self.known.clone(), asked: &self.asked - &self.reported, reported: BTreeSet::new() }
+    }
 }
 
 /// The answers to a new node, or to one with a next key. With the wrong key or slot, it cannot take part until it starts again.
@@ -78,14 +87,18 @@ impl Acceptances {
 
     /// Whether `acceptance` is witnessed, or the node has no peer that could still say something else.
     pub fn is_conclusive(&self, witnesses: &Witnesses, acceptance: Acceptance) -> bool {
-        let agrees = |peer| self.by_peer.get(peer) == Some(&Some(acceptance));
-        self.is_witnessed(witnesses, acceptance) || witnesses.asked.iter().all(agrees)
+        self.is_witnessed(witnesses, acceptance) || self.is_unanimous(witnesses, acceptance)
     }
 
-    /// Whether the peers have conclusively accepted something else than `own`.
+    /// Whether all asked peers agree on `acceptance`.
+    pub fn is_unanimous(&self, witnesses: &Witnesses, acceptance: Acceptance) -> bool {
+        witnesses.asked.iter().all(|peer| self.by_peer.get(peer) == Some(&Some(acceptance)))
+    }
+
+    /// Whether the peers have conclusively accepted something else than `own`. Reported peers cannot overrule configured ones.
     pub fn agree_on_other_than(&self, witnesses: &Witnesses, own: Acceptance) -> bool {
         let mut others = self.by_peer.values().flatten().filter(|other| **other != own);
-        !self.is_witnessed(witnesses, own) && others.any(|other| self.is_conclusive(witnesses, *other))
+        !self.is_witnessed(&witnesses.configured(), own) && others.any(|other| self.is_conclusive(witnesses, *other))
     }
 
     fn supporters(&self, witnesses: &Witnesses, claim: Option<Acceptance>) -> usize {
@@ -110,7 +123,7 @@ mod tests {
 
     /// The witnesses of node 1 in a network with this many nodes.
     fn among(nodes: u64) -> Witnesses {
-        Witnesses { known: slots(1..=nodes), asked: slots(2..=nodes) }
+        Witnesses { known: slots(1..=nodes), asked: slots(2..=nodes), reported: BTreeSet::new() }
     }
 
     #[test]
@@ -132,6 +145,19 @@ mod tests {
         }
         acceptances.note(NodeId(3), (1, NodeId(1)));
         assert!(acceptances.agree_on_other_than(&among(4), own));
+    }
+
+    #[test]
+    fn a_liar_under_reported_slots_cannot_overrule_configured_peers() {
+        let witnesses = Witnesses { reported: slots(2..=4), ..among(7) };
+        let mut acceptances = Acceptances::default();
+        let old_key = (1, NodeId(1));
+        let next_key = (0, NodeId(1));
+        for peer in 2..=7 {
+            acceptances.note(NodeId(peer), if peer <= 4 { old_key } else { next_key });
+        }
+        assert!(acceptances.agree_on_other_than(&witnesses, old_key));
+        assert!(!acceptances.agree_on_other_than(&witnesses, next_key));
     }
 
     #[test]

@@ -164,7 +164,7 @@ impl<'a> KeyRequests<'a> {
             return Ok(false);
         }
         // Only peers that the operator has configured: a removed node could send a ledger with a false end.
-        let mut peers = self.configured_peers();
+        let mut peers = reported_peers::without_reported(self.dir, &self.config.peers);
         let peers: Vec<_> = peers.remove_entry(&first).into_iter().chain(peers).collect();
         // Nodes of release 3541c2ab send only whole ledgers, and so do those of 46d60007 to a device.
         let limits = [Some(host.whole_copy_bytes()), None].into_iter();
@@ -364,32 +364,28 @@ impl<'a> KeyRequests<'a> {
         self.slots[0].is_next || !self.nodes[0].is_listed()
     }
 
-    /// The other nodes whose addresses the operator has configured. If only reported ones are left, these take their place.
-    fn configured_peers(&self) -> BTreeMap<NodeId, String> {
-        let configured = reported_peers::without_reported(self.dir, &self.config.peers);
-        if self.others_among(&configured).is_empty() { self.config.peers.clone() } else { configured }
-    }
-
-    fn others_among(&self, peers: &BTreeMap<NodeId, String>) -> BTreeSet<NodeId> {
-        peers.iter().filter(|(_, address)| **address != self.config.peer_address).map(|(peer, _)| *peer).collect()
-    }
-
     fn witnesses(&self) -> Witnesses {
+        let others_among = |peers: &BTreeMap<NodeId, String>| -> BTreeSet<NodeId> {
+            peers.iter().filter(|(_, address)| **address != self.config.peer_address).map(|(peer, _)| *peer).collect()
+        };
+        let configured = reported_peers::without_reported(self.dir, &self.config.peers);
+        let asked = others_among(&self.config.peers);
+        let reported = &asked - &others_among(&configured);
         let listed = self.listed().listed_nodes();
         if self.listed().is_listed() || self.slots[0].replaces.is_some_and(|slot| listed.contains(&slot)) {
-            return Witnesses { known: listed, asked: self.others_among(&self.config.peers) };
+            return Witnesses { known: listed, asked, reported };
         }
         // A ledger from before the node's admission may be the genesis block alone, whose nodes may be few or gone.
-        let peers = self.configured_peers();
-        Witnesses { known: peers.keys().copied().collect(), asked: self.others_among(&peers) }
+        if reported == asked {
+            return Witnesses { known: self.config.peers.keys().copied().collect(), asked, reported };
+        }
+        Witnesses { known: configured.into_keys().collect(), asked, reported }.configured()
     }
 
     fn granted(&self, key_index: usize, provision: Provision) -> Granted {
         let witnesses = self.witnesses();
-        // Without a recheck, the node deletes the snapshots of its old key. Reported peers may all be one liar, so they do not count.
-        let configured = reported_peers::without_reported(self.dir, &self.config.peers);
-        let distinct = Witnesses { asked: self.others_among(&configured), ..witnesses.clone() };
-        let is_witnessed = self.acceptances.is_witnessed(&distinct, (key_index, provision.slot));
+        // Without a recheck, the node deletes the snapshots of its old key.
+        let is_witnessed = self.acceptances.is_witnessed(&witnesses.configured(), (key_index, provision.slot));
         let needs_recheck = self.needs_witnesses() && !is_witnessed;
         Granted { key_index, provision, recheck_with: needs_recheck.then_some(witnesses) }
     }
