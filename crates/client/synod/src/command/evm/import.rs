@@ -89,7 +89,7 @@ impl Import<'_> {
     }
 
     /// Checks that the export begins no later than the `next` block that the instance needs.
-    fn check_no_gap(&self, next: u64) -> Result<(), Failure> {
+    pub(super) fn check_no_gap(&self, next: u64) -> Result<(), Failure> {
         let first = self.chain.first.header.number;
         if first > next {
             let file = self.chain.export.display();
@@ -110,7 +110,7 @@ impl Import<'_> {
         Ok(())
     }
 
-    async fn create(&self) -> Result<(), Failure> {
+    pub(super) async fn create(&self) -> Result<(), Failure> {
         self.upload.create(&json!({"chain_id": self.chain.genesis.chain_id, "forks": self.chain.forks()})).await
     }
 
@@ -140,19 +140,5 @@ impl Import<'_> {
         self.upload.flush().await?;
         progress.finish_and_clear();
         Ok(())
-    }
-
-    /// Like [`Self::run`], for a network of revision 1. It cannot resume.
-    async fn block_by_block(&self) -> Result<Option<String>, Failure> {
-        self.check_no_gap(0)?;
-        self.create().await?;
-        self.upload.allocate(&self.chain.genesis.accounts).await?;
-        let progress = output::progress("importing blocks", self.chain.survey.last.number + 1);
-        for block in self.chain.blocks()? {
-            self.upload.send_alone(&block?).await?;
-            progress.inc(1);
-        }
-        progress.finish_and_clear();
-        self.upload.complete().await
     }
 }

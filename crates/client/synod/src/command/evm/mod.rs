@@ -8,6 +8,7 @@ mod forks;
 mod genesis;
 mod import;
 mod keys;
+mod legacy;
 mod object;
 mod old_chain;
 mod settings;

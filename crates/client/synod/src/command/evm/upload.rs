@@ -15,7 +15,7 @@ use crate::output;
 
 /// The most slots of one account, and the most transactions, in one part.
 const SLOTS_AT_ONCE: usize = 5_000;
-const TRANSACTIONS_AT_ONCE: usize = 100;
+pub(super) const TRANSACTIONS_AT_ONCE: usize = 100;
 
 /// The size at which accounts or blocks are sent, in bytes of JSON.
 const BODY_BYTES_FULL: usize = 1 << 20;
@@ -23,7 +23,8 @@ const BODY_BYTES_FULL: usize = 1 << 20;
 /// The gas at which blocks are sent. Nodes execute about this much of one request, and the rest has to be sent again.
 const BODY_GAS_FULL: u64 = 100_000_000;
 
-const START_AGAIN: &str = "check that both files belong to one chain, and import again with another --instance";
+pub(super) const START_AGAIN: &str =
+    "check that both files belong to one chain, and import again with another --instance";
 
 /// One instance, to be imported into.
 pub struct Upload {
@@ -162,18 +163,6 @@ impl Upload {
         Ok(())
     }
 
-    /// Sends one block to a network of revision 1, which knows no steps.
-    pub async fn send_alone(&self, block: &Block) -> Result<(), Failure> {
-        self.post("blocks", header(block).to_string()).await?;
-        for transactions in signed(block).chunks(TRANSACTIONS_AT_ONCE) {
-            self.post("transactions", alloy_rlp::encode(transactions.to_vec())).await?;
-        }
-        if self.post("blocks/close", "").await?["hash"] != json!(block.header.hash_slow()) {
-            return Err(Failure::new(format!("block {} has another result here", block.header.number), START_AGAIN));
-        }
-        Ok(())
-    }
-
     /// Ends the import. Returns the reason if it cannot become live.
     pub async fn complete(&self) -> Result<Option<String>, Failure> {
         let completed = self.post("complete", "").await?;
@@ -184,7 +173,7 @@ impl Upload {
         Request::post(format!("{}/{step}", self.path), body)
     }
 
-    async fn post(&self, step: &str, body: impl Into<bytes::Bytes>) -> Result<Value, Failure> {
+    pub(super) async fn post(&self, step: &str, body: impl Into<bytes::Bytes>) -> Result<Value, Failure> {
         parsed(self.client.send(self.request(step, body)).await?)
     }
 
@@ -210,7 +199,7 @@ fn parsed<T: serde::de::DeserializeOwned>(response: Response) -> Result<T, Failu
     serde_json::from_slice(&response.body).hint("check that client and nodes have the same version")
 }
 
-fn header(Block { header, body }: &Block) -> Value {
+pub(super) fn header(Block { header, body }: &Block) -> Value {
     let mut object = json!(header);
     let withdrawals = header.withdrawals_root.map(|_| body.withdrawals.clone().unwrap_or_default());
     (object["uncles"], object["withdrawals"]) = (json!(body.ommers), json!(withdrawals));
@@ -219,6 +208,6 @@ fn header(Block { header, body }: &Block) -> Value {
     object
 }
 
-fn signed(block: &Block) -> Vec<Bytes> {
+pub(super) fn signed(block: &Block) -> Vec<Bytes> {
     block.body.transactions.iter().map(|transaction| transaction.encoded_2718().into()).collect()
 }
