@@ -217,7 +217,12 @@ impl<'t> Operator<'t> {
         let steps = protocol_steps(self.task.world().tables(), target);
         self.decide_or_fail(steps).await?;
         if has_adapter(&self.task.world(), synod_payloads::NAME) {
-            self.decide_or_fail(vec![self.set_adapter(synod_payloads::NAME)?]).await?;
+            let action = self.set_adapter(synod_payloads::NAME)?;
+            let adapters = self.task.world().tables().adapters().expect(READABLE);
+            // Members may have chosen these settings under protocol 6 already.
+            if !adapters.into_iter().any(|adapter| Action::SetAdapter(adapter) == action) {
+                self.decide_or_fail(vec![action]).await?;
+            }
         }
         Ok(Outcome::Done)
     }
