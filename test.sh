@@ -45,6 +45,6 @@ for program in cargo cc; do
         { printf 'error: %s is not in PATH\nhint: install Rust 1.95 or later, and a C compiler\n' $program >&2 && exit 2; }
 done
 
-source crates/testing/tools/build.sh
+source tests/tools/build.sh
 build_tests
 exec "$tests/release/synod-runner" --build "$tests/build.json" --plan crates/testing/plan.txt --times "$tests/times.txt" "$@"

@@ -18,7 +18,7 @@ export function synod(...args) {
  * @returns {string} The standard output.
  */
 export function followGuide(text, values = {}) {
-  const blocks = fileURLToPath(new URL("../../crates/testing/guides/blocks.py", import.meta.url));
+  const blocks = fileURLToPath(new URL("../../tests/guides/blocks.py", import.meta.url));
   let commands = execFileSync(blocks, ["print", "develop/bitcoin", text], { encoding: "utf8" });
   for (const [placeholder, value] of Object.entries(values)) commands = commands.replaceAll(placeholder, value);
   process.stdout.write(commands.replace(/^\b/gm, "$ "));

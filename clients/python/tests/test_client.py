@@ -1,4 +1,4 @@
-"""Tests of the installed package against a sandbox. crates/testing/tools/clients/run.sh provides their environment."""
+"""Tests of the installed package against a sandbox. tests/tools/clients/run.sh provides their environment."""
 
 import base64
 import contextlib

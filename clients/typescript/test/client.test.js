@@ -1,4 +1,4 @@
-// Tests of the installed package against a sandbox. crates/testing/tools/clients/run.sh provides their environment.
+// Tests of the installed package against a sandbox. tests/tools/clients/run.sh provides their environment.
 import assert from "node:assert/strict";
 import { execSync } from "node:child_process";
 import { createPrivateKey, randomBytes, sign, X509Certificate } from "node:crypto";

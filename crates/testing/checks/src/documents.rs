@@ -16,6 +16,7 @@ fn documents() -> Vec<PathBuf> {
     found.extend(repository::files_below("contracts", ".md"));
     found.extend(repository::files_below("deploy", ".md"));
     found.extend(repository::files_below("examples", ".md"));
+    found.extend(repository::files_below("tests", ".md"));
     found.sort();
     found
 }
@@ -48,7 +49,7 @@ fn links_need_a_file_and_a_heading_in_the_book() {
 /// The book cannot link to other files of the repository, so it names them in backquotes.
 #[test]
 fn the_book_names_existing_files() {
-    let folders = ["benches/", "contracts/", "crates/", "deploy/", "examples/"];
+    let folders = ["benches/", "contracts/", "crates/", "deploy/", "examples/", "tests/"];
     let is_path = |code: &&str| !code.contains(char::is_whitespace) && folders.iter().any(|top| code.starts_with(top));
     let mut missing = Vec::new();
     for page in repository::files_below("docs/src", ".md") {

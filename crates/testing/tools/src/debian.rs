@@ -1,7 +1,6 @@
 //! The programs and files from Debian's packages that tests use, as `debian.txt` lists them.
 
 use std::env;
-use std::path::Path;
 use std::process::Command;
 
 /// A program or file that belongs to a tool.
@@ -28,7 +27,7 @@ impl File {
 
 /// The lines of `debian.txt`.
 pub fn files() -> impl Iterator<Item = File> {
-    include_str!("../debian.txt").lines().filter(|line| !line.starts_with('#')).map(|line| {
+    include_str!("../../../../tests/tools/debian.txt").lines().filter(|line| !line.starts_with('#')).map(|line| {
         let [tool, name, package] = line.split_whitespace().collect::<Vec<_>>()[..] else {
             panic!("this line of debian.txt does not have three fields: {line}")
         };
@@ -41,7 +40,7 @@ pub fn files() -> impl Iterator<Item = File> {
 /// # Errors
 /// If they cannot be installed. The script has then printed why.
 pub fn install<'a>(tools: impl IntoIterator<Item = &'a str>) -> Result<(), String> {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("install-packages");
+    let script = crate::source("install-packages");
     match Command::new(&script).args(tools).status() {
         Ok(status) if status.success() => Ok(()),
         Ok(_) => Err("cannot install the Debian packages".into()),

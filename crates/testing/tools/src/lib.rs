@@ -1,5 +1,5 @@
 //! External programs for tests: unmodified Ethereum tools from npm, the Python packages `ccf` and `web3`, and a few
-//! Debian packages.
+//! Debian packages. Their lists, and the scripts that use them, are in `tests/tools`.
 //!
 //! [`npm`] and [`python`] install pinned versions once, below `target/tools`. `./test.sh --all` installs
 //! the Debian packages. If a program is missing, the test fails with the command that installs it.
@@ -15,6 +15,15 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 pub use data::data;
+
+/// The file or folder `tests/tools/<name>` of the repository.
+///
+/// # Panics
+/// If it does not exist.
+pub fn source(name: &str) -> PathBuf {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/tools").join(name);
+    path.canonicalize().unwrap_or_else(|error| panic!("cannot find tests/tools/{name}: {error}"))
+}
 
 /// A command that runs `program`, one of those in `debian.txt`.
 ///
@@ -165,7 +174,7 @@ pub fn corda() -> Command {
 
 /// The script of a proxy that ends TLS, for `node`.
 pub fn proxy() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("proxy.mjs")
+    source("proxy.mjs")
 }
 
 fn npm_ci(folder: &Path) -> Command {
@@ -207,7 +216,7 @@ pub fn folder(name: &str) -> PathBuf {
     folder
 }
 
-/// Copies `inputs` (from this crate's folder `name`) to `target/tools/<name>` and runs the commands there, unless that
+/// Copies `inputs` from `tests/tools/<name>` to `target/tools/<name>` and runs the commands there, unless that
 /// was done with the same inputs. The commands use `programs`.
 fn install(name: &str, programs: &[&str], inputs: &[&str], commands: impl FnOnce(&Path) -> Vec<Command>) -> PathBuf {
     programs.iter().for_each(|program| debian::require(program));
@@ -216,7 +225,7 @@ fn install(name: &str, programs: &[&str], inputs: &[&str], commands: impl FnOnce
     let lock = File::create(folder.join("lock")).expect("a lock file can be created");
     lock.lock().expect("a file can be locked");
 
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);
+    let source = source(name);
     let wanted: String = inputs.iter().map(|input| read(&source.join(input))).collect();
     let done = folder.join("installed");
     if fs::read_to_string(&done).is_ok_and(|found| found == wanted) {

@@ -9,8 +9,6 @@ use bytes::Bytes;
 use synod_ledger::{AdminRecord, Content, NO_CLAIMS, PublicChange, Receipt, SealedBlock, governance_claims, open};
 use synod_types::{Digest, Seqno};
 
-const HERE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it");
-
 #[test]
 fn the_python_package_ccf_verifies_our_receipts() {
     let network = Network::new();
@@ -18,7 +16,7 @@ fn the_python_package_ccf_verifies_our_receipts() {
     cases(&network).iter().for_each(|case| case.write(&mut input));
 
     let mut child = Command::new(synod_tools::python())
-        .arg(format!("{HERE}/verify_with_ccf.py"))
+        .arg(synod_tools::source("python/verify_with_ccf.py"))
         .stdin(Stdio::piped())
         .spawn()
         .expect("the environment's python starts");

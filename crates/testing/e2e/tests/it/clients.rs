@@ -28,7 +28,7 @@ fn schemathesis_has_only_explained_findings() {
 }
 
 fn check(tools: &Path, arguments: &str) {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tools/clients/run.sh");
+    let script = synod_tools::source("clients/run.sh");
     let cast = quoted(&synod_tools::npm().join("node_modules/.bin"));
     let line = format!("PATH=$PATH:{cast} bash {} {} {arguments} 2>&1", quoted(&script), quoted(tools));
     eprintln!("{}", Sandbox::start().shell(&line).succeeded().stdout);

@@ -13,14 +13,14 @@ fn the_contracts_package_enforces_its_rules() {
 
 #[test]
 fn unmodified_tools_show_each_reader_its_part() {
-    let tests = node_tests("crates/testing/tools/confidential");
+    let tests = node_tests("tests/tools/confidential");
     let python = quoted(synod_tools::python());
     sandbox().shell(&format!("PYTHON={python} {tests}")).succeeded();
 }
 
 #[test]
 fn the_hardhat_plugin_logs_accounts_in() {
-    let tests = node_tests("crates/testing/tools/hardhat");
+    let tests = node_tests("tests/tools/hardhat");
     let hardhat = quoted(&synod_tools::hardhat());
     sandbox().shell(&format!("HARDHAT={hardhat} {tests}")).succeeded();
 }
@@ -40,7 +40,7 @@ fn sandbox() -> Sandbox {
 
 /// Installs the npm packages, and returns the shell command that runs the tests in `directory` of the repository.
 pub fn node_tests(directory: &str) -> String {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tools/node-test.sh");
+    let script = synod_tools::source("node-test.sh");
     format!("bash {} {} {directory}", quoted(&script), quoted(synod_tools::npm()))
 }
 

@@ -1,4 +1,4 @@
-//! The web console in headless Chromium. The assertions are in `crates/testing/tools/console`.
+//! The web console in headless Chromium. The assertions are in `tests/tools/console`.
 
 use synod_e2e::shell;
 
@@ -8,6 +8,6 @@ use crate::confidential::node_tests;
 fn the_console_works_in_a_browser() {
     // Fails with a hint if Chromium is not installed.
     synod_tools::command("chromium");
-    let tests = node_tests("crates/testing/tools/console");
+    let tests = node_tests("tests/tools/console");
     shell(&tests, synod_tools::npm(), &[]).succeeded();
 }

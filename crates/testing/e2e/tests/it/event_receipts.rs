@@ -192,7 +192,7 @@ fn start_gateway(sandbox: &Sandbox, identity: &str) -> (Gateway, String) {
 
 /// The quoted path of a script of this test.
 fn script(name: &str) -> String {
-    quoted(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/event_receipts").join(name))
+    quoted(&synod_tools::source("event-receipts").join(name))
 }
 
 fn repository() -> PathBuf {

@@ -14,7 +14,7 @@ const KNOWN_FAILURES: [&str; 3] = ["eth_sendRawTransaction/", "testing_buildBloc
 #[test]
 fn only_the_known_cases_fail() {
     let Some(suite) = synod_tools::data("evm/rpc-compat") else { return };
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tools/execution-apis/replay.py");
+    let script = synod_tools::source("execution-apis/replay.py");
     let run = Sandbox::start().shell(&format!("python3 -B {} {}", quoted(&script), quoted(&suite)));
     let is_known = |case: &&str| KNOWN_FAILURES.iter().any(|known| case.starts_with(known));
     let failed: Vec<_> =

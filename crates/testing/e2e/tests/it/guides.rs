@@ -1,4 +1,4 @@
-//! The scripts of `crates/testing/guides`, which run the commands of the manual that need more than a new sandbox.
+//! The scripts of `tests/guides`, which run the commands of the manual that need more than a new sandbox.
 
 use std::path::{Path, PathBuf};
 
@@ -48,7 +48,7 @@ fn developers_keep_data_private() {
 }
 
 fn scripts() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../guides")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/guides")
 }
 
 /// `npm` is the folder with the Ethereum tools, if the script needs them.

@@ -75,7 +75,7 @@ fn alerts_fire_when_a_node_stops() {
 
 #[test]
 fn each_alert_can_fire() {
-    let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tools/alerts.test.yml");
+    let tests = synod_tools::source("alerts.test.yml");
     Finished::from(synod_tools::command("promtool").args(["test", "rules"]).arg(tests).output().unwrap()).succeeded();
 }
 

@@ -77,7 +77,7 @@ fn the_confidential_development_chain_imitates_hardhat() {
 #[test]
 fn the_confidential_development_chain_applies_access_rules() {
     let mut sandbox = development_sandbox(r#"node "$TESTS/confidential-development.test.mjs""#);
-    sandbox.env("TESTS", concat!(env!("CARGO_MANIFEST_DIR"), "/../tools/npm"));
+    sandbox.env("TESTS", synod_tools::source("npm"));
     Finished::from(sandbox.args(["--policy", "confidential"]).output().unwrap()).succeeded();
 }
 

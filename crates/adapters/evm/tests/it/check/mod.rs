@@ -1,4 +1,4 @@
-//! `access_checkRules` against published contracts, and against those of `crates/testing/tools/securities/Mistakes.sol`.
+//! `access_checkRules` against published contracts, and against those of `tests/tools/securities/Mistakes.sol`.
 
 mod leaks;
 mod limits;

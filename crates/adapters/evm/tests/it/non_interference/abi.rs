@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use serde::Deserialize;
 
-/// A contract from `crates/testing/tools/securities`.
+/// A contract from `tests/tools/securities`.
 #[derive(Deserialize)]
 pub struct Artifact {
     /// The signatures of all its functions.

@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { createRequire } from "node:module";
 import { afterEach, beforeEach, test } from "node:test";
-import { check, encodeEndLogins, login, nameReader, protect, request, revoke, signCall } from "../../../../contracts/index.js";
+import { check, encodeEndLogins, login, nameReader, protect, request, revoke, signCall } from "../../../contracts/index.js";
 
 const load = createRequire(`${process.cwd()}/`);
 const { ethers } = load("ethers");

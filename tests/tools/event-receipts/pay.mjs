@@ -2,7 +2,7 @@
 // Usage, in a sandbox's environment: node pay.mjs TOOLS PAYER_URL
 import { execFileSync } from "node:child_process";
 import { createRequire } from "node:module";
-import { login } from "../../../../../../contracts/index.js";
+import { login } from "../../../contracts/index.js";
 
 const [tools, payerUrl] = process.argv.slice(2);
 const { SYNOD_DIR, SYNOD_RPC_URL } = process.env;

@@ -10,7 +10,7 @@
 //   read(url, query)                        {symbol, balance, amounts, sender, receipt: {from, logs}, inBlock}
 import assert from "node:assert/strict";
 import { ZeroAddress } from "ethers";
-import { artifacts, confirmed, newUsers, reach, until } from "../../../../contracts/test/network.mjs";
+import { artifacts, confirmed, newUsers, reach, until } from "../../../contracts/test/network.mjs";
 
 export const { abi, bytecode } = artifacts.Deposit;
 

@@ -11,7 +11,7 @@ import textwrap
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-ROOT = HERE.parents[2]
+ROOT = HERE.parents[1]
 MANUAL = ROOT / "docs/src"
 GUIDES = ["start", "concepts", "develop", "govern", "operate"]
 SHELLS = ("sh", "bash", "console")
@@ -71,7 +71,7 @@ def check() -> None:
         if (page, block) not in accounted and not TOML.match(block)
     ]
     if errors:
-        sys.exit("\n".join([*errors, "hint: follow it in a script of crates/testing/guides, or see elsewhere.txt"]))
+        sys.exit("\n".join([*errors, "hint: follow it in a script of tests/guides, or see elsewhere.txt"]))
 
 
 if __name__ == "__main__":

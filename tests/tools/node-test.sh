@@ -7,7 +7,7 @@
 # DIRECTORY is relative to the repository.
 set -euo pipefail
 
-SYNOD_REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
+SYNOD_REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 export SYNOD_REPOSITORY
 tools=$(cd "$1" && pwd)
 project=$(mktemp -d "$tools/project.XXXXXX")

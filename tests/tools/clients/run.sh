@@ -10,7 +10,7 @@
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-SYNOD_REPOSITORY=$(cd "$here/../../../.." && pwd)
+SYNOD_REPOSITORY=$(cd "$here/../../.." && pwd)
 export SYNOD_REPOSITORY
 tools=$(cd "$1" && pwd)
 work=$(mktemp -d)

@@ -12,7 +12,7 @@ tests=$target/tests
 # Builds all tests, and sets the variables with which they run. $tests/build.json then lists what was built.
 build_tests() {
     export CARGO_BUILD_BUILD_DIR=${CARGO_BUILD_BUILD_DIR:-$target} CARGO_TARGET_DIR=$tests
-    export SYNOD_RUSTC_WRAPPER=${RUSTC_WRAPPER:-} RUSTC_WRAPPER=$PWD/crates/testing/tools/rustc-for-tests
+    export SYNOD_RUSTC_WRAPPER=${RUSTC_WRAPPER:-} RUSTC_WRAPPER=$PWD/tests/tools/rustc-for-tests
     export SYNOD_BIN=${SYNOD_BIN:-$tests/release/synod}
     export SYNOD_TEST_MEASUREMENTS=$tests/measurements
     mkdir -p "$SYNOD_TEST_MEASUREMENTS"

@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from synod import _certificate, _receipt
 
-CLIENTS = Path(__file__).resolve().parents[4] / "clients"
+CLIENTS = Path(__file__).resolve().parents[3] / "clients"
 TREES = [b"a" * 32, b"b" * 32]
 
 

@@ -1,5 +1,5 @@
 # Shows that each alert in deploy/ can fire, and that none does on a healthy network: `promtool test rules`.
-rule_files: [../../../deploy/prometheus/alerts.yml]
+rule_files: [../../deploy/prometheus/alerts.yml]
 evaluation_interval: 1m
 tests:
   - name: healthy

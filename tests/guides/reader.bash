@@ -5,7 +5,7 @@ shopt -s inherit_errexit
 shopt -u patsub_replacement 2>/dev/null || true
 
 guides=$(dirname "$(realpath "${BASH_SOURCE[0]}")")
-export REPOSITORY=$guides/../../..
+export REPOSITORY=$guides/../..
 work=$PWD
 [ -z "${SYNOD_NPM-}" ] || PATH=$SYNOD_NPM/node_modules/@foundry-rs/cast-linux-amd64/bin:$PATH
 read -r -a free_ports <<<"$SYNOD_PORTS"

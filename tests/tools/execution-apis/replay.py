@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Replays the JSON-RPC cases of ethereum/execution-apis, the conformance suite of Ethereum clients.
 
-    synod sandbox --exec "crates/testing/tools/execution-apis/replay.py $(.ci/data evm/rpc-compat)"
+    synod sandbox --exec "tests/tools/execution-apis/replay.py $(.ci/data evm/rpc-compat)"
 
 The script imports the suite's chain, sends the requests of each case, and prints a line for each case that fails.
 It compares responses by the suite's rules: the whole JSON counts, except for the message of an expected error.

@@ -11,7 +11,7 @@ import { test } from "node:test";
 import { promisify } from "node:util";
 import { protect, request } from "@synod/contracts";
 import { Wallet } from "ethers";
-import { artifacts, confirmed, deploy, newUsers } from "../../../../contracts/test/network.mjs";
+import { artifacts, confirmed, deploy, newUsers } from "../../../contracts/test/network.mjs";
 
 const [issuer, { gateway }] = await newUsers();
 const [first, second] = [Wallet.createRandom(), Wallet.createRandom()];

@@ -1,1 +1,0 @@
-../../../../../contracts/ConfidentialERC20.sol

@@ -1,0 +1,1 @@
+../../../../contracts/ConfidentialERC20.sol

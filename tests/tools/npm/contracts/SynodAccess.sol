@@ -1,0 +1,1 @@
+../../../../contracts/SynodAccess.sol
