@@ -284,6 +284,7 @@ mod tests {
 
     #[test]
     fn private_keys_are_never_printed() {
-        assert!(format!("{:?}", ServiceKey::generate()).contains("<redacted>"));
+        let key = ServiceKey::generate();
+        assert_eq!(format!("{key:?}"), format!("SigningKey(service, {:?}, <redacted>)", key.verifying_key()));
     }
 }

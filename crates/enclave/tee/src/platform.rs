@@ -279,6 +279,9 @@ mod tests {
         assert_eq!(platform(1, 1).unseal("other key", &sealed), Err(UnsealError::Refused));
         let (old, own) = (Build([1; 48]), Build([2; 48]));
         assert_eq!(platform(1, 2).unseal("key", &sealed), Err(UnsealError::OtherBuild { sealed: old, own }));
+        // The host can write any build into the file.
+        let relabelled = Sealed { build: own, ..Sealed::from_bytes(&sealed).unwrap() }.to_bytes();
+        assert_eq!(platform(1, 2).unseal("key", &relabelled), Err(UnsealError::Refused));
         assert_ne!(platform(1, 1).seal("key", b"secret"), sealed, "equal secrets do not look equal");
     }
 

@@ -11,6 +11,7 @@ mod imports;
 mod internal;
 mod libraries;
 mod limits;
+mod mounts;
 mod profiles;
 mod protocols;
 mod recorded_texts;

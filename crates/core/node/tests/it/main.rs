@@ -151,6 +151,16 @@ fn only_committed_transactions_have_receipts() {
     let other_view = TxId { view: synod_types::View(answer.txid.view.0 + 1), ..answer.txid };
     assert_eq!(cluster.query(leader, Query::Transaction(other_view)), Ok(status(TxStatus::Invalid)));
     assert_eq!(cluster.query(leader, Query::Receipt(other_view, ActorId::default())), Err(Refusal::NotCommitted));
+
+    // The leader has signed and stored this block, but no follower has it.
+    let followers: Vec<_> = cluster.nodes().filter(|node| *node != leader).collect();
+    cluster.partition(&[leader], &followers);
+    let entries = cluster.entries(leader);
+    cluster.submit(leader, 100, 2, put(8, "pending"));
+    cluster.run_until_filed(leader, entries);
+    let pending = cluster.status(leader).last;
+    assert_eq!(cluster.query(leader, Query::Transaction(pending)), Ok(status(TxStatus::Pending)));
+    assert_eq!(cluster.query(leader, Query::Receipt(pending, ActorId::default())), Err(Refusal::NotCommitted));
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_crypto::Certificate;
-use synod_enclave::LockedNode;
+use synod_enclave::{Answer, LockedNode, ProvisionError};
 use synod_governance::bounded::Blob;
 use synod_governance::{Action, RemoveNode, ReplaceNode, RotateServiceIdentity};
 use synod_ledger::SealedBlock;
@@ -92,6 +92,25 @@ fn locked(network: &Network, id: u64, ledger: &[LogRecord]) -> LockedNode {
     let key = network.slots[id as usize - 1].1.clone();
     let header = SealedBlock::from_bytes(&network.genesis.payload).unwrap().header;
     LockedNode::new(header.network, certificate, key, &[], platform().into(), &stored(ledger.to_vec())).unwrap()
+}
+
+/// The service has certified the third node, so it passes the handshake. Members have not admitted it.
+#[tokio::test]
+async fn a_certificate_alone_gets_no_keys() {
+    let mut network = Network::new(2);
+    let hosts = [network.start(1), network.start(2)];
+    write(&network, &hosts[0], "secret").await;
+    network.add_slot();
+    let ask_as = async |id| {
+        let (near, far) = duplex(1 << 20);
+        hosts[0].accept_at(Listener::Peer, far);
+        timeout(SOON, locked(&network, id, &[]).ask(near)).await.unwrap()
+    };
+
+    let listed = ask_as(2).await;
+    assert!(matches!(listed, Ok(Some(Answer::Provision(_)))), "{listed:?}");
+    let unlisted = ask_as(3).await;
+    assert!(matches!(unlisted, Err(ProvisionError::Connection(_))), "{unlisted:?}");
 }
 
 /// Whether a node without keys sends its shares to `asking`.
