@@ -120,6 +120,18 @@ fn votes_are_sent_after_their_sync() {
     assert!(network.node(next).view() > view);
 }
 
+/// Only one voter's disk is stuck, so the other one does ask for its vote.
+#[test]
+fn an_unsynced_vote_elects_no_leader() {
+    for place in 0..2 {
+        let (mut network, leader, others) = Network::elected(3);
+        network.stuck = vec![others[place]];
+        network.cut = vec![leader];
+        network.pass(5_000);
+        assert!(others.iter().all(|node| network.node(*node).role() != Role::Leader));
+    }
+}
+
 #[test]
 fn blocks_of_deposed_leaders_may_commit_later() {
     // Only one follower has the block, and only it can win the election. The block commits with its old view.

@@ -283,6 +283,8 @@ fn position(parent: &Position, sealed: Sealed) -> Position {
 }
 
 #[cfg(test)]
+mod backlog_tests;
+#[cfg(test)]
 mod governance_tests;
 #[cfg(test)]
 mod tests;

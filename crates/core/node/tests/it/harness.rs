@@ -80,6 +80,8 @@ pub struct Cluster {
     pub old_keys: BTreeMap<NodeId, Vec<OldKeys>>,
     /// The followers that have reported an entry as refused, and why.
     pub refused_entries: Vec<(NodeId, EntryFault)>,
+    /// Each report that a lease is not enforced: its author, and the overdue node.
+    pub unenforced_leases: Vec<(NodeId, NodeId)>,
     /// Whether messages with shares are lost.
     pub drops_shares: bool,
     /// Whether the answers to starting nodes are lost.
@@ -233,6 +235,7 @@ impl Cluster {
             keys_sent_to: BTreeSet::new(),
             old_keys: BTreeMap::new(),
             refused_entries: Vec::new(),
+            unenforced_leases: Vec::new(),
             drops_shares: false,
             drops_confirmations: false,
             drops_certificates: false,
@@ -334,6 +337,11 @@ impl Cluster {
     /// The keys of an auditor who may read all governance in the log of `node`.
     pub fn auditor_keys(&self, node: NodeId) -> AuditorKeys {
         AuditorKeys::new(&self.ledger_keys(node).session)
+    }
+
+    /// How many blocks wait to be opened.
+    pub const fn held_blocks(&self) -> usize {
+        self.openings.len()
     }
 
     /// Opens the held blocks, and all later ones immediately.

@@ -7,10 +7,10 @@ use synod_governance::entries::{Account, AdapterEntry, Amount, BondRule, JoinSta
 use synod_governance::gate::{Holding, VaultKey};
 use synod_governance::protocol::{PROTOCOL_6, PROTOCOL_7};
 use synod_governance::{Action, AddNode, NodeRole, ReplaceNode, Request, SetLease, Tables};
-use synod_node::{Event, Role};
+use synod_node::{Event, Refusal, Role};
 use synod_types::{Encode, NodeId};
 
-use crate::harness::Cluster;
+use crate::harness::{Cluster, put};
 use crate::membership::{check, decided, new_node, other_key, others, public, removal};
 use crate::organisation::{body, founder_of};
 use crate::turns::settled;
@@ -47,6 +47,23 @@ fn a_node_reports_its_join_its_records_and_its_next_key() {
         cluster.run_until(|cluster| stages(cluster, leader).is_empty().then_some(()));
         check(&mut cluster, &[1, 2, 3, 4], 1);
     }
+}
+
+/// If the validator counted, it and the leader would be two of three.
+#[test]
+fn a_validator_does_not_stand_in_for_a_voter() {
+    let validator = NodeId(3);
+    let mut cluster = Cluster::with_constitution(3, |constitution| {
+        constitution.protocol = Some(PROTOCOL_7);
+        constitution.nodes.get_mut(&validator).unwrap().role = NodeRole::Validator;
+    });
+    let (leader, _) = settled(&mut cluster);
+    cluster.write(leader, 1, put(1, "with both voters")).unwrap();
+
+    let other_voter = others(&cluster, &[leader, validator])[0];
+    cluster.stop(other_voter);
+    assert_eq!(cluster.write(leader, 2, put(2, "with one voter")), Err(Refusal::NoLeader));
+    assert!(cluster.nodes().all(|node| cluster.status(node).role != Role::Leader));
 }
 
 #[test]
@@ -161,6 +178,18 @@ fn an_overdue_node_holds_up_all_leases_under_protocol_6() {
     cluster.run_for(LEASE);
     assert_eq!(challenged(&cluster, NodeId(7)), [NodeId(1)]);
     assert_eq!(cluster.nodes().count(), 6);
+}
+
+/// Under protocol 6, no other node is challenged meanwhile.
+#[test]
+fn each_node_reports_an_unenforced_lease_once() {
+    let mut cluster = with_overdue_node(PROTOCOL_6);
+    assert_eq!(cluster.unenforced_leases, [], "the node still has time to respond");
+
+    cluster.run_for(LEASE);
+    cluster.unenforced_leases.sort();
+    let from_all_others = Vec::from_iter((2..=7).map(|author| (NodeId(author), NodeId(1))));
+    assert_eq!(cluster.unenforced_leases, from_all_others);
 }
 
 /// Three voters, none of which has the required bond.

@@ -62,6 +62,7 @@ fn of_three_voters_without_sealing_only_one_stops() {
     let leader = cluster.run_until_leader();
     let nodes = Tables::new(&cluster.tables(leader)).nodes().unwrap();
     assert_eq!(nodes.values().filter(|node| node.is_suspended()).count(), 1);
+    assert_eq!(cluster.unenforced_leases, [], "the network could suspend the node");
     assert_undisturbed(&mut cluster, leader);
 }
 

@@ -52,6 +52,20 @@ fn linearizable_reads_time_out_without_a_leader() {
     assert_eq!(cluster.query(one, Query::ReadIndex), Ok(QueryAnswer::ReadIndex(answer.txid)));
 }
 
+/// The follower misses a write, so the leader's confirmation reaches it before the block does.
+#[test]
+fn a_lagging_follower_catches_up_before_it_reads() {
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.run_until_leader();
+    cluster.run_idle();
+    let lagging = cluster.nodes().find(|node| *node != leader).unwrap();
+    cluster.partition(&[leader], &[lagging]);
+    let missed = cluster.write(leader, 1, put(7, "missed")).unwrap();
+    cluster.heal();
+    assert_eq!(cluster.query(lagging, Query::ReadIndex), Ok(QueryAnswer::ReadIndex(missed.txid)));
+    assert_eq!(cluster.read(lagging, 7), Some("missed".into()));
+}
+
 /// Opening a large block takes long. Another thread does it, and the node continues.
 #[test]
 fn writes_commit_while_a_block_is_opened_for_a_receipt() {
@@ -61,6 +75,7 @@ fn writes_commit_while_a_block_is_opened_for_a_receipt() {
     cluster.holds_openings = true;
     cluster.ask_many(leader, &[Query::Receipt(first.txid, ActorId::default())]);
     cluster.write(leader, 2, put(8, "written meanwhile")).unwrap();
+    assert_eq!(cluster.held_blocks(), 1, "the node has not opened the block itself");
     cluster.open_held_blocks();
     let answer = cluster.next_query_answer();
     let Ok(QueryAnswer::Receipt(receipt, _)) = answer else { panic!("no receipt: {answer:?}") };

@@ -413,6 +413,22 @@ fn a_failed_write_is_never_reported_as_persisted() {
 }
 
 #[test]
+fn a_failed_sync_is_never_reported_as_persisted() {
+    let mut world = World::new();
+    world.write(records(1..=1, 1));
+    let (jobs, receiver) = std::sync::mpsc::channel();
+    jobs.send(Job::Append(records(2..=2, 1))).unwrap();
+    drop(jobs);
+    // /dev/null accepts every write, but cannot be synced.
+    world.reopen().unwrap();
+    let path = world.files()[0].clone();
+    fs::remove_file(&path).unwrap();
+    std::os::unix::fs::symlink("/dev/null", &path).unwrap();
+    let sink: Sink = Arc::new(|message| panic!("{message:?}"));
+    assert!(matches!(world.run(&receiver, &sink), Err(LedgerError::SyncFailed { .. })));
+}
+
+#[test]
 fn opening_a_ledger_syncs_all_of_it() {
     // Each row leaves unsynced bytes, as a killed process does. Then the ledger is opened, and power is lost.
     type Leave = fn(&mut Ledger);

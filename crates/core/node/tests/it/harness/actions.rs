@@ -75,6 +75,7 @@ impl Cluster {
                     self.events.push_back((id, Event::SnapshotEnded(Some(checkpoint))));
                 }
                 Action::Report(Report::EntryRefused { fault, .. }) => self.refused_entries.push((id, fault)),
+                Action::Report(Report::LeaseNotEnforced { node }) => self.unenforced_leases.push((id, node)),
                 // A leader that was rolled back signs its blocks a second time.
                 Action::Report(_) => {}
                 Action::Reexecute(blocks) => {
