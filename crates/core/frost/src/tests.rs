@@ -69,6 +69,12 @@ fn fewer_holders_than_the_threshold_sign_nothing() {
         turn(&mut holders(), &[0, 1, 0, 1, 0, 1], &ceremony, &mut round);
         assert_eq!(round.signatures(), None);
     }
+
+    // Among four holders, more than two thirds are as many as a majority. Other sizes show the difference.
+    for (size, threshold) in [(4, 3), (5, 4), (6, 5), (7, 5)] {
+        let points = (0..size).map(|place| *key(place).verifying_key().point()).collect();
+        assert_eq!(Ceremony::new(Digest([9; 32]), points).threshold(), threshold, "{size} holders");
+    }
 }
 
 #[test]

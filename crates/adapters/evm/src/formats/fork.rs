@@ -198,6 +198,13 @@ mod tests {
         for (number, time, fork) in rows {
             assert_eq!(Forks::mainnet().at(number, time), fork, "block {number}");
         }
+
+        // A fork applies to the block that activates it, and not to the block before.
+        let forks = Forks::mainnet();
+        let by_number = [12_964_999, 12_965_000].map(|number| forks.at(number, 1_628_166_822));
+        assert_eq!(by_number, [SpecId::BERLIN, SpecId::LONDON]);
+        let by_time = [1_710_338_134, 1_710_338_135].map(|time| forks.at(19_426_587, time));
+        assert_eq!(by_time, [SpecId::SHANGHAI, SpecId::CANCUN]);
     }
 
     #[test]

@@ -11,9 +11,7 @@ use crate::common::wallet::{CHAIN_ID, Wallet};
 
 /// Imports two blocks whose headers give 9 wei to wallet 1. Returns the hash of the second one.
 fn import(network: &mut Network, balance: u64, parent: impl Fn(Value) -> Value) -> Value {
-    let owner = Wallet::new(1).address;
-    let create = json!({"chain_id": CHAIN_ID, "fork": "paris", "alloc": {owner.to_string(): {"balance": balance}}});
-    network.ok(Method::Put, "main", create.to_string().as_bytes());
+    begin_import(network, balance);
     let mut hash = Value::Null;
     for number in 0..2 {
         hash = add_block(network, number, number, &parent(hash));
@@ -22,9 +20,19 @@ fn import(network: &mut Network, balance: u64, parent: impl Fn(Value) -> Value) 
     hash
 }
 
+fn begin_import(network: &mut Network, balance: u64) {
+    let owner = Wallet::new(1).address;
+    let create = json!({"chain_id": CHAIN_ID, "fork": "paris", "alloc": {owner.to_string(): {"balance": balance}}});
+    network.ok(Method::Put, "main", create.to_string().as_bytes());
+}
+
 fn add_block(network: &mut Network, number: u64, timestamp: u64, parent: &Value) -> Value {
     let account = TrieAccount { balance: U256::from(9), ..TrieAccount::default() };
     let root = state_root_unhashed([(Wallet::new(1).address, account)]);
+    add_block_with_root(network, number, timestamp, parent, root)
+}
+
+fn add_block_with_root(network: &mut Network, number: u64, timestamp: u64, parent: &Value, root: B256) -> Value {
     let header = json!({
         "number": number, "timestamp": timestamp, "gasLimit": 1, "miner": Address::ZERO, "stateRoot": root, "parentHash": parent,
     });
@@ -67,6 +75,14 @@ fn another_state_or_history_is_refused() {
         let head = import(&mut network, balance, |parent| if is_linked { parent } else { Value::Null });
         assert!(network.configure(&settings(&head)).unwrap_err().contains(reason));
     }
+
+    // Only the last block names another state.
+    let mut network = Network::empty();
+    begin_import(&mut network, 9);
+    let parent = add_block(&mut network, 0, 0, &Value::Null);
+    let head = add_block_with_root(&mut network, 1, 1, &parent, B256::repeat_byte(7));
+    network.ok(Method::Post, "main/complete", b"");
+    assert!(network.configure(&settings(&head)).unwrap_err().contains("last state does not have the root"));
 }
 
 #[test]

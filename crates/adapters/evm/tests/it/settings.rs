@@ -48,6 +48,8 @@ fn a_new_fork_applies_from_the_next_block() {
     let second = network.result("eth_getBlockByNumber", json!(["0x2", false]));
     assert!(second["requestsHash"].is_string());
     assert_eq!(network.result("eth_getBlockByNumber", json!(["0x1", false])), first);
+    let ask_in_first = json!([{"data": hex::encode_prefixed(count_leading_zeros())}, "0x1"]);
+    assert!(network.error("eth_call", ask_in_first).1.contains("invalid opcode"), "an earlier block keeps its rules");
 
     let back = network.configure(&settings(&[main(json!({"fork": "prague"}))])).unwrap_err();
     assert_eq!(back, "instance main cannot go back from fork osaka to prague");

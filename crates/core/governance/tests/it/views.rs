@@ -143,6 +143,18 @@ fn long_lists_are_split_into_pages() {
 
 const LABELS: [&str; 2] = ["P1", "P2"];
 
+/// The digest of the proposal that a reader has `found`.
+fn recomputed_digest(found: &Value) -> String {
+    let body = ProposalBody {
+        proposer: ActorId::from_hex(found["proposer"].as_str().unwrap()).unwrap(),
+        nonce: bounded::Blob::from_hex(found["nonce"].as_str().unwrap()).unwrap(),
+        actions: serde_json::from_value(found["actions"].clone()).unwrap(),
+        expires: serde_json::from_value(found["expires_signed"].clone()).unwrap(),
+        note: serde_json::from_value(found["note"].clone()).unwrap(),
+    };
+    statement::proposal_digest(&NETWORK, &body).to_hex()
+}
+
 #[test]
 fn a_proposal_in_full_is_this_document() {
     let (world, [a, b, c]) = lived();
@@ -174,14 +186,9 @@ fn a_proposal_in_full_is_this_document() {
     });
     assert_eq!(found, expected);
     // A reader can compute the digest that ballots name.
-    let body = ProposalBody {
-        proposer: ActorId::from_hex(found["proposer"].as_str().unwrap()).unwrap(),
-        nonce: bounded::Blob::from_hex(found["nonce"].as_str().unwrap()).unwrap(),
-        actions: serde_json::from_value(found["actions"].clone()).unwrap(),
-        expires: serde_json::from_value(found["expires_signed"].clone()).unwrap(),
-        note: serde_json::from_value(found["note"].clone()).unwrap(),
-    };
-    assert_eq!(statement::proposal_digest(&NETWORK, &body).to_hex(), digest);
+    assert_eq!(recomputed_digest(&found), digest);
+    let expiring = view::proposal(world.tables(), &as_of(&world), 4, None).unwrap().unwrap();
+    assert_eq!(recomputed_digest(&serde_json::to_value(&expiring).unwrap()), expiring.summary.digest);
 
     let found = view::proposal(world.tables(), &as_of(&world), 1, None).unwrap().unwrap();
     let found = serde_json::to_value(&found).unwrap();

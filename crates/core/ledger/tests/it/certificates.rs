@@ -62,7 +62,7 @@ fn a_certificate_needs_two_thirds_of_the_nodes_and_of_the_organisations() {
 /// Then one of the shared nodes is honest, and so is one of the shared organisations.
 #[test]
 fn any_two_certificates_share_more_than_a_third_of_the_nodes() {
-    for owners in ["abcd", "abcde", "aabcd", "abcdef", "aabbcde", "aaabcde"] {
+    for owners in ["abcd", "abcde", "aabcd", "abcdef", "aabbcde", "aaabcde", "aaaabcd"] {
         let voters = voters(1, owners);
         let sets: Vec<u32> =
             (0..1 << owners.len()).filter(|set| voters.suffice(|node| set >> (node.0 - 1) & 1 == 1)).collect();
@@ -93,6 +93,15 @@ fn a_proof_follows_only_certified_handovers() {
         RootProof { handovers: Vec::new(), ..proof.clone() }.verify(ROOT, first),
         Err(CertificateRefused::OtherVoters)
     );
+
+    // One voter signs in the name of the others.
+    let mut forged = proof.clone();
+    let handover = &mut forged.handovers[0].certificate;
+    for (_, signature) in &mut handover.signatures {
+        *signature = handover.statement.sign(&key(1));
+    }
+    assert_eq!(forged.verify(ROOT, first), Err(CertificateRefused::OtherVoters));
+
     let mut weak = proof.clone();
     weak.handovers[0].certificate.signatures.pop();
     assert_eq!(weak.verify(ROOT, first), Err(CertificateRefused::OtherVoters));

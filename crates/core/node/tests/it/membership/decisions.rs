@@ -27,7 +27,7 @@ fn decisions_survive_a_leader_crash_before_the_response() {
     cluster.stop(leader);
     let next = cluster.run_until_one_leads(&[follower, other], view);
     let answer = cluster.govern(next, founder.id(), 51, ballot.clone());
-    assert!(body(&answer).1.contains("Accepted"));
+    assert_eq!(body(&answer), (200, r#"{"proposal":1,"status":"Accepted"}"#.into()));
     assert_eq!(cluster.govern(other, founder.id(), 51, ballot), answer);
     run_until_voter(&mut cluster, NodeId(4));
     let now = [follower.0, other.0, 4];
