@@ -28,13 +28,15 @@ impl SentKeys {
         self.0.len() as u64
     }
 
-    /// Checks that no node got the keys of an epoch that began after its removal. Returns the number of epochs.
+    /// Checks that an epoch begins after each removal, and that the removed node gets none of its keys. Returns the number of epochs.
     ///
     /// # Errors
-    /// The first node that did.
+    /// The first node that can read what was written after its removal.
     pub fn check(&self, committed: &[LogRecord]) -> Checked<u64> {
         let unreadable = |error: String| Violation { claim: "committed entries can be read", seen: error };
         let mut listed = BTreeSet::new();
+        // The removed nodes that have the keys of the current epoch.
+        let mut removed = BTreeSet::new();
         // The nodes that were listed in the epoch or later.
         let mut epochs: Vec<(Digest, BTreeSet<NodeId>)> = Vec::new();
         for record in committed.iter().filter(|record| record.kind == EntryKind::Block) {
@@ -47,13 +49,21 @@ impl SentKeys {
                 BlockKind::Governance | BlockKind::Recovery => {
                     let public =
                         GovernancePublic::from_bytes(&block.public).map_err(|error| unreadable(error.to_string()))?;
-                    listed = public.nodes.map_or(listed, |nodes| nodes.into_keys().collect());
+                    if let Some(nodes) = public.nodes {
+                        removed.extend(listed.iter().copied().filter(|node| !nodes.contains_key(node)));
+                        listed = nodes.into_keys().collect();
+                    }
                     epochs.iter_mut().for_each(|(_, nodes)| nodes.extend(&listed));
                 }
                 BlockKind::EpochStart => {
                     let public =
                         EpochPublic::from_bytes(&block.public).map_err(|error| unreadable(error.to_string()))?;
                     epochs.push((public.check, listed.clone()));
+                    removed.clear();
+                }
+                BlockKind::Application if !removed.is_empty() => {
+                    let seen = format!("{removed:?} have the keys of entry {}", record.index);
+                    return violated("a removed node cannot read what is written later", seen);
                 }
                 BlockKind::ViewStart | BlockKind::Certificate | BlockKind::Application => {}
             }
