@@ -73,6 +73,9 @@ async fn check_answer(user: User<'_>, asker: Address, tag: u64, agreement: Agree
     if !Questions::prices(tag, agreement).contains(&price) {
         return violated("a contract gets a price that the server has named", seen);
     }
+    if world.swarm.rules.is_cosigned() && !world.questions.may_be_median(tag, price) {
+        return violated("no single voter decides a price", seen);
+    }
     world.probes.questions_answered += 1;
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! The questions to the source, and what its server answers.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
@@ -22,6 +23,8 @@ pub struct Questions {
     idempotency_keys: BTreeMap<u64, Digest>,
     /// The questions for which a request has failed.
     failed: BTreeSet<u64>,
+    /// The prices that each node has got for each question.
+    reported: BTreeMap<u64, BTreeSet<(NodeId, u64)>>,
 }
 
 impl Questions {
@@ -74,6 +77,21 @@ impl Questions {
             );
         }
         Ok(())
+    }
+
+    /// Notes the price that a node reports for this question.
+    pub fn note_price(&mut self, tag: u64, node: NodeId, price: u64) {
+        self.reported.entry(tag).or_default().insert((node, price));
+    }
+
+    /// Whether `price` can be the median of three or more nodes: two have reported at least as much, and two at most as much.
+    pub fn may_be_median(&self, tag: u64, price: u64) -> bool {
+        [Ordering::Less, Ordering::Greater].into_iter().all(|excluded| {
+            let reports = self.reported.get(&tag).into_iter().flatten();
+            let nodes: BTreeSet<_> =
+                reports.filter(|(_, reported)| reported.cmp(&price) != excluded).map(|(node, _)| node).collect();
+            nodes.len() >= 2
+        })
     }
 
     /// Notes that a request for this question has failed.

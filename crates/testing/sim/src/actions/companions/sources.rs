@@ -18,15 +18,19 @@ impl World {
         self.trace.note(self.now, node, "fetches", &[("question", tag)]);
         self.probes.fetches += 1;
         self.questions.fetched(node, self.started_at(node), tag, sha256(&[fetch.idempotency_key.as_bytes()]))?;
-        let mut observation = if self.liars.contains_key(&node) && !self.have_lies_ended {
-            Ok(price_response(FORGED_PRICE))
+        let price = if self.liars.contains_key(&node) && !self.have_lies_ended {
+            Ok(FORGED_PRICE)
         } else if self.draws_companion_fault() {
             self.questions.note_failure(tag);
             Err(*self.companion_chance.pick(&[Failure::Unreachable, Failure::TimedOut, Failure::Interrupted]))
         } else {
             let prices = Questions::prices(tag, fetch.source.agreement);
-            Ok(price_response(self.companion_chance.between(*prices.start(), *prices.end())))
+            Ok(self.companion_chance.between(*prices.start(), *prices.end()))
         };
+        if let Ok(price) = price {
+            self.questions.note_price(tag, node, price);
+        }
+        let mut observation = price.map(price_response);
         if let Ok(response) = &mut observation
             && fetch.selects_value
         {
