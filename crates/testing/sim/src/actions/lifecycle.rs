@@ -87,6 +87,7 @@ impl World {
         if self.swarm.sabotage == Some(Sabotage::WaitsForDiskForever) {
             self.process(node).expect("it has just started").node.set_disk_deadline(Duration::MAX);
         }
+        self.truth.starts(node);
         self.probes.starts += 1;
         self.probes.torn_tails += u64::from(torn);
         self.trace.note(self.now, node, "starts", &[("torn", u64::from(torn))]);

@@ -13,7 +13,9 @@ use synod_node::{Answer, TxStatus};
 use synod_types::{ActorId, AdapterId, Decode, Digest, Encode, NodeId, RequestId, Seqno, Time, TxId};
 use synod_worker::{ActorFacts, Apply, Method, Plan, Reader, Reply, Request, ToWorker, Worker};
 
+use super::constitution::Model;
 use super::history::{Call, History};
+use super::margins::Decided;
 use super::secrecy;
 use super::services::Services;
 use super::truth::Truth;
@@ -155,6 +157,7 @@ struct Replay<'a> {
     claims: BTreeMap<Seqno, Option<Digest>>,
     /// Executes the governance requests again.
     governance: synod_node::Audit,
+    constitution: Model,
     /// The indexes of observations, by the seqno of their snapshot.
     observations: BTreeMap<Seqno, Vec<usize>>,
 }
@@ -176,6 +179,7 @@ impl<'a> Replay<'a> {
             salts: BTreeSet::new(),
             claims: BTreeMap::new(),
             governance: synod_node::Audit::new(AuditorKeys::new(&keys.session)),
+            constitution: Model::new(audit.consortium.network),
             keys,
             observations,
         }
@@ -187,7 +191,11 @@ impl<'a> Replay<'a> {
         let seen = |what: String| format!("the governance transaction at seqno {}: {what}", header.first_seqno);
         let differs =
             |refused: String| Violation { claim: "members' requests give what is written", seen: seen(refused) };
-        self.governance.block(block).map_err(|refused| differs(refused.to_string()))?;
+        let before = self.governance.tables().clone();
+        let audited = self.governance.block(block).map_err(|refused| differs(refused.to_string()))?;
+        let audited = audited.expect("the block has a governance transaction");
+        self.check_decision(Tables::new(&before), &audited)
+            .map_err(|violation| Violation { seen: seen(violation.seen), ..violation })?;
         if !self.audit.truth.has_tables(header.first_seqno, self.governance.tables()) {
             return Err(differs("nodes told other tables".into()));
         }
@@ -217,6 +225,15 @@ impl<'a> Replay<'a> {
         self.claims.insert(header.first_seqno, Some(governance_claims(&block.public)));
         self.apply(block, [(ActorId::default(), &synod_kv::WriteSet::default().to_bytes().into())])?;
         self.check_state(header.last_seqno())
+    }
+
+    /// Checks the transaction that has just changed the tables `before`.
+    fn check_decision(&mut self, before: Tables<'_>, transaction: &synod_node::Audited) -> Checked {
+        let after = Tables::new(self.governance.tables());
+        let actions = &self.constitution.check(before, after, transaction)?;
+        let genesis = Tables::new(&self.audit.consortium.tables);
+        Decided { genesis, before, after, actions, started: self.audit.truth.started_before(transaction.txid.seqno) }
+            .check()
     }
 
     fn open(&self, block: &SealedBlock) -> Checked<Opened> {

@@ -37,6 +37,8 @@ pub struct Truth {
     recovered_at: Seqno,
     listed: BTreeSet<NodeId>,
     last_listed: NodeId,
+    /// The last committed transaction when each node first started.
+    started_after: BTreeMap<NodeId, Seqno>,
     leaders: BTreeMap<View, NodeId>,
     entries: BTreeMap<(LogIndex, View), LogRecord>,
     /// The committed entries, from index 1 on.
@@ -66,6 +68,7 @@ impl Truth {
             recovered_at: Seqno(0),
             listed: consortium.nodes.iter().copied().collect(),
             last_listed: NodeId(consortium.nodes.len() as u64),
+            started_after: BTreeMap::new(),
             leaders: BTreeMap::new(),
             entries: BTreeMap::from([((genesis.index, genesis.view), genesis.clone())]),
             committed: vec![genesis.clone()],
@@ -75,6 +78,17 @@ impl Truth {
             committed_by_successors: 0,
             committed_by_minorities: 0,
         }
+    }
+
+    /// Notes that a node starts.
+    pub fn starts(&mut self, node: NodeId) {
+        let last = self.last().seqno;
+        self.started_after.entry(node).or_insert(last);
+    }
+
+    /// The nodes that had started before the transaction `seqno` was committed.
+    pub fn started_before(&self, seqno: Seqno) -> BTreeSet<NodeId> {
+        self.started_after.iter().filter(|(_, last)| **last < seqno).map(|(node, _)| *node).collect()
     }
 
     /// Notes that a node leads `view`. Returns whether this is new.
@@ -159,6 +173,7 @@ impl Truth {
         self.rotated.split_off(&lost);
         self.states.split_off(&lost);
         self.journal.split_off(&lost);
+        self.started_after.values_mut().for_each(|last| *last = (*last).min(Seqno(lost.0 - 1)));
         for record in records {
             if record.kind == EntryKind::Configuration {
                 let change = ConfigurationChange::from_bytes(&record.payload).expect("a node has encoded it");
@@ -234,6 +249,11 @@ impl Truth {
     /// The listed nodes in the latest tables.
     pub fn listed(&self) -> BTreeSet<NodeId> {
         self.listed.clone()
+    }
+
+    /// Whether the latest tables list `node`.
+    pub fn is_listed(&self, node: NodeId) -> bool {
+        self.listed.contains(&node)
     }
 
     /// Checks that a node truncates its log at `from`.
