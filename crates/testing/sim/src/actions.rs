@@ -4,6 +4,7 @@ mod appends;
 mod companions;
 mod lifecycle;
 mod machines;
+mod messages;
 mod snapshots;
 mod worker;
 
@@ -17,19 +18,19 @@ use crate::clock::Instant;
 use crate::copy::Offer;
 use crate::disk::Job;
 use crate::machine::{Fate, Item};
-use crate::world::{Local, ScheduledEvent, World};
+use crate::world::{Local, World};
 
 /// How many times in a row a node may request a timeout in the past.
 const SPINS_MAX: u32 = 20;
+
+/// The same while an assembly sends requests. A leader takes a timeout for each of those that have waited.
+const SPINS_BESIDE_ASSEMBLY_MAX: u32 = 1_000;
 
 /// How much likelier a crash is with two blocks in progress than between other actions, because such moments are rare.
 const TWO_BLOCKS_CRASH_FACTOR: u32 = 400;
 
 /// Sealing takes this many steps of the worker, so that the next result can arrive before or after the seal.
 const SEALING_FACTOR: u64 = 2;
-
-/// The first byte of a message that passes other nodes.
-const RELAYED_MESSAGE: u64 = 18;
 
 /// How long it takes to decrypt a block.
 const OPENING_MICROSECONDS: u64 = 100;
@@ -80,22 +81,7 @@ impl World {
 
     fn perform_action(&mut self, node: NodeId, action: Action) -> Checked {
         match action {
-            // A liar has listed it.
-            Action::Send { to, .. } if !self.slots.contains(&to) && (self.liar.is_some() || !self.liars.is_empty()) => {
-            }
-            Action::Send { to, lane, bytes } => {
-                let kind = u64::from(bytes.first().copied().unwrap_or(u8::MAX));
-                self.trace.note(self.now, node, "sends", &[("to", to.0), ("kind", kind), ("size", bytes.len() as u64)]);
-                if self.drops_read(node, kind == RELAYED_MESSAGE, &bytes) {
-                    return Ok(());
-                }
-                self.sent_keys.note(to, &bytes);
-                self.probes.relayed += u64::from(kind == RELAYED_MESSAGE);
-                let bytes = self.corrupt(node, bytes);
-                for (at, packet) in self.network.send(self.now, node, to, lane, &bytes) {
-                    self.queue.push(at, ScheduledEvent::Arrival(packet));
-                }
-            }
+            Action::Send { to, lane, bytes } => self.send(node, to, lane, bytes)?,
             Action::Append(append) => self.append(node, append)?,
             Action::ReadLedger { ticket, range } => {
                 self.trace.note(self.now, node, "reads its ledger", &[("ticket", ticket.0)]);
@@ -199,6 +185,7 @@ impl World {
     /// Checks a node after each event: its leadership and its next timeout.
     fn watch(&mut self, node: NodeId) -> Checked {
         let now = self.now;
+        let spins_max = if self.swarm.has_assembly { SPINS_BESIDE_ASSEMBLY_MAX } else { SPINS_MAX };
         let machine = self.machine(node);
         let shown = machine.shows(now);
         let clock = machine.clock;
@@ -208,7 +195,7 @@ impl World {
         let has_new_role = std::mem::replace(&mut process.leads, leads) != leads;
         if let Some(time) = process.node.poll_timeout() {
             process.spins = if time <= shown { process.spins + 1 } else { 0 };
-            if process.spins > SPINS_MAX {
+            if process.spins > spins_max {
                 let seen = format!("node {node} wants to be woken for {} us ago, again and again", shown.0 - time.0);
                 return violated("an idle node sleeps", seen);
             }

@@ -253,6 +253,12 @@ impl World {
         let (client, request) = match self.process(node).and_then(|process| process.sessions.remove(&response.token)) {
             Some(Session::Write { client, request }) => (client, request),
             Some(Session::Govern { request_id }) => return self.governed(node, request_id, &response.result),
+            Some(Session::Assembly) => {
+                let is_written = response.result.is_ok_and(|answer| answer.replies.iter().any(|reply| reply.writes));
+                self.probes.statements_written += u64::from(is_written);
+                self.probes.statements_refused += u64::from(!is_written);
+                return Ok(());
+            }
             Some(Session::User { task }) => {
                 self.respond_to_user(
                     task,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use synod_crypto::x509::{Validity, actor_certificate};
 use synod_crypto::{
     ActorKey, AdminKey, ApplicationKey, AuditorKeys, Certificate, LedgerKeys, NodeKey, ServiceKey, SessionKeys,
     VerifyingKey, sha256,
@@ -62,6 +63,20 @@ pub struct Organisation {
 }
 
 impl Organisation {
+    /// The `number`th organisation that is in no genesis block. Created on first use.
+    pub fn later(number: usize) -> Self {
+        static MADE: Mutex<BTreeMap<usize, Organisation>> = Mutex::new(BTreeMap::new());
+        let make = || {
+            let name = format!("{MARKER} later actor {number}");
+            let key = ActorKey::from_seed(&seed(b'l', number as u64));
+            let mut certificates =
+                std::iter::repeat_with(|| actor_certificate(&key, &name, Validity::days(EPOCH, 3_650)));
+            let certificate = certificates.find(has_longest_signature).expect("the iterator is endless");
+            Self { name, key, certificate }
+        };
+        MADE.lock().unwrap_or_else(PoisonError::into_inner).entry(number).or_insert_with(make).clone()
+    }
+
     /// Its id.
     pub fn id(&self) -> ActorId {
         self.certificate.actor_id()
@@ -70,6 +85,12 @@ impl Organisation {
     fn facts(&self, kind: ActorKind) -> ActorFacts {
         ActorFacts { id: self.id(), kind }
     }
+}
+
+/// Signatures are random, and so is their size in DER. Runs would differ with the sizes of blocks.
+fn has_longest_signature(certificate: &Certificate) -> bool {
+    // A bit string of 73 bytes, with a sequence of 70 bytes.
+    certificate.der().last_chunk::<75>().is_some_and(|end| end.starts_with(&[0x03, 73, 0, 0x30, 70]))
 }
 
 /// The number of nodes that members can add.

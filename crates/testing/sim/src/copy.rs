@@ -4,6 +4,7 @@
 //! connection is not simulated. The new node may lose power before each step of its disk, and the sender may fail between two frames.
 
 mod certified;
+mod forged;
 
 use std::convert::Infallible;
 use std::io;
@@ -56,6 +57,7 @@ impl World {
         };
         secrecy::check_history(node, &self.machines[&node].disk.history)?;
         if copied.is_err() {
+            self.machine(node).has_forged_copy = false;
             self.probes.copies_interrupted += 1;
             self.trace.note(self.now, node, "loses power while it copies", &[]);
             self.machine(node).disk.end_with(Ending::Power);
@@ -162,7 +164,9 @@ impl World {
         let opened = open_snapshot(sealed, self.consortium.network, &from, find);
         let mut opened = opened.expect("a node reads its snapshot").map(|part| part.expect("no part is damaged"));
         let state = ReceivedState::new(&opened.next().expect("a snapshot has parts")).expect("this version wrote it");
-        self.seal_copy(node, keys, &state, opened.map(|part| part.to_vec()), manifest)
+        let mut parts: Vec<_> = opened.map(|part| part.to_vec()).collect();
+        self.forge_copy(node, &mut parts);
+        self.seal_copy(node, keys, &state, parts.into_iter(), manifest)
     }
 
     /// Seals a snapshot with this `state` and the `later` parts for `node`.

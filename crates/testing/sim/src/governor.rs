@@ -12,7 +12,7 @@ use synod_governance::statement::{Body, prepare, proposal_digest};
 use synod_governance::{
     AcceptLoss, Action, AddActor, BallotBody, Choice, Loss, NodeRole, Pins, ProposalBody, RemoveActor, RemoveNode,
     Request, ResumeNetwork, RotateServiceIdentity, SetCosigning, SetProtocol, SetQuorums, SetRestart,
-    SetShareThreshold, SetTurn, Tables,
+    SetShareThreshold, SetTurn, Tables, WithdrawalBody,
 };
 use synod_kv::State;
 use synod_node::{Answer, ClientRequest, Refusal};
@@ -39,6 +39,8 @@ pub struct Governor {
     pub asked: BTreeMap<RequestId, Asked>,
     /// The actors that were removed or added, or soon will be. Uncommitted decisions already affect them.
     turned: BTreeSet<ActorId>,
+    /// The requests that belong to attempts.
+    attempted: BTreeSet<RequestId>,
     turn: u64,
     prng: Prng,
 }
@@ -48,6 +50,8 @@ pub struct Governor {
 enum Motion {
     /// Its actions depend on the state when its turn comes.
     Drawn(Decision),
+    /// The same, but members take no care, and give up after a refusal.
+    Attempted(Decision),
     /// An application or a test needs these actions.
     Fixed(Vec<Action>),
 }
@@ -60,6 +64,18 @@ struct Deciding {
     requests: Vec<RequestId>,
     /// The pause that it ends.
     resumes: Option<Pause>,
+    resolve: Resolve,
+}
+
+/// What the members do about a refusal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Resolve {
+    /// They expect none, apart from a request to wait.
+    Firm,
+    /// They will withdraw the proposal.
+    Tentative,
+    /// They do that now, with this request once they have signed it.
+    Withdrawing(Option<RequestId>),
 }
 
 /// A governance request.
@@ -82,7 +98,15 @@ const BOND_PAUSE: u64 = 500_000;
 impl Governor {
     /// Members without decisions to make.
     pub const fn new(prng: Prng) -> Self {
-        Self { queue: VecDeque::new(), deciding: None, asked: BTreeMap::new(), turned: BTreeSet::new(), turn: 0, prng }
+        Self {
+            queue: VecDeque::new(),
+            deciding: None,
+            asked: BTreeMap::new(),
+            turned: BTreeSet::new(),
+            attempted: BTreeSet::new(),
+            turn: 0,
+            prng,
+        }
     }
 
     /// Whether all decisions are made.
@@ -93,6 +117,11 @@ impl Governor {
     /// Whether an actor of the genesis block was never removed.
     pub fn has_left_alone(&self, actor: &ActorId) -> bool {
         !self.turned.contains(actor)
+    }
+
+    /// Notes that an actor may lose its rights.
+    pub(crate) fn note_change_of(&mut self, actor: ActorId) {
+        self.turned.insert(actor);
     }
 
     /// Drops all decisions that have not begun.
@@ -134,7 +163,17 @@ impl World {
 
     /// Queues a decision on this action.
     pub fn decide_on(&mut self, action: Action) {
-        self.queue_motion(Motion::Fixed(vec![action]));
+        self.decide_on_all(vec![action]);
+    }
+
+    /// Queues one decision on all these actions.
+    pub fn decide_on_all(&mut self, actions: Vec<Action>) {
+        self.queue_motion(Motion::Fixed(actions));
+    }
+
+    /// Queues a decision that accepts no loss and waits for no node, and that the network may refuse.
+    pub fn attempt(&mut self, decision: Decision) {
+        self.queue_motion(Motion::Attempted(decision));
     }
 
     /// Queues one decision that both removes `node` and adds another voter.
@@ -166,27 +205,21 @@ impl World {
         self.governor.deciding.take_if(|deciding| deciding.resumes.is_some_and(|resumes| pause != Some(resumes)));
         if let (None, Some(Pause { after, root })) = (&self.governor.deciding, pause) {
             self.probes.network_pauses += 1;
-            self.propose(vec![Action::ResumeNetwork(ResumeNetwork { after, root })], pause);
+            self.propose(vec![Action::ResumeNetwork(ResumeNetwork { after, root })], pause, Resolve::Firm);
         }
         if self.governor.deciding.is_none() {
-            let mut actions = match self.governor.queue.pop_front() {
-                Some(Motion::Drawn(decision)) => {
-                    self.trace.remark(self.now, NodeId(0), || format!("{decision:?}"));
-                    let actions = self.actions_of(decision);
-                    self.postpone_removals(actions)
-                }
-                Some(Motion::Fixed(actions)) => actions,
-                None => return,
-            };
-            self.accept_losses(&mut actions);
-            self.relax_quorums(&mut actions);
+            let Some(motion) = self.governor.queue.pop_front() else { return };
+            let (actions, resolve) = self.prepare(motion);
             if actions.is_empty() {
                 return self.plan_governor_turn(0);
             }
-            self.propose(actions, None);
+            self.propose(actions, None, resolve);
         }
         match self.next_statement() {
             Some(request_id) => {
+                if self.governor.deciding.as_ref().is_some_and(|deciding| deciding.resolve != Resolve::Firm) {
+                    self.governor.attempted.insert(request_id);
+                }
                 let after = PATIENCE.draw(&mut self.governor.prng);
                 let node = *self.governor.prng.pick(&self.slots);
                 self.trace.note(self.now, node, "is asked to govern", &[]);
@@ -202,6 +235,24 @@ impl World {
                 self.plan_governor_turn(0);
             }
         }
+    }
+
+    fn prepare(&mut self, motion: Motion) -> (Vec<Action>, Resolve) {
+        let mut actions = match motion {
+            Motion::Attempted(decision) => {
+                self.trace.remark(self.now, NodeId(0), || format!("an attempt: {decision:?}"));
+                return (self.actions_of(decision), Resolve::Tentative);
+            }
+            Motion::Drawn(decision) => {
+                self.trace.remark(self.now, NodeId(0), || format!("{decision:?}"));
+                let actions = self.actions_of(decision);
+                self.postpone_removals(actions)
+            }
+            Motion::Fixed(actions) => actions,
+        };
+        self.accept_losses(&mut actions);
+        self.relax_quorums(&mut actions);
+        (actions, Resolve::Firm)
     }
 
     /// Starts the listed machines that were to start at the end.
@@ -225,7 +276,7 @@ impl World {
         Tables::new(self.truth.tables()).pause().expect(READABLE)
     }
 
-    fn propose(&mut self, actions: Vec<Action>, resumes: Option<Pause>) {
+    fn propose(&mut self, actions: Vec<Action>, resumes: Option<Pause>, resolve: Resolve) {
         let consortium = self.consortium.clone();
         let proposer = &consortium.members[0];
         let body = ProposalBody {
@@ -238,7 +289,7 @@ impl World {
         let request = Request::Propose(sign(&consortium, proposer, &body));
         let requests = vec![self.governor.note(proposer.id(), &request)];
         self.governor.deciding =
-            Some(Deciding { digest: proposal_digest(&consortium.network, &body), requests, resumes });
+            Some(Deciding { digest: proposal_digest(&consortium.network, &body), requests, resumes, resolve });
     }
 
     /// The next statement of the decision; `None` if the proposal is closed.
@@ -252,6 +303,15 @@ impl World {
             return None;
         }
         let consortium = self.consortium.clone();
+        if let Resolve::Withdrawing(request_id) = deciding.resolve {
+            let proposer = &consortium.members[0];
+            let withdrawal = WithdrawalBody { proposal: id, digest: deciding.digest };
+            let request_id = request_id.unwrap_or_else(|| {
+                self.governor.note(proposer.id(), &Request::Withdraw(sign(&consortium, proposer, &withdrawal)))
+            });
+            self.governor.deciding.as_mut()?.resolve = Resolve::Withdrawing(Some(request_id));
+            return Some(request_id);
+        }
         let lacks = |member: &&Organisation| tables.ballot(id, &member.id()).expect(READABLE).is_none();
         let place = consortium.members.iter().position(|member| lacks(&member))?;
         if let Some(request_id) = deciding.requests.get(1 + place) {
@@ -323,7 +383,7 @@ impl World {
                 if own.len() > removable {
                     return Vec::new();
                 }
-                self.governor.turned.insert(participant.id());
+                self.governor.note_change_of(participant.id());
                 if tables.actor(&participant.id()).expect(READABLE).is_some() {
                     // With all its nodes.
                     let own = own.into_iter().map(|(slot, _)| remove(slot));
@@ -425,6 +485,7 @@ impl World {
                 }
                 asked.answer = Some(answer.clone());
             }
+            Ok(_) if self.governor.attempted.contains(&id) => self.give_up_attempt(id),
             // The request is valid, and no leader refuses it with outdated tables. So it was executed before, or must
             // wait until more nodes are reachable.
             Ok(answer) if answer.replies.iter().all(|reply| matches!(reply.status, 409 | 503)) => {}
@@ -449,6 +510,20 @@ impl World {
         let after = Delay::QUICK.draw(&mut self.governor.prng);
         self.plan_governor_turn(after);
         Ok(())
+    }
+
+    /// Drops an attempt whose proposal was refused, and withdraws one whose ballot was.
+    fn give_up_attempt(&mut self, refused: RequestId) {
+        let Some(deciding) = self.governor.deciding.as_mut().filter(|deciding| deciding.resolve == Resolve::Tentative)
+        else {
+            return;
+        };
+        match deciding.requests.iter().position(|request| *request == refused) {
+            Some(0) => self.governor.deciding = None,
+            Some(_) => deciding.resolve = Resolve::Withdrawing(None),
+            None => return,
+        }
+        self.probes.attempts_refused += 1;
     }
 
     /// A node reports the governance tables after a transaction.

@@ -72,7 +72,7 @@ impl World {
     }
 
     /// Whether the others are too few for a certificate, if the `further` node lies too.
-    fn are_liars_needed(&self, further: NodeId) -> bool {
+    pub(crate) fn are_liars_needed(&self, further: NodeId) -> bool {
         let voters = &self.truth.configuration().voters;
         let tables = Tables::new(self.truth.tables());
         let cosigners = cosigners_among(self.consortium.network, tables, |node| voters.contains(&node))

@@ -26,6 +26,7 @@ mod accountability;
 mod actions;
 pub mod adapters;
 pub mod applications;
+mod assembly;
 pub mod check;
 pub mod client;
 pub mod clock;
@@ -41,6 +42,7 @@ mod hosted;
 mod late_copies;
 mod liars;
 pub mod lifetimes;
+mod lost_nodes;
 pub mod machine;
 pub mod medium;
 pub mod network;
@@ -49,6 +51,7 @@ pub mod prng;
 mod probes;
 pub mod queue;
 mod recovery;
+mod removed_nodes;
 pub mod report;
 pub mod sabotage;
 pub mod scenario;
@@ -62,8 +65,8 @@ pub mod wrong_clocks;
 pub use probes::Probes;
 pub use recovery::RECOVERY_MAX;
 pub use report::{
-    Failure, Report, simulate, simulate_cosigned, simulate_liar, simulate_product, simulate_quorums, simulate_relays,
-    simulate_swarm, simulate_upgrade,
+    Failure, Report, simulate, simulate_cosigned, simulate_liar, simulate_members, simulate_product, simulate_quorums,
+    simulate_relays, simulate_swarm, simulate_upgrade,
 };
 pub use swarm::Swarm;
 pub use world::World;

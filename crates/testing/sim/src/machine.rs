@@ -1,6 +1,6 @@
 //! A machine: its clock, its disk, and its process.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -53,6 +53,8 @@ pub struct Machine {
     pub fate: Fate,
     /// Why the node was refused.
     pub refusal: Option<StopReason>,
+    /// Whether its disk has the snapshot of a lying sender.
+    pub has_forged_copy: bool,
     last_shown: Time,
 }
 
@@ -89,7 +91,7 @@ pub enum Fate {
     RolledBack,
     /// Its host has added entries to the log: the node must not start.
     Forged,
-    /// The node was refused, as expected, and stays off.
+    /// The node stays off: it was refused, as expected, or its machine is lost.
     Refused,
 }
 
@@ -137,6 +139,8 @@ pub struct Process {
     pub(crate) offer: Offer,
     /// When each peer sent its last received message.
     pub heard: BTreeMap<NodeId, Instant>,
+    /// The peers that it has told of their removal.
+    pub dismissed: BTreeSet<NodeId>,
     /// The client session behind each token.
     pub sessions: BTreeMap<u64, Session>,
 }
@@ -175,6 +179,8 @@ pub enum Session {
         /// The request.
         request_id: RequestId,
     },
+    /// A request of an actor that expects no particular response.
+    Assembly,
     /// A write of an application.
     User {
         /// The application's task.
@@ -242,6 +248,7 @@ impl Machine {
             lease_restart_at: None,
             fate: Fate::Honest,
             refusal: None,
+            has_forged_copy: false,
             last_shown: Time(0),
         }
     }
@@ -401,6 +408,7 @@ impl Machine {
             epoch: Epoch(1),
             offer: Offer::default(),
             heard: BTreeMap::new(),
+            dismissed: BTreeSet::new(),
             sessions: BTreeMap::new(),
         };
         Ok((process, actions))

@@ -153,6 +153,18 @@ probes! {
     forks_left_to_members,
     /// Lies while voters co-sign.
     lies_beside_certificates,
+    /// Messages of nodes after their removal.
+    messages_of_removed_nodes,
+    /// Copies with a forged state from which a node has not started.
+    forged_copies_refused,
+    /// Nodes that have stayed dead.
+    nodes_lost,
+    /// Decisions that members have given up after a refusal.
+    attempts_refused,
+    /// Statements of an assembly that are in the ledger.
+    statements_written,
+    /// Those that a node has refused.
+    statements_refused,
     /// Certificates for receipts.
     certified_receipts,
     /// Transactions that nodes executed again with the same result.

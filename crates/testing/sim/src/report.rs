@@ -75,6 +75,14 @@ pub fn simulate_cosigned(seed: u64, prints: bool) -> Result<Report, Failure> {
         .map_err(|it| Failure { option: " --cosigned", ..it })
 }
 
+/// Like [`simulate`], with members that misbehave.
+///
+/// # Errors
+/// The first violation.
+pub fn simulate_members(seed: u64, prints: bool) -> Result<Report, Failure> {
+    simulate_swarm(seed, Swarm::draw_with_members(seed), prints).map_err(|it| Failure { option: " --members", ..it })
+}
+
 /// Like [`simulate`], with quorums that change.
 ///
 /// # Errors
@@ -145,6 +153,7 @@ fn end(world: &mut World, seed: u64, served: Checked, outlasts_timeouts: bool) -
         recovery => recovery?,
     };
     world.endure_outage()?;
+    world.endure_lost_node()?;
     if outlasts_timeouts {
         world.outlast_timeouts()?;
     }

@@ -9,6 +9,7 @@ mod decisions;
 mod disks;
 mod faults;
 mod links;
+mod members;
 mod outages;
 mod product;
 mod workload;
@@ -133,6 +134,16 @@ pub struct Swarm {
     pub new_nodes_start_ppm: u32,
     /// Decisions and their times.
     pub decisions: Vec<(u64, Decision)>,
+    /// Decisions that members try without any care, and give up if the network refuses them.
+    pub attempts: Vec<(u64, Decision)>,
+    /// Those that they try after the recovery from all faults, while a node stays dead. Without any, no node does.
+    pub attempts_after_loss: Vec<Decision>,
+    /// Whether the actors quarrel. They then make no other decisions.
+    pub has_assembly: bool,
+    /// Whether removed nodes keep sending messages.
+    pub do_removed_nodes_ask: bool,
+    /// How many copies in a million come from a sender that lies about its state.
+    pub forged_copies_ppm: u32,
 }
 
 impl Swarm {
@@ -360,6 +371,11 @@ impl Swarm {
             new_nodes: 0,
             new_nodes_start_ppm: 0,
             decisions: Vec::new(),
+            attempts: Vec::new(),
+            attempts_after_loss: Vec::new(),
+            has_assembly: false,
+            do_removed_nodes_ask: false,
+            forged_copies_ppm: 0,
         }
     }
 }

@@ -14,6 +14,7 @@ use synod_types::{ActorId, Digest, LogIndex, NodeId, RequestId, Time, TxId};
 use synod_worker::Executed;
 
 use crate::accountability::Liar;
+use crate::assembly::Assembly;
 use crate::check::Checked;
 use crate::check::epochs::SentKeys;
 use crate::check::history::History;
@@ -41,6 +42,7 @@ pub struct World {
     /// The slots with a machine.
     pub(crate) slots: Vec<NodeId>,
     pub(crate) governor: Governor,
+    pub(crate) assembly: Option<Assembly>,
     pub(crate) liar: Option<Liar>,
     /// The nodes that lie while voters co-sign, each with its last lie.
     pub(crate) liars: BTreeMap<NodeId, Lie>,
@@ -108,6 +110,10 @@ pub(crate) enum ScheduledEvent {
     GovernorTurn { turn: u64 },
     /// The members make a decision.
     Decide(Decision),
+    /// The members try a decision that the network may refuse.
+    Attempt(Decision),
+    /// The next request of the assembly.
+    AssemblyTurn,
     /// A fault begins.
     Fault(Fault),
     /// A partition ends.
@@ -159,6 +165,8 @@ pub(crate) enum Local {
     Ask { client: usize, request: usize },
     /// A governance request arrives.
     Govern { request_id: RequestId },
+    /// A request of the assembly arrives.
+    Assembly { request_id: RequestId },
     /// A client reads from a snapshot that contains a transaction.
     Look { key: u64, at_least: TxId, patience: u32 },
     /// A client's query arrives.
@@ -215,6 +223,7 @@ impl World {
             late_copies: LateCopies::default(),
             liar: None,
             liars: BTreeMap::new(),
+            assembly: None,
             have_lies_ended: false,
             sent_keys: SentKeys::default(),
             questions: Questions::default(),
@@ -236,6 +245,9 @@ impl World {
             swarm,
         };
         world.begin();
+        if world.swarm.has_assembly {
+            world.open_assembly(Prng::new(seed, "assembly"));
+        }
         world
     }
 
@@ -252,6 +264,9 @@ impl World {
         }
         for (at, decision) in self.swarm.decisions.clone() {
             self.queue.push(Instant(at), ScheduledEvent::Decide(decision));
+        }
+        for (at, decision) in self.swarm.attempts.clone() {
+            self.queue.push(Instant(at), ScheduledEvent::Attempt(decision));
         }
     }
 
@@ -301,7 +316,9 @@ impl World {
             }
             ScheduledEvent::GovernorTurn { turn } => self.governor_turn(turn),
             ScheduledEvent::Decide(decision) if self.healed_at.is_none() => self.decide(decision),
-            ScheduledEvent::Decide(_) => {}
+            ScheduledEvent::Attempt(decision) if self.healed_at.is_none() => self.attempt(decision),
+            ScheduledEvent::Decide(_) | ScheduledEvent::Attempt(_) => {}
+            ScheduledEvent::AssemblyTurn => self.assembly_turn(),
             ScheduledEvent::Fault(fault) => self.inject(fault)?,
             ScheduledEvent::Unblock(pairs) => self.unblock(&pairs),
             ScheduledEvent::DiskResumes(_) if self.healed_at.is_some() => {}
@@ -354,6 +371,7 @@ impl World {
             Local::Companion { place, step } => self.companion_step(node, place, *step),
             Local::Ask { client, request } => self.ask_arrives(node, client, request),
             Local::Govern { request_id } => self.govern_arrives(node, request_id),
+            Local::Assembly { request_id } => self.assembly_request_arrives(node, request_id),
             Local::Look { key, at_least, patience } => self.look(node, key, at_least, patience),
             Local::Question(question) => self.question_arrives(node, question),
         }

@@ -77,8 +77,10 @@ impl World {
             return violated("a block's calls see its own facts", seen);
         }
         // Governance blocks contain the members' signatures, which differ from run to run.
-        let is_governed =
-            self.swarm.new_nodes > 0 || self.swarm.rules > RuleSet::Serial || self.swarm.adapters != Adapters::Log;
+        let is_governed = self.swarm.new_nodes > 0
+            || self.swarm.rules > RuleSet::Serial
+            || self.swarm.adapters != Adapters::Log
+            || self.swarm.has_assembly;
         Ok(if is_governed { 0 } else { short(&block.entry_digest().0) })
     }
 

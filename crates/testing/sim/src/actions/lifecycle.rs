@@ -61,6 +61,9 @@ impl World {
             snapshot_interval: self.swarm.snapshot_interval,
             is_snapshot_damaged: self.chance.chance(self.swarm.snapshots_damaged_ppm),
         };
+        // A damaged snapshot would be refused for that reason.
+        let has_forged_copy = std::mem::take(&mut self.machine(node).has_forged_copy);
+        let facts = StartFacts { is_snapshot_damaged: facts.is_snapshot_damaged && !has_forged_copy, ..facts };
         let (now, consortium) = (self.now, self.consortium.clone());
         let clock = crate::world::clock(&self.swarm, &mut self.chance);
         let clock = self.clock_at_start(node, clock);
@@ -73,6 +76,9 @@ impl World {
         let started = machine.start(now, (&consortium, &self.node_keys), facts);
         if matches!(machine.fate, Fate::Forged) {
             return self.forged(node, &started);
+        }
+        if has_forged_copy {
+            return self.check_start_from_forged_copy(node, started.is_ok());
         }
         // Its own checks refuse the governance block that it has forged.
         let has_lied = self.liar() == Some(node) || self.liars.contains_key(&node);

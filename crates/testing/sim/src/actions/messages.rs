@@ -1,0 +1,42 @@
+//! The way of a message from a node to the network.
+
+use bytes::Bytes;
+use synod_link::Lane;
+use synod_types::NodeId;
+
+use crate::check::Checked;
+use crate::world::{ScheduledEvent, World};
+
+/// The first byte of a message that passes other nodes.
+const RELAYED_MESSAGE: u64 = 18;
+
+impl World {
+    /// Checks a message that the code of `node` has written, and sends it. A liar may send something else.
+    pub(super) fn send(&mut self, node: NodeId, to: NodeId, lane: Lane, bytes: Bytes) -> Checked {
+        if !self.slots.contains(&to) && (self.liar.is_some() || !self.liars.is_empty()) {
+            // A liar has listed it.
+            return Ok(());
+        }
+        let kind = u64::from(bytes.first().copied().unwrap_or(u8::MAX));
+        self.trace.note(self.now, node, "sends", &[("to", to.0), ("kind", kind), ("size", bytes.len() as u64)]);
+        if self.drops_read(node, kind == RELAYED_MESSAGE, &bytes) {
+            return Ok(());
+        }
+        self.probes.relayed += u64::from(kind == RELAYED_MESSAGE);
+        self.sent_keys.note(to, &bytes);
+        if !self.liars.contains_key(&node) {
+            self.check_message_to_removed_node(node, to, &bytes)?;
+        }
+        self.let_removed_nodes_repeat(node, to, &bytes);
+        let bytes = self.corrupt(node, bytes);
+        self.transmit(node, to, lane, &bytes);
+        Ok(())
+    }
+
+    /// Hands a message to the channel between two nodes, if there is one.
+    pub(crate) fn transmit(&mut self, from: NodeId, to: NodeId, lane: Lane, bytes: &Bytes) {
+        for (at, packet) in self.network.send(self.now, from, to, lane, bytes) {
+            self.queue.push(at, ScheduledEvent::Arrival(packet));
+        }
+    }
+}
