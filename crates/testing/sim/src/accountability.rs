@@ -69,7 +69,8 @@ impl World {
     /// could prove nothing.
     pub(crate) fn end_equivocation(&mut self) -> Checked {
         let alone = self.liar.filter(|liar| liar.lie == Lie::Equivocate && !liar.is_only_fault).map(|liar| liar.node);
-        let beside_certificates = self.liars.iter().filter(|(_, lie)| **lie == Lie::Equivocate).map(|(node, _)| *node);
+        let beside_certificates =
+            self.liars.iter().filter(|(_, lie)| **lie == Some(Lie::Equivocate)).map(|(node, _)| *node);
         Vec::from_iter(beside_certificates.chain(alone)).into_iter().try_for_each(|node| self.shut_down(node))
     }
 

@@ -133,6 +133,8 @@ impl World {
                 }
                 self.through_worker(node, Item::Committed(txid))?;
             }
+            // A liar can alter the authentication in a request that it forwards.
+            Action::Reauthenticate(_) if !self.tamperers.is_empty() => {}
             Action::Reauthenticate(_) => {
                 return violated("permanently authenticated clients are not asked again", node.to_string());
             }

@@ -282,6 +282,7 @@ impl World {
                 self.trace.note(self.now, node, "answers", &[("client", client as u64), ("seqno", seqno)]);
                 self.history.answered(node, request, answer, &self.truth)?;
                 self.probes.answered += 1;
+                self.read_everywhere();
             }
             Err(refusal) => {
                 self.trace.note(self.now, node, "refuses", &[("client", client as u64), ("why", *refusal as u64)]);
@@ -289,9 +290,11 @@ impl World {
                 let is_actor = self.consortium.is_actor(actor) && self.governor.has_left_alone(&actor);
                 // A liar may have used the ID for a request of its own.
                 let is_taken_by_liar = *refusal == Refusal::RequestIdReused && self.liars.contains_key(&node);
+                // No node can check the refusal of a leader.
+                let may_be_made_up = !self.tamperers.is_empty();
                 if self.is_late(request, *refusal) {
                     self.probes.expired += 1;
-                } else if !is_taken_by_liar {
+                } else if !is_taken_by_liar && !may_be_made_up {
                     self.history.refused(node, request, *refusal, is_actor)?;
                 }
                 self.probes.refused += 1;
@@ -301,6 +304,14 @@ impl World {
         let after = Delay::QUICK.draw(&mut self.chance);
         self.queue.push(self.now.plus(after), ScheduledEvent::Told { client, request, result: response.result });
         Ok(())
+    }
+
+    /// Sometimes asks all nodes for a linearizable read at once. An outdated answer is likeliest just after a write.
+    fn read_everywhere(&mut self) {
+        // Other runs draw nothing.
+        if self.swarm.rereads_ppm > 0 && self.chance.chance(self.swarm.rereads_ppm) {
+            self.participants().into_iter().for_each(|node| self.read_index_at(node));
+        }
     }
 
     /// A node answers a query.

@@ -78,6 +78,18 @@ impl World {
                 }
             }
             Fault::Lie(lie) => self.begin_to_lie(lie)?,
+            Fault::Tamper { target } => {
+                if let Some(wanted) = self.hit(target).pop() {
+                    let node = self.tolerated_liar(wanted);
+                    self.begin_tampering(node);
+                }
+            }
+            Fault::OldDisk { target, loses } => {
+                if let Some(node) = self.hit(target).pop() {
+                    let image = self.machine(node).disk.image();
+                    self.queue.push(self.now.plus(loses), ScheduledEvent::OldDisk(node, image));
+                }
+            }
             Fault::RollBack { target } => self.begin_roll_back(target),
             Fault::Forge { target } => {
                 let chosen = self.hit(target).into_iter().find(|node| self.may_be_rolled_back(*node));

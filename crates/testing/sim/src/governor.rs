@@ -39,6 +39,8 @@ pub struct Governor {
     pub asked: BTreeMap<RequestId, Asked>,
     /// The actors that were removed or added, or soon will be. Uncommitted decisions already affect them.
     turned: BTreeSet<ActorId>,
+    /// Whether a liar may send the same statements under other IDs.
+    pub may_be_copied: bool,
     /// The requests that belong to attempts.
     attempted: BTreeSet<RequestId>,
     turn: u64,
@@ -103,6 +105,7 @@ impl Governor {
             deciding: None,
             asked: BTreeMap::new(),
             turned: BTreeSet::new(),
+            may_be_copied: false,
             attempted: BTreeSet::new(),
             turn: 0,
             prng,
@@ -486,6 +489,8 @@ impl World {
                 asked.answer = Some(answer.clone());
             }
             Ok(_) if self.governor.attempted.contains(&id) => self.give_up_attempt(id),
+            // A lying leader has made the refusal up. The next one executes the request.
+            Ok(_) | Err(_) if !self.tamperers.is_empty() => {}
             // The request is valid, and no leader refuses it with outdated tables. So it was executed before, or must
             // wait until more nodes are reachable.
             Ok(answer) if answer.replies.iter().all(|reply| matches!(reply.status, 409 | 503)) => {}

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use synod_governance::limits::TURN_SECONDS_MIN;
 use synod_governance::protocol::Feature;
 use synod_governance::{Action, RemoveNode, Tables};
 use synod_ledger::{RequestBatch, RootProof, SealedBlock, SignedMessage, SignedRequest};
@@ -12,9 +13,14 @@ use synod_worker::Method;
 
 use crate::check::truth::last_seqno;
 use crate::check::{Checked, violated};
+use crate::disk::Ending;
 use crate::governor::READABLE;
+use crate::medium::Image;
 use crate::swarm::{Decision, RuleSet};
 use crate::world::World;
+
+/// The shortest turn, and the longest time that voters give a leader to resign, in microseconds.
+const SHORT_TURN_ENDS_WITHIN: u64 = 25_000_000;
 
 impl World {
     /// Makes the leader lie, or a follower if that suits the lie. If as many lie as may, one of them changes its lie.
@@ -25,15 +31,33 @@ impl World {
             _ => false,
         };
         let follower = self.consortium.voters().into_iter().find(|it| *it != leader && !self.liars.contains_key(it));
-        let wanted = follower.filter(|_| is_of_follower).unwrap_or(leader);
+        let node = self.tolerated_liar(follower.filter(|_| is_of_follower).unwrap_or(leader));
+        self.make_liar(node, lie)
+    }
+
+    /// The `wanted` node if the network tolerates that it lies too, and otherwise one that may.
+    pub(crate) fn tolerated_liar(&mut self, wanted: NodeId) -> NodeId {
         // Two of seven voters are too many if they keep two of five owners from counting.
         let is_tolerated = |node: &NodeId| self.swarm.nodes < 7 || !self.are_liars_needed(*node);
         let honest = self.consortium.voters().into_iter().filter(|node| !self.liars.contains_key(node));
         let tolerated = std::iter::once(wanted).chain(honest).find(is_tolerated);
         let wanted = tolerated.or(self.liars.keys().next().copied()).unwrap_or(wanted);
         let may_join = self.liars.len() < self.swarm.liars_max || self.liars.contains_key(&wanted);
-        let node = if may_join { wanted } else { *self.chance.pick(&Vec::from_iter(self.liars.keys().copied())) };
-        self.make_liar(node, lie)
+        if may_join { wanted } else { *self.chance.pick(&Vec::from_iter(self.liars.keys().copied())) }
+    }
+
+    /// Rolls back the disk of a co-signer. It may then sign two histories, and so counts as a liar.
+    pub(crate) fn give_cosigner_old_disk(&mut self, node: NodeId, image: Image) {
+        if self.healed_at.is_some() {
+            return;
+        }
+        self.trace.note(self.now, node, "is rolled back", &[]);
+        self.probes.cosigners_rolled_back += 1;
+        self.liars.entry(node).or_default();
+        self.truth.equivocators.insert(node);
+        self.switch_off(node, Ending::Process);
+        self.machine(node).disk.put_back(image);
+        self.plan_start(50_000, node);
     }
 
     pub(crate) fn make_liar(&mut self, node: NodeId, lie: Lie) -> Checked {
@@ -42,7 +66,7 @@ impl World {
         }
         self.truth.equivocators.extend((lie == Lie::Equivocate).then_some(node));
         self.probes.lies_beside_certificates += 1;
-        self.liars.insert(node, lie);
+        self.liars.insert(node, Some(lie));
         self.event(node, Event::Lie(lie))
     }
 
@@ -54,12 +78,13 @@ impl World {
                 Lie::ForgeWriteSet | Lie::ForgeAdmission | Lie::ForgeSender | Lie::ForgeCall | Lie::Equivocate
             )
         };
-        self.liars.get(&node).copied().filter(lasts).filter(|_| !self.have_lies_ended)
+        self.liars.get(&node).copied().flatten().filter(lasts).filter(|_| !self.have_lies_ended)
     }
 
     /// Restarts all liars without their lies. A new key for the vault needs each of its holders, so one liar can prevent it for good.
     pub(crate) fn end_lies(&mut self) -> Checked {
         self.have_lies_ended = true;
+        self.tamperers.clear();
         Vec::from_iter(self.liars.keys().copied()).into_iter().try_for_each(|node| self.shut_down(node))
     }
 
@@ -78,6 +103,26 @@ impl World {
         let cosigners = cosigners_among(self.consortium.network, tables, |node| voters.contains(&node))
             .expect("nodes have read these tables");
         cosigners.is_some_and(|it| !it.suffice(|node| !self.liars.contains_key(&node) && node != further))
+    }
+
+    /// Checks that a liar who still leads after the recovery loses its office, if turns are short.
+    pub(crate) fn await_end_of_turn(&mut self) -> Checked {
+        let Some(leader) = self.leader().filter(|leader| self.liars.contains_key(leader)) else { return Ok(()) };
+        let has_short_turns = self.tables().turn_seconds().expect(READABLE) == Some(TURN_SECONDS_MIN);
+        if !has_short_turns || !self.tables().mode().expect(READABLE).takes_turns() {
+            return Ok(());
+        }
+        let view_of = |world: &Self| {
+            world.participants().into_iter().filter_map(|node| world.status(node)).map(|status| status.view).max()
+        };
+        let view = view_of(self);
+        if !self.run_while_not(SHORT_TURN_ENDS_WITHIN, |world| view_of(world) > view)? {
+            return violated(
+                "no leader keeps its office beyond its turn",
+                format!("node {leader} does: {}", self.summary()),
+            );
+        }
+        self.write_and_settle()
     }
 
     /// Checks that no node has committed one of two histories while another has committed the other.

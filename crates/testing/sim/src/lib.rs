@@ -57,6 +57,7 @@ pub mod sabotage;
 pub mod scenario;
 mod stalls;
 pub mod swarm;
+mod tampering;
 pub mod trace;
 mod users;
 pub mod world;
@@ -66,7 +67,7 @@ pub use probes::Probes;
 pub use recovery::RECOVERY_MAX;
 pub use report::{
     Failure, Report, simulate, simulate_cosigned, simulate_liar, simulate_members, simulate_product, simulate_quorums,
-    simulate_relays, simulate_swarm, simulate_upgrade,
+    simulate_relays, simulate_swarm, simulate_tampering, simulate_upgrade,
 };
 pub use swarm::Swarm;
 pub use world::World;

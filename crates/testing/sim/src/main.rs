@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use synod_sim::lifetimes::{Coverage, Kind, Lifetime, MODES, Operation};
 use synod_sim::{
     Failure, Probes, Report, simulate, simulate_cosigned, simulate_liar, simulate_members, simulate_product,
-    simulate_quorums, simulate_relays, simulate_upgrade,
+    simulate_quorums, simulate_relays, simulate_tampering, simulate_upgrade,
 };
 
 #[global_allocator]
@@ -37,7 +37,7 @@ struct Options {
 type Simulate = fn(u64, bool) -> Result<Report, Failure>;
 
 const USAGE: &str = "\
-usage: synod-sim [--seed N] [--count N] [--log] [--liars | --cosigned | --members | --quorums | --relays | --upgrade | --product]
+usage: synod-sim [--seed N] [--count N] [--log] [--liars | --cosigned | --tampering | --members | --quorums | --relays | --upgrade | --product]
        synod-sim [--seed N] [--count N] [--log] --lifetimes [--operations NAME[:PICK],...] [--no-shrink] [--plan | --vault]
 
 --seed N      the first seed; 0 by default
@@ -151,6 +151,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
             "--log" => options.log = true,
             "--liars" => kinds.push(Some(simulate_liar)),
             "--cosigned" => kinds.push(Some(simulate_cosigned)),
+            "--tampering" => kinds.push(Some(simulate_tampering)),
             "--members" => kinds.push(Some(simulate_members)),
             "--quorums" => kinds.push(Some(simulate_quorums)),
             "--relays" => kinds.push(Some(simulate_relays)),

@@ -153,8 +153,16 @@ probes! {
     forks_left_to_members,
     /// Lies while voters co-sign.
     lies_beside_certificates,
+    /// Messages that a liar has altered.
+    messages_altered,
+    /// Those that it has withheld.
+    messages_withheld,
+    /// Those that it has sent again, to any peer.
+    messages_replayed,
     /// Messages of nodes after their removal.
     messages_of_removed_nodes,
+    /// Co-signers with an old disk.
+    cosigners_rolled_back,
     /// Copies with a forged state from which a node has not started.
     forged_copies_refused,
     /// Nodes that have stayed dead.

@@ -102,6 +102,7 @@ impl World {
         self.swarm.crash_between_actions_ppm = 0;
         self.swarm.crash_at_disk_step = None;
         self.swarm.corrupted_ppm = 0;
+        self.swarm.locks_lost_ppm = 0;
         self.network.heal();
         let nodes = self.slots.clone();
         let pairs: Vec<_> =

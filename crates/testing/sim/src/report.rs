@@ -71,8 +71,21 @@ pub fn simulate_liar(seed: u64, prints: bool) -> Result<Report, Failure> {
 /// # Errors
 /// The first violation.
 pub fn simulate_cosigned(seed: u64, prints: bool) -> Result<Report, Failure> {
-    simulate_swarm(seed, Swarm::draw_cosigned(seed).with_wrong_times(seed).with_late_copies(seed), prints)
-        .map_err(|it| Failure { option: " --cosigned", ..it })
+    simulate_swarm(
+        seed,
+        Swarm::draw_cosigned(seed).with_wrong_times(seed).with_late_copies(seed).with_rolled_back_cosigner(seed),
+        prints,
+    )
+    .map_err(|it| Failure { option: " --cosigned", ..it })
+}
+
+/// Like [`simulate_cosigned`], with liars that alter, replay and withhold any message.
+///
+/// # Errors
+/// The first violation.
+pub fn simulate_tampering(seed: u64, prints: bool) -> Result<Report, Failure> {
+    simulate_swarm(seed, Swarm::draw_with_tampering(seed), prints)
+        .map_err(|it| Failure { option: " --tampering", ..it })
 }
 
 /// Like [`simulate`], with members that misbehave.
@@ -112,7 +125,8 @@ pub fn simulate_upgrade(seed: u64, prints: bool) -> Result<Report, Failure> {
 /// # Errors
 /// The first violation.
 pub fn simulate_product(seed: u64, prints: bool) -> Result<Report, Failure> {
-    simulate_swarm(seed, Swarm::draw_product(seed), prints).map_err(|it| Failure { option: " --product", ..it })
+    simulate_swarm(seed, Swarm::draw_product(seed).with_rolled_back_cosigner(seed), prints)
+        .map_err(|it| Failure { option: " --product", ..it })
 }
 
 /// How many seeds there are for each one that outlasts all timeouts: that doubles the virtual time of a run.
@@ -124,7 +138,10 @@ const TIMEOUTS_OUTLASTED_EVERY: u64 = 4;
 /// The first violation.
 pub fn simulate_swarm(seed: u64, swarm: Swarm, prints: bool) -> Result<Report, Failure> {
     let faults_last = Instant(swarm.faults_last);
-    let has_liar = swarm.faults.iter().any(|(_, fault)| matches!(fault, Fault::Lie(_)));
+    let has_liar = swarm
+        .faults
+        .iter()
+        .any(|(_, fault)| matches!(fault, Fault::Lie(_) | Fault::Tamper { .. } | Fault::OldDisk { .. }));
     let adapters = swarm.adapters;
     let world = RefCell::new(World::new(seed, swarm, prints));
     let served = match adapters {
@@ -152,6 +169,7 @@ fn end(world: &mut World, seed: u64, served: Checked, outlasts_timeouts: bool) -
         }
         recovery => recovery?,
     };
+    world.await_end_of_turn()?;
     world.endure_outage()?;
     world.endure_lost_node()?;
     if outlasts_timeouts {

@@ -12,6 +12,7 @@ mod links;
 mod members;
 mod outages;
 mod product;
+mod tampering;
 mod workload;
 
 use synod_node::{Lie, Times};
@@ -144,6 +145,10 @@ pub struct Swarm {
     pub do_removed_nodes_ask: bool,
     /// How many copies in a million come from a sender that lies about its state.
     pub forged_copies_ppm: u32,
+    /// How many requests in a million to lock an entry are lost.
+    pub locks_lost_ppm: u32,
+    /// After how many responses in a million all nodes are asked for a linearizable read.
+    pub rereads_ppm: u32,
 }
 
 impl Swarm {
@@ -376,6 +381,8 @@ impl Swarm {
             has_assembly: false,
             do_removed_nodes_ask: false,
             forged_copies_ppm: 0,
+            locks_lost_ppm: 0,
+            rereads_ppm: 0,
         }
     }
 }

@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_crypto::NodeKey;
+use synod_governance::Tables;
 use synod_kv::State;
 use synod_ledger::Checkpoint;
-use synod_node::{Answer, Event, Lie, QueryAnswer, Refusal, Role};
+use synod_link::Lane;
+use synod_node::{Answer, Event, Lie, QueryAnswer, Refusal, Role, cosigners_among};
 use synod_regtest::checks::Nonces;
 use synod_types::boundary::LogRecord;
 use synod_types::{ActorId, Digest, LogIndex, NodeId, RequestId, Time, TxId};
@@ -20,6 +22,7 @@ use crate::check::epochs::SentKeys;
 use crate::check::history::History;
 use crate::check::questions::Questions;
 use crate::check::truth::Truth;
+use crate::check::voters::Voters;
 use crate::client::{Client, LateCopies};
 use crate::clock::{Clock, HostClocks, Instant};
 use crate::consortium::{Consortium, Organisation};
@@ -27,11 +30,13 @@ use crate::disk::{Disk, Stall};
 use crate::governor::Governor;
 use crate::hosted::Step;
 use crate::machine::{Fate, Machine, Process};
+use crate::medium::Image;
 use crate::network::{Network, Packet};
 use crate::prng::Prng;
 use crate::probes::Probes;
 use crate::queue::Queue;
 use crate::swarm::{Decision, Fault, Swarm};
+use crate::tampering::Tamperer;
 use crate::trace::Trace;
 
 /// A cluster and its environment.
@@ -44,8 +49,10 @@ pub struct World {
     pub(crate) governor: Governor,
     pub(crate) assembly: Option<Assembly>,
     pub(crate) liar: Option<Liar>,
-    /// The nodes that lie while voters co-sign, each with its last lie.
-    pub(crate) liars: BTreeMap<NodeId, Lie>,
+    /// The nodes that lie while voters co-sign, each with the last lie that its own code was told.
+    pub(crate) liars: BTreeMap<NodeId, Option<Lie>>,
+    /// Those among them that tamper with their messages.
+    pub(crate) tamperers: BTreeMap<NodeId, Tamperer>,
     /// Whether they start without that lie from now on.
     pub(crate) have_lies_ended: bool,
     pub(crate) now: Instant,
@@ -65,6 +72,7 @@ pub struct World {
     pub(crate) history: History,
     pub(crate) late_copies: LateCopies,
     pub(crate) sent_keys: SentKeys,
+    pub(crate) voters: Voters,
     pub(crate) questions: Questions,
     pub(crate) nonces: Nonces,
     /// The payloads whose deletion an application has requested.
@@ -126,6 +134,8 @@ pub(crate) enum ScheduledEvent {
     PowerFails(NodeId),
     /// The second half of a rollback: the disk is replaced.
     RollBack(NodeId),
+    /// The disk of a co-signer is replaced, whether its peers notice that or not.
+    OldDisk(NodeId, Image),
 }
 
 /// What a node has told an application.
@@ -167,6 +177,10 @@ pub(crate) enum Local {
     Govern { request_id: RequestId },
     /// A request of the assembly arrives.
     Assembly { request_id: RequestId },
+    /// A liar sends a message that it has held back.
+    Send { to: NodeId, lane: Lane, bytes: Bytes },
+    /// A liar sends any message that it knows.
+    Replay,
     /// A client reads from a snapshot that contains a transaction.
     Look { key: u64, at_least: TxId, patience: u32 },
     /// A client's query arrives.
@@ -206,6 +220,8 @@ impl World {
             })
             .collect();
         let organisations = consortium.members.iter().chain(&consortium.others);
+        let first_cosigners = cosigners_among(consortium.network, Tables::new(&consortium.tables), |_| true)
+            .expect("genesis has written these tables");
         let mut world = Self {
             now: Instant(0),
             queue: Queue::default(),
@@ -223,7 +239,9 @@ impl World {
             late_copies: LateCopies::default(),
             liar: None,
             liars: BTreeMap::new(),
+            tamperers: BTreeMap::new(),
             assembly: None,
+            voters: Voters::new(first_cosigners),
             have_lies_ended: false,
             sent_keys: SentKeys::default(),
             questions: Questions::default(),
@@ -326,6 +344,7 @@ impl World {
             ScheduledEvent::ReadOverdue(node) => self.report_overdue_read(node)?,
             ScheduledEvent::PowerFails(node) => self.lose_power(node),
             ScheduledEvent::RollBack(node) => self.roll_back(node),
+            ScheduledEvent::OldDisk(node, image) => self.give_cosigner_old_disk(node, image),
         }
         Ok(())
     }
@@ -372,6 +391,14 @@ impl World {
             Local::Ask { client, request } => self.ask_arrives(node, client, request),
             Local::Govern { request_id } => self.govern_arrives(node, request_id),
             Local::Assembly { request_id } => self.assembly_request_arrives(node, request_id),
+            Local::Send { to, lane, bytes } => {
+                self.send_as_liar(node, to, lane, &bytes);
+                Ok(())
+            }
+            Local::Replay => {
+                self.replay(node);
+                Ok(())
+            }
             Local::Look { key, at_least, patience } => self.look(node, key, at_least, patience),
             Local::Question(question) => self.question_arrives(node, question),
         }
@@ -391,6 +418,9 @@ impl World {
         let events = self.network.receive(self.now, packet);
         for (at, packet) in self.network.transmit(self.now, to, from) {
             self.queue.push(at, ScheduledEvent::Arrival(packet));
+        }
+        if let Some(tamperer) = self.tamperers.get_mut(&to) {
+            events.iter().for_each(|event| tamperer.hear(event));
         }
         events.into_iter().try_for_each(|event| self.event(to, event))
     }

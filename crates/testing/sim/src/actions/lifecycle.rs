@@ -108,6 +108,7 @@ impl World {
         }
         self.perform_actions(node)?;
         self.compare_clocks(node, true)?;
+        self.plan_replay(node);
         self.continue_to_lie(node)
     }
 

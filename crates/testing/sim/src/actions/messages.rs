@@ -10,6 +10,9 @@ use crate::world::{ScheduledEvent, World};
 /// The first byte of a message that passes other nodes.
 const RELAYED_MESSAGE: u64 = 18;
 
+/// The first bytes of a message with a prepared entry.
+const LOCK_MESSAGE: [u8; 2] = [29, 2];
+
 impl World {
     /// Checks a message that the code of `node` has written, and sends it. A liar may send something else.
     pub(super) fn send(&mut self, node: NodeId, to: NodeId, lane: Lane, bytes: Bytes) -> Checked {
@@ -24,13 +27,30 @@ impl World {
         }
         self.probes.relayed += u64::from(kind == RELAYED_MESSAGE);
         self.sent_keys.note(to, &bytes);
-        if !self.liars.contains_key(&node) {
+        if self.loses_request_for_lock(&bytes) {
+            return Ok(());
+        }
+        if self.tamperers.contains_key(&node) {
+            self.tamper(node, to, lane, bytes);
+            return Ok(());
+        }
+        if self.liars.contains_key(&node) {
+            self.voters.note_message_of_liar(&bytes);
+        } else {
+            self.voters.check_message(node, self.machines[&node].key.verifying_key(), &bytes)?;
             self.check_message_to_removed_node(node, to, &bytes)?;
         }
         self.let_removed_nodes_repeat(node, to, &bytes);
         let bytes = self.corrupt(node, bytes);
         self.transmit(node, to, lane, &bytes);
         Ok(())
+    }
+
+    /// Loses some requests to lock an entry, so that the voters enter the next view with different locks.
+    fn loses_request_for_lock(&mut self, bytes: &Bytes) -> bool {
+        // Other runs draw nothing.
+        let ppm = self.swarm.locks_lost_ppm;
+        ppm > 0 && bytes.starts_with(&LOCK_MESSAGE) && self.chance.chance(ppm)
     }
 
     /// Hands a message to the channel between two nodes, if there is one.

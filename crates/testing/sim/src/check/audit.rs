@@ -206,9 +206,15 @@ impl<'a> Replay<'a> {
         let is_of_node = synod_governance::Request::from_bytes(&call).is_ok_and(|request| {
             request.is_for_nodes() || request == synod_governance::Request::Pause || header.kind == BlockKind::Recovery
         });
-        let of_node =
-            Asked { actor: request.actor.id, call: if is_of_node { call } else { Bytes::new() }, answer: None };
-        let asked = self.audit.governor.asked.get(&request.request_id).unwrap_or(&of_node);
+        let governor = self.audit.governor;
+        // A member signs its statement, but not the ID of the request, so a liar can choose another one.
+        let is_copied = governor.may_be_copied && governor.asked.values().any(|asked| asked.call == call);
+        let unknown = Asked {
+            actor: request.actor.id,
+            call: if is_of_node || is_copied { call } else { Bytes::new() },
+            answer: None,
+        };
+        let asked = governor.asked.get(&request.request_id).unwrap_or(&unknown);
         if asked.actor != request.actor.id || !request.calls.iter().map(|call| &call.input).eq([&asked.call]) {
             return violated("only requested operations are executed", seen("no member sent this request".into()));
         }

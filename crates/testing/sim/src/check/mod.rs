@@ -5,6 +5,7 @@
 //! | [`truth`] | every append, role and commit of every node | one leader per view; one content per entry; only entries on a quorum's disks commit, and commits are final |
 //! | [`history`] | every request, response and read of every client | responses only after the commit, one response per request, real-time order |
 //! | [`audit`] | all disks, at the end | no acknowledged request is lost or executed twice; states equal a replay; files, receipts and reads verify |
+//! | [`voters`] | every message of an honest co-signer | its proofs have a quorum; it keeps its lock in rounds, elections and reads |
 //! | [`constitution`] | each governance transaction, at the end | an independent count allows each decision; nothing changes without one |
 //! | [`margins`] | each accepted decision, at the end | it keeps the key shares and the tolerance for liars |
 //! | [`membership`] | the committed entries, at the end | all participants and signers of a transaction are listed |
@@ -26,5 +27,6 @@ pub mod secrecy;
 pub mod services;
 pub mod truth;
 mod violation;
+pub mod voters;
 
 pub use violation::{Checked, Violation, violated};

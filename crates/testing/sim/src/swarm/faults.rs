@@ -96,6 +96,18 @@ pub enum Fault {
     },
     /// A node begins to lie.
     Lie(Lie),
+    /// A co-signer begins to tamper with its messages.
+    Tamper {
+        /// The node, unless enough nodes lie already.
+        target: Target,
+    },
+    /// A co-signer gets an old disk, whether its peers notice that or not.
+    OldDisk {
+        /// The node.
+        target: Target,
+        /// How much older the disk is, in microseconds.
+        loses: u64,
+    },
     /// The disk of a node is rolled back while it is off.
     RollBack {
         /// The affected nodes.

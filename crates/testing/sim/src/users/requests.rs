@@ -186,7 +186,7 @@ impl User<'_> {
                 let mut world = self.task.world();
                 world.truth.must_be_committed(node, answer.txid)?;
                 if answer.replies.iter().any(|reply| reply.writes) {
-                    let may_be_repeated = world.liars.get(&node) == Some(&Lie::RepeatRequest);
+                    let may_be_repeated = world.liars.get(&node) == Some(&Some(Lie::RepeatRequest));
                     let submitted = world.history.submitted.get_mut(&request_id).expect("it was noted");
                     submitted.txid = Some(answer.txid);
                     submitted.may_be_repeated = may_be_repeated;
