@@ -15,7 +15,7 @@ use crate::abridged::{CLOSING_NOTE, abridge_call, abridge_closing, abridge_draft
 use crate::catalog::NOT_READY;
 use crate::failure::{AdapterFailed, guard};
 use crate::flat::{Draft, Prepared, Preparer};
-use crate::slot::{Slot, assert_own, is_own, is_own_map};
+use crate::slot::{Slot, assert_may_append, assert_own, is_own};
 use crate::sources::{self, is_report};
 use crate::threads::{Lookahead, Threads, weight_of_call};
 use crate::usage::Usage;
@@ -237,9 +237,7 @@ impl<'w> Block<'w> {
             };
             let writes = (reply.writes && tx.has_written()).then(|| tx.into_write_set());
             writes.iter().for_each(|writes| assert_own(slot.name, writes));
-            debug_assert!(
-                self.draft.appended().all(|(map, ..)| map.is_append_only() && is_own_map(slot.name, map.as_str()))
-            );
+            self.draft.appended().for_each(|(map, ..)| assert_may_append(slot.name, map));
             (reply, writes)
         })?;
 

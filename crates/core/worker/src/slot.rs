@@ -9,6 +9,9 @@ use crate::{Adapter, AdapterKit, Frontend};
 /// The names of the maps with notes begin with this, and end with the name of an adapter.
 pub const ABRIDGED_PREFIX: &str = "worker.abridged.";
 
+/// The prefix of the governance tables, before a dot. No adapter can have this name.
+pub const GOVERNANCE: &str = "gov";
+
 /// An adapter of the worker.
 pub struct Slot {
     pub name: &'static str,
@@ -41,9 +44,20 @@ pub fn assert_own(adapter: &str, writes: &WriteSet) {
     assert!(is_own(adapter, writes), "adapter {adapter} wrote to a map that does not start with its name and a dot");
 }
 
+/// Asserts that the draft of an adapter appends to one of its own append-only maps.
+pub fn assert_may_append(adapter: &str, map: &MapName) {
+    let is_allowed = map.is_append_only() && is_own_map(adapter, map.as_str());
+    assert!(is_allowed, "adapter {adapter} appended to a map that is not one of its append-only maps");
+}
+
 /// Whether all `writes` go to the maps of `adapter`.
 pub fn is_own(adapter: &str, writes: &WriteSet) -> bool {
     writes.maps().all(|map| is_own_map(adapter, map.as_str()))
+}
+
+/// Whether `map` belongs to governance, whose tables are not in the worker.
+pub fn is_governance_map(map: &str) -> bool {
+    is_own_map(GOVERNANCE, map)
 }
 
 /// Whether `map` belongs to `adapter`.

@@ -68,6 +68,17 @@ fn no_source_leaves_a_promise_behind() {
     assert!(found.is_empty(), "unfinished code:\n{}", found.join("\n"));
 }
 
+/// The tests link the libraries of the release, which are built without debug assertions.
+#[test]
+fn no_guard_depends_on_debug_assertions() {
+    let lines = code_lines("crates").into_iter().chain(code_lines("examples"));
+    let is_inactive = |(place, line): &(String, String)| {
+        line.contains("debug_assert") && !place.starts_with("crates/testing/checks/")
+    };
+    let found: Vec<_> = lines.filter(is_inactive).map(|(place, _)| place).collect();
+    assert!(found.is_empty(), "no test would run these guards; use assert!:\n{}", found.join("\n"));
+}
+
 #[test]
 fn few_files_have_methods_of_the_node() {
     let mut found = Vec::new();

@@ -242,7 +242,8 @@ fn first_difference(
     content: &Content,
     scope: Scope,
 ) -> Result<Option<Difference>, Inconclusive> {
-    debug_assert_eq!(header.kind, BlockKind::Application);
+    // Each caller has compared the kind, also of an accused block, whose header is bound by the chain of this log.
+    assert_eq!(header.kind, BlockKind::Application, "only application blocks are executed again");
     let mut compare = |speculations| compare(reexecutor, adapters, header, content, speculations, scope);
     let Some(difference) = compare(Speculations::default())? else { return Ok(None) };
     let all = &content.speculated[..];
