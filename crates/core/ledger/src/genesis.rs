@@ -170,7 +170,8 @@ mod tests {
         let bytes = public().to_bytes();
         assert_eq!(GenesisPublic::from_bytes(&bytes), Ok(public()));
         for end in 0..bytes.len() {
-            assert!(GenesisPublic::from_bytes(&bytes[..end]).is_err(), "cut at {end}");
+            let error = GenesisPublic::from_bytes(&bytes[..end]).unwrap_err();
+            assert_eq!(error.reason, DecodeReason::InputEndsEarly, "cut at {end}");
         }
     }
 
@@ -181,10 +182,15 @@ mod tests {
         let with_id = |place: usize, id: u8| {
             let mut bytes = public().to_bytes();
             bytes[first + place * entry] = id;
-            GenesisPublic::from_bytes(&bytes).is_ok()
+            GenesisPublic::from_bytes(&bytes).err().map(|error| (error.reason, error.offset))
         };
-        assert!(with_id(0, 1) && with_id(2, 3));
-        assert!(!with_id(0, 0) && !with_id(1, 1) && !with_id(2, 2) && !with_id(0, 5));
+        let refused_at = |place: usize| Some((DecodeReason::ValueNotAllowed, first + place * entry));
+        assert_eq!(with_id(0, 1), None);
+        assert_eq!(with_id(2, 3), None);
+        assert_eq!(with_id(0, 0), refused_at(0), "slots begin at 1");
+        assert_eq!(with_id(1, 1), refused_at(1), "slot 1 twice");
+        assert_eq!(with_id(2, 2), refused_at(2), "slot 2 twice");
+        assert_eq!(with_id(0, 5), refused_at(1), "slot 2 after slot 5");
     }
 
     #[test]

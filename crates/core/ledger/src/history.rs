@@ -194,14 +194,17 @@ mod tests {
     fn invalid_histories_are_refused() {
         let bytes = history(3).to_bytes();
         for end in 0..bytes.len() {
-            assert!(ServiceHistory::from_bytes(&bytes[..end]).is_err(), "cut to {end}");
+            let error = ServiceHistory::from_bytes(&bytes[..end]).unwrap_err();
+            assert_eq!(error.reason, DecodeReason::InputEndsEarly, "cut to {end}");
         }
-        let refused = |terms: Vec<ServiceTerm>| ServiceHistory::from_bytes(&ServiceHistory(terms).to_bytes()).is_err();
+        let error_of = |terms: Vec<ServiceTerm>| ServiceHistory::from_bytes(&ServiceHistory(terms).to_bytes()).err();
         let term = |seed, after: Option<u64>| ServiceTerm { key: key(seed), after: after.map(txid) };
-        assert!(refused(vec![]));
-        assert!(refused(vec![term(1, None), term(2, None)]));
-        assert!(refused(vec![term(1, Some(10)), term(2, Some(10))]));
-        assert!(!refused(vec![term(1, Some(10)), term(2, Some(11))]));
+        let what = "history of the service's keys";
+        let not_allowed = Some(DecodeError { what, offset: 0, reason: DecodeReason::ValueNotAllowed });
+        assert_eq!(error_of(vec![]), not_allowed);
+        assert_eq!(error_of(vec![term(1, None), term(2, None)]), not_allowed);
+        assert_eq!(error_of(vec![term(1, Some(10)), term(2, Some(10))]), not_allowed);
+        assert_eq!(error_of(vec![term(1, Some(10)), term(2, Some(11))]), None);
     }
 
     #[test]

@@ -140,27 +140,22 @@ fn closed_connections_end_although_the_client_keeps_sending() {
 
 #[test]
 fn only_idle_clients_are_closed() {
-    // If the machine stops this thread for a second, both clients are idle. Another attempt then decides.
-    assert!((0..10).any(|_| busy_client_outlasts_silent_one()));
-}
-
-fn busy_client_outlasts_silent_one() -> bool {
-    let world = start("idle_seconds_max = 1\n");
+    // A busy machine may stop this thread for a second or two, which must not make the busy client idle.
+    let world = start("idle_seconds_max = 5\n");
     // The busy client is the older one, so it would be closed first if its writes did not count.
     let (mut busy, _) = world.connect();
     let (mut silent, connection) = world.connect();
     silent.set_read_timeout(Some(Duration::from_millis(200))).unwrap();
     while !is_ended(&mut silent) {
-        if busy.write_all(b"x").is_err() {
-            return false;
-        }
+        busy.write_all(b"x").expect("the busy client stays connected");
     }
     let first_closed = loop {
         if let ToEnclave::Closed { connection } = world.next() {
             break connection;
         }
     };
-    first_closed == connection && is_open(&busy)
+    assert_eq!(first_closed, connection);
+    assert!(is_open(&busy));
 }
 
 #[test]

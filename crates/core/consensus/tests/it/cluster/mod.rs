@@ -85,12 +85,12 @@ fn the_same_seed_gives_the_same_events() {
     assert_ne!(run(3, 30_000).0, run(3, 30_001).0);
 }
 
-/// Replays one seed: `SYNOD_SEED=17 SYNOD_NODES=5 cargo test -p synod-consensus cluster::replay -- --nocapture`
+/// Replays one seed: `SYNOD_SEED=17 SYNOD_NODES=5 cargo test -p synod-consensus cluster::replay -- --ignored --nocapture`
 #[test]
+#[ignore = "needs a seed in SYNOD_SEED"]
 fn replay_the_seed_of_the_environment() {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
-    if let Some(seed) = number("SYNOD_SEED") {
-        let (trace, tally) = run(number("SYNOD_NODES").unwrap_or(3), seed);
-        println!("trace {trace:016x} {tally:?}");
-    }
+    let seed = number("SYNOD_SEED").expect("set SYNOD_SEED to the seed that has failed");
+    let (trace, tally) = run(number("SYNOD_NODES").unwrap_or(3), seed);
+    println!("trace {trace:016x} {tally:?}");
 }

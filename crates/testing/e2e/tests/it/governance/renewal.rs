@@ -88,7 +88,8 @@ fn members_whose_certificates_expired_renew_each_other() {
 
 /// Lets the members register certificates that are about to expire, and waits for the expiry.
 ///
-/// Governance refuses a certificate that has already expired. On a slow machine, the members therefore try again with longer ones.
+/// Governance refuses a certificate that has already expired. If that has kept the proposal from being accepted, the members
+/// propose longer ones. Once it is accepted, the expiry must take effect.
 fn let_certificates_expire(sandbox: &Sandbox, folder: &Path, keys: &[ActorKey; 3]) {
     let path = |name: &str| folder.join(name).display().to_string();
     let by = |who: &str, arguments: &[&str]| sandbox.synod(&[arguments, &["--identity", &path(who)]].concat());
@@ -104,7 +105,7 @@ fn let_certificates_expire(sandbox: &Sandbox, folder: &Path, keys: &[ActorKey; 3
         fs::write(path("brief.toml"), proposal).unwrap();
         let submitted = by("north", &["proposal", "submit", "--json", &path("brief.toml")]);
         if submitted.status != 0 {
-            eprintln!("certificates for {seconds} s: {}", submitted.stderr);
+            assert!(now() >= until, "valid certificates are refused: {}", submitted.stderr);
             continue;
         }
         let id = submitted.json()["proposal"].to_string();
@@ -121,6 +122,8 @@ fn let_certificates_expire(sandbox: &Sandbox, folder: &Path, keys: &[ActorKey; 3
             }
             return;
         }
+        let shown = by("north", &["proposal", "show", &id, "--json"]).succeeded().json();
+        assert_ne!(shown["status"].as_str().unwrap(), "Accepted", "a member writes with an expired certificate");
     }
     panic!("the members could not register certificates that expire soon");
 }
