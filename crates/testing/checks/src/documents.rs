@@ -11,12 +11,9 @@ fn documents() -> Vec<PathBuf> {
     let top = fs::read_dir(repository::root()).expect("the top folder is readable");
     let mut found: Vec<_> = top.map(|entry| entry.expect("an entry is readable").path()).collect();
     found.retain(|path| path.extension().is_some_and(|ending| ending == "md"));
-    found.extend(repository::files_below("docs", ".md"));
-    found.extend(repository::files_below("crates", ".md"));
-    found.extend(repository::files_below("contracts", ".md"));
-    found.extend(repository::files_below("deploy", ".md"));
-    found.extend(repository::files_below("examples", ".md"));
-    found.extend(repository::files_below("tests", ".md"));
+    for folder in [".ci", "benches", "clients", "contracts", "crates", "deploy", "docs", "examples", "fuzz", "tests"] {
+        found.extend(repository::files_below(folder, ".md"));
+    }
     found.sort();
     found
 }
@@ -112,10 +109,8 @@ fn every_invariant_names_an_existing_test() {
         .flat_map(|folder| repository::files_below(folder, ".rs"))
         .map(|path| fs::read_to_string(path).expect("a source file is readable"))
         .collect();
-    let exists = |name: &str| {
-        let function = format!("fn {name}(");
-        repository::root().join(name).exists() || sources.iter().any(|text| text.contains(&function))
-    };
+    let functions: BTreeSet<_> = sources.iter().flat_map(|text| function_names(text)).collect();
+    let exists = |name: &str| functions.contains(name) || repository::root().join(name).exists();
 
     let mut invariants = 0;
     let mut missing = Vec::new();
@@ -145,6 +140,11 @@ fn the_readme_starts_with_a_command() {
     let readme = repository::read("README.md");
     let first_block = readme.lines().position(|line| line.starts_with("```")).expect("the README has a code block");
     assert!(first_block < 20, "the first code block opens at line {}", first_block + 1);
+}
+
+/// The names of the functions in a source file.
+fn function_names(source: &str) -> impl Iterator<Item = &str> {
+    source.split("fn ").skip(1).filter_map(|rest| rest.split_once('(')).map(|(name, _)| name)
 }
 
 /// Checks that a relative link leads to a file and to one of its headings, and that it does not leave the book.

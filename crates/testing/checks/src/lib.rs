@@ -9,6 +9,7 @@ mod dependencies;
 mod documents;
 mod imports;
 mod internal;
+mod layout;
 mod libraries;
 mod limits;
 mod mounts;
