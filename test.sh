@@ -11,8 +11,10 @@ Runs the quick tests, which need only Rust and a C compiler. With filters, runs 
 contains one of them, such as synod-ledger or faults::
 
 Options:
-  --all            Add the long tests and those with outside tools, and install the tools that the chosen tests need
+  --all            Add the long tests and those with outside tools, and install the tools that the chosen tests need.
+                   With a filter, also add the nightly tests that it matches
   --without-quick  With --all, leave out the quick tests
+  --nightly        Run only the nightly tests: emulated machines, and the costliest others
   --ignored        With --all and a filter, run the tests that are marked #[ignore], one at a time
   --list           Print the chosen tests and their tools, and run none
   --show-output    Print the output of passed tests too
@@ -29,7 +31,7 @@ refuse() {
 for argument; do
     case $argument in
     -h | --help) usage && exit ;;
-    --all | --without-quick | --ignored | --list | --show-output | [!-]*) ;;
+    --all | --without-quick | --nightly | --ignored | --list | --show-output | [!-]*) ;;
     "") refuse "a filter is empty" ;;
     *) refuse "unknown option $argument" ;;
     esac
@@ -37,6 +39,9 @@ for argument; do
         refuse "$argument needs --all"
     fi
 done
+if [[ " $* " = *" --nightly "* && " $* " = *" --all "* ]]; then
+    refuse "--nightly and --all exclude each other"
+fi
 if [[ " $* " = *" --ignored "* && " $* " != *" --list "* && ! " $*" =~ \ [^-] ]]; then
     refuse "--ignored needs a filter, because some of these tests take hours"
 fi

@@ -8,6 +8,7 @@ mod execution;
 mod plan;
 mod report;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -15,7 +16,7 @@ use clap::Parser;
 
 use crate::catalogue::Test;
 use crate::execution::Environment;
-use crate::plan::{Plan, Terms};
+use crate::plan::{Plan, Terms, Tier};
 
 /// `test.sh --help` describes the options that are not hidden, and that script checks their combinations.
 #[derive(Parser)]
@@ -26,6 +27,8 @@ struct Options {
     all: bool,
     #[arg(long)]
     without_quick: bool,
+    #[arg(long)]
+    nightly: bool,
     #[arg(long)]
     ignored: bool,
     #[arg(long)]
@@ -41,6 +44,27 @@ struct Options {
     /// The file that gets the time of each test.
     #[arg(long, hide = true)]
     times: PathBuf,
+}
+
+impl Options {
+    /// Whether these options run the tests of `tier`, as far as the filters match them.
+    fn include(&self, tier: Tier) -> bool {
+        match tier {
+            _ if self.nightly => tier == Tier::Nightly,
+            Tier::Quick => !self.without_quick,
+            Tier::Long => self.all,
+            Tier::Nightly => self.all && (self.ignored || !self.filters.is_empty()),
+        }
+    }
+
+    /// The command that runs or lists the tests of `tier` that the filters match.
+    fn command_for(&self, tier: Tier) -> String {
+        let mut words = vec!["./test.sh"];
+        words.push(if tier == Tier::Nightly { "--nightly" } else { "--all" });
+        words.extend(self.list.then_some("--list"));
+        words.extend(self.filters.iter().map(String::as_str));
+        words.join(" ")
+    }
 }
 
 fn main() -> ExitCode {
@@ -74,34 +98,33 @@ fn run(options: &Options) -> Result<bool, String> {
 fn choose(options: &Options, plan: &Plan, tests: Vec<Test>) -> Result<Vec<(Test, Terms)>, String> {
     let matches_nothing = |text: &&String| !tests.iter().any(|test| test.id().contains(*text));
     if let Some(text) = options.filters.iter().find(matches_nothing) {
-        return Err(format!("no test matches {text:?}\nhint: ./test.sh --all --list prints their names"));
+        return Err(format!("no test matches {text:?}\nhint: --list with --all or --nightly prints their names"));
     }
 
     let mut chosen = Vec::new();
-    let mut left_to_all = 0;
+    let mut left_out = BTreeMap::<Tier, usize>::new();
     for test in tests {
         let is_named = options.filters.is_empty() || options.filters.iter().any(|text| test.id().contains(text));
         if !is_named || test.is_ignored != options.ignored {
             continue;
         }
         let terms = plan.terms_of(&test);
-        if !terms.is_quick() && !options.all {
-            left_to_all += 1;
-        } else if !(terms.is_quick() && options.without_quick) {
+        if options.include(terms.tier) {
             chosen.push((test, terms));
+        } else if terms.tier != Tier::Quick {
+            *left_out.entry(terms.tier).or_default() += 1;
         }
     }
 
-    let list = if options.list { " --list" } else { "" };
-    let with_all = format!("./test.sh --all{list} {}", options.filters.join(" "));
-    match (chosen.len(), left_to_all) {
-        (0, 0) => return Err(
-            "the options leave out every test that matches\nhint: tests that are marked #[ignore] need --all --ignored"
-                .into(),
-        ),
-        (0, _) => return Err(format!("only long tests or tests with outside tools match\nhint: run {with_all}")),
-        (_, 0) => {}
-        (_, _) => eprintln!("{} runs {left_to_all} more", with_all.trim_end()),
+    if chosen.is_empty() {
+        let hint = match left_out.keys().next() {
+            Some(tier) => format!("run {}", options.command_for(*tier)),
+            None => "tests that are marked #[ignore] need --all --ignored".into(),
+        };
+        return Err(format!("the options leave out every test that matches\nhint: {hint}"));
+    }
+    for (tier, count) in left_out {
+        eprintln!("{} runs {count} more", options.command_for(tier));
     }
     Ok(chosen)
 }

@@ -19,8 +19,7 @@ struct Rule {
 }
 
 enum Word {
-    Long,
-    Quick,
+    Tier(Tier),
     Queue(Queue),
     Early,
     Tool(&'static str),
@@ -29,12 +28,24 @@ enum Word {
 /// What the plan says about one test.
 #[derive(Default)]
 pub struct Terms {
-    pub is_long: bool,
+    pub tier: Tier,
     pub queue: Queue,
     /// It takes minutes, and would hold up the end of a run if it started late.
     pub starts_early: bool,
     /// The outside tools that it needs, by their names in `debian.txt`.
     pub tools: BTreeSet<&'static str>,
+}
+
+/// Which runs include a test.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Tier {
+    /// `./test.sh` runs it.
+    #[default]
+    Quick,
+    /// `--all` adds it.
+    Long,
+    /// It runs with `--nightly`, or with `--all` and a filter that matches it.
+    Nightly,
 }
 
 /// What a test runs beside.
@@ -49,10 +60,14 @@ pub enum Queue {
     Alone,
 }
 
-impl Terms {
-    /// Whether `./test.sh` runs the test without `--all`.
-    pub fn is_quick(&self) -> bool {
-        !self.is_long && self.tools.is_empty()
+impl Tier {
+    /// Its word in the plan.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Quick => "quick",
+            Self::Long => "long",
+            Self::Nightly => "nightly",
+        }
     }
 }
 
@@ -89,14 +104,17 @@ impl Plan {
         let mut terms = Terms::default();
         for word in self.0.iter().filter(|rule| rule.matches(test)).flat_map(|rule| &rule.words) {
             match word {
-                Word::Long => terms.is_long = true,
-                Word::Quick => terms.is_long = false,
+                Word::Tier(tier) => terms.tier = *tier,
                 Word::Queue(queue) => terms.queue = *queue,
                 Word::Early => terms.starts_early = true,
                 Word::Tool(tool) => {
                     terms.tools.insert(tool);
                 }
             }
+        }
+        // The quick tests need only Rust.
+        if !terms.tools.is_empty() {
+            terms.tier = terms.tier.max(Tier::Long);
         }
         // Ignored tests boot machines or run for hours, and expect no other load.
         if test.is_ignored {
@@ -115,15 +133,16 @@ impl Rule {
 impl Word {
     fn parse(word: &str, place: &str) -> Result<Self, String> {
         match word {
-            "long" => Ok(Self::Long),
-            "quick" => Ok(Self::Quick),
+            "quick" => Ok(Self::Tier(Tier::Quick)),
+            "long" => Ok(Self::Tier(Tier::Long)),
+            "nightly" => Ok(Self::Tier(Tier::Nightly)),
             "computes" => Ok(Self::Queue(Queue::Computing)),
             "alone" => Ok(Self::Queue(Queue::Alone)),
             "early" => Ok(Self::Early),
             _ => match synod_tools::debian::files().find(|file| file.tool == word) {
                 Some(file) => Ok(Self::Tool(file.tool)),
                 None => Err(format!(
-                    "{place}: {word} is neither long, quick, computes, alone, early nor a tool of debian.txt"
+                    "{place}: {word} is neither quick, long, nightly, computes, alone, early nor a tool of debian.txt"
                 )),
             },
         }

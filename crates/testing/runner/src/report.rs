@@ -78,10 +78,10 @@ impl Report {
     }
 }
 
-/// Prints a line for each test: its package, its name, `quick` or `long`, and its tools.
+/// Prints a line for each test: its package, its name, its tier, and its tools.
 pub fn print_list(tests: &[(Test, Terms)]) {
     for (test, terms) in tests {
-        let mut words = vec![if terms.is_quick() { "quick" } else { "long" }];
+        let mut words = vec![terms.tier.name()];
         words.extend(&terms.tools);
         show!("{} {}", test.id(), words.join(" "));
     }

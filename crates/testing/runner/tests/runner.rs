@@ -75,6 +75,34 @@ fn options_and_filters_choose_the_tests() {
 }
 
 #[test]
+fn nightly_tests_run_only_on_request() {
+    let plan = "synod-fake * nightly\nsynod-fake good::one quick\nsynod-fake good::skips long";
+    let rows: [(&str, &[&str]); 5] = [
+        ("", &["good::one"]),
+        ("--all", &["good::one", "good::skips"]),
+        ("one two", &["good::one"]),
+        ("--all one two", &["good::one", "slow::two"]),
+        ("--nightly good:: two", &["slow::two"]),
+    ];
+    for (arguments, expected) in rows {
+        let run = run(plan, arguments);
+        assert_eq!(run.status, 0, "{arguments}: {}", run.printed);
+        assert_eq!(run.ran, expected, "{arguments}");
+    }
+}
+
+#[test]
+fn all_and_nightly_together_leave_out_no_test() {
+    let plan = "synod-fake bad:: nightly\nsynod-fake slow:: long";
+    let all = "synod-fake good::one quick\nsynod-fake good::skips quick\nsynod-fake slow::two long\n\
+               ./test.sh --nightly --list runs 2 more\n";
+    assert_eq!(run(plan, "--all --list").printed, all);
+    let nightly =
+        "synod-fake bad::panics nightly\nsynod-fake bad::uses_jq nightly\n./test.sh --all --list runs 1 more\n";
+    assert_eq!(run(plan, "--nightly --list").printed, nightly);
+}
+
+#[test]
 fn a_failure_fails_the_run_and_stops_no_other_test() {
     let run = run(PLAN, "--all good:: panics");
     assert_eq!(run.status, 1);
@@ -110,6 +138,7 @@ fn a_wrong_plan_or_filter_runs_nothing() {
         (PLAN, "good:: misspelt", "no test matches \"misspelt\""),
         (PLAN, "soak", "the options leave out every test"),
         (PLAN, "slow::", "hint: run ./test.sh --all slow::"),
+        ("synod-fake slow:: nightly", "slow::", "hint: run ./test.sh --nightly slow::"),
     ];
     for (plan, arguments, message) in rows {
         let run = run(plan, arguments);
