@@ -7,22 +7,21 @@ use std::time::Duration;
 use synod_node::Times;
 use synod_sim::swarm::{Decision, Delay, DiskFaults, Fault, Target, Workload};
 use synod_sim::{
-    Failure, Probes, Report, Swarm, simulate, simulate_cosigned, simulate_liar, simulate_product, simulate_quorums,
-    simulate_relays, simulate_swarm, simulate_upgrade,
+    Failure, Probes, Report, Swarm, simulate, simulate_cosigned, simulate_liar, simulate_members, simulate_product,
+    simulate_quorums, simulate_relays, simulate_swarm, simulate_tampering, simulate_upgrade,
 };
 
-/// The range of seeds, from `SYNOD_SIM_SEED` and `SYNOD_SIM_SEEDS`.
-fn seeds() -> std::ops::Range<u64> {
-    let variable = |name, default| match std::env::var(name) {
-        Ok(text) => text.parse().unwrap_or_else(|_| panic!("{name} is not a number: {text}")),
-        Err(_) => default,
-    };
-    let first = variable("SYNOD_SIM_SEED", 0);
-    first..first + variable("SYNOD_SIM_SEEDS", 1_000)
+type Simulate = fn(u64, bool) -> Result<Report, Failure>;
+
+/// The seeds of this kind that `seeds.txt` gives to CI.
+pub fn seeds_of_ci(kind: &str) -> std::ops::Range<u64> {
+    let mut lines = include_str!("../../seeds.txt").lines().map(|line| Vec::from_iter(line.split_whitespace()));
+    let line = lines.find(|words| words.first() == Some(&kind)).unwrap();
+    0..line[1].parse().unwrap()
 }
 
 /// Runs seeds on as many threads as CI has cores. Returns the sum of the counters, or the first failure.
-fn run(seeds: std::ops::Range<u64>, simulate: fn(u64, bool) -> Result<Report, Failure>) -> Result<Probes, Failure> {
+fn run(seeds: std::ops::Range<u64>, simulate: Simulate) -> Result<Probes, Failure> {
     const THREADS: usize = 2;
     let next = AtomicU64::new(seeds.start);
     let work = || {
@@ -53,24 +52,27 @@ fn run(seeds: std::ops::Range<u64>, simulate: fn(u64, bool) -> Result<Report, Fa
 
 #[test]
 fn a_thousand_seeds_pass_and_reach_every_fault() {
-    let seeds = seeds();
-    let count = seeds.end - seeds.start;
-    let tenth = seeds.start..seeds.start + count / 10;
-    let mut total = run(seeds, simulate).unwrap_or_else(|failure| panic!("{failure}"));
-    for simulate in [simulate_liar, simulate_cosigned, simulate_quorums, simulate_relays, simulate_upgrade] {
-        total.add(&run(tenth.clone(), simulate).unwrap_or_else(|failure| panic!("{failure}")));
+    let kinds: [(&str, Simulate); 8] = [
+        ("ordinary", simulate),
+        ("liars", simulate_liar),
+        ("cosigned", simulate_cosigned),
+        ("tampering", simulate_tampering),
+        ("members", simulate_members),
+        ("quorums", simulate_quorums),
+        ("relays", simulate_relays),
+        ("upgrade", simulate_upgrade),
+    ];
+    let mut total = Probes::default();
+    for (kind, simulate) in kinds {
+        total.add(&run(seeds_of_ci(kind), simulate).unwrap_or_else(|failure| panic!("{failure}")));
     }
-    if count >= 1_000 {
-        assert!(total.forks_left_to_members * 20 < total.lies_proven, "nodes resolve most forks themselves: {total:?}");
-        let never: Vec<_> = total
-            .named()
-            .take_while(|(name, _)| *name != FIRST_PRODUCT_PROBE)
-            .filter(|(name, count)| {
-                *count == 0 && !["given_up", "lease_restarts", "forks_left_to_members"].contains(name)
-            })
-            .collect();
-        assert!(never.is_empty(), "a simulation in which this never happens does not test it: {never:?}");
-    }
+    assert!(total.forks_left_to_members * 20 < total.lies_proven, "nodes resolve most forks themselves: {total:?}");
+    let never: Vec<_> = total
+        .named()
+        .take_while(|(name, _)| *name != FIRST_PRODUCT_PROBE)
+        .filter(|(name, count)| *count == 0 && !["given_up", "lease_restarts", "forks_left_to_members"].contains(name))
+        .collect();
+    assert!(never.is_empty(), "a simulation in which this never happens does not test it: {never:?}");
 }
 
 /// This counter and all later ones count only in seeds with all adapters.
@@ -81,7 +83,7 @@ const FIRST_LIFETIME_PROBE: &str = "decisions_refused";
 
 #[test]
 fn seeds_with_all_adapters_use_every_feature() {
-    let mut total = run(0..14, simulate_product).unwrap_or_else(|failure| panic!("{failure}"));
+    let mut total = run(seeds_of_ci("product"), simulate_product).unwrap_or_else(|failure| panic!("{failure}"));
     // Few seeds have a liar among the holders of the vault's key.
     total.add(&simulate_product(26, false).unwrap_or_else(|failure| panic!("{failure}")).probes);
     let of_features = total.named().skip_while(|(name, _)| *name != FIRST_PRODUCT_PROBE);
@@ -180,13 +182,18 @@ fn the_same_seed_gives_the_same_event_log() {
 
 #[test]
 fn the_same_seed_gives_the_same_event_log_in_another_process() {
-    let replay = || {
-        let output =
-            std::process::Command::new(env!("CARGO_BIN_EXE_synod-sim")).args(["--seed", "3"]).output().unwrap();
-        assert!(output.status.success());
-        output.stdout
-    };
-    assert_eq!(replay(), replay());
+    // The last one has an assembly.
+    for arguments in ["--seed 3", "--tampering --seed 5", "--members --seed 4"] {
+        let replay = || {
+            let output = std::process::Command::new(env!("CARGO_BIN_EXE_synod-sim"))
+                .args(arguments.split(' '))
+                .output()
+                .unwrap();
+            assert!(output.status.success());
+            output.stdout
+        };
+        assert_eq!(replay(), replay(), "{arguments}");
+    }
 }
 
 #[test]
