@@ -30,7 +30,6 @@ struct Options {
     operations: Option<Vec<Operation>>,
     has_vault: bool,
     shrinks: bool,
-    prints_plans: bool,
 }
 
 /// Runs a seed, and prints its events if asked to.
@@ -38,15 +37,14 @@ type Simulate = fn(u64, bool) -> Result<Report, Failure>;
 
 const USAGE: &str = "\
 usage: synod-sim [--seed N] [--count N] [--log] [--liars | --cosigned | --tampering | --members | --quorums | --relays | --upgrade | --product]
-       synod-sim [--seed N] [--count N] [--log] --lifetimes [--operations NAME[:PICK],...] [--no-shrink] [--plan | --vault]
+       synod-sim [--seed N] [--count N] [--log] --lifetimes [--operations NAME[:PICK],...] [--no-shrink] [--vault]
 
 --seed N      the first seed; 0 by default
 --count N     the number of seeds; 1 by default
 --log         print each event
 --operations  carry out up to 40 operations in place of the drawn ones. PICK selects a node or an organisation; 0 is the oldest
 --no-shrink   do not search for the fewest operations that cause a failure
---vault       let the network hold bitcoin, and pay all of it out in the end
---plan        print each lifetime as a line of JSON, and run none";
+--vault       let the network hold bitcoin, and pay all of it out in the end";
 
 /// How many failures end a run: the first few are enough.
 const FAILURES_MAX: u64 = 10;
@@ -64,10 +62,6 @@ fn main() -> ExitCode {
         }
     };
     let seeds = options.seed..options.seed.saturating_add(options.count);
-    if options.prints_plans {
-        seeds.for_each(|seed| say!("{}", lifetime(seed, &options).plan()));
-        return ExitCode::SUCCESS;
-    }
     let mut coverage = Coverage::new();
     let mut total = Probes::default();
     let (mut slowest, mut failures) = (0, 0);
@@ -139,7 +133,6 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
         operations: None,
         has_vault: false,
         shrinks: true,
-        prints_plans: false,
     };
     let mut kinds: Vec<Option<Simulate>> = Vec::new();
     while let Some(argument) = arguments.next() {
@@ -162,7 +155,6 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
                 options.operations = Some(value()?.split_terminator(',').map(str::parse).collect::<Result<_, _>>()?);
             }
             "--vault" => options.has_vault = true,
-            "--plan" => options.prints_plans = true,
             "--no-shrink" => options.shrinks = false,
             _ => return Err(format!("there is no option {argument}")),
         }
@@ -175,11 +167,8 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
     if options.operations.is_some() && options.run.is_some() {
         return Err("--operations needs --lifetimes".into());
     }
-    if options.prints_plans && options.run.is_some() {
-        return Err("--plan needs --lifetimes".into());
-    }
-    if options.has_vault && (options.run.is_some() || options.prints_plans) {
-        return Err("--vault needs --lifetimes, and has no --plan".into());
+    if options.has_vault && options.run.is_some() {
+        return Err("--vault needs --lifetimes".into());
     }
     Ok(options)
 }
