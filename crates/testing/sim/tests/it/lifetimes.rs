@@ -1,7 +1,13 @@
 //! Lifetimes of networks: drawn ones, and the shortest sequences that have shown a fault.
 
 use synod_sim::Probes;
-use synod_sim::lifetimes::{Lifetime, Operation};
+use synod_sim::lifetimes::{Kind, Lifetime};
+
+// Seeds take the rules of the founding in turn.
+const PLAIN: u64 = 0;
+const RELEASED: u64 = 2;
+const COSIGNED: u64 = 3;
+const RELEASED_COSIGNED: u64 = 5;
 
 #[track_caller]
 fn run(lifetime: &Lifetime) -> Probes {
@@ -16,12 +22,6 @@ fn with_operations(seed: u64, operations: &str) -> Lifetime {
     }
 }
 
-fn beginning_of(seed: u64, steps: usize) -> Lifetime {
-    let mut lifetime = Lifetime::draw(seed);
-    lifetime.operations.truncate(steps);
-    lifetime
-}
-
 #[test]
 fn a_drawn_lifetime_keeps_all_promises() {
     let (report, coverage) = Lifetime::draw(2).run(false).unwrap_or_else(|failure| panic!("{failure}"));
@@ -33,13 +33,14 @@ fn a_drawn_lifetime_keeps_all_promises() {
 
 #[test]
 fn a_cosigned_network_grows_again_after_a_recovery() {
-    let probes = run(&with_operations(16, "backup,recover"));
+    let probes = run(&with_operations(COSIGNED, "backup,recover"));
     assert!(probes.recoveries == 1 && probes.certified_receipts > 0, "{probes:?}");
 }
 
 #[test]
 fn a_cosigned_network_outlives_its_founding_nodes() {
-    let probes = run(&with_operations(16, "replace-machine,replace-machine,replace-machine,replace-machine,add-node"));
+    let probes =
+        run(&with_operations(COSIGNED, "replace-machine,replace-machine,replace-machine,replace-machine,add-node"));
     assert!(probes.changes >= 14 && probes.certified_receipts > 0, "{probes:?}");
 }
 
@@ -50,37 +51,46 @@ fn new_nodes_of_a_cosigned_network_copy_certified_snapshots() {
 }
 
 #[test]
+fn members_cannot_admit_nodes_that_a_restart_would_need() {
+    for seed in [PLAIN, COSIGNED] {
+        let (report, coverage) = with_operations(seed, "admit-too-many,restart-all").run(false).unwrap();
+        assert!(coverage.keys().any(|(kind, _)| *kind == Kind::AdmitTooMany));
+        assert_eq!(report.probes.decisions_refused, 1);
+    }
+}
+
+#[test]
+fn a_recovery_counts_no_retired_key_and_no_minority() {
+    let operations = "add-member,add-member,replace-actor-key,remove-member:1,backup,replace-actor-key,recover";
+    assert_eq!(run(&with_operations(PLAIN, operations)).recoveries, 1);
+}
+
+#[test]
 fn a_suspension_leaves_the_share_with_its_owner() {
-    assert_eq!(run(&with_operations(6, "toggle-leases,maintenance")).suspensions, 1);
+    assert_eq!(run(&with_operations(PLAIN, "toggle-leases,maintenance")).suspensions, 1);
 }
 
 #[test]
 fn members_raise_the_protocol_while_a_lease_restarts_a_node() {
-    assert!(run(&beginning_of(756, 17)).protocol_votes_repeated > 0);
+    assert!(run(&with_operations(RELEASED, "toggle-leases,raise-protocol")).protocol_votes_repeated > 0);
 }
 
 #[test]
 fn a_write_is_repeated_if_members_require_signatures_meanwhile() {
-    assert!(run(&beginning_of(1_216, 14)).decisions > 0);
+    let operations = ["toggle-signed-requests"; 20].join(",");
+    assert!(run(&with_operations(COSIGNED, &operations)).decisions > 20);
 }
 
 #[test]
 fn an_admission_does_not_suspend_a_node_that_has_just_returned() {
-    assert!(run(&beginning_of(3_403, 31)).lease_restarts > 0);
+    let operations = "toggle-leases,raise-protocol,maintenance,toggle-cosigning,rotate-service,add-node,lose-disk";
+    assert!(run(&with_operations(RELEASED_COSIGNED, operations)).lease_restarts > 0);
 }
 
 #[test]
 fn the_same_lifetime_gives_the_same_event_log() {
-    let lifetime = with_operations(8, "add-member,replace-actor-key,replace-machine,recover");
+    let lifetime = with_operations(PLAIN, "add-member,replace-actor-key,replace-machine,recover");
     assert_eq!(lifetime.run(false), lifetime.run(false));
-}
-
-#[test]
-fn operations_are_read_as_they_are_printed() {
-    for operation in Lifetime::draw(1).operations {
-        assert_eq!(operation.to_string().parse(), Ok(operation));
-    }
-    assert!("add-nodes".parse::<Operation>().unwrap_err().contains("add-node, "));
 }
 
 #[test]

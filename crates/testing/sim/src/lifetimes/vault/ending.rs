@@ -61,8 +61,7 @@ impl Custody<'_, '_> {
             self.settle_debts(Remedy::Credit).await?;
             self.check().await?;
         }
-        let parties = self.operator.shared.parties();
-        let member = parties.current[&parties.members()[0]].user(self.operator.task)?;
+        let member = self.operator.user(self.operator.consortium().members()[0])?;
         let unexplained: Vec<Debt> = request(member, &Http::get(NAME, "debts")).await?;
         let mut actions =
             Vec::from_iter(unexplained.iter().map(|debt| settlement(&debt.id, debt.amount, Remedy::Close, None)));

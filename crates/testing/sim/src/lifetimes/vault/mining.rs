@@ -1,21 +1,21 @@
 //! Lets Bitcoin advance until the vault has nothing left to do.
 
-use bitcoin::Transaction;
 use bitcoin::consensus::encode::deserialize_hex;
+use bitcoin::{Block, OutPoint, Transaction};
 use serde_json::{Value, json};
 use synod_bitcoin::NAME;
 use synod_bitcoin::api::{RelayReport, Status};
 use synod_companion::reports::mandate;
 use synod_governance::settings_decided;
 use synod_regtest::checks::deals_shares;
-use synod_worker::{AdapterSettings, Reader};
+use synod_worker::AdapterSettings;
 
 use super::{Custody, RATE_CAP, RESERVE, RESERVE_MIN};
 use crate::applications::custody::FINAL_AFTER;
 use crate::applications::custody::relay::request;
 use crate::check::{Checked, violated};
 use crate::governor::READABLE;
-use crate::lifetimes::records::nodes_of;
+use crate::lifetimes::simulation::current_reader;
 use crate::swarm::Delay;
 use crate::users::Http;
 use crate::world::World;
@@ -33,6 +33,7 @@ impl Custody<'_, '_> {
                 return violated(claim, format!("{status:?}"));
             }
         }
+        self.check_finality(&status)?;
         self.broadcast(&status)?;
         self.vault.check_withdrawals()
     }
@@ -48,7 +49,7 @@ impl Custody<'_, '_> {
             if status.transaction.is_some() {
                 self.confirm().await?;
             } else if self.vault.blocks_wanted > 0 {
-                self.mine(self.vault.blocks_wanted).await?;
+                self.mine_to_finality(self.vault.blocks_wanted).await?;
             } else {
                 return Ok(status);
             }
@@ -66,11 +67,39 @@ impl Custody<'_, '_> {
         for _ in 0..REPLACEMENTS_MAX {
             let has_moved = status.vault.as_ref().is_some_and(|vault| vault.outpoint != before.outpoint);
             let Some(transaction) = status.transaction.as_ref().filter(|_| !has_moved) else { return Ok(()) };
-            self.mine(if transaction.fee_rate < self.vault.market_rate { 3 } else { FINAL_AFTER }).await?;
+            if transaction.fee_rate < self.vault.market_rate {
+                self.mine(3).await?;
+            } else {
+                self.mine_to_finality(FINAL_AFTER).await?;
+            }
             status = self.await_quiet().await?;
         }
         let seen = format!("miners want {} sat/vB, with {status:?}", self.vault.market_rate);
         violated("the vault moves while fees are below the cap", seen)
+    }
+
+    /// Mines the blocks that make a transaction final, and lets the nodes act before the last one.
+    async fn mine_to_finality(&mut self, count: u64) -> Checked {
+        if count > 1 {
+            self.mine(count - 1).await?;
+            self.await_quiet().await?;
+        }
+        self.mine(1).await
+    }
+
+    /// Checks that the vault's coin has the confirmations that the manual promises. Mints and payments follow each move of the vault.
+    fn check_finality(&self, status: &Status) -> Checked {
+        let Some(vault) = &status.vault else { return Ok(()) };
+        let coin: OutPoint = vault.outpoint.parse().expect("the adapter shows an outpoint");
+        let has_coin = |block: &Block| block.txdata.iter().any(|transaction| transaction.compute_txid() == coin.txid);
+        let confirmations = self.vault.chain.blocks.iter().rev().position(has_coin).map_or(0, |depth| depth as u64 + 1);
+        if confirmations < FINAL_AFTER {
+            return violated(
+                "only a final transaction moves the vault",
+                format!("{coin} has {confirmations} confirmations"),
+            );
+        }
+        Ok(())
     }
 
     /// Waits until the nodes have done all that needs no further block.
@@ -81,6 +110,7 @@ impl Custody<'_, '_> {
             self.operator.allow_time();
             self.operator.expect("nodes do what is due for the vault", is_idle).await?;
             let status = self.status().await?;
+            self.check_finality(&status)?;
             if self.broadcast(&status)? && !deals_shares(&status) && is_idle(&task.world()) {
                 return Ok(status);
             }
@@ -128,21 +158,11 @@ impl Custody<'_, '_> {
     /// Lets the relay of each owner of a node report this estimate.
     pub(super) async fn estimate(&self, rate: u64) -> Checked {
         let report = json!(RelayReport { fee_rate: Some(rate), scanned: self.vault.chain.blocks.len() as u32 - 1 });
-        for party in self.operator.shared.parties().current.values() {
-            let user = party.user(self.operator.task)?;
-            if !nodes_of(&self.operator.task.world(), user.actor.id).is_empty() {
-                request::<Value>(user, &Http::post(NAME, "relay", report.to_string())).await?;
-            }
+        for owner in self.operator.consortium().owners() {
+            request::<Value>(self.operator.user(owner)?, &Http::post(NAME, "relay", report.to_string())).await?;
         }
         Ok(())
     }
-}
-
-/// The state of the node that has committed most.
-pub fn current_reader(world: &World) -> Option<&Reader> {
-    let serving = world.listed().into_iter().filter(|node| world.is_serving(*node));
-    let node = serving.max_by_key(|node| world.shown_seqno(*node))?;
-    world.machines[&node].process.as_ref().map(|process| &process.reader)
 }
 
 /// Whether the adapter knows all that members have decided, and no call is due.

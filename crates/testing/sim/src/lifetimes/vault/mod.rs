@@ -26,8 +26,6 @@ use crate::applications::ethereum::{self, Wallet};
 use crate::check::Checked;
 use crate::users::{Http, User};
 
-pub use self::mining::current_reader;
-
 /// What the explorer knows of custody. It follows from the chain and from the explorer's own actions, and not from the adapter.
 pub struct Vault<'t> {
     chain: Chain,
@@ -123,7 +121,7 @@ impl<'t> Custody<'_, 't> {
         self.vault.ledger.settings[name] = value;
         let settings = TextBlob::new(self.vault.ledger.settings.to_string().into_bytes()).expect("they are short");
         let entry = AdapterEntry { name: Name::new(NAME).expect("a name"), settings };
-        self.operator.decide_or_fail(vec![Action::SetAdapter(entry)]).await
+        self.operator.decide(vec![Action::SetAdapter(entry)]).await
     }
 
     /// Pays to the reserve.
@@ -148,9 +146,10 @@ impl<'t> Custody<'_, 't> {
     }
 }
 
-/// The participant that serves the customers, and runs the relay. No operation removes it.
+/// The participant that serves the customers, and runs the relay.
 fn bank<'t>(operator: &Operator<'t>) -> Checked<User<'t>> {
-    operator.shared.parties().current[&BANK].user(operator.task)
+    let bank = operator.consortium().actors.into_iter().find(|actor| actor.organisation == BANK);
+    operator.user(bank.expect("no operation removes a participant"))
 }
 
 fn settlement(debt: &str, amount: u64, remedy: Remedy, to: Option<String>) -> Action {

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 use synod_bitcoin::api::Debt;
+use synod_explorer::{Kind, Operation, Outcome};
 use synod_governance::Remedy;
 
 use super::accounts::{WITHDRAWAL_VBYTES, Withdrawal, address_of, recipient, treasury};
@@ -9,16 +10,14 @@ use super::{Custody, RATE_CAP, RESERVE, RESERVE_MIN, settlement};
 use crate::applications::custody::FINAL_AFTER;
 use crate::applications::ethereum::{input, word};
 use crate::check::{Checked, violated};
-use crate::lifetimes::operation::{Kind, Operation};
-use crate::lifetimes::operator::Outcome;
 
 impl Custody<'_, '_> {
-    /// Carries out an operation on the vault.
-    pub async fn perform(&mut self, operation: Operation) -> Checked<Outcome> {
+    /// Carries out an operation on the vault. Returns `None` for any other.
+    pub async fn perform(&mut self, operation: Operation) -> Checked<Option<Outcome>> {
         self.user()?;
         match operation.kind {
             Kind::Deposit => self.deposit(operation).await?,
-            Kind::Withdraw => return self.withdraw_some(operation).await,
+            Kind::Withdraw => return self.withdraw_some(operation).await.map(Some),
             Kind::Mine => self.advance_chain(operation).await?,
             Kind::Reorganise => self.reorganise(operation).await?,
             Kind::FeeSpike => self.spike(operation).await?,
@@ -31,9 +30,9 @@ impl Custody<'_, '_> {
                 self.settle_debts(if operation.pick.is_multiple_of(2) { Remedy::Pay } else { Remedy::Credit }).await?;
                 self.spend_reserve(RESERVE).await?;
             }
-            other => unreachable!("{other:?} does not concern the vault"),
+            _ => return Ok(None),
         }
-        Ok(Outcome::Done)
+        Ok(Some(Outcome::Done))
     }
 
     /// Some deposits are too small, and some go to an address from long ago.
@@ -152,7 +151,7 @@ impl Custody<'_, '_> {
 
     pub(super) async fn decide_on_debts(&mut self, actions: &[synod_governance::Action]) -> Checked {
         for proposal in actions.chunks(synod_governance::limits::ACTIONS_MAX) {
-            self.operator.decide_or_fail(proposal.to_vec()).await?;
+            self.operator.decide(proposal.to_vec()).await?;
         }
         self.operator.task.world().probes.debts_settled += actions.len() as u64;
         self.finish().await.map(drop)
@@ -173,7 +172,7 @@ impl Custody<'_, '_> {
         let spare = self.reserve().await?.saturating_sub(kept);
         if spare > SMALL_DEPOSIT {
             let action = settlement("reserve", spare, Remedy::Pay, Some(address_of(&treasury())));
-            self.operator.decide_or_fail(vec![action]).await?;
+            self.operator.decide(vec![action]).await?;
             self.await_quiet().await?;
         }
         Ok(())

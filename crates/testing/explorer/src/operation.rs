@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::prng::Prng;
+use crate::dice::Dice;
 
 /// One step of a lifetime. It names no node or organisation, so it keeps a meaning when earlier steps are left out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,13 +32,15 @@ kinds! {
     AddNode "add-node" 2 3,
     /// Add a node that only validates.
     AddValidator "add-validator" 1 1,
+    /// Propose so many nodes of new organisations that a restart would need one of them, although they have not joined.
+    AdmitTooMany "admit-too-many" 3 2,
     /// Remove a node.
     RemoveNode "remove-node" 2 2,
     /// Add a node for an organisation, and remove its old one as soon as the new one follows.
     ReplaceMachine "replace-machine" 5 3,
     /// Lose a node with its disk. Members remove it, and add another.
     LoseDisk "lose-disk" 2 2,
-    /// Damage a node's newest snapshot and one of its payloads, and restart it.
+    /// Damage a node's files, and restart it.
     DamageDisk "damage-disk" 2 1,
     /// Give a node a new key.
     RenewNodeKey "renew-node-key" 2 2,
@@ -107,10 +109,11 @@ impl Kind {
 
 impl Operation {
     /// A random operation. Half of them pick the oldest node or organisation, so that most lifetimes outlast all founders.
-    pub fn draw(prng: &mut Prng, has_vault: bool) -> Self {
+    pub(crate) fn draw(dice: &Dice, has_vault: bool) -> Self {
         let weighted: Vec<_> = Kind::all().flat_map(|kind| std::iter::repeat_n(kind, kind.weight(has_vault))).collect();
-        let kind = *prng.pick(&weighted);
-        Self { kind, pick: if prng.chance(500_000) { 0 } else { prng.index(7) } }
+        let kind = dice.pick(&weighted);
+        let pick = if dice.below(2) == 0 { 0 } else { dice.below(7) };
+        Self { kind, pick }
     }
 
     /// The item that this operation selects; `None` if there is none.
@@ -137,5 +140,19 @@ impl FromStr for Operation {
         };
         let pick = pick.parse().map_err(|_| format!("{pick:?} after {name} is not a number"))?;
         Ok(Self { kind, pick })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn operations_are_read_as_they_are_printed() {
+        for (pick, kind) in Kind::all().enumerate() {
+            let operation = Operation { kind, pick };
+            assert_eq!(operation.to_string().parse(), Ok(operation));
+        }
+        assert!("add-nodes".parse::<Operation>().unwrap_err().contains("add-node, "));
     }
 }
