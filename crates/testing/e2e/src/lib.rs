@@ -31,7 +31,7 @@ pub use liars::LiarRole;
 pub use load::{Acknowledged, Load};
 pub use members::{decide, join_node, join_node_like};
 pub use node::{RunningNode, copy_files};
-pub use ports::free_ports;
+pub use ports::{ReservedPort, free_ports};
 pub use reach::try_to_reach;
 pub use sandbox::{Node, Options, Sandbox, Stopped};
 pub use status::{NodeStatus, leader, status, wait_until, wait_within, write_until};

@@ -33,6 +33,7 @@ mod hung_disks;
 mod interrupted_copies;
 mod json_api;
 mod key_renewal;
+mod lifetimes;
 mod logs;
 mod machines;
 mod measured_boot;
