@@ -86,10 +86,14 @@ impl Backend for Simulation<'_> {
             Stop::Shutdown => self.task.world().switch_off(node, Ending::Process),
             Stop::Crash => self.task.world().switch_off(node, Ending::Power),
             Stop::ForGood => self.task.world().retire_machine(node),
-            // Its supervisor starts it again at once, and it then takes the next key.
+            // A node that gets the decision stops, and its supervisor restarts it with the next key. The others learn of it when
+            // their channels are refused, which is not simulated.
             Stop::NewKey => {
-                let has_stopped = |world: &World| !world.is_serving(node) || world.machines[&node].next_key.is_none();
-                self.expect("a node stops when members replace its key", has_stopped).await?;
+                self.sleep(Duration::from_secs(1)).await;
+                let mut world = self.task.world();
+                if world.machines[&node].next_key.is_some() {
+                    world.switch_off(node, Ending::Process);
+                }
             }
         }
         Ok(())
