@@ -1,7 +1,7 @@
 //! Simulated lifetimes: the [explorer](synod_explorer) operates a simulated network for years, while an application writes.
 //!
 //! The simulation adds what real processes cannot show: its ground truth, the [audit](crate::check::audit) before each recovery and at the
-//! end, and a vault with bitcoin. Links and disks have no random faults here, because the other kinds of seeds explore those.
+//! end, voters that lie, and a vault with bitcoin. Links and disks have no random faults here, because the other kinds of seeds explore those.
 //!
 //! ```text
 //! cargo run -p synod-sim -- --lifetimes --count 20                        shrinks each failing sequence
@@ -53,6 +53,12 @@ impl Lifetime {
         Self { seed, has_vault: true, operations: Plan::draw(seed, true).operations }
     }
 
+    /// Whether a voter lies during some operations, while the network tolerates that. One liar could keep a vault from getting a key.
+    pub const fn has_liars(&self) -> bool {
+        // Five is prime to the number of ways to found a network.
+        !self.has_vault && self.seed % 5 >= 3
+    }
+
     /// Runs it to the end, including the audit. With `prints`, each event is a line on stdout.
     ///
     /// # Errors
@@ -91,7 +97,8 @@ impl Lifetime {
         let operating = Task::new(world, self.seed, 0, "the operator");
         let for_operator = Simulation::new(&operating, &knowledge);
         let operate = async {
-            coverage.set(Operator::new(&for_operator, self.seed, &deadline).operate(self).await?);
+            let operated = Operator::new(&for_operator, self.seed, &deadline).operate(self).await;
+            coverage.set(operated.map_err(|violation| with_summary(violation, &world.borrow()))?);
             knowledge.end();
             Ok(())
         };
@@ -131,6 +138,10 @@ fn swarm(seed: u64, founding: Founding) -> Swarm {
         snapshot_interval: founding.takes_snapshots.then_some(50_000),
         ..Swarm::calm(founding.nodes)
     }
+}
+
+fn with_summary(violation: Violation, world: &World) -> Violation {
+    Violation { seen: format!("{}; {}", violation.seen, world.summary()), ..violation }
 }
 
 impl From<synod_explorer::Violation> for Violation {

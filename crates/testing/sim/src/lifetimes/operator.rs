@@ -1,4 +1,6 @@
-//! Leads the explorer through a lifetime, and adds what only the simulation has: the vault and the audit.
+//! Leads the explorer through a lifetime, and adds what only the simulation has: the vault, liars and the audit.
+
+mod liar;
 
 use std::cell::Cell;
 
@@ -8,7 +10,7 @@ use synod_governance::Action;
 use super::Lifetime;
 use super::simulation::Simulation;
 use super::vault::Vault;
-use crate::check::{Checked, Violation, violated};
+use crate::check::{Checked, violated};
 use crate::clock::Instant;
 use crate::users::{Task, User};
 use crate::world::World;
@@ -40,13 +42,17 @@ impl<'t> Operator<'t> {
             self.task.remark(|| operation.to_string());
             let outcome = match &mut vault {
                 Some(vault) => Box::pin(self.perform_beside(vault, operation)).await?,
+                None if lifetime.has_liars()
+                    && let Some(liar) = self.draw_liar(operation.kind) =>
+                {
+                    Box::pin(self.perform_with_liar(liar, operation)).await?
+                }
                 None => self.perform(operation).await?,
             };
             self.allow_time();
             Ok(outcome)
         };
-        let lived = self.explorer.live(&lifetime.operations, perform).await;
-        let coverage = lived.map_err(|violation| self.with_summary(violation.into()))?;
+        let coverage = self.explorer.live(&lifetime.operations, perform).await?;
         if let Some(vault) = &mut vault {
             vault.with(self).pay_out().await?;
         }
@@ -129,10 +135,6 @@ impl<'t> Operator<'t> {
 
     pub fn allow_time(&self) {
         self.deadline.set(self.task.world().now.plus(STEP_MAX));
-    }
-
-    fn with_summary(&self, violation: Violation) -> Violation {
-        Violation { seen: format!("{}; {}", violation.seen, self.task.world().summary()), ..violation }
     }
 }
 

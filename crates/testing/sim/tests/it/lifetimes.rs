@@ -6,8 +6,9 @@ use synod_sim::lifetimes::{Kind, Lifetime};
 // Seeds take the rules of the founding in turn.
 const PLAIN: u64 = 0;
 const RELEASED: u64 = 2;
-const COSIGNED: u64 = 3;
+const COSIGNED: u64 = 15;
 const RELEASED_COSIGNED: u64 = 5;
+const WITH_LIARS: u64 = 3;
 
 #[track_caller]
 fn run(lifetime: &Lifetime) -> Probes {
@@ -63,6 +64,13 @@ fn members_cannot_admit_nodes_that_a_restart_would_need() {
 fn a_recovery_counts_no_retired_key_and_no_minority() {
     let operations = "add-member,add-member,replace-actor-key,remove-member:1,backup,replace-actor-key,recover";
     assert_eq!(run(&with_operations(PLAIN, operations)).recoveries, 1);
+}
+
+#[test]
+fn members_operate_beside_liars_and_replace_them() {
+    let operations = "admit-too-many,rotate-service,add-member,restart-all,replace-actor-key,add-validator,recover";
+    let probes = run(&with_operations(WITH_LIARS, operations));
+    assert!(probes.lies_beside_certificates > 0 && probes.messages_replayed > 0, "{probes:?}");
 }
 
 #[test]

@@ -42,8 +42,17 @@ impl<'t> Simulation<'t> {
     pub async fn expect(&self, claim: &'static str, holds: impl Fn(&World) -> bool) -> Checked {
         let until = self.task.world().now.after(Self::PATIENCE);
         self.task.until_true(claim, |world| holds(world) || world.now >= until).await;
-        let world = self.task.world();
-        if holds(&world) { Ok(()) } else { violated(claim, world.summary()) }
+        if holds(&self.task.world()) { Ok(()) } else { violated(claim, format!("not after {:?}", Self::PATIENCE)) }
+    }
+
+    fn survey(&self, world: &World, node: NodeId) -> Survey {
+        Survey {
+            voters: world.truth.configuration().voters.clone(),
+            cosigners: world.status(node).and_then(|status| status.cosigners).map(|digests| digests.current),
+            // A simulated copy has all records from the start.
+            has_older_records: true,
+            serves_adapters: serves(world, node, &self.knowledge.consortium().adapters),
+        }
     }
 }
 
@@ -68,6 +77,8 @@ impl Backend for Simulation<'_> {
         let mut world = self.task.world();
         let key = world.new_node_key();
         world.add_machine(slot, key);
+        // A recovered network may use the slot of a liar again.
+        world.liars.remove(&slot);
         Ok(())
     }
 
@@ -85,7 +96,11 @@ impl Backend for Simulation<'_> {
         match how {
             Stop::Shutdown => self.task.world().switch_off(node, Ending::Process),
             Stop::Crash => self.task.world().switch_off(node, Ending::Power),
-            Stop::ForGood => self.task.world().retire_machine(node),
+            Stop::ForGood => {
+                let mut world = self.task.world();
+                world.retire_machine(node);
+                world.tamperers.remove(&node);
+            }
             // A node that gets the decision stops, and its supervisor restarts it with the next key. The others learn of it when
             // their channels are refused, which is not simulated.
             Stop::NewKey => {
@@ -101,6 +116,10 @@ impl Backend for Simulation<'_> {
 
     async fn status(&self, node: NodeId) -> Checked<Status> {
         let world = self.task.world();
+        // The network promises nothing about a liar, so the explorer must not wait for one.
+        if world.liars.contains_key(&node) && world.listed().contains(&node) {
+            return Ok(Status::Current(self.survey(&world, node)));
+        }
         let Some(status) = world.status(node) else {
             let entry = world.tables().node(node).expect(READABLE);
             return Ok(if entry.is_some_and(|entry| entry.is_suspended()) {
@@ -114,13 +133,7 @@ impl Backend for Simulation<'_> {
             Role::Removed => Status::Removed,
             Role::Joining | Role::Resuming => Status::Behind,
             _ if status.leader.is_none() || !has_all => Status::Behind,
-            _ => Status::Current(Survey {
-                voters: world.truth.configuration().voters.clone(),
-                cosigners: status.cosigners.map(|digests| digests.current),
-                // A simulated copy has all records from the start.
-                has_older_records: true,
-                serves_adapters: serves(&world, node, &self.knowledge.consortium().adapters),
-            }),
+            _ => Status::Current(self.survey(&world, node)),
         })
     }
 
