@@ -15,7 +15,7 @@ use synod_types::{ActorId, Seqno};
 use crate::abridged::{CALL_NOTE, CLOSING_NOTE, INPUT};
 use crate::failure::{AdapterFailed, ExpansionFailures};
 use crate::flat::{FlatAdapter, FlatBlock, NotedCall, NotedWrite};
-use crate::slot::{ABRIDGED_PREFIX, Slot, is_own_map};
+use crate::slot::{ABRIDGED_PREFIX, Slot, is_governance_map, is_own_map};
 use crate::usage::{Payers, USED};
 use crate::{AdapterKit, Apply};
 
@@ -33,6 +33,9 @@ pub fn apply(
         parts.add(slot, seqno, *actor, stored)?;
     }
     let Parts { calls, closing_note, plain_writes, plain_maps } = parts;
+    if plain_maps.iter().any(|map| is_governance_map(map)) {
+        return None;
+    }
     let FlatBlock { writes, derived_maps, derive } =
         run(slot, failures, |flat| flat.expand_block(&calls, closing_note?))?;
     let mut noted_maps = writes.iter().map(|(map, _)| map).chain(&derived_maps);

@@ -1,9 +1,10 @@
 //! The worker: executes, applies, truncates and commits blocks.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use synod_kv::{Derivation, DiskMaps, Layers, State, Tx, WriteSet};
+use synod_kv::{Derivation, DiskMaps, EncodedWriteSet, Layers, State, Tx, WriteSet};
 use synod_types::{AdapterId, Seqno};
 
 use crate::block::{Block, Closed, failed};
@@ -12,7 +13,7 @@ use crate::doubt::{Doubts, are_repeatable};
 use crate::expansion::{Expansion, is_abridged};
 use crate::failure::AdapterFailed;
 use crate::settings::Delivery;
-use crate::slot::Slot;
+use crate::slot::{GOVERNANCE, Slot, is_governance_map};
 use crate::threads::{CALLS_PER_JOB, Threads};
 use crate::usage::{Payers, Usage};
 use crate::{
@@ -48,7 +49,7 @@ impl Worker {
 
     /// Like [`Self::new`], with the `adapters` of the genesis block. Members may add any other adapter of the `program`.
     pub fn with_program(adapters: &[AdapterKit], program: &[AdapterKit]) -> Self {
-        let is_taken = |kit: &AdapterKit| [settings::WORKER, "gov"].contains(&kit.name);
+        let is_taken = |kit: &AdapterKit| [settings::WORKER, GOVERNANCE].contains(&kit.name);
         assert!(
             !adapters.iter().chain(program).any(is_taken),
             "an adapter cannot have the name of the worker or of governance"
@@ -257,8 +258,9 @@ impl Worker {
             if has_notes && expanded.is_none() && is_abridged(writes) {
                 self.reader.failures().add_one();
             }
+            let writes = without_governance(expanded.as_ref().unwrap_or(writes));
             // The counters are part of the writes, but a later leader needs the payers, too.
-            self.layers.tip_mut().apply_for(self.payers.number(actor), expanded.as_ref().unwrap_or(writes), seqno);
+            self.layers.tip_mut().apply_for(self.payers.number(actor), &writes, seqno);
         }
     }
 
@@ -369,6 +371,24 @@ impl Worker {
     fn assert_next(&self, first_seqno: Seqno) {
         assert!(first_seqno == self.tip().next(), "the block starts at {first_seqno}, but the tip is {}", self.tip());
     }
+}
+
+/// Drops writes to the governance tables, which only a lying leader puts among those of adapters.
+///
+/// A node takes an entry of governance in a snapshot for an attack by its worker. It would replace the worker at each snapshot, forever.
+fn without_governance(stored: &EncodedWriteSet) -> Cow<'_, EncodedWriteSet> {
+    if stored.find_map_name(|map| is_governance_map(map).then_some(())).is_none() {
+        return Cow::Borrowed(stored);
+    }
+    let mut allowed = WriteSet::default();
+    let writes = WriteSet::from(stored);
+    for (map, key, value) in writes.iter().filter(|(map, ..)| !is_governance_map(map.as_str())) {
+        match value {
+            Some(value) => allowed.put(map, key.clone(), value.clone()),
+            None => allowed.remove(map, key.clone()),
+        }
+    }
+    Cow::Owned(EncodedWriteSet::from(&allowed))
 }
 
 impl Executed {

@@ -1,6 +1,6 @@
 //! No block of a leader ends a follower's worker, even if the flat path has a defect.
 
-use synod_kv::{Tx, WriteSet};
+use synod_kv::{MapName, Tx, WriteSet};
 use synod_types::Seqno;
 use synod_types::limits::VALUE_BYTES_MAX;
 use synod_worker::flat::{Draft, FlatAdapter, FlatBlock, FlatClosing, NotedCall, Prepared, Preparer};
@@ -38,6 +38,26 @@ fn the_ordinary_path_takes_over_after_a_defect() {
         let follower = follow(AdapterKit { adapter, ..synod_evm::kit() }, &start, &block);
         assert_same_entries(&follower, &oracle);
         assert_eq!(follower.reader().expansion_failures(), 1);
+    }
+}
+
+/// The node would replace its worker at each later snapshot.
+#[test]
+fn neither_path_stores_entries_of_governance() {
+    let (mut workload, start) = Workload::new(0, POLICIES[0]);
+    let calls = workload.transfers(&start.state, 2);
+    let (_, honest) = Nodes::new(&synod_evm::kit(), &start).execute(&calls, u64::MAX);
+    let with_last_transaction = |maps: &[&'static str]| {
+        let mut writes = WriteSet::default();
+        maps.iter().for_each(|map| writes.put(&MapName::from_static(map), b"key", b"forged"));
+        let last = (calls[0].actor.id, (&writes).into());
+        Apply { write_sets: honest.write_sets.iter().cloned().chain([last]).collect(), ..honest.clone() }
+    };
+    let expected = follow(ordinary_kit(), &start, &with_last_transaction(&["governor.x"]));
+    assert!(expected.layers().tip().maps().any(|map| map.as_str() == "governor.x"));
+    let forged = with_last_transaction(&["gov.actors", "gov._history", "gov.earlier_", "governor.x"]);
+    for kit in [synod_evm::kit(), ordinary_kit()] {
+        assert_same_entries(&follow(kit, &start, &forged), &expected);
     }
 }
 
