@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use synod_kv::{Lookup, Tx};
+use synod_kv::{Lookup, Tx, WriteSet};
 use synod_types::{ActorId, Encode, NodeId, Seqno, Time};
 use synod_worker::sources::{
-    Answer, Asked, Content, Failure, Fetched, FirstAsked, Panel, Question, Report, Response, ask, ask_and_record,
+    Answer, Asked, Content, Failure, Fetched, FirstAsked, Panel, Question, QuestionId, Report, Response, ask,
+    ask_and_record,
 };
 use synod_worker::*;
 
@@ -126,6 +127,23 @@ fn the_questions_of_one_actor_hide_no_others() {
     world.call(1, "abcdefghijk");
     world.call(2, "xy");
     assert_eq!(Vec::from_iter(world.open().iter().map(|asked| asked.question.token[0])), b"axbycdefgh");
+}
+
+/// A lying leader copies a question to a key of the same actor, and to one of a later actor. It also uses the last ID of an actor.
+#[test]
+fn forged_questions_are_listed_at_most_once() {
+    let mut world = World::new();
+    world.call(1, "x");
+    let honest = world.open().remove(0);
+    let last = Asked { id: QuestionId { seqno: Seqno(u64::MAX), place: u32::MAX, ..honest.id }, ..honest.clone() };
+    let mut writes = WriteSet::default();
+    for (actor, rest, asked) in [(1, 1, &honest), (2, 2, &honest), (1, u8::MAX, &last)] {
+        let key = [&[actor; 32][..], &[rest; 12]].concat();
+        writes.put(&map("a", "source.questions"), key.as_slice(), asked.to_bytes());
+    }
+    world.0.handle(ToWorker::Apply(Apply::one(Seqno(2), &writes)));
+    commit(&mut world.0, 2);
+    assert_eq!(world.open(), [honest, last]);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The open questions of an adapter, and the reports on them so far. They are in its own maps, so the asking actor pays for them.
 
 use std::collections::BTreeMap;
+use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
 use synod_kv::{Lookup, Map, MapName, State, Tx};
 use synod_types::codec::field::FieldCodec;
@@ -130,12 +131,12 @@ pub(crate) fn open_questions<'k>(
 ) -> Vec<(AdapterId, Asked)> {
     let mut ranked = Vec::new();
     for (adapter, queue) in kits.filter_map(|(id, kit)| Some((id, Queue::of(kit.name)?))) {
-        let mut next = queue.questions.range(state, ..).flatten().next();
-        while let Some((first, Asked { id: QuestionId { actor, .. }, .. })) = next {
-            let last = QuestionId { actor, seqno: Seqno(u64::MAX), place: u32::MAX }.key();
-            let own = queue.questions.range(state, first..last).flatten().take(QUESTIONS_PER_ACTOR_MAX);
-            ranked.extend(own.enumerate().map(|(rank, (_, asked))| (rank, (adapter, asked))));
-            next = queue.questions.range(state, last..).flatten().next();
+        let mut next = queue.open_between(state, (Unbounded, Unbounded)).next();
+        while let Some(Asked { id: first, .. }) = next {
+            let last = QuestionId { seqno: Seqno(u64::MAX), place: u32::MAX, ..first };
+            let own = queue.open_between(state, (Included(first.key()), Included(last.key())));
+            ranked.extend(own.take(QUESTIONS_PER_ACTOR_MAX).enumerate().map(|(rank, asked)| (rank, (adapter, asked))));
+            next = queue.open_between(state, (Excluded(last.key()), Unbounded)).next();
         }
     }
     ranked.sort_by_key(|(rank, _)| *rank);
@@ -222,6 +223,15 @@ impl Queue {
             answering: Map::new(name("answering")?),
             keys: Keys::new(name("keys")?),
         })
+    }
+
+    /// The open questions with keys within `bounds`, ascending.
+    ///
+    /// A lying leader can store a question under the key of another ID. This skips it: callers rely on ascending IDs, and a node
+    /// replaces a worker that lists an ID twice.
+    fn open_between(&self, state: &State, bounds: (Bound<Key>, Bound<Key>)) -> impl Iterator<Item = Asked> {
+        let stored = self.questions.range(state, bounds).flatten();
+        stored.filter(|(key, asked)| *key == asked.id.key()).map(|(_, asked)| asked)
     }
 
     /// The [seqno](QuestionId::seqno) of the questions that this call asks.
