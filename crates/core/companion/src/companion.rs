@@ -46,6 +46,16 @@ pub struct Facts<'a> {
     pub entropy: &'a [u8; 32],
 }
 
+impl Facts<'_> {
+    /// How many adapters the network has. Their IDs are below this number.
+    ///
+    /// A lying leader can add further ones to the worker's state. Queries carry this number, so that an honest worker leaves those out.
+    /// The node would otherwise replace it after [each answer](AnswerRefused::AdapterUnknown).
+    pub(crate) fn adapter_count(&self) -> u8 {
+        (0..u8::MAX).find(|id| self.tables.adapter_name(AdapterId(*id)).is_none()).unwrap_or(u8::MAX)
+    }
+}
+
 /// What a companion reacts to.
 pub enum Event {
     /// The committed state or the node's role may have changed. One event may stand for many commits.

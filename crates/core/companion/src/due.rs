@@ -41,7 +41,8 @@ impl Companion for Scheduler {
             }
         }
         if self.rounds.begin(now) {
-            let query = Query { kit: KIT.name, bytes: facts.time.to_bytes().into(), is_quick: true };
+            let bytes = DueQuery { time: facts.time, adapter_count: facts.adapter_count() }.to_bytes().into();
+            let query = Query { kit: KIT.name, bytes, is_quick: true };
             self.actions.push_back(Action::Query(query));
         }
         Ok(())
@@ -80,6 +81,12 @@ impl Scheduler {
     }
 }
 
+struct DueQuery {
+    time: Time,
+    /// See [`Facts::adapter_count`].
+    adapter_count: u8,
+}
+
 struct DueCalls(Vec<DueCall>);
 
 struct DueCall {
@@ -89,12 +96,15 @@ struct DueCall {
     may_change_actor: bool,
 }
 
+encode_fields! { DueQuery { time, adapter_count } }
 encode_fields! { DueCalls as "due calls" { 0: List(DUE_CALLS_MAX) } }
 encode_fields! { DueCall { adapter, due, may_change_actor } }
 
 fn answer(reader: &Reader, _state: &State, query: &[u8]) -> Result<Vec<u8>, DecodeError> {
+    let DueQuery { time, adapter_count } = DueQuery::from_bytes(query)?;
+    let of_network = reader.due(time).into_iter().filter(|(adapter, _)| adapter.0 < adapter_count);
     let mut calls = Vec::new();
-    for (adapter, due) in reader.due(Time::from_bytes(query)?).into_iter().take(DUE_CALLS_MAX) {
+    for (adapter, due) in of_network.take(DUE_CALLS_MAX) {
         let may_change_actor = reader.frontend(adapter).is_some_and(|frontend| frontend.may_be_due(&due.call));
         calls.push(DueCall { adapter, due, may_change_actor });
     }

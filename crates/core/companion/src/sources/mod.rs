@@ -118,7 +118,7 @@ impl Companion for Fetcher {
                 if !is_current {
                     self.confirm_later(now);
                 }
-                self.list_questions();
+                self.list_questions(facts);
             }
             Event::Answered(answer) => {
                 self.rounds.end();
@@ -136,7 +136,7 @@ impl Companion for Fetcher {
             }
             self.begin_turns(now);
             self.send_reports(now, facts);
-            self.begin_round(now);
+            self.begin_round(now, facts);
         } else {
             self.rounds.cancel();
         }
@@ -180,13 +180,13 @@ impl Fetcher {
         }
     }
 
-    fn begin_round(&mut self, now: Time) {
+    fn begin_round(&mut self, now: Time, facts: &Facts<'_>) {
         if !self.rounds.begin(now) {
             return;
         }
         let with_turn = self.tickets(|stage| matches!(stage, Stage::HasTurn));
         if with_turn.is_empty() {
-            return self.list_questions();
+            return self.list_questions(facts);
         }
         for ticket in with_turn {
             self.set_stage(ticket, Stage::Confirming);
@@ -194,8 +194,9 @@ impl Fetcher {
         self.actions.push_back(Action::CatchUp);
     }
 
-    fn list_questions(&mut self) {
-        self.actions.push_back(Action::Query(SourcesQuery::Questions.into()));
+    fn list_questions(&mut self, facts: &Facts<'_>) {
+        let query = SourcesQuery::Questions { adapter_count: facts.adapter_count() };
+        self.actions.push_back(Action::Query(query.into()));
     }
 
     /// Lets the next round do what this one could not. Questions keep their turns.

@@ -15,7 +15,10 @@ pub(super) const KIT_NAME: &str = "sources";
 /// A query for the kit of sources.
 pub enum SourcesQuery {
     /// The open questions.
-    Questions,
+    Questions {
+        /// How many adapters the governance tables list. The worker leaves out the questions of further ones.
+        adapter_count: u8,
+    },
     /// The value in a body. [`Selection::read`] reads the answer.
     Select(Selection),
     /// The [`Objection`] against an entry in a source's list of askers.
@@ -39,13 +42,14 @@ impl From<SourcesQuery> for Query {
 
 pub(super) fn answer(reader: &Reader, state: &State, query: &[u8]) -> Result<Vec<u8>, DecodeError> {
     Ok(match SourcesQuery::from_bytes(query)? {
-        SourcesQuery::Questions => {
+        SourcesQuery::Questions { adapter_count } => {
             let listed = |(adapter, asked): (_, Asked)| Listed {
                 adapter,
                 first: reader.first_asked(state, adapter, &asked),
                 asked,
             };
-            Questions(reader.questions(state).into_iter().map(listed).collect()).to_bytes()
+            let of_network = reader.questions(state).into_iter().filter(|(adapter, _)| adapter.0 < adapter_count);
+            Questions(of_network.map(listed).collect()).to_bytes()
         }
         SourcesQuery::Select(selection) => selection.value().map(Selected).to_bytes(),
         SourcesQuery::Asker(asker) => Objection(reader.review_asker(state, &asker)).to_bytes(),
@@ -53,7 +57,11 @@ pub(super) fn answer(reader: &Reader, state: &State, query: &[u8]) -> Result<Vec
 }
 
 encode_variants! {
-    SourcesQuery as "query about sources" { 0 => Questions, 1 => Select(selection), 2 => Asker(asker: Text(QUESTION_FIELD_BYTES_MAX)) }
+    SourcesQuery as "query about sources" {
+        0 => Questions { adapter_count },
+        1 => Select(selection),
+        2 => Asker(asker: Text(QUESTION_FIELD_BYTES_MAX)),
+    }
 }
 
 encode_fields! {

@@ -6,6 +6,7 @@ mod due;
 mod payloads;
 mod selection;
 mod sources;
+mod unlisted_adapters;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
