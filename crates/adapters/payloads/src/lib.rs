@@ -49,8 +49,9 @@ pub fn claims(author: ActorId, content: &Content) -> Digest {
 
 /// The record with this ID, whatever its readers. For nodes.
 fn record(view: &impl Lookup, id: u64) -> Option<Record> {
-    // Only this adapter writes the map.
-    RECORDS.get(view, &id).ok().flatten()
+    // Only a lying leader writes a malformed record, or one above the limit. For the latter, the node would replace its worker.
+    let record = RECORDS.get(view, &id).ok().flatten()?;
+    (record.content.size as usize <= PAYLOAD_BYTES_MAX).then_some(record)
 }
 
 /// The record with this ID, if `actor` may read it.

@@ -69,6 +69,21 @@ impl World {
 }
 
 #[test]
+fn a_forged_record_above_the_limit_is_absent() {
+    let mut world = World::new();
+    world.create(1, &[2], b"content");
+    for (size, is_found) in [(PAYLOAD_BYTES_MAX, true), (PAYLOAD_BYTES_MAX + 1, false)] {
+        let mut forged = record(&world.state, 2).unwrap();
+        forged.content.size = size.try_into().unwrap();
+        world.write(|tx| {
+            RECORDS.put(tx, &2, &forged);
+            true
+        });
+        assert_eq!(record_for(&world.state, actor(2), 2).is_ok(), is_found);
+    }
+}
+
+#[test]
 fn hidden_payloads_look_like_absent_ones() {
     let mut world = World::new();
     let created = world.create(1, &[2], b"content");
