@@ -5,14 +5,16 @@
 //! its slot nor deletes a file on their word. An entry becomes the operator's if the operator changes its address, or deletes its line.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 
+use synod_files::FileError;
 use synod_types::NodeId;
 use synod_types::limits::NODES_MAX;
 
 use crate::failure::Failure;
 use crate::file::{Access, write};
 use crate::node_dir::{NodeDir, REPORTED_PEERS};
-use crate::stall;
+use crate::{log, stall};
 
 /// Adds those of the `reported` peers to `node.toml` that it lacks. They cannot make the file invalid, or too large.
 pub fn add(dir: &NodeDir, reported: impl Iterator<Item = (NodeId, String)>) -> Result<(), Failure> {
@@ -24,7 +26,7 @@ pub fn add(dir: &NodeDir, reported: impl Iterator<Item = (NodeId, String)>) -> R
     if added.is_empty() {
         return Ok(());
     }
-    let configured = without_reported(dir, &known);
+    let configured = without_listed(&known, &read(dir)?);
     let earlier = known.iter().filter(|(slot, _)| !configured.contains_key(slot));
     let text: String = earlier.chain(&added).map(|(slot, address)| line(*slot, address) + "\n").collect();
     // First, so that no crash leaves a reported peer as the operator's.
@@ -32,11 +34,29 @@ pub fn add(dir: &NodeDir, reported: impl Iterator<Item = (NodeId, String)>) -> R
     dir.add_peers(added)
 }
 
-/// Those of the `peers` in `node.toml` that the operator has configured.
+/// Those of the `peers` in `node.toml` that the operator has configured. While the list is unreadable, any peer may be a reported one.
 pub fn without_reported(dir: &NodeDir, peers: &BTreeMap<NodeId, String>) -> BTreeMap<NodeId, String> {
-    // Most nodes have no such file.
-    let text = stall::watched(|| synod_files::text(&dir.join(REPORTED_PEERS), synod_files::SMALL_FILE_BYTES_MAX));
-    let text = text.unwrap_or_default();
+    match read(dir) {
+        Ok(text) => without_listed(peers, &text),
+        Err(failure) => {
+            let error = failure.message();
+            tracing::warn!(target: log::KEY_REQUESTS, %error, hint = failure.hint(), "treating all peers as reported");
+            BTreeMap::new()
+        }
+    }
+}
+
+/// The list of reported peers. Most nodes have no such file.
+fn read(dir: &NodeDir) -> Result<String, Failure> {
+    match stall::watched(|| synod_files::text(&dir.join(REPORTED_PEERS), synod_files::SMALL_FILE_BYTES_MAX)) {
+        Ok(text) => Ok(text),
+        Err(FileError::Unreadable { error, .. }) if error.kind() == ErrorKind::NotFound => Ok(String::new()),
+        Err(error) => Err(Failure::new(error, "check the addresses under [peers], and then delete this file")),
+    }
+}
+
+/// Those of the `peers` that have no line in `text`.
+fn without_listed(peers: &BTreeMap<NodeId, String>, text: &str) -> BTreeMap<NodeId, String> {
     let mut configured = peers.clone();
     configured.retain(|slot, address| {
         let entry = line(*slot, address);
@@ -66,5 +86,19 @@ mod tests {
         assert!(without_reported(&dir, &peers).keys().eq(&[NodeId(2)]));
         peers.insert(NodeId(4), "node-4.invalid:7001".into());
         assert!(without_reported(&dir, &peers).keys().eq(&[2, 4].map(NodeId)));
+    }
+
+    #[test]
+    fn no_peer_counts_while_the_list_is_unreadable() {
+        let net = made_for_test(2);
+        let dir = NodeDir::new(net.path().join("node-1"));
+        let peers = dir.config().unwrap().peers;
+        assert!(without_reported(&dir, &peers).keys().eq(&[NodeId(2)]), "a missing list is an empty one");
+
+        std::fs::create_dir(dir.join(REPORTED_PEERS)).unwrap();
+        assert!(without_reported(&dir, &peers).is_empty());
+        let failure = add(&dir, [(NodeId(3), "liar.invalid:7001".into())].into_iter()).unwrap_err();
+        assert!(failure.message().starts_with("cannot read"), "{failure}");
+        assert_eq!(dir.config().unwrap().peers, peers);
     }
 }
