@@ -37,6 +37,8 @@ pub struct Agreement {
     /// Whether the node lacks the current record.
     is_changed: bool,
     disk: Disk,
+    /// The lock in the last record that the node has read from its disk, or was asked to write.
+    stored_lock: Option<Proposal>,
     turn: Turn,
     failures: Failures,
     complaints: Complaints,
@@ -92,6 +94,7 @@ impl Agreement {
             id,
             outputs: record.base.certificate.iter().cloned().map(Output::Certified).collect(),
             claimable: record.lock.clone(),
+            stored_lock: record.locked_proposal(),
             record: record.after_start(last),
             is_changed: false,
             disk: Disk::Current,
@@ -196,6 +199,7 @@ impl Agreement {
         if must_write {
             assert!(self.is_changed, "the caller gets each record that it must write");
             self.disk = Disk::Writing;
+            self.stored_lock = self.record.locked_proposal();
         }
         std::mem::take(&mut self.is_changed).then(|| (self.record.clone(), must_write))
     }

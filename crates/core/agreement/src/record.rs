@@ -5,7 +5,7 @@ use synod_types::codec::field::List;
 use synod_types::limits::NODES_MAX;
 use synod_types::{LogIndex, View, encode_fields};
 
-use crate::statements::{Base, Prepared, Timeout};
+use crate::statements::{Base, Prepared, Proposal, Timeout};
 
 /// The state that survives a restart. The node replaces it as a whole: when the machine asks for that, and before it truncates its log.
 ///
@@ -33,6 +33,10 @@ pub struct Record {
 impl Record {
     pub(crate) const fn round(&self) -> Round {
         Round { view: self.view, base: self.base.entry.index }
+    }
+
+    pub(crate) fn locked_proposal(&self) -> Option<Proposal> {
+        self.lock.as_ref().map(|lock| lock.proposal)
     }
 
     /// Asserts that this record may replace the `earlier` one.
@@ -75,7 +79,7 @@ mod tests {
     use synod_types::{Decode, Digest, Encode, NodeId, Seqno};
 
     use super::*;
-    use crate::statements::{Entry, Proposal};
+    use crate::statements::Entry;
 
     #[test]
     #[should_panic(expected = "never replaced")]

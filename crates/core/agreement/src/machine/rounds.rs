@@ -165,6 +165,7 @@ impl Agreement {
             self.record_to_write().lock = self.attempt.to_cosign.clone();
             return;
         }
+        assert_eq!(self.stored_lock, Some(proposal), "a co-signature follows the write of its lock");
         self.attempt.to_cosign = None;
         let signature = self.sign(replica, proposal.cosign_text());
         match leader == self.id {
