@@ -3,6 +3,7 @@
 mod bases;
 mod complaints;
 mod elections;
+mod inspection;
 mod progress;
 mod reads;
 mod rounds;
@@ -30,7 +31,7 @@ use crate::tally::Tally;
 ///
 /// After each event, call [`Self::advance`], store [`Self::take_record`], and perform [`Self::poll_output`]. While voters take no turns,
 /// the machine only follows the base, and answers peers.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Agreement {
     id: NodeId,
     record: Record,

@@ -7,7 +7,7 @@ use synod_ledger::{Cosigners, SignedText};
 use synod_types::{NodeId, Time};
 
 /// The valid signatures of one text.
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tally {
     text: SignedText,
     signatures: BTreeMap<NodeId, Signature>,

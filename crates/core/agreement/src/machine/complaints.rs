@@ -18,7 +18,7 @@ use crate::message::Message;
 use crate::replica::Replica;
 use crate::statements::Complaint;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Complaints {
     /// The last complaint of each voter that has counted.
     counted: BTreeMap<NodeId, (View, Time)>,
@@ -27,7 +27,7 @@ pub(super) struct Complaints {
 }
 
 /// What a follower checks about the entries that it gets in one view.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Supply {
     /// The base at the last check.
     base: LogIndex,

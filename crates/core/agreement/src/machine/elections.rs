@@ -12,12 +12,12 @@ use crate::statements::{Claim, Election, Prepared};
 use crate::tally::Tally;
 
 /// The election of the current view, until it is decided.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Campaign {
     /// The owner's unverified request for a vote. It may be for a later base.
-    request: Option<(Claim, Option<Prepared>)>,
+    pub request: Option<(Claim, Option<Prepared>)>,
     /// As owner: the votes so far.
-    votes: Option<(Claim, Tally)>,
+    pub votes: Option<(Claim, Tally)>,
 }
 
 impl Campaign {

@@ -19,7 +19,7 @@ use super::{Agreement, Output};
 use crate::message::Message;
 use crate::replica::Replica;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Reads {
     /// The number of the last question.
     number: u64,

@@ -11,7 +11,7 @@ use crate::statements::{Base, Prepared, Proposal};
 use crate::tally::Tally;
 
 /// The state of the current round.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Attempt {
     /// What this node has prepared.
     prepared: Option<Proposal>,
@@ -23,7 +23,7 @@ pub(super) struct Attempt {
     phase: Option<Phase>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum Phase {
     Preparing(Proposal, Tally),
     Locking(Prepared, Tally),

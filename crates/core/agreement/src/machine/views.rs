@@ -14,7 +14,7 @@ use crate::replica::Replica;
 use crate::statements::{Election, Timeout};
 
 /// What a node knows of the current view.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Turn {
     pub election: Option<Election>,
     /// Whether this node is sure that it has not led the view.
@@ -45,7 +45,7 @@ impl Turn {
 }
 
 /// The last views that have failed.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Failures {
     /// All views since the last certificate.
     views: usize,
