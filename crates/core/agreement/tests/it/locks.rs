@@ -90,7 +90,7 @@ fn a_candidate_claims_the_lock_of_a_voter_and_proposes_it_first() {
     let mut voter = Voter::new();
     voter.receive(2, timeouts(3, &OTHERS));
     voter.receive(2, Message::Lock(prepared(proposal(1, 1, 3))));
-    let [_, sent] = [2, 3].map(|node| voter.receive(node, Message::Vote(claim(4, 1, 3).text().sign(&key(node)))));
+    let [_, sent] = [2, 3].map(|node| voter.receive(node, Message::Vote(claim(4, 1, 3).text().sign(key(node)))));
     assert!(sent.contains(&Message::Propose(proposal(4, 1, 3))));
 }
 

@@ -2,7 +2,14 @@
 
 #![expect(clippy::unwrap_used, reason = "a test stops at what it does not expect")]
 
+mod bases;
+mod complaints;
+mod elections;
+mod inspection;
+mod leading;
 mod locks;
+mod progress;
 mod reads;
+mod rounds;
 mod views;
 mod voter;
