@@ -1,10 +1,10 @@
 //! What happens without each rule.
 
-use crate::cosigning::Variant::*;
-use crate::properties::{AGREEMENT, VALIDITY};
-use crate::search::{assert_safe, assert_violated};
-use crate::tree::Kind::{Add, Forged, Remove, Write};
-use crate::tree::Tree;
+use crate::legacy::cosigning::Variant::*;
+use crate::legacy::properties::{AGREEMENT, VALIDITY};
+use crate::legacy::search::{assert_safe, assert_violated};
+use crate::legacy::tree::Kind::{Add, Forged, Remove, Write};
+use crate::legacy::tree::Tree;
 
 #[test]
 fn two_liars_can_fork() {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Index;
 
-use crate::set::Set;
+use crate::legacy::set::Set;
 
 /// A node, from 1.
 pub type NodeId = u8;

@@ -2,8 +2,8 @@
 
 use stateright::{Model, Property};
 
-use crate::set::Set;
-use crate::tree::{EntryId, GENESIS, LIAR, NodeId, Tree};
+use crate::legacy::set::Set;
+use crate::legacy::tree::{EntryId, GENESIS, LIAR, NodeId, Tree};
 
 /// A network in which the leader offers the entries of one tree.
 pub struct Cosigning {

@@ -2,10 +2,10 @@
 
 use stateright::{Checker, Model};
 
-use crate::acknowledging::Action::{self, Acknowledge, Commit};
-use crate::acknowledging::Entry::{X, Y};
-use crate::acknowledging::{Acknowledging, Evidence};
-use crate::properties::AGREEMENT;
+use crate::legacy::acknowledging::Action::{self, Acknowledge, Commit};
+use crate::legacy::acknowledging::Entry::{X, Y};
+use crate::legacy::acknowledging::{Acknowledging, Evidence};
+use crate::legacy::properties::AGREEMENT;
 
 /// Nodes 1, 2 and 3 acknowledge X. In the next view, nodes 1, 3 and 4 acknowledge Y in the same place.
 const FORK: [Action; 6] = [

@@ -1,9 +1,9 @@
 //! With one liar, honest nodes and verifiers accept neither conflicting nor forged entries.
 
-use crate::properties::witnesses;
-use crate::search::assert_safe;
-use crate::tree::Kind::{self, Add, Forged, Remove, Write};
-use crate::tree::{LIAR, Tree};
+use crate::legacy::properties::witnesses;
+use crate::legacy::search::assert_safe;
+use crate::legacy::tree::Kind::{self, Add, Forged, Remove, Write};
+use crate::legacy::tree::{LIAR, Tree};
 
 /// Voters can join, leave, replace each other, and return to an earlier set.
 const ALL_KINDS: &[Kind] = &[Write, Forged, Add(5), Remove(5), Add(4), Remove(4)];

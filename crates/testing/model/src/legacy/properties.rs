@@ -2,9 +2,9 @@
 
 use stateright::Property;
 
-use crate::cosigning::{Cosigning, State};
-use crate::set::Set;
-use crate::tree::{GENESIS, LIAR};
+use crate::legacy::cosigning::{Cosigning, State};
+use crate::legacy::set::Set;
+use crate::legacy::tree::{GENESIS, LIAR};
 
 pub const AGREEMENT: &str = "accepted entries do not conflict";
 pub const VALIDITY: &str = "no accepted history has a forged entry";

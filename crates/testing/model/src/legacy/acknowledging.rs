@@ -4,9 +4,9 @@
 
 use stateright::{Model, Property};
 
-use crate::properties::AGREEMENT;
-use crate::set::Set;
-use crate::tree::{LIAR, NodeId};
+use crate::legacy::properties::AGREEMENT;
+use crate::legacy::set::Set;
+use crate::legacy::tree::{LIAR, NodeId};
 
 pub struct Acknowledging {
     pub evidence: Evidence,

@@ -5,9 +5,9 @@ use std::time::Instant;
 
 use stateright::{Checker, Model, Property};
 
-use crate::cosigning::{Cosigning, State, Variant};
-use crate::properties;
-use crate::tree::Tree;
+use crate::legacy::cosigning::{Cosigning, State, Variant};
+use crate::legacy::properties;
+use crate::legacy::tree::Tree;
 
 /// Visits all states of all trees. Panics unless each state is safe, and each witness occurs with some tree.
 pub fn assert_safe(trees: Vec<Tree>, variants: &'static [Variant], witnesses: Vec<Property<Cosigning>>) {
