@@ -33,7 +33,7 @@
 //! and 7 adapt the view change of Jolteon (Gelashvili et al., arXiv 2106.10362). As in FastSync (Bravo, Chockler and Gotsman, arXiv
 //! 2008.04167), a timeout also counts for all earlier views, so a node keeps only one of each voter.
 //!
-//! The module `locking` of `synod-model` checks the rule, and shows how simpler ones fail. Change the model first.
+//! `synod-model` runs this machine through all states of small networks with a liar, and looks for forks and stalls.
 
 mod machine;
 mod message;
