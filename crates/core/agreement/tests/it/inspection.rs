@@ -30,6 +30,14 @@ fn signatures_timers_and_old_timeouts_decide_nothing() {
 }
 
 #[test]
+fn a_prepared_round_decides_nothing_on_a_later_base() {
+    let mut voter = Voter::new();
+    assert!(voter.prepares(proposal(1, 1, 5)));
+    voter.receive(2, Message::Certified(certificate(proposal(1, 1, 5))));
+    assert_eq!(state(&voter), state(&Voter::idle()));
+}
+
+#[test]
 fn kept_requests_timeouts_and_prepared_rounds_are_decisive() {
     let without_leader = || {
         let mut voter = Voter::new();

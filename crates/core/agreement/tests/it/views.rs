@@ -171,3 +171,12 @@ fn old_blocks_are_prepared_once_all_voters_have_failed() {
         assert_eq!(voter.prepares(proposal(view, 1, 3)), prepares, "view {view}");
     }
 }
+
+#[test]
+fn a_repeated_timeout_counts_once() {
+    let mut voter = Voter::idle();
+    for _ in 0..3 {
+        assert_eq!(voter.receive(3, timeouts(1, &[3])), []);
+    }
+    assert_eq!(voter.agreement.view(), View(1));
+}
