@@ -264,4 +264,70 @@ mod tests {
         );
         assert!(commits(&[1, 2, 4, 5], &[1, 2]));
     }
+
+    fn nodes(slots: &[u64]) -> BTreeSet<NodeId> {
+        slots.iter().copied().map(NodeId).collect()
+    }
+
+    /// Two voters commit. The nodes 1, 2, 4 and 5 are one group, and node 3 is another.
+    fn two_groups() -> QuorumRule {
+        let groups = [(1, 0), (2, 0), (3, 1), (4, 0), (5, 0)].map(|(node, group)| (NodeId(node), group));
+        QuorumRule { commit_size: Some(2), divisions: vec![groups.into()] }
+    }
+
+    /// Each letter is a node of that organisation. Capital letters count.
+    #[test]
+    fn two_thirds_need_both_nodes_and_organisations() {
+        let rows = [
+            ("ABCd", true),
+            ("ABcd", false),
+            ("AAAAAbc", false),
+            ("ABCddd", false),
+            ("AAaBCD", true),
+            ("AaBBBCd", false),
+            ("aABBBCd", false),
+            ("", false),
+        ];
+        for (letters, expected) in rows {
+            let voters = letters.chars().map(|letter| (letter.to_ascii_lowercase(), letter.is_uppercase()));
+            assert_eq!(are_two_thirds(voters), expected, "{letters}");
+        }
+    }
+
+    #[test]
+    fn smaller_commits_need_larger_elections() {
+        for (voters, size, commit, election) in [(5, 2, 2, 4), (5, 3, 3, 3), (5, 4, 3, 3), (4, 2, 2, 3), (4, 3, 3, 3)] {
+            let quorums = Quorums::with_commit_size(voters, size);
+            for count in 0..=voters {
+                assert_eq!(quorums.commits(count), count >= commit, "{count} with {size} of {voters}");
+                assert_eq!(quorums.elects(count), count >= election, "{count} with {size} of {voters}");
+                assert_eq!(quorums.meets_every_commit(count), count >= election, "{count} with {size} of {voters}");
+            }
+        }
+    }
+
+    #[test]
+    fn only_the_default_rule_is_the_majority() {
+        assert!(QuorumRule::default().is_majority());
+        assert_eq!(QuorumRule::default().sizes(5), Quorums::majorities_of(5));
+        assert!(!QuorumRule { commit_size: None, ..two_groups() }.is_majority());
+        assert!(!QuorumRule { divisions: Vec::new(), ..two_groups() }.is_majority());
+    }
+
+    #[test]
+    fn running_voters_suffice_if_they_can_elect_and_commit() {
+        let voters = nodes(&[1, 2, 3, 4, 5]);
+        let rows = [(&[1, 2, 3, 4][..], true, true), (&[1, 2, 4, 5], true, false), (&[1, 2, 3, 6], false, false)];
+        for (running, elect, suffice) in rows {
+            let runs = |node: NodeId| running.contains(&node.0);
+            assert_eq!(two_groups().elects(&voters, runs), elect, "{running:?}");
+            assert_eq!(two_groups().suffice(&voters, runs), suffice, "{running:?}");
+        }
+    }
+
+    #[test]
+    fn a_division_needs_voters_in_two_groups() {
+        assert!(two_groups().has_groups(&nodes(&[1, 3])));
+        assert!(!two_groups().has_groups(&nodes(&[1, 2, 6])));
+    }
 }
