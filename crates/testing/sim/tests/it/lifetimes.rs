@@ -3,6 +3,8 @@
 use synod_sim::Probes;
 use synod_sim::lifetimes::{Kind, Lifetime};
 
+use crate::seeds::seeds_of_ci;
+
 // Seeds take the rules of the founding in turn.
 const PLAIN: u64 = 0;
 const RELEASED: u64 = 2;
@@ -24,12 +26,22 @@ fn with_operations(seed: u64, operations: &str) -> Lifetime {
 }
 
 #[test]
-fn a_drawn_lifetime_keeps_all_promises() {
-    let (report, coverage) = Lifetime::draw(2).run(false).unwrap_or_else(|failure| panic!("{failure}"));
-    let done = coverage.iter().filter(|((_, mode), _)| ["plain", "co-signed"].contains(mode));
-    assert!((40..=41).contains(&done.map(|(_, count)| count).sum::<u64>()));
-    let probes = report.probes;
-    assert!(probes.recoveries > 0 && probes.decisions > 30, "{probes:?}");
+fn drawn_lifetimes_keep_all_promises() {
+    for seed in seeds_of_ci("lifetimes") {
+        let (report, coverage) = Lifetime::draw(seed).run(false).unwrap_or_else(|failure| panic!("{failure}"));
+        let done = coverage.iter().filter(|((_, mode), _)| ["plain", "co-signed"].contains(mode));
+        assert!((40..=41).contains(&done.map(|(_, count)| count).sum::<u64>()), "seed {seed}: {coverage:?}");
+        let probes = report.probes;
+        assert!(probes.recoveries > 0 && probes.decisions > 30, "seed {seed}: {probes:?}");
+    }
+}
+
+#[test]
+fn drawn_lifetimes_with_a_vault_keep_all_promises() {
+    for seed in seeds_of_ci("vault") {
+        let probes = run(&Lifetime::draw_with_vault(seed));
+        assert_eq!(probes.payouts_by_nodes + probes.payouts_by_council, 1, "seed {seed}");
+    }
 }
 
 #[test]
