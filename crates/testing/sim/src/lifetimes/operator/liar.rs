@@ -28,8 +28,7 @@ impl Operator<'_> {
         if self.task.world().tables().settings().expect(READABLE).consequences != value {
             self.decide(vec![Action::SetConsequences(SetConsequences { value: Some(value) })]).await?;
         }
-        let lie = *self.task.prng().pick(&LIES);
-        let lie = self.task.prng().chance(500_000).then_some(lie);
+        let lie = self.draw_lie(operation.kind);
         self.task.remark(|| format!("node {liar} lies: {lie:?}"));
         match lie {
             Some(lie) => self.task.world().make_liar(liar, lie)?,
@@ -45,6 +44,17 @@ impl Operator<'_> {
             return violated("members can replace a liar", format!("node {liar}"));
         }
         Ok(outcome)
+    }
+
+    /// `None` stands for a liar that tampers with any message.
+    fn draw_lie(&self, kind: Kind) -> Option<Lie> {
+        // While this liar leads, only the co-signers keep members from a decision that must be refused.
+        if kind == Kind::AdmitTooMany {
+            return Some(Lie::SkipGate);
+        }
+        let mut prng = self.task.prng();
+        let lie = *prng.pick(&LIES);
+        prng.chance(500_000).then_some(lie)
     }
 }
 
@@ -66,9 +76,9 @@ const BESIDE_A_LIAR: [Kind; 8] = [
     Kind::ToggleSignedRequests,
 ];
 
-/// The listed lies that give clients no false answers. Half of the liars tamper with any message instead.
+/// The listed lies that give clients no false answers.
 const LIES: [Lie; 8] = [
-    Lie::SkipGate,
+    Lie::StopTime,
     Lie::Censor,
     Lie::Withhold,
     Lie::Disturb,

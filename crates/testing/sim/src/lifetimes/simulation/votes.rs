@@ -104,7 +104,7 @@ impl Simulation<'_> {
 
     pub(super) async fn cast_ballot(&self, member: Actor, proposal: u64) -> Checked<Ballot> {
         let consortium = self.task.world().consortium.clone();
-        let body = BallotBody { proposal, digest: self.digest_of(proposal), choice: Choice::Accept, counter: 1 };
+        let body = BallotBody { proposal, digest: self.digest_of(proposal)?, choice: Choice::Accept, counter: 1 };
         let reply = self.govern(member, &Request::Vote(sign(&consortium, &self.identity(member.key), &body))).await?;
         let decision = self.task.world().tables().decision(proposal).expect(READABLE);
         Ok(match decision {
@@ -121,7 +121,7 @@ impl Simulation<'_> {
 
     pub(super) async fn submit_withdrawal(&self, proposer: Actor, proposal: u64) -> Checked {
         let consortium = self.task.world().consortium.clone();
-        let body = WithdrawalBody { proposal, digest: self.digest_of(proposal) };
+        let body = WithdrawalBody { proposal, digest: self.digest_of(proposal)? };
         let request = Request::Withdraw(sign(&consortium, &self.identity(proposer.key), &body));
         let reply = self.govern(proposer, &request).await?;
         match self.task.world().tables().decision(proposal).expect(READABLE) {
@@ -137,9 +137,11 @@ impl Simulation<'_> {
         let until = self.task.world().now.plus(RETRY_TIME_MAX);
         loop {
             let reply = user.govern(request).await?;
+            // No node can check the refusal of a leader, so members ask again while a liar may have altered it.
+            let is_doubtful = !reply.writes && !self.task.world().tamperers.is_empty();
             if awaits_restarted_node(&self.task.world(), &reply) {
                 self.task.world().probes.protocol_votes_repeated += 1;
-            } else if reply.status != 503 {
+            } else if reply.status != 503 && !is_doubtful {
                 return Ok(reply);
             }
             // Each upload to a leaving node begins a new count. Its result is the answer, unless it never comes.
@@ -161,8 +163,15 @@ impl Simulation<'_> {
         }
     }
 
-    fn digest_of(&self, proposal: u64) -> Digest {
-        self.task.world().tables().proposal(proposal).expect(READABLE).expect("it is open").digest
+    fn digest_of(&self, proposal: u64) -> Checked<Digest> {
+        let world = self.task.world();
+        match world.tables().proposal(proposal).expect(READABLE) {
+            Some(open) => Ok(open.digest),
+            None => violated(
+                "a proposal stays open until members close it",
+                format!("{:?}", world.tables().decision(proposal)),
+            ),
+        }
     }
 
     fn refusal(&self, reply: &Reply) -> Refusal {
@@ -199,8 +208,8 @@ fn awaits_restarted_node(world: &World, reply: &Reply) -> bool {
 }
 
 fn error_of(reply: &Reply) -> Value {
-    let mut body: Value = serde_json::from_slice(&reply.body).expect("governance responds with JSON");
-    body["error"].take()
+    let body: Value = serde_json::from_slice(&reply.body).unwrap_or_default();
+    body["error"].clone()
 }
 
 /// How long a node may take to restart and reconnect, in microseconds.
