@@ -16,7 +16,7 @@ pub const GENESIS: History = History([0; 32]);
 /// The name of the entry that changes the voters.
 const HANDOVER: u8 = b'H';
 
-/// This bit marks the entries that honest leaders add during a [recovery](crate::recovery). The other bits hold the view.
+/// This bit marks the entries that honest leaders add during a recovery. The other bits hold the view.
 const FRESH: u8 = 0x80;
 
 impl History {

@@ -1,4 +1,4 @@
-//! A model checker for [`synod_agreement::Agreement`]. It runs the real machine, with real signatures, and has no copy of its rule.
+//! A model checker for `synod_agreement::Agreement`. It runs the real machine, with real signatures, and has no copy of its rule.
 //!
 //! ```text
 //! cargo test -p synod-model -- --nocapture                    # prints sizes and counterexamples
@@ -43,7 +43,7 @@
 //! - Proofs are completed in the order of their views, and in any order within a view. A node that uses a later view's proof has left
 //!   the earlier view, so other orders should add nothing.
 //! - Two states count as one if they differ only in timers, in the bytes of signatures, or in the rest that
-//!   [`Agreement::decisive_state`](synod_agreement::Agreement::decisive_state) omits. A hash of 64 bits stands for a state.
+//!   `Agreement::decisive_state` omits. A hash of 64 bits stands for a state.
 //! - The liars get the timeouts of any view, and signatures that are too few for a quorum, without asking honest nodes. That only
 //!   makes them stronger.
 //! - Time either stands still, or outlasts every timer.
