@@ -1,6 +1,4 @@
 //! Verifies evidence of AWS's instances, changed before or after it was signed.
-//!
-//! Run: `cargo +nightly fuzz run attest_aws_nitro_tpm`.
 
 #![no_main]
 

@@ -1,6 +1,4 @@
 //! Verifies evidence of Azure's containers, changed before or after it was signed.
-//!
-//! Run: `cargo +nightly fuzz run attest_azure_containers`.
 
 #![no_main]
 

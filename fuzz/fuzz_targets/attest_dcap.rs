@@ -1,6 +1,4 @@
-//! Verifies hostile quotes of TDX and SGX: arbitrary bytes, changed quotes, and changed collateral.
-//!
-//! Run: `cargo +nightly fuzz run attest_dcap`.
+//! Verifies hostile quotes of TDX and SGX: arbitrary bytes, quotes changed before or after signing, and changed collateral.
 
 #![no_main]
 
@@ -8,6 +6,7 @@ use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
 use synod_attest::{Evidence, Platform};
+use synod_fuzz::seeds;
 use synod_pki::machine::Machine;
 use synod_types::Time;
 
@@ -17,7 +16,7 @@ static MACHINE: LazyLock<(Machine, [Evidence; 2])> = LazyLock::new(|| {
     (machine, quotes)
 });
 
-fuzz_target!(|bytes: &[u8]| {
+fuzz_target!(init: seeds::write(valid_inputs), |bytes: &[u8]| {
     let (machine, quotes) = &*MACHINE;
     let verify = |evidence: &Evidence| evidence.verify(Time(1_768_435_200_000_000), &[9; 64], &machine.roots());
     for quote in quotes {
@@ -34,6 +33,7 @@ fuzz_target!(|bytes: &[u8]| {
         if let Ok(claims) = verify(&changed) {
             assert_eq!((claims.code, claims.tcb_status), (sound.code, sound.tcb_status));
         }
+        let _ = verify(&machine.quote(quote.platform, "UpToDate", |report| change(bytes, report)));
     }
 });
 
@@ -43,4 +43,11 @@ fn change(bytes: &[u8], target: &mut [u8]) {
         let at = usize::from(u16::from_le_bytes([change[0], change[1]])) % target.len();
         target[at] = change[2];
     }
+}
+
+/// Quotes and collateral of a machine with another root.
+fn valid_inputs() -> Vec<Vec<u8>> {
+    let other = Machine::default();
+    let quotes = [Platform::Tdx, Platform::Sgx].map(|platform| other.quote(platform, "UpToDate", |_| ()));
+    quotes.into_iter().flat_map(|quote| quote.endorsements.into_iter().chain([quote.report])).collect()
 }

@@ -1,6 +1,4 @@
 //! Verifies evidence of Google's VMs under SEV-SNP, changed before or after it was signed.
-//!
-//! Run: `cargo +nightly fuzz run attest_gcp_snp`.
 
 #![no_main]
 

@@ -1,6 +1,4 @@
 //! Verifies evidence of Google's VMs under TDX, changed before or after it was signed.
-//!
-//! Run: `cargo +nightly fuzz run attest_gcp_tdx`.
 
 #![no_main]
 

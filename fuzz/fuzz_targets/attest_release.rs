@@ -1,19 +1,17 @@
 //! Verifies hostile releases: arbitrary bytes, arbitrary headers, and arbitrary payloads that the publisher signed.
-//!
-//! Run: `cargo +nightly fuzz run attest_release`.
 
 #![no_main]
 
 use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
-use synod_attest::Release;
-
-use synod_pki::publisher::{CBOR, House, USAGE};
+use synod_attest::{CodeId, Release};
+use synod_fuzz::seeds;
+use synod_pki::publisher::{CBOR, House, USAGE, payload};
 
 static HOUSE: LazyLock<House> = LazyLock::new(|| House::new("publisher"));
 
-fuzz_target!(|bytes: &[u8]| {
+fuzz_target!(init: seeds::write(valid_inputs), |bytes: &[u8]| {
     assert!(Release::verify(bytes).is_err(), "the publisher did not sign this");
     let issuer = HOUSE.issuer(USAGE);
     for content_type in [CBOR, "application/json"] {
@@ -25,3 +23,10 @@ fuzz_target!(|bytes: &[u8]| {
         let _ = Release::verify(&HOUSE.sign(format!("did:x509:{text}"), CBOR, Vec::new()));
     }
 });
+
+/// A release without its signature, a payload, and an issuer.
+fn valid_inputs() -> [Vec<u8>; 3] {
+    let code = [CodeId([1; _])];
+    let issuer = HOUSE.issuer(USAGE).replace("did:x509:", "");
+    [seeds::without_signature(&HOUSE.release(1, &code)), payload(1, &code), issuer.into()]
+}

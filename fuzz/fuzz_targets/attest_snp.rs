@@ -1,6 +1,4 @@
 //! Verifies hostile SEV-SNP reports: arbitrary bytes, and arbitrary contents that the chip signed.
-//!
-//! Run: `cargo +nightly fuzz run attest_snp`.
 
 #![no_main]
 
@@ -8,12 +6,13 @@ use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
 use synod_attest::{Evidence, Platform};
+use synod_fuzz::seeds;
 use synod_pki::chip::Chip;
 use synod_types::Time;
 
 static CHIP: LazyLock<Chip> = LazyLock::new(|| Chip::new("Milan"));
 
-fuzz_target!(|bytes: &[u8]| {
+fuzz_target!(init: seeds::write(valid_inputs), |bytes: &[u8]| {
     let now = Time(1_768_435_200_000_000);
     let report = bytes.to_vec();
     let evidence =
@@ -39,3 +38,9 @@ fuzz_target!(|bytes: &[u8]| {
         assert!(other.verify(now, &[9; 64], &CHIP.roots()).is_err(), "AMD did not issue this");
     }
 });
+
+/// A report of another chip, and certificates without their signatures.
+fn valid_inputs() -> Vec<Vec<u8>> {
+    let certificates = CHIP.certificates.iter().map(|der| seeds::without_signature(der));
+    certificates.chain([Chip::new("Milan").report(|_| ()).report]).collect()
+}

@@ -1,6 +1,4 @@
 //! Verifies evidence of TPMs, changed before or after it was signed.
-//!
-//! Run: `cargo +nightly fuzz run attest_tpm`.
 
 #![no_main]
 

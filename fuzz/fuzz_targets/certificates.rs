@@ -1,6 +1,4 @@
 //! Verifies certificates and revocation lists that were changed without a key; `script` turns bytes into changes.
-//!
-//! Run: `cargo +nightly fuzz run certificates`.
 
 #![no_main]
 

@@ -1,6 +1,4 @@
 //! Feeds arbitrary bytes to the reader of chunk files; `script` turns bytes into files.
-//!
-//! Run: `cargo +nightly fuzz run chunk_files`.
 
 #![no_main]
 

@@ -1,6 +1,4 @@
 //! Imports blocks and runs transactions and reads with extreme values; `script` turns bytes into requests.
-//!
-//! Run: `cargo +nightly fuzz run evm_imports`.
 
 #![no_main]
 #![allow(clippy::unwrap_used, reason = "a failing helper is a finding")]

@@ -1,6 +1,4 @@
 //! Verifies ledgers that were tampered with; `script` turns bytes into ledgers.
-//!
-//! Run: `cargo +nightly fuzz run ledger_verifier`.
 
 #![no_main]
 

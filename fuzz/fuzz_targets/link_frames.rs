@@ -1,15 +1,14 @@
 //! Feeds arbitrary bytes to both ends of a link, in parts of any size.
-//!
-//! Run: `cargo +nightly fuzz run link_frames`.
 
 #![no_main]
 
 use bytes::{Bytes, BytesMut};
 use libfuzzer_sys::fuzz_target;
+use synod_fuzz::seeds;
 use synod_link::{Format, Lane, LinkError, Received, Receiver, Sender};
 use synod_types::Time;
 
-fuzz_target!(|bytes: &[u8]| {
+fuzz_target!(init: seeds::write(valid_inputs), |bytes: &[u8]| {
     let Some((part_size, bytes)) = bytes.split_first() else { return };
     for format in [Format::Plain, Format::Lanes] {
         let _ = receive(format, bytes.chunks(usize::from(*part_size) + 1));
@@ -32,4 +31,17 @@ fn receive<'b>(format: Format, parts: impl Iterator<Item = &'b [u8]>) -> Result<
         }
     }
     Ok(())
+}
+
+/// What a sender makes of a message in each lane, behind the size of the parts.
+fn valid_inputs() -> [BytesMut; 2] {
+    [Format::Plain, Format::Lanes].map(|format| {
+        let mut sender = Sender::new(format);
+        for lane in [Lane::Bulk, Lane::Light, Lane::Control] {
+            sender.push(lane, Bytes::from_static(b"message"));
+        }
+        let mut input = BytesMut::from(&[7][..]);
+        while sender.poll_transmit(Time(1 << 30), &mut input) {}
+        input
+    })
 }

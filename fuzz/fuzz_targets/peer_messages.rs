@@ -1,6 +1,4 @@
 //! Sends arbitrary peer messages to one node; `script` turns bytes into messages.
-//!
-//! Run: `cargo +nightly fuzz run peer_messages`.
 
 #![no_main]
 
