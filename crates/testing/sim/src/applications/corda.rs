@@ -1,4 +1,6 @@
-//! Two members try to spend the same state of Corda.
+//! Members notarise random transactions of Corda. Many of them use states that are spent, or that have never existed.
+
+use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 use synod_corda::NAME;
@@ -7,49 +9,115 @@ use synod_types::Digest;
 use super::think;
 use crate::adapters::{NOTARY, NOTARY_GROUP};
 use crate::check::{Checked, violated};
+use crate::prng::Prng;
 use crate::users::{Http, Task, User};
 
+const TRANSACTIONS: u64 = 8;
+
+/// How many states each transaction creates.
+const OUTPUTS: u64 = 3;
+
+/// The number of a transaction, and the index of its output.
+type State = (u64, u64);
+
+struct Transaction {
+    number: u64,
+    inputs: BTreeSet<State>,
+    references: BTreeSet<State>,
+}
+
+/// What a notary must remember.
+#[derive(Default)]
+struct Notary {
+    created: BTreeSet<State>,
+    spent: BTreeSet<State>,
+}
+
 pub async fn run(task: &Task<'_>) -> Checked {
-    let decisions = [
-        (task.user(0), "SHA-256:01", None, "Success"),
-        (task.user(1), "SHA-256:02", Some("SHA-256:01:0"), "Success"),
-        (task.user(0), "SHA-256:03", Some("SHA-256:01:0"), "InputStateConflict"),
-    ];
-    for (user, transaction, input, result) in decisions {
-        think(task, decisions.len() as u64).await;
-        user.send(&Http::post(NAME, "uniqueness-checker", uniqueness_check(transaction, input))).await?;
-        check_decision(user, transaction, result).await?;
+    let mut notary = Notary::default();
+    let mut decided = Vec::new();
+    for number in 1..=TRANSACTIONS {
+        think(task, TRANSACTIONS).await;
+        let user = task.user(number as usize % 2);
+        let transaction = notary.draw(number, &mut task.prng());
+        let result = notary.decide(&transaction);
+        user.send(&Http::post(NAME, "uniqueness-checker", uniqueness_check(&transaction))).await?;
+        check_decision(user, number, result).await?;
+        task.world().probes.double_spends_refused += u64::from(result == "InputStateConflict");
+        decided.push((user, number, result));
     }
-    task.world().probes.double_spends_refused += 1;
     task.until_calm().await;
-    for (user, transaction, _, result) in decisions {
-        check_decision(user, transaction, result).await?;
+    for (user, number, result) in decided {
+        check_decision(user, number, result).await?;
     }
     Ok(())
 }
 
-async fn check_decision(user: User<'_>, transaction: &str, expected: &str) -> Checked {
-    let body = json!({"notary": NOTARY, "group": NOTARY_GROUP, "transaction": transaction});
+impl Notary {
+    fn draw(&self, number: u64, prng: &mut Prng) -> Transaction {
+        let created = Vec::from_iter(&self.created);
+        let states = |count: u64, prng: &mut Prng| -> BTreeSet<State> {
+            if created.is_empty() {
+                return BTreeSet::new();
+            }
+            let state = |_| if prng.chance(50_000) { (number - 1, OUTPUTS) } else { **prng.pick(&created) };
+            (0..count).map(state).collect()
+        };
+        let inputs = states(prng.between(1, 3), prng);
+        let references = &states(prng.below(2), prng) - &inputs;
+        Transaction { number, inputs, references }
+    }
+
+    /// The result by Corda's rules, in their order.
+    fn decide(&mut self, Transaction { number, inputs, references }: &Transaction) -> &'static str {
+        if !inputs.is_subset(&self.created) {
+            return "InputStateUnknown";
+        }
+        if !references.is_subset(&self.created) {
+            return "ReferenceStateUnknown";
+        }
+        if !inputs.is_disjoint(&self.spent) {
+            return "InputStateConflict";
+        }
+        if !references.is_disjoint(&self.spent) {
+            return "ReferenceStateConflict";
+        }
+        self.spent.extend(inputs);
+        self.created.extend((0..OUTPUTS).map(|index| (*number, index)));
+        "Success"
+    }
+}
+
+async fn check_decision(user: User<'_>, number: u64, expected: &str) -> Checked {
+    let body = json!({"notary": NOTARY, "group": NOTARY_GROUP, "transaction": id_of(number)});
     let reply = user.send(&Http::post(NAME, "decision", body.to_string())).await?;
     let decision: Value = serde_json::from_slice(&reply.body).expect("the adapter responds with JSON");
     if decision["result"] == expected {
         return Ok(());
     }
-    violated("a state is spent once", format!("{transaction} has {decision} in place of {expected}"))
+    violated("a state is spent once", format!("transaction {number} has {decision} in place of {expected}"))
 }
 
-/// A `UniquenessCheckRequestAvro` in its envelope, for a transaction with one output.
-fn uniqueness_check(transaction: &str, input: Option<&str>) -> Vec<u8> {
-    let end_of_array = long(0);
-    let inputs = input.map(|state| [long(1), bytes(state)].concat()).unwrap_or_default();
-    let flow = [bytes(NOTARY), bytes(NOTARY_GROUP), bytes("request"), bytes("flow"), end_of_array.clone()];
-    let states = [bytes(transaction), bytes(NOTARY), inputs, end_of_array.clone(), end_of_array, long(1)];
+fn id_of(number: u64) -> String {
+    format!("SHA-256:{number:02}")
+}
+
+/// A `UniquenessCheckRequestAvro` in its envelope.
+fn uniqueness_check(Transaction { number, inputs, references }: &Transaction) -> Vec<u8> {
+    let flow = [bytes(NOTARY), bytes(NOTARY_GROUP), bytes("request"), bytes("flow"), array(&BTreeSet::new())];
+    let states = [bytes(id_of(*number)), bytes(NOTARY), array(inputs), array(references), long(OUTPUTS)];
     let no_lower_bound = long(0);
     let write = long(0);
     let request = [flow.concat(), states.concat(), no_lower_bound, long(UPPER_BOUND_MS), write].concat();
     let fingerprint = Digest::from_hex(FINGERPRINT).expect("it is a digest");
     let no_compression = long(0);
     [b"corda\x01\0\0".to_vec(), fingerprint.0.to_vec(), no_compression, bytes(request)].concat()
+}
+
+/// Avro's `array`, with one block for each state.
+fn array(states: &BTreeSet<State>) -> Vec<u8> {
+    let blocks = states.iter().flat_map(|(number, index)| [long(1), bytes(format!("{}:{index}", id_of(*number)))]);
+    blocks.chain([long(0)]).flatten().collect()
 }
 
 /// Avro's `long`, for a number that is not negative.

@@ -46,6 +46,18 @@ impl<'t> Wallet<'t> {
         Ok(address)
     }
 
+    /// Emits an event from a new contract. Its one indexed argument is this account, and `data` has the others.
+    pub async fn emit(&mut self, signature: &str, data: &[u8]) -> Checked {
+        use opcodes::{CALLER, CODECOPY, LOG2, PUSH0, PUSH1, PUSH32, STOP};
+        const CODE_BYTES: u8 = 45;
+        let size = u8::try_from(data.len()).expect("a few words");
+        let copies_data = [PUSH1, size, PUSH1, CODE_BYTES, PUSH0, CODECOPY];
+        let code =
+            [&copies_data[..], &[CALLER, PUSH32], &keccak256(signature).0, &[PUSH1, size, PUSH0, LOG2, STOP]].concat();
+        assert_eq!(code.len(), usize::from(CODE_BYTES), "the data follows the code");
+        self.transact(TxKind::Create, [&code, data].concat()).await?.must_succeed()
+    }
+
     /// Sends a transaction to a contract, and waits for its receipt.
     pub async fn send(&mut self, contract: Address, input: Vec<u8>) -> Checked<Receipt> {
         self.transact(contract.into(), input).await
@@ -152,3 +164,13 @@ pub fn input_with_bytes(signature: &str, first: &[u8], others: &[B256]) -> Vec<u
 
 /// Enough for a deployment.
 const GAS: u64 = 2_000_000;
+
+mod opcodes {
+    pub const STOP: u8 = 0x00;
+    pub const CALLER: u8 = 0x33;
+    pub const CODECOPY: u8 = 0x39;
+    pub const PUSH0: u8 = 0x5f;
+    pub const PUSH1: u8 = 0x60;
+    pub const PUSH32: u8 = 0x7f;
+    pub const LOG2: u8 = 0xa2;
+}

@@ -7,8 +7,8 @@
 //! | `sources` | each question gets one callback, with a price that the server has named |
 //! | `bonds` | each bond is recorded, and paid out once, after its end, to the right account |
 //! | `custody` | the [checks of custody](synod_regtest::checks): coins back all tokens, and each deposit and withdrawal ends once |
-//! | `sawtooth` | a batch with an outdated read writes nothing |
-//! | `corda` | a state is spent once |
+//! | `sawtooth` | a batch with an outdated read writes nothing, and a transaction runs once |
+//! | `corda` | each decision is that of a simple notary, so a state is spent once |
 
 mod bonds;
 mod corda;

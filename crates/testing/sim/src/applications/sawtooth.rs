@@ -1,4 +1,4 @@
-//! Two executors of Sawtooth write one address. One of them has read an outdated value.
+//! Two executors of Sawtooth write one address. Some of their batches have read an outdated value, or repeat a transaction.
 
 use alloy_primitives::hex;
 use bytes::Bytes;
@@ -17,26 +17,47 @@ use crate::check::secrecy::MARKER;
 use crate::check::{Checked, violated};
 use crate::users::{Http, Task, User};
 
+const BATCHES: u64 = 6;
+
 pub async fn run(task: &Task<'_>) -> Checked {
-    let [first, second, late] = ["first", "second", "late"].map(|name| Bytes::from(format!("{MARKER} {name}")));
-    // Each batch with the value that it has read, and whether that is current.
-    let batches = [(0, None, &first, true), (1, Some(&first), &second, true), (0, Some(&first), &late, false)];
-    for (executor, read, value, is_current) in batches {
-        think(task, batches.len() as u64).await;
-        let request = Http::post(NAME, Execution::PATH, execution(read, value).to_bytes());
-        let reply = task.user(executor).send(&request).await?;
-        match Outcome::from_bytes(&reply.body) {
-            Ok(Outcome::Committed) if is_current => {}
-            Ok(Outcome::Conflict) if !is_current => task.world().probes.batches_in_conflict += 1,
-            _ => return violated("a batch commits if its reads are current", format!("{value:?}: {:?}", reply.body)),
+    // The values that the address has had, each from a transaction of its own.
+    let mut written: Vec<Bytes> = Vec::new();
+    for number in 0..BATCHES {
+        think(task, BATCHES).await;
+        let mut read = written.last();
+        let mut values = vec![Bytes::from(format!("{MARKER} {number}"))];
+        let flaw = if written.is_empty() {
+            None
+        } else {
+            *task.prng().pick(&[None, Some(Flaw::OutdatedRead), Some(Flaw::Repetition)])
+        };
+        match flaw {
+            Some(Flaw::OutdatedRead) => read = written.iter().rev().nth(1),
+            Some(Flaw::Repetition) => values.push(task.prng().pick(&written).clone()),
+            None => {}
+        }
+        let request = Http::post(NAME, Execution::PATH, execution(read, &values).to_bytes());
+        let reply = task.user(number as usize % 2).send(&request).await?;
+        match (Outcome::from_bytes(&reply.body), flaw) {
+            (Ok(Outcome::Committed), None) => written.extend(values),
+            (Ok(Outcome::Conflict), Some(Flaw::OutdatedRead)) => task.world().probes.batches_in_conflict += 1,
+            (Ok(Outcome::Invalid(_)), Some(Flaw::Repetition)) => {}
+            _ => return violated("a batch commits if it is new and current", format!("{flaw:?}: {:?}", reply.body)),
         }
     }
     task.until_calm().await;
     let stored = value_at_address(task.user(1)).await?;
-    if stored.as_ref() != Some(&second) {
-        return violated("a batch with an outdated read writes nothing", format!("the value is {stored:?}"));
+    if stored.as_ref() != written.last() {
+        return violated("a refused batch writes nothing", format!("the value is {stored:?}"));
     }
     Ok(())
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Flaw {
+    OutdatedRead,
+    /// Its second transaction is already committed.
+    Repetition,
 }
 
 async fn value_at_address(user: User<'_>) -> Checked<Option<Bytes>> {
@@ -48,30 +69,36 @@ async fn value_at_address(user: User<'_>) -> Checked<Option<Bytes>> {
     }
 }
 
-/// A signed batch whose only transaction replaces `read` with `value`.
-fn execution(read: Option<&Bytes>, value: &Bytes) -> Execution {
+/// A signed batch that has read `read`, with one transaction for each of the new `values`.
+fn execution(read: Option<&Bytes>, values: &[Bytes]) -> Execution {
     let curve = Secp256k1::signing_only();
     let key = SecretKey::from_byte_array([7; 32]).expect("it is a key");
     let public_key = key.public_key(&curve).to_string();
     let sign =
         |header: &[u8]| Id(curve.sign_ecdsa(Message::from_digest(sha256(&[header]).0), &key).serialize_compact());
-    let header = TransactionHeader {
-        batcher_public_key: public_key.clone(),
-        family_name: FAMILY.into(),
-        outputs: vec![hex::encode(ADDRESS.0)],
-        payload_sha512: hex::encode(sha512(value)),
-        signer_public_key: public_key.clone(),
-        ..TransactionHeader::default()
+    let transaction = |value: &Bytes| {
+        let header = TransactionHeader {
+            batcher_public_key: public_key.clone(),
+            family_name: FAMILY.into(),
+            outputs: vec![hex::encode(ADDRESS.0)],
+            payload_sha512: hex::encode(sha512(value)),
+            signer_public_key: public_key.clone(),
+            ..TransactionHeader::default()
+        };
+        let header = header.encode_to_vec();
+        Transaction { id: sign(&header), header: header.into(), payload: value.clone() }
     };
-    let header = header.encode_to_vec();
-    let transaction = Transaction { id: sign(&header), header: header.into(), payload: value.clone() };
-    let header = BatchHeader { signer_public_key: public_key, transaction_ids: vec![transaction.id.to_string()] };
-    let header = header.encode_to_vec();
-    let changes = vec![Change { address: ADDRESS, value: Some(value.clone()) }];
+    let transactions: Vec<_> = values.iter().map(transaction).collect();
+    let transaction_ids = transactions.iter().map(|transaction| transaction.id.to_string()).collect();
+    let header = BatchHeader { signer_public_key: public_key, transaction_ids }.encode_to_vec();
+    let receipt = |value: &Bytes| Receipt {
+        changes: vec![Change { address: ADDRESS, value: Some(value.clone()) }],
+        ..Receipt::default()
+    };
     Execution {
-        batch: Batch { id: sign(&header), header: header.into(), transactions: vec![transaction] },
+        batch: Batch { id: sign(&header), header: header.into(), transactions },
         reads: vec![Read { address: ADDRESS, digest: read.map(|read| sha256(&[read])) }],
-        receipts: vec![Receipt { changes, ..Receipt::default() }],
+        receipts: values.iter().map(receipt).collect(),
     }
 }
 

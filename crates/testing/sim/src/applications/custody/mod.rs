@@ -1,4 +1,5 @@
 //! Users deposit and withdraw bitcoin. Until the faults end, miners leave transactions out, undo blocks, and spend deposits twice.
+//! A thief pretends to withdraw.
 
 pub mod relay;
 
@@ -67,6 +68,7 @@ pub async fn run(task: &Task<'_>) -> Checked {
         custody.deposit().await?;
     }
     task.until("the end of all deposits", async || custody.step().await).await?;
+    forge_withdrawal(task.user(2)).await?;
     for (account, balance) in custody.balances().await? {
         custody.withdraw(account, balance).await?;
     }
@@ -87,6 +89,12 @@ async fn configure(user: User<'_>) -> Checked<Address> {
     let is_configured = async || Ok((user.send(&Http::get(NAME, "status")).await?.status == 200).then_some(()));
     user.task.until("the settings", is_configured).await?;
     Ok(token)
+}
+
+/// Lets another contract emit the token's event for a withdrawal. The vault must ignore it.
+async fn forge_withdrawal(thief: User<'_>) -> Checked {
+    let input = input_with_bytes("", synod_regtest::recipient(u8::MAX).as_bytes(), &[word(100_000), word(50_000)]);
+    Wallet::new(thief).emit("Withdrawal(address,bytes,uint64,uint64)", &input[4..]).await
 }
 
 /// The vault's address; `None` if the network can have no key.
