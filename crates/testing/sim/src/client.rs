@@ -49,6 +49,9 @@ pub(crate) struct LateCopies {
 /// How long a client retries, in microseconds.
 const GIVES_UP_AFTER: u64 = RETRY_TIME_MAX.as_micros() as u64;
 
+/// After how many entries of the log clients turn to the next counter.
+const ENTRIES_PER_COUNTER: usize = 3;
+
 /// How often a client polls for a recent snapshot, every 20 ms.
 const LOOKS: u32 = 100;
 
@@ -142,6 +145,12 @@ impl World {
         let client = &mut self.clients[number];
         let request_id = RequestId(client.prng.bytes());
         let count = client.prng.between(1, calls_max);
+        // Other runs draw nothing.
+        if self.swarm.counts_ppm > 0 && client.prng.chance(self.swarm.counts_ppm) {
+            // Clients often raise the same counter at the same time, also a new one.
+            let counter = (self.truth.committed().len() / ENTRIES_PER_COUNTER) as u16;
+            return self.note_request(number, request_id, vec![Call::Count { counter }]);
+        }
         let calls = (0..count)
             .map(|_| (client.prng.below(keys), client.prng.below(10)))
             .map(|(key, kind)| match kind {

@@ -1,11 +1,12 @@
-//! The log adapter with calls that panic or are expensive, as a hostile client would send them, and with a journal that moves to disk.
+//! The log adapter with calls that panic or are expensive, as a hostile client would send them, with counters, and with a journal that
+//! moves to disk.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use synod_kv::{AppendOnly, MapName, State, Tx};
+use synod_kv::{AppendOnly, Map, MapName, State, Tx};
 use synod_worker::{
-    ActorFacts, Adapter, AdapterKit, CallContext, Frontend, Plan, Reply, Request, SetupError, Speculation,
+    ActorFacts, Adapter, AdapterKit, CallContext, ContentType, Frontend, Plan, Reply, Request, SetupError, Speculation,
     SpeculationContext, Then,
 };
 
@@ -17,6 +18,31 @@ pub const HEAVY: &[u8] = b"\xfd";
 
 /// As much gas as one Ethereum transaction may use: some 30 ms.
 pub const HEAVY_GAS: u64 = 30_000_000;
+
+/// The call that raises a counter, and responds with its new value. Unlike the calls of the log, it depends on what it reads.
+pub fn count(counter: u16) -> Bytes {
+    // A last byte without its top bit stands in for a valid signature.
+    [&[COUNT][..], &counter.to_le_bytes(), &[0]].concat().into()
+}
+
+/// The counter that `input` raises, if it is such a call.
+pub fn counter_in(input: &[u8]) -> Option<u16> {
+    match *input {
+        [COUNT, low, high, 0] => Some(u16::from_le_bytes([low, high])),
+        _ => None,
+    }
+}
+
+/// The first byte of a [`count`].
+const COUNT: u8 = 0xfc;
+
+static COUNTERS: Map<u64, u64> = Map::from_static("log.counters");
+
+fn raise(tx: &mut Tx<'_>, counter: u16) -> Reply {
+    let value = COUNTERS.get(tx, &counter.into()).expect("only this function writes the map").unwrap_or(0) + 1;
+    COUNTERS.put(tx, &counter.into(), &value);
+    Reply::new(200, ContentType::Binary, value.to_string().into()).with_writes()
+}
 
 /// The log adapter with these calls.
 pub fn kit() -> AdapterKit {
@@ -64,11 +90,14 @@ impl Frontend for Batches {
     }
 
     fn may_speculate(&self, input: &[u8], gas_min: u64) -> bool {
-        self.0.may_speculate(input, gas_min)
+        counter_in(input).is_some() || self.0.may_speculate(input, gas_min)
     }
 
     fn speculate(&self, state: &State, context: &SpeculationContext, input: &[u8]) -> Option<Speculation> {
-        self.0.speculate(state, context, input)
+        let Some(counter) = counter_in(input) else { return self.0.speculate(state, context, input) };
+        let mut tx = Tx::recording(state);
+        let reply = raise(&mut tx, counter);
+        Speculation::new(tx, reply)
     }
 }
 
@@ -84,7 +113,7 @@ impl Adapter for Fragile {
     }
 
     fn is_repeatable(&self, input: &[u8]) -> bool {
-        self.0.is_repeatable(input)
+        counter_in(input).is_some() || self.0.is_repeatable(input)
     }
 
     fn execute(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8]) -> Reply {
@@ -93,13 +122,19 @@ impl Adapter for Fragile {
             PANICS => std::panic::resume_unwind(Box::new("a call that panics")),
             HEAVY => self.0.execute(tx, context, input).with_gas(HEAVY_GAS),
             _ => {
-                let reply = self.0.execute(tx, context, input);
+                let reply = match counter_in(input) {
+                    Some(counter) => raise(tx, counter),
+                    None => self.0.execute(tx, context, input),
+                };
                 noted(tx, context, input, reply)
             }
         }
     }
 
     fn complete(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8], reply: Reply) -> Option<Reply> {
+        if counter_in(input).is_some() {
+            return Some(noted(tx, context, input, reply));
+        }
         // The log's calls read nothing, so every third transaction stands in for a conflict.
         let reply = self.0.complete(tx, context, input, reply).filter(|_| !context.seqno.0.is_multiple_of(3))?;
         Some(noted(tx, context, input, reply))

@@ -8,6 +8,7 @@ use synod_types::tolerances::NODE_CLOCK_ERROR_MAX;
 use synod_types::{Configuration, NodeId, Time};
 
 use crate::adapters::Adapters;
+use crate::assembly::Assembly;
 use crate::check::audit::Audit;
 use crate::check::{Checked, membership, violated};
 use crate::governor::READABLE;
@@ -260,7 +261,9 @@ impl World {
     /// The first violation.
     pub fn audit(&self, seed: u64) -> Checked {
         let Self { consortium, node_keys, truth, history, governor, .. } = self;
-        let audit = Audit { consortium, node_keys, truth, history, governor };
+        let possible_auditors = self.assembly.as_ref().map_or(&[][..], Assembly::keys);
+        let audit = Audit { consortium, node_keys, truth, history, governor, possible_auditors };
+        self.statements.check(|node| self.is_reliable(&self.machines[&node]) && self.liar() != Some(node))?;
         self.sent_keys.check(truth.committed())?;
         let (listed, configuration) = membership::check(truth.committed(), &consortium.voters())?;
         let entries = self.tables().nodes().expect(READABLE);

@@ -55,7 +55,7 @@ impl std::error::Error for Failure {}
 /// # Errors
 /// The first violation.
 pub fn simulate(seed: u64, prints: bool) -> Result<Report, Failure> {
-    simulate_swarm(seed, Swarm::draw(seed).with_wrong_times(seed).with_late_copies(seed), prints)
+    simulate_swarm(seed, Swarm::draw(seed).with_wrong_times(seed).with_late_copies(seed).with_demands(seed), prints)
 }
 
 /// Like [`simulate`], with a node that lies.

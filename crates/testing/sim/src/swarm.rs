@@ -6,6 +6,7 @@
 mod clocks;
 mod cosigned;
 mod decisions;
+mod demands;
 mod disks;
 mod faults;
 mod links;
@@ -149,6 +150,8 @@ pub struct Swarm {
     pub locks_lost_ppm: u32,
     /// After how many responses in a million all nodes are asked for a linearizable read.
     pub rereads_ppm: u32,
+    /// How many requests in a million raise a counter.
+    pub counts_ppm: u32,
 }
 
 impl Swarm {
@@ -383,6 +386,7 @@ impl Swarm {
             forged_copies_ppm: 0,
             locks_lost_ppm: 0,
             rereads_ppm: 0,
+            counts_ppm: 0,
         }
     }
 }

@@ -18,6 +18,7 @@ use synod_worker::Executed;
 use crate::accountability::Liar;
 use crate::assembly::Assembly;
 use crate::check::Checked;
+use crate::check::accusations::Statements;
 use crate::check::epochs::SentKeys;
 use crate::check::history::History;
 use crate::check::questions::Questions;
@@ -72,6 +73,7 @@ pub struct World {
     pub(crate) history: History,
     pub(crate) late_copies: LateCopies,
     pub(crate) sent_keys: SentKeys,
+    pub(crate) statements: Statements,
     pub(crate) voters: Voters,
     pub(crate) questions: Questions,
     pub(crate) nonces: Nonces,
@@ -241,6 +243,7 @@ impl World {
             liars: BTreeMap::new(),
             tamperers: BTreeMap::new(),
             assembly: None,
+            statements: Statements::default(),
             voters: Voters::new(first_cosigners),
             have_lies_ended: false,
             sent_keys: SentKeys::default(),

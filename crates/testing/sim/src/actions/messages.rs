@@ -37,7 +37,9 @@ impl World {
         if self.liars.contains_key(&node) {
             self.voters.note_message_of_liar(&bytes);
         } else {
-            self.voters.check_message(node, self.machines[&node].key.verifying_key(), &bytes)?;
+            let key = self.machines[&node].key.verifying_key();
+            self.statements.note(node, key, &bytes);
+            self.voters.check_message(node, key, &bytes)?;
             self.check_message_to_removed_node(node, to, &bytes)?;
         }
         self.let_removed_nodes_repeat(node, to, &bytes);

@@ -1,5 +1,5 @@
 //! Actors who do not cooperate. They change the voting policies, reject, change their minds, and try to take each other's data.
-//! Participants, former members and strangers join in, with statements that are forged, replayed or meant for something else.
+//! Participants, former members and outsiders join in, with statements that are forged, replayed or meant for something else.
 //!
 //! They expect no particular response. [`crate::check::constitution`] judges what reaches the ledger.
 
@@ -56,6 +56,10 @@ impl Assembly {
         let keys = founders.chain((0..LATER_KEYS).map(Organisation::later)).collect();
         let agenda = Agenda::draw(&mut prng);
         Self { prng, network: consortium.network, keys, agenda, sent: Vec::new(), rules: Vec::new(), counter: 0 }
+    }
+
+    pub fn keys(&self) -> &[Organisation] {
+        &self.keys
     }
 
     /// The next request, and the actor in whose session it arrives.

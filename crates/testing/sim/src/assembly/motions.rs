@@ -4,8 +4,8 @@ use synod_governance::bounded::{List, Name, Set};
 use synod_governance::entries::{AutoVote, CertificateDer, Part, Proposers};
 use synod_governance::{
     Action, ActionKind, AddActor, BeginEpoch, Condition, GrantAuditor, LinkActor, Members, Pins, Policy, Predicate,
-    RemoveActor, ReplaceActor, RestoreActor, Role, SetAutoVote, SetPolicy, SetProposers, SetSpeculation, SetStateQuota,
-    StandingRule, Tables,
+    RemoveActor, ReplaceActor, RestoreActor, RevokeAuditor, Role, SetAutoVote, SetPolicy, SetProposers, SetSpeculation,
+    SetStateQuota, StandingRule, Tables,
 };
 use synod_types::ActorId;
 
@@ -24,7 +24,7 @@ pub(super) struct Agenda {
 }
 
 /// The kinds that an assembly proposes. None of them changes the nodes.
-const KINDS: [ActionKind; 16] = [
+const KINDS: [ActionKind; 17] = [
     ActionKind::AddMember,
     ActionKind::RemoveMember,
     ActionKind::ReplaceMember,
@@ -35,6 +35,7 @@ const KINDS: [ActionKind; 16] = [
     ActionKind::LinkActor,
     ActionKind::RestoreActor,
     ActionKind::GrantAuditor,
+    ActionKind::RevokeAuditor,
     ActionKind::SetPolicy,
     ActionKind::SetProposers,
     ActionKind::SetAutoVote,
@@ -70,6 +71,9 @@ impl Agenda {
         let mut members = actors(tables, Role::Member);
         members.extend(added.iter().map(Organisation::id));
         let mut actions: Vec<_> = added.iter().map(|holder| Action::AddMember(new_actor(holder))).collect();
+        if prng.chance(500_000) {
+            actions.push(grant(prng.pick(keys), prng));
+        }
         let protocol = tables.protocol().expect(READABLE);
         for kind in self.rules().into_iter().filter(|kind| kind.is_none_or(|kind| kind.protocol() <= protocol)) {
             if prng.chance(600_000) {
@@ -99,33 +103,30 @@ impl Agenda {
         let member = *prng.pick(&members);
         let participants = actors(tables, Role::Participant);
         let participant = if participants.is_empty() { member } else { *prng.pick(&participants) };
-        let strangers: Vec<_> = keys.iter().filter(|holder| !is_current_key(tables, holder)).collect();
-        let stranger = if strangers.is_empty() { prng.pick(keys) } else { *prng.pick(&strangers) };
-        let certificate = CertificateDer::of(&stranger.certificate);
+        let outsiders: Vec<_> = keys.iter().filter(|holder| !is_current_key(tables, holder)).collect();
+        let outsider = if outsiders.is_empty() { prng.pick(keys) } else { *prng.pick(&outsiders) };
+        let certificate = CertificateDer::of(&outsider.certificate);
         let new_key = |id| ReplaceActor { id, name: None, certificate: Some(certificate.clone()), pins: None };
         let kind = *prng.pick(&self.kinds);
         let is_set = prng.chance(800_000);
         match *prng.pick(&self.kinds) {
-            ActionKind::AddMember => Action::AddMember(new_actor(stranger)),
+            ActionKind::AddMember => Action::AddMember(new_actor(outsider)),
             ActionKind::RemoveMember => Action::RemoveMember(RemoveActor { id: member }),
             ActionKind::ReplaceMember => Action::ReplaceMember(new_key(member)),
             ActionKind::ResetMember => Action::ResetMember(new_key(member)),
-            ActionKind::AddParticipant => Action::AddParticipant(new_actor(stranger)),
+            ActionKind::AddParticipant => Action::AddParticipant(new_actor(outsider)),
             ActionKind::RemoveParticipant => Action::RemoveParticipant(RemoveActor { id: participant }),
             ActionKind::ReplaceParticipant => Action::ReplaceParticipant(new_key(participant)),
-            ActionKind::LinkActor => Action::LinkActor(LinkActor { id: member, predecessor: stranger.id() }),
+            ActionKind::LinkActor => Action::LinkActor(LinkActor { id: member, predecessor: outsider.id() }),
             ActionKind::RestoreActor => {
                 let AddActor { name, certificate, pins } = new_actor(prng.pick(keys));
-                Action::RestoreActor(RestoreActor { predecessor: stranger.id(), name, certificate, pins })
+                Action::RestoreActor(RestoreActor { predecessor: outsider.id(), name, certificate, pins })
             }
-            ActionKind::GrantAuditor => Action::GrantAuditor(GrantAuditor {
-                name: name_of(stranger),
-                certificate,
-                part: Part::Both,
-                first_epoch: prng.between(1, 3) as u32,
-                last_epoch: None,
-                expires: None,
-            }),
+            ActionKind::GrantAuditor => grant(prng.pick(keys), prng),
+            ActionKind::RevokeAuditor => {
+                let auditor = tables.auditors().expect(READABLE).into_keys().next();
+                Action::RevokeAuditor(RevokeAuditor { key: auditor.unwrap_or_default() })
+            }
             ActionKind::SetPolicy => {
                 let value = is_set.then(|| policy(&members, prng, 0));
                 Action::SetPolicy(SetPolicy { kind: *prng.pick(&self.rules()), value })
@@ -155,6 +156,18 @@ impl Agenda {
         let predicate = if prng.chance(500_000) { Predicate::ProposerIsMember } else { Predicate::ProposerIs(trusted) };
         StandingRule { kinds, condition: Condition::Is(predicate) }
     }
+}
+
+fn grant(holder: &Organisation, prng: &mut Prng) -> Action {
+    let first_epoch = prng.between(1, 2) as u32;
+    Action::GrantAuditor(GrantAuditor {
+        name: name_of(holder),
+        certificate: CertificateDer::of(&holder.certificate),
+        part: *prng.pick(&[Part::Application, Part::Administration, Part::Both]),
+        first_epoch,
+        last_epoch: prng.chance(500_000).then(|| first_epoch + prng.below(2) as u32),
+        expires: None,
+    })
 }
 
 /// A policy that these members can satisfy.

@@ -16,12 +16,13 @@ use synod_worker::{ActorFacts, Apply, Method, Plan, Reader, Reply, Request, ToWo
 use super::constitution::Model;
 use super::history::{Call, History};
 use super::margins::Decided;
-use super::secrecy;
 use super::services::Services;
 use super::truth::Truth;
 use super::{Checked, Violation, violated};
-use crate::consortium::Consortium;
+use super::{grants, secrecy};
+use crate::consortium::{Consortium, Organisation};
 use crate::disk::Disk;
+use crate::fragile;
 use crate::governor::{Asked, Governor, READABLE};
 
 /// The results of the offline verifier.
@@ -46,6 +47,8 @@ pub struct Audit<'a> {
     pub history: &'a History,
     /// The requests and responses of members.
     pub governor: &'a Governor,
+    /// All keys that members may have granted access.
+    pub possible_auditors: &'a [Organisation],
 }
 
 impl Audit<'_> {
@@ -105,6 +108,7 @@ impl Audit<'_> {
                 break;
             }
             replay.block(block)?;
+            grants::check(block, Tables::new(replay.governance.tables()), self.possible_auditors)?;
         }
         replay.finish()
     }
@@ -158,6 +162,8 @@ struct Replay<'a> {
     /// Executes the governance requests again.
     governance: synod_node::Audit,
     constitution: Model,
+    /// How often each counter was raised.
+    counters: BTreeMap<u16, u64>,
     /// The indexes of observations, by the seqno of their snapshot.
     observations: BTreeMap<Seqno, Vec<usize>>,
 }
@@ -179,6 +185,7 @@ impl<'a> Replay<'a> {
             salts: BTreeSet::new(),
             claims: BTreeMap::new(),
             governance: synod_node::Audit::new(AuditorKeys::new(&keys.session)),
+            counters: BTreeMap::new(),
             constitution: Model::new(audit.consortium.network),
             keys,
             observations,
@@ -305,12 +312,29 @@ impl<'a> Replay<'a> {
                 seqno = seqno.next();
                 self.claims.insert(seqno, call.claims);
             }
-            let replies = record.calls.iter().map(|call| Reply::from_bytes(&call.reply)).collect::<Result<_, _>>();
+            let replies = record.calls.iter().map(|call| Reply::from_bytes(&call.reply)).collect::<Result<Vec<_>, _>>();
             let replies =
                 replies.map_err(|error| Violation { claim: "replies can be read", seen: seen(&error.to_string()) })?;
+            self.check_counters(record, &replies)?;
             let done = Answer { txid: TxId::new(block.header.view, seqno), replies };
             if self.done.insert(record.request_id, done).is_some() {
                 return violated("a request is executed at most once", seen("a second time"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that each call that raises a counter has seen all earlier ones.
+    fn check_counters(&mut self, record: &RequestRecord, replies: &[Reply]) -> Checked {
+        for (call, reply) in record.calls.iter().zip(replies).filter(|(_, reply)| reply.writes) {
+            let Some(counter) = fragile::counter_in(&call.input) else { continue };
+            let expected = self.counters.entry(counter).or_default();
+            *expected += 1;
+            if reply.body != expected.to_string() {
+                return violated(
+                    "no update is lost",
+                    format!("counter {counter} is {:?} after {expected} calls", reply.body),
+                );
             }
         }
         Ok(())
@@ -401,7 +425,7 @@ impl<'a> Replay<'a> {
                     let drawn = std::str::from_utf8(&reply.body).ok().and_then(Digest::from_hex).unwrap_or_default();
                     synod_log::claims(*key, &drawn.0)
                 }
-                Call::Malformed | Call::Panics | Call::Heavy => continue,
+                Call::Count { .. } | Call::Malformed | Call::Panics | Call::Heavy => continue,
             };
             if self.claims.get(&seqno) != Some(&Some(adapter_claims(synod_log::NAME, claimed))) {
                 return violated("a receipt matches the written data", format!("that of seqno {seqno} does not"));

@@ -31,6 +31,11 @@ pub enum Call {
         /// The key.
         key: u64,
     },
+    /// Raises a counter.
+    Count {
+        /// The counter.
+        counter: u16,
+    },
     /// Bytes that are not a call. The adapter rejects them, and there is no transaction.
     Malformed,
     /// The adapter panics, and no call of the request is executed.
@@ -289,13 +294,14 @@ impl Call {
 
     /// Whether the call leads to a transaction.
     pub const fn writes(&self) -> bool {
-        matches!(self, Self::Put { .. } | Self::Random { .. })
+        matches!(self, Self::Put { .. } | Self::Random { .. } | Self::Count { .. })
     }
 
     fn plan(&self, actor: &ActorFacts, frontend: &dyn Frontend) -> Bytes {
         let (method, path, body) = match self {
             Self::Put { key, message } => (Method::Put, key.to_string(), message.as_bytes()),
             Self::Random { key } => (Method::Post, format!("{key}/random"), &b""[..]),
+            Self::Count { counter } => return fragile::count(*counter),
             Self::Malformed => return Bytes::from_static(b"\xff"),
             Self::Panics => return Bytes::from_static(fragile::PANICS),
             Self::Heavy => return Bytes::from_static(fragile::HEAVY),
@@ -310,6 +316,7 @@ impl Call {
         match self {
             Self::Put { .. } => (reply.status, reply.body.len(), reply.writes) == (200, 0, true),
             Self::Random { .. } => (reply.status, reply.body.len(), reply.writes) == (200, 64, true),
+            Self::Count { .. } => (reply.status, reply.writes) == (200, true),
             Self::Malformed | Self::Heavy => (reply.status, reply.writes) == (400, false),
             Self::Panics => (reply.status, reply.writes) == (500, false),
         }

@@ -8,6 +8,8 @@
 //! | [`voters`] | every message of an honest co-signer | its proofs have a quorum; it keeps its lock in rounds, elections and reads |
 //! | [`constitution`] | each governance transaction, at the end | an independent count allows each decision; nothing changes without one |
 //! | [`margins`] | each accepted decision, at the end | it keeps the key shares and the tolerance for liars |
+//! | [`grants`] | the keys for auditors in the ledger, at the end | each gets exactly its epochs and its part |
+//! | [`accusations`] | all statements of honest nodes, at the end | no two of them prove a lie |
 //! | [`membership`] | the committed entries, at the end | all participants and signers of a transaction are listed |
 //! | [`epochs`] | the session keys that nodes send, at the end | a removal begins an epoch, and removed nodes get no later keys |
 //! | [`services`] | the keys that sign blocks, at the end | nodes have reported each key |
@@ -16,9 +18,11 @@
 //!
 //! Each [application](crate::applications) also checks what its own users see.
 
+pub mod accusations;
 pub mod audit;
 pub mod constitution;
 pub mod epochs;
+pub mod grants;
 pub mod history;
 pub mod margins;
 pub mod membership;
