@@ -279,6 +279,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-misbehaviour",
             "synod-link",
             "synod-consensus",
+            "synod-agreement",
             "synod-worker",
             "synod-governance",
             "synod-node",

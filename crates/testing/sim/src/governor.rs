@@ -1,31 +1,29 @@
 //! The members: they change the node list, the actors and the service key, one decision after the other. They propose
 //! and vote like clients, and retry each request with the same ID until it has succeeded.
 
+pub(crate) mod actions;
+pub(crate) mod assembly;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use synod_governance::bounded::{Blob, List, Name, Note};
-use synod_governance::entries::{Address, CertificateDer, Pause, QuorumSettings, Restart};
-use synod_governance::limits::TURN_SECONDS_MIN;
-use synod_governance::protocol::{LATEST, PROTOCOL_6};
+use synod_governance::bounded::{Blob, List, Note};
+use synod_governance::entries::Pause;
 use synod_governance::statement::{Body, prepare, proposal_digest};
 use synod_governance::{
-    AcceptLoss, Action, AddActor, BallotBody, Choice, Loss, NodeRole, Pins, ProposalBody, RemoveActor, RemoveNode,
-    Request, ResumeNetwork, RotateServiceIdentity, SetCosigning, SetProtocol, SetQuorums, SetRestart,
-    SetShareThreshold, SetTurn, Tables, WithdrawalBody,
+    Action, BallotBody, Choice, ProposalBody, RemoveNode, Request, ResumeNetwork, Tables, WithdrawalBody,
 };
 use synod_kv::State;
 use synod_node::{Answer, ClientRequest, Refusal};
 use synod_types::{ActorId, AdapterId, Digest, Encode, NodeId, RequestId, TxId};
 
 use crate::check::history::{VALIDITY, is_unavailable};
-use crate::check::secrecy::MARKER;
 use crate::check::{Checked, violated};
 use crate::clock::EPOCH;
 use crate::consortium::{Consortium, Organisation};
 use crate::machine::Session;
 use crate::prng::Prng;
-use crate::swarm::{Decision, Delay, Target};
+use crate::swarm::{Decision, Delay};
 use crate::world::{Local, ScheduledEvent, World};
 
 /// The members and their decisions.
@@ -328,139 +326,6 @@ impl World {
         Some(request_id)
     }
 
-    /// The actions of a decision in the current state.
-    fn actions_of(&mut self, decision: Decision) -> Vec<Action> {
-        let tables = self.truth.tables().clone();
-        let tables = Tables::new(&tables);
-        let listed: Vec<_> = tables.nodes().expect(READABLE).into_keys().collect();
-        let settings = tables.settings().expect(READABLE);
-        let remove = |node: NodeId| Action::RemoveNode(RemoveNode { node });
-        // A majority remains, or one of two nodes.
-        let removable = if listed.len() == 2 { 1 } else { listed.len().saturating_sub(1) / 2 };
-        match decision {
-            Decision::AddNode => self.add_node(0).into_iter().collect(),
-            Decision::RemoveNode { .. } if listed.len() < 2 => Vec::new(),
-            Decision::RemoveNode { target } => vec![remove(self.one_of(target, &listed))],
-            Decision::ReplaceNode { target } => {
-                let gone = self.one_of(target, &listed);
-                let gone = Some(gone).filter(|_| listed.len() > 1).map(remove);
-                self.add_node(0).into_iter().flat_map(|add| gone.clone().into_iter().chain([add])).collect()
-            }
-            Decision::ReplaceMany => {
-                let added: Vec<_> = (0..2).filter_map(|nth| self.add_node(nth)).collect();
-                let gone = listed.into_iter().take(removable).map(remove);
-                if added.is_empty() { added } else { gone.chain(added).collect() }
-            }
-            Decision::RotateService => vec![Action::RotateServiceIdentity(RotateServiceIdentity {})],
-            Decision::RotateServiceAndReplaceNode { target } => {
-                let replaces = self.actions_of(Decision::ReplaceNode { target });
-                self.actions_of(Decision::RotateService).into_iter().chain(replaces).collect()
-            }
-            Decision::RaiseProtocol => protocol_steps(tables, LATEST),
-            Decision::RaiseProtocolTo6 => protocol_steps(tables, PROTOCOL_6),
-            Decision::ShortenTurns if tables.protocol().expect(READABLE) < PROTOCOL_6 => Vec::new(),
-            Decision::ShortenTurns => vec![Action::SetTurn(SetTurn { seconds: Some(TURN_SECONDS_MIN) })],
-            Decision::ToggleCosigning => {
-                vec![Action::SetCosigning(SetCosigning { value: Some(!tables.is_cosigned().expect(READABLE)) })]
-            }
-            Decision::VoteAfterStops if settings.restart == Restart::Vote => Vec::new(),
-            Decision::VoteAfterStops => vec![Action::SetRestart(SetRestart { value: Some(Restart::Vote) })],
-            Decision::SetShareThreshold { holders } => {
-                let holders = Some(holders).filter(|holders| settings.share_threshold != Some(*holders));
-                vec![Action::SetShareThreshold(SetShareThreshold { holders })]
-            }
-            Decision::SetQuorums { .. } if listed.len() < 4 => Vec::new(),
-            Decision::SetQuorums { commit, two_owners } => {
-                let commit = commit.map(|commit| commit.min(listed.len() as u32 / 2 + 1));
-                let value = Some(QuorumSettings { commit, two_owners, ..QuorumSettings::default() });
-                // The same again means a return to majorities.
-                let value = value.filter(|value| tables.quorums().expect(READABLE).as_ref() != Some(value));
-                self.probes.quorums_changed += 1;
-                vec![Action::SetQuorums(SetQuorums { value })]
-            }
-            Decision::ToggleParticipant { number } => {
-                let consortium = self.consortium.clone();
-                let participant = &consortium.others[number % consortium.others.len()];
-                let nodes = tables.nodes().expect(READABLE).into_iter();
-                let own: Vec<_> = nodes.filter(|(_, node)| node.owner == participant.id()).collect();
-                if own.len() > removable {
-                    return Vec::new();
-                }
-                self.governor.note_change_of(participant.id());
-                if tables.actor(&participant.id()).expect(READABLE).is_some() {
-                    // With all its nodes.
-                    let own = own.into_iter().map(|(slot, _)| remove(slot));
-                    own.chain([Action::RemoveParticipant(RemoveActor { id: participant.id() })]).collect()
-                } else {
-                    vec![Action::AddParticipant(AddActor {
-                        name: Name::new(participant.name.as_str()).expect("a name"),
-                        certificate: CertificateDer::of(&participant.certificate),
-                        pins: Pins::default(),
-                    })]
-                }
-            }
-        }
-    }
-
-    /// Returns to majorities if the `actions` may leave the nodes of only one organisation. None has more than three.
-    fn relax_quorums(&self, actions: &mut Vec<Action>) {
-        let removals = actions.iter().filter(|action| matches!(action, Action::RemoveNode(_))).count();
-        let quorums = Tables::new(self.truth.tables()).quorums().expect(READABLE);
-        if removals > 0 && self.truth.listed().len() <= removals + 3 && quorums.is_some_and(|it| it.two_owners) {
-            actions.insert(0, Action::SetQuorums(SetQuorums { value: None }));
-        }
-    }
-
-    /// With co-signatures, members replace nodes in two proposals. Returns the actions of the first.
-    fn postpone_removals(&mut self, actions: Vec<Action>) -> Vec<Action> {
-        let takes_turns = Tables::new(self.truth.tables()).mode().expect(READABLE).takes_turns();
-        if !takes_turns || !actions.iter().any(|action| matches!(action, Action::AddNode(_))) {
-            return actions;
-        }
-        let (removals, others) = actions.into_iter().partition(|action| matches!(action, Action::RemoveNode(_)));
-        self.governor.queue.push_front(Motion::Fixed(removals));
-        others
-    }
-
-    /// Members who change nodes at random accept every loss. Otherwise, they could wait for ever for a node that starts at the end.
-    fn accept_losses(&self, actions: &mut Vec<Action>) {
-        let may_lose = |action: &Action| {
-            matches!(action, Action::AddNode(_) | Action::RemoveNode(_) | Action::SetShareThreshold(_))
-        };
-        let protocol = Tables::new(self.truth.tables()).protocol().expect(READABLE);
-        if protocol >= PROTOCOL_6 && actions.iter().any(may_lose) {
-            let losses = [Loss::Payloads, Loss::Records, Loss::Shares, Loss::Vault];
-            actions.extend(losses.map(|loss| Action::AcceptLoss(AcceptLoss { loss })));
-        }
-    }
-
-    fn one_of(&mut self, target: Target, listed: &[NodeId]) -> NodeId {
-        let leader = self.leader().filter(|leader| target == Target::Leader && listed.contains(leader));
-        leader.unwrap_or_else(|| *self.governor.prng.pick(listed))
-    }
-
-    /// Adds the machine of the `nth` unused slot, if there is one, and schedules its start.
-    fn add_node(&mut self, nth: usize) -> Option<Action> {
-        let last = self.truth.last_listed();
-        let node =
-            *self.consortium.reserve.iter().filter(|slot| **slot > last && self.slots.contains(slot)).nth(nth)?;
-        // It starts before it is listed, some time after, or at the end.
-        if self.governor.prng.chance(self.swarm.new_nodes_start_ppm) {
-            let after = Delay { min: 1_000, max: 3_000_000 }.draw(&mut self.governor.prng);
-            self.plan_start(after, node);
-        }
-        let owner = self.consortium.owner(node);
-        let is_actor = Tables::new(self.truth.tables()).actor(&owner).expect(READABLE).is_some();
-        Some(Action::AddNode(synod_governance::AddNode {
-            name: Name::new(format!("{MARKER} node {node}")).expect("a name"),
-            owner: if is_actor { owner } else { self.consortium.members[0].id() },
-            public_key: Blob::new(self.consortium.node_key(node).verifying_key().to_spki_der()).expect("a key"),
-            address: Address::new(format!("127.0.0.1:{}", 7_000 + node.0)).expect("an address"),
-            evidence: None,
-            role: NodeRole::Voter,
-        }))
-    }
-
     /// A governance request arrives at a node.
     pub(crate) fn govern_arrives(&mut self, node: NodeId, request_id: RequestId) -> Checked {
         let token = self.session(node, Session::Govern { request_id });
@@ -551,9 +416,3 @@ pub(crate) fn sign<const MAX: usize>(consortium: &Consortium, signer: &Organisat
 
 /// Why the tables can be decoded.
 pub const READABLE: &str = "a node has shown these tables";
-
-/// The actions that raise the protocol to `target`. They do not skip protocol 6, which leaders refuse if a source allows writes.
-pub(crate) fn protocol_steps(tables: Tables<'_>, target: u32) -> Vec<Action> {
-    let first = PROTOCOL_6.max(tables.protocol().expect(READABLE) + 1);
-    (first..=target).map(|number| Action::SetProtocol(SetProtocol { number })).collect()
-}

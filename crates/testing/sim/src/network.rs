@@ -7,6 +7,8 @@
 //!
 //! A link with a [rate](LinkFaults::rate) carries the frames of [`synod_link`] instead of whole messages.
 
+pub(crate) mod tampering;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -8,10 +8,10 @@ use synod_types::tolerances::NODE_CLOCK_ERROR_MAX;
 use synod_types::{Configuration, NodeId, Time};
 
 use crate::adapters::Adapters;
-use crate::assembly::Assembly;
 use crate::check::audit::Audit;
 use crate::check::{Checked, membership, violated};
 use crate::governor::READABLE;
+use crate::governor::assembly::Assembly;
 use crate::machine::{Fate, Machine};
 use crate::probes::Probes;
 use crate::swarm::Decision;

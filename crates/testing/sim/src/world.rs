@@ -16,7 +16,6 @@ use synod_types::{ActorId, Digest, LogIndex, NodeId, RequestId, Time, TxId};
 use synod_worker::Executed;
 
 use crate::accountability::Liar;
-use crate::assembly::Assembly;
 use crate::check::Checked;
 use crate::check::accusations::Statements;
 use crate::check::epochs::SentKeys;
@@ -29,15 +28,16 @@ use crate::clock::{Clock, HostClocks, Instant};
 use crate::consortium::{Consortium, Organisation};
 use crate::disk::{Disk, Stall};
 use crate::governor::Governor;
+use crate::governor::assembly::Assembly;
 use crate::hosted::Step;
 use crate::machine::{Fate, Machine, Process};
 use crate::medium::Image;
+use crate::network::tampering::Tamperer;
 use crate::network::{Network, Packet};
 use crate::prng::Prng;
 use crate::probes::Probes;
 use crate::queue::Queue;
 use crate::swarm::{Decision, Fault, Swarm};
-use crate::tampering::Tamperer;
 use crate::trace::Trace;
 
 /// A cluster and its environment.

@@ -21,7 +21,8 @@ use super::Simulation;
 use super::identities::share_key;
 use crate::adapters::settings;
 use crate::check::secrecy::MARKER;
-use crate::governor::{READABLE, protocol_steps, sign};
+use crate::governor::actions::protocol_steps;
+use crate::governor::{READABLE, sign};
 use crate::swarm::Delay;
 use crate::world::World;
 
