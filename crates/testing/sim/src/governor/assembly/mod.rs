@@ -6,10 +6,10 @@
 mod motions;
 
 use synod_governance::bounded::{Blob, List, Note};
-use synod_governance::statement::{Body, prepare, rule_digest};
+use synod_governance::statement::{Body, prepare};
 use synod_governance::{
-    BallotBody, Choice, ProposalBody, ProposalId, Request, Role, RuleBody, RuleRemovalBody, StandingRule, Statement,
-    Tables, WithdrawalBody,
+    BallotBody, Choice, ProposalBody, ProposalId, Request, Role, RuleBody, RuleRemovalBody, Statement, Tables,
+    WithdrawalBody,
 };
 use synod_node::Event;
 use synod_types::{ActorId, Digest, NodeId, RequestId};
@@ -33,7 +33,6 @@ pub(crate) struct Assembly {
     agenda: Agenda,
     /// All requests so far, each with its sender.
     sent: Vec<(ActorId, Request)>,
-    rules: Vec<StandingRule>,
     /// The counter of the last ballot or rule.
     counter: u64,
 }
@@ -55,7 +54,7 @@ impl Assembly {
         let founders = consortium.members.iter().chain(&consortium.others).cloned();
         let keys = founders.chain((0..LATER_KEYS).map(Organisation::later)).collect();
         let agenda = Agenda::draw(&mut prng);
-        Self { prng, network: consortium.network, keys, agenda, sent: Vec::new(), rules: Vec::new(), counter: 0 }
+        Self { prng, network: consortium.network, keys, agenda, sent: Vec::new(), counter: 0 }
     }
 
     pub fn keys(&self) -> &[Organisation] {
@@ -78,12 +77,12 @@ impl Assembly {
         };
         let sender = self.actor(tables, role);
         let request = match self.prng.below(20) {
-            _ if proposes => self.proposal(tables, sender, now),
+            _ if proposes => self.proposal(tables, &open, sender, now),
             0 => {
                 let (proposal, digest) = self.subject(tables, &open);
                 Request::Withdraw(self.sign(tables, sender, &WithdrawalBody { proposal, digest }))
             }
-            1..3 if self.agenda.has_standing_rules => self.change_of_rules(tables, sender),
+            1..6 if self.agenda.has_standing_rules => self.change_of_rules(tables, sender),
             _ => {
                 let (proposal, digest) = self.subject(tables, &open);
                 let choice = if self.prng.chance(self.agenda.rejections_ppm) { Choice::Reject } else { Choice::Accept };
@@ -95,9 +94,13 @@ impl Assembly {
         (sender, request)
     }
 
-    fn proposal(&mut self, tables: Tables<'_>, sender: ActorId, now: u64) -> Request {
-        let count = *self.prng.pick(&[1, 1, 1, 2]);
-        let actions = (0..count).map(|_| self.agenda.action(tables, &self.keys, &mut self.prng)).collect();
+    fn proposal(&mut self, tables: Tables<'_>, open: &[ProposalId], sender: ActorId, now: u64) -> Request {
+        let mut actions = vec![self.agenda.action(tables, &self.keys, &mut self.prng)];
+        if !open.is_empty() && self.prng.chance(300_000) {
+            // Of two proposals with the same action, the one that is decided later must fail as a whole.
+            let rival = tables.proposal(*self.prng.pick(open)).expect(READABLE).expect("it is open");
+            actions.push(self.prng.pick(&rival.actions).clone());
+        }
         let body = ProposalBody {
             proposer: if self.prng.chance(CHEATS_PPM) { self.actor(tables, Role::Member) } else { sender },
             nonce: Blob::new(self.prng.bytes::<16>().to_vec()).expect("sixteen bytes"),
@@ -110,14 +113,12 @@ impl Assembly {
 
     fn change_of_rules(&mut self, tables: Tables<'_>, sender: ActorId) -> Request {
         let counter = self.next_counter();
-        if !self.rules.is_empty() && self.prng.chance(400_000) {
-            let rule = rule_digest(self.prng.pick(&self.rules));
+        let registered = Vec::from_iter(tables.standing_rules_of(&sender).expect(READABLE).into_keys());
+        if !registered.is_empty() {
+            let rule = *self.prng.pick(&registered);
             return Request::RemoveStandingRule(self.sign(tables, sender, &RuleRemovalBody { rule, counter }));
         }
-        if self.rules.len() < 2 {
-            self.rules.push(self.agenda.standing_rule(tables, &mut self.prng));
-        }
-        let rule = self.prng.pick(&self.rules).clone();
+        let rule = self.agenda.standing_rule(tables, &mut self.prng);
         Request::SetStandingRule(self.sign(tables, sender, &RuleBody { rule, counter }))
     }
 

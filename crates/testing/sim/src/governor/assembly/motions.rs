@@ -149,9 +149,12 @@ impl Agenda {
         }
     }
 
-    /// A rule for some kinds of this agenda.
+    /// A rule for some kinds of this agenda. Members have allowed automatic votes on most of them.
     pub fn standing_rule(&self, tables: Tables<'_>, prng: &mut Prng) -> StandingRule {
-        let kinds = Set::new([*prng.pick(&self.kinds), *prng.pick(&self.kinds)]).expect("two kinds");
+        let is_chosen = |kind: &ActionKind| {
+            prng.chance(if tables.auto_vote(*kind).expect(READABLE).is_some() { 800_000 } else { 50_000 })
+        };
+        let kinds = Set::new(self.kinds.iter().copied().filter(is_chosen)).expect("few kinds");
         let trusted = some_of(&actors(tables, Role::Member), prng);
         let predicate = if prng.chance(500_000) { Predicate::ProposerIsMember } else { Predicate::ProposerIs(trusted) };
         StandingRule { kinds, condition: Condition::Is(predicate) }
