@@ -53,12 +53,18 @@ def locate(source: str, edit: Edit, fault: str) -> Replacement:
         raise FaultError(f"{fault}: {edit.file} must contain {edit.right!r} once, and contains it {count} times")
     # Without their common beginning and end, edits of different faults can share a line.
     before_switch = edit.wrong.partition(SWITCH)[0]
-    prefix = len(os.path.commonprefix([edit.right, before_switch]))
+    prefix = common_length(edit.right, before_switch)
     after_switch = edit.wrong[prefix:].rpartition(SWITCH)[2]
-    suffix = len(os.path.commonprefix([edit.right[prefix:][::-1], after_switch[::-1]]))
+    suffix = common_length(edit.right[prefix:][::-1], after_switch[::-1])
     start = source.index(edit.right)
     text = edit.wrong[prefix : len(edit.wrong) - suffix].replace(SWITCH, switch_of(fault, edit.file))
     return Replacement(start + prefix, start + len(edit.right) - suffix, text, fault)
+
+
+def common_length(one: str, other: str) -> int:
+    """With how many equal characters two texts begin."""
+    differences = (place for place, (a, b) in enumerate(zip(one, other, strict=False)) if a != b)
+    return next(differences, min(len(one), len(other)))
 
 
 def switch_of(fault: str, file: str) -> str:
@@ -66,19 +72,25 @@ def switch_of(fault: str, file: str) -> str:
     return f'({{ const FAULT: &str = "{fault}"; include!("{path}") }})'
 
 
-def edited_files(faults: list[Fault]) -> dict[str, str]:
-    """The text of each file that these faults change, with all their edits and the one that passes the variable on."""
+def edited_files(faults: list[Fault], root: Path = ROOT) -> dict[str, str]:
+    """The text of each file below `root` that these faults change, with all their edits."""
     edits: dict[str, list[tuple[Edit, str]]] = defaultdict(list)
-    edits[PASS_VARIABLE.file].append((PASS_VARIABLE, VARIABLE))
     for fault in faults:
         for edit in fault.edits:
             edits[edit.file].append((edit, fault.name))
-    return {file: edited(file, edits_of_file) for file, edits_of_file in edits.items()}
+    return {file: edited(root, file, edits_of_file) for file, edits_of_file in edits.items()}
 
 
-def edited(file: str, edits: list[tuple[Edit, str]]) -> str:
+def compiled_files(faults: list[Fault]) -> dict[str, str]:
+    """The files that differ from the checkout in a build with these faults."""
+    compiled = [fault for fault in faults if fault.is_compiled]
+    support = Fault(VARIABLE, group="", edits=(PASS_VARIABLE,), test=None, invariant=None)
+    return edited_files([*compiled, support]) | {SWITCH_FILE: SWITCH_CODE}
+
+
+def edited(root: Path, file: str, edits: list[tuple[Edit, str]]) -> str:
     try:
-        source = (ROOT / file).read_text()
+        source = (root / file).read_text()
     except OSError as cause:
         raise FaultError(f"{edits[0][1]}: cannot read {file}: {cause.strerror}") from cause
     parts = []
@@ -93,7 +105,7 @@ def edited(file: str, edits: list[tuple[Edit, str]]) -> str:
 
 def check(faults: list[Fault]) -> None:
     """Raises an error unless all faults fit the sources."""
-    edited_files([fault for fault in faults if fault.is_compiled])
+    compiled_files(faults)
     for fault in faults:
         if not fault.is_compiled:
             edited_files([fault])
@@ -104,7 +116,7 @@ def plant(faults: list[Fault], copy: Path) -> None:
 
     Unchanged files keep their times, so that cargo builds only what has changed since the last run.
     """
-    planted = edited_files([fault for fault in faults if fault.is_compiled]) | {SWITCH_FILE: SWITCH_CODE}
+    planted = compiled_files(faults)
     files = files_of(ROOT) | {SWITCH_FILE}
     copy.mkdir(parents=True, exist_ok=True)
     # The checks of the sources ask git for the list of files.
@@ -132,7 +144,7 @@ def files_of(checkout: Path) -> set[str]:
 @contextmanager
 def planted_for_a_while(fault: Fault, copy: Path) -> Iterator[None]:
     """Makes the edits of a fault that is not compiled. Afterwards, the files have their old contents and times."""
-    texts = {} if fault.is_compiled else edited_files([fault])
+    texts = {} if fault.is_compiled else edited_files([fault], copy)
     originals = {copy / file: ((copy / file).read_bytes(), (copy / file).stat()) for file in texts}
     try:
         for file, text in texts.items():
