@@ -119,6 +119,8 @@ impl Machine {
     pub fn handle(&mut self, now: Time, input: Input) {
         match input {
             Input::Connected(peer) => {
+                let key = node_key(peer).verifying_key().digest();
+                self.events.push_back(Event::PeerAuthenticated { peer, key });
                 self.events.extend([Event::PeerProtocol { peer, protocol: LATEST }, Event::PeerConnected(peer)]);
             }
             Input::Message { from, bytes } => {
