@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::process::ExitCode;
 
-use synod_sim::lifetimes::{Coverage, Kind, Lifetime, MODES, Operation};
+use synod_sim::lifetimes::{Coverage, Lifetime, Operation, coverage_table};
 use synod_sim::{
     Failure, Probes, Report, simulate, simulate_cosigned, simulate_liar, simulate_members, simulate_product,
     simulate_quorums, simulate_relays, simulate_tampering, simulate_upgrade,
@@ -89,7 +89,7 @@ fn main() -> ExitCode {
     say!("{} seeds, {failures} failures; slowest recovery {slowest} us", options.count);
     total.named().for_each(|(name, count)| say!("{count:>12}  {name}"));
     if options.run.is_none() {
-        print_coverage(&coverage, options.has_vault);
+        say!("{}", coverage_table(&coverage, options.has_vault));
     }
     if failures == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
@@ -113,14 +113,6 @@ fn lifetime(seed: u64, options: &Options) -> Lifetime {
         Some(operations) => Lifetime { seed, has_vault: options.has_vault, operations },
         None if options.has_vault => Lifetime::draw_with_vault(seed),
         None => Lifetime::draw(seed),
-    }
-}
-
-fn print_coverage(coverage: &Coverage, has_vault: bool) {
-    say!("{:24}{}", "", MODES.map(|mode| format!("{mode:>11}")).concat());
-    for kind in Kind::all().filter(|kind| kind.weight(has_vault) > 0) {
-        let counts = MODES.map(|mode| format!("{:11}", coverage.get(&(kind, mode)).unwrap_or(&0)));
-        say!("{:24}{}", kind.name(), counts.concat());
     }
 }
 
