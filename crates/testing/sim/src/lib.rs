@@ -18,7 +18,8 @@
 //! ([`disk`]), sessions (a token), clocks, the servers of sources, transfers of payloads, and Bitcoin's miners and relay.
 //!
 //! The design follows TigerBeetle's VOPR and FoundationDB's simulator. With `--liars`, one node lies; with
-//! `--cosigned`, fewer than a third do. Otherwise, the adversary is only the host, which may roll back a disk, return wrong records, and read everything that it stores. In
+//! `--cosigned` and `--tampering`, fewer than a third do. With `--members`, actors cheat.
+//! Otherwise, the adversary is only the host, which may roll back a disk, return wrong records, and read everything that it stores. In
 //! addition, a block may reach a follower with a changed byte. The channels exclude that, but the follower must reject
 //! the block anyway.
 
