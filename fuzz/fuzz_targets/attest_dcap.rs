@@ -45,9 +45,15 @@ fn change(bytes: &[u8], target: &mut [u8]) {
     }
 }
 
-/// Quotes and collateral of a machine with another root.
+/// The collateral, and quotes without their signatures.
 fn valid_inputs() -> Vec<Vec<u8>> {
-    let other = Machine::default();
-    let quotes = [Platform::Tdx, Platform::Sgx].map(|platform| other.quote(platform, "UpToDate", |_| ()));
-    quotes.into_iter().flat_map(|quote| quote.endorsements.into_iter().chain([quote.report])).collect()
+    // The signature follows the header, the report of TDX or of SGX, and a length.
+    const SIGNATURE_AT: [usize; 2] = [48 + 584 + 4, 48 + 384 + 4];
+    let mut inputs = Vec::new();
+    for (mut quote, at) in MACHINE.1.clone().into_iter().zip(SIGNATURE_AT) {
+        quote.report[at..at + 64].fill(0);
+        inputs.push(quote.report);
+        inputs.extend(quote.endorsements);
+    }
+    inputs
 }
