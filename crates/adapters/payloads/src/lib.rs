@@ -48,10 +48,16 @@ pub fn claims(author: ActorId, content: &Content) -> Digest {
 }
 
 /// The record with this ID, whatever its readers. For nodes.
+///
+/// A lying node can forward or write one above the limit. Reads skip it, because the node would replace a worker that shows it.
 fn record(view: &impl Lookup, id: u64) -> Option<Record> {
-    // Only a lying leader writes a malformed record, or one above the limit. For the latter, the node would replace its worker.
-    let record = RECORDS.get(view, &id).ok().flatten()?;
-    (record.content.size as usize <= PAYLOAD_BYTES_MAX).then_some(record)
+    stored_record(view, id).filter(|record| record.content.size as usize <= PAYLOAD_BYTES_MAX)
+}
+
+/// The same, of any size. Calls use this, so that all releases give the same results.
+fn stored_record(view: &impl Lookup, id: u64) -> Option<Record> {
+    // Only a lying leader writes a malformed record.
+    RECORDS.get(view, &id).ok().flatten()
 }
 
 /// The record with this ID, if `actor` may read it.
@@ -145,7 +151,8 @@ fn create(tx: &mut Tx<'_>, context: &CallContext<'_>, content: Content) -> Resul
 }
 
 fn delete(tx: &mut Tx<'_>, actor: ActorId, id: u64) -> Result<Reply, Refusal> {
-    let record = record_for(tx, actor, id)?;
+    let is_reader = READERS.has(tx, &(actor, id));
+    let Some(record) = is_reader.then(|| stored_record(tx, id)).flatten() else { return Err(Refusal::PayloadNotFound) };
     if record.deleted_by().is_some() {
         return Ok(record.reply(id));
     }

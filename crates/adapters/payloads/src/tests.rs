@@ -69,7 +69,7 @@ impl World {
 }
 
 #[test]
-fn a_forged_record_above_the_limit_is_absent() {
+fn a_record_above_the_limit_is_hidden_but_can_be_deleted() {
     let mut world = World::new();
     world.create(1, &[2], b"content");
     for (size, is_found) in [(PAYLOAD_BYTES_MAX, true), (PAYLOAD_BYTES_MAX + 1, false)] {
@@ -81,6 +81,9 @@ fn a_forged_record_above_the_limit_is_absent() {
         });
         assert_eq!(record_for(&world.state, actor(2), 2).is_ok(), is_found);
     }
+    assert_eq!(world.held_by(2), [2]);
+    world.ask(1, Method::Delete, "2");
+    assert_eq!(world.held_by(2), [0; 0]);
 }
 
 #[test]
