@@ -108,6 +108,11 @@ impl Reader {
         open_questions(self.catalog().kits(state), state)
     }
 
+    /// Like [`Self::questions`], of the first `adapter_count` adapters. Those of others take no place in the list.
+    pub fn questions_of_first(&self, state: &State, adapter_count: u8) -> Vec<(AdapterId, Asked)> {
+        open_questions(self.catalog().kits(state).filter(|(adapter, _)| adapter.0 < adapter_count), state)
+    }
+
     /// When an open question was asked, if its adapter [records](crate::sources::record_time) that.
     pub fn asked_at(&self, state: &State, adapter: AdapterId, id: QuestionId) -> Option<Time> {
         asked_at(state, self.catalog().kit(state, adapter)?.name, id)

@@ -48,8 +48,7 @@ pub(super) fn answer(reader: &Reader, state: &State, query: &[u8]) -> Result<Vec
                 first: reader.first_asked(state, adapter, &asked),
                 asked,
             };
-            let of_network = reader.questions(state).into_iter().filter(|(adapter, _)| adapter.0 < adapter_count);
-            Questions(of_network.map(listed).collect()).to_bytes()
+            Questions(reader.questions_of_first(state, adapter_count).into_iter().map(listed).collect()).to_bytes()
         }
         SourcesQuery::Select(selection) => selection.value().map(Selected).to_bytes(),
         SourcesQuery::Asker(asker) => Objection(reader.review_asker(state, &asker)).to_bytes(),
