@@ -520,6 +520,12 @@ fn read_approvals<'f>(files: &'f [PathBuf], plan: &RecoveryBody) -> Result<(Appr
             approvals.shares.push((holder, shares));
         }
     }
+    if approvals.statements.is_empty() {
+        return Err(Failure::new(
+            "no file has the signature of a member",
+            "add the files of members who have approved the plan with --identity",
+        ));
+    }
     Ok((approvals, signed_files))
 }
 

@@ -60,7 +60,7 @@ impl Processes<'_> {
         let finished = self.synod.attempt(&finish);
         match finished.status {
             0 if finished.json()["slot"] == node.0 => Ok(Ok(())),
-            1 => Ok(Err(finished.stderr)),
+            1 if !approvals.is_empty() || finished.stderr.contains("signature of a member") => Ok(Err(finished.stderr)),
             _ => violated("a recovery takes the next slot, or says why it fails", format!("{finished:?}")),
         }
     }
