@@ -263,7 +263,10 @@ impl World {
         let Self { consortium, node_keys, truth, history, governor, .. } = self;
         let possible_auditors = self.assembly.as_ref().map_or(&[][..], Assembly::keys);
         let audit = Audit { consortium, node_keys, truth, history, governor, possible_auditors };
-        self.statements.check(|node| self.is_reliable(&self.machines[&node]) && self.liar() != Some(node))?;
+        // A node with an old disk was refused for that reason, or counts as a liar.
+        let is_honest =
+            |node| self.refusal(node).is_none() && !self.liars.contains_key(&node) && self.liar() != Some(node);
+        self.statements.check(is_honest)?;
         self.sent_keys.check(truth.committed())?;
         let (listed, configuration) = membership::check(truth.committed(), &consortium.voters())?;
         let entries = self.tables().nodes().expect(READABLE);

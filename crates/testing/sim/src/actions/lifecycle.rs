@@ -78,7 +78,7 @@ impl World {
             return self.forged(node, &started);
         }
         if has_forged_copy {
-            return self.check_start_from_forged_copy(node, started.is_ok());
+            return self.check_start_from_forged_copy(node, started.err());
         }
         // Its own checks refuse the governance block that it has forged.
         let has_lied = self.liar() == Some(node) || self.liars.contains_key(&node);

@@ -1,17 +1,13 @@
 //! The way of a message from a node to the network.
 
 use bytes::Bytes;
+use synod_agreement::Message;
 use synod_link::Lane;
+use synod_node::PeerMessage;
 use synod_types::NodeId;
 
 use crate::check::Checked;
 use crate::world::{ScheduledEvent, World};
-
-/// The first byte of a message that passes other nodes.
-const RELAYED_MESSAGE: u64 = 18;
-
-/// The first bytes of a message with a prepared entry.
-const LOCK_MESSAGE: [u8; 2] = [29, 2];
 
 impl World {
     /// Checks a message that the code of `node` has written, and sends it. A liar may send something else.
@@ -22,12 +18,14 @@ impl World {
         }
         let kind = u64::from(bytes.first().copied().unwrap_or(u8::MAX));
         self.trace.note(self.now, node, "sends", &[("to", to.0), ("kind", kind), ("size", bytes.len() as u64)]);
-        if self.drops_read(node, kind == RELAYED_MESSAGE, &bytes) {
+        let message = PeerMessage::from_bytes(&bytes).ok();
+        let is_relayed = matches!(message, Some(PeerMessage::Relayed(_)));
+        if self.drops_read(node, is_relayed, &bytes) {
             return Ok(());
         }
-        self.probes.relayed += u64::from(kind == RELAYED_MESSAGE);
+        self.probes.relayed += u64::from(is_relayed);
         self.sent_keys.note(to, &bytes);
-        if self.loses_request_for_lock(&bytes) {
+        if message.is_some_and(|message| self.loses_request_for_lock(&message)) {
             return Ok(());
         }
         if self.tamperers.contains_key(&node) {
@@ -49,10 +47,11 @@ impl World {
     }
 
     /// Loses some requests to lock an entry, so that the voters enter the next view with different locks.
-    fn loses_request_for_lock(&mut self, bytes: &Bytes) -> bool {
+    fn loses_request_for_lock(&mut self, message: &PeerMessage) -> bool {
+        let is_request = matches!(message, PeerMessage::Agreement(message) if matches!(**message, Message::Lock(_)));
         // Other runs draw nothing.
         let ppm = self.swarm.locks_lost_ppm;
-        ppm > 0 && bytes.starts_with(&LOCK_MESSAGE) && self.chance.chance(ppm)
+        ppm > 0 && is_request && self.chance.chance(ppm)
     }
 
     /// Hands a message to the channel between two nodes, if there is one.

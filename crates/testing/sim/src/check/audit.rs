@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use synod_crypto::{AuditorKeys, LedgerKeys, NodeKey};
 use synod_governance::Tables;
+use synod_kv::State;
 use synod_ledger::{
     BlockKind, Content, Opened, Receipt, RequestRecord, SealedBlock, VerifiedEntry, Verifier, adapter_claims,
     governance_claims, open,
@@ -201,7 +202,7 @@ impl<'a> Replay<'a> {
         let before = self.governance.tables().clone();
         let audited = self.governance.block(block).map_err(|refused| differs(refused.to_string()))?;
         let audited = audited.expect("the block has a governance transaction");
-        self.check_decision(Tables::new(&before), &audited)
+        self.check_decision(&before, &audited)
             .map_err(|violation| Violation { seen: seen(violation.seen), ..violation })?;
         if !self.audit.truth.has_tables(header.first_seqno, self.governance.tables()) {
             return Err(differs("nodes told other tables".into()));
@@ -241,9 +242,10 @@ impl<'a> Replay<'a> {
     }
 
     /// Checks the transaction that has just changed the tables `before`.
-    fn check_decision(&mut self, before: Tables<'_>, transaction: &synod_node::Audited) -> Checked {
-        let after = Tables::new(self.governance.tables());
-        let actions = &self.constitution.check(before, after, transaction)?;
+    fn check_decision(&mut self, before: &State, transaction: &synod_node::Audited) -> Checked {
+        let states = [before, self.governance.tables()];
+        let actions = &self.constitution.check(states, transaction)?;
+        let [before, after] = states.map(|state| Tables::new(state));
         let genesis = Tables::new(&self.audit.consortium.tables);
         Decided { genesis, before, after, actions, started: self.audit.truth.started_before(transaction.txid.seqno) }
             .check()

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use synod_agreement::{Claim, Entry, Message, Prepared, Proposal};
+use synod_agreement::{Claim, Election, Entry, Message, Prepared, Proposal};
 use synod_crypto::{Signature, VerifyingKey};
 use synod_ledger::{Certificate, Cosigners, Round, SignedText};
 use synod_node::PeerMessage;
@@ -20,14 +20,23 @@ pub struct Voters {
     /// The sets of co-signers, by their digests.
     sets: BTreeMap<Digest, Cosigners>,
     proposals: BTreeMap<Round, Vec<Proposal>>,
-    /// The claims of candidates, each with the view of its proof.
+    /// The claims of candidates, each with the view of its proof if that is valid.
     candidacies: Vec<(Claim, Option<View>)>,
-    /// The claims of all elections. A forged one only makes the checks more lenient.
+    /// The claims of all valid elections.
     elections: Vec<Claim>,
     /// By the digest of a voter's key.
     conduct: BTreeMap<Digest, Conduct>,
     /// The last proofs that have passed. A leader sends the same one to each voter.
-    proven: Vec<Vec<(NodeId, Signature)>>,
+    proven: Vec<Proof>,
+}
+
+/// The signatures of a text by the co-signers with a digest.
+#[derive(Debug, PartialEq)]
+struct Proof {
+    by: Digest,
+    label: &'static str,
+    text: Vec<u8>,
+    signatures: Vec<(NodeId, Signature)>,
 }
 
 /// What one honest voter has signed last.
@@ -36,9 +45,6 @@ struct Conduct {
     prepared: Option<Proposal>,
     cosigned: Option<Proposal>,
 }
-
-/// The first bytes of a message of the agreement, and of one that passes other nodes.
-const KINDS: [u8; 2] = [29, 18];
 
 /// How many proofs are remembered.
 const PROVEN_MAX: usize = 8;
@@ -97,9 +103,17 @@ impl Voters {
                 add_once(self.proposals.entry(proposal.round).or_default(), *proposal);
             }
             Message::Candidacy(claim, proof) => {
-                add_once(&mut self.candidacies, (*claim, proof.as_ref().map(|proof| proof.proposal.round.view)));
+                let is_valid = |proof: &&Prepared| {
+                    let Prepared { proposal, signatures } = proof;
+                    proposal.entry() == claim.entry
+                        && self.is_proven(proposal.statement.by, &proposal.prepare_text(), signatures)
+                };
+                let view = proof.as_ref().filter(is_valid).map(|proof| proof.proposal.round.view);
+                add_once(&mut self.candidacies, (*claim, view));
             }
-            Message::Elected(election) => add_once(&mut self.elections, election.claim),
+            Message::Elected(Election { claim, signatures }) if self.is_proven(claim.by, &claim.text(), signatures) => {
+                add_once(&mut self.elections, *claim);
+            }
             _ => {}
         }
     }
@@ -109,7 +123,6 @@ impl Voters {
         self.check_proof(node, statement.by, &statement.text(round), signatures)
     }
 
-    /// Checks that more than two thirds of the co-signers with the digest `by` have signed `text`, if those are known.
     fn check_proof(
         &mut self,
         node: NodeId,
@@ -117,19 +130,27 @@ impl Voters {
         text: &SignedText,
         signatures: Vec<(NodeId, Signature)>,
     ) -> Checked {
-        let Some(set) = self.sets.get(&by) else { return Ok(()) };
-        if self.proven.contains(&signatures) {
+        let proof = Proof { by, label: text.label, text: text.bytes.clone(), signatures };
+        if self.proven.contains(&proof) {
             return Ok(());
         }
-        let valid = signatures.iter().filter(|(signer, signature)| set.has_signed(*signer, text, signature));
-        let signers: BTreeSet<_> = valid.map(|(signer, _)| *signer).collect();
-        if 3 * signers.len() <= 2 * set.nodes().len() {
-            let seen = format!("node {node} sends \"{}\" with the signatures of {signers:?}", text.label);
+        if !self.is_proven(by, text, &proof.signatures) {
+            let signers = Vec::from_iter(proof.signatures.iter().map(|(signer, _)| signer.0));
+            let seen = format!("node {node} sends \"{}\" in the names of {signers:?}", text.label);
             return violated("an honest node shows only proofs of more than two thirds", seen);
         }
         self.proven.truncate(PROVEN_MAX - 1);
-        self.proven.insert(0, signatures);
+        self.proven.insert(0, proof);
         Ok(())
+    }
+
+    /// Whether more than two thirds of the co-signers with the digest `by` have signed `text`. Also true if no honest node has shown
+    /// these co-signers yet, as just after a switch of the mode.
+    fn is_proven(&self, by: Digest, text: &SignedText, signatures: &[(NodeId, Signature)]) -> bool {
+        let Some(set) = self.sets.get(&by) else { return true };
+        let valid = signatures.iter().filter(|(signer, signature)| set.has_signed(*signer, text, signature));
+        let signers: BTreeSet<_> = valid.map(|(signer, _)| *signer).collect();
+        3 * signers.len() > 2 * set.nodes().len()
     }
 
     fn check_prepare(&mut self, node: NodeId, key: &VerifyingKey, round: Round, signature: &Signature) -> Checked {
@@ -202,9 +223,6 @@ impl Voters {
 
 /// The message of the agreement in `bytes`, with its origin if it passes other nodes.
 fn message_in(bytes: &Bytes) -> Option<(Option<NodeId>, Message)> {
-    if !KINDS.contains(bytes.first()?) {
-        return None;
-    }
     match PeerMessage::from_bytes(bytes) {
         Ok(PeerMessage::Agreement(message)) => Some((None, *message)),
         Ok(PeerMessage::Relayed(relayed)) => {

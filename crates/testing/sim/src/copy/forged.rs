@@ -3,7 +3,7 @@
 use synod_types::{LogIndex, NodeId};
 
 use crate::check::secrecy::MARKER;
-use crate::check::{Checked, violated};
+use crate::check::{Checked, Violation, violated};
 use crate::world::World;
 
 impl World {
@@ -25,9 +25,13 @@ impl World {
     }
 
     /// Checks the first start of a node with a forged copy. As in the enclave, the node then removes the snapshot and starts again.
-    pub(crate) fn check_start_from_forged_copy(&mut self, node: NodeId, has_started: bool) -> Checked {
-        if has_started {
-            return violated("a node starts only from a copy that the ledger confirms", format!("node {node} does"));
+    pub(crate) fn check_start_from_forged_copy(&mut self, node: NodeId, refusal: Option<Violation>) -> Checked {
+        match refusal {
+            Some(refusal) if refusal.seen.contains("CopyUnconfirmed") => {}
+            Some(other) => return Err(other),
+            None => {
+                return violated("a node starts only from a copy that the ledger confirms", format!("node {node} does"));
+            }
         }
         self.probes.forged_copies_refused += 1;
         self.machine(node).disk.remove_snapshots(LogIndex(0));

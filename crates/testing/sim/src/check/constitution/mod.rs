@@ -12,9 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod_governance::entries::Proposers;
 use synod_governance::statement::{proposal_digest, rule_digest};
 use synod_governance::{
-    Action, ActionKind, BallotBody, Choice, Condition, Event, PolicyKey, Predicate, ProposalBody, ProposalId, Request,
-    Role, RuleBody, RuleRemovalBody, StandingRule, Status, Tables, WithdrawalBody,
+    Action, ActionKind, BallotBody, Choice, Condition, Constitution, Event, Predicate, ProposalBody, ProposalId,
+    Request, Role, RuleBody, RuleRemovalBody, StandingRule, Status, Tables, WithdrawalBody,
 };
+use synod_kv::State;
 use synod_node::Audited;
 use synod_types::{ActorId, Digest, Time};
 
@@ -61,17 +62,23 @@ impl Model {
         }
     }
 
-    /// Checks the transaction that leads from the tables `before` to those `after`. Returns the actions that it has accepted.
+    /// Checks the transaction that leads from the first of these `states` to the second. Returns the actions that it has accepted.
     ///
     /// # Errors
     /// If the constitution does not allow it.
-    pub fn check(&mut self, before: Tables<'_>, after: Tables<'_>, transaction: &Audited) -> Checked<Vec<Action>> {
+    pub fn check(&mut self, states: [&State; 2], transaction: &Audited) -> Checked<Vec<Action>> {
+        let [before, after] = states.map(|state| Tables::new(state));
         let Some((caller, request)) = &transaction.asked else { return Ok(Vec::new()) };
         let voted_on = self.note_request(before, *caller, request, transaction)?;
         let mut accepted = Vec::new();
         for event in &transaction.events {
             match event {
                 Event::Proposed { id, .. } if !self.open.contains_key(id) => self.note_proposal_of_node(after, *id),
+                Event::Closed { id, decision }
+                    if decision.status == Status::Withdrawn && !matches!(request, Request::Withdraw(_)) =>
+                {
+                    return violated("only its proposer withdraws a proposal", format!("proposal {id}"));
+                }
                 Event::Closed { id, decision } => {
                     accepted.extend(self.close(before, *id, decision.status, transaction.time)?);
                 }
@@ -83,7 +90,7 @@ impl Model {
         }
         let needs_no_vote = request.is_for_nodes() || matches!(request, Request::Recover(_));
         if accepted.is_empty() && !needs_no_vote {
-            check_unchanged(before, after)?;
+            check_unchanged(states)?;
         }
         check_able_to_decide(after)?;
         self.forget_former_keys(after);
@@ -198,7 +205,13 @@ impl Model {
         };
         let has_expired = proposal.expires.is_some_and(|expires| expires <= time.0);
         let is_allowed = match status {
-            Status::Accepted | Status::Failed | Status::Rejected if proposal.excludes_a_member() => true,
+            // The owner of a bond does not vote on it. The model does not know that owner, and so checks only the lower bound.
+            Status::Accepted | Status::Failed if proposal.settles_a_bond() => {
+                proposal.ballots.values().any(|choice| *choice == Choice::Accept)
+            }
+            Status::Rejected if proposal.settles_a_bond() => {
+                proposal.ballots.values().any(|choice| *choice == Choice::Reject)
+            }
             Status::Accepted | Status::Failed => {
                 let support = proposal.support(tables, |key| self.has_accepting_rule(tables, &proposal, key));
                 is_carried(tables, &proposal.actions, &support) && !has_expired && proposal.proposer_key.is_some()
@@ -267,8 +280,7 @@ impl OpenProposal {
         consenting
     }
 
-    /// The owner of a bond does not vote on it, which the model leaves out.
-    fn excludes_a_member(&self) -> bool {
+    fn settles_a_bond(&self) -> bool {
         self.actions.iter().any(|action| action.kind() == ActionKind::SettleBond)
     }
 
@@ -276,7 +288,7 @@ impl OpenProposal {
     fn check_still_open(&self, tables: Tables<'_>) -> Checked {
         let is_decided = is_carried(tables, &self.actions, &self.support(tables, |_| false))
             || !is_carried(tables, &self.actions, &self.possible_support(tables));
-        if is_decided && !self.excludes_a_member() {
+        if is_decided && !self.settles_a_bond() {
             return violated("a ballot that decides a proposal closes it", format!("{self:?}"));
         }
         Ok(())
@@ -319,11 +331,8 @@ fn may_hold(condition: &Condition, tables: Tables<'_>, proposer: ActorId) -> boo
     }
 }
 
-fn check_unchanged(before: Tables<'_>, after: Tables<'_>) -> Checked {
-    let [before, after] = [before, after].map(|tables| {
-        let policies = kinds().map(|kind| tables.policy_of(kind.map_or(PolicyKey::Default, PolicyKey::Kind)));
-        (tables.actors(), tables.nodes(), tables.auditors(), tables.settings(), policies.collect::<Vec<_>>())
-    });
+fn check_unchanged(states: [&State; 2]) -> Checked {
+    let [before, after] = states.map(|state| Constitution::from_state(state).expect(READABLE));
     if before != after {
         return violated("only an accepted proposal changes the constitution", format!("{before:?} became {after:?}"));
     }

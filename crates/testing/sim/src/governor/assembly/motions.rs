@@ -107,6 +107,7 @@ impl Agenda {
         let outsider = if outsiders.is_empty() { prng.pick(keys) } else { *prng.pick(&outsiders) };
         let certificate = CertificateDer::of(&outsider.certificate);
         let new_key = |id| ReplaceActor { id, name: None, certificate: Some(certificate.clone()), pins: None };
+        // The kind whose proposers or automatic votes the action may set.
         let kind = *prng.pick(&self.kinds);
         let is_set = prng.chance(800_000);
         match *prng.pick(&self.kinds) {

@@ -1,6 +1,6 @@
 //! Gives any one field of a message another value.
 //!
-//! The patterns here are exhaustive, so a new message or field does not compile until a liar can alter it. No choice depends on the
+//! The matches here name every kind of message, so a new one does not compile until a liar can alter it. No choice depends on the
 //! bytes of a signature or a digest, because those differ between two runs of a seed.
 
 use std::collections::BTreeSet;

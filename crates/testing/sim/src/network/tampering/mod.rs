@@ -158,6 +158,11 @@ impl World {
         }
     }
 
+    /// Whether a message may have been altered. One may still be on its way after the liar has stopped.
+    pub(crate) const fn has_tampering_begun(&self) -> bool {
+        self.probes.messages_altered + self.probes.messages_replayed > 0
+    }
+
     /// Sends what the liar `node` makes of a message.
     pub(crate) fn tamper(&mut self, node: NodeId, to: NodeId, lane: Lane, bytes: Bytes) {
         let tamperer = self.tamperers.get_mut(&node).expect("this node tampers");
