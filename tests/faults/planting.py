@@ -51,7 +51,8 @@ def locate(source: str, edit: Edit, fault: str) -> Replacement:
     count = source.count(edit.right)
     if count != 1:
         raise FaultError(f"{fault}: {edit.file} must contain {edit.right!r} once, and contains it {count} times")
-    # Without their common beginning and end, edits of different faults can share a line.
+    # Without their common beginning and end, edits of different faults can share a line. For example,
+    # "a && b" and "a && !PLANTED && b" differ only by the insertion of "!PLANTED && ".
     before_switch = edit.wrong.partition(SWITCH)[0]
     prefix = common_length(edit.right, before_switch)
     after_switch = edit.wrong[prefix:].rpartition(SWITCH)[2]

@@ -15,6 +15,12 @@ VOLUMES = ROOT / "crates/testing/sim/seeds.txt"
 
 BUILD = ["cargo", "build", "--locked", "--release", "--package", "synod-sim", "--features", "remembered-signatures"]
 
+# The exit status of `synod-sim` after a violated claim. A panic of a node counts as one.
+VIOLATION = 1
+
+# The longest lifetimes take about a minute.
+SECONDS_MAX = 1_200
+
 
 @dataclass(frozen=True)
 class Seed:
@@ -27,7 +33,7 @@ class Seed:
 
 
 def planned() -> tuple[list[Seed], list[Seed]]:
-    """The seeds of CI, and the further ones of the nightly run."""
+    """The seeds of CI, and as many further ones as a nightly run has."""
     of_ci: list[Seed] = []
     of_nightly: list[Seed] = []
     for line in VOLUMES.read_text().splitlines():
@@ -54,7 +60,14 @@ class Simulator:
 
     def run(self, seed: Seed, fault: str) -> subprocess.CompletedProcess[str]:
         command = [str(self.program), "--no-shrink", *str(seed).split()]
-        return subprocess.run(command, env=os.environ | {planting.VARIABLE: fault}, capture_output=True, text=True)
+        environment = os.environ | {planting.VARIABLE: fault}
+        try:
+            run = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=SECONDS_MAX)
+        except subprocess.TimeoutExpired as cause:
+            raise FaultError(f"synod-sim {seed} does not end with {planting.VARIABLE}={fault}") from cause
+        if run.returncode not in (0, VIOLATION):
+            raise FaultError(f"synod-sim {seed} ends with status {run.returncode}:\n{run.stderr}")
+        return run
 
     def reaching(self, seeds: list[Seed]) -> dict[str, list[Seed]]:
         """For each fault, the seeds that reach its guard. In all other seeds, the fault would change nothing."""
@@ -76,6 +89,8 @@ class Simulator:
             for seed, run in zip(seeds, pool.map(lambda seed: self.run(seed, fault.name), seeds), strict=True):
                 if run.returncode != 0:
                     pool.shutdown(cancel_futures=True)
+                    if self.run(seed, "").returncode != 0:
+                        raise FaultError(f"synod-sim {seed} fails without any fault:\n{run.stdout}")
                     first_line = (run.stdout + run.stderr).strip().partition("\n")[0]
                     return f"{seed}: {first_line}"
         return None
