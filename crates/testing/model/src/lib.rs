@@ -55,6 +55,9 @@
 //!
 //! # Not modelled
 //!
+//! Faults of the rule that need three views, or two conflicting entries after a handover. The simulator's check `voters` watches the
+//! locks in runs of any length.
+//!
 //! Reads; the start of co-signatures and the switch from protocol 5; a second handover; rolled-back disks; and lies in `Progress`
 //! messages. `node` restates in a few lines how a node treats its log, so the code of `synod-node` for that does not run here: the limit
 //! of the backlog, Raft's messages, entries with equal index and view, and the execution of blocks. The simulator covers these.
