@@ -30,7 +30,10 @@ impl World {
             Some(refusal) if refusal.seen.contains("CopyUnconfirmed") => {}
             Some(other) => return Err(other),
             None => {
-                return violated("a node starts only from a copy that the ledger confirms", format!("node {node} does"));
+                return violated(
+                    "a node starts only from a copy that the ledger confirms",
+                    format!("node {node} does"),
+                );
             }
         }
         self.probes.forged_copies_refused += 1;

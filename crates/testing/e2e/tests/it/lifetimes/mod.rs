@@ -52,7 +52,10 @@ fn drawn_lifetimes_keep_all_promises() {
     println!("{}", coverage_table(&total, false));
     let failures: Vec<_> = results.into_iter().filter_map(Result::err).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
-    assert!(total.keys().any(|(_, mode)| ["plain", "co-signed"].contains(mode)), "no lifetime has carried out an operation");
+    assert!(
+        total.keys().any(|(_, mode)| ["plain", "co-signed"].contains(mode)),
+        "no lifetime has carried out an operation"
+    );
 }
 
 fn plan_of(seed: u64) -> Plan {
