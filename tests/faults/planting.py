@@ -23,6 +23,9 @@ PASS_VARIABLE = Edit(
     f'for variable in VARIABLES.into_iter().chain(["{VARIABLE}"]) {{',
 )
 
+# The switches have parentheses, which are needed in some places and cause a warning in others.
+ALLOW_PARENTHESES = Edit("Cargo.toml", "[workspace.lints.rust]\n", '[workspace.lints.rust]\nunused_parens = "allow"\n')
+
 # The Rust expression behind each switch. It has a file of its own, so that the checks of the sources do not see it.
 SWITCH_FILE = "planted-switch.rs"
 SWITCH_CODE = f"""{{
@@ -85,7 +88,7 @@ def edited_files(faults: list[Fault], root: Path = ROOT) -> dict[str, str]:
 def compiled_files(faults: list[Fault]) -> dict[str, str]:
     """The files that differ from the checkout in a build with these faults."""
     compiled = [fault for fault in faults if fault.is_compiled]
-    support = Fault(VARIABLE, group="", edits=(PASS_VARIABLE,), test=None, invariant=None)
+    support = Fault(VARIABLE, group="", edits=(PASS_VARIABLE, ALLOW_PARENTHESES), test=None, invariant=None)
     return edited_files([*compiled, support]) | {SWITCH_FILE: SWITCH_CODE}
 
 
