@@ -16,6 +16,7 @@ const FORBIDDEN: &[(&str, &str)] = &[
     ("std::process", "processes belong to the binary"),
     ("std::env", "settings come in as values"),
     ("SystemTime", "time comes in with the event"),
+    ("UNIX_EPOCH.elapsed", "time comes in with the event"),
     ("Instant::now", "time comes in with the event"),
     ("thread_rng", "randomness comes in as a seed"),
     ("rand::random", "randomness comes in as a seed"),
@@ -33,14 +34,33 @@ fn the_core_names_no_clock_socket_file_or_thread() {
     let mut found = Vec::new();
     for folder in DETERMINISTIC {
         for (place, line) in code_lines(folder).into_iter().filter(|(place, _)| place.contains("/src/")) {
+            let line = with_whole_paths(&line);
             for (word, instead) in FORBIDDEN {
                 if line.contains(word) {
                     found.push(format!("{place}: {word}: {instead}"));
                 }
             }
+            if line.contains("random_bytes") && !place.starts_with("crates/base/crypto/") {
+                found.push(format!("{place}: random_bytes: randomness comes in as a seed"));
+            }
         }
     }
     assert!(found.is_empty(), "the core is deterministic:\n{}", found.join("\n"));
+}
+
+/// Turns `use std::{fmt, fs};` into `std::fmt std::fs`, so that a group hides no name. Other lines stay as they are.
+fn with_whole_paths(line: &str) -> String {
+    let Some((_, group)) = line.split_once("use std::{") else {
+        return line.to_owned();
+    };
+    assert!(group.ends_with("};"), "import from std on one line, so that this check sees all names: {line}");
+    let names = group.trim_end_matches("};").split(", ");
+    names.map(|name| format!("std::{name}")).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn a_group_of_imports_hides_no_name() {
+    assert_eq!(with_whole_paths("use std::{fmt, fs};"), "std::fmt std::fs");
 }
 
 /// Otherwise, an operator could simulate a processor, and read all data.
