@@ -21,7 +21,8 @@ const CLOSING_NOTE: [u8; 1] = [2];
 
 fuzz_target!(init: seeds::write(honest_blocks), |input: &[u8]| {
     let pieces = seeds::split(input);
-    let (closing_note, calls) = (pieces[0], &pieces[1..]);
+    let closing_note = pieces[0];
+    let calls = &pieces[1..];
     let block = block(closing_note, calls);
 
     let [flat, ordinary] = [synod_evm::kit(), ordinary_kit()].map(|kit| follow(kit, &block));

@@ -129,7 +129,8 @@ fn a_voter_that_only_the_base_names_can_second_it() {
 #[test]
 #[should_panic(expected = "a new base ends the lock")]
 fn a_lock_on_another_base_stops_the_node() {
-    let (view, closed) = (View(1), View(0));
+    let view = View(1);
+    let closed = View(0);
     let no_timeouts = vec![0; 4];
     let lock = Some(prepared(proposal(1, 1, 4)));
     let fields = [

@@ -88,7 +88,10 @@ impl<'a, B: Backend> Explorer<'a, B> {
         let mut coverage = Coverage::new();
         let mut done = 0;
         for (number, &operation) in (1..).zip(operations) {
-            if done + 1 == OPERATIONS && number + CLOSING.len() <= operations.len() {
+            // A plan has spare operations, because some will be skipped. Once enough are done, only the closing ones remain.
+            let has_done_enough = done + 1 == OPERATIONS;
+            let is_closing = number + CLOSING.len() > operations.len();
+            if has_done_enough && !is_closing {
                 continue;
             }
             let in_step = |violation: Violation| Violation {
@@ -99,7 +102,9 @@ impl<'a, B: Backend> Explorer<'a, B> {
             self.resume_application();
             if perform(operation).await.map_err(in_step)? == Outcome::Done {
                 self.check_after(operation.kind).await.map_err(in_step)?;
-                modes.into_iter().for_each(|mode| *coverage.entry((operation.kind, mode)).or_default() += 1);
+                for mode in modes {
+                    *coverage.entry((operation.kind, mode)).or_default() += 1;
+                }
                 done += 1;
             }
         }

@@ -11,7 +11,9 @@ use crate::legacy::tree::Tree;
 
 /// Visits all states of all trees. Panics unless each state is safe, and each witness occurs with some tree.
 pub fn assert_safe(trees: Vec<Tree>, variants: &'static [Variant], witnesses: Vec<Property<Cosigning>>) {
-    let (start, tree_count, mut state_count) = (Instant::now(), trees.len(), 0);
+    let start = Instant::now();
+    let tree_count = trees.len();
+    let mut state_count = 0;
     let mut missing: BTreeSet<_> = witnesses.iter().map(|witness| witness.name).collect();
     for tree in trees {
         let mut properties = properties::safety();
@@ -29,7 +31,8 @@ pub fn assert_safe(trees: Vec<Tree>, variants: &'static [Variant], witnesses: Ve
 
 /// Prints the shortest violation of the safety property `name` in the first tree that has one, or panics.
 pub fn assert_violated(name: &str, trees: Vec<Tree>, variants: &'static [Variant]) {
-    let (start, mut state_count) = (Instant::now(), 0);
+    let start = Instant::now();
+    let mut state_count = 0;
     for tree in trees {
         let properties = properties::safety().into_iter().filter(|property| property.name == name).collect();
         let checker = Cosigning { tree, variants, properties }.checker().spawn_bfs().join();

@@ -40,17 +40,30 @@ fn drawn_lifetimes_keep_all_promises() {
     let first = number("LIFETIME_SEED", 0);
     let seeds = Mutex::new(first..first + number("LIFETIME_COUNT", 1));
     let next_seed = || seeds.lock().unwrap().next();
+    let play_remaining_seeds = || {
+        let mut results = Vec::new();
+        while let Some(seed) = next_seed() {
+            results.push(play(seed, &plan_of(seed)));
+        }
+        results
+    };
     let results: Vec<_> = thread::scope(|scope| {
-        let play_all = || std::iter::from_fn(next_seed).map(|seed| play(seed, &plan_of(seed))).collect::<Vec<_>>();
-        let players = [(); NETWORKS_AT_ONCE].map(|()| scope.spawn(play_all));
+        let players: Vec<_> = (0..NETWORKS_AT_ONCE).map(|_| scope.spawn(play_remaining_seeds)).collect();
         players.into_iter().flat_map(|player| player.join().unwrap()).collect()
     });
     let mut total = Coverage::new();
-    for (pair, count) in results.iter().flatten().flatten() {
-        *total.entry(*pair).or_default() += count;
+    let mut failures = Vec::new();
+    for result in results {
+        match result {
+            Ok(coverage) => {
+                for (operation_and_mode, count) in coverage {
+                    *total.entry(operation_and_mode).or_default() += count;
+                }
+            }
+            Err(failure) => failures.push(failure),
+        }
     }
     println!("{}", coverage_table(&total, false));
-    let failures: Vec<_> = results.into_iter().filter_map(Result::err).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
     assert!(
         total.keys().any(|(_, mode)| ["plain", "co-signed"].contains(mode)),

@@ -93,12 +93,15 @@ impl<'a> Processes<'a> {
 
     pub fn write_network_file(&self) {
         let member = self.consortium().members()[0];
-        let entry = |(node, machine): (NodeId, Arc<Machine>)| json!({"id": node, "url": format!("https://{}", machine.client_address())});
+        let mut nodes = Vec::new();
+        for (node, machine) in self.listed_machines() {
+            nodes.push(json!({"id": node, "url": format!("https://{}", machine.client_address())}));
+        }
         let file = json!({
             // The first service key endorses all later ones, whichever rotations a recovery loses.
             "service_certificate": "net/service.crt",
             "identity": {"certificate": certificate(member), "key": key_file(member)},
-            "nodes": Vec::from_iter(self.listed_machines().into_iter().map(entry)),
+            "nodes": nodes,
         });
         self.synod.write(NETWORK_FILE, file.to_string());
     }
