@@ -54,7 +54,7 @@ fn record(view: &impl Lookup, id: u64) -> Option<Record> {
     stored_record(view, id).filter(|record| record.content.size as usize <= PAYLOAD_BYTES_MAX)
 }
 
-/// The same, of any size. Calls use this, so that all releases give the same results.
+/// The same, of any size. Calls, and answers that contain no size, use this. So all releases give the same results.
 fn stored_record(view: &impl Lookup, id: u64) -> Option<Record> {
     // Only a lying leader writes a malformed record.
     RECORDS.get(view, &id).ok().flatten()
@@ -65,7 +65,10 @@ fn stored_record(view: &impl Lookup, id: u64) -> Option<Record> {
 /// # Errors
 /// If it is absent or hidden.
 fn record_for(view: &impl Lookup, actor: ActorId, id: u64) -> Result<Record, Refusal> {
-    READERS.has(view, &(actor, id)).then(|| record(view, id)).flatten().ok_or(Refusal::PayloadNotFound)
+    if !READERS.has(view, &(actor, id)) {
+        return Err(Refusal::PayloadNotFound);
+    }
+    record(view, id).ok_or(Refusal::PayloadNotFound)
 }
 
 /// Whether any payload has a record, even a deleted one.
@@ -151,8 +154,10 @@ fn create(tx: &mut Tx<'_>, context: &CallContext<'_>, content: Content) -> Resul
 }
 
 fn delete(tx: &mut Tx<'_>, actor: ActorId, id: u64) -> Result<Reply, Refusal> {
-    let is_reader = READERS.has(tx, &(actor, id));
-    let Some(record) = is_reader.then(|| stored_record(tx, id)).flatten() else { return Err(Refusal::PayloadNotFound) };
+    if !READERS.has(tx, &(actor, id)) {
+        return Err(Refusal::PayloadNotFound);
+    }
+    let record = stored_record(tx, id).ok_or(Refusal::PayloadNotFound)?;
     if record.deleted_by().is_some() {
         return Ok(record.reply(id));
     }

@@ -1,9 +1,10 @@
 //! The adapter on a state of its own. Actors have the number of their ID's bytes.
 
 use serde_json::{Value, json};
+use synod_companion::payloads::{PayloadIds, PayloadQuery};
 use synod_kv::State;
-use synod_types::{Seqno, Time, View};
-use synod_worker::{ActorFacts, ActorKind, BlockEnv, Frontend as _, Method, Plan, Request};
+use synod_types::{Encode as _, Seqno, Time, View};
+use synod_worker::{ActorFacts, ActorKind, BlockEnv, Frontend as _, Method, Plan, Request, Worker};
 
 use super::*;
 
@@ -84,6 +85,11 @@ fn a_record_above_the_limit_is_hidden_but_can_be_deleted() {
     assert_eq!(world.held_by(2), [2]);
     world.ask(1, Method::Delete, "2");
     assert_eq!(world.held_by(2), [0; 0]);
+
+    // Holders remove their files.
+    let ids = PayloadIds([2].into());
+    let query = PayloadQuery::Deleted(PayloadIds([2, 3].into())).to_bytes();
+    assert_eq!((COMPANIONS.answer)(&Worker::new(&[]).reader(), &world.state, &query), Ok(ids.to_bytes()));
 }
 
 #[test]

@@ -20,7 +20,7 @@ use synod_types::limits::NODES_MAX;
 use synod_types::{ActorId, Decode, Digest, NodeId, Time, encode_fields};
 
 use super::listing::{Listing, Step};
-use crate::{held_by, record};
+use crate::{held_by, stored_record};
 
 pub struct Census {
     node: NodeId,
@@ -193,7 +193,7 @@ fn groups(state: &State, holder: ActorId, is_stored: impl Fn(u64) -> bool) -> Gr
     let mut tallies = BTreeMap::<Digest, Tally>::new();
     let mut records = 0;
     for id in held_by(state, holder) {
-        let Some(record) = record(state, id) else { continue };
+        let Some(record) = stored_record(state, id) else { continue };
         records += 1;
         let holders: Vec<u8> = record.content.holders.iter().flat_map(|holder| holder.0).collect();
         let group = sha256(&[b"synod payload holders v1", &holders]);

@@ -17,7 +17,7 @@ use synod_worker::Reader;
 use self::census::Census;
 use self::removal::Removal;
 use self::repair::{Missing, Repair};
-use crate::{has_records, held_by, record, record_for};
+use crate::{has_records, held_by, record_for, stored_record};
 
 /// The companions of the adapter, and the answers to a node's queries about payloads.
 pub const COMPANIONS: CompanionKit = CompanionKit { name: NAME, start, answer };
@@ -44,7 +44,7 @@ fn answer(_reader: &Reader, state: &State, query: &[u8]) -> Result<Vec<u8>, Deco
             census::count(state, holder, &stored, &owners).to_bytes()
         }
         PayloadQuery::Deleted(PayloadIds(mut ids)) => {
-            ids.retain(|id| record(state, *id).is_some_and(|record| record.deleted_by().is_some()));
+            ids.retain(|id| stored_record(state, *id).is_some_and(|record| record.deleted_by().is_some()));
             PayloadIds(ids).to_bytes()
         }
         PayloadQuery::Missing(holder, stored) => missing(state, holder, &stored).to_bytes(),
@@ -55,7 +55,7 @@ fn missing(state: &State, holder: ActorId, stored: &PayloadIds) -> Missing {
     let mut missing = Missing::default();
     for id in held_by(state, holder).filter(|id| !stored.0.contains(id)) {
         missing.ids.0.insert(id);
-        missing.holders.extend(record(state, id).into_iter().flat_map(|record| record.content.holders));
+        missing.holders.extend(stored_record(state, id).into_iter().flat_map(|record| record.content.holders));
     }
     missing
 }
