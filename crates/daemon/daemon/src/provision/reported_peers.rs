@@ -14,7 +14,7 @@ use synod_types::limits::NODES_MAX;
 use crate::failure::Failure;
 use crate::file::{Access, write};
 use crate::node_dir::{NodeDir, REPORTED_PEERS};
-use crate::{log, stall};
+use crate::stall;
 
 /// Adds those of the `reported` peers to `node.toml` that it lacks. They cannot make the file invalid, or too large.
 pub fn add(dir: &NodeDir, reported: impl Iterator<Item = (NodeId, String)>) -> Result<(), Failure> {
@@ -34,16 +34,12 @@ pub fn add(dir: &NodeDir, reported: impl Iterator<Item = (NodeId, String)>) -> R
     dir.add_peers(added)
 }
 
-/// Those of the `peers` in `node.toml` that the operator has configured. While the list is unreadable, any peer may be a reported one.
-pub fn without_reported(dir: &NodeDir, peers: &BTreeMap<NodeId, String>) -> BTreeMap<NodeId, String> {
-    match read(dir) {
-        Ok(text) => without_listed(peers, &text),
-        Err(failure) => {
-            let error = failure.message();
-            tracing::warn!(target: log::KEY_REQUESTS, %error, hint = failure.hint(), "treating all peers as reported");
-            BTreeMap::new()
-        }
-    }
+/// Those of the `peers` in `node.toml` that the operator has configured.
+///
+/// # Errors
+/// If the list of reported peers is unreadable. Either guess about a peer would help a liar.
+pub fn without_reported(dir: &NodeDir, peers: &BTreeMap<NodeId, String>) -> Result<BTreeMap<NodeId, String>, Failure> {
+    Ok(without_listed(peers, &read(dir)?))
 }
 
 /// The list of reported peers. Most nodes have no such file.
@@ -83,20 +79,20 @@ mod tests {
         }
         let mut peers = dir.config().unwrap().peers;
         assert!(peers.keys().eq(&[2, 3, 4].map(NodeId)));
-        assert!(without_reported(&dir, &peers).keys().eq(&[NodeId(2)]));
+        assert!(without_reported(&dir, &peers).unwrap().keys().eq(&[NodeId(2)]));
         peers.insert(NodeId(4), "node-4.invalid:7001".into());
-        assert!(without_reported(&dir, &peers).keys().eq(&[2, 4].map(NodeId)));
+        assert!(without_reported(&dir, &peers).unwrap().keys().eq(&[2, 4].map(NodeId)));
     }
 
     #[test]
-    fn no_peer_counts_while_the_list_is_unreadable() {
+    fn an_unreadable_list_is_an_error() {
         let net = made_for_test(2);
         let dir = NodeDir::new(net.path().join("node-1"));
         let peers = dir.config().unwrap().peers;
-        assert!(without_reported(&dir, &peers).keys().eq(&[NodeId(2)]), "a missing list is an empty one");
+        assert!(without_reported(&dir, &peers).unwrap().keys().eq(&[NodeId(2)]), "a missing list is an empty one");
 
         std::fs::create_dir(dir.join(REPORTED_PEERS)).unwrap();
-        assert!(without_reported(&dir, &peers).is_empty());
+        assert!(without_reported(&dir, &peers).unwrap_err().message().starts_with("cannot read"));
         let failure = add(&dir, [(NodeId(3), "liar.invalid:7001".into())].into_iter()).unwrap_err();
         assert!(failure.message().starts_with("cannot read"), "{failure}");
         assert_eq!(dir.config().unwrap().peers, peers);

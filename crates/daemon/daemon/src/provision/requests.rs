@@ -30,6 +30,8 @@ pub struct KeyRequests<'a> {
     slots: &'a [SlotKey],
     platform: &'a Arc<Platform>,
     config: NodeConfig,
+    /// Those of the peers in `config` that the operator has configured.
+    configured_peers: BTreeMap<NodeId, String>,
     /// One for each of `slots`.
     nodes: Vec<Arc<LockedNode>>,
     /// The peers whose answers are pending.
@@ -75,11 +77,13 @@ impl<'a> KeyRequests<'a> {
                  in a recovery, run synod recover finish first",
             ));
         }
+        let configured_peers = reported_peers::without_reported(dir, &config.peers)?;
         let mut requests = Self {
             dir,
             slots,
             platform,
             config,
+            configured_peers,
             nodes: Vec::new(),
             pending: BTreeSet::new(),
             errors: BTreeMap::new(),
@@ -164,7 +168,7 @@ impl<'a> KeyRequests<'a> {
             return Ok(false);
         }
         // Only peers that the operator has configured: a removed node could send a ledger with a false end.
-        let mut peers = reported_peers::without_reported(self.dir, &self.config.peers);
+        let mut peers = self.configured_peers.clone();
         let peers: Vec<_> = peers.remove_entry(&first).into_iter().chain(peers).collect();
         // Nodes of release 3541c2ab send only whole ledgers, and so do those of 46d60007 to a device.
         let limits = [Some(host.whole_copy_bytes()), None].into_iter();
@@ -253,12 +257,19 @@ impl<'a> KeyRequests<'a> {
         nodes.find_map(|(slot, node)| Some((slot, node.restored()?)))
     }
 
+    /// Changes nothing if it fails.
+    fn load_settings_again(&mut self) -> Result<(), Failure> {
+        let config = load(self.dir)?;
+        self.configured_peers = reported_peers::without_reported(self.dir, &config.peers)?;
+        self.config = config;
+        Ok(())
+    }
+
     /// Sends a request to each peer that has answered the last one.
     fn send(&mut self, answers: &UnboundedSender<Answered>) -> Result<(), Failure> {
         // Operators may correct the settings.
-        match load(self.dir) {
-            Ok(config) => self.config = config,
-            Err(failure) => tracing::warn!(target: log::KEY_REQUESTS, %failure, "cannot load the settings again"),
+        if let Err(failure) = self.load_settings_again() {
+            tracing::warn!(target: log::KEY_REQUESTS, %failure, "cannot load the settings again");
         }
         if self.config.peers.is_empty() && self.rounds > 1 {
             let hint = "add the peer addresses of the other nodes under [peers]";
@@ -368,9 +379,8 @@ impl<'a> KeyRequests<'a> {
         let others_among = |peers: &BTreeMap<NodeId, String>| -> BTreeSet<NodeId> {
             peers.iter().filter(|(_, address)| **address != self.config.peer_address).map(|(peer, _)| *peer).collect()
         };
-        let configured = reported_peers::without_reported(self.dir, &self.config.peers);
         let asked = others_among(&self.config.peers);
-        let reported = &asked - &others_among(&configured);
+        let reported = &asked - &others_among(&self.configured_peers);
         let listed = self.listed().listed_nodes();
         if self.listed().is_listed() || self.slots[0].replaces.is_some_and(|slot| listed.contains(&slot)) {
             return Witnesses { known: listed, asked, reported };
@@ -379,7 +389,7 @@ impl<'a> KeyRequests<'a> {
         if reported == asked {
             return Witnesses { known: self.config.peers.keys().copied().collect(), asked, reported };
         }
-        Witnesses { known: configured.into_keys().collect(), asked, reported }.configured()
+        Witnesses { known: self.configured_peers.keys().copied().collect(), asked, reported }.configured()
     }
 
     fn granted(&self, key_index: usize, provision: Provision) -> Granted {
