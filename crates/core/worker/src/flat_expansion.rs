@@ -33,6 +33,7 @@ pub fn apply(
         parts.add(slot, seqno, *actor, stored)?;
     }
     let Parts { calls, closing_note, plain_writes, plain_maps } = parts;
+    // Only a lying leader writes to these maps. The ordinary path drops such writes.
     if plain_maps.iter().any(|map| is_governance_map(map)) {
         return None;
     }

@@ -108,7 +108,7 @@ impl Reader {
         open_questions(self.catalog().kits(state), state)
     }
 
-    /// Like [`Self::questions`], of the first `adapter_count` adapters. Those of others take no place in the list.
+    /// Like [`Self::questions`], of the first `adapter_count` adapters. Questions of later adapters do not count towards the limit.
     pub fn questions_of_first(&self, state: &State, adapter_count: u8) -> Vec<(AdapterId, Asked)> {
         open_questions(self.catalog().kits(state).filter(|(adapter, _)| adapter.0 < adapter_count), state)
     }

@@ -377,7 +377,8 @@ impl Worker {
 ///
 /// A node takes an entry of governance in a snapshot for an attack by its worker. It would replace the worker at each snapshot, forever.
 fn without_governance(stored: &EncodedWriteSet) -> Cow<'_, EncodedWriteSet> {
-    if stored.find_map_name(|map| is_governance_map(map).then_some(())).is_none() {
+    let has_governance_writes = stored.find_map_name(|map| is_governance_map(map).then_some(())).is_some();
+    if !has_governance_writes {
         return Cow::Borrowed(stored);
     }
     let mut allowed = WriteSet::default();

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use synod_kv::State;
 use synod_sim::swarm::RuleSet;
 use synod_types::{ActorId, Time};
-use synod_worker::sources::{Question, ask};
+use synod_worker::sources::{QUESTIONS_LISTED_MAX, Question, ask};
 use synod_worker::{ActorFacts, AdapterKit, Due, Frontend, Method, Plan, Reply, Request, Worker};
 
 use super::{Driver, built_in};
@@ -45,9 +45,10 @@ fn their_due_calls_are_left_out() {
     assert!(driver.queries > 0);
 }
 
-#[test]
-fn their_questions_are_left_out() {
-    let mut driver = leader("sources");
+/// Lets the actor with this number ask a question through `adapter`.
+fn ask_as(driver: &mut Driver, number: usize, adapter: &str) {
+    let id = ActorId(synod_crypto::sha256(&[&number.to_le_bytes()]).0);
+    let actor = ActorFacts { id, ..driver.consortium.actors[0] };
     let question = Question {
         source: "prices".into(),
         method: Method::Get,
@@ -57,7 +58,26 @@ fn their_questions_are_left_out() {
         asker: "test".into(),
         token: Bytes::new(),
     };
-    driver.execute(driver.consortium.actors[0], |tx, context| ask(tx, UNLISTED, context, question).unwrap());
+    driver.execute(actor, |tx, context| ask(tx, adapter, context, question).unwrap());
+}
+
+#[test]
+fn their_questions_are_left_out() {
+    let mut driver = leader("sources");
+    ask_as(&mut driver, 0, UNLISTED);
     assert!(driver.commit().is_empty());
     assert!(driver.queries > 0);
+}
+
+/// The list begins with the first question of each actor. So those of the unlisted adapter would fill it before a second one.
+#[test]
+fn their_questions_displace_no_others() {
+    let mut driver = leader("sources");
+    for number in 0..QUESTIONS_LISTED_MAX {
+        ask_as(&mut driver, number, UNLISTED);
+    }
+    ask_as(&mut driver, 0, synod_log::kit().name);
+    ask_as(&mut driver, 0, synod_log::kit().name);
+    assert_eq!(driver.reader.questions(&driver.state).len(), QUESTIONS_LISTED_MAX);
+    assert_eq!(driver.reader.questions_of_first(&driver.state, 1).len(), 2);
 }
