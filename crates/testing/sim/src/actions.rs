@@ -134,7 +134,7 @@ impl World {
                 self.through_worker(node, Item::Committed(txid))?;
             }
             // A liar can alter the authentication in a request that it forwards.
-            Action::Reauthenticate(_) if self.has_tampering_begun() => {}
+            Action::Reauthenticate(_) if self.has_recent_tampering() => {}
             Action::Reauthenticate(_) => {
                 return violated("permanently authenticated clients are not asked again", node.to_string());
             }

@@ -300,7 +300,7 @@ impl World {
                 // A liar may have used the ID for a request of its own.
                 let is_taken_by_liar = *refusal == Refusal::RequestIdReused && self.liars.contains_key(&node);
                 // No node can check the refusal of a leader.
-                let may_be_made_up = self.has_tampering_begun();
+                let may_be_made_up = self.has_recent_tampering();
                 if self.is_late(request, *refusal) {
                     self.probes.expired += 1;
                 } else if !is_taken_by_liar && !may_be_made_up {

@@ -355,7 +355,7 @@ impl World {
             }
             Ok(_) if self.governor.attempted.contains(&id) => self.give_up_attempt(id),
             // A lying leader has made the refusal up. The next one executes the request.
-            Ok(_) | Err(_) if self.has_tampering_begun() => {}
+            Ok(_) | Err(_) if self.has_recent_tampering() => {}
             // The request is valid, and no leader refuses it with outdated tables. So it was executed before, or must
             // wait until more nodes are reachable.
             Ok(answer) if answer.replies.iter().all(|reply| matches!(reply.status, 409 | 503)) => {}

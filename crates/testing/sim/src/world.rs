@@ -54,6 +54,8 @@ pub struct World {
     pub(crate) liars: BTreeMap<NodeId, Option<Lie>>,
     /// Those among them that tamper with their messages.
     pub(crate) tamperers: BTreeMap<NodeId, Tamperer>,
+    /// When one of them has last altered or replayed a message.
+    pub(crate) last_tampering: Option<Instant>,
     /// Whether they start without that lie from now on.
     pub(crate) have_lies_ended: bool,
     pub(crate) now: Instant,
@@ -242,6 +244,7 @@ impl World {
             liar: None,
             liars: BTreeMap::new(),
             tamperers: BTreeMap::new(),
+            last_tampering: None,
             assembly: None,
             statements: Statements::default(),
             voters: Voters::new(first_cosigners),

@@ -57,7 +57,14 @@ impl Voters {
 
     /// Notes what a liar asks the voters to sign.
     pub fn note_message_of_liar(&mut self, bytes: &Bytes) {
-        if let Some((_, message)) = message_in(bytes) {
+        let Some((_, message)) = message_in(bytes) else { return };
+        // A liar that makes up the co-signers needs no signature of theirs, and would switch off the checks of locks.
+        let has_unknown_signers = match &message {
+            Message::Elected(election) => !self.sets.contains_key(&election.claim.by),
+            Message::Candidacy(_, Some(proof)) => !self.sets.contains_key(&proof.proposal.statement.by),
+            _ => false,
+        };
+        if !has_unknown_signers {
             self.note(&message);
         }
     }

@@ -202,7 +202,7 @@ impl User<'_> {
             // A liar may have used the ID for a request of its own.
             Delivery::Refused(Refusal::RequestIdReused) if !self.task.world().liars.is_empty() => Ok(None),
             // No node can check the refusal of a leader.
-            Delivery::Refused(_) if self.task.world().has_tampering_begun() => Ok(None),
+            Delivery::Refused(_) if self.task.world().has_recent_tampering() => Ok(None),
             other => {
                 let seen = format!("node {node} answers request {request_id} of {}: {other:?}", self.task.name);
                 violated("a refusal has a reason", seen)

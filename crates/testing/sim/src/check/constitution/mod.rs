@@ -205,13 +205,6 @@ impl Model {
         };
         let has_expired = proposal.expires.is_some_and(|expires| expires <= time.0);
         let is_allowed = match status {
-            // The owner of a bond does not vote on it. The model does not know that owner, and so checks only the lower bound.
-            Status::Accepted | Status::Failed if proposal.settles_a_bond() => {
-                proposal.ballots.values().any(|choice| *choice == Choice::Accept)
-            }
-            Status::Rejected if proposal.settles_a_bond() => {
-                proposal.ballots.values().any(|choice| *choice == Choice::Reject)
-            }
             Status::Accepted | Status::Failed => {
                 let support = proposal.support(tables, |key| self.has_accepting_rule(tables, &proposal, key));
                 is_carried(tables, &proposal.actions, &support) && !has_expired && proposal.proposer_key.is_some()
@@ -280,15 +273,11 @@ impl OpenProposal {
         consenting
     }
 
-    fn settles_a_bond(&self) -> bool {
-        self.actions.iter().any(|action| action.kind() == ActionKind::SettleBond)
-    }
-
     /// Checks that the ballots decide nothing yet.
     fn check_still_open(&self, tables: Tables<'_>) -> Checked {
         let is_decided = is_carried(tables, &self.actions, &self.support(tables, |_| false))
             || !is_carried(tables, &self.actions, &self.possible_support(tables));
-        if is_decided && !self.settles_a_bond() {
+        if is_decided {
             return violated("a ballot that decides a proposal closes it", format!("{self:?}"));
         }
         Ok(())

@@ -20,7 +20,7 @@ pub struct Support {
 
 /// Whether this support carries these actions under the constitution in `tables`.
 pub fn is_carried(tables: Tables<'_>, actions: &[Action], support: &Support) -> bool {
-    let members = members_of(tables);
+    let members = voters_on(tables, actions);
     let accepts = |kind, accepting| is_satisfied(&policy_in_force(tables, kind), &members, accepting);
     actions.iter().all(|action| {
         let changed_rule = match action {
@@ -33,6 +33,17 @@ pub fn is_carried(tables: Tables<'_>, actions: &[Action], support: &Support) -> 
             && changed_rule.is_none_or(|kind| accepts(kind, &support.accepting))
             && further_kind(tables, action, support).is_none_or(|kind| accepts(Some(kind), &support.signed))
     })
+}
+
+/// The members who vote on these actions. The owner of a bond has no vote on its settlement, if the others can decide alone.
+fn voters_on(tables: Tables<'_>, actions: &[Action]) -> BTreeSet<ActorId> {
+    let members = members_of(tables);
+    let [Action::SettleBond(settle)] = actions else { return members };
+    let owner = tables.bonds().expect(READABLE).get(&settle.bond).and_then(|bond| bond.owner);
+    let mut others = members.clone();
+    others.retain(|member| Some(*member) != owner);
+    let policy = policy_in_force(tables, Some(ActionKind::SettleBond));
+    if !others.is_empty() && is_satisfied(&policy, &others, &others) { others } else { members }
 }
 
 /// The kind whose policy the signed ballots must satisfy too, because `action` has the same power.

@@ -66,6 +66,9 @@ const DELAY: Delay = Delay { min: 10_000, max: 3_000_000 };
 /// The pause between two replays.
 const REPLAY_PAUSE: Delay = Delay { min: 5_000, max: 200_000 };
 
+/// How long a message of a liar may cause refusals. Nodes remember the result of a request for a minute.
+const EFFECTS_LAST_MICROS: u64 = 90_000_000;
+
 /// How many messages of each kind a liar remembers.
 const KNOWN_PER_KIND_MAX: usize = 4;
 
@@ -158,9 +161,9 @@ impl World {
         }
     }
 
-    /// Whether a message may have been altered. One may still be on its way after the liar has stopped.
-    pub(crate) const fn has_tampering_begun(&self) -> bool {
-        self.probes.messages_altered + self.probes.messages_replayed > 0
+    /// Whether an altered or replayed message may still have an effect.
+    pub(crate) fn has_recent_tampering(&self) -> bool {
+        self.last_tampering.is_some_and(|last| self.now < last.plus(EFFECTS_LAST_MICROS))
     }
 
     /// Sends what the liar `node` makes of a message.
@@ -183,7 +186,10 @@ impl World {
             Treatment::Altered => vec![tamperer.alter(&signer, &bytes)],
             Treatment::Doubled => vec![tamperer.alter(&signer, &bytes), bytes],
         };
-        self.probes.messages_altered += u64::from(matches!(treatment, Treatment::Altered | Treatment::Doubled));
+        if matches!(treatment, Treatment::Altered | Treatment::Doubled) {
+            self.probes.messages_altered += 1;
+            self.last_tampering = Some(self.now);
+        }
         for bytes in sent {
             self.send_as_liar(node, to, lane, &bytes);
         }
@@ -200,6 +206,7 @@ impl World {
             bytes = tamperer.alter(&signer, &bytes);
         }
         self.probes.messages_replayed += 1;
+        self.last_tampering = Some(self.now);
         self.send_as_liar(node, to, Lane::Control, &bytes);
         self.plan_replay(node);
     }
