@@ -89,8 +89,9 @@ class Simulator:
             for seed, run in zip(seeds, pool.map(lambda seed: self.run(seed, fault.name), seeds), strict=True):
                 if run.returncode != 0:
                     pool.shutdown(cancel_futures=True)
-                    if self.run(seed, "").returncode != 0:
-                        raise FaultError(f"synod-sim {seed} fails without any fault:\n{run.stdout}")
+                    control = self.run(seed, "")
+                    if control.returncode != 0:
+                        raise FaultError(f"synod-sim {seed} fails without any fault:\n{control.stdout}{control.stderr}")
                     first_line = (run.stdout + run.stderr).strip().partition("\n")[0]
                     return f"{seed}: {first_line}"
         return None
