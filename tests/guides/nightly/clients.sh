@@ -7,7 +7,8 @@ git -C "$REPOSITORY" ls-files clients | tar --create --directory "$REPOSITORY" -
 python3 -m venv venv
 PATH=$PWD/venv/bin:$PATH
 echo '{}' >package.json
-follow develop/clients 'pip install' PATH "$PWD"
+# `run` turns npm's scripts off, but the package's own script prepack compiles it.
+follow develop/clients 'pip install' PATH "$PWD" 'npm pack' 'npm pack --ignore-scripts=false'
 
 for language in python:py js:mjs; do
     sed -n "/^\`\`\`${language%:*}\$/,/^\`\`\`/{/^\`\`\`/!p}" "$REPOSITORY/docs/src/develop/clients.md" >"example.${language#*:}"
