@@ -29,7 +29,8 @@ tmp_dir = "$PWD/tmp"
 END
 printf '[storage]\ndriver = "vfs"\ngraphroot = "%s"\nrunroot = "%s"\n' "$PWD/storage" "$PWD/run" >storage.conf
 trap 'podman rm --all --force --time 0; stop_all' EXIT
-podman load --input "$REPOSITORY"/target/dist/*.oci.tar
+version=$(synod --version | cut -d ' ' -f 2)
+podman load --input "$REPOSITORY/target/dist/synod-$version"-*.oci.tar
 image=$(podman images --format '{{.Repository}}:{{.Tag}}')
 
 mkdir data
