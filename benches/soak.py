@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Draws what the soak test has measured: soak.py CSV DIRECTORY_FOR_PICTURES
 
-docs/src/internals/testing.md has the command that writes the table.
+`.ci/nightly soak` writes the table to target/soak.csv. deploy/RELEASING.md has the command for a release.
 """
 
 import csv
