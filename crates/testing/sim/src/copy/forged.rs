@@ -28,6 +28,8 @@ impl World {
     pub(crate) fn check_start_from_forged_copy(&mut self, node: NodeId, refusal: Option<Violation>) -> Checked {
         match refusal {
             Some(refusal) if refusal.seen.contains("CopyUnconfirmed") => {}
+            // A later vote has another result on the forged tables, before the node reads the digest.
+            Some(refusal) if refusal.seen.contains("WritesDiffer") => {}
             Some(other) => return Err(other),
             None => {
                 return violated(
