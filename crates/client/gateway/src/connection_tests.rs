@@ -84,6 +84,8 @@ async fn an_upload_that_progresses_is_not_evicted() {
     for _ in 2..CAPACITY.total() {
         stalled.push(begin_upload(address).await);
     }
+    // Otherwise the upload would, for a moment, be the only connection that is old enough to be evicted.
+    tokio::time::sleep(crate::idle::IDLE_AFTER).await;
     let mut other = TcpStream::connect(address).await.unwrap();
     upload.write_all(&CALL[..1]).await.unwrap();
     // The gateway reads that byte before this call has returned from the node.

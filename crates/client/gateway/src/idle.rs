@@ -113,7 +113,7 @@ impl Drop for Idle {
 }
 
 /// How long a connection keeps its place in any case, so that its request or body can arrive: a round trip between continents.
-const IDLE_AFTER: Duration = Duration::from_millis(250);
+pub(crate) const IDLE_AFTER: Duration = Duration::from_millis(250);
 
 #[cfg(test)]
 mod tests {
