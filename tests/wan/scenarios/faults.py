@@ -154,7 +154,12 @@ def follows_the_majority(network: Network, gateway: Gateway, cut_off: int, trans
     head = client.ethereum("eth_blockNumber").json()["result"]
     assert int(head, 16) > 0, "the transfer has created a block"
 
-    follows = wait_for(lambda: int(gateway.result("eth_blockNumber"), 16) >= int(head, 16), 10, pause=0.5) is not None
+    def has_the_block() -> bool:
+        # A node without a leader refuses the read.
+        number = gateway.result("eth_blockNumber")
+        return number is not None and int(number, 16) >= int(head, 16)
+
+    follows = wait_for(has_the_block, 10, pause=0.5) is not None
     report.goal(
         follows,
         f"node {cut_off} cut off for {time.monotonic() - started:.0f} s: the network is at block {head}, "
