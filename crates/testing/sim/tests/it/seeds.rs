@@ -4,8 +4,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use synod_node::Times;
-use synod_sim::swarm::{Decision, Delay, DiskFaults, Fault, Target, Workload};
+use synod_node::{Lie, Times};
+use synod_sim::adapters::Adapters;
+use synod_sim::swarm::{Decision, Delay, DiskFaults, Fault, RuleSet, Target, Workload};
 use synod_sim::{
     Failure, Probes, Report, Swarm, simulate, simulate_cosigned, simulate_liar, simulate_members, simulate_product,
     simulate_quorums, simulate_relays, simulate_swarm, simulate_tampering, simulate_upgrade,
@@ -84,8 +85,14 @@ const FIRST_LIFETIME_PROBE: &str = "decisions_refused";
 #[test]
 fn seeds_with_all_adapters_use_every_feature() {
     let mut total = run(seeds_of_ci("product"), simulate_product).unwrap_or_else(|failure| panic!("{failure}"));
-    // Few seeds have a liar among the holders of the vault's key.
-    total.add(&simulate_product(26, false).unwrap_or_else(|failure| panic!("{failure}")).probes);
+    // Few seeds have a liar among the holders of the vault's key, or add a holder after the first key.
+    let vault = Swarm { rules: RuleSet::Signed, adapters: Adapters::All, faults_last: 12_000_000, ..Swarm::calm(4) };
+    let with_liar = Swarm { faults: vec![(100_000, Fault::Lie(Lie::ForgeAnswer))], ..vault.clone() };
+    let addition = (8_000_000, Decision::AddNode);
+    let with_new_holder = Swarm { new_nodes: 1, decisions: vec![addition], ..vault };
+    for swarm in [with_liar, with_new_holder] {
+        total.add(&simulate_swarm(1, swarm, false).unwrap_or_else(|failure| panic!("{failure}")).probes);
+    }
     let of_features = total.named().skip_while(|(name, _)| *name != FIRST_PRODUCT_PROBE);
     let of_features = of_features.take_while(|(name, _)| *name != FIRST_LIFETIME_PROBE);
     // A conviction of the one node with a bond takes more seeds.

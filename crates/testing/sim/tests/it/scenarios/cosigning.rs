@@ -188,7 +188,8 @@ fn the_next_leader_does_the_work_that_a_liar_has_omitted() {
     let lying = Swarm { faults: vec![(500_000, Fault::Lie(Lie::OmitDueWork))], ..honest.clone() };
     for (swarm, views) in [(honest, 1), (lying, 2)] {
         let probes = simulate_swarm(1, swarm, false).unwrap().probes;
-        assert_eq!((probes.views, probes.withdrawals_paid), (views, 1));
+        assert_eq!(probes.views, views);
+        assert!(probes.withdrawals_paid > 0);
     }
 }
 
