@@ -87,11 +87,13 @@ fn seeds_with_all_adapters_use_every_feature() {
     let mut total = run(seeds_of_ci("product"), simulate_product).unwrap_or_else(|failure| panic!("{failure}"));
     // Few seeds have a liar among the holders of the vault's key, or add a holder after the first key.
     let vault = Swarm { rules: RuleSet::Signed, adapters: Adapters::All, faults_last: 12_000_000, ..Swarm::calm(4) };
-    let with_liar = Swarm { faults: vec![(100_000, Fault::Lie(Lie::ForgeAnswer))], ..vault.clone() };
+    let with_liar = Swarm { faults: vec![(500_000, Fault::Lie(Lie::ForgeAnswer))], ..vault.clone() };
     let addition = (8_000_000, Decision::AddNode);
     let with_new_holder = Swarm { new_nodes: 1, decisions: vec![addition], ..vault };
-    for swarm in [with_liar, with_new_holder] {
-        total.add(&simulate_swarm(1, swarm, false).unwrap_or_else(|failure| panic!("{failure}")).probes);
+    // A liar changes only some of its few messages.
+    let runs_with_liar = (1..=3).map(|seed| (seed, with_liar.clone()));
+    for (seed, swarm) in runs_with_liar.chain([(1, with_new_holder)]) {
+        total.add(&simulate_swarm(seed, swarm, false).unwrap_or_else(|failure| panic!("{failure}")).probes);
     }
     let of_features = total.named().skip_while(|(name, _)| *name != FIRST_PRODUCT_PROBE);
     let of_features = of_features.take_while(|(name, _)| *name != FIRST_LIFETIME_PROBE);
