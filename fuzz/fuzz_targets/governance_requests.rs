@@ -14,7 +14,7 @@ use synod_crypto::crl::RevocationList;
 use synod_fuzz::consortium::{self, Actor, MEMBER, NODES, START};
 use synod_fuzz::{canonical, seeds};
 use synod_governance::bounded::Name;
-use synod_governance::document::{Document, to_toml};
+use synod_governance::document::{Document, diff, to_toml};
 use synod_governance::entries::CertificateDer;
 use synod_governance::{Action, ActionKind, AddActor, Caller, Constitution, Env, Pins, Request, Role, Scope, execute};
 use synod_kv::State;
@@ -24,7 +24,8 @@ use synod_types::{Decode, Digest, Encode, Seqno, Time};
 
 const NETWORK: Digest = Digest([1; 32]);
 
-static TABLES: LazyLock<State> = LazyLock::new(|| consortium::tables(&genesis()));
+static GENESIS: LazyLock<Genesis> = LazyLock::new(genesis);
+static TABLES: LazyLock<State> = LazyLock::new(|| consortium::tables(&GENESIS));
 
 fuzz_target!(init: seeds::write(valid_inputs), |bytes: &[u8]| {
     if let Some(request) = canonical::<Request>(bytes) {
@@ -64,7 +65,10 @@ fn apply(tables: &mut State, seqno: Seqno, request: &Request) {
     let again = execute(tables, &env, &caller, request).expect("a follower refuses what the leader has executed");
     assert!(again == outcome, "a follower gets another result");
     tables.apply(&outcome.writes, seqno);
-    Constitution::from_state(tables).expect("nodes stop if they cannot read their tables");
+    let constitution = Constitution::from_state(tables).expect("nodes stop if they cannot read their tables");
+    let constitution = constitution.expect("no request removes the constitution");
+    let _ = diff(&GENESIS.constitution, &constitution);
+    Document::parse(&to_toml(&constitution)).expect("members cannot vote if they cannot read the constitution");
 }
 
 fn genesis() -> Genesis {
@@ -82,7 +86,7 @@ fn valid_inputs() -> Vec<Vec<u8>> {
         MEMBER.propose(NETWORK, consortium::add_node()).to_bytes(),
         Request::AdvanceLease(NODES[0]).to_bytes(),
         MEMBER.certificate.der().to_vec(),
-        to_toml(&genesis().constitution).into(),
+        to_toml(&GENESIS.constitution).into(),
     ];
     // The shortest action of each kind, without and with its first optional field.
     for start in ActionKind::ALL.iter().flat_map(|kind| [vec![kind.tag()], vec![kind.tag(), 1]]) {

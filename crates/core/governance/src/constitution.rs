@@ -221,7 +221,16 @@ impl Constitution {
         let mut genesis = self.written(&state, time);
         // Founders recognise each other by the digests of their keys.
         genesis.refuse(Location::Whole, self.inherited_ids.keys().map(|key| Reason::FounderInherits { key: *key }));
+        genesis.refuse(Location::Whole, self.counters_near_overflow());
         if genesis.errors.is_empty() { Ok(genesis.tx.into_write_set()) } else { Err(self.causes(genesis.errors)) }
+    }
+
+    /// Founders choose where these counters begin, and later decisions add to them.
+    fn counters_near_overflow(&self) -> impl Iterator<Item = Reason> {
+        let slot = self.nodes.last_key_value().map_or(0, |(slot, _)| slot.0);
+        let counters = [("rotations", self.service.rotations), ("epochs", self.service.epochs), ("slot", slot)];
+        let too_large = counters.into_iter().filter(|(_, value)| i64::try_from(*value).is_err());
+        too_large.map(|(what, value)| Reason::RuleOutOfRange { what, value, range: format!("at most {}", i64::MAX) })
     }
 
     /// The constitution that the next action of a proposal refers to, after its first `actions`. What is not valid at `time`

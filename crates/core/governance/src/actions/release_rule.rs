@@ -53,7 +53,7 @@ impl ActionHandler for SetReleaseRule {
         if let Some(ReleaseValue { svn_min }) = self.value
             && i64::try_from(svn_min).is_err()
         {
-            // Members could not read the constitution any more: TOML has only signed numbers.
+            // Released programs cannot write the constitution with a larger number.
             let range = format!("at most {}", i64::MAX);
             reasons.push(Reason::RuleOutOfRange { what: "svn_min", value: svn_min, range });
         }

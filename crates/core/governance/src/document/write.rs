@@ -290,18 +290,28 @@ impl Writer<'_> {
 
 /// A value on one line.
 pub(crate) fn short(item: &impl Serialize) -> String {
-    inline(&toml::Value::try_from(item).expect("entries have a TOML form"))
+    toml::Value::try_from(item).map_or_else(|_| with_large_integers(item), |value| inline(&value))
 }
 
 /// A value on one line; multi-line text, such as a certificate, stays on several lines.
 pub(crate) fn value(item: &impl Serialize) -> String {
-    let value = toml::Value::try_from(item).expect("entries have a TOML form");
+    let Ok(value) = toml::Value::try_from(item) else { return with_large_integers(item) };
     match value.as_str() {
         Some(text) if text.contains('\n') && !text.contains("'''") && !text.ends_with('\'') => {
             format!("'''\n{text}'''")
         }
         _ => inline(&value),
     }
+}
+
+/// A value that [`toml::Value`] cannot hold: its integers end at 2^63 - 1, but members can propose any `u64`.
+///
+/// The library writes and parses such integers nonetheless. It orders the keys differently, so other values must not come here.
+/// The ledger keeps the summaries of closed proposals, and followers compute them again, so this text must never change.
+fn with_large_integers(item: &impl Serialize) -> String {
+    let mut text = String::new();
+    item.serialize(toml::ser::ValueSerializer::new(&mut text)).expect("entries have a TOML form");
+    text
 }
 
 fn inline_key(key: &str) -> String {

@@ -148,6 +148,50 @@ fn documents_round_trip() {
     assert_eq!(Constitution::from_state(&synod_kv::State::default()), Ok(None));
 }
 
+#[test]
+fn the_largest_integers_round_trip() {
+    let before = full();
+    let mut constitution = Constitution { speculation_gas_min: Some(u64::MAX), ..before.clone() };
+    constitution.auditors[0].expires = Some(u64::MAX);
+    let text = to_toml(&constitution);
+    assert!(text.contains("\nspeculation_gas_min = 18446744073709551615\n"), "{text}");
+    assert_eq!(Document::parse(&text).unwrap().constitution(), &constitution);
+    assert_eq!(diff(&before, &constitution).len(), 2);
+}
+
+/// Ranges are checked after all actions, so a later action hides such a number from the check.
+#[test]
+fn a_proposal_with_the_largest_integer_closes() {
+    let alpha = Org::new("Alpha");
+    let mut world = World::genesis(&[&alpha]);
+    let set = |length_seconds| {
+        Action::SetEpochs(SetEpochs { value: Some(Epochs { length_seconds, key_lifetime_seconds: 120 }) })
+    };
+    let id = world.propose(&alpha, vec![set(u64::MAX), set(60)]).unwrap();
+    assert_eq!(world.accept(&alpha, id), Status::Accepted);
+    let lines = world.tables().proposal(id).unwrap().unwrap().lines();
+    assert_eq!(lines[0], "set epochs: { length_seconds = 18446744073709551615, key_lifetime_seconds = 120 }");
+}
+
+#[test]
+fn a_summary_shows_the_largest_integer_in_a_nested_table() {
+    let text = "action = 'set_quorums'\nvalue = { groups = [{ name = 'east', nodes = [1, 18446744073709551615] }] }";
+    let summary = toml::from_str::<Action>(text).unwrap().summary();
+    assert_eq!(summary, r#"set the quorums: { groups = [{ name = "east", nodes = [1, 18446744073709551615] }] }"#);
+}
+
+#[test]
+fn founders_cannot_begin_a_counter_where_it_would_overflow() {
+    let [mut rotations, mut epochs, mut slots] = [full(), full(), full()];
+    rotations.service.rotations = u64::MAX;
+    epochs.service.epochs = 1 << 63;
+    let node = slots.nodes.remove(&NodeId(7)).unwrap();
+    slots.nodes.insert(NodeId(u64::MAX), node);
+    for constitution in [rotations, epochs, slots] {
+        assert_eq!(constitution.genesis_writes(START).unwrap_err()[0].reason.code(), "RuleOutOfRange");
+    }
+}
+
 /// The document of [`full`] with one text replaced.
 fn changed(from: &str, to: &str) -> String {
     let text = to_toml(&full());
