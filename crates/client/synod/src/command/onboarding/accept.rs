@@ -164,9 +164,7 @@ fn check(home: &Home, invitation: &Invitation, constitution: &Constitution) -> R
 
 /// The constitution without certificates and evidence, and what to check in it.
 fn describe(home: &Home, invitation: &Invitation, constitution: &Constitution) -> String {
-    let mut rules: toml::Table = invitation.constitution.parse().unwrap_or_default();
-    rules.retain(|table, _| !["member", "participant", "node"].contains(&table));
-    let mut text = format!("{rules}\n");
+    let mut text = format!("{}\n", rules_of(&invitation.constitution));
     for (role, actor) in &constitution.actors {
         let id = constitution.id_of(actor).unwrap_or_default();
         let you = if actor.certificate.actor_id() == Some(home.application.actor()) { "  (you)" } else { "" };
@@ -209,3 +207,24 @@ fn confirm() -> Result<(), Failure> {
 }
 
 const ASK_AGAIN: &str = "do not take part: ask the sender for the unchanged invitation";
+
+/// The document of a constitution without its actors and nodes.
+fn rules_of(document: &str) -> String {
+    // A table has no integers above 2^63 - 1, but a constitution may. Such a number must not hide the rules.
+    let Ok(mut rules) = document.parse::<toml::Table>() else { return document.to_owned() };
+    rules.retain(|table, _| !["member", "participant", "node"].contains(&table));
+    rules.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_number_hides_the_rules() {
+        for gas in [1, u64::MAX] {
+            let rules = rules_of(&format!("[settings]\nshare_threshold = 1\nspeculation_gas_min = {gas}\n"));
+            assert!(rules.contains("share_threshold = 1"), "{rules}");
+        }
+    }
+}
