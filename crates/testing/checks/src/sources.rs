@@ -53,7 +53,8 @@ fn with_whole_paths(line: &str) -> String {
     let Some((_, group)) = line.split_once("use std::{") else {
         return line.to_owned();
     };
-    assert!(group.ends_with("};"), "import from std on one line, so that this check sees all names: {line}");
+    let is_flat = group.ends_with("};") && !group.contains('{');
+    assert!(is_flat, "import from std in a flat group on one line, so that this check sees all names: {line}");
     let names = group.trim_end_matches("};").split(", ");
     names.map(|name| format!("std::{name}")).collect::<Vec<_>>().join(" ")
 }
