@@ -34,3 +34,12 @@ fn factories_create_only_for_deployers() {
     world.vote(json!({}));
     assert!(world.succeeds(RIVAL, factory, create(&[0])));
 }
+
+#[test]
+fn the_list_does_not_apply_under_the_transparent_policy() {
+    let mut settings = with_access(json!({"deployers": [actor(ADMIN)]}));
+    settings["policy"] = "transparent".into();
+    let mut world = restricted_world();
+    world.network.configure(&settings).unwrap();
+    assert!(world.succeeds(RIVAL, TxKind::Create, desk_code("")));
+}

@@ -268,6 +268,22 @@ fn a_run_makes_a_bounded_number_of_checks() {
     let readers: Vec<_> = (1..=128).map(actor).collect();
     world.protect(callee, &json!({"readers": readers, "functions": {"receive": [counter]}}));
     assert_eq!(world.call(&org(RIVAL), counter, Bytes::new()), Ok(8_335));
+
+    // The principals of the rule add to the readers.
+    let allowed: Vec<_> = (101..164).map(actor).chain([counter.to_string()]).collect();
+    world.protect(callee, &json!({"readers": readers[..64], "functions": {"receive": allowed}}));
+    assert_eq!(world.call(&org(RIVAL), counter, Bytes::new()), Ok(8_335));
+}
+
+#[test]
+fn a_direct_frame_stays_direct_after_a_creation() {
+    let mut world = new_world();
+    // Without input, it creates a contract, calls its own address by DELEGATECALL with one byte, and returns whether that has succeeded.
+    let implementation = world.install("366017575f5f5ff0505f5f60015f305af45f5260205ff35b00");
+    let proxy = world.proxy_of(implementation);
+    world.protect(proxy, &json!({"readers": [actor(READER)], "functions": {"receive": ["everyone"]}}));
+    assert_eq!(world.call(&org(READER), proxy, Bytes::new()), Ok(1));
+    assert_eq!(world.call(&org(RIVAL), proxy, Bytes::new()), Ok(0));
 }
 
 #[test]

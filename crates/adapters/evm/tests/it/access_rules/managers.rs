@@ -27,6 +27,16 @@ fn the_submitter_of_a_creation_is_the_manager() {
 }
 
 #[test]
+fn only_an_entry_point_begins_a_bundle() {
+    let mut world = new_world();
+    // For any input, it creates a contract with one byte of code.
+    let factory = world.install("6360015ff35f526004601c5ff000");
+    let signature = "handleOps((address,uint256,bytes,bytes,bytes32,uint256,bytes32,bytes,bytes)[],address)";
+    world.transact(ADMIN, factory, input(signature, &[]));
+    assert_eq!(world.manager(factory.create(1)), actor(ADMIN));
+}
+
+#[test]
 fn a_factorys_manager_inherits_only_its_own_creations() {
     let mut world = new_world();
     let factory = world.desk();

@@ -32,6 +32,21 @@ fn a_regulator_reads_its_scope_until_the_expiry() {
 }
 
 #[test]
+fn the_contracts_of_a_scope_count_towards_the_checks_of_a_run() {
+    let mut world = new_world();
+    // Without input, it calls itself by DELEGATECALL with one byte until a call fails, and returns the number of these calls.
+    let counter = world.install("36601b575f5b6001015f5f60015f306064f46005575f5260205ff35b00");
+    world.protect(counter, &json!({}));
+    world.vote(regulating(&[counter]));
+    assert_eq!(world.call(&org(REGULATOR), counter, Bytes::new()), Ok(25_000));
+
+    // With 128 contracts, each check counts three times.
+    let scope: Vec<_> = (1..128).map(Address::repeat_byte).chain([counter]).collect();
+    world.vote(regulating(&scope));
+    assert_eq!(world.call(&org(REGULATOR), counter, Bytes::new()), Ok(8_334));
+}
+
+#[test]
 fn a_vote_removes_a_regulator() {
     let mut world = new_world();
     let desk = world.protected_desk(&owner_rules());
