@@ -10,10 +10,15 @@ use synod_types::chunk::file_name;
 
 use crate::snapshots::{compare_history, sealed, write_until_copies_are_offered};
 
+/// After a burst of writes, two snapshots may still be due. They must not replace the confirmed one, which new nodes copy.
+fn frequent_snapshots() -> [(&'static str, toml::Value); 2] {
+    [("snapshot_interval_mib", 1.into()), ("snapshots_kept", 6.into())]
+}
+
 #[test]
 fn a_node_votes_before_it_has_the_older_records() {
     let stopped = Sandbox::start().stop();
-    stopped.nodes.iter().for_each(|node| node.configure([("snapshot_interval_mib", 1.into())]));
+    stopped.nodes.iter().for_each(|node| node.configure(frequent_snapshots()));
     let sandbox = stopped.resume();
     let old = write(&sandbox, 1);
     // More than one file.
@@ -115,7 +120,7 @@ fn client(sandbox: &Sandbox, dir: &Path) -> Client {
 #[test]
 fn nodes_without_the_keys_send_older_records() {
     let stopped = Sandbox::start().stop();
-    stopped.nodes.iter().for_each(|node| node.configure([("snapshot_interval_mib", 1.into())]));
+    stopped.nodes.iter().for_each(|node| node.configure(frequent_snapshots()));
     let sandbox = stopped.resume();
     write(&sandbox, 650);
     write_until_copies_are_offered(&sandbox);
@@ -136,7 +141,7 @@ fn nodes_without_the_keys_send_older_records() {
 #[test]
 fn cosigners_certify_the_snapshot_of_a_new_node() {
     let stopped = Sandbox::with_arguments(&["--cosigned", "--policy", "transparent"]).stop();
-    stopped.nodes.iter().for_each(|node| node.configure([("snapshot_interval_mib", 1.into())]));
+    stopped.nodes.iter().for_each(|node| node.configure(frequent_snapshots()));
     let sandbox = stopped.resume();
     sandbox.synod(&["bench", "erc20", "--transactions", "2000"]).succeeded();
     let old = write(&sandbox, 1);
