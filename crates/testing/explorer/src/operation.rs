@@ -101,6 +101,11 @@ impl Kind {
         KINDS[self as usize].2[has_vault as usize]
     }
 
+    /// Whether only a network with a vault can carry it out.
+    pub const fn needs_vault(self) -> bool {
+        self.weight(false) == 0 && !matches!(self, Self::RemoveTwoNodes)
+    }
+
     /// Its name on the command line.
     pub const fn name(self) -> &'static str {
         KINDS[self as usize].1

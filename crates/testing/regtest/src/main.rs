@@ -2,17 +2,20 @@
 
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{Parser, value_parser};
 use synod_regtest::{Counts, simulate};
+
+/// The sum of two numbers below this cannot overflow.
+const HALF: u64 = 1 << 63;
 
 /// Simulates the custody of bitcoin under crashes, old disks, reorganisations and liars.
 #[derive(Parser)]
 struct Options {
     /// The first seed.
-    #[arg(long, default_value_t = 0)]
+    #[arg(long, default_value_t = 0, value_parser = value_parser!(u64).range(..HALF))]
     seed: u64,
     /// The number of seeds.
-    #[arg(long, default_value_t = 100)]
+    #[arg(long, default_value_t = 100, value_parser = value_parser!(u64).range(1..HALF))]
     count: u64,
 }
 

@@ -6,11 +6,11 @@
 //! audit compares all promises with all disks. [`check`] lists the properties.
 //!
 //! ```text
-//! cargo run -p synod-sim -- --seed 7 --log       replays one seed and prints its events
-//! cargo run -p synod-sim -- --count 10000        runs many seeds
-//! cargo run -p synod-sim -- --liars --count 500  runs seeds in which a node lies
-//! cargo run -p synod-sim -- --product --count 50 runs seeds with all adapters, companions and applications
-//! cargo run -p synod-sim -- --lifetimes          explores years of operations
+//! cargo run --release -p synod-sim -- --seed 7 --log       replays one seed and prints its events
+//! cargo run --release -p synod-sim -- --count 10000        runs many seeds
+//! cargo run --release -p synod-sim -- --liars --count 500  runs seeds in which a node lies
+//! cargo run --release -p synod-sim -- --product --count 50 runs seeds with all adapters, companions and applications
+//! cargo run --release -p synod-sim -- --lifetimes          explores years of operations
 //! ```
 //!
 //! Real: nodes, consensus, ledger, sealing, worker, adapters, companions, chunk files and their scan, the offline verifier,

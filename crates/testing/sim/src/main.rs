@@ -1,4 +1,4 @@
-//! `cargo run -p synod-sim -- --seed N [--log]` replays a seed; `--count N` runs many.
+//! `cargo run --release -p synod-sim -- --seed N [--log]` replays a seed; `--count N` runs many.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -42,7 +42,8 @@ usage: synod-sim [--seed N] [--count N] [--log] [--liars | --cosigned | --tamper
 --seed N      the first seed; 0 by default
 --count N     the number of seeds; 1 by default
 --log         print each event
---operations  carry out up to 40 operations in place of the drawn ones. PICK selects a node or an organisation; 0 is the oldest
+--operations  carry out these in place of the drawn ones. PICK selects a node or an organisation; 0 is the oldest.
+              An impossible one is skipped, and after 39, only the last two follow. The final table counts those that ran
 --no-shrink   do not search for the fewest operations that cause a failure
 --vault       let the network hold bitcoin, and pay all of it out in the end";
 
@@ -50,22 +51,23 @@ usage: synod-sim [--seed N] [--count N] [--log] [--liars | --cosigned | --tamper
 const FAILURES_MAX: u64 = 10;
 
 fn main() -> ExitCode {
-    if std::env::args().any(|argument| argument == "--help" || argument == "-h") {
+    let arguments = || std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned());
+    if arguments().any(|argument| argument == "--help" || argument == "-h") {
         say!("{USAGE}");
         return ExitCode::SUCCESS;
     }
-    let options = match parse(std::env::args().skip(1)) {
+    let options = match parse(arguments()) {
         Ok(options) => options,
         Err(cause) => {
             eprintln!("error: {cause}\n{USAGE}");
             return ExitCode::from(2);
         }
     };
-    let seeds = options.seed..options.seed.saturating_add(options.count);
     let mut coverage = Coverage::new();
     let mut total = Probes::default();
-    let (mut slowest, mut failures) = (0, 0);
-    for seed in seeds {
+    let (mut slowest, mut played, mut failures) = (0, 0, 0);
+    for seed in options.seed..options.seed + options.count {
+        played += 1;
         let result = match options.run {
             Some(run) => run(seed, options.log).inspect_err(|failure| say!("{failure}")),
             None => live(seed, &options, &mut coverage),
@@ -86,11 +88,13 @@ fn main() -> ExitCode {
             }
         }
     }
-    say!("{} seeds, {failures} failures; slowest recovery {slowest} us", options.count);
-    total.named().for_each(|(name, count)| say!("{count:>12}  {name}"));
+    // Among many seeds, a counter at zero shows a gap. One seed leaves most of them there.
+    let shown = total.named().filter(|(_, count)| *count > 0 || played > 1);
+    shown.for_each(|(name, count)| say!("{count:>12}  {name}"));
     if options.run.is_none() {
         say!("{}", coverage_table(&coverage, options.has_vault));
     }
+    say!("{played} seeds, {failures} failures; slowest recovery {slowest} us");
     if failures == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
@@ -99,13 +103,19 @@ fn live(seed: u64, options: &Options, total: &mut Coverage) -> Result<Report, Fa
     let lifetime = lifetime(seed, options);
     let (report, coverage) = lifetime.run(options.log).inspect_err(|failure| {
         say!("{failure}");
-        if options.shrinks && options.operations.is_none() && !options.log {
-            let operations: Vec<_> = lifetime.shrunk(failure).operations.iter().map(Operation::to_string).collect();
-            say!("  these suffice: --operations '{}'", operations.join(","));
+        if let Some(operations) = &options.operations {
+            say!("  with: {}", as_option(operations));
+        } else if options.shrinks && !options.log {
+            say!("  these suffice: {}", as_option(&lifetime.shrunk(failure).operations));
         }
     })?;
     coverage.into_iter().for_each(|(pair, count)| *total.entry(pair).or_default() += count);
     Ok(report)
+}
+
+fn as_option(operations: &[Operation]) -> String {
+    let names: Vec<_> = operations.iter().map(Operation::to_string).collect();
+    format!("--operations '{}'", names.join(","))
 }
 
 fn lifetime(seed: u64, options: &Options) -> Lifetime {
@@ -156,11 +166,38 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
         [kind] => options.run = kind,
         _ => return Err("choose one kind of seed".into()),
     }
+    check(&options)?;
+    Ok(options)
+}
+
+/// Refuses options with which a run would pass although it has not done what was asked.
+fn check(options: &Options) -> Result<(), String> {
+    if options.count == 0 || options.seed.checked_add(options.count).is_none() {
+        return Err(format!("--count must be at least 1, and its sum with --seed at most {}", u64::MAX));
+    }
     if options.operations.is_some() && options.run.is_some() {
         return Err("--operations needs --lifetimes".into());
     }
     if options.has_vault && options.run.is_some() {
         return Err("--vault needs --lifetimes".into());
     }
-    Ok(options)
+    match options.operations.iter().flatten().find(|operation| operation.kind.needs_vault()) {
+        Some(operation) if !options.has_vault => Err(format!("the operation {operation} needs --vault")),
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn options_that_would_skip_work_are_refused() {
+        let refusal = |line: &str| parse(line.split(' ').map(String::from)).err().unwrap_or_default();
+        assert!(refusal("--count 0").starts_with("--count must be"));
+        assert!(refusal("--seed 18446744073709551615").starts_with("--count must be"));
+        assert!(refusal("--lifetimes --operations backup,deposit").ends_with("needs --vault"));
+        assert_eq!(refusal("--lifetimes --operations remove-two-nodes"), "");
+        assert_eq!(refusal("--lifetimes --vault --operations backup,deposit"), "");
+    }
 }

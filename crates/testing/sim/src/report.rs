@@ -43,7 +43,7 @@ impl fmt::Display for Failure {
         let Self { seed, at, option, violation } = self;
         write!(
             f,
-            "seed {seed} at {at} s: {violation}\n  replay it: cargo run -p synod-sim --{option} --seed {seed} --log"
+            "seed {seed} at {at} s: {violation}\n  replay it: cargo run --release -p synod-sim --{option} --seed {seed} --log"
         )
     }
 }

@@ -10,7 +10,7 @@
 //!
 //! ```text
 //! cargo test -p synod-sim scenarios::
-//! cargo run -p synod-sim -- --count 1000
+//! cargo run --release -p synod-sim -- --count 1000
 //! ```
 //!
 //! Repeat this when you change a rule in the table, or add one. To break the Raft engine, give Cargo a modified copy of

@@ -4,9 +4,9 @@
 //! end, voters that lie, and a vault with bitcoin. Links and disks have no random faults here, because the other kinds of seeds explore those.
 //!
 //! ```text
-//! cargo run -p synod-sim -- --lifetimes --count 20                        shrinks each failing sequence
-//! cargo run -p synod-sim -- --lifetimes --seed 7 --operations backup,recover
-//! cargo run -p synod-sim -- --lifetimes --vault                           with bitcoin, and a final payout in place of the recovery
+//! cargo run --release -p synod-sim -- --lifetimes --count 20                        shrinks each failing sequence
+//! cargo run --release -p synod-sim -- --lifetimes --seed 7 --operations backup,recover
+//! cargo run --release -p synod-sim -- --lifetimes --vault                           with bitcoin, and a final payout in place of the recovery
 //! ```
 
 mod operator;
