@@ -10,6 +10,9 @@ ROOT = FOLDER.parent.parent
 # In the wrong text of an edit, this word stands for "the fault is switched on".
 SWITCH = "PLANTED"
 
+# In place of the name of a fault, this makes each guard report when it is first reached.
+COUNT = "count"
+
 
 class FaultError(Exception):
     """A fault is described wrongly, or no longer fits the sources."""
@@ -53,17 +56,39 @@ def read_all() -> list[Fault]:
 
 def read_file(path: Path) -> list[Fault]:
     try:
-        tables = tomllib.loads(path.read_text())
-    except tomllib.TOMLDecodeError as cause:
+        tables = tomllib.loads(path.read_text(encoding="utf-8-sig"))
+        return [read_fault(name, path.stem, table) for name, table in tables.items()]
+    except UnicodeDecodeError as cause:
+        raise FaultError(f"{path.relative_to(ROOT)} is not in UTF-8") from cause
+    except (tomllib.TOMLDecodeError, FaultError) as cause:
         raise FaultError(f"{path.relative_to(ROOT)}: {cause}") from cause
-    faults = []
-    for name, table in tables.items():
-        try:
-            edits = tuple(Edit(edit["file"], edit["right"], edit["wrong"]) for edit in [table, *table.get("also", [])])
-        except KeyError as cause:
-            raise FaultError(f"an edit of {name} lacks the key {cause}") from cause
-        faults.append(Fault(name, path.stem, edits, table.get("test"), table.get("invariant")))
-    return faults
+
+
+def read_fault(name: str, group: str, table: object) -> Fault:
+    if not isinstance(table, dict):
+        raise FaultError(f"{name} is no table; begin each fault with a line such as [name_of_the_fault]")
+    further = table.pop("also", [])
+    if not isinstance(further, list) or not all(isinstance(edit, dict) for edit in further):
+        raise FaultError(f"begin each further edit of {name} with [[{name}.also]]")
+    if not_text := [key for edit in [table, *further] for key, value in edit.items() if not isinstance(value, str)]:
+        raise FaultError(f"the key {not_text[0]} of {name} must be a text")
+    test, invariant = table.pop("test", None), table.pop("invariant", None)
+    fault = Fault(name, group, tuple(read_edit(name, edit) for edit in [table, *further]), test, invariant)
+    if name == COUNT:
+        raise FaultError(f"the name {COUNT} is reserved")
+    if test is None and invariant is not None:
+        raise FaultError(f"{name} has the key invariant, and so needs the key test")
+    if test is None and not fault.is_compiled:
+        raise FaultError(f"{name} has neither a test nor the word {SWITCH}, so it would never be planted")
+    return fault
+
+
+def read_edit(name: str, table: dict[str, str]) -> Edit:
+    if table.keys() != {"file", "right", "wrong"}:
+        raise FaultError(f"an edit of {name} needs the keys file, right and wrong, but has: {', '.join(table)}")
+    if table["right"] == table["wrong"]:
+        raise FaultError(f"an edit of {name} changes nothing")
+    return Edit(**table)
 
 
 def choose(faults: list[Fault], names: list[str]) -> list[Fault]:

@@ -9,11 +9,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from catalogue import ROOT, SWITCH, Edit, Fault, FaultError
+from catalogue import COUNT, ROOT, SWITCH, Edit, Fault, FaultError
 
-# The variable that names the fault which is on. With the value COUNT, each guard reports when it is first reached.
+# The variable that names the fault which is on.
 VARIABLE = "SYNOD_FAULT"
-COUNT = "count"
 REACHED = "reached the guard of "
 
 # A node clears the environment of its children, which must see the variable too.

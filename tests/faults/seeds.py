@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import planting
-from catalogue import ROOT, Fault, FaultError
+from catalogue import COUNT, ROOT, Fault, FaultError
 
 # The same file tells the tests and `.ci/nightly` how many seeds of each kind to run.
 VOLUMES = ROOT / "crates/testing/sim/seeds.txt"
@@ -73,7 +73,7 @@ class Simulator:
         """For each fault, the seeds that reach its guard. In all other seeds, the fault would change nothing."""
         reaching = defaultdict(list)
         with ThreadPoolExecutor(self.jobs) as pool:
-            for seed, run in zip(seeds, pool.map(lambda seed: self.run(seed, planting.COUNT), seeds), strict=True):
+            for seed, run in zip(seeds, pool.map(lambda seed: self.run(seed, COUNT), seeds), strict=True):
                 if run.returncode != 0:
                     pool.shutdown(cancel_futures=True)
                     raise FaultError(f"synod-sim {seed} fails without any fault:\n{run.stdout}{run.stderr}")
