@@ -85,6 +85,13 @@ impl SettingsProgress {
         Self(all.into())
     }
 
+    /// Whether [`Self::due`] can rely on this progress and on `tables`, which a peer has sent.
+    pub fn fits(&self, tables: &State) -> bool {
+        let Ok(orders) = bonds::orders(tables) else { return false };
+        let has_bonds = bonds_decided(tables).is_some();
+        has_bonds == orders.is_some() && self.0.len() == settings_decided(tables).count() + usize::from(has_bonds)
+    }
+
     /// Whether any decision is still to be applied.
     pub fn is_due(&self) -> bool {
         self.0.iter().any(|of| of.decided != of.applied)

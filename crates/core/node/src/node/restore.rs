@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_consensus::Restored;
-use synod_governance::Tables;
+use synod_governance::{Constitution, Tables};
 use synod_kv::{DiskMaps, Entry, StateBuilder};
 use synod_ledger::Checkpoint;
 use synod_types::boundary::EntryKind;
@@ -101,6 +101,10 @@ impl Start {
         // A copy from another node is confirmed only later, so governance may not have written these tables. `Certification` relies on
         // the keys of all voters, also of those that begin to co-sign later.
         cosigners_among(state.tip.network, Tables::new(&tables), |_| true)?;
+        // The replay takes the constitution for readable, and looks up each decision that is due.
+        if state.is_copy && (Constitution::from_state(&tables)?.is_none() || !state.settings.fits(&tables)) {
+            return Err(parts.damaged());
+        }
         let maps = maps.finish(state.tip.seqno, &state.payers, &manifest).map_err(SnapshotRefused::History)?;
         let digest = state_digest(&state, &requests.committed(0), &tables, maps);
         let checkpoint = Checkpoint { index: state.tip.index, format: FORMAT, digest, size: parts.size() };

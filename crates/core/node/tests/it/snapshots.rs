@@ -134,6 +134,24 @@ fn copies_whose_epochs_do_not_match_their_keys_are_refused() {
 }
 
 #[test]
+fn copies_without_a_table_that_the_replay_needs_are_refused() {
+    let (mut cluster, leader) = cluster();
+    cluster.write(leader, 1, put(7, "hello")).unwrap();
+    cluster.run_idle();
+    let other = cluster.nodes().find(|node| *node != leader).unwrap();
+    for table in [&b"gov.adapters"[..], b"gov.network"] {
+        // The last letter of its name changes.
+        let forged = cluster.copy_snapshot(leader, other, |part| {
+            if let Some(offset) = part.windows(table.len()).position(|found| found == table) {
+                part[offset + table.len() - 1] += 1;
+            }
+        });
+        let refused = cluster.restore(other, &forged).unwrap_err();
+        assert!(matches!(refused, SnapshotRefused::Damaged { .. }), "{refused:?}");
+    }
+}
+
+#[test]
 fn damaged_snapshots_are_refused() {
     let (mut cluster, leader) = cluster();
     let answer = cluster.write(leader, 1, put(7, "hello")).unwrap();
