@@ -417,11 +417,11 @@ struct Resumed {
 
 /// Replays the ledger. If that fails with a snapshot from another node, removes the snapshot and tries again.
 fn resume_without_false_copy(setup: Setup, manager: &ManagerPort, clock: &Clock) -> Result<Resumed, EnclaveError> {
-    let mut copied = None;
-    match (resume(setup.clone(), manager, clock, &mut copied), copied) {
+    let remove = |index| setup.ledger.snapshots.remove(index);
+    match snapshots::remove_copy_on_panic(remove, |copied| resume(setup.clone(), manager, clock, copied)) {
         (Err(error), Some(index)) if !matches!(error, EnclaveError::Worker(_)) => {
             tracing::warn!(%error, "the state from another node is not usable; applying the whole ledger");
-            setup.ledger.snapshots.remove(index);
+            remove(index);
             resume(setup, manager, clock, &mut None)
         }
         (resumed, _) => resumed,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use std::time::Instant;
@@ -169,9 +170,43 @@ pub fn avoid_disputed<T, E: Error>(
     resume(set_aside).map(|(resumed, _)| resumed)
 }
 
+/// Calls `resume`, which notes the entry of its snapshot if another node has sent that. Also returns this entry.
+///
+/// The ledger confirms a copy only after the replay, so a false one may violate an assertion. That stops the node, like any panic.
+/// But the copy must not stop each later start too.
+pub fn remove_copy_on_panic<T>(
+    remove: impl FnOnce(LogIndex),
+    resume: impl FnOnce(&mut Option<LogIndex>) -> T,
+) -> (T, Option<LogIndex>) {
+    let mut copied = None;
+    match catch_unwind(AssertUnwindSafe(|| resume(&mut copied))) {
+        Ok(resumed) => (resumed, copied),
+        Err(panic) => {
+            if let Some(index) = copied {
+                remove(index);
+            }
+            resume_unwind(panic)
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_panic_removes_a_copy_and_still_stops_the_node() {
+        for copy in [Some(LogIndex(7)), None] {
+            let mut removed = None;
+            let resume = |copied: &mut Option<LogIndex>| {
+                *copied = copy;
+                panic!("the state is false");
+            };
+            let ended = catch_unwind(AssertUnwindSafe(|| remove_copy_on_panic(|index| removed = Some(index), resume)));
+            assert!(ended.is_err());
+            assert_eq!(removed, copy);
+        }
+    }
 
     /// The snapshot from which a node starts, if it has those of the entries 10 and 20, and the ledger disputes some. `None` for the whole ledger.
     fn start(disputed: &[u64], has_whole_ledger: bool) -> Option<u64> {
