@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use synod_attest::VendorRoots;
-use synod_kv::{Lookup, State, Tx, WriteSet};
-use synod_types::{ActorId, Digest, NodeId, Seqno, Time};
+use synod_kv::{EntryRefused, Lookup, State, Tx, WriteSet};
+use synod_types::codec::DecodeReason;
+use synod_types::{ActorId, DecodeError, Digest, NodeId, Seqno, Time};
 
 use crate::actions::reason::Reason;
 use crate::actions::{
@@ -217,11 +218,27 @@ impl Constitution {
     /// # Errors
     /// All errors in the constitution.
     pub fn genesis_writes(&self, time: Time) -> Result<WriteSet, Vec<ConstitutionError>> {
+        self.writes_unless(self.counters_near_overflow(), time)
+    }
+
+    /// Like [`Self::genesis_writes`], for a network that exists. Earlier releases let its counters begin anywhere.
+    ///
+    /// # Errors
+    /// All other errors in the constitution.
+    pub fn repeated_genesis_writes(&self, time: Time) -> Result<WriteSet, Vec<ConstitutionError>> {
+        self.writes_unless([], time)
+    }
+
+    fn writes_unless(
+        &self,
+        reasons: impl IntoIterator<Item = Reason>,
+        time: Time,
+    ) -> Result<WriteSet, Vec<ConstitutionError>> {
         let state = State::default();
         let mut genesis = self.written(&state, time);
         // Founders recognise each other by the digests of their keys.
         genesis.refuse(Location::Whole, self.inherited_ids.keys().map(|key| Reason::FounderInherits { key: *key }));
-        genesis.refuse(Location::Whole, self.counters_near_overflow());
+        genesis.refuse(Location::Whole, reasons);
         if genesis.errors.is_empty() { Ok(genesis.tx.into_write_set()) } else { Err(self.causes(genesis.errors)) }
     }
 
@@ -337,7 +354,9 @@ impl Constitution {
         let mut code = BTreeMap::new();
         for entry in CODE.range(tables.0, ..) {
             let (key, entry) = entry?;
-            code.insert(Measurement::new(key).expect("keys are measurements"), entry);
+            let source = DecodeError { what: "measurement", offset: 0, reason: DecodeReason::LengthAboveLimit };
+            let measurement = Measurement::new(key).map_err(|_| EntryRefused { map: CODE.name().clone(), source })?;
+            code.insert(measurement, entry);
         }
         let (other_tees, plain): (BTreeMap<_, _>, _) =
             tables.tees()?.into_iter().partition(|(tee, _)| tee.needs_rule());

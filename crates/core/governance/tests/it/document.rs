@@ -189,7 +189,20 @@ fn founders_cannot_begin_a_counter_where_it_would_overflow() {
     slots.nodes.insert(NodeId(u64::MAX), node);
     for constitution in [rotations, epochs, slots] {
         assert_eq!(constitution.genesis_writes(START).unwrap_err()[0].reason.code(), "RuleOutOfRange");
+        assert!(constitution.repeated_genesis_writes(START).is_ok(), "auditors accept such a network");
     }
+}
+
+/// A copied snapshot or an audited ledger may contain any tables.
+#[test]
+fn tables_with_an_overlong_measurement_are_refused() {
+    let mut state = World::of(&full()).state;
+    let code = synod_kv::Map::<Vec<u8>, CodeEntry>::from_static("gov.code");
+    let mut tx = synod_kv::Tx::new(&state);
+    code.put(&mut tx, &vec![1; 65], full().code.values().next().unwrap());
+    let writes = tx.into_write_set();
+    state.apply(&writes, synod_types::Seqno(2));
+    assert_eq!(Constitution::from_state(&state).unwrap_err().source.what, "measurement");
 }
 
 /// The document of [`full`] with one text replaced.

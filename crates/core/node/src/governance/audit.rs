@@ -169,7 +169,7 @@ pub fn genesis_tables(block: &SealedBlock, admin: &AdminRecord) -> Result<State,
     let mut tables = State::default();
     tables.apply(&writes, header.first_seqno);
     let constitution = Constitution::from_state(&tables)?.ok_or(AuditRefused::Genesis)?;
-    let again = constitution.genesis_writes(header.time).map_err(|_| AuditRefused::Genesis)?;
+    let again = constitution.repeated_genesis_writes(header.time).map_err(|_| AuditRefused::Genesis)?;
     if again.to_bytes() != admin.write_set {
         return Err(AuditRefused::Genesis);
     }
