@@ -114,7 +114,11 @@ pub fn restore(
             continue;
         }
         worker.reset(older, skipped);
-        match start.restore_into(snapshots.parts(index), worker) {
+        let restore = |suspect: &mut Option<LogIndex>| {
+            *suspect = Some(index);
+            start.restore_into(snapshots.parts(index), worker)
+        };
+        match remove_on_panic(|index| snapshots.remove(index), restore).0 {
             Ok(txid) => {
                 tracing::info!(%txid, "starting from a snapshot");
                 return Ok(());
@@ -170,19 +174,19 @@ pub fn avoid_disputed<T, E: Error>(
     resume(set_aside).map(|(resumed, _)| resumed)
 }
 
-/// Calls `resume`, which notes the entry of its snapshot if another node has sent that. Also returns this entry.
+/// Calls `resume`, which notes the entry of a snapshot once it relies on its unconfirmed content. Also returns this entry.
 ///
-/// The ledger confirms a copy only after the replay, so a false one may violate an assertion. That stops the node, like any panic.
-/// But the copy must not stop each later start too.
-pub fn remove_copy_on_panic<T>(
+/// The ledger confirms a copy from another node only after the replay, so a false one may violate an assertion. That stops the node,
+/// like any panic. But the snapshot must not stop each later start too.
+pub fn remove_on_panic<T>(
     remove: impl FnOnce(LogIndex),
     resume: impl FnOnce(&mut Option<LogIndex>) -> T,
 ) -> (T, Option<LogIndex>) {
-    let mut copied = None;
-    match catch_unwind(AssertUnwindSafe(|| resume(&mut copied))) {
-        Ok(resumed) => (resumed, copied),
+    let mut suspect = None;
+    match catch_unwind(AssertUnwindSafe(|| resume(&mut suspect))) {
+        Ok(resumed) => (resumed, suspect),
         Err(panic) => {
-            if let Some(index) = copied {
+            if let Some(index) = suspect {
                 remove(index);
             }
             resume_unwind(panic)
@@ -202,7 +206,7 @@ mod tests {
                 *copied = copy;
                 panic!("the state is false");
             };
-            let ended = catch_unwind(AssertUnwindSafe(|| remove_copy_on_panic(|index| removed = Some(index), resume)));
+            let ended = catch_unwind(AssertUnwindSafe(|| remove_on_panic(|index| removed = Some(index), resume)));
             assert!(ended.is_err());
             assert_eq!(removed, copy);
         }
