@@ -11,7 +11,7 @@ use synod_daemon::agreed::Agreed;
 use synod_daemon::file::{Access, write};
 use synod_daemon::node_dir::SERVICE_CERTIFICATE;
 use synod_describe::evidence::{OPEN_TO_OPERATORS, is_open_to_operators};
-use synod_governance::document::Document;
+use synod_governance::document::{Document, to_toml};
 use synod_governance::{Constitution, Role};
 use synod_types::NodeId;
 
@@ -162,9 +162,11 @@ fn check(home: &Home, invitation: &Invitation, constitution: &Constitution) -> R
     Ok(())
 }
 
-/// The constitution without certificates and evidence, and what to check in it.
+/// The rules, actors and nodes of the constitution, and what to check in it.
 fn describe(home: &Home, invitation: &Invitation, constitution: &Constitution) -> String {
-    let mut text = format!("{}\n", rules_of(&invitation.constitution));
+    // The sender's own text could hide the rules behind comments.
+    let rules = rules_of(&invitation.constitution).unwrap_or_else(|| to_toml(constitution));
+    let mut text = format!("{rules}\n");
     for (role, actor) in &constitution.actors {
         let id = constitution.id_of(actor).unwrap_or_default();
         let you = if actor.certificate.actor_id() == Some(home.application.actor()) { "  (you)" } else { "" };
@@ -208,12 +210,11 @@ fn confirm() -> Result<(), Failure> {
 
 const ASK_AGAIN: &str = "do not take part: ask the sender for the unchanged invitation";
 
-/// The document of a constitution without its actors and nodes.
-fn rules_of(document: &str) -> String {
-    // A table has no integers above 2^63 - 1, but a constitution may. Such a number must not hide the rules.
-    let Ok(mut rules) = document.parse::<toml::Table>() else { return document.to_owned() };
+/// The document of a constitution without its actors and nodes. `None` if it has an integer above 2^63 - 1, which no table can hold.
+fn rules_of(document: &str) -> Option<String> {
+    let mut rules: toml::Table = document.parse().ok()?;
     rules.retain(|table, _| !["member", "participant", "node"].contains(&table));
-    rules.to_string()
+    Some(rules.to_string())
 }
 
 #[cfg(test)]
@@ -221,10 +222,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_number_hides_the_rules() {
-        for gas in [1, u64::MAX] {
-            let rules = rules_of(&format!("[settings]\nshare_threshold = 1\nspeculation_gas_min = {gas}\n"));
-            assert!(rules.contains("share_threshold = 1"), "{rules}");
-        }
+    fn the_rules_are_shortened_only_if_none_is_lost() {
+        let rules =
+            |gas: u64| rules_of(&format!("[[member]]\nname = 'Alpha'\n[settings]\nspeculation_gas_min = {gas}\n"));
+        assert_eq!(rules(1).unwrap(), "[settings]\nspeculation_gas_min = 1\n");
+        assert_eq!(rules(u64::MAX), None);
     }
 }
