@@ -23,6 +23,13 @@ fn only_issued_certificates_authenticate() {
     }
 }
 
+#[test]
+fn a_changed_certificate_with_the_key_of_the_actor_stands_for_the_actor() {
+    // The script presents only the actor's certificate, and changes the name of its extension for the key's usage.
+    let script = [1, 234, 234, 224, 0, 0, 0, 0, 0, 0, 0, 0, 215, 0, 0, 3, 0x2a];
+    assert_eq!(play(&script).chains, 2);
+}
+
 impl Reached {
     fn add(&mut self, other: Self) {
         self.chains += other.chains;

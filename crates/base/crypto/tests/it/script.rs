@@ -3,7 +3,7 @@
 //! The bytes of the script select the steps of an attacker without the issuers' keys, who modifies valid certificates
 //! and a valid revocation list: changes, inserts, removes and copies bytes; exchanges, duplicates and omits
 //! certificates. Every result must be parsed or rejected. A certificate may authenticate the actor only if its signed
-//! part is identical to one that was issued and not revoked.
+//! part is identical to one that was issued and not revoked, or if it has the actor's own key.
 
 use std::sync::LazyLock;
 
@@ -113,8 +113,8 @@ fn check(house: &[Vec<u8>; 5], presented: &[Vec<u8>]) -> Reached {
         match chain::verify(&sound[ACTOR], presented, NOW, list) {
             Ok(leaf) => {
                 let issued = [LEAF, REVOKED].into_iter().find(|at| holds(&presented[0], signed_part(&sound[*at])));
-                // Or the actor's own certificate, unchanged.
-                let is_actors = presented[0] == sound[ACTOR];
+                // Or any certificate with the actor's own key. The caller must prove that it has this key, which could issue any leaf.
+                let is_actors = holds(&sound[ACTOR], &leaf.spki);
                 assert!(issued.is_some() || is_actors, "the leaf was never issued");
                 assert!(list.is_none() || issued != Some(REVOKED), "a leaf that was revoked");
                 assert!(!leaf.spki.is_empty());
