@@ -160,6 +160,7 @@ pub fn record(decided: &DecidedSettings, executed: Executed) -> RequestRecord {
 
 #[cfg(test)]
 mod tests {
+    use synod_governance::entries::{Account, Amount, BondRule};
     use synod_types::Time;
     use synod_worker::BlockEnv;
 
@@ -200,14 +201,38 @@ mod tests {
         Content { requests, ..Content::default() }
     }
 
+    fn with_entry(mut tables: State, map: &'static str, key: &[u8], value: &[u8], seqno: u64) -> State {
+        let mut writes = synod_kv::WriteSet::default();
+        writes.put(&synod_kv::MapName::from_static(map), key, value);
+        tables.apply(&writes, Seqno(seqno));
+        tables
+    }
+
+    #[test]
+    fn orders_about_bonds_fit_only_with_a_readable_rule() {
+        let rule = BondRule {
+            instance: synod_governance::bounded::Name::new("main").unwrap(),
+            token: Account([1; 20]),
+            amount: Amount(1),
+            notice_seconds: 60,
+            fund: Account([2; 20]),
+            forfeit_contradictions: false,
+        };
+        let unbonded = tables("first", 1);
+        let without_rule = with_entry(unbonded.clone(), "gov.bond_orders", &[], &[0], 5);
+        let bonded = with_entry(without_rule.clone(), "gov.bond_rule", &[], &rule.to_bytes(), 5);
+        let malformed = with_entry(without_rule.clone(), "gov.bond_rule", &[], &[7, 7, 7], 5);
+
+        let progress = SettingsProgress::begin(&bonded);
+        assert!(progress.fits(&bonded));
+        for tables in [&unbonded, &without_rule, &malformed] {
+            assert!(!progress.fits(tables));
+        }
+        assert!(!SettingsProgress::begin(&unbonded).fits(&bonded));
+    }
+
     #[test]
     fn an_added_adapter_does_not_take_the_place_of_the_bonds() {
-        let with_entry = |mut tables: State, map, key: &[u8], value: &[u8], seqno| {
-            let mut writes = synod_kv::WriteSet::default();
-            writes.put(&synod_kv::MapName::from_static(map), key, value);
-            tables.apply(&writes, Seqno(seqno));
-            tables
-        };
         let orders = |at| decided(AdapterId::GOVERNANCE.0, at, "");
         let bonded = with_entry(tables("first", 1), "gov.bond_orders", &[], &[0], 5);
         let progress = SettingsProgress::begin(&bonded).applied(&orders(5));
