@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use synod_kv::{Entries, EntryRefused, KeyCodec, Lookup, Map, Order, State};
-use synod_types::{ActorId, AdapterId, Decode, Decoder, Digest, NodeId, QuorumRule, Seqno, Time};
+use synod_types::codec::DecodeReason;
+use synod_types::{ActorId, AdapterId, Decode, DecodeError, Decoder, Digest, NodeId, QuorumRule, Seqno, Time};
 
 use crate::actions::{ActionKind, PolicyKey, SettleBitcoin};
 use crate::entries::{
@@ -297,7 +298,9 @@ impl<'s> Tables<'s> {
 
     /// The slot of the node that is added next. Slots are never reused.
     pub fn next_slot(&self) -> Read<NodeId> {
-        Ok(NodeId(NODES_LAST.get(self.0, &())?.unwrap_or(0) + 1))
+        let last = NODES_LAST.get(self.0, &())?.unwrap_or(0);
+        let source = DecodeError { what: "last slot", offset: 0, reason: DecodeReason::ValueNotAllowed };
+        last.checked_add(1).map(NodeId).ok_or_else(|| EntryRefused { map: NODES_LAST.name().clone(), source })
     }
 
     /// Whether an actor has this share key.

@@ -21,7 +21,8 @@ impl ActionHandler for BeginEpoch {
 
     fn apply(&self, _kind: ActionKind, _env: &Env, tx: &mut Tx<'_>) -> Read<()> {
         let service = Tables(tx).service()?;
-        SERVICE.put(tx, &(), &ServiceEntry { epochs: service.epochs + 1, ..service });
+        // Only the change matters, and earlier releases let founders begin the count anywhere.
+        SERVICE.put(tx, &(), &ServiceEntry { epochs: service.epochs.wrapping_add(1), ..service });
         Ok(())
     }
 

@@ -32,6 +32,7 @@ impl ActionHandler for RotateServiceIdentity {
 /// Counts one more request for a new service key.
 pub(crate) fn request_rotation(tx: &mut Tx<'_>) -> Read<()> {
     let service = Tables(tx).service()?;
-    SERVICE.put(tx, &(), &ServiceEntry { rotations: service.rotations + 1, ..service });
+    // Only the change matters, and earlier releases let founders begin the count anywhere.
+    SERVICE.put(tx, &(), &ServiceEntry { rotations: service.rotations.wrapping_add(1), ..service });
     Ok(())
 }

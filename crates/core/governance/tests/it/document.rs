@@ -193,6 +193,28 @@ fn founders_cannot_begin_a_counter_where_it_would_overflow() {
     }
 }
 
+#[test]
+fn counters_that_an_earlier_release_began_at_their_end_cause_no_panic() {
+    let member = Org::new("Alpha");
+    let founded = |constitution: &Constitution| {
+        let mut state = synod_kv::State::default();
+        state.apply(&constitution.repeated_genesis_writes(START).unwrap(), synod_types::Seqno(1));
+        let mut world = World::genesis(&[&member]);
+        world.state = state;
+        world
+    };
+    let mut constitution = constitution(&[&member]);
+    (constitution.service.rotations, constitution.service.epochs) = (u64::MAX, u64::MAX);
+    let mut world = founded(&constitution);
+    world.decide(&[&member], vec![Action::BeginEpoch(BeginEpoch {})]);
+    world.decide(&[&member], crate::world::rotate());
+    let service = world.tables().service().unwrap();
+    assert_eq!((service.rotations, service.epochs), (0, 0));
+
+    constitution.nodes = BTreeMap::from([(NodeId(u64::MAX), node("vn1", member.id()))]);
+    assert_eq!(founded(&constitution).tables().next_slot().unwrap_err().source.what, "last slot");
+}
+
 /// A copied snapshot or an audited ledger may contain any tables.
 #[test]
 fn tables_with_an_overlong_measurement_are_refused() {
