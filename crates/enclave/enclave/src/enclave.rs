@@ -418,7 +418,7 @@ struct Resumed {
 /// Replays the ledger. If that fails with a snapshot from another node, removes the snapshot and tries again.
 fn resume_without_false_copy(setup: Setup, manager: &ManagerPort, clock: &Clock) -> Result<Resumed, EnclaveError> {
     let remove = |index| setup.ledger.snapshots.remove(index);
-    match snapshots::remove_on_panic(remove, |copied| resume(setup.clone(), manager, clock, copied)) {
+    match snapshots::remove_copy_on_panic(remove, |copied| resume(setup.clone(), manager, clock, copied)) {
         (Err(error), Some(index)) if !matches!(error, EnclaveError::Worker(_)) => {
             tracing::warn!(%error, "the state from another node is not usable; applying the whole ledger");
             remove(index);

@@ -114,11 +114,10 @@ pub fn restore(
             continue;
         }
         worker.reset(older, skipped);
-        let restore = |suspect: &mut Option<LogIndex>| {
-            *suspect = Some(index);
-            start.restore_into(snapshots.parts(index), worker)
+        let restore = |copied: &mut Option<LogIndex>| {
+            start.restore_into(snapshots.parts(index), worker, || *copied = Some(index))
         };
-        match remove_on_panic(|index| snapshots.remove(index), restore).0 {
+        match remove_copy_on_panic(|index| snapshots.remove(index), restore).0 {
             Ok(txid) => {
                 tracing::info!(%txid, "starting from a snapshot");
                 return Ok(());
@@ -174,19 +173,21 @@ pub fn avoid_disputed<T, E: Error>(
     resume(set_aside).map(|(resumed, _)| resumed)
 }
 
-/// Calls `resume`, which notes the entry of a snapshot once it relies on its unconfirmed content. Also returns this entry.
+/// Calls `resume`, which sets its argument to the entry of its snapshot if another node has sent that. Also returns this entry.
 ///
-/// The ledger confirms a copy from another node only after the replay, so a false one may violate an assertion. That stops the node,
-/// like any panic. But the snapshot must not stop each later start too.
-pub fn remove_on_panic<T>(
+/// The ledger confirms such a copy only after the replay, so a false one may violate an assertion. That stops the node, like any
+/// panic. But the copy must not stop each later start too. The node's own snapshots stay, because a panic over them is a fault
+/// of this program, and another release can still start from them.
+pub fn remove_copy_on_panic<T>(
     remove: impl FnOnce(LogIndex),
     resume: impl FnOnce(&mut Option<LogIndex>) -> T,
 ) -> (T, Option<LogIndex>) {
-    let mut suspect = None;
-    match catch_unwind(AssertUnwindSafe(|| resume(&mut suspect))) {
-        Ok(resumed) => (resumed, suspect),
+    let mut copied = None;
+    match catch_unwind(AssertUnwindSafe(|| resume(&mut copied))) {
+        Ok(resumed) => (resumed, copied),
         Err(panic) => {
-            if let Some(index) = suspect {
+            if let Some(index) = copied {
+                tracing::warn!(snapshot = %index, "removing the state from another node, which may have caused the panic");
                 remove(index);
             }
             resume_unwind(panic)
@@ -206,7 +207,7 @@ mod tests {
                 *copied = copy;
                 panic!("the state is false");
             };
-            let ended = catch_unwind(AssertUnwindSafe(|| remove_on_panic(|index| removed = Some(index), resume)));
+            let ended = catch_unwind(AssertUnwindSafe(|| remove_copy_on_panic(|index| removed = Some(index), resume)));
             assert!(ended.is_err());
             assert_eq!(removed, copy);
         }

@@ -41,12 +41,13 @@ impl Start {
     {
         let mut maps =
             LocalMaps { entries: StateBuilder::default(), open: Some(open), worker: WorkerSnapshot::default() };
-        self.read_snapshot(parts, &mut maps)?;
+        self.read_snapshot(parts, &mut maps, || ())?;
         self.node.cx.emit(Action::Worker(ToWorker::Restore(maps.worker)));
         Ok(self.report_snapshot_committed())
     }
 
     /// Like [`Self::restore`], for a worker in another process: its state goes to `maps`, and into no action.
+    /// If another node has sent the snapshot, it calls `on_copy` before it relies on anything in it.
     ///
     /// # Errors
     /// As [`Self::restore`]. Only `maps` has changed then.
@@ -54,8 +55,9 @@ impl Start {
         &mut self,
         parts: impl IntoIterator<Item = Result<Untrusted<Bytes>, E>>,
         maps: &mut dyn MapsSink,
+        on_copy: impl FnOnce(),
     ) -> Result<TxId, SnapshotRefused> {
-        self.read_snapshot(parts, maps)?;
+        self.read_snapshot(parts, maps, on_copy)?;
         Ok(self.report_snapshot_committed())
     }
 
@@ -71,12 +73,16 @@ impl Start {
         &mut self,
         parts: impl IntoIterator<Item = Result<Untrusted<Bytes>, E>>,
         maps: &mut dyn MapsSink,
+        on_copy: impl FnOnce(),
     ) -> Result<(), SnapshotRefused> {
         let genesis = self.node.cx.log().chain.committed();
         let seals = &self.node.cx.log().seals;
         let keys = |check| seals.ring.find(check).map(|session| seals.network_keys(session));
         let mut parts = parts::Reader::begin(parts, genesis.tip.network, genesis.sealer.node_key(), keys)?;
         let state = parts.next(|part, _| Ok(NodeState::from_bytes(part)?))?.ok_or(parts.damaged())?;
+        if state.is_copy {
+            on_copy();
+        }
         let events = parts.next(|part, _| Ok(Bytes::copy_from_slice(part)))?.ok_or(parts.damaged())?;
         let session_keys = seals.ring.find_all(&state.epochs).ok_or(SnapshotRefused::KeysUnknown)?;
         let Some(current) = session_keys.last().cloned() else { return Err(parts.damaged()) };

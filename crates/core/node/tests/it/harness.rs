@@ -13,7 +13,7 @@ mod requests;
 #[path = "harness/settable.rs"]
 mod settable;
 #[path = "harness/snapshots.rs"]
-mod snapshots;
+pub mod snapshots;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;

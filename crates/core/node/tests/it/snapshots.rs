@@ -1,12 +1,16 @@
 //! Nodes that start from a snapshot.
 
+use std::error::Error;
+
 use bytes::Bytes;
 use synod_crypto::NodeKey;
 use synod_governance::{Action, BeginEpoch, RotateServiceIdentity, SetProposalExpiry};
-use synod_node::{CosignersUnreadable, SnapshotRefused, StartError};
-use synod_types::NodeId;
+use synod_kv::Entry;
+use synod_node::{CosignersUnreadable, MapsSink, SnapshotRefused, StartError};
 use synod_types::boundary::{EntryKind, LogRecord};
+use synod_types::{ActorId, Digest, NodeId, Seqno};
 
+use crate::harness::snapshots::read;
 use crate::harness::{Cluster, put};
 use crate::organisation::decide;
 
@@ -131,6 +135,31 @@ fn copies_whose_epochs_do_not_match_their_keys_are_refused() {
     });
     let refused = cluster.restore(other, &forged).unwrap_err();
     assert!(matches!(refused, SnapshotRefused::Damaged { .. }), "{refused:?}");
+}
+
+/// The enclave removes a copy whose reading panics, and must keep the node's own snapshots.
+#[test]
+fn a_copy_is_reported_although_its_reading_fails() {
+    struct Unusable;
+
+    impl MapsSink for Unusable {
+        fn insert(&mut self, _: Entry<'_>) {}
+
+        fn finish(&mut self, _: Seqno, _: &[ActorId], _: &[u8]) -> Result<Digest, Box<dyn Error + Send + Sync>> {
+            Err("the files are not usable".into())
+        }
+    }
+
+    let (mut cluster, leader) = cluster();
+    cluster.write(leader, 3, put(7, "hello")).unwrap();
+    cluster.run_idle();
+    let other = cluster.nodes().find(|node| *node != leader).unwrap();
+    for (parts, is_copy) in [(cluster.snapshot(other), false), (cluster.copy_snapshot(leader, other, |_| ()), true)] {
+        let mut is_reported = false;
+        let restored = cluster.begin_start(other).restore_into(read(&parts), &mut Unusable, || is_reported = true);
+        assert!(matches!(restored, Err(SnapshotRefused::History(_))), "{restored:?}");
+        assert_eq!(is_reported, is_copy);
+    }
 }
 
 #[test]

@@ -48,12 +48,17 @@ impl Cluster {
         self.machines.get_mut(&node).unwrap().log = log;
     }
 
-    /// Lets a starting `node` continue from these parts.
-    pub fn restore(&self, node: NodeId, parts: &[Bytes]) -> Result<TxId, SnapshotRefused> {
+    /// A start of `node` that has read only the genesis block.
+    pub fn begin_start(&self, node: NodeId) -> Start {
         let keys = self.ledger_keys(node);
         let config = Config { id: node, node_key: self.keys[&node].clone(), keys, seed: [0; 32], times: None };
         let genesis = Untrusted::new(self.log(node)[0].clone());
-        Start::new(config, genesis).unwrap().restore(read(parts), without_history)
+        Start::new(config, genesis).unwrap()
+    }
+
+    /// Lets a starting `node` continue from these parts.
+    pub fn restore(&self, node: NodeId, parts: &[Bytes]) -> Result<TxId, SnapshotRefused> {
+        self.begin_start(node).restore(read(parts), without_history)
     }
 }
 
