@@ -164,9 +164,7 @@ fn check(home: &Home, invitation: &Invitation, constitution: &Constitution) -> R
 
 /// The rules, actors and nodes of the constitution, and what to check in it.
 fn describe(home: &Home, invitation: &Invitation, constitution: &Constitution) -> String {
-    // The sender's own text could hide the rules behind comments.
-    let rules = rules_of(&invitation.constitution).unwrap_or_else(|| to_toml(constitution));
-    let mut text = format!("{rules}\n");
+    let mut text = format!("{}\n", rules_of(&invitation.constitution, constitution));
     for (role, actor) in &constitution.actors {
         let id = constitution.id_of(actor).unwrap_or_default();
         let you = if actor.certificate.actor_id() == Some(home.application.actor()) { "  (you)" } else { "" };
@@ -210,22 +208,29 @@ fn confirm() -> Result<(), Failure> {
 
 const ASK_AGAIN: &str = "do not take part: ask the sender for the unchanged invitation";
 
-/// The document of a constitution without its actors and nodes. `None` if it has an integer above 2^63 - 1, which no table can hold.
-fn rules_of(document: &str) -> Option<String> {
-    let mut rules: toml::Table = document.parse().ok()?;
+/// The `document` of a constitution without its actors and nodes, and without comments, behind which its sender could hide a rule.
+fn rules_of(document: &str, constitution: &Constitution) -> String {
+    // No table can hold an integer above 2^63 - 1. Such a constitution is shown whole.
+    let Ok(mut rules) = document.parse::<toml::Table>() else { return to_toml(constitution) };
     rules.retain(|table, _| !["member", "participant", "node"].contains(&table));
-    Some(rules.to_string())
+    rules.to_string()
 }
 
 #[cfg(test)]
 mod tests {
+    use synod_governance::bounded::Name;
+
     use super::*;
 
     #[test]
     fn the_rules_are_shortened_only_if_none_is_lost() {
-        let rules =
-            |gas: u64| rules_of(&format!("[[member]]\nname = 'Alpha'\n[settings]\nspeculation_gas_min = {gas}\n"));
-        assert_eq!(rules(1).unwrap(), "[settings]\nspeculation_gas_min = 1\n");
-        assert_eq!(rules(u64::MAX), None);
+        let rules = |epochs: u64| {
+            let mut constitution = Constitution::named(Name::new("test").unwrap());
+            constitution.service.epochs = epochs;
+            rules_of(&format!("# a remark\n[[member]]\nname = 'Alpha'\n[service]\nepochs = {epochs}\n"), &constitution)
+        };
+        assert_eq!(rules(1), "[service]\nepochs = 1\n");
+        let whole = rules(u64::MAX);
+        assert!(whole.contains("epochs = 18446744073709551615") && !whole.contains("a remark"), "{whole}");
     }
 }
