@@ -59,8 +59,10 @@ mod tests {
         let reader = BackgroundReader::default();
         let (release, released) = mpsc::channel::<()>();
         let timeout = || tokio::time::advance(FILE_READ_TIMEOUT);
-        let (first, ()) = tokio::join!(reader.read(move || released.recv()), timeout());
+        let (hangs, has_hung) = mpsc::channel();
+        let (first, ()) = tokio::join!(reader.read(move || (hangs.send(()), released.recv())), timeout());
         assert_eq!(first, Err(Hung));
+        has_hung.recv().unwrap();
 
         let (began, has_begun) = mpsc::channel();
         let (second, ()) = tokio::join!(reader.read(move || began.send(())), timeout());

@@ -7,17 +7,21 @@ use crate::voter::*;
 
 #[test]
 fn a_voter_prepares_one_entry_in_a_round_even_after_a_crash() {
-    let mut voter = Voter::new();
-    assert!(voter.prepares(proposal(1, 1, 3)));
-    assert!(voter.prepares(proposal(1, 1, 3)), "the answer may have been lost");
-    assert!(!voter.prepares(proposal(1, 1, 4)));
+    // The entry 2 follows the base at once, so its round is the last one that the voter can have prepared.
+    for last in [2, 5] {
+        let mut voter = Voter::new();
+        voter.log.last = last;
+        assert!(voter.prepares(proposal(1, 1, 2)));
+        assert!(voter.prepares(proposal(1, 1, 2)), "the answer may have been lost");
+        assert!(!voter.prepares(proposal(1, 1, 4)));
 
-    voter.restart();
-    voter.elect(claim(1, 1, 1));
-    assert!(!voter.prepares(proposal(1, 1, 4)));
-    voter.receive(2, Message::Certified(certificate(proposal(1, 1, 5))));
-    voter.log.last = 6;
-    assert!(voter.prepares(proposal(1, 5, 6)), "it cannot have prepared on this base");
+        voter.restart();
+        voter.log.last = 6;
+        voter.elect(claim(1, 1, 1));
+        assert!(!voter.prepares(proposal(1, 1, 4)));
+        voter.receive(2, Message::Certified(certificate(proposal(1, 1, last))));
+        assert!(voter.prepares(proposal(1, last, 6)), "it cannot have prepared on this base");
+    }
 }
 
 #[test]

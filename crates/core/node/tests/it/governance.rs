@@ -1,5 +1,7 @@
 //! Members decide, and every node applies the decision from the same transaction on.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use synod_crypto::AuditorKeys;
 use synod_governance::{Action, Event, RemoveActor};
@@ -10,6 +12,7 @@ use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 use synod_types::{AdapterId, Decode, Encode};
 
 use crate::harness::{Cluster, put};
+use crate::membership::others;
 use crate::organisation::{Organisation, body, decide, founder_of, network, propose};
 
 #[test]
@@ -252,6 +255,28 @@ fn requests_of_removed_actors_are_rejected_at_ordering() {
             assert_eq!((cluster.read(node, 1), cluster.read(node, 2)), (Some("before".into()), None));
         }
     }
+}
+
+#[test]
+fn an_actor_is_refused_before_its_removal_commits() {
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.run_until_leader();
+    let (founder, line) = (founder_of(&cluster), Organisation::new("Shipping Line", 7));
+    decide(&mut cluster, leader, (1, 2), vec![Action::AddParticipant(line.add("Shipping Line"))]).unwrap();
+    propose(&mut cluster, leader, 3, vec![Action::RemoveParticipant(RemoveActor { id: line.id() })]);
+    let ballot = founder.accept_last(&cluster, leader);
+
+    let followers = others(&cluster, &[leader]);
+    followers.iter().for_each(|node| cluster.stop(*node));
+    let together = [(founder.id(), AdapterId::GOVERNANCE, ballot), (line.id(), AdapterId(0), put(1, "after"))];
+    let tokens = cluster.send_at_once(leader, &together);
+    // This is longer than a write waits for its block, and shorter than a leader waits for its followers.
+    cluster.run_for(Duration::from_millis(100));
+    assert!(!cluster.is_answered(tokens[0]));
+
+    followers.iter().for_each(|node| cluster.start(*node));
+    assert_eq!(body(&cluster.answer(tokens[0])).1, r#"{"proposal":2,"status":"Accepted"}"#);
+    assert_eq!(cluster.answer(tokens[1]), Err(Refusal::NotAuthorized));
 }
 
 #[test]

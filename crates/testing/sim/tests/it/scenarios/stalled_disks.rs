@@ -119,9 +119,10 @@ fn disks_that_are_all_slow_cause_no_election() {
     {
         world.slow_syncs(node, sync);
     }
-    for _ in 0..60 {
+    // The leader compares the disks by its last entry, so it needs a pause in which a quorum stores that.
+    for pause in [SECOND; 60].into_iter().chain([20 * SECOND; 4]) {
         world.ask_at(ONE, leader);
-        world.run_for(SECOND);
+        world.run_for(pause);
     }
     assert_eq!((world.leader(), view(&world, leader)), (Some(leader), before));
     assert!(world.probes().answered > 0);
