@@ -39,7 +39,7 @@ pub enum PeerMessage {
     Consensus(ConsensusMessage),
     /// Writes of a follower's clients, for the leader. The follower chooses the tokens.
     Forward(Vec<ClientRequest>),
-    /// Like [`PeerMessage::Forward`], with [light](crate::requests::priority) writes. From protocol 4 on.
+    /// Like [`PeerMessage::Forward`], with light writes, as `requests::priority` defines them. From protocol 4 on.
     ForwardLight(Vec<ClientRequest>),
     /// A forwarded write with speculations. From protocol 5 on.
     ForwardSpeculated(Box<SpeculatedRequest>),
@@ -62,7 +62,7 @@ pub enum PeerMessage {
         acknowledged: Box<Acknowledged>,
         /// Whether less space is free than the operator's reserve.
         space_low: bool,
-        /// The committed transactions, if the log is continuous: see [`crate::continuity`].
+        /// The committed transactions, if the log is continuous: see the module `continuity`.
         continuous: Option<Prefix>,
     },
     /// Notifies a node of its removal. Its slot is never used again.
@@ -88,7 +88,7 @@ pub enum PeerMessage {
     Proof(Box<synod_misbehaviour::Proof>),
     /// The lease of a validator, with its open challenge. The validator's own log may be far behind.
     Challenge(Box<Lease>),
-    /// The time of the sender's system clock: see [`crate::clocks`].
+    /// The time of the sender's system clock: see the module `clocks`.
     HostTime(Time),
     /// What the sender holds beside its log, for the [gate](synod_governance::gate). From protocol 6 on.
     Copies(Copies),
@@ -96,7 +96,7 @@ pub enum PeerMessage {
     Relayed(Relayed),
     /// Like [`PeerMessage::Forward`], with what the actors have signed. From protocol 5 on, like the next two.
     ForwardSigned {
-        /// Whether they are [light](crate::requests::priority).
+        /// Whether they are light, as in [`PeerMessage::ForwardLight`].
         is_light: bool,
         /// The requests.
         requests: Vec<ClientRequest>,
@@ -109,7 +109,7 @@ pub enum PeerMessage {
     Agreement(Box<synod_agreement::Message>),
 }
 
-/// A message of the engine, with what [`crate::accountability::statements`] checks.
+/// A message of the engine, with what the module `accountability::statements` checks.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ConsensusMessage {
     /// The chain up to the entry that an append follows or a response acknowledges, if the sender has it in memory.
