@@ -17,6 +17,11 @@ pub enum Summary {
         /// The view of that entry.
         after_view: View,
     },
+    /// The sender claims to lead.
+    Heartbeat {
+        /// Its view.
+        view: View,
+    },
     /// The sender has synced the receiver's log up to `index`.
     Accepted {
         /// The last entry.
@@ -49,6 +54,7 @@ impl Summary {
             };
         }
         match PeerMessage::from_bytes(message) {
+            Ok(PeerMessage::Heartbeat { view, .. }) => Self::Heartbeat { view },
             Ok(PeerMessage::AppendAccepted { index, .. }) => Self::Accepted { index },
             Ok(PeerMessage::VoteRequest { view, kind, last, last_view, .. }) => {
                 Self::VoteRequest { view: (kind != VoteKind::PreVote).then_some(view), last: (last_view, last) }

@@ -110,7 +110,7 @@ impl Accountability {
             Summary::Vote { view } => {
                 self.accepts_vote(now, cx, from, message, view, EntryRef::of_tip(&cx.log().chain.last().tip).rank())
             }
-            Summary::VoteRequest { view: None, .. } | Summary::Other => true,
+            Summary::VoteRequest { view: None, .. } | Summary::Heartbeat { .. } | Summary::Other => true,
         }
     }
 
@@ -201,7 +201,7 @@ pub fn consensus_message(cx: &Context, bytes: Bytes) -> Option<PeerMessage> {
         Summary::VoteRequest { view: Some(view), .. } | Summary::Vote { view } => {
             (None, Some(vote_statement(cx, view)))
         }
-        Summary::VoteRequest { view: None, .. } | Summary::Other => (None, None),
+        Summary::VoteRequest { view: None, .. } | Summary::Heartbeat { .. } | Summary::Other => (None, None),
     };
     Some(PeerMessage::Consensus(ConsensusMessage { chain, vote, bytes }))
 }

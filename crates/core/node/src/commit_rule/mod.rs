@@ -25,6 +25,7 @@ mod record_writes;
 mod replica;
 pub mod reserve;
 pub mod steps;
+mod trials;
 pub mod turns;
 mod waits;
 pub mod witnesses;

@@ -1,6 +1,6 @@
 //! The rule's own messages, and what the engine's messages and a peer's promises must pass.
 
-use synod_agreement::Message;
+use synod_agreement::{Message, Progress};
 use synod_consensus::{Admitted, NewEntries};
 use synod_types::{NodeId, Time, View};
 
@@ -16,6 +16,9 @@ impl CommitRule {
         }
         #[cfg(feature = "adversary")]
         let Some(message) = parts.cx.collude_in_agreement(from, message) else { return };
+        if matches!(message, Message::Progress(Progress { takes_turns: true, .. })) {
+            self.turns.trials.hear_of_turns();
+        }
         self.turns.agreement.handle(&parts.replica(now, &self.leader_quotas), from, message);
         self.perform_agreement(parts);
     }
@@ -23,6 +26,13 @@ impl CommitRule {
     /// Exchanges proofs with a peer that follows another rule, view or leader.
     pub fn compare_progress(&mut self, now: Time, parts: &Parts<'_>, peer: NodeId) {
         self.turns.agreement.ask(&parts.replica(now, &self.leader_quotas), peer);
+    }
+
+    /// Notes that `peer` claims to lead `view`.
+    pub fn on_heartbeat(&mut self, now: Time, cx: &Context, peer: NodeId, view: View) {
+        if !self.turns.are_in_force(cx) {
+            self.turns.trials.on_heartbeat(now, cx, peer, view);
+        }
     }
 
     /// Whether the appends of `peer` are worth a check.

@@ -5,8 +5,8 @@
 //! protocol, or the first entry after a recovery. The engine's leader steps down there. They end with the certificate of the decision
 //! to switch co-signatures off, and the leader stays.
 //!
-//! A new node may be unable to verify an election, because no certificate leads across a recovery. So it follows any leader until its
-//! own log admits it, and commits only what that log proves.
+//! A new node may be unable to verify an election, because no certificate leads across a recovery. So it follows any leader
+//! [on trial](super::trials) until its own log admits it, and commits only what that log proves.
 //!
 //! # Views without a proof
 //! Before the rule applies to a node, a liar can raise the view of its engine beyond that of all other nodes. The engine therefore returns
@@ -26,6 +26,7 @@ use super::certificates::{Certificates, Signatures};
 use super::discretion::Discarded;
 use super::record_writes::RecordWrites;
 use super::replica::{LocalReplica, may_lead, position_of};
+use super::trials::Trials;
 use crate::context::Context;
 use crate::log::certification::Recorded;
 use crate::log::chain::Position;
@@ -36,6 +37,7 @@ use crate::peer::PeerMessage;
 pub struct Turns {
     pub agreement: Agreement,
     pub discarded: Discarded,
+    pub trials: Trials,
     writes: RecordWrites,
     /// The last entry that the node has begun to execute for a signature, and when.
     executing: (LogIndex, Time),
@@ -60,6 +62,7 @@ impl Turns {
         Self {
             agreement,
             discarded: Discarded::default(),
+            trials: Trials::default(),
             writes: RecordWrites::default(),
             executing: Default::default(),
             truncations: Default::default(),
@@ -81,6 +84,7 @@ impl Turns {
     pub fn are_unknown(&self, cx: &Context) -> bool {
         self.agreement.base().entry.index == LogIndex(0)
             && !cx.log().chain.last().certification.has_ever_needed_certificate()
+            && !self.trials.have_begun()
     }
 
     /// Gives the agreement the highest base that the log proves, also with its `latest` certificate.
@@ -180,7 +184,7 @@ impl Turns {
             // The election may be from before a recovery.
             self.agreement.forget_leader();
         }
-        let (wanted, keep) = self.are_in_force(cx).then(|| self.next_appointment(cx)).unzip();
+        let (wanted, keep) = self.next_appointment(cx).unzip();
         let Some(consensus) = cx.consensus_mut() else { return false };
         if wanted.is_none() {
             for read in self.agreement.take_reads() {
@@ -201,24 +205,30 @@ impl Turns {
         true
     }
 
-    /// What to tell the engine next, and the last entry to keep before that.
-    fn next_appointment(&self, cx: &Context) -> (Appointment, Option<LogIndex>) {
+    /// What to tell the engine next, and the last entry to keep before that; `None` if the engine chooses its leader.
+    fn next_appointment(&self, cx: &Context) -> Option<(Appointment, Option<LogIndex>)> {
         let consensus = cx.consensus().expect("the caller has checked that the engine runs");
-        let view = self.agreement.view();
-        let elected = Appointment { view, leader: self.agreement.leader() };
+        let elected = if self.are_in_force(cx) {
+            Appointment { view: self.agreement.view(), leader: self.agreement.leader() }
+        } else {
+            self.trials.tried(cx)?
+        };
+        let view = elected.view;
         let vacant = Appointment { view: view.max(consensus.view()), leader: None };
-        let keep = match self.agreement.leader().zip(self.agreement.claimed()) {
-            None => return (vacant, None),
-            Some(_) if consensus.appointment() == Some(elected) => return (elected, None),
-            Some((leader, claimed)) if leader == cx.id() => may_lead(cx, view, claimed).then_some(claimed.index),
-            Some(_) if view >= consensus.view() => return (elected, None),
+        let keep = match elected.leader {
+            None => return Some((vacant, None)),
+            Some(_) if consensus.appointment() == Some(elected) => return Some((elected, None)),
+            Some(leader) if leader == cx.id() => {
+                self.agreement.claimed().filter(|claimed| may_lead(cx, view, *claimed)).map(|claimed| claimed.index)
+            }
+            Some(_) if view >= consensus.view() => return Some((elected, None)),
             Some(_) => Some(consensus.last_up_to(consensus.last().0, view)),
         };
         let is_idle = consensus.appointment() == Some(vacant) && consensus.is_synced();
-        match keep.filter(|keep| is_idle && *keep >= self.last_kept(cx)) {
+        Some(match keep.filter(|keep| is_idle && *keep >= self.last_kept(cx)) {
             Some(keep) => (elected, Some(keep)),
             None => (vacant, None),
-        }
+        })
     }
 
     /// The last entry that this node never gives up.

@@ -243,7 +243,8 @@ impl Context {
                 PeerMessage::Consensus(ConsensusMessage { bytes: without_writes(&message.bytes)?, ..message })
             }
             PeerMessage::Consensus(message)
-                if adversary.lie == Some(Lie::Disturb) && Summary::of(&message.bytes) == Summary::Other =>
+                if adversary.lie == Some(Lie::Disturb)
+                    && matches!(Summary::of(&message.bytes), Summary::Heartbeat { .. } | Summary::Other) =>
             {
                 PeerMessage::Consensus(ConsensusMessage { bytes: in_later_view(&message.bytes, 1)?, ..message })
             }

@@ -40,9 +40,12 @@ impl Node {
 
     /// Passes a peer's message on, if it agrees with this log and with the peer's earlier statements.
     pub(super) fn receive_consensus(&mut self, now: Time, from: NodeId, message: ConsensusMessage) {
+        let summary = Summary::of(&message.bytes);
+        if let Summary::Heartbeat { view } = summary {
+            self.commit_rule.on_heartbeat(now, &self.cx, from, view);
+        }
         // Such appends must not take the place of the leader's in the queue.
-        if !self.commit_rule.may_follow(&self.cx, from) && matches!(Summary::of(&message.bytes), Summary::Append { .. })
-        {
+        if !self.commit_rule.may_follow(&self.cx, from) && matches!(summary, Summary::Append { .. }) {
             return self.compare_progress(now, from);
         }
         if self.validation.delays(from, &message) {
@@ -50,7 +53,7 @@ impl Node {
         }
         if self.accountability.accepts_consensus(now, &mut self.cx, &mut self.ignored_leader, from, &message) {
             self.on_consensus_message(now, from, Untrusted::new(message.bytes));
-        } else if matches!(Summary::of(&message.bytes), Summary::Append { .. }) {
+        } else if matches!(summary, Summary::Append { .. }) {
             self.discard_twins(now, from);
         }
     }

@@ -94,6 +94,8 @@ pub struct Cluster {
     pub hides_announcements_from: Option<NodeId>,
     /// The node that gets no message of the agreement, and so only the recorded certificates.
     pub hides_agreement_from: Option<NodeId>,
+    /// The node that gets no message of the engine.
+    pub hides_consensus_from: Option<NodeId>,
     /// For each repeated execution, how many transactions gave the recorded results.
     pub confirmed: Vec<u64>,
     /// How many bytes each node has sent.
@@ -241,6 +243,7 @@ impl Cluster {
             drops_certificates: false,
             hides_announcements_from: None,
             hides_agreement_from: None,
+            hides_consensus_from: None,
             confirmed: Vec::new(),
             sent_bytes: BTreeMap::new(),
             acknowledgements: BTreeMap::new(),

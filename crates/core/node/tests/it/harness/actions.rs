@@ -27,6 +27,8 @@ impl Cluster {
                 Action::Send { to, bytes, .. } if self.hides_announcements_from == Some(to) && bytes[0] == 5 => {}
                 // The format is that of `PeerMessage::Agreement`.
                 Action::Send { to, bytes, .. } if self.hides_agreement_from == Some(to) && bytes[0] == 29 => {}
+                // The format is that of `PeerMessage::Consensus`.
+                Action::Send { to, bytes, .. } if self.hides_consensus_from == Some(to) && bytes[0] == 0 => {}
                 // The format is that of `PeerMessage::Share`.
                 Action::Send { bytes, .. } if self.drops_shares && bytes.first() == Some(&10) => {}
                 // The format is that of `PeerMessage::Remembered`.
