@@ -58,8 +58,7 @@ impl Start {
     /// # Errors
     /// If the approvals are not sufficient.
     pub fn recover(mut self, now: Time, approvals: List<Statement, APPROVALS_MAX>) -> Result<Recovered, RecoverError> {
-        let id =
-            Tables::new(&self.node.cx.log().chain.last().tables).next_slot().expect("these tables were read before");
+        let id = Tables::new(&self.node.cx.log().chain.last().tables).next_slot().map_err(Refused::from)?;
         self.node.cx.seal_for_slot(id);
         // All entries of the copy continue, whether they were committed or not.
         let last = self.node.cx.log().chain.last().tip.index;

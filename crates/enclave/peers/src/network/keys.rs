@@ -79,7 +79,7 @@ impl PeerNetwork {
     /// cannot restart.
     fn shares_for_unlisted(&self, peer: Peer, asked: &[u8], presented: &Presented) -> io::Result<Vec<u8>> {
         let Ok(asked) = RecoveryRecord::from_bytes(asked) else { return Err(io::Error::other(ONLY_LISTED)) };
-        let next_slot = Tables::new(&self.nodes.tables()).next_slot().expect("the node has read these tables");
+        let next_slot = Tables::new(&self.nodes.tables()).next_slot().map_err(io::Error::other)?;
         if !is_later_record(&asked, next_slot)? {
             return Err(io::Error::other(ONLY_LISTED));
         }
