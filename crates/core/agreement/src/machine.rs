@@ -194,6 +194,11 @@ impl Agreement {
         self.outputs.pop_front()
     }
 
+    /// The record, also if it has not changed.
+    pub const fn record(&self) -> &Record {
+        &self.record
+    }
+
     /// The record, if it has changed, and whether to write it now. In that case, call [`Self::on_written`] afterwards.
     pub fn take_record(&mut self) -> Option<(Record, bool)> {
         let must_write = self.disk == Disk::Outdated;

@@ -63,7 +63,7 @@ impl AdmissionContext<'_> {
         }
         let message = bytes.check(|bytes| PeerMessage::from_shared(&bytes))?;
         self.check_appointment(from, &message)?;
-        self.check_view(&message)?;
+        message.view().map_or(Ok(()), |view| check_view(view, self.view))?;
         let promise = self.promise(&message);
         // An unknown leader or candidate may have joined after the end of our log, so any authenticated sender may act
         // as one. Votes, acknowledgements and reads count only from known participants.
@@ -123,18 +123,6 @@ impl AdmissionContext<'_> {
             _ => message.view().is_none_or(|found| found == view) && (is_for_members(message) || leader == Some(from)),
         };
         if fits { Ok(()) } else { Err(PeerMisbehaved::NotAppointed) }
-    }
-
-    /// The engine treats view 0 as a local message, and adds to views without overflow checks.
-    fn check_view(&self, message: &PeerMessage) -> Result<(), PeerMisbehaved> {
-        let Some(view) = message.view() else { return Ok(()) };
-        if view.0 == 0 || view.0 > NUMBER_MAX {
-            return Err(PeerMisbehaved::NumberOutOfRange { what: "view", found: view.0 });
-        }
-        if view.0 > RECOVERED_VIEWS_MAX && view.0 > self.view.0.saturating_add(VIEW_JUMP_MAX) {
-            return Err(PeerMisbehaved::ViewJump { found: view, ours: self.view });
-        }
-        Ok(())
     }
 
     fn check(&self, from: NodeId, message: PeerMessage) -> Result<Verdict, PeerMisbehaved> {
@@ -401,6 +389,17 @@ const fn is_for_members(message: &PeerMessage) -> bool {
 
 fn pass(message: PeerMessage) -> Result<Verdict, PeerMisbehaved> {
     Ok(Verdict::Pass(message, NewEntries::default()))
+}
+
+/// The engine treats view 0 as a local message, and adds to views without overflow checks.
+pub fn check_view(view: View, ours: View) -> Result<(), PeerMisbehaved> {
+    if view.0 == 0 || view.0 > NUMBER_MAX {
+        return Err(PeerMisbehaved::NumberOutOfRange { what: "view", found: view.0 });
+    }
+    if view.0 > RECOVERED_VIEWS_MAX && view.0 > ours.0.saturating_add(VIEW_JUMP_MAX) {
+        return Err(PeerMisbehaved::ViewJump { found: view, ours });
+    }
+    Ok(())
 }
 
 fn in_range(numbers: &[(&'static str, LogIndex)]) -> Result<(), PeerMisbehaved> {

@@ -23,6 +23,9 @@ pub trait Status {
     /// The leader of that view, if known.
     fn leader(&self) -> Option<NodeId>;
 
+    /// Whether `view` is within the bounds for the views of peers.
+    fn may_enter(&self, view: View) -> bool;
+
     /// The minimum and the maximum election timeout.
     fn election_timeout(&self) -> (Duration, Duration);
 

@@ -7,6 +7,7 @@ use synod_types::boundary::LogRecord;
 use synod_types::{Configuration, ConfigurationChange, LogIndex, NodeId, Seqno, View};
 
 use super::{Raft, node};
+use crate::admit::check_view;
 use crate::effect::{Appointment, Role};
 use crate::errors::{NextBlock, ProposeError};
 use crate::log::Slot;
@@ -57,6 +58,10 @@ impl Status for Raft {
 
     fn transferring_to(&self) -> Option<NodeId> {
         self.raw.raft.lead_transferee.map(NodeId).or(self.successor)
+    }
+
+    fn may_enter(&self, view: View) -> bool {
+        check_view(view, self.view()).is_ok()
     }
 
     fn appointment(&self) -> Option<Appointment> {

@@ -1,7 +1,7 @@
 //! The rule's own messages, and what the engine's messages and a peer's promises must pass.
 
 use synod_agreement::{Message, Progress};
-use synod_consensus::{Admitted, NewEntries};
+use synod_consensus::{Admitted, NewEntries, Summary};
 use synod_types::{NodeId, Time, View};
 
 use super::{CommitRule, Parts};
@@ -28,11 +28,9 @@ impl CommitRule {
         self.turns.agreement.ask(&parts.replica(now, &self.leader_quotas), peer);
     }
 
-    /// Notes that `peer` claims to lead `view`.
-    pub fn on_heartbeat(&mut self, now: Time, cx: &Context, peer: NodeId, view: View) {
-        if !self.turns.are_in_force(cx) {
-            self.turns.trials.on_heartbeat(now, cx, peer, view);
-        }
+    /// Notes a message for the engine, before any check.
+    pub fn note_consensus(&mut self, now: Time, cx: &Context, from: NodeId, message: Summary) {
+        self.turns.try_leaders(now, cx, from, message);
     }
 
     /// Whether the appends of `peer` are worth a check.

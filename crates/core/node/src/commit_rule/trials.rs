@@ -1,96 +1,128 @@
-//! A new node that cannot verify an election tries the claimed leaders, one after the other.
+//! A new node that cannot verify the latest election tries the peers that claim to lead, one after the other.
 //!
-//! The engine follows the highest view. So one liar with a later view than the true leader's could keep such a node from ever getting
-//! the log. The node therefore returns to an earlier view for a peer that keeps sending heartbeats in vain.
+//! Otherwise, its engine follows the highest view, or an election from before a recovery. With either, one liar could keep the node from
+//! ever getting the log. So if nothing commits while the engine refuses heartbeats, the node appoints one of their senders, and returns
+//! to its view if need be. It draws the sender, because a liar can pose as many peers, and the true leader may change every few seconds.
 //!
-//! That breaks no promise. A node votes and counts for a quorum only once its own log has listed it, and then the trials end.
+//! A node does this only until its own log lists it, and so it loses no commit. If it counts for a quorum, its admission
+//! is committed, and so are all entries that it can have acknowledged. A trial may discard entries that the true leader takes for
+//! delivered. That leader then cannot continue this log, but the leader of the next turn does.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 
-use synod_consensus::Appointment;
-use synod_types::limits::NODES_MAX;
-use synod_types::{LogIndex, NodeId, Time, View};
+use synod_consensus::{Appointment, Summary};
+use synod_crypto::sha256;
+use synod_types::{Encode, LogIndex, NodeId, Time, View};
 
 use crate::context::Context;
 
-/// How long a claimant waits while nothing commits, in maximum election timeouts. A deposed leader notices that sooner. It is also
+/// How long claimants wait while nothing commits, in maximum election timeouts. A deposed leader notices its defeat sooner. It is also
 /// longer than a node ignores [unlisted peers](crate::membership::unlisted_peers).
 const PATIENCE_TIMEOUTS: u32 = 6;
 
-/// How long it waits at most, because a liar could send the true ledger very slowly.
+/// The longest wait of a claimant, in maximum election timeouts. A leader without a verified election could send the ledger very slowly.
 const WAIT_TIMEOUTS_MAX: u32 = 60;
 
 /// The trials of one node.
 #[derive(Debug, Default)]
 pub struct Trials {
-    /// Whether a peer has said that voters take turns. Other networks do not tolerate a liar, and have no trials.
+    /// Peers do not know it, so they cannot predict a draw.
+    random: u64,
+    /// Whether the log or a peer has said that voters take turns. Other networks do not tolerate a liar, and have no trials.
     has_heard_of_turns: bool,
     has_begun: bool,
-    /// The leader on trial.
-    tried: Option<Appointment>,
-    /// Peers whose heartbeats the engine refuses, in the order of their trials.
-    claimants: VecDeque<Claimant>,
-    /// The last committed entry, and when a heartbeat first found it.
+    tried: Option<Claim>,
+    /// The last heartbeat of each peer that the engine does not follow.
+    claims: BTreeMap<NodeId, Claim>,
+    /// Since when there have been such peers, or since the last draw.
+    contested_since: Time,
+    /// The last committed entry, and when a message first found it.
     progress: (LogIndex, Time),
 }
 
-#[derive(Debug)]
-struct Claimant {
-    node: NodeId,
-    waits_since: Time,
+/// A peer's claim to lead.
+#[derive(Clone, Copy, Debug)]
+struct Claim {
+    leader: NodeId,
+    view: View,
     heard_at: Time,
 }
 
+impl Claim {
+    const fn appointment(self) -> Appointment {
+        Appointment { view: self.view, leader: Some(self.leader) }
+    }
+}
+
 impl Trials {
-    /// Notes that a peer has said that voters take turns.
+    /// `random` must differ between starts.
+    pub fn new(random: u64) -> Self {
+        Self { random, ..Self::default() }
+    }
+
+    /// Notes that the log or a peer has said that voters take turns.
     pub const fn hear_of_turns(&mut self) {
         self.has_heard_of_turns = true;
     }
 
-    /// Whether a leader has ever been on trial.
+    /// Whether a leader has been on trial since the start.
     pub const fn have_begun(&self) -> bool {
         self.has_begun
     }
 
-    /// The leader that the engine must follow; `None` if that is the one with the highest view.
+    /// The leader on trial, which the engine must follow.
     pub fn tried(&self, cx: &Context) -> Option<Appointment> {
-        self.tried.filter(|_| is_stranger(cx))
+        self.tried.filter(|_| awaits_admission(cx)).map(Claim::appointment)
     }
 
-    /// Notes that `from` claims to lead `view`, and puts it on trial if it has waited long enough.
-    pub fn on_heartbeat(&mut self, now: Time, cx: &Context, from: NodeId, view: View) {
-        let Some(consensus) = cx.consensus().filter(|_| self.has_heard_of_turns && is_stranger(cx)) else { return };
+    /// Notes a message for the engine, and begins or ends a trial. `is_elected` says whether the engine follows a verified election.
+    pub fn on_message(&mut self, now: Time, cx: &Context, from: NodeId, message: Summary, is_elected: bool) {
+        let Some(consensus) = cx.consensus().filter(|_| self.has_heard_of_turns && awaits_admission(cx)) else {
+            return;
+        };
         let committed = &cx.log().chain.committed().tip;
         if committed.index != self.progress.0 {
             self.progress = (committed.index, now);
         }
-        let claimed = Appointment { view, leader: Some(from) };
-        let is_followed = self.tried.map_or(view >= consensus.view(), |tried| tried == claimed);
-        if is_followed || view < committed.entry_view {
-            return;
+        let (_, timeout) = consensus.election_timeout();
+        self.tried.take_if(|tried| now.since(tried.heard_at) >= timeout);
+        self.claims.retain(|_, claim| now.since(claim.heard_at) < timeout);
+        if self.claims.is_empty() {
+            self.contested_since = now;
         }
 
-        let (_, timeout) = consensus.election_timeout();
-        self.claimants.retain(|claimant| now.since(claimant.heard_at) < timeout);
-        if let Some(claimant) = self.claimants.iter_mut().find(|claimant| claimant.node == from) {
-            claimant.heard_at = now;
-        } else if self.claimants.len() < NODES_MAX {
-            self.claimants.push_back(Claimant { node: from, waits_since: now, heard_at: now });
+        let Summary::Heartbeat { view } = message else { return };
+        if view < committed.entry_view || !consensus.may_enter(view) {
+            return;
         }
-        let is_due = |Claimant { node, waits_since, .. }: &mut Claimant| {
-            let is_stalled = now.since(self.progress.1.max(*waits_since)) >= timeout * PATIENCE_TIMEOUTS;
-            *node == from && (is_stalled || now.since(*waits_since) >= timeout * WAIT_TIMEOUTS_MAX)
-        };
-        if self.claimants.pop_front_if(is_due).is_some() {
-            // Only the engine may accept a later view, because it limits how far views jump.
-            self.tried = (view <= consensus.view()).then_some(claimed);
-            self.has_begun = true;
-            self.claimants.iter_mut().for_each(|claimant| claimant.waits_since = now);
+        let claim = Claim { leader: from, view, heard_at: now };
+        if let Some(tried) = self.tried.as_mut().filter(|tried| tried.leader == from) {
+            // Another view does not extend the trial, and gives no further claim.
+            if view == tried.view {
+                tried.heard_at = now;
+            }
+            return;
         }
+        if consensus.appointment().map_or(view >= consensus.view(), |appointed| appointed == claim.appointment()) {
+            return;
+        }
+        self.claims.insert(from, claim);
+        let is_stalled = now.since(self.progress.1.max(self.contested_since)) >= timeout * PATIENCE_TIMEOUTS;
+        if is_stalled || !is_elected && now.since(self.contested_since) >= timeout * WAIT_TIMEOUTS_MAX {
+            self.draw(now);
+        }
+    }
+
+    fn draw(&mut self, now: Time) {
+        let lot = |node: &NodeId| sha256(&[&self.random.to_le_bytes(), &now.0.to_le_bytes(), &node.to_bytes()]);
+        let drawn = self.claims.keys().copied().min_by_key(lot).expect("a claim has just arrived");
+        self.tried = self.claims.remove(&drawn);
+        self.has_begun = true;
+        self.contested_since = now;
     }
 }
 
-/// Whether the log has never listed this node, not even in an uncommitted entry.
-fn is_stranger(cx: &Context) -> bool {
+/// Whether the log does not list this node, not even in an uncommitted entry, and shows no removal of it.
+fn awaits_admission(cx: &Context) -> bool {
     !cx.log().is_listed(cx.id()) && !cx.log().seals.key_history.had_slot(cx.id())
 }

@@ -16,7 +16,7 @@
 use std::time::Duration;
 
 use synod_agreement::{Agreement, Base, Entry, Output, Record};
-use synod_consensus::{Appointment, NewEntries};
+use synod_consensus::{Appointment, NewEntries, Summary};
 use synod_ledger::{BlockKind, Certificate};
 use synod_types::boundary::Ticket;
 use synod_types::limits::BLOCK_BYTES_MAX;
@@ -62,7 +62,7 @@ impl Turns {
         Self {
             agreement,
             discarded: Discarded::default(),
-            trials: Trials::default(),
+            trials: Trials::new(random),
             writes: RecordWrites::default(),
             executing: Default::default(),
             truncations: Default::default(),
@@ -71,13 +71,25 @@ impl Turns {
 
     /// Whether the agreement decides whom this node follows.
     pub fn are_in_force(&self, cx: &Context) -> bool {
-        self.agreement.base().takes_turns && (self.agreement.leader().is_some() || self.is_admitted(cx))
+        let follows_election = || self.agreement.leader().is_some() && self.trials.tried(cx).is_none();
+        self.agreement.base().takes_turns && (follows_election() || self.is_admitted(cx))
     }
 
     /// Whether the log or the base shows that this node belongs to the network.
     fn is_admitted(&self, cx: &Context) -> bool {
         cx.log().seals.key_history.had_slot(cx.id())
             || self.agreement.base().voters().is_some_and(|voters| voters.key(cx.id()).is_some())
+    }
+
+    /// Lets the [trials](super::trials) of a new node see a message for the engine.
+    pub fn try_leaders(&mut self, now: Time, cx: &Context, from: NodeId, message: Summary) {
+        if self.is_admitted(cx) {
+            return;
+        }
+        if self.agreement.base().takes_turns {
+            self.trials.hear_of_turns();
+        }
+        self.trials.on_message(now, cx, from, message, self.are_in_force(cx));
     }
 
     /// Whether neither the log nor a peer has ever shown co-signatures.
@@ -115,6 +127,10 @@ impl Turns {
 
     /// Stores the agreement's record, and performs its outputs. Returns the confirmed reads.
     pub fn perform(&mut self, cx: &mut Context, certificates: &mut Certificates) -> Vec<u64> {
+        // Only a vote record with the agreement's part remembers the views from which a trial returns.
+        if self.trials.have_begun() && cx.log().vote_record.agreement().is_none() {
+            cx.note_agreement(self.agreement.record().clone());
+        }
         // Earlier releases cannot read the record.
         if (cx.log().vote_record.agreement().is_some() || self.are_in_force(cx))
             && let Some((record, must_write)) = self.agreement.take_record()

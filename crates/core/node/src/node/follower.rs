@@ -41,9 +41,7 @@ impl Node {
     /// Passes a peer's message on, if it agrees with this log and with the peer's earlier statements.
     pub(super) fn receive_consensus(&mut self, now: Time, from: NodeId, message: ConsensusMessage) {
         let summary = Summary::of(&message.bytes);
-        if let Summary::Heartbeat { view } = summary {
-            self.commit_rule.on_heartbeat(now, &self.cx, from, view);
-        }
+        self.commit_rule.note_consensus(now, &self.cx, from, summary);
         // Such appends must not take the place of the leader's in the queue.
         if !self.commit_rule.may_follow(&self.cx, from) && matches!(summary, Summary::Append { .. }) {
             return self.compare_progress(now, from);

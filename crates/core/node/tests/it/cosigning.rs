@@ -13,7 +13,7 @@ use synod_types::{Decode, Digest, Encode, Encoder, LogIndex, NodeId, View};
 use crate::harness::{Cluster, put};
 use crate::membership::{check, decided, new_node, others, removal, run_until_voter, voters};
 use crate::recover::approvals;
-use crate::unlisted_peers::{append, heartbeat, remembered_with};
+use crate::unlisted_peers::{append, remembered_with};
 
 /// Four voters that co-sign from the genesis block on, under the protocol of release 46d60007.
 pub fn founded() -> Cluster {
@@ -120,37 +120,6 @@ fn a_network_grows_after_each_recovery() {
             run_until_voter(&mut cluster, NodeId(second));
             check(&mut cluster, &[rescue, second], second as u8);
         }
-    }
-}
-
-/// No certificate leads across the recovery, so the new node cannot verify the election.
-#[test]
-fn a_later_view_of_a_liar_does_not_keep_a_new_node_from_joining() {
-    for lies_on in [false, true] {
-        let mut cluster = founded_under(PROTOCOL_6);
-        let [rescue, new, liar] = [5, 6, 99].map(NodeId);
-        recover(&mut cluster, NodeId(1), rescue);
-        let adding = new_node(&mut cluster, new.0);
-        decided(&mut cluster, rescue, 1, vec![adding]);
-
-        // The node gets the answers that it needs to start, but no entry.
-        cluster.hides_consensus_from = Some(new);
-        cluster.start(new);
-        cluster.run_for(Duration::from_secs(3));
-        let later = View(cluster.status(rescue).view.0 + 1_000);
-        cluster.deliver_message(new, liar, heartbeat(later, 0));
-        cluster.hides_consensus_from = None;
-        cluster.run_for(Duration::from_millis(200));
-        assert_eq!((cluster.status(new).view, cluster.entries(new)), (later, 1));
-
-        for _ in 0..if lies_on { 150 } else { 0 } {
-            cluster.deliver_message(new, liar, heartbeat(later, 0));
-            cluster.run_for(Duration::from_millis(200));
-        }
-        assert!(!lies_on || cluster.entries(new) > 1);
-        run_until_voter(&mut cluster, new);
-        cluster.restart(new);
-        check(&mut cluster, &[rescue.0, new.0], 2);
     }
 }
 

@@ -96,6 +96,8 @@ pub struct Cluster {
     pub hides_agreement_from: Option<NodeId>,
     /// The node that gets no message of the engine.
     pub hides_consensus_from: Option<NodeId>,
+    /// The last message that has proved an election by co-signers.
+    pub last_election: Option<Bytes>,
     /// For each repeated execution, how many transactions gave the recorded results.
     pub confirmed: Vec<u64>,
     /// How many bytes each node has sent.
@@ -244,6 +246,7 @@ impl Cluster {
             hides_announcements_from: None,
             hides_agreement_from: None,
             hides_consensus_from: None,
+            last_election: None,
             confirmed: Vec::new(),
             sent_bytes: BTreeMap::new(),
             acknowledgements: BTreeMap::new(),

@@ -42,6 +42,7 @@ mod session_validity;
 mod settings;
 mod signed_batches;
 mod snapshots;
+mod trials;
 mod turns;
 mod unlisted_peers;
 mod unusable;

@@ -35,7 +35,7 @@ pub fn append(view: View, (after, after_view): (usize, View), commit: usize, res
 }
 
 /// A vote request with an empty log and a commit index.
-fn candidacy(view: View, (commit, commit_view): (usize, View)) -> Vec<u8> {
+pub fn candidacy(view: View, (commit, commit_view): (usize, View)) -> Vec<u8> {
     consensus(4, &[view.0, 1, 1, commit as u64, commit_view.0], &[1])
 }
 

@@ -40,6 +40,10 @@ impl Cluster {
                     if bytes.first() == Some(&8) {
                         self.keys_sent_to.insert(to);
                     }
+                    // The format is that of `Message::Elected` of the agreement.
+                    if bytes.starts_with(&[29, 7]) {
+                        self.last_election = Some(bytes.clone());
+                    }
                     let bytes = if self.corrupted == Some(id) { corrupt(bytes) } else { bytes };
                     self.events.push_back((to, Event::PeerMessage { from: id, bytes: Untrusted::new(bytes) }));
                 }

@@ -1,0 +1,93 @@
+//! A liar tries to keep a new node from the log. No certificate leads across a recovery, so that node cannot verify the true election.
+
+use std::time::Duration;
+
+use synod_governance::protocol::PROTOCOL_6;
+use synod_types::boundary::VOTE_IN_PLACE;
+use synod_types::{NodeId, View};
+
+use crate::cosigning::{founded_under, recover};
+use crate::harness::Cluster;
+use crate::membership::{check, decided, new_node, run_until_voter};
+use crate::unlisted_peers::{candidacy, heartbeat};
+
+const LEADER: NodeId = NodeId(5);
+const NEW: NodeId = NodeId(6);
+const LIAR: NodeId = NodeId(99);
+
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
+
+/// A recovered network whose new node runs, but has no entry yet. Also returns a view far beyond the leader's.
+fn joining(mut cluster: Cluster) -> (Cluster, View) {
+    recover(&mut cluster, NodeId(1), LEADER);
+    let adding = new_node(&mut cluster, NEW.0);
+    decided(&mut cluster, LEADER, 1, vec![adding]);
+    cluster.hides_consensus_from = Some(NEW);
+    cluster.start(NEW);
+    cluster.run_for(Duration::from_secs(3));
+    cluster.hides_consensus_from = None;
+    let later = View(cluster.status(LEADER).view.0 + 1_000);
+    (cluster, later)
+}
+
+/// Repeats the `lies` until the new node has entries. It must then become a voter, and pass the check of its disk after a restart.
+fn joins_despite(cluster: &mut Cluster, lies: &[(NodeId, Vec<u8>)]) {
+    let mut rounds = 0;
+    while cluster.entries(NEW) < cluster.entries(LEADER) {
+        lies.iter().for_each(|(from, lie)| cluster.deliver_message(NEW, *from, lie.clone()));
+        cluster.run_for(HEARTBEAT_INTERVAL);
+        rounds += 1;
+        assert!(rounds < 1_000, "the new node gets no entry");
+    }
+    assert!(rounds > 10, "the lies have had no effect");
+    run_until_voter(cluster, NEW);
+    cluster.restart(NEW);
+    check(cluster, &[LEADER.0, NEW.0], 2);
+}
+
+#[test]
+fn one_message_of_a_later_view_does_not_keep_a_new_node_from_joining() {
+    for lie in [|view| heartbeat(view, 0), |view| candidacy(view, (0, View(0)))] {
+        let (mut cluster, later) = joining(founded_under(PROTOCOL_6));
+        cluster.deliver_message(NEW, LIAR, lie(later));
+        cluster.run_for(HEARTBEAT_INTERVAL);
+        assert_eq!(cluster.status(NEW).view, later);
+        joins_despite(&mut cluster, &[]);
+    }
+}
+
+#[test]
+fn a_new_node_joins_while_a_liar_claims_to_lead() {
+    let (mut cluster, later) = joining(founded_under(PROTOCOL_6));
+    joins_despite(&mut cluster, &[(LIAR, heartbeat(later, 0))]);
+
+    // It claims an early view, a later one and an impossible one, and poses as several peers.
+    let (mut cluster, later) = joining(founded_under(PROTOCOL_6));
+    let lies = |peer| [View(1), later, View(u64::MAX)].map(|view| (NodeId(peer), heartbeat(view, 0)));
+    joins_despite(&mut cluster, &Vec::from_iter((97..=99).flat_map(lies)));
+}
+
+#[test]
+fn a_new_node_joins_while_a_liar_repeats_an_election_from_before_the_recovery() {
+    let mut cluster = founded_under(PROTOCOL_6);
+    cluster.run_until_leader();
+    let election = cluster.last_election.clone().unwrap();
+    let (mut cluster, _) = joining(cluster);
+    joins_despite(&mut cluster, &[(LIAR, election.to_vec())]);
+}
+
+#[test]
+fn a_new_node_remembers_the_view_from_which_it_has_returned() {
+    let (mut cluster, later) = joining(founded_under(PROTOCOL_6));
+    cluster.deliver_message(NEW, LIAR, heartbeat(later, 0));
+    cluster.run_until(|cluster| (cluster.status(NEW).view == later).then_some(()));
+    cluster.run_until(|cluster| (cluster.status(NEW).view < later).then_some(()));
+    cluster.hides_consensus_from = Some(NEW);
+    cluster.run_for(HEARTBEAT_INTERVAL);
+    // Only a vote record with the agreement's part is written in place.
+    assert!(cluster.image(NEW).vote.unwrap().ends_with(VOTE_IN_PLACE));
+
+    cluster.restart(NEW);
+    cluster.hides_consensus_from = None;
+    run_until_voter(&mut cluster, NEW);
+}
