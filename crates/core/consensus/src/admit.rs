@@ -235,7 +235,9 @@ impl AdmissionContext<'_> {
         }
         let entries = if self.commit_max.is_some() { up_to_last_block(entries) } else { entries };
         let records = self.new_records(after, &entries)?;
-        if self.commit_max.is_some() && self.replaces_with_older(&records) {
+        // A node that is not admitted yet has no entry to protect, and a liar's entry must not keep its appointed leader out.
+        let may_replay = self.appointment.is_some() && !self.configuration.contains(self.id);
+        if self.commit_max.is_some() && !may_replay && self.replaces_with_older(&records) {
             return Ok(Verdict::Drop);
         }
         let new_after = LogIndex(after.0 + (entries.len() - records.len()) as u64);

@@ -6,7 +6,8 @@
 //!
 //! A node does this only until its own log lists it, and so it loses no commit. If it counts for a quorum, its admission
 //! is committed, and so are all entries that it can have acknowledged. A trial may discard entries that the true leader takes for
-//! delivered. That leader then cannot continue this log, but the leader of the next turn does.
+//! delivered. That leader then cannot continue this log, but the leader of the next turn does. A sole voter, which tolerates no liar,
+//! begins a new turn only when it restarts.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +21,7 @@ use crate::context::Context;
 /// longer than a node ignores [unlisted peers](crate::membership::unlisted_peers).
 const PATIENCE_TIMEOUTS: u32 = 6;
 
-/// The longest wait of a claimant, in maximum election timeouts. A leader without a verified election could send the ledger very slowly.
+/// The longest time between two draws, in maximum election timeouts. A leader without a verified election could send the ledger very slowly.
 const WAIT_TIMEOUTS_MAX: u32 = 60;
 
 /// The trials of one node.
@@ -28,7 +29,7 @@ const WAIT_TIMEOUTS_MAX: u32 = 60;
 pub struct Trials {
     /// Peers do not know it, so they cannot predict a draw.
     random: u64,
-    /// Whether the log or a peer has said that voters take turns. Other networks do not tolerate a liar, and have no trials.
+    /// Whether the log or a peer has said that voters take turns. Other networks tolerate no liar, and their honest nodes cause no trials.
     has_heard_of_turns: bool,
     has_begun: bool,
     tried: Option<Claim>,
@@ -75,8 +76,15 @@ impl Trials {
         self.tried.filter(|_| awaits_admission(cx)).map(Claim::appointment)
     }
 
-    /// Notes a message for the engine, and begins or ends a trial. `is_elected` says whether the engine follows a verified election.
-    pub fn on_message(&mut self, now: Time, cx: &Context, from: NodeId, message: Summary, is_elected: bool) {
+    /// Notes a message for the engine, and begins or ends a trial. `elected` is the last election that the node has verified.
+    pub fn on_message(
+        &mut self,
+        now: Time,
+        cx: &Context,
+        from: NodeId,
+        message: Summary,
+        elected: Option<Appointment>,
+    ) {
         let Some(consensus) = cx.consensus().filter(|_| self.has_heard_of_turns && awaits_admission(cx)) else {
             return;
         };
@@ -96,6 +104,10 @@ impl Trials {
             return;
         }
         let claim = Claim { leader: from, view, heard_at: now };
+        // A leader after a recovery has a later view than each election before it.
+        if elected.is_some_and(|elected| view <= elected.view && claim.appointment() != elected) {
+            return;
+        }
         if let Some(tried) = self.tried.as_mut().filter(|tried| tried.leader == from) {
             // Another view does not extend the trial, and gives no further claim.
             if view == tried.view {
@@ -103,13 +115,16 @@ impl Trials {
             }
             return;
         }
-        if consensus.appointment().map_or(view >= consensus.view(), |appointed| appointed == claim.appointment()) {
+        if (consensus.view(), consensus.leader()) == (view, Some(from)) {
             return;
         }
         self.claims.insert(from, claim);
         let is_stalled = now.since(self.progress.1.max(self.contested_since)) >= timeout * PATIENCE_TIMEOUTS;
-        if is_stalled || !is_elected && now.since(self.contested_since) >= timeout * WAIT_TIMEOUTS_MAX {
+        let follows_election = elected.is_some() && self.tried.is_none();
+        if is_stalled || !follows_election && now.since(self.contested_since) >= timeout * WAIT_TIMEOUTS_MAX {
             self.draw(now);
+            // An elected leader needs no trial, and is then held to the agreement's rules again.
+            self.tried.take_if(|tried| Some(tried.appointment()) == elected);
         }
     }
 

@@ -89,7 +89,8 @@ impl Turns {
         if self.agreement.base().takes_turns {
             self.trials.hear_of_turns();
         }
-        self.trials.on_message(now, cx, from, message, self.are_in_force(cx));
+        let elected = Appointment { view: self.agreement.view(), leader: self.agreement.leader() };
+        self.trials.on_message(now, cx, from, message, elected.leader.map(|_| elected));
     }
 
     /// Whether neither the log nor a peer has ever shown co-signatures.
@@ -277,7 +278,7 @@ impl Turns {
 
     /// Entries of the current view stay until the next one: peers would take their loss for a rollback.
     fn may_truncate(&self, cx: &Context) -> bool {
-        let view = self.agreement.view();
+        let view = self.trials.tried(cx).map_or(self.agreement.view(), |tried| tried.view);
         cx.log().chain.last().tip.entry_view < view && self.truncations < (view, TRUNCATIONS_PER_VIEW_MAX)
     }
 

@@ -154,7 +154,10 @@ impl Context {
         match committed.kind {
             EntryKind::Block => {
                 self.log.vote_record.note_committed_block(committed.index);
-                self.log.vote_record.note_committed_view(committed.view);
+                // Before its admission, a node may be in an old view for a liar, while peers remember its promises of a later one.
+                if self.log.seals.key_history.had_slot(self.id()) {
+                    self.log.vote_record.note_committed_view(committed.view);
+                }
             }
             EntryKind::Configuration => {
                 self.log.vote_record.note_committed_change(committed.index, self.log.synced.end());

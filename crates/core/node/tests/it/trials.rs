@@ -3,14 +3,16 @@
 use std::time::Duration;
 
 use synod_governance::protocol::PROTOCOL_6;
-use synod_types::boundary::VOTE_IN_PLACE;
-use synod_types::{NodeId, View};
+use synod_types::boundary::{EntryKind, VOTE_IN_PLACE};
+use synod_types::{Encode, Encoder, NodeId, View};
 
 use crate::cosigning::{founded_under, recover};
 use crate::harness::Cluster;
 use crate::membership::{check, decided, new_node, run_until_voter};
-use crate::unlisted_peers::{candidacy, heartbeat};
+use crate::unlisted_peers::{append, candidacy, heartbeat};
 
+/// The genesis block lists it, so the new node takes it for a voter.
+const FOUNDER: NodeId = NodeId(1);
 const LEADER: NodeId = NodeId(5);
 const NEW: NodeId = NodeId(6);
 const LIAR: NodeId = NodeId(99);
@@ -19,7 +21,7 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A recovered network whose new node runs, but has no entry yet. Also returns a view far beyond the leader's.
 fn joining(mut cluster: Cluster) -> (Cluster, View) {
-    recover(&mut cluster, NodeId(1), LEADER);
+    recover(&mut cluster, FOUNDER, LEADER);
     let adding = new_node(&mut cluster, NEW.0);
     decided(&mut cluster, LEADER, 1, vec![adding]);
     cluster.hides_consensus_from = Some(NEW);
@@ -65,6 +67,33 @@ fn a_new_node_joins_while_a_liar_claims_to_lead() {
     let (mut cluster, later) = joining(founded_under(PROTOCOL_6));
     let lies = |peer| [View(1), later, View(u64::MAX)].map(|view| (NodeId(peer), heartbeat(view, 0)));
     joins_despite(&mut cluster, &Vec::from_iter((97..=99).flat_map(lies)));
+}
+
+#[test]
+fn a_new_node_joins_although_it_takes_a_liar_for_the_leader_of_the_true_view() {
+    let (mut cluster, _) = joining(founded_under(PROTOCOL_6));
+    let view = cluster.status(LEADER).view;
+    joins_despite(&mut cluster, &[(FOUNDER, heartbeat(view, 0))]);
+}
+
+#[test]
+fn a_new_node_joins_while_a_founder_claims_to_lead_an_early_view() {
+    let (mut cluster, _) = joining(founded_under(PROTOCOL_6));
+    joins_despite(&mut cluster, &[(FOUNDER, heartbeat(View(2), 0))]);
+}
+
+#[test]
+fn the_true_leader_replaces_the_entry_of_a_founder() {
+    let (mut cluster, _) = joining(founded_under(PROTOCOL_6));
+    let view = cluster.status(LEADER).view;
+    let mut entry = Encoder::default();
+    entry.count(1);
+    (EntryKind::Engine as u8).encode(&mut entry);
+    view.encode(&mut entry);
+    cluster.deliver_message(NEW, FOUNDER, append(view, (1, View(1)), 1, &entry.finish()));
+    cluster.run_for(HEARTBEAT_INTERVAL);
+    assert_eq!(cluster.disk_end(NEW), (2, view));
+    joins_despite(&mut cluster, &[]);
 }
 
 #[test]
