@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Counts the work of a write, and fails if a count is more than 5 % above that in benches/counts.json.
 
-Those are counts of an idle x86-64 with two cores: under load, a lone write needs more wake-ups. Builds a benchmark with cargo.
-Needs valgrind, and perf with the right to read tracepoints.
+Those are counts of an idle x86-64 with two cores: under load, a lone write needs more wake-ups.
+Builds a benchmark with cargo. Needs valgrind, and perf with the right to read tracepoints.
 
 One thread of each worker, the executor, handles transactions in order. Other threads decode and index them.
 The counted transfer is a confidential ERC-20 transfer, in blocks of 200, without the recovery of its sender.
