@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
-use synod_governance::protocol::PROTOCOL_6;
+use synod_agreement::{Message, Progress};
+use synod_governance::protocol::{PROTOCOL_5, PROTOCOL_6};
+use synod_ledger::Round;
+use synod_node::Role;
 use synod_types::boundary::{EntryKind, VOTE_IN_PLACE};
-use synod_types::{Encode, Encoder, NodeId, View};
+use synod_types::{Encode, Encoder, LogIndex, NodeId, View};
 
 use crate::cosigning::{founded_under, recover};
 use crate::harness::Cluster;
@@ -16,6 +19,9 @@ const FOUNDER: NodeId = NodeId(1);
 const LEADER: NodeId = NodeId(5);
 const NEW: NodeId = NodeId(6);
 const LIAR: NodeId = NodeId(99);
+
+/// The first byte of a message of the agreement.
+const AGREEMENT: u8 = 29;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -45,6 +51,18 @@ fn joins_despite(cluster: &mut Cluster, lies: &[(NodeId, Vec<u8>)]) {
     run_until_voter(cluster, NEW);
     cluster.restart(NEW);
     check(cluster, &[LEADER.0, NEW.0], 2);
+}
+
+/// Repeats the heartbeat of `claimant` until the new node has returned to its `view`.
+fn claim_until_tried(cluster: &mut Cluster, claimant: NodeId, view: View) {
+    for _ in 0..1_000 {
+        cluster.deliver_message(NEW, claimant, heartbeat(view, 0));
+        cluster.run_for(HEARTBEAT_INTERVAL);
+        if cluster.status(NEW).view == view {
+            return;
+        }
+    }
+    panic!("no trial begins");
 }
 
 #[test]
@@ -106,17 +124,38 @@ fn a_new_node_joins_while_a_liar_repeats_an_election_from_before_the_recovery() 
 }
 
 #[test]
-fn a_new_node_remembers_the_view_from_which_it_has_returned() {
+fn a_new_node_joins_after_a_restart_during_a_trial() {
     let (mut cluster, later) = joining(founded_under(PROTOCOL_6));
-    cluster.deliver_message(NEW, LIAR, heartbeat(later, 0));
-    cluster.run_until(|cluster| (cluster.status(NEW).view == later).then_some(()));
-    cluster.run_until(|cluster| (cluster.status(NEW).view < later).then_some(()));
     cluster.hides_consensus_from = Some(NEW);
-    cluster.run_for(HEARTBEAT_INTERVAL);
-    // Only a vote record with the agreement's part is written in place.
-    assert!(cluster.image(NEW).vote.unwrap().ends_with(VOTE_IN_PLACE));
+    cluster.deliver_message(NEW, LIAR, heartbeat(later, 0));
+    let view = cluster.status(LEADER).view;
+    claim_until_tried(&mut cluster, LEADER, view);
 
     cluster.restart(NEW);
+    cluster.run_until(|cluster| (cluster.status(NEW).role != Role::Resuming).then_some(()));
+    assert!(cluster.status(NEW).view > later, "the disk keeps the promises of the abandoned views");
     cluster.hides_consensus_from = None;
     run_until_voter(&mut cluster, NEW);
+    check(&mut cluster, &[LEADER.0, NEW.0], 2);
+}
+
+#[test]
+fn a_trial_writes_no_format_that_members_have_not_chosen() {
+    let (mut cluster, later) = joining(founded_under(PROTOCOL_5));
+    let round = Round { view: later, base: LogIndex(1) };
+    let turns = Message::Progress(Progress { round, takes_turns: true, has_leader: false, timeout: None });
+    cluster.hides_consensus_from = Some(NEW);
+    cluster.deliver_message(NEW, LIAR, [&[AGREEMENT][..], &turns.to_bytes()].concat());
+    cluster.deliver_message(NEW, LIAR, heartbeat(later, 0));
+    cluster.run_until(|cluster| (cluster.status(NEW).view == later).then_some(()));
+    claim_until_tried(&mut cluster, FOUNDER, View(2));
+    // Only a vote record with the agreement's part is written in place.
+    let is_in_place = |cluster: &Cluster| cluster.image(NEW).vote.unwrap().ends_with(VOTE_IN_PLACE);
+    assert!(!is_in_place(&cluster));
+
+    cluster.hides_consensus_from = None;
+    run_until_voter(&mut cluster, NEW);
+    cluster.restart(NEW);
+    check(&mut cluster, &[LEADER.0, NEW.0], 2);
+    assert!(!is_in_place(&cluster));
 }
