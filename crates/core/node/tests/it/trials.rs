@@ -6,11 +6,11 @@ use synod_agreement::{Message, Progress};
 use synod_governance::protocol::{PROTOCOL_5, PROTOCOL_6};
 use synod_ledger::Round;
 use synod_node::Role;
-use synod_types::boundary::{EntryKind, VOTE_IN_PLACE};
+use synod_types::boundary::{EntryKind, LogRecord, VOTE_IN_PLACE};
 use synod_types::{Encode, Encoder, LogIndex, NodeId, View};
 
 use crate::cosigning::{founded_under, recover};
-use crate::harness::Cluster;
+use crate::harness::{Cluster, put};
 use crate::membership::{check, decided, new_node, run_until_voter};
 use crate::unlisted_peers::{append, candidacy, heartbeat};
 
@@ -24,6 +24,80 @@ const LIAR: NodeId = NodeId(99);
 const AGREEMENT: u8 = 29;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
+
+/// A leader from before the recovery, with the message that proves its election.
+struct Election {
+    leader: NodeId,
+    view: View,
+    proof: Vec<u8>,
+}
+
+impl Election {
+    /// Waits until a founder leads a view after `view`.
+    fn after(cluster: &mut Cluster, view: View) -> Self {
+        let founders = Vec::from_iter(cluster.nodes());
+        let leader = cluster.run_until_one_leads(&founders, view);
+        let proof = cluster.last_election.take().expect("a leader announces its election").to_vec();
+        Self { leader, view: cluster.status(leader).view, proof }
+    }
+
+    /// Another founder. The new node never ignores a founder's heartbeats, as it would those of an unlisted peer.
+    fn rival(&self) -> NodeId {
+        if self.leader == FOUNDER { NodeId(2) } else { FOUNDER }
+    }
+
+    /// Shows the proof to the new node, which must follow the leader at once.
+    fn prove(&self, cluster: &mut Cluster) {
+        cluster.deliver_message(NEW, self.leader, self.proof.clone());
+        cluster.run_for(HEARTBEAT_INTERVAL);
+        assert_eq!(followed(cluster), Some((self.leader, self.view)), "the election is not in force");
+    }
+}
+
+/// The leader that the new node follows, and its view.
+fn followed(cluster: &Cluster) -> Option<(NodeId, View)> {
+    let status = cluster.status(NEW);
+    status.leader.map(|leader| (leader, status.view))
+}
+
+/// Sends the new node one heartbeat of each claimant, and waits until the next ones are due.
+fn send_heartbeats(cluster: &mut Cluster, claims: &[(NodeId, View)]) {
+    for (claimant, view) in claims {
+        cluster.deliver_message(NEW, *claimant, heartbeat(*view, 0));
+    }
+    cluster.run_for(HEARTBEAT_INTERVAL);
+}
+
+/// Repeats the heartbeats of all `claims` until the new node follows the `wanted` one.
+fn claim_until_followed(cluster: &mut Cluster, claims: &[(NodeId, View)], wanted: (NodeId, View)) {
+    for _ in 0..1_000 {
+        send_heartbeats(cluster, claims);
+        if followed(cluster) == Some(wanted) {
+            return;
+        }
+    }
+    panic!("the new node never follows {wanted:?}");
+}
+
+/// Encodes `records` as the entries of an append.
+fn encode_entries(records: &[LogRecord]) -> Vec<u8> {
+    let mut out = Encoder::default();
+    out.count(records.len());
+    for record in records {
+        record.kind.encode(&mut out);
+        record.view.encode(&mut out);
+        match record.kind {
+            EntryKind::Engine => {}
+            EntryKind::Configuration => record.payload.iter().for_each(|byte| byte.encode(&mut out)),
+            EntryKind::Block => {
+                record.first_seqno.encode(&mut out);
+                record.count.encode(&mut out);
+                record.payload.encode(&mut out);
+            }
+        }
+    }
+    out.finish()
+}
 
 /// A recovered network whose new node runs, but has no entry yet. Also returns a view far beyond the leader's.
 fn joining(mut cluster: Cluster) -> (Cluster, View) {
@@ -158,4 +232,105 @@ fn a_trial_writes_no_format_that_members_have_not_chosen() {
     cluster.restart(NEW);
     check(&mut cluster, &[LEADER.0, NEW.0], 2);
     assert!(!is_in_place(&cluster));
+}
+
+#[test]
+fn old_blocks_do_not_make_a_new_node_look_rolled_back() {
+    let mut cluster = founded_under(PROTOCOL_6);
+    let old_leader = cluster.run_until_leader();
+    let old_write = cluster.write(old_leader, 1, put(1, "before the recovery")).unwrap();
+    cluster.run_idle();
+    let old_entries = encode_entries(&cluster.log(FOUNDER)[1..]);
+    let (_, old_view) = cluster.disk_end(FOUNDER);
+    let (mut cluster, _) = joining(cluster);
+    cluster.hides_consensus_from = Some(NEW);
+
+    // The new node rejects one append of the true leader, which then remembers it in the true view.
+    let true_view = cluster.status(LEADER).view;
+    cluster.deliver_message(NEW, LEADER, append(true_view, cluster.disk_end(LEADER), 0, &encode_entries(&[])));
+    cluster.run_for(HEARTBEAT_INTERVAL);
+    assert_eq!(cluster.status(NEW).view, true_view);
+
+    // A founder on trial relays genuine blocks, and the certificate among them commits a block of the old view.
+    claim_until_tried(&mut cluster, FOUNDER, old_view);
+    cluster.deliver_message(NEW, FOUNDER, append(old_view, (1, View(1)), 1, &old_entries));
+    cluster.run_for(HEARTBEAT_INTERVAL);
+    assert_eq!(cluster.status(NEW).committed, old_write.txid);
+
+    // The commit does not write the vote record, but the next change of the view does.
+    claim_until_tried(&mut cluster, FOUNDER, View(old_view.0 + 1));
+
+    cluster.restart(NEW);
+    cluster.run_for(Duration::from_secs(3));
+    assert_eq!(cluster.stop_reason(NEW), None);
+    assert_ne!(cluster.status(NEW).role, Role::Resuming, "the true leader disputes the disk");
+    cluster.hides_consensus_from = None;
+    run_until_voter(&mut cluster, NEW);
+    check(&mut cluster, &[LEADER.0, NEW.0], 2);
+}
+
+#[test]
+fn a_new_node_discards_twins_for_a_leader_on_trial() {
+    let (mut cluster, later) = joining(founded_under(PROTOCOL_6));
+    let (_, old_view) = cluster.disk_end(FOUNDER);
+    let original = cluster.log(LEADER).iter().find(|record| record.view > old_view).unwrap().clone();
+
+    // A founder fills the log with engine entries, each of which must begin a view. The last one has the index and the view of
+    // the recovery's first entry, so the engine takes the two for equal.
+    let count = original.index.0 - 1;
+    let mut entries = Encoder::default();
+    entries.count(count as usize);
+    for distance in (0..count).rev() {
+        EntryKind::Engine.encode(&mut entries);
+        View(original.view.0 - distance).encode(&mut entries);
+    }
+    cluster.deliver_message(NEW, FOUNDER, append(original.view, (1, View(1)), 1, &entries.finish()));
+    // In a later view, the new node can follow the true leader only on trial.
+    cluster.deliver_message(NEW, FOUNDER, heartbeat(later, 0));
+    cluster.run_for(HEARTBEAT_INTERVAL);
+    assert_eq!(cluster.disk_end(NEW), (original.index.0 as usize, original.view));
+    assert_eq!(cluster.status(NEW).view, later);
+
+    joins_despite(&mut cluster, &[]);
+}
+
+#[test]
+fn only_a_later_view_contests_a_verified_election() {
+    let mut cluster = founded_under(PROTOCOL_6);
+    let election = Election::after(&mut cluster, View(1));
+    let (mut cluster, _) = joining(cluster);
+    cluster.hides_consensus_from = Some(NEW);
+    election.prove(&mut cluster);
+    let elected = (election.leader, election.view);
+
+    // Nothing commits, and each claim lasts for several times as long as a claimant has to wait.
+    for view in [View(election.view.0 - 1), election.view] {
+        for _ in 0..150 {
+            send_heartbeats(&mut cluster, &[elected, (election.rival(), view)]);
+            assert_eq!(followed(&cluster), Some(elected), "a claim of view {view} has begun a trial");
+        }
+    }
+
+    let rival = (election.rival(), View(election.view.0 + 1));
+    claim_until_followed(&mut cluster, &[elected, rival], rival);
+}
+
+#[test]
+fn an_election_is_in_force_again_once_its_leader_is_drawn() {
+    let mut cluster = founded_under(PROTOCOL_6);
+    let election = Election::after(&mut cluster, View(1));
+    cluster.restart(election.leader);
+    let next_election = Election::after(&mut cluster, election.view);
+    let (mut cluster, later) = joining(cluster);
+    cluster.hides_consensus_from = Some(NEW);
+    election.prove(&mut cluster);
+
+    // The rival keeps sending heartbeats, so only a draw can end its trial.
+    let elected = (election.leader, election.view);
+    let rival = (election.rival(), later);
+    claim_until_followed(&mut cluster, &[elected, rival], rival);
+    claim_until_followed(&mut cluster, &[elected, rival], elected);
+
+    // The agreement replaces its leader as soon as it verifies the next election. A leader on trial would stay.
+    next_election.prove(&mut cluster);
 }
