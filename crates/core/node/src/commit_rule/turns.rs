@@ -128,6 +128,10 @@ impl Turns {
 
     /// Stores the agreement's record, and performs its outputs. Returns the confirmed reads.
     pub fn perform(&mut self, cx: &mut Context, certificates: &mut Certificates) -> Vec<u64> {
+        // Only a vote record with the agreement's part remembers the views from which a trial returns.
+        if self.trials.have_begun() && cx.log().vote_record.agreement().is_none() {
+            cx.note_agreement(self.agreement.record().clone());
+        }
         // Earlier releases cannot read the record.
         if (cx.log().vote_record.agreement().is_some() || self.are_in_force(cx))
             && let Some((record, must_write)) = self.agreement.take_record()

@@ -171,17 +171,8 @@ impl VoteRecord {
         if self.vote.view > view {
             self.abandoned = self.abandoned.max(self.vote.view);
             self.highest_abandoned = self.highest_abandoned.max(self.vote.view);
-            self.vote = Vote { view, voted_for: None };
+            self.vote.view = view;
         }
-    }
-
-    /// The vote for the disk. The formats without the agreement's part have no place for abandoned views, and must be used until
-    /// voters take turns. They get the view after those, in which the node has promised nothing.
-    fn stored_vote(&self) -> Vote {
-        if self.agreement.is_none() && self.abandoned > View(0) && self.abandoned >= self.vote.view {
-            return Vote { view: View(self.abandoned.0 + 1), voted_for: None };
-        }
-        self.vote
     }
 
     /// The highest view from which the engine has ever returned.
@@ -233,7 +224,7 @@ impl VoteRecord {
 
     /// Encrypts the record for the host.
     pub fn seal(&self, key: &SealingKey, network: Digest) -> Bytes {
-        let view = self.stored_vote().view.0;
+        let view = self.vote.view.0;
         // Several records may be sealed in one view. GCM-SIV then reveals at most that two are equal.
         let sealed = key.seal(view, 0, &network.0, self.to_bytes());
         Bytes::from([&view.to_le_bytes()[..], &sealed].concat())
@@ -375,9 +366,8 @@ impl Encode for VoteRecord {
             (None, None) => FORMAT,
         };
         format.encode(out);
-        let vote = self.stored_vote();
-        vote.view.encode(out);
-        vote.voted_for.encode(out);
+        self.vote.view.encode(out);
+        self.vote.voted_for.encode(out);
         self.synced.0.encode(out);
         self.synced.1.encode(out);
         self.committed.encode(out);
@@ -540,25 +530,6 @@ mod tests {
         let vote = |view| Vote { view: View(view), voted_for: None };
         let synced = (LogIndex(3), View(2));
         VoteRecord::first(vote(4), synced, &[]).note_append(Some(vote(3)), &[], synced);
-    }
-
-    #[test]
-    fn the_earlier_formats_store_the_view_after_the_abandoned_ones() {
-        let vote = |view, voted_for| Vote { view: View(view), voted_for: Some(NodeId(voted_for)) };
-        let stored = |record: &VoteRecord| VoteRecord::from_bytes(&record.to_bytes()).unwrap().vote();
-        let synced = (LogIndex(1), View(1));
-        let mut record = VoteRecord::first(vote(9, 1), synced, &[]);
-        record.abandon_views_after(View(3));
-        for view in [3, 9] {
-            record.note_append(Some(vote(view, 2)), &[], synced);
-            assert_eq!(record.to_bytes()[0], FORMAT);
-            assert_eq!(stored(&record), Vote { view: View(10), voted_for: None });
-        }
-        let with_turns = VoteRecord { agreement: Some(Record::default()), ..record.clone() };
-        assert_eq!(stored(&with_turns), vote(9, 2));
-
-        record.note_append(Some(vote(10, 3)), &[], synced);
-        assert_eq!(stored(&record), vote(10, 3));
     }
 
     #[test]

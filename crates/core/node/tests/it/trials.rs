@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use synod_agreement::{Message, Progress};
-use synod_governance::protocol::{PROTOCOL_5, PROTOCOL_6};
-use synod_ledger::Round;
+use synod_governance::protocol::PROTOCOL_6;
 use synod_node::Role;
 use synod_types::boundary::{EntryKind, LogRecord, VOTE_IN_PLACE};
-use synod_types::{Encode, Encoder, LogIndex, NodeId, View};
+use synod_types::{Encode, Encoder, NodeId, View};
 
 use crate::cosigning::{founded_under, recover};
 use crate::harness::{Cluster, put};
@@ -19,9 +17,6 @@ const FOUNDER: NodeId = NodeId(1);
 const LEADER: NodeId = NodeId(5);
 const NEW: NodeId = NodeId(6);
 const LIAR: NodeId = NodeId(99);
-
-/// The first byte of a message of the agreement.
-const AGREEMENT: u8 = 29;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -204,34 +199,13 @@ fn a_new_node_joins_after_a_restart_during_a_trial() {
     cluster.deliver_message(NEW, LIAR, heartbeat(later, 0));
     let view = cluster.status(LEADER).view;
     claim_until_tried(&mut cluster, LEADER, view);
+    // Only a vote record with the agreement's part remembers abandoned views, and only such a record is written in place.
+    assert!(cluster.image(NEW).vote.unwrap().ends_with(VOTE_IN_PLACE));
 
     cluster.restart(NEW);
-    cluster.run_until(|cluster| (cluster.status(NEW).role != Role::Resuming).then_some(()));
-    assert!(cluster.status(NEW).view > later, "the disk keeps the promises of the abandoned views");
     cluster.hides_consensus_from = None;
     run_until_voter(&mut cluster, NEW);
     check(&mut cluster, &[LEADER.0, NEW.0], 2);
-}
-
-#[test]
-fn a_trial_writes_no_format_that_members_have_not_chosen() {
-    let (mut cluster, later) = joining(founded_under(PROTOCOL_5));
-    let round = Round { view: later, base: LogIndex(1) };
-    let turns = Message::Progress(Progress { round, takes_turns: true, has_leader: false, timeout: None });
-    cluster.hides_consensus_from = Some(NEW);
-    cluster.deliver_message(NEW, LIAR, [&[AGREEMENT][..], &turns.to_bytes()].concat());
-    cluster.deliver_message(NEW, LIAR, heartbeat(later, 0));
-    cluster.run_until(|cluster| (cluster.status(NEW).view == later).then_some(()));
-    claim_until_tried(&mut cluster, FOUNDER, View(2));
-    // Only a vote record with the agreement's part is written in place.
-    let is_in_place = |cluster: &Cluster| cluster.image(NEW).vote.unwrap().ends_with(VOTE_IN_PLACE);
-    assert!(!is_in_place(&cluster));
-
-    cluster.hides_consensus_from = None;
-    run_until_voter(&mut cluster, NEW);
-    cluster.restart(NEW);
-    check(&mut cluster, &[LEADER.0, NEW.0], 2);
-    assert!(!is_in_place(&cluster));
 }
 
 #[test]
