@@ -235,7 +235,8 @@ impl AdmissionContext<'_> {
         }
         let entries = if self.commit_max.is_some() { up_to_last_block(entries) } else { entries };
         let records = self.new_records(after, &entries)?;
-        // A node that is not admitted yet has no entry to protect, and a liar's entry must not keep its appointed leader out.
+        // A liar's entry must not keep the appointed leader from a new node. If that node has entries to protect although the
+        // configuration lacks it, its caller refuses the message.
         let may_replay = self.appointment.is_some() && !self.configuration.contains(self.id);
         if self.commit_max.is_some() && !may_replay && self.replaces_with_older(&records) {
             return Ok(Verdict::Drop);

@@ -1,7 +1,7 @@
 //! A new node that cannot verify the latest election tries the peers that claim to lead, one after the other.
 //!
 //! Otherwise, its engine follows the highest view, or an election from before a recovery. With either, one liar could keep the node from
-//! ever getting the log. So if nothing commits while the engine refuses heartbeats, the node appoints one of their senders, and returns
+//! ever getting the log. So if nothing commits although heartbeats arrive, the node appoints one of their senders, and returns
 //! to its view if need be. It draws the sender, because a liar can pose as many peers, and the true leader may change every few seconds.
 //!
 //! A node does this only until its own log lists it, and so it loses no commit. If it counts for a quorum, its admission
@@ -33,7 +33,7 @@ pub struct Trials {
     has_heard_of_turns: bool,
     has_begun: bool,
     tried: Option<Claim>,
-    /// The last heartbeat of each peer that the engine does not follow.
+    /// The last heartbeat of each peer that waits for a trial.
     claims: BTreeMap<NodeId, Claim>,
     /// Since when there have been such peers, or since the last draw.
     contested_since: Time,
@@ -66,6 +66,11 @@ impl Trials {
         self.has_heard_of_turns = true;
     }
 
+    /// Whether the node would try a leader.
+    pub fn are_possible(&self, cx: &Context) -> bool {
+        self.has_heard_of_turns && awaits_admission(cx)
+    }
+
     /// Whether a leader has been on trial since the start.
     pub const fn have_begun(&self) -> bool {
         self.has_begun
@@ -85,7 +90,7 @@ impl Trials {
         message: Summary,
         elected: Option<Appointment>,
     ) {
-        let Some(consensus) = cx.consensus().filter(|_| self.has_heard_of_turns && awaits_admission(cx)) else {
+        let Some(consensus) = cx.consensus().filter(|_| self.are_possible(cx)) else {
             return;
         };
         let committed = &cx.log().chain.committed().tip;
@@ -115,11 +120,15 @@ impl Trials {
             }
             return;
         }
-        if (consensus.view(), consensus.leader()) == (view, Some(from)) {
+        let patience = timeout * PATIENCE_TIMEOUTS;
+        let has_stopped_committing = now.since(self.progress.1) >= patience;
+        // Only an appointed leader can remove a liar's twins, so the engine's own choice may need a trial too.
+        let needs_trial = has_stopped_committing && consensus.appointment().is_none();
+        if (consensus.view(), consensus.leader()) == (view, Some(from)) && !needs_trial {
             return;
         }
         self.claims.insert(from, claim);
-        let is_stalled = now.since(self.progress.1.max(self.contested_since)) >= timeout * PATIENCE_TIMEOUTS;
+        let is_stalled = has_stopped_committing && now.since(self.contested_since) >= patience;
         let follows_election = elected.is_some() && self.tried.is_none();
         if is_stalled || !follows_election && now.since(self.contested_since) >= timeout * WAIT_TIMEOUTS_MAX {
             self.draw(now);

@@ -11,7 +11,7 @@
 //! # Views without a proof
 //! Before the rule applies to a node, a liar can raise the view of its engine beyond that of all other nodes. The engine therefore returns
 //! to the view of a proven election. This must not look like a rollback, so peers forget the promises of later views, and the node
-//! ignores them until it has committed a block of that view.
+//! ignores them until it is admitted and has committed a block of that view.
 
 use std::time::Duration;
 
@@ -73,6 +73,11 @@ impl Turns {
     pub fn are_in_force(&self, cx: &Context) -> bool {
         let follows_election = || self.agreement.leader().is_some() && self.trials.tried(cx).is_none();
         self.agreement.base().takes_turns && (follows_election() || self.is_admitted(cx))
+    }
+
+    /// Whether the engine follows a leader on trial.
+    fn is_on_trial(&self, cx: &Context) -> bool {
+        self.trials.tried(cx).is_some() && !self.are_in_force(cx)
     }
 
     /// Whether the log or the base shows that this node belongs to the network.
@@ -258,7 +263,12 @@ impl Turns {
     /// Whether these entries of a leader would replace one that this node must keep.
     pub fn protects_from(&self, cx: &Context, entries: &NewEntries) -> bool {
         let truncates = || !entries.records.is_empty() && entries.after < cx.log().chain.last().tip.index;
-        self.are_in_force(cx) && truncates() && (entries.after < self.last_kept(cx) || !self.may_truncate(cx))
+        if self.are_in_force(cx) {
+            return truncates() && (entries.after < self.last_kept(cx) || !self.may_truncate(cx));
+        }
+        // Only from its first trial on does a new node record that it has given up entries of its view.
+        let ends_in_view = || cx.log().chain.last().tip.entry_view == cx.log().vote_record.vote().view;
+        truncates() && self.trials.are_possible(cx) && !self.trials.have_begun() && ends_in_view()
     }
 
     /// Whether these entries of a leader would follow too many bytes without a certificate. A leader could otherwise fill the disk and
@@ -278,22 +288,25 @@ impl Turns {
 
     /// Entries of the current view stay until the next one: peers would take their loss for a rollback.
     fn may_truncate(&self, cx: &Context) -> bool {
-        let view = self.trials.tried(cx).map_or(self.agreement.view(), |tried| tried.view);
+        let view = self.agreement.view();
         cx.log().chain.last().tip.entry_view < view && self.truncations < (view, TRUNCATIONS_PER_VIEW_MAX)
     }
 
     /// Notes that the entries from `from` on are about to leave the log.
     pub fn note_truncation(&mut self, now: Time, cx: &Context, from: LogIndex) {
         self.discarded.note_truncation(now, cx, from);
-        let (view, count) = self.truncations.max((self.agreement.view(), 0));
-        self.truncations = (view, count.saturating_add(1));
+        // A leader on trial must not use up the truncations of the elected one.
+        if !self.is_on_trial(cx) {
+            let (view, count) = self.truncations.max((self.agreement.view(), 0));
+            self.truncations = (view, count.saturating_add(1));
+        }
     }
 
     /// Discards the unlocked entries, because the log of `leader` has a *twin* of one: another entry with the same index and view. The
     /// engine would take them for equal.
     pub fn discard_twins(&self, cx: &mut Context, leader: NodeId) {
         let keep = self.last_kept(cx);
-        if self.may_truncate(cx)
+        if (self.is_on_trial(cx) || self.may_truncate(cx))
             && let Some(consensus) = cx.consensus_mut()
             && consensus.appointment().is_some_and(|appointed| appointed.leader == Some(leader))
             && consensus.is_synced()

@@ -84,6 +84,12 @@ impl Context {
 
     /// Removes the entries from `from` on, which newer ones replace. The next append removes them from the disk.
     pub fn truncate(&mut self, from: LogIndex) {
+        // A leader on trial may replace entries of its own view, which peers have seen in this log.
+        if self.log.chain.last().tip.entry_view == self.log.vote_record.vote().view
+            && !self.log.seals.key_history.had_slot(self.id())
+        {
+            self.log.vote_record.abandon_current_view();
+        }
         self.note_truncation(from);
         self.log.chain.truncate(from);
         self.governance.truncate(from);

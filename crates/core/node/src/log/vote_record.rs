@@ -53,7 +53,7 @@ pub struct VoteRecord {
     legacy_lock: Option<CosignLock>,
     /// The node's view, base and lock, once voters have taken turns.
     agreement: Option<Record>,
-    /// The view from which the engine has returned to a proven one, until a block of that one is committed: see [`crate::commit_rule::turns`].
+    /// The last view whose promises do not bind the node, until it is admitted and has committed a block of its view: see [`crate::commit_rule::turns`].
     abandoned: View,
     /// The views after that of the committed block which the node has led. The engine may return to an earlier one, and reach them again.
     led: Vec<View>,
@@ -173,6 +173,11 @@ impl VoteRecord {
             self.highest_abandoned = self.highest_abandoned.max(self.vote.view);
             self.vote.view = view;
         }
+    }
+
+    /// Withdraws the promises of the current view, because entries of it leave the log.
+    pub fn abandon_current_view(&mut self) {
+        self.abandoned = self.abandoned.max(self.vote.view);
     }
 
     /// The highest view from which the engine has ever returned.

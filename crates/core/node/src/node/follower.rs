@@ -91,6 +91,10 @@ impl Node {
                 }
                 return self.discard_twins(now, from);
             }
+            // The entries do not continue this log, although the entry before them seems to match.
+            Err(PeerMisbehaved::SeqnoGap { .. } | PeerMisbehaved::NotAStep { .. }) => {
+                return self.discard_twins(now, from);
+            }
             Err(_) => return,
         };
         let before = admitted.is_from_leader().then(|| (consensus.view(), consensus.leader()));

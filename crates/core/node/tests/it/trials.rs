@@ -107,14 +107,14 @@ fn joining(mut cluster: Cluster) -> (Cluster, View) {
     (cluster, later)
 }
 
-/// Repeats the `lies` until the new node has entries. It must then become a voter, and pass the check of its disk after a restart.
+/// Repeats the `lies` until the new node has caught up. It must then become a voter, and pass the check of its disk after a restart.
 fn joins_despite(cluster: &mut Cluster, lies: &[(NodeId, Vec<u8>)]) {
     let mut rounds = 0;
-    while cluster.entries(NEW) < cluster.entries(LEADER) {
+    while cluster.status(NEW).committed < cluster.status(LEADER).committed {
         lies.iter().for_each(|(from, lie)| cluster.deliver_message(NEW, *from, lie.clone()));
         cluster.run_for(HEARTBEAT_INTERVAL);
         rounds += 1;
-        assert!(rounds < 1_000, "the new node gets no entry");
+        assert!(rounds < 1_000, "the new node does not catch up");
     }
     assert!(rounds > 10, "the lies have had no effect");
     run_until_voter(cluster, NEW);
@@ -243,14 +243,9 @@ fn old_blocks_do_not_make_a_new_node_look_rolled_back() {
     check(&mut cluster, &[LEADER.0, NEW.0], 2);
 }
 
-#[test]
-fn a_new_node_discards_twins_for_a_leader_on_trial() {
-    let (mut cluster, later) = joining(founded_under(PROTOCOL_6));
-    let (_, old_view) = cluster.disk_end(FOUNDER);
-    let original = cluster.log(LEADER).iter().find(|record| record.view > old_view).unwrap().clone();
-
-    // A founder fills the log with engine entries, each of which must begin a view. The last one has the index and the view of
-    // the recovery's first entry, so the engine takes the two for equal.
+/// A founder fills the log with engine entries, each of which must begin a view. The last one has the index and the view of
+/// `original`, so the engine takes the two for equal.
+fn plant_twin(cluster: &mut Cluster, original: &LogRecord) {
     let count = original.index.0 - 1;
     let mut entries = Encoder::default();
     entries.count(count as usize);
@@ -258,14 +253,59 @@ fn a_new_node_discards_twins_for_a_leader_on_trial() {
         EntryKind::Engine.encode(&mut entries);
         View(original.view.0 - distance).encode(&mut entries);
     }
+    cluster.hides_consensus_from = Some(NEW);
     cluster.deliver_message(NEW, FOUNDER, append(original.view, (1, View(1)), 1, &entries.finish()));
-    // In a later view, the new node can follow the true leader only on trial.
-    cluster.deliver_message(NEW, FOUNDER, heartbeat(later, 0));
     cluster.run_for(HEARTBEAT_INTERVAL);
+    cluster.hides_consensus_from = None;
     assert_eq!(cluster.disk_end(NEW), (original.index.0 as usize, original.view));
-    assert_eq!(cluster.status(NEW).view, later);
+}
 
-    joins_despite(&mut cluster, &[]);
+#[test]
+fn a_new_node_discards_the_twin_of_any_entry_since_the_recovery() {
+    let entries_since_recovery = |cluster: &Cluster| {
+        let (_, old_view) = cluster.disk_end(FOUNDER);
+        Vec::from_iter(cluster.log(LEADER).iter().filter(|record| record.view > old_view).cloned())
+    };
+    let (cluster, _) = joining(founded_under(PROTOCOL_6));
+    for position in 0..entries_since_recovery(&cluster).len() {
+        for raises_view in [false, true] {
+            println!("entry {position} since the recovery, with a later view: {raises_view}");
+            let (mut cluster, later) = joining(founded_under(PROTOCOL_6));
+            let original = entries_since_recovery(&cluster).swap_remove(position);
+            plant_twin(&mut cluster, &original);
+            if raises_view {
+                cluster.deliver_message(NEW, FOUNDER, heartbeat(later, 0));
+            }
+            joins_despite(&mut cluster, &[]);
+        }
+    }
+}
+
+#[test]
+fn a_replaced_entry_of_the_true_view_does_not_make_a_new_node_look_rolled_back() {
+    let (mut cluster, _) = joining(founded_under(PROTOCOL_6));
+    let last = cluster.log(LEADER).last().unwrap().clone();
+    plant_twin(&mut cluster, &last);
+
+    // The true leader sees the node acknowledge the twin.
+    cluster.hides_consensus_from = Some(NEW);
+    cluster.restart(NEW);
+    cluster.run_for(Duration::from_secs(3));
+
+    let old_entries = encode_entries(&cluster.log(FOUNDER)[1..]);
+    for _ in 0..1_000 {
+        if cluster.disk_end(NEW) == cluster.disk_end(FOUNDER) {
+            break;
+        }
+        cluster.deliver_message(NEW, FOUNDER, append(last.view, (1, View(1)), 1, &old_entries));
+        send_heartbeats(&mut cluster, &[(FOUNDER, last.view)]);
+    }
+    assert!(cluster.disk_end(NEW).1 < last.view, "the twin stays");
+
+    cluster.restart(NEW);
+    cluster.run_for(Duration::from_secs(3));
+    assert_eq!(cluster.stop_reason(NEW), None);
+    assert_ne!(cluster.status(NEW).role, Role::Resuming, "the true leader disputes the disk");
 }
 
 #[test]
