@@ -2,6 +2,7 @@
 //!
 //! Clients must never use up the file descriptors, because the gateway could then accept no probe, and reach no node.
 
+#[cfg(unix)]
 use synod_host::{MORE_FILES_HINT, files_for_clients, raise_file_limit};
 
 use crate::quota::CONNECTIONS_MAX;
@@ -20,6 +21,7 @@ impl Capacity {
     pub(crate) const FULL: Self = Self { active: CONNECTIONS_MAX, spare: SPARE_CONNECTIONS_MAX };
 
     /// Raises the process's limit on open files as far as it may, and divides it among this many HTTP ports.
+    #[cfg(unix)]
     pub(crate) fn claim(ports: usize) -> Self {
         let files = raise_file_limit();
         let capacity = Self::within(files, ports);
@@ -33,6 +35,13 @@ impl Capacity {
         capacity
     }
 
+    /// Windows does not limit the sockets of a process.
+    #[cfg(not(unix))]
+    pub(crate) const fn claim(_ports: usize) -> Self {
+        Self::FULL
+    }
+
+    #[cfg(unix)]
     fn within(files: usize, ports: usize) -> Self {
         let sockets = files_for_clients(files) / ports;
         let spare = SPARE_CONNECTIONS_MAX.min(sockets / 4).max(1);
@@ -52,7 +61,7 @@ impl Capacity {
 /// The connections of a gateway's port beyond its active ones: twice the kernel's queue of a listener, in which a probe may be last.
 const SPARE_CONNECTIONS_MAX: usize = 256;
 
-#[cfg(test)]
+#[cfg(all(test, unix))]
 mod tests {
     use super::*;
 
