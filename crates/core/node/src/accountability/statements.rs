@@ -198,6 +198,8 @@ pub fn consensus_message(cx: &Context, bytes: Bytes) -> Option<PeerMessage> {
             (cx.entry_at(index).map(|entry| entry.chain), None)
         }
         Summary::VoteRequest { .. } if binding_lock(cx).is_some() => return None,
+        // A leader on trial may have replaced an acknowledged entry by its twin, which the vote would state.
+        Summary::Vote { .. } if cx.log().vote_record.has_withdrawn_promises() && cx.awaits_admission() => return None,
         Summary::VoteRequest { view: Some(view), .. } | Summary::Vote { view } => {
             (None, Some(vote_statement(cx, view)))
         }

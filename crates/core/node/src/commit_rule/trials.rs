@@ -68,7 +68,7 @@ impl Trials {
 
     /// Whether the node would try a leader.
     pub fn are_possible(&self, cx: &Context) -> bool {
-        self.has_heard_of_turns && awaits_admission(cx)
+        self.has_heard_of_turns && cx.awaits_admission()
     }
 
     /// Whether a leader has been on trial since the start.
@@ -78,7 +78,7 @@ impl Trials {
 
     /// The leader on trial, which the engine must follow.
     pub fn tried(&self, cx: &Context) -> Option<Appointment> {
-        self.tried.filter(|_| awaits_admission(cx)).map(Claim::appointment)
+        self.tried.filter(|_| cx.awaits_admission()).map(Claim::appointment)
     }
 
     /// Notes a message for the engine, and begins or ends a trial. `elected` is the last election that the node has verified.
@@ -122,9 +122,12 @@ impl Trials {
         }
         let patience = timeout * PATIENCE_TIMEOUTS;
         let has_stopped_committing = now.since(self.progress.1) >= patience;
-        // Only an appointed leader can remove a liar's twins, so the engine's own choice may need a trial too.
-        let needs_trial = has_stopped_committing && consensus.appointment().is_none();
-        if (consensus.view(), consensus.leader()) == (view, Some(from)) && !needs_trial {
+        if (consensus.view(), consensus.leader()) == (view, Some(from)) {
+            // Only an appointed leader can remove a liar's entries, so the engine's own choice may need a trial too.
+            if has_stopped_committing && consensus.appointment().is_none() && self.claims.is_empty() {
+                self.claims.insert(from, claim);
+                self.draw(now);
+            }
             return;
         }
         self.claims.insert(from, claim);
@@ -144,9 +147,4 @@ impl Trials {
         self.has_begun = true;
         self.contested_since = now;
     }
-}
-
-/// Whether the log does not list this node, not even in an uncommitted entry, and shows no removal of it.
-fn awaits_admission(cx: &Context) -> bool {
-    !cx.log().is_listed(cx.id()) && !cx.log().seals.key_history.had_slot(cx.id())
 }

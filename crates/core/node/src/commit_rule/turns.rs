@@ -45,8 +45,8 @@ pub struct Turns {
     truncations: (View, u32),
 }
 
-/// How often a leader may have a follower truncate its log: a correct one needs to remove twins, and to replace a locked entry after its
-/// release. The vote record grows each time.
+/// How often an elected leader may have a follower truncate its log: a correct one needs to remove twins, and to replace a locked entry
+/// after its release. The vote record grows each time.
 const TRUNCATIONS_PER_VIEW_MAX: u32 = 4;
 
 /// The bytes without a certificate after which a follower stores no further entries. A correct leader adds no block that could exceed this.
@@ -266,9 +266,9 @@ impl Turns {
         if self.are_in_force(cx) {
             return truncates() && (entries.after < self.last_kept(cx) || !self.may_truncate(cx));
         }
-        // Only from its first trial on does a new node record that it has given up entries of its view.
-        let ends_in_view = || cx.log().chain.last().tip.entry_view == cx.log().vote_record.vote().view;
-        truncates() && self.trials.are_possible(cx) && !self.trials.have_begun() && ends_in_view()
+        // All true entries before a node's admission are committed, so only a liar causes a replacement there. The node allows
+        // it only on trial, when its vote record can store that it has withdrawn its promises.
+        truncates() && self.trials.are_possible(cx) && !self.is_on_trial(cx)
     }
 
     /// Whether these entries of a leader would follow too many bytes without a certificate. A leader could otherwise fill the disk and
@@ -286,7 +286,7 @@ impl Turns {
             && backlog.map(|position| position.record.payload.len()).sum::<usize>() > UNCERTIFIED_BYTES_MAX
     }
 
-    /// Entries of the current view stay until the next one: peers would take their loss for a rollback.
+    /// Under an elected leader, entries of the current view stay until the next one: peers would take their loss for a rollback.
     fn may_truncate(&self, cx: &Context) -> bool {
         let view = self.agreement.view();
         cx.log().chain.last().tip.entry_view < view && self.truncations < (view, TRUNCATIONS_PER_VIEW_MAX)

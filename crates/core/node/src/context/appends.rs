@@ -82,12 +82,15 @@ impl Context {
         consensus.persisted(self.log.synced.persisted_number());
     }
 
+    /// Whether the log does not list this node, not even in an uncommitted entry, and shows no removal of it.
+    pub fn awaits_admission(&self) -> bool {
+        !self.log.is_listed(self.id()) && !self.log.seals.key_history.had_slot(self.id())
+    }
+
     /// Removes the entries from `from` on, which newer ones replace. The next append removes them from the disk.
     pub fn truncate(&mut self, from: LogIndex) {
-        // A leader on trial may replace entries of its own view, which peers have seen in this log.
-        if self.log.chain.last().tip.entry_view == self.log.vote_record.vote().view
-            && !self.log.seals.key_history.had_slot(self.id())
-        {
+        // A leader on trial may replace entries that peers have seen in this log in the current view.
+        if self.awaits_admission() {
             self.log.vote_record.abandon_current_view();
         }
         self.note_truncation(from);
@@ -162,7 +165,7 @@ impl Context {
                 self.log.vote_record.note_committed_block(committed.index);
                 // Before its admission, a node may be in an old view for a liar, while peers remember its promises of a later one.
                 if self.log.seals.key_history.had_slot(self.id()) {
-                    self.log.vote_record.note_committed_view(committed.view);
+                    self.log.vote_record.note_committed_view(committed.view, committed.index);
                 }
             }
             EntryKind::Configuration => {

@@ -53,7 +53,8 @@ pub struct VoteRecord {
     legacy_lock: Option<CosignLock>,
     /// The node's view, base and lock, once voters have taken turns.
     agreement: Option<Record>,
-    /// The last view whose promises do not bind the node, until it is admitted and has committed a block of its view: see [`crate::commit_rule::turns`].
+    /// The promises up to this view do not bind the node, until it is admitted and has committed a block of the view in which it
+    /// then is: see [`crate::commit_rule::turns`].
     abandoned: View,
     /// The views after that of the committed block which the node has led. The engine may return to an earlier one, and reach them again.
     led: Vec<View>,
@@ -175,9 +176,14 @@ impl VoteRecord {
         }
     }
 
-    /// Withdraws the promises of the current view, because entries of it leave the log.
+    /// Withdraws the promises of the current view, because entries leave the log within it.
     pub fn abandon_current_view(&mut self) {
         self.abandoned = self.abandoned.max(self.vote.view);
+    }
+
+    /// Whether the promises of some views do not bind the node.
+    pub fn has_withdrawn_promises(&self) -> bool {
+        self.abandoned > View(0)
     }
 
     /// The highest view from which the engine has ever returned.
@@ -200,17 +206,19 @@ impl VoteRecord {
         self.led.contains(&view)
     }
 
-    /// Notes that a block of `view` is committed and synced.
-    pub fn note_committed_view(&mut self, view: View) {
+    /// Notes that the block `index` of `view` is committed and synced.
+    pub fn note_committed_view(&mut self, view: View, index: LogIndex) {
         self.led.retain(|led| *led > view);
-        if view == self.vote.view {
+        // Peers remember only the highest entry of a view, and that may be one which a leader on trial has replaced.
+        let has_lost_later_entry = self.lock.view == view && self.lock.index >= index;
+        if view == self.vote.view && !has_lost_later_entry {
             self.abandoned = View(0);
         }
     }
 
     /// What a peer has `seen` this node promise, unless that was in an abandoned view.
     pub fn still_binding(&self, seen: Promise) -> Promise {
-        if self.abandoned > View(0) && seen.view <= self.abandoned { Promise::default() } else { seen }
+        if self.has_withdrawn_promises() && seen.view <= self.abandoned { Promise::default() } else { seen }
     }
 
     /// Whether a log that ends at `last` is at least as new as this record, and not newer than its view. `view_at`

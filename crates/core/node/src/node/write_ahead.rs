@@ -45,7 +45,9 @@ impl WriteAhead {
         // A start would keep a block that only an execution shows to be invalid.
         let may_execute = cx.governance().has_checkers() || cx.takes(Precaution::CheckBeforeStoring);
         let is_busy = self.is_pending() || cx.has_record_ahead();
-        if !is_next_of_leader || may_execute || is_busy {
+        // A leader on trial may have had entries discarded, which leave the disk only with the next ordinary append.
+        let may_be_longer_on_disk = cx.log().vote_record.has_withdrawn_promises();
+        if !is_next_of_leader || may_execute || is_busy || may_be_longer_on_disk {
             return false;
         }
         let Some(block) = cx.log().seals.check_ahead(record, parent) else { return false };

@@ -90,6 +90,8 @@ pub struct Cluster {
     pub drops_certificates: bool,
     /// The last announcement of each node's log, which begins with its acknowledgement.
     pub acknowledgements: BTreeMap<NodeId, Bytes>,
+    /// The nodes that have sent a signed vote of the engine.
+    pub signed_votes: BTreeSet<NodeId>,
     /// The node that learns neither the ends of its peers' logs nor their free space.
     pub hides_announcements_from: Option<NodeId>,
     /// The node that gets no message of the agreement, and so only the recorded certificates.
@@ -250,6 +252,7 @@ impl Cluster {
             confirmed: Vec::new(),
             sent_bytes: BTreeMap::new(),
             acknowledgements: BTreeMap::new(),
+            signed_votes: BTreeSet::new(),
             stops: BTreeMap::new(),
             crash: None,
             now,

@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use synod_governance::protocol::PROTOCOL_6;
+use synod_governance::{Action, AddNode, NodeRole};
 use synod_node::Role;
 use synod_types::boundary::{EntryKind, LogRecord, VOTE_IN_PLACE};
-use synod_types::{Encode, Encoder, NodeId, View};
+use synod_types::{Encode, Encoder, LogIndex, NodeId, View};
 
 use crate::cosigning::{founded_under, recover};
 use crate::harness::{Cluster, put};
 use crate::membership::{check, decided, new_node, run_until_voter};
-use crate::unlisted_peers::{append, candidacy, heartbeat};
+use crate::unlisted_peers::{append, candidacy, heartbeat, vote_request};
 
 /// The genesis block lists it, so the new node takes it for a voter.
 const FOUNDER: NodeId = NodeId(1);
@@ -95,10 +96,14 @@ fn encode_entries(records: &[LogRecord]) -> Vec<u8> {
 }
 
 /// A recovered network whose new node runs, but has no entry yet. Also returns a view far beyond the leader's.
-fn joining(mut cluster: Cluster) -> (Cluster, View) {
+fn joining(cluster: Cluster) -> (Cluster, View) {
+    joining_as(NodeRole::Voter, cluster)
+}
+
+fn joining_as(role: NodeRole, mut cluster: Cluster) -> (Cluster, View) {
     recover(&mut cluster, FOUNDER, LEADER);
-    let adding = new_node(&mut cluster, NEW.0);
-    decided(&mut cluster, LEADER, 1, vec![adding]);
+    let Action::AddNode(node) = new_node(&mut cluster, NEW.0) else { unreachable!("it adds a node") };
+    decided(&mut cluster, LEADER, 1, vec![Action::AddNode(AddNode { role, ..node })]);
     cluster.hides_consensus_from = Some(NEW);
     cluster.start(NEW);
     cluster.run_for(Duration::from_secs(3));
@@ -132,6 +137,13 @@ fn claim_until_tried(cluster: &mut Cluster, claimant: NodeId, view: View) {
         }
     }
     panic!("no trial begins");
+}
+
+fn restarts_undisputed(cluster: &mut Cluster) {
+    cluster.restart(NEW);
+    cluster.run_for(Duration::from_secs(3));
+    assert_eq!(cluster.stop_reason(NEW), None);
+    assert_ne!(cluster.status(NEW).role, Role::Resuming, "the true leader disputes the disk");
 }
 
 #[test]
@@ -234,10 +246,7 @@ fn old_blocks_do_not_make_a_new_node_look_rolled_back() {
     // The commit does not write the vote record, but the next change of the view does.
     claim_until_tried(&mut cluster, FOUNDER, View(old_view.0 + 1));
 
-    cluster.restart(NEW);
-    cluster.run_for(Duration::from_secs(3));
-    assert_eq!(cluster.stop_reason(NEW), None);
-    assert_ne!(cluster.status(NEW).role, Role::Resuming, "the true leader disputes the disk");
+    restarts_undisputed(&mut cluster);
     cluster.hides_consensus_from = None;
     run_until_voter(&mut cluster, NEW);
     check(&mut cluster, &[LEADER.0, NEW.0], 2);
@@ -258,6 +267,19 @@ fn plant_twin(cluster: &mut Cluster, original: &LogRecord) {
     cluster.run_for(HEARTBEAT_INTERVAL);
     cluster.hides_consensus_from = None;
     assert_eq!(cluster.disk_end(NEW), (original.index.0 as usize, original.view));
+}
+
+/// A founder claims to lead `view`, and sends its log from before the recovery until the new node has stored that.
+fn replace_by_old_entries(cluster: &mut Cluster, view: View) {
+    let old_entries = encode_entries(&cluster.log(FOUNDER)[1..]);
+    for _ in 0..1_000 {
+        cluster.deliver_message(NEW, FOUNDER, append(view, (1, View(1)), 1, &old_entries));
+        send_heartbeats(cluster, &[(FOUNDER, view)]);
+        if cluster.disk_end(NEW) == cluster.disk_end(FOUNDER) {
+            return;
+        }
+    }
+    panic!("the new node keeps its entries");
 }
 
 #[test]
@@ -292,20 +314,54 @@ fn a_replaced_entry_of_the_true_view_does_not_make_a_new_node_look_rolled_back()
     cluster.restart(NEW);
     cluster.run_for(Duration::from_secs(3));
 
-    let old_entries = encode_entries(&cluster.log(FOUNDER)[1..]);
-    for _ in 0..1_000 {
-        if cluster.disk_end(NEW) == cluster.disk_end(FOUNDER) {
-            break;
-        }
-        cluster.deliver_message(NEW, FOUNDER, append(last.view, (1, View(1)), 1, &old_entries));
-        send_heartbeats(&mut cluster, &[(FOUNDER, last.view)]);
-    }
-    assert!(cluster.disk_end(NEW).1 < last.view, "the twin stays");
+    replace_by_old_entries(&mut cluster, last.view);
+    restarts_undisputed(&mut cluster);
+}
 
+#[test]
+fn a_twin_beyond_the_true_log_does_not_make_an_admitted_node_look_rolled_back() {
+    // A promotion would end the view.
+    let (mut cluster, _) = joining_as(NodeRole::Validator, founded_under(PROTOCOL_6));
+    let last = cluster.log(LEADER).last().unwrap().clone();
+    plant_twin(&mut cluster, &LogRecord { index: LogIndex(1_000), ..last });
+
+    // The true leader sees the node acknowledge that entry, and remembers no lower one.
+    cluster.hides_consensus_from = Some(NEW);
     cluster.restart(NEW);
     cluster.run_for(Duration::from_secs(3));
-    assert_eq!(cluster.stop_reason(NEW), None);
-    assert_ne!(cluster.status(NEW).role, Role::Resuming, "the true leader disputes the disk");
+    cluster.hides_consensus_from = None;
+
+    cluster.run_until(|cluster| (cluster.status(NEW).committed == cluster.status(LEADER).committed).then_some(()));
+    cluster.write(LEADER, 2, put(2, "after the admission")).unwrap();
+    // A change of the configuration makes the node write its vote record.
+    let adding = new_node(&mut cluster, NEW.0 + 1);
+    decided(&mut cluster, LEADER, 3, vec![adding]);
+    cluster.run_idle();
+    assert_eq!(cluster.status(NEW).view, last.view);
+
+    restarts_undisputed(&mut cluster);
+}
+
+#[test]
+fn a_new_node_signs_no_vote_after_it_has_given_up_entries() {
+    let votes_after = |gives_up_entries| {
+        let (mut cluster, later) = joining(founded_under(PROTOCOL_6));
+        let last = cluster.log(LEADER).last().unwrap().clone();
+        plant_twin(&mut cluster, &last);
+        cluster.hides_consensus_from = Some(NEW);
+        if gives_up_entries {
+            replace_by_old_entries(&mut cluster, last.view);
+        }
+        cluster.run_for(Duration::from_secs(5));
+        // The first request only makes the node notice that the trial is over.
+        for _ in 0..2 {
+            cluster.deliver_message(NEW, LIAR, vote_request(later, (1_000, last.view)));
+            cluster.run_for(HEARTBEAT_INTERVAL);
+        }
+        assert_eq!(cluster.status(NEW).view, later);
+        cluster.signed_votes.contains(&NEW)
+    };
+    assert_eq!([false, true].map(votes_after), [true, false]);
 }
 
 #[test]

@@ -39,6 +39,11 @@ pub fn candidacy(view: View, (commit, commit_view): (usize, View)) -> Vec<u8> {
     consensus(4, &[view.0, 1, 1, commit as u64, commit_view.0], &[1])
 }
 
+/// A vote request with a log that ends at this entry.
+pub fn vote_request(view: View, (last, last_view): (usize, View)) -> Vec<u8> {
+    consensus(4, &[view.0, last as u64, last_view.0, 1, 1], &[1])
+}
+
 /// The answer of a peer that remembers `promise`, and knows no nodes.
 fn remembered(promise: Promise) -> Vec<u8> {
     remembered_with(promise, LogIndex(0), &[])

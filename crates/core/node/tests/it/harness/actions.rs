@@ -40,6 +40,10 @@ impl Cluster {
                     if bytes.first() == Some(&8) {
                         self.keys_sent_to.insert(to);
                     }
+                    // The format is that of `PeerMessage::Consensus`, without a chain and with a statement.
+                    if bytes.starts_with(&[0, 0, 1]) {
+                        self.signed_votes.insert(id);
+                    }
                     // The format is that of `Message::Elected` of the agreement.
                     if bytes.starts_with(&[29, 7]) {
                         self.last_election = Some(bytes.clone());
