@@ -163,7 +163,8 @@ fn a_machine_recovers_a_lost_network() {
     let finish = |files: &[String]| {
         run(["recover", "finish", &plan, "--dir", &path("node-4")].into_iter().chain(files.iter().map(String::as_str)))
     };
-    assert!(finish(&shares[..1]).stderr.contains("1 of 2 needed shares"));
+    let refusal = finish(&[&shares[..1], &votes[..]].concat()).stderr;
+    assert!(refusal.contains("1 of 2 needed shares"), "{refusal}");
     finish(&[&shares[..], &votes[..1]].concat()).succeeded();
     machine.wait_for("the approvals do not continue this ledger", 1);
     finish(&[shares, votes].concat()).succeeded();
