@@ -109,8 +109,10 @@ impl Operator<'_> {
         let Some((id, record)) = self.dice.sample(payloads, 1).pop() else { return Ok(()) };
         let has_file =
             |holder| consortium.nodes_of(holder).iter().any(|node| self.network.payloads(*node).contains(&id));
+        // Under an earlier protocol, an organisation with a new key keeps its nodes and their files, but is no holder any longer.
+        let mut holders = consortium.owners().into_iter().filter(|owner| record.readers.contains(&owner.id));
         // The explorer checks next that some holder has it.
-        let Some(holder) = consortium.owners().into_iter().find(|owner| has_file(owner.id)) else { return Ok(()) };
+        let Some(holder) = holders.find(|holder| has_file(holder.id)) else { return Ok(()) };
         let holder = identity(holder.key);
         let content = self.network.run(&["payload", "get", &id.to_string(), "--raw", "--identity", &holder])?;
         if content != record.content {
