@@ -1,12 +1,15 @@
 //! The file of the access log. It follows rotations, and consists of whole lines even after a full disk.
 
-use std::fs::{self, File, Metadata};
-use std::io::{self, ErrorKind, Write};
-use std::os::fd::AsFd;
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
+use std::fs::{File, Metadata};
+use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
+
+#[cfg(unix)]
+use super::unix as system;
+#[cfg(windows)]
+use super::windows as system;
 
 pub(super) struct LogFile {
     /// `None` for standard output.
@@ -20,13 +23,13 @@ pub(super) struct LogFile {
 
 impl LogFile {
     pub fn open(path: &Path) -> io::Result<Self> {
-        let file = File::options().append(true).create(true).mode(0o600).open(path)?;
+        let file = system::open(path)?;
         let metadata = file.metadata()?;
         // A slip in the options must not add lines to a token or a key.
         if byte_at(path, &metadata, 0).is_some_and(|first| first != b'{') {
             return Err(io::Error::other("the file has other content"));
         }
-        if metadata.is_file() && metadata.mode() & 0o006 != 0 {
+        if metadata.is_file() && system::is_open_to_all(&metadata) {
             let path = path.display();
             eprintln!("warning: all users of this machine can read or change the access log\nhint: chmod o-rw {path}");
         }
@@ -37,7 +40,7 @@ impl LogFile {
     }
 
     pub fn standard_output() -> io::Result<Self> {
-        let file = io::stdout().as_fd().try_clone_to_owned()?.into();
+        let file = system::standard_output()?;
         Ok(Self { path: None, file, rest: Vec::new(), is_rotation_reported: false })
     }
 
@@ -55,7 +58,7 @@ impl LogFile {
     /// Opens the path again if it leads to another file now. Waiting for a signal instead would lose all lines after a removal.
     fn follow_rotation(&mut self, own: &Metadata) -> io::Result<()> {
         let Some(path) = &self.path else { return Ok(()) };
-        if fs::metadata(path).is_ok_and(|named| (named.dev(), named.ino()) == (own.dev(), own.ino())) {
+        if system::is_at(own, path) {
             return Ok(());
         }
         match Self::open(path) {
@@ -66,7 +69,7 @@ impl LogFile {
                 Ok(())
             }
             // A renamed file still keeps the lines, until the rotation has created the next one.
-            Err(error) if own.nlink() > 0 => {
+            Err(error) if system::has_name(own) => {
                 if !std::mem::replace(&mut self.is_rotation_reported, true) {
                     eprintln!(
                         "warning: the access log continues in its renamed file, because {} cannot be opened: {error}\n\
@@ -121,8 +124,10 @@ fn byte_at(path: &Path, metadata: &Metadata, offset: u64) -> Option<u8> {
     if !metadata.is_file() {
         return None;
     }
+    let mut file = File::open(path).ok()?;
+    file.seek(SeekFrom::Start(offset)).ok()?;
     let mut byte = [0];
-    File::open(path).and_then(|file| file.read_exact_at(&mut byte, offset)).ok()?;
+    file.read_exact(&mut byte).ok()?;
     Some(byte[0])
 }
 

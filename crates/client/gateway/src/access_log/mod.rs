@@ -9,7 +9,11 @@
 mod file;
 mod methods;
 mod refusals;
+#[cfg(unix)]
+mod unix;
 mod visit;
+#[cfg(windows)]
+mod windows;
 mod writer;
 
 use std::io;
