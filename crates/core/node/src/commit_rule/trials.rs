@@ -66,9 +66,9 @@ impl Trials {
         self.has_heard_of_turns = true;
     }
 
-    /// Whether the node would try a leader.
-    pub fn are_possible(&self, cx: &Context) -> bool {
-        self.has_heard_of_turns && cx.awaits_admission()
+    /// Whether they have said so.
+    pub const fn has_heard_of_turns(&self) -> bool {
+        self.has_heard_of_turns
     }
 
     /// Whether a leader has been on trial since the start.
@@ -90,7 +90,7 @@ impl Trials {
         message: Summary,
         elected: Option<Appointment>,
     ) {
-        let Some(consensus) = cx.consensus().filter(|_| self.are_possible(cx)) else {
+        let Some(consensus) = cx.consensus().filter(|_| self.has_heard_of_turns && cx.awaits_admission()) else {
             return;
         };
         let committed = &cx.log().chain.committed().tip;
@@ -124,11 +124,14 @@ impl Trials {
         let has_stopped_committing = now.since(self.progress.1) >= patience;
         if (consensus.view(), consensus.leader()) == (view, Some(from)) {
             // Only an appointed leader can remove a liar's entries, so the engine's own choice may need a trial too.
-            if has_stopped_committing && consensus.appointment().is_none() && self.claims.is_empty() {
-                self.claims.insert(from, claim);
-                self.draw(now);
+            if !has_stopped_committing || consensus.appointment().is_some() {
+                return;
             }
-            return;
+            // It does not wait if it has no rival, because it could be deposed by the time of the draw.
+            if self.claims.is_empty() {
+                self.claims.insert(from, claim);
+                return self.draw(now);
+            }
         }
         self.claims.insert(from, claim);
         let is_stalled = has_stopped_committing && now.since(self.contested_since) >= patience;

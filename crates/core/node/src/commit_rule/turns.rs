@@ -266,9 +266,13 @@ impl Turns {
         if self.are_in_force(cx) {
             return truncates() && (entries.after < self.last_kept(cx) || !self.may_truncate(cx));
         }
-        // All true entries before a node's admission are committed, so only a liar causes a replacement there. The node allows
-        // it only on trial, when its vote record can store that it has withdrawn its promises.
-        truncates() && self.trials.are_possible(cx) && !self.is_on_trial(cx)
+        if !truncates() || !self.trials.has_heard_of_turns() || self.is_admitted(cx) {
+            return false;
+        }
+        // Only a liar makes a node replace entries before its admission, or within their view. The node allows that only on trial,
+        // when its vote record can store that it has withdrawn its promises.
+        let ends_in_view = cx.log().chain.last().tip.entry_view == cx.log().vote_record.vote().view;
+        (cx.awaits_admission() || ends_in_view) && !self.is_on_trial(cx)
     }
 
     /// Whether these entries of a leader would follow too many bytes without a certificate. A leader could otherwise fill the disk and
