@@ -198,14 +198,19 @@ pub fn consensus_message(cx: &Context, bytes: Bytes) -> Option<PeerMessage> {
             (cx.entry_at(index).map(|entry| entry.chain), None)
         }
         Summary::VoteRequest { .. } if binding_lock(cx).is_some() => return None,
-        // A leader on trial may have replaced an acknowledged entry by its twin, which the vote would state.
-        Summary::Vote { .. } if cx.log().vote_record.has_withdrawn_promises() && cx.awaits_admission() => return None,
+        Summary::Vote { .. } if may_have_replaced_twin(cx) => return None,
         Summary::VoteRequest { view: Some(view), .. } | Summary::Vote { view } => {
             (None, Some(vote_statement(cx, view)))
         }
         Summary::VoteRequest { view: None, .. } | Summary::Heartbeat { .. } | Summary::Other => (None, None),
     };
     Some(PeerMessage::Consensus(ConsensusMessage { chain, vote, bytes }))
+}
+
+/// Whether a leader on trial may have replaced an acknowledged entry by its twin, which a vote would state. That may be the node's own
+/// admission, so this holds until the admission is committed.
+fn may_have_replaced_twin(cx: &Context) -> bool {
+    cx.log().vote_record.has_withdrawn_promises() && !cx.log().seals.key_history.had_slot(cx.id())
 }
 
 fn vote_statement(cx: &Context, view: View) -> Box<Signed<VoteStatement>> {

@@ -66,7 +66,7 @@ impl Trials {
         self.has_heard_of_turns = true;
     }
 
-    /// Whether they have said so.
+    /// Whether the log or a peer has said that voters take turns.
     pub const fn has_heard_of_turns(&self) -> bool {
         self.has_heard_of_turns
     }

@@ -11,7 +11,8 @@
 //! # Views without a proof
 //! Before the rule applies to a node, a liar can raise the view of its engine beyond that of all other nodes. The engine therefore returns
 //! to the view of a proven election. This must not look like a rollback, so peers forget the promises of later views, and the node
-//! ignores them until it is admitted and has committed a block of that view.
+//! ignores them until it is admitted and has committed a block of that view. If it has given up entries of that view or a later one,
+//! it ignores the promises of that view itself until it commits a block of the next turn.
 
 use std::time::Duration;
 
@@ -270,7 +271,7 @@ impl Turns {
             return false;
         }
         // Only a liar makes a node replace entries before its admission, or within their view. The node allows that only on trial,
-        // when its vote record can store that it has withdrawn its promises.
+        // when its vote record can store that it has withdrawn its promises. Trials end as soon as its log lists it.
         let ends_in_view = cx.log().chain.last().tip.entry_view == cx.log().vote_record.vote().view;
         (cx.awaits_admission() || ends_in_view) && !self.is_on_trial(cx)
     }

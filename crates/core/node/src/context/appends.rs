@@ -165,7 +165,7 @@ impl Context {
                 self.log.vote_record.note_committed_block(committed.index);
                 // Before its admission, a node may be in an old view for a liar, while peers remember its promises of a later one.
                 if self.log.seals.key_history.had_slot(self.id()) {
-                    self.log.vote_record.note_committed_view(committed.view, committed.index);
+                    self.log.vote_record.note_committed_view(committed.view);
                 }
             }
             EntryKind::Configuration => {

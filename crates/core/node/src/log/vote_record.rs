@@ -53,8 +53,8 @@ pub struct VoteRecord {
     legacy_lock: Option<CosignLock>,
     /// The node's view, base and lock, once voters have taken turns.
     agreement: Option<Record>,
-    /// The promises up to this view do not bind the node, until it is admitted and has committed a block of the view in which it
-    /// then is: see [`crate::commit_rule::turns`].
+    /// The promises up to this view do not bind the node, until it is admitted and has committed a block of a view in which it
+    /// has lost no entry: see [`crate::commit_rule::turns`].
     abandoned: View,
     /// The views after that of the committed block which the node has led. The engine may return to an earlier one, and reach them again.
     led: Vec<View>,
@@ -206,14 +206,15 @@ impl VoteRecord {
         self.led.contains(&view)
     }
 
-    /// Notes that the block `index` of `view` is committed and synced.
-    pub fn note_committed_view(&mut self, view: View, index: LogIndex) {
+    /// Notes that a block of `view` is committed and synced.
+    pub fn note_committed_view(&mut self, view: View) {
         self.led.retain(|led| *led > view);
-        // Peers remember only the highest entry of a view, and that may be one which a leader on trial has replaced.
-        let has_lost_later_entry = self.lock.view == view && self.lock.index >= index;
-        if view == self.vote.view && !has_lost_later_entry {
-            self.abandoned = View(0);
+        if view != self.vote.view {
+            return;
         }
+        // A peer may remember a lost entry for as long as this node is in that entry's view. The lock shows only the highest one.
+        let may_have_lost_entry = self.abandoned >= view && self.lock.view >= view;
+        self.abandoned = if may_have_lost_entry { view } else { View(0) };
     }
 
     /// What a peer has `seen` this node promise, unless that was in an abandoned view.
@@ -563,6 +564,26 @@ mod tests {
         {
             record.lock_acknowledged(acknowledged);
             assert_eq!(record.lock(), lock);
+        }
+    }
+
+    #[test]
+    fn a_withdrawal_ends_with_a_block_of_a_view_in_which_no_entry_was_lost() {
+        let withdrawn_up_to = |view_of_lost_entry: u64, committed_views: &[u64]| {
+            let mut record = VoteRecord { vote: Vote { view: View(90), voted_for: None }, ..VoteRecord::default() };
+            record.lock_acknowledged(EntryRef { view: View(view_of_lost_entry), ..EntryRef::default() });
+            record.abandon_views_after(View(5));
+            for &view in committed_views {
+                record.vote.view = View(view);
+                record.note_committed_view(View(view));
+            }
+            record.abandoned
+        };
+        assert_eq!(withdrawn_up_to(4, &[]), View(90));
+        assert_eq!(withdrawn_up_to(4, &[5]), View(0));
+        for view_of_lost_entry in [5, 90] {
+            assert_eq!(withdrawn_up_to(view_of_lost_entry, &[5, 5]), View(5));
+            assert_eq!(withdrawn_up_to(view_of_lost_entry, &[5, 6]), View(0));
         }
     }
 

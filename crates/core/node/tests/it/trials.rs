@@ -95,6 +95,15 @@ fn encode_entries(records: &[LogRecord]) -> Vec<u8> {
     out.finish()
 }
 
+/// Encodes the engine entry that begins `view` as the only entry of an append.
+fn engine_entry(view: View) -> Vec<u8> {
+    let mut out = Encoder::default();
+    out.count(1);
+    EntryKind::Engine.encode(&mut out);
+    view.encode(&mut out);
+    out.finish()
+}
+
 /// A recovered network whose new node runs, but has no entry yet. Also returns a view far beyond the leader's.
 fn joining(cluster: Cluster) -> (Cluster, View) {
     joining_as(NodeRole::Voter, cluster)
@@ -185,11 +194,7 @@ fn a_new_node_joins_while_a_founder_claims_to_lead_an_early_view() {
 fn the_true_leader_replaces_the_entry_of_a_founder() {
     let (mut cluster, _) = joining(founded_under(PROTOCOL_6));
     let view = cluster.status(LEADER).view;
-    let mut entry = Encoder::default();
-    entry.count(1);
-    (EntryKind::Engine as u8).encode(&mut entry);
-    view.encode(&mut entry);
-    cluster.deliver_message(NEW, FOUNDER, append(view, (1, View(1)), 1, &entry.finish()));
+    cluster.deliver_message(NEW, FOUNDER, append(view, (1, View(1)), 1, &engine_entry(view)));
     cluster.run_for(HEARTBEAT_INTERVAL);
     assert_eq!(cluster.disk_end(NEW), (2, view));
     joins_despite(&mut cluster, &[]);
@@ -269,17 +274,24 @@ fn plant_twin(cluster: &mut Cluster, original: &LogRecord) {
     assert_eq!(cluster.disk_end(NEW), (original.index.0 as usize, original.view));
 }
 
-/// A founder claims to lead `view`, and sends its log from before the recovery until the new node has stored that.
-fn replace_by_old_entries(cluster: &mut Cluster, view: View) {
-    let old_entries = encode_entries(&cluster.log(FOUNDER)[1..]);
+/// `claimant` claims to lead `view`, and sends `log` until the new node has stored exactly that.
+fn replace_log(cluster: &mut Cluster, claimant: NodeId, view: View, log: &[LogRecord]) {
     for _ in 0..1_000 {
-        cluster.deliver_message(NEW, FOUNDER, append(view, (1, View(1)), 1, &old_entries));
-        send_heartbeats(cluster, &[(FOUNDER, view)]);
-        if cluster.disk_end(NEW) == cluster.disk_end(FOUNDER) {
+        let common = cluster.log(NEW).iter().zip(log).take_while(|(stored, sent)| stored == sent).count();
+        let after = (common, log[common - 1].view);
+        cluster.deliver_message(NEW, claimant, append(view, after, 1, &encode_entries(&log[common..])));
+        send_heartbeats(cluster, &[(claimant, view)]);
+        if cluster.log(NEW) == log {
             return;
         }
     }
-    panic!("the new node keeps its entries");
+    panic!("the log of the new node ends at {:?}", cluster.disk_end(NEW));
+}
+
+/// A founder replaces the log of the new node by its own from before the recovery.
+fn replace_by_old_entries(cluster: &mut Cluster, view: View) {
+    let old_log = cluster.log(FOUNDER).to_vec();
+    replace_log(cluster, FOUNDER, view, &old_log);
 }
 
 #[test]
@@ -318,28 +330,66 @@ fn a_replaced_entry_of_the_true_view_does_not_make_a_new_node_look_rolled_back()
     restarts_undisputed(&mut cluster);
 }
 
-#[test]
-fn a_twin_beyond_the_true_log_does_not_make_an_admitted_node_look_rolled_back() {
+/// A founder plants an entry of the true view, far beyond the true log. The true leader sees the new node acknowledge that entry, and
+/// remembers no lower one. Also returns a view far beyond the leader's.
+fn joining_with_a_far_twin() -> (Cluster, View) {
     // A promotion would end the view.
-    let (mut cluster, _) = joining_as(NodeRole::Validator, founded_under(PROTOCOL_6));
+    let (mut cluster, later) = joining_as(NodeRole::Validator, founded_under(PROTOCOL_6));
     let last = cluster.log(LEADER).last().unwrap().clone();
     plant_twin(&mut cluster, &LogRecord { index: LogIndex(1_000), ..last });
-
-    // The true leader sees the node acknowledge that entry, and remembers no lower one.
     cluster.hides_consensus_from = Some(NEW);
     cluster.restart(NEW);
     cluster.run_for(Duration::from_secs(3));
-    cluster.hides_consensus_from = None;
+    (cluster, later)
+}
 
+/// Lets the new node catch up, and restarts it before the leader's view ends.
+fn joins_and_restarts_within_the_view(cluster: &mut Cluster) {
+    let view = cluster.status(LEADER).view;
+    cluster.hides_consensus_from = None;
     cluster.run_until(|cluster| (cluster.status(NEW).committed == cluster.status(LEADER).committed).then_some(()));
     cluster.write(LEADER, 2, put(2, "after the admission")).unwrap();
     // A change of the configuration makes the node write its vote record.
-    let adding = new_node(&mut cluster, NEW.0 + 1);
-    decided(&mut cluster, LEADER, 3, vec![adding]);
+    let adding = new_node(cluster, NEW.0 + 1);
+    decided(cluster, LEADER, 3, vec![adding]);
     cluster.run_idle();
-    assert_eq!(cluster.status(NEW).view, last.view);
+    assert_eq!(cluster.status(NEW).view, view);
 
-    restarts_undisputed(&mut cluster);
+    restarts_undisputed(cluster);
+}
+
+#[test]
+fn a_twin_beyond_the_true_log_does_not_make_an_admitted_node_look_rolled_back() {
+    let (mut cluster, _) = joining_with_a_far_twin();
+    joins_and_restarts_within_the_view(&mut cluster);
+}
+
+#[test]
+fn a_lost_entry_of_a_later_view_does_not_make_a_node_forget_a_lost_twin() {
+    let (mut cluster, later) = joining_with_a_far_twin();
+    let (length, true_view) = cluster.disk_end(NEW);
+    cluster.deliver_message(NEW, FOUNDER, append(later, (length, true_view), 1, &engine_entry(later)));
+    cluster.run_for(HEARTBEAT_INTERVAL);
+    assert_eq!(cluster.disk_end(NEW), (length + 1, later));
+    // A starting node counts the end of its log as acknowledged.
+    cluster.restart(NEW);
+    cluster.run_for(Duration::from_secs(3));
+    replace_by_old_entries(&mut cluster, later);
+
+    joins_and_restarts_within_the_view(&mut cluster);
+}
+
+/// Asks the new node for its vote in the `later` view. Returns whether it has signed one.
+fn signs_a_vote(cluster: &mut Cluster, later: View) -> bool {
+    cluster.run_for(Duration::from_secs(5));
+    let (_, last_view) = cluster.disk_end(NEW);
+    // The first request only makes the node notice that the trial is over.
+    for _ in 0..2 {
+        cluster.deliver_message(NEW, LIAR, vote_request(later, (1_000, last_view)));
+        cluster.run_for(HEARTBEAT_INTERVAL);
+    }
+    assert_eq!(cluster.status(NEW).view, later);
+    cluster.signed_votes.contains(&NEW)
 }
 
 #[test]
@@ -352,16 +402,25 @@ fn a_new_node_signs_no_vote_after_it_has_given_up_entries() {
         if gives_up_entries {
             replace_by_old_entries(&mut cluster, last.view);
         }
-        cluster.run_for(Duration::from_secs(5));
-        // The first request only makes the node notice that the trial is over.
-        for _ in 0..2 {
-            cluster.deliver_message(NEW, LIAR, vote_request(later, (1_000, last.view)));
-            cluster.run_for(HEARTBEAT_INTERVAL);
-        }
-        assert_eq!(cluster.status(NEW).view, later);
-        cluster.signed_votes.contains(&NEW)
+        signs_a_vote(&mut cluster, later)
     };
     assert_eq!([false, true].map(votes_after), [true, false]);
+}
+
+#[test]
+fn a_new_node_signs_no_vote_for_an_admission_whose_twin_it_has_acknowledged() {
+    let (mut cluster, later) = joining(founded_under(PROTOCOL_6));
+    let mut log = cluster.log(LEADER).to_vec();
+    let is_governance = |record: &LogRecord| record.kind == EntryKind::Block && record.count > 0;
+    log.truncate(log.iter().rposition(is_governance).unwrap() + 1);
+    let admission = log.last().unwrap();
+    plant_twin(&mut cluster, admission);
+    cluster.hides_consensus_from = Some(NEW);
+    cluster.hides_agreement_from = Some(NEW);
+    // The sender must have the keys of these blocks, so the liar takes the leader's slot here.
+    replace_log(&mut cluster, LEADER, admission.view, &log);
+    cluster.stop(LEADER);
+    assert!(!signs_a_vote(&mut cluster, later));
 }
 
 #[test]
