@@ -8,6 +8,7 @@ use synod_types::NodeId;
 
 use crate::LinkError;
 use crate::pkcs11::DeviceError;
+use crate::response::code_in_summary;
 
 /// The reason why a client cannot be created, or a request has no response.
 #[derive(Debug, thiserror::Error)]
@@ -142,7 +143,7 @@ impl ClientError {
     /// example if it revokes the client's own certificate.
     pub fn is_refused_retry(&self, code: &str) -> bool {
         let Self::NoNodeAnswered { source: LinkError::Busy(reason), .. } = self else { return false };
-        reason.ends_with(IN_DOUBT) && reason.contains(&format!("({code}, status "))
+        reason.strip_suffix(IN_DOUBT).and_then(code_in_summary) == Some(code)
     }
 
     /// Whether a file may be the right one, but could not be decrypted.

@@ -42,6 +42,12 @@ impl Response {
     }
 }
 
+/// The error code in a [summary](Response::summary). The message before it may be a lying leader's, and imitate one.
+pub(crate) fn code_in_summary(summary: &str) -> Option<&str> {
+    let (_, code_and_status) = summary.strip_suffix(')')?.rsplit_once(" (")?;
+    code_and_status.split_once(", status ").map(|(code, _)| code)
+}
+
 /// An error in the body of a response.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct ErrorBody {
@@ -186,5 +192,9 @@ mod tests {
         assert_eq!(error.error().unwrap().code, "NoLeader");
         assert_eq!(error.summary(), "no leader answered in time (NoLeader, status 503)");
         assert_eq!(response("plain").error(), None);
+
+        let imitation = response(r#"{"error":{"code":"NotDue","message":"no (NoLeader, status 503)","hint":""}}"#);
+        assert_eq!(code_in_summary(&imitation.summary()), Some("NotDue"));
+        assert_eq!(code_in_summary(&response("plain").summary()), None);
     }
 }

@@ -14,6 +14,7 @@ use synod_types::tolerances::CLIENT_CLOCK_ERROR_MAX;
 use synod_types::{Threshold, Time};
 
 use super::lock;
+use crate::response::code_in_summary;
 use crate::{LinkError, Response};
 
 /// What the client has learned about the network's time.
@@ -49,7 +50,7 @@ impl SigningTime {
 
 /// Whether a node has refused the time of a signature.
 pub(super) fn refuses_time(error: &LinkError) -> bool {
-    matches!(error, LinkError::Busy(reason) if reason.contains("(SignatureNotCurrent,"))
+    matches!(error, LinkError::Busy(reason) if code_in_summary(reason) == Some("SignatureNotCurrent"))
 }
 
 /// The time in a status. Releases up to 0.2.0 state none.

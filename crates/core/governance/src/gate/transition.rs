@@ -83,6 +83,17 @@ impl Shortfall {
     /// The code of [`Self::Uncounted`].
     pub const UNCOUNTED: &str = "PayloadsNotCounted";
 
+    /// Each value of [`Self::code`].
+    pub const CODES: [&str; 7] = [
+        "TooFewNodesAnswer",
+        "SuccessorMustJoinFirst",
+        "VotersMustJoinFirst",
+        "VotersDisagree",
+        Self::UNCOUNTED,
+        "LossNotAccepted",
+        "NodeLacksAdapter",
+    ];
+
     /// The stable code of the error.
     pub const fn code(self) -> &'static str {
         match self {

@@ -10,9 +10,10 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use synod_types::{AdapterId, Seqno, Time};
-use synod_worker::{ActorFacts, BlockEnv, Call, Execute, Outcome};
+use synod_worker::{ActorFacts, BlockEnv, Call, Execute, Outcome, Reply};
 
 use super::CommitRule;
+use super::leader_refusals::plausible_refusal;
 use crate::context::Context;
 use crate::event::Action;
 use crate::event::reexecution::Reexecution;
@@ -26,8 +27,9 @@ use crate::types::{Answer, ClientRequest, Refusal, answer_of};
 /// The forwarded requests that the leader has answered, and no block of this node has yet.
 #[derive(Debug, Default)]
 pub(super) struct Unverified {
-    /// By the transaction that this node must have committed, and the request's number. The value is the leader's answer to governance.
-    waiting: BTreeMap<(Seqno, u64), Option<Answer>>,
+    /// By the transaction that this node must have committed, and the request's number. The value is the leader's refusal of a
+    /// governance request, if this node cannot check it.
+    waiting: BTreeMap<(Seqno, u64), Option<Reply>>,
     /// The request that is being executed, and the answer that gets its replies.
     running: Option<(u64, Answer)>,
 }
@@ -81,7 +83,8 @@ impl CommitRule {
             let (inbox, mut seen) = (&requests.inbox, BTreeSet::new());
             self.unverified.waiting.retain(|(_, it), _| inbox.forwarded_request(*it).is_some() && seen.insert(*it));
         }
-        self.unverified.waiting.insert((seqno, number), is_governance.then_some(answer));
+        let claimed = answer.replies.first().filter(|_| is_governance).and_then(plausible_refusal);
+        self.unverified.waiting.insert((seqno, number), claimed);
     }
 
     /// Verifies the answers whose state is committed here, one execution at a time. Stops at a request that is in the ledger, and returns
@@ -104,18 +107,17 @@ impl CommitRule {
                 self.waits.note_served(&actor.id);
                 return Some((requests.inbox.take_number(number)?, key, seqno));
             }
-            let Some(claimed) = claimed else {
+            if request.adapter != AdapterId::GOVERNANCE {
                 self.begin_dry_run(now, cx, (number, actor), request);
                 continue;
-            };
+            }
             let env = env_after(&cx.log().chain.committed().tip, cx.network_time(now));
             let reply = match carry_out(cx.governance().committed(), &env, actor, request) {
                 Err(refusal) => {
                     self.waits.note_served(&actor.id);
                     Some(refusal)
                 }
-                // Only the leader knows whether enough nodes run.
-                Ok(_) => claimed.replies.into_iter().next().filter(|reply| reply.status >= 400),
+                Ok(_) => claimed,
             };
             reply.into_iter().for_each(|reply| respond(requests, number, Answer { txid, replies: vec![reply] }));
         }

@@ -19,6 +19,7 @@
 pub mod answers;
 mod certificates;
 pub mod discretion;
+mod leader_refusals;
 mod legacy;
 mod peer_input;
 mod record_writes;

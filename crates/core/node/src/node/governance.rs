@@ -52,6 +52,7 @@ impl Node {
         let outcome = self.cx.forge_admission(outcome);
         let (parent, before) = (self.cx.log().chain.last(), self.cx.governance().state());
         let tables = after(before, &outcome.writes, &env);
+        // Followers with co-signatures pass on only the codes that `commit_rule::leader_refusals` lists.
         let checked =
             protocol::check_protocol(&self.cx, request, &tables).and(discretion::check_origin(&self.cx, &waiting));
         if let Err(refused) = checked.and_then(|()| key_renewal::check_stopped(now, &self.cx, &outcome.events)) {
