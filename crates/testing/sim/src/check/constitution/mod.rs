@@ -93,7 +93,7 @@ impl Model {
             check_unchanged(states)?;
         }
         check_able_to_decide(after)?;
-        self.forget_former_keys(after);
+        self.forget_former_keys(before, after);
         Ok(accepted)
     }
 
@@ -233,13 +233,17 @@ impl Model {
         })
     }
 
-    /// A key that leaves the network loses its proposals, ballots and rules, even if it returns.
-    fn forget_former_keys(&mut self, tables: Tables<'_>) {
-        let members: BTreeSet<_> = members_of(tables).iter().filter_map(|member| Key::of(tables, member)).collect();
+    /// A key that leaves the network loses its proposals, ballots and rules, even if it returns within the same decision.
+    fn forget_former_keys(&mut self, before: Tables<'_>, after: Tables<'_>) {
+        let lasting_key = |actor: &ActorId| {
+            let since = |tables: Tables<'_>| tables.actor(actor).expect(READABLE).map(|entry| entry.since);
+            Key::of(after, actor).filter(|_| since(before) == since(after))
+        };
+        let members: BTreeSet<_> = members_of(after).iter().filter_map(lasting_key).collect();
         self.rules.retain(|(key, _), _| members.contains(key));
         for proposal in self.open.values_mut() {
             proposal.ballots.retain(|key, _| members.contains(key));
-            proposal.proposer_key.take_if(|key| Key::of(tables, &proposal.proposer) != Some(*key));
+            proposal.proposer_key.take_if(|key| lasting_key(&proposal.proposer) != Some(*key));
         }
     }
 }
