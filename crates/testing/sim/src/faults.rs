@@ -8,6 +8,7 @@ use crate::check::Checked;
 use crate::clock::Instant;
 use crate::disk::Ending;
 use crate::machine::{Fate, Session};
+use crate::network::tampering::Requests;
 use crate::swarm::{Direction, Fault, Target};
 use crate::world::{Delivery, Local, ScheduledEvent, World};
 
@@ -81,7 +82,7 @@ impl World {
             Fault::Tamper { target } => {
                 if let Some(wanted) = self.hit(target).pop() {
                     let node = self.tolerated_liar(wanted);
-                    self.begin_tampering(node);
+                    self.begin_tampering(node, Requests::Altered);
                 }
             }
             Fault::OldDisk { target, loses } => {

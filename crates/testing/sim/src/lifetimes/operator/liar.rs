@@ -10,6 +10,7 @@ use synod_types::NodeId;
 use super::Operator;
 use crate::check::{Checked, violated};
 use crate::governor::READABLE;
+use crate::network::tampering::Requests;
 use crate::swarm::Delay;
 
 impl Operator<'_> {
@@ -30,9 +31,11 @@ impl Operator<'_> {
         }
         let lie = self.draw_lie(operation.kind);
         self.task.remark(|| format!("node {liar} lies: {lie:?}"));
+        let stays_signed = self.consortium().requires_signatures && operation.kind != Kind::ToggleSignedRequests;
+        let requests = if stays_signed { Requests::Altered } else { Requests::Unaltered };
         match lie {
             Some(lie) => self.task.world().make_liar(liar, lie)?,
-            None => self.task.world().begin_tampering(liar),
+            None => self.task.world().begin_tampering(liar, requests),
         }
         self.task.sleep(HEAD_START).await;
         let outcome = self.perform(operation).await?;

@@ -31,6 +31,15 @@ pub(crate) struct Tamperer {
     /// The last messages of each kind. Rare kinds are thus replayed as often as heartbeats.
     known: BTreeMap<Kind, Vec<Bytes>>,
     habits: Habits,
+    requests: Requests,
+}
+
+/// What a liar does with the requests that it forwards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Requests {
+    Altered,
+    /// For a network that does not require signed requests, and so does not claim to notice an invented one.
+    Unaltered,
 }
 
 /// The first byte of a message, and the kind of the message inside, if it has one.
@@ -76,8 +85,8 @@ const KNOWN_PER_KIND_MAX: usize = 4;
 const SIGNED_AGAIN_PPM: u32 = 800_000;
 
 impl Tamperer {
-    fn new(prng: Prng) -> Self {
-        let mut tamperer = Self { prng, known: BTreeMap::new(), habits: Habits::default() };
+    fn new(prng: Prng, requests: Requests) -> Self {
+        let mut tamperer = Self { prng, known: BTreeMap::new(), habits: Habits::default(), requests };
         // It needs no example for these, which have no fields.
         for message in [PeerMessage::Removed, PeerMessage::Resume] {
             tamperer.remember(message.to_bytes().into());
@@ -123,6 +132,13 @@ impl Tamperer {
     /// The message with one or two other fields, and mostly with a signature that fits them.
     fn alter(&mut self, signer: &Signer<'_>, bytes: &Bytes) -> Bytes {
         let Ok(mut message) = PeerMessage::from_bytes(bytes) else { return bytes.clone() };
+        let has_requests = matches!(
+            message,
+            PeerMessage::Forward(_) | PeerMessage::ForwardLight(_) | PeerMessage::ForwardSigned { .. }
+        );
+        if has_requests && self.requests == Requests::Unaltered {
+            return bytes.clone();
+        }
         for _ in 0..self.prng.between(1, 2) {
             message.alter(&mut self.prng);
         }
@@ -151,12 +167,12 @@ fn kind_of(bytes: &Bytes) -> Kind {
 
 impl World {
     /// Lets `node` tamper with messages from now on. The caller must make sure that the network tolerates this liar.
-    pub fn begin_tampering(&mut self, node: NodeId) {
+    pub(crate) fn begin_tampering(&mut self, node: NodeId, requests: Requests) {
         self.trace.note(self.now, node, "begins to tamper", &[]);
         self.liars.entry(node).or_default();
         self.governor.may_be_copied = true;
         if !self.tamperers.contains_key(&node) {
-            self.tamperers.insert(node, Tamperer::new(Prng::new(self.chance.next_u64(), "tamperer")));
+            self.tamperers.insert(node, Tamperer::new(Prng::new(self.chance.next_u64(), "tamperer"), requests));
             self.plan_replay(node);
         }
     }
