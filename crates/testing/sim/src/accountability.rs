@@ -3,6 +3,7 @@
 //! The second history of a leader that equivocates has the same transactions as the first. So the other checks hold for both,
 //! and the audit shows that all honest nodes end with the same one.
 
+use synod_governance::{Action, RemoveNode};
 use synod_kv::{Map, State};
 use synod_misbehaviour::Proof;
 use synod_node::{Event, Lie, Report};
@@ -78,6 +79,17 @@ impl World {
     /// statements that decide it.
     pub(crate) fn may_wait_for_members(&self) -> bool {
         self.liar.is_some_and(|liar| liar.lie == Lie::Equivocate && liar.is_proven && !liar.is_only_fault)
+    }
+
+    /// Has members remove a proven forger that still leads. After restarts, too few voters may have the state to confirm the proof,
+    /// while those that hold it refuse to follow. Returns whether there is such a leader.
+    pub(crate) fn remove_unconvicted_leader(&mut self) -> bool {
+        let is_unconvicted = |liar: &Liar| liar.is_proven && !liar.is_only_fault && liar.lie != Lie::Equivocate;
+        let leader = self.liar.filter(is_unconvicted).map(|liar| liar.node).filter(|node| self.leader() == Some(*node));
+        if let Some(node) = leader {
+            self.decide_on(Action::RemoveNode(RemoveNode { node }));
+        }
+        leader.is_some()
     }
 
     /// Checks what a node tells its operator.

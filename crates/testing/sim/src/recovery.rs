@@ -70,6 +70,10 @@ impl World {
         if self.run_while_not(patience + added * self.swarm.workload.think.max, Self::is_settled)? {
             return Ok(());
         }
+        let has_decided_and_settled = |world: &Self| world.governor.is_done() && world.is_settled();
+        if self.remove_unconvicted_leader() && self.run_while_not(patience, has_decided_and_settled)? {
+            return Ok(());
+        }
         violated(SERVES_EVERYONE, self.summary())
     }
 
