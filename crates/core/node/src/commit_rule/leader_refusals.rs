@@ -10,7 +10,7 @@ use synod_worker::Reply;
 /// The codes with which a leader refuses a request that governance accepts, besides those of a [`Shortfall`].
 const CODES: [&str; 5] = ["NodeRunning", "NotDue", "ProtocolSkipped", "ProtocolTooLow", "ProtocolUnknown"];
 
-/// Far more than any of these refusals takes. A follower keeps one for each request that it has forwarded.
+/// The largest refusal of a leader that a follower passes on. It keeps one for each request that it has forwarded.
 const BODY_BYTES_MAX: usize = 4096;
 
 /// The status and the body of a leader's reply, if a correct leader could have sent them for a request that governance accepts.
@@ -21,7 +21,7 @@ pub fn plausible_refusal(claimed: &Reply) -> Option<Reply> {
     let body: Value = serde_json::from_slice(&claimed.body).ok()?;
     let code = body["error"]["code"].as_str()?;
     let is_plausible = CODES.contains(&code) || Shortfall::CODES.contains(&code);
-    // The body is written anew, because parsers differ in which of two codes they take.
+    // The body is serialised again, because parsers differ in which of two codes they take.
     is_plausible.then(|| Reply::json(claimed.status, body.to_string()))
 }
 
