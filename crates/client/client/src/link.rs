@@ -98,7 +98,10 @@ impl LinkError {
             (
                 "LossNotAccepted" | "NodeLacksAdapter" | "PayloadsNotCounted" | "TooFewNodesAnswer" | "VotersDisagree",
                 Some(hint),
-            ) => Self::Busy(format!("{summary}; {hint}")),
+            ) => {
+                // The code stays last, where the words of a lying leader cannot imitate it.
+                Self::Busy(format!("{}; {hint} ({}, status {})", error.message, error.code, response.status))
+            }
             _ => Self::Busy(summary),
         }
     }

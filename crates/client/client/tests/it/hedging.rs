@@ -119,7 +119,7 @@ async fn the_program_hears_once_why_a_node_keeps_refusing() {
     let client = Client::new(world.network(&[&server])).unwrap();
     let client = client.reporting_refusals(|_, reason| HEARD.lock().unwrap().push(reason.to_owned()));
     assert!(client.send(Request::post("/x", "ballot")).await.is_err());
-    assert_eq!(*HEARD.lock().unwrap(), ["no (LossNotAccepted, status 503); add accept_loss"]);
+    assert_eq!(*HEARD.lock().unwrap(), ["no; add accept_loss (LossNotAccepted, status 503)"]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -159,7 +159,7 @@ async fn a_refused_ballot_fails_with_the_nodes_hint() {
     let client = Client::with_options(world.network(&[&server]), options).unwrap();
     let error = client.send(Request::post("/x", "ballot")).await.unwrap_err();
     let reason = std::error::Error::source(&error).unwrap().to_string();
-    assert!(reason.ends_with("(LossNotAccepted, status 503); add accept_loss"), "{error}: {reason}");
+    assert!(reason.ends_with("; add accept_loss (LossNotAccepted, status 503)"), "{error}: {reason}");
 }
 
 #[tokio::test]
