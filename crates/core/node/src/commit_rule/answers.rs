@@ -17,8 +17,9 @@ use super::leader_refusals::plausible_refusal;
 use crate::context::Context;
 use crate::event::Action;
 use crate::event::reexecution::Reexecution;
-use crate::governance::{carry_out, env_after};
+use crate::governance::{carry_out, env_after, refusal};
 use crate::log::chain::Position;
+use crate::membership::protocol::check_protocol;
 use crate::requests::Requests;
 use crate::requests::inbox::Waiting;
 use crate::requests::table::RequestKey;
@@ -112,12 +113,14 @@ impl CommitRule {
                 continue;
             }
             let env = env_after(&cx.log().chain.committed().tip, cx.network_time(now));
-            let reply = match carry_out(cx.governance().committed(), &env, actor, request) {
-                Err(refusal) => {
+            let tables = cx.governance().committed();
+            let reply = match carry_out(tables, &env, actor, request) {
+                Err(own_refusal) => {
                     self.waits.note_served(&actor.id);
-                    Some(refusal)
+                    Some(own_refusal)
                 }
-                Ok(_) => claimed,
+                // A leader of an earlier release cannot read what a later protocol adds, and refuses it with another code.
+                Ok(_) => claimed.or_else(|| check_protocol(cx, request, tables).err().as_ref().map(refusal)),
             };
             reply.into_iter().for_each(|reply| respond(requests, number, Answer { txid, replies: vec![reply] }));
         }
