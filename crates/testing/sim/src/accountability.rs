@@ -84,7 +84,8 @@ impl World {
     /// Has members remove a proven forger that still leads. After restarts, too few voters may have the state to confirm the proof,
     /// while those that hold it refuse to follow. Returns whether there is such a leader.
     pub(crate) fn remove_unconvicted_leader(&mut self) -> bool {
-        let is_unconvicted = |liar: &Liar| liar.is_proven && !liar.is_only_fault && liar.lie != Lie::Equivocate;
+        let has_restarts = self.machines.values().any(|machine| machine.incarnation > 1);
+        let is_unconvicted = |liar: &Liar| liar.is_proven && has_restarts && liar.lie != Lie::Equivocate;
         let leader = self.liar.filter(is_unconvicted).map(|liar| liar.node).filter(|node| self.leader() == Some(*node));
         if let Some(node) = leader {
             self.decide_on(Action::RemoveNode(RemoveNode { node }));
