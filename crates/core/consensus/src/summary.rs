@@ -31,8 +31,6 @@ pub enum Summary {
     VoteRequest {
         /// The view in which it has voted for itself; `None` for a pre-vote.
         view: Option<View>,
-        /// The view and the index of its last entry.
-        last: (View, LogIndex),
     },
     /// The sender votes for the receiver. Not for pre-votes.
     Vote {
@@ -56,8 +54,8 @@ impl Summary {
         match PeerMessage::from_bytes(message) {
             Ok(PeerMessage::Heartbeat { view, .. }) => Self::Heartbeat { view },
             Ok(PeerMessage::AppendAccepted { index, .. }) => Self::Accepted { index },
-            Ok(PeerMessage::VoteRequest { view, kind, last, last_view, .. }) => {
-                Self::VoteRequest { view: (kind != VoteKind::PreVote).then_some(view), last: (last_view, last) }
+            Ok(PeerMessage::VoteRequest { view, kind, .. }) => {
+                Self::VoteRequest { view: (kind != VoteKind::PreVote).then_some(view) }
             }
             Ok(PeerMessage::VoteResponse { view, kind, granted: true, .. }) if kind != VoteKind::PreVote => {
                 Self::Vote { view }

@@ -4,7 +4,6 @@
 //! [`Precautions::include`]. What else a node omits while it trusts its peers is in the commit rule itself, and in the questions of [`Mode`].
 
 use synod_governance::Mode;
-use synod_governance::protocol::Feature;
 
 /// Something that a node does only because a peer may lie.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,9 +53,6 @@ pub enum Precaution {
     DoubtPrefixes,
     /// A node stops for an unknown protocol only once that decision is committed.
     AwaitCommittedProtocol,
-
-    /// A node accepts that a correct peer may have abandoned views which a liar had made up.
-    TolerateAbandonedViews,
 }
 
 /// The precautions at one position of the log.
@@ -69,10 +65,8 @@ pub struct Precautions {
 /// What a log needs of certificates. Each variant includes the precautions of those before it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CertificateNeed {
-    /// No entry has ever needed one.
-    Never,
-    /// Members have switched co-signatures off, or are recovering the network.
-    Formerly,
+    /// Co-signatures are off, or members are recovering the network.
+    Nothing,
     /// Members have switched them off, and the certificate of that decision is not recorded yet.
     LastRecord,
     /// The next entry commits only with one.
@@ -86,7 +80,7 @@ impl Precautions {
 
     /// The precautions that members have decided, for code that checks a block without a log.
     pub const fn decided(mode: Mode) -> Self {
-        Self::new(mode, if mode.is_cosigned() { CertificateNeed::NextEntry } else { CertificateNeed::Never })
+        Self::new(mode, if mode.is_cosigned() { CertificateNeed::NextEntry } else { CertificateNeed::Nothing })
     }
 
     /// Whether a node takes this precaution.
@@ -110,7 +104,6 @@ impl Precautions {
             | TimeChallenges
             | DoubtPrefixes
             | AwaitCommittedProtocol => self.mode.takes_turns(),
-            TolerateAbandonedViews => self.mode.has(Feature::Turns) && self.certificates >= CertificateNeed::Formerly,
         }
     }
 }

@@ -3,18 +3,16 @@
 //! Raft compares logs by view and length only. So a message of the engine travels with more:
 //!
 //! - An append and its response have the chain digest of the entry that they name. Logs that differ there do not match.
-//! - A vote has a signed statement of the voter's last entry. The candidate counts it only if its own log contains that entry,
-//!   or ranks higher. So a voter must lie to help a candidate that lacks an acknowledged entry, and the lie is a proof.
+//! - A vote has a signed statement of the voter's last entry. A voter that has lost or hides an acknowledged entry contradicts
+//!   its acknowledgement there, and that is a proof.
 //!
-//! A correct node must never sign such a lie, but its log can move backwards: a new leader replaces entries with those of
-//! an older view first, and a crash can interrupt the replacement. The node then stays *locked* on the highest entry that it
-//! has acknowledged. Until its log ranks as high again, it states that entry in its votes, votes for no lower candidate, and is
-//! no candidate itself. The quorum that elected the new leader can still elect one.
+//! A correct node must never sign such a contradiction, but its log can move backwards: a new leader replaces entries with those
+//! of an older view first, and a crash can interrupt the replacement. The node then stays *locked* on the highest entry that it
+//! has acknowledged. Until its log ranks as high again, it states that entry in its votes.
 //!
-//! When co-signers begin to take turns, they [abandon](crate::commit_rule::turns) the views that a liar has made up. No log may ever
-//! rank as high as a lock from there, so it would prevent elections once co-signatures are off. A node still states such a lock,
-//! which keeps its votes from being a proof. But it votes by its log alone, which is all that Raft's safety needs. In such a
-//! network, a candidate therefore also counts votes that state more than its own log.
+//! It still votes by its log alone, which is all that Raft's safety needs. So a candidate also counts votes that state more than
+//! its own log. A lock that bound the vote could prevent all elections: the new leader may be gone, or have a block that nobody
+//! accepts, or the locked entry may be of a view that co-signers have [abandoned](crate::commit_rule::turns).
 
 use std::collections::BTreeMap;
 
@@ -29,7 +27,6 @@ use crate::context::Context;
 use crate::event::EntryFault;
 use crate::membership::ignored_leader::IgnoredLeader;
 use crate::peer::{Acknowledged, ConsensusMessage, PeerMessage};
-use crate::precautions::Precaution;
 use crate::reads::Reads;
 
 /// The statements that a node remembers.
@@ -105,16 +102,14 @@ impl Accountability {
                 false
             }
             Summary::Accepted { index } => differs(index).is_none(),
-            Summary::VoteRequest { last, .. } if binding_lock(cx).is_some_and(|lock| last < lock.rank()) => false,
-            Summary::VoteRequest { view: Some(view), last } => self.accepts_vote(now, cx, from, message, view, last),
-            Summary::Vote { view } => {
-                self.accepts_vote(now, cx, from, message, view, EntryRef::of_tip(&cx.log().chain.last().tip).rank())
+            Summary::VoteRequest { view: Some(view) } | Summary::Vote { view } => {
+                self.accepts_vote(now, cx, from, message, view)
             }
-            Summary::VoteRequest { view: None, .. } | Summary::Heartbeat { .. } | Summary::Other => true,
+            Summary::VoteRequest { view: None } | Summary::Heartbeat { .. } | Summary::Other => true,
         }
     }
 
-    /// Checks the statement of a vote in `view` for a candidate whose log has this rank.
+    /// Checks the statement of a vote in `view`.
     fn accepts_vote(
         &mut self,
         now: Time,
@@ -122,7 +117,6 @@ impl Accountability {
         from: NodeId,
         message: &ConsensusMessage,
         view: View,
-        candidate: (View, LogIndex),
     ) -> bool {
         // The votes of an unknown key do not count, and as a leader it can only pass on signed blocks.
         let Some(key) = cx.key_of_peer(from) else { return true };
@@ -144,7 +138,6 @@ impl Accountability {
         self.forks.note_vote(from, vote);
         let conflict = cx.entry_at(vote.last.index).filter(|own| own.conflicts_with(&vote.last));
         conflict.inspect(|own| compare_logs(cx, from, own)).is_none()
-            && (vote.last.rank() <= candidate || may_have_abandoned_views(cx))
     }
 
     /// Compares a peer's acknowledgement with this log. Returns whether it tells more about where the logs fork.
@@ -197,12 +190,9 @@ pub fn consensus_message(cx: &Context, bytes: Bytes) -> Option<PeerMessage> {
         Summary::Append { after: index, .. } | Summary::Accepted { index } => {
             (cx.entry_at(index).map(|entry| entry.chain), None)
         }
-        Summary::VoteRequest { .. } if binding_lock(cx).is_some() => return None,
         Summary::Vote { .. } if may_have_replaced_twin(cx) => return None,
-        Summary::VoteRequest { view: Some(view), .. } | Summary::Vote { view } => {
-            (None, Some(vote_statement(cx, view)))
-        }
-        Summary::VoteRequest { view: None, .. } | Summary::Heartbeat { .. } | Summary::Other => (None, None),
+        Summary::VoteRequest { view: Some(view) } | Summary::Vote { view } => (None, Some(vote_statement(cx, view))),
+        Summary::VoteRequest { view: None } | Summary::Heartbeat { .. } | Summary::Other => (None, None),
     };
     Some(PeerMessage::Consensus(ConsensusMessage { chain, vote, bytes }))
 }
@@ -214,23 +204,8 @@ fn may_have_replaced_twin(cx: &Context) -> bool {
 }
 
 fn vote_statement(cx: &Context, view: View) -> Box<Signed<VoteStatement>> {
-    let last = lock(cx).unwrap_or(EntryRef::of_tip(&cx.log().chain.last().tip));
+    let (lock, tip) = (cx.log().vote_record.lock(), EntryRef::of_tip(&cx.log().chain.last().tip));
+    let last = if lock.rank() > tip.rank() { lock } else { tip };
     let dropped = cx.log().vote_record.dropped().map(|proof| proof.evidence.view());
     Box::new(cx.sign(VoteStatement { view, last, dropped: dropped.filter(|dropped| *dropped >= last.view) }))
-}
-
-/// The entry that this node is locked on, if its log ranks lower.
-fn lock(cx: &Context) -> Option<EntryRef> {
-    let lock = cx.log().vote_record.lock();
-    (lock.rank() > EntryRef::of_tip(&cx.log().chain.last().tip).rank()).then_some(lock)
-}
-
-/// That entry, unless its view may have been abandoned. After a far view, that is so for all later locks too.
-fn binding_lock(cx: &Context) -> Option<EntryRef> {
-    lock(cx).filter(|lock| lock.view > cx.log().vote_record.highest_abandoned())
-}
-
-/// Whether a correct peer may state a lock that does not bind it.
-fn may_have_abandoned_views(cx: &Context) -> bool {
-    cx.log().chain.last().takes(Precaution::TolerateAbandonedViews)
 }

@@ -250,10 +250,8 @@ impl Certification {
             CertificateNeed::NextEntry
         } else if self.expects_certificates() {
             CertificateNeed::LastRecord
-        } else if self.has_ever_needed_certificate() {
-            CertificateNeed::Formerly
         } else {
-            CertificateNeed::Never
+            CertificateNeed::Nothing
         }
     }
 

@@ -186,11 +186,6 @@ impl VoteRecord {
         self.abandoned > View(0)
     }
 
-    /// The highest view from which the engine has ever returned.
-    pub const fn highest_abandoned(&self) -> View {
-        self.highest_abandoned
-    }
-
     /// The highest view that the engine has ever reached.
     pub fn highest_view(&self) -> View {
         self.vote.view.max(self.highest_abandoned)

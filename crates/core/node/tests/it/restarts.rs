@@ -270,3 +270,30 @@ fn the_witness_reports_a_second_leader_of_its_view() {
     cluster.run_for(Duration::from_secs(10));
     assert_eq!(cluster.refused_entries, [(witness, synod_node::EntryFault::OtherHistory)]);
 }
+
+/// The crash leaves the node with a log below the entry that it has acknowledged, and no remaining node has a higher one.
+#[test]
+fn two_nodes_elect_a_leader_after_an_interrupted_replacement_of_entries() {
+    let mut cluster = Cluster::new(3);
+    let node = cluster.run_until_leader();
+    cluster.write(node, 1, put(1, "committed")).unwrap();
+    cluster.run_idle();
+    let committed = cluster.disk_end(node);
+    isolate(&mut cluster, &[node]);
+    cluster.ask(node, put(2, "replaced"));
+    let lost = cluster.run_until_one_leads(&others(&cluster, &[node]), committed.1);
+    let other = others(&cluster, &[node, lost])[0];
+    assert_eq!(cluster.entries(node), committed.0 + 1);
+
+    cluster.crash_in_next_append(node, 0);
+    isolate(&mut cluster, &[other]);
+    cluster.run_until_down(node);
+    assert_eq!([node, other].map(|node| cluster.disk_end(node)), [committed; 2]);
+
+    cluster.stop(lost);
+    cluster.start(node);
+    isolate(&mut cluster, &[]);
+    let leader = cluster.run_until_leader();
+    cluster.write(leader, 3, put(3, "after all")).unwrap();
+    assert_eq!(cluster.read(leader, 1), Some("committed".into()));
+}

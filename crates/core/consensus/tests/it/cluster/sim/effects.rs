@@ -87,7 +87,7 @@ impl Sim {
             Summary::Accepted { index } => assert!(index.0 <= synced, "{from} acknowledges what it has not synced"),
             Summary::Vote { view } => self.check_vote(from, view, to),
             // A candidate votes for itself first.
-            Summary::VoteRequest { view: Some(view), .. } => self.check_vote(from, view, from),
+            Summary::VoteRequest { view: Some(view) } => self.check_vote(from, view, from),
             _ => {}
         }
     }
