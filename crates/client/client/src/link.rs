@@ -98,17 +98,14 @@ impl LinkError {
             (
                 "LossNotAccepted" | "NodeLacksAdapter" | "PayloadsNotCounted" | "TooFewNodesAnswer" | "VotersDisagree",
                 Some(hint),
-            ) => {
-                // The code stays last, where the words of a lying leader cannot imitate it.
-                Self::Busy(format!("{}; {hint} ({}, status {})", error.message, error.code, response.status))
-            }
+            ) => Self::Busy(response::summary_of(&format!("{}; {hint}", error.message), &error.code, response.status)),
             _ => Self::Busy(summary),
         }
     }
 
     /// Whether the node says that the request has expired.
     pub(crate) fn has_expired(&self) -> bool {
-        matches!(self, Self::Busy(summary) if summary.ends_with("(RequestExpired, status 503)"))
+        matches!(self, Self::Busy(summary) if response::code_in_summary(summary) == Some("RequestExpired"))
     }
 
     /// Whether a retry at the same node is useless.

@@ -36,13 +36,18 @@ impl Response {
     /// The response in one line.
     pub fn summary(&self) -> String {
         match self.error() {
-            Some(error) => format!("{} ({}, status {})", error.message, error.code, self.status),
+            Some(error) => summary_of(&error.message, &error.code, self.status),
             None => format!("status {}", self.status),
         }
     }
 }
 
-/// The error code in a [summary](Response::summary). The message before it may be a lying leader's, and imitate one.
+/// An error in one line. The code stands last, because the message may be a lying leader's, and imitate one.
+pub(crate) fn summary_of(message: &str, code: &str, status: u16) -> String {
+    format!("{message} ({code}, status {status})")
+}
+
+/// The error code in a [summary](summary_of).
 pub(crate) fn code_in_summary(summary: &str) -> Option<&str> {
     let (_, code_and_status) = summary.strip_suffix(')')?.rsplit_once(" (")?;
     code_and_status.split_once(", status ").map(|(code, _)| code)
