@@ -96,6 +96,8 @@ impl Shortfall {
 
     /// The stable code of the error.
     pub const fn code(self) -> &'static str {
+        let [too_few_nodes, successor_first, voters_first, disagreement, uncounted, loss, lacking_adapter] =
+            Self::CODES;
         match self {
             Self::NoVoter
             | Self::Voters { .. }
@@ -103,17 +105,17 @@ impl Shortfall {
             | Self::Cosigners
             | Self::CosignerNeeded { .. }
             | Self::RemovedTooEarly { .. }
-            | Self::Needed { .. } => "TooFewNodesAnswer",
-            Self::ReplacedAtOnce { .. } => "SuccessorMustJoinFirst",
-            Self::SwitchedTooEarly => "VotersMustJoinFirst",
-            Self::Disputed => "VotersDisagree",
-            Self::Uncounted { .. } => Self::UNCOUNTED,
+            | Self::Needed { .. } => too_few_nodes,
+            Self::ReplacedAtOnce { .. } => successor_first,
+            Self::SwitchedTooEarly => voters_first,
+            Self::Disputed => disagreement,
+            Self::Uncounted { .. } => uncounted,
             Self::Payloads { .. }
             | Self::Records
             | Self::Shares { .. }
             | Self::ShareUnconfirmed { .. }
-            | Self::Vault => "LossNotAccepted",
-            Self::Adapter { .. } => "NodeLacksAdapter",
+            | Self::Vault => loss,
+            Self::Adapter { .. } => lacking_adapter,
         }
     }
 
