@@ -83,6 +83,10 @@ pub trait Consensus: Status + Send {
         commit_max: LogIndex,
     ) -> Result<Admitted, PeerMisbehaved>;
 
+    /// An append without the entries that this node has committed since it arrived. [`Self::admit`] ignores all entries of an append
+    /// that begins with a committed one. Other messages are returned unchanged.
+    fn skip_committed(&self, message: Bytes) -> Bytes;
+
     /// Applies a valid message.
     ///
     /// # Errors

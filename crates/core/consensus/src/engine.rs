@@ -16,7 +16,7 @@ use raft::{RawNode, StateRole};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use synod_types::boundary::LogRecord;
-use synod_types::{Configuration, ConfigurationChange, LogIndex, NodeId, QuorumRule, Time, Untrusted, View};
+use synod_types::{Configuration, ConfigurationChange, Decode, LogIndex, NodeId, QuorumRule, Time, Untrusted, View};
 
 use self::limit::CommitLimit;
 use self::quorums::FlexibleQuorums;
@@ -30,6 +30,7 @@ use crate::consensus::Consensus;
 use crate::effect::{Appointment, Effect, Role, Vote};
 use crate::errors::{ChangeError, ProposeError, StaleAdmission, TooManyReads, TransferError};
 use crate::flow::Flow;
+use crate::format::PeerMessage;
 use crate::log::RecordsRefused;
 use crate::misbehaviour::PeerMisbehaved;
 use crate::reads::Reads;
@@ -260,6 +261,12 @@ impl Consensus for Raft {
     ) -> Result<Admitted, PeerMisbehaved> {
         AdmissionContext { counts_in_quorum, commit_max: Some(commit_max.0), ..self.admission_context() }
             .admit(from, bytes)
+    }
+
+    fn skip_committed(&self, message: Bytes) -> Bytes {
+        let committed = LogIndex(self.raw.raft.raft_log.committed);
+        let rest = PeerMessage::from_shared(&message).ok().and_then(|append| append.entries_after(committed));
+        rest.map_or(message, |rest| rest.to_bytes())
     }
 
     fn step(&mut self, admitted: Admitted) -> Result<(), StaleAdmission> {

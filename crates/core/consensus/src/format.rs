@@ -98,6 +98,15 @@ impl PeerMessage {
         }
     }
 
+    /// The rest of an append that contains the entry `last`; `None` for any other message.
+    pub fn entries_after(self, last: LogIndex) -> Option<Self> {
+        let Self::Append { view, after, commit, mut entries, .. } = self else { return None };
+        let position = usize::try_from(last.0.checked_sub(after.0)?.checked_sub(1)?).ok()?;
+        let after_view = entries.get(position)?.view();
+        entries.drain(..=position);
+        Some(Self::Append { view, after: last, after_view, commit, entries })
+    }
+
     pub fn to_bytes(&self) -> Bytes {
         let mut out = Encoder::with_capacity(self.size_hint());
         self.encode(&mut out);
@@ -189,6 +198,19 @@ mod tests {
     use synod_types::ConfigurationStep;
 
     const READ: ReadContext = ReadContext { node: NodeId(3), incarnation: 7, number: 1 };
+
+    #[test]
+    fn an_append_can_begin_after_any_of_its_entries() {
+        let append = |after, after_view, views: &[u64]| PeerMessage::Append {
+            view: View(4),
+            after: LogIndex(after),
+            after_view: View(after_view),
+            commit: LogIndex(3),
+            entries: views.iter().map(|view| WireEntry::Engine { view: View(*view) }).collect(),
+        };
+        let rests = [4, 5, 6, 7, 8].map(|last| append(5, 1, &[2, 4]).entries_after(LogIndex(last)));
+        assert_eq!(rests, [None, None, Some(append(6, 2, &[4])), Some(append(7, 4, &[])), None]);
+    }
 
     /// One message of each kind with its encoding. Changing a line here changes the format.
     fn vectors() -> Vec<(PeerMessage, &'static str)> {

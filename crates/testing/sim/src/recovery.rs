@@ -21,10 +21,6 @@ use crate::world::World;
 /// two, a request that waits for [`synod_node::REQUEST_TIMEOUT`] at a node that has lost it, and slow links.
 pub const RECOVERY_MAX: u64 = 20_000_000;
 
-/// How long a lagging node may take for each epoch, in microseconds. It fetches the keys, and the leader then sends the later blocks of
-/// its batch again, perhaps over the slowest link.
-const MISSED_EPOCH_TAKES: u64 = 2_000_000;
-
 /// The property that a cluster violates if it makes no progress.
 pub const SERVES_EVERYONE: &str = "a cluster without faults serves everyone";
 
@@ -71,8 +67,7 @@ impl World {
         let patience = if self.liars.is_empty() { RECOVERY_MAX } else { 2 * RECOVERY_MAX };
         // A client pauses before each of its writes, of which each added node gets one more.
         let added = (self.participants().len() as u64).saturating_sub(self.swarm.nodes);
-        let allowance = added * self.swarm.workload.think.max + self.most_missed_epochs() * MISSED_EPOCH_TAKES;
-        if self.run_while_not(patience + allowance, Self::is_settled)? {
+        if self.run_while_not(patience + added * self.swarm.workload.think.max, Self::is_settled)? {
             return Ok(());
         }
         let has_decided_and_settled = |world: &Self| world.governor.is_done() && world.is_settled();
@@ -80,13 +75,6 @@ impl World {
             return Ok(());
         }
         violated(SERVES_EVERYONE, self.summary())
-    }
-
-    /// How many epochs the running node that lags most is behind the others.
-    fn most_missed_epochs(&self) -> u64 {
-        let statuses = self.participants().into_iter().filter_map(|node| self.status(node));
-        let epochs = Vec::from_iter(statuses.map(|status| u64::from(status.epoch.0)));
-        epochs.iter().max().zip(epochs.iter().min()).map_or(0, |(latest, earliest)| latest - earliest)
     }
 
     /// Runs for longer than any request may wait, and checks that every request has a response.

@@ -75,7 +75,12 @@ impl KeyManager {
             self.keep_received(cx, keys);
             None
         };
-        Some(KeysReceived { round, from: deferred.from, message: Untrusted::new(deferred.message) })
+        // The entries before the block did not wait.
+        let rest = match cx.consensus() {
+            Some(consensus) => consensus.skip_committed(deferred.message),
+            None => deferred.message,
+        };
+        Some(KeysReceived { round, from: deferred.from, message: Untrusted::new(rest) })
     }
 
     /// Keeps keys from a peer, whose block may never reach the log. They need not expire either, because the peer chooses their epoch.

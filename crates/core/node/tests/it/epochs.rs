@@ -143,6 +143,24 @@ fn new_nodes_read_all_earlier_epochs() {
     assert_eq!(epochs(&cluster, leader).len(), 4);
 }
 
+/// Each epoch would otherwise take a heartbeat, after which the leader sends the later blocks again.
+#[test]
+fn a_lagging_node_passes_many_epochs_with_one_append() {
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.run_until_leader();
+    let lagging = others(&cluster, &[leader])[0];
+    cluster.run_idle();
+    cluster.partition(&[lagging], &others(&cluster, &[lagging]));
+    for number in 0..12 {
+        begin_epoch(&mut cluster, leader, number);
+    }
+    cluster.run_idle();
+    cluster.reconnect();
+    cluster.run_until(|cluster| (epochs(cluster, lagging).len() > 1).then_some(()));
+    cluster.run_for(Duration::from_millis(50));
+    assert_eq!(epochs(&cluster, lagging), epochs(&cluster, leader));
+}
+
 /// Two of five nodes may be missing, each of another organisation. Without a third, the network waits, and continues by itself.
 #[test]
 fn epochs_need_a_majority() {
