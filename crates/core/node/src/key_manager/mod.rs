@@ -3,6 +3,8 @@
 pub mod forgetting;
 pub mod rotation;
 
+use std::time::Duration;
+
 use synod_crypto::SessionKeys;
 use synod_ledger::Tip;
 use synod_types::{Digest, Epoch, NodeId, Time, Untrusted};
@@ -19,6 +21,8 @@ pub struct KeyManager {
     forgetting: Forgetting,
     /// How many keys peers have sent since the unused ones were last forgotten.
     received_count: usize,
+    /// Until when the node expects the next keys for a message that spans several epochs.
+    catches_up_until: Time,
 }
 
 /// A message with a block whose check needs unknown keys, until the node that was asked has sent them.
@@ -83,6 +87,16 @@ impl KeyManager {
         Some(KeysReceived { round, from: deferred.from, message: Untrusted::new(rest) })
     }
 
+    /// Notes that the message which has waited was handled again. If it waits for more keys, this node has missed several epochs.
+    pub fn note_continued(&mut self, now: Time) {
+        self.catches_up_until = if self.deferred.is_some() { now.after(NEXT_KEYS_AWAITED_FOR) } else { Time(0) };
+    }
+
+    /// Whether this node is fetching one epoch's keys after the other, for a message of `leader`.
+    pub fn is_catching_up(&self, now: Time, leader: NodeId) -> bool {
+        now < self.catches_up_until && self.deferred.as_ref().is_some_and(|deferred| deferred.from == leader)
+    }
+
     /// Keeps keys from a peer, whose block may never reach the log. They need not expire either, because the peer chooses their epoch.
     /// Forgetting unused keys is safe: if their block arrives again, the node asks again.
     fn keep_received(&mut self, cx: &mut Context, keys: SessionKeys) {
@@ -98,6 +112,9 @@ impl KeyManager {
 /// A node forgets unused session keys whenever peers have sent this many. The search visits all epochs, which would slow down a
 /// node that catches up if it followed each key.
 const UNUSED_KEYS_MAX: usize = 64;
+
+/// How long a node that catches up waits for the next keys. Afterwards it lets the leader send the message again, which repeats the request.
+const NEXT_KEYS_AWAITED_FOR: Duration = Duration::from_secs(1);
 
 /// The last epoch in which this node's log lists the key of `peer`; `None` if the peer is unlisted or was removed.
 fn last_listed_epoch(cx: &Context, peer: NodeId) -> Option<Epoch> {

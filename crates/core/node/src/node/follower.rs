@@ -49,6 +49,12 @@ impl Node {
         if self.validation.delays(from, &message) {
             return;
         }
+        // A rejection would make the leader repeat the entries that only wait for keys, and the copies would delay those keys.
+        if self.keys.is_catching_up(now, from)
+            && matches!(summary, Summary::Append { after, .. } if after > self.cx.log().chain.last().tip.index)
+        {
+            return;
+        }
         if self.accountability.accepts_consensus(now, &mut self.cx, &mut self.ignored_leader, from, &message) {
             self.on_consensus_message(now, from, Untrusted::new(message.bytes));
         } else if matches!(summary, Summary::Append { .. }) {

@@ -175,6 +175,7 @@ impl Node {
                 if let Some(KeysReceived { round, from, message }) = self.keys.on_keys(now, &mut self.cx, from, keys) {
                     self.end_round(round);
                     self.on_consensus_message(now, from, message);
+                    self.keys.note_continued(now);
                 }
             }
             PeerMessage::RequestShare(record) => self.keys.on_request_share(now, &mut self.cx, from, &record),
