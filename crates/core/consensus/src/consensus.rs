@@ -83,8 +83,8 @@ pub trait Consensus: Status + Send {
         commit_max: LogIndex,
     ) -> Result<Admitted, PeerMisbehaved>;
 
-    /// An append without the entries that this node has committed since it arrived. [`Self::admit`] ignores all entries of an append
-    /// that begins with a committed one. Other messages are returned unchanged.
+    /// The rest of an append that contains the last committed entry. Other messages are returned unchanged. [`Self::admit`] ignores
+    /// all entries of an append that begins with a committed one.
     fn skip_committed(&self, message: Bytes) -> Bytes;
 
     /// Applies a valid message.

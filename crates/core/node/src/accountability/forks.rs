@@ -1,6 +1,7 @@
 //! Forks: two logs with different entries of the same view and index. Only a leader that equivocates causes one.
 //!
-//! Nodes on different branches neither acknowledge nor elect each other. Each searches for the first entry in which its log
+//! Nodes on different branches do not acknowledge each other's entries, and count no vote that states an entry of the other branch.
+//! The vote of a [locked](super::statements) node may hide its branch. Each node searches for the first entry in which its log
 //! differs from that of a peer. It drops its branch only if signed statements show that so many voters lack this entry that no
 //! quorum can have committed it. Otherwise the nodes wait, and members choose a branch with a recovery. They also wait
 //! if the fork is older than the entries in memory.

@@ -10,9 +10,9 @@
 //! of an older view first, and a crash can interrupt the replacement. The node then stays *locked* on the highest entry that it
 //! has acknowledged. Until its log ranks as high again, it states that entry in its votes.
 //!
-//! It still votes by its log alone, which is all that Raft's safety needs. So a candidate also counts votes that state more than
-//! its own log. A lock that bound the vote could prevent all elections: the new leader may be gone, or have a block that nobody
-//! accepts, or the locked entry may be of a view that co-signers have [abandoned](crate::commit_rule::turns).
+//! The node still votes by its log alone, which is all that Raft's safety needs. So a candidate also counts votes that state more
+//! than its own log. A lock that bound the vote could prevent all elections, because no usable log may ever rank as high. The new
+//! leader may be gone, or have a block that nobody accepts. Co-signers may have [abandoned](crate::commit_rule::turns) the lock's view.
 
 use std::collections::BTreeMap;
 

@@ -79,7 +79,7 @@ impl KeyManager {
             self.keep_received(cx, keys);
             None
         };
-        // The entries before the block did not wait.
+        // The entries before the block may be committed by now, and the engine would then ignore the whole append.
         let rest = match cx.consensus() {
             Some(consensus) => consensus.skip_committed(deferred.message),
             None => deferred.message,
