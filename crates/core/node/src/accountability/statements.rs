@@ -12,7 +12,7 @@
 //!
 //! The node still votes by its log alone, which is all that Raft's safety needs. So a candidate also counts votes that state more
 //! than its own log. A lock that bound the vote could prevent all elections, because no usable log may ever rank as high. The new
-//! leader may be gone, or have a block that nobody accepts. Co-signers may have [abandoned](crate::commit_rule::turns) the lock's view.
+//! leader may be gone, or have a block that no follower accepts. Co-signers may have [abandoned](crate::commit_rule::turns) the lock's view.
 
 use std::collections::BTreeMap;
 
