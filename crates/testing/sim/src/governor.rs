@@ -115,6 +115,11 @@ impl Governor {
         self.deciding.is_none() && self.queue.is_empty()
     }
 
+    /// Whether a request belongs to the decision in progress.
+    fn is_deciding_with(&self, request_id: RequestId) -> bool {
+        self.deciding.as_ref().is_some_and(|deciding| deciding.requests.contains(&request_id))
+    }
+
     /// Whether an actor of the genesis block was never removed.
     pub fn has_left_alone(&self, actor: &ActorId) -> bool {
         !self.turned.contains(actor)
@@ -361,6 +366,8 @@ impl World {
             Ok(answer) if answer.replies.iter().all(|reply| matches!(reply.status, 409 | 503)) => {}
             // Another pause has replaced the one that the proposal names. Or a node is down, and cannot report its protocol.
             Ok(answer) if is_refused_as(answer, "OtherPause") || is_refused_as(answer, "ProtocolUnknown") => {}
+            // The request was held up until that later pause had ended too.
+            Ok(answer) if is_refused_as(answer, "NotPaused") && !self.governor.is_deciding_with(id) => {}
             // The application has not locked the bond of the new node yet.
             Ok(answer) if is_refused_as(answer, "NoBond") => {
                 self.plan_governor_turn(BOND_PAUSE);
