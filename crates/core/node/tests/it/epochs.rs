@@ -143,9 +143,8 @@ fn new_nodes_read_all_earlier_epochs() {
     assert_eq!(epochs(&cluster, leader).len(), 4);
 }
 
-/// Each epoch would otherwise take a heartbeat, after which the leader sends the later blocks again.
-#[test]
-fn a_lagging_node_passes_many_epochs_with_one_append() {
+/// A leader, and a follower that has missed twelve epochs and has just stored the beginning of the third.
+fn catching_up() -> (Cluster, NodeId, NodeId) {
     let mut cluster = Cluster::new(3);
     let leader = cluster.run_until_leader();
     let lagging = others(&cluster, &[leader])[0];
@@ -156,8 +155,27 @@ fn a_lagging_node_passes_many_epochs_with_one_append() {
     }
     cluster.run_idle();
     cluster.reconnect();
-    cluster.run_until(|cluster| (epochs(cluster, lagging).len() > 1).then_some(()));
+    cluster.run_until(|cluster| (epochs(cluster, lagging).len() == 3).then_some(()));
+    (cluster, leader, lagging)
+}
+
+/// Each epoch would otherwise take a heartbeat, after which the leader sends the later blocks again.
+#[test]
+fn a_lagging_node_passes_many_epochs_with_one_append() {
+    let (mut cluster, leader, lagging) = catching_up();
     cluster.run_for(Duration::from_millis(50));
+    assert_eq!(epochs(&cluster, lagging), epochs(&cluster, leader));
+}
+
+#[test]
+fn a_lagging_node_waits_a_second_for_keys_before_it_asks_for_the_blocks_again() {
+    let (mut cluster, leader, lagging) = catching_up();
+    // This loses the request for the next keys.
+    cluster.partition(&[lagging], &[leader]);
+    cluster.heal();
+    cluster.run_for(Duration::from_millis(900));
+    assert_eq!(epochs(&cluster, lagging).len(), 3);
+    cluster.run_for(Duration::from_secs(1));
     assert_eq!(epochs(&cluster, lagging), epochs(&cluster, leader));
 }
 
