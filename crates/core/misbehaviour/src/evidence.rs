@@ -17,7 +17,7 @@ use crate::{Acknowledgement, Computation, Signed, VoteStatement};
 pub enum Offence {
     /// A leader has signed two blocks for the same place in its log.
     Equivocation = 0,
-    /// A node has voted as if it lacked an entry that it had acknowledged.
+    /// A node has signed a vote that states a log without an entry that it had acknowledged.
     Denial = 1,
     /// A leader has recorded, or a follower has computed, a write set or a reply that the call does not give.
     WrongExecution = 2,

@@ -56,7 +56,7 @@ pub struct Acknowledgement {
     pub entry: EntryRef,
 }
 
-/// "I vote in this view, and only for a candidate whose log reaches this entry."
+/// "I vote in this view, and have acknowledged no entry that ranks above this one."
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VoteStatement {
     /// The view of the vote.

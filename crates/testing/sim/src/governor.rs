@@ -366,7 +366,7 @@ impl World {
             Ok(answer) if answer.replies.iter().all(|reply| matches!(reply.status, 409 | 503)) => {}
             // Another pause has replaced the one that the proposal names. Or a node is down, and cannot report its protocol.
             Ok(answer) if is_refused_as(answer, "OtherPause") || is_refused_as(answer, "ProtocolUnknown") => {}
-            // The request was held up until that later pause had ended too.
+            // Members have given this proposal up, and have since ended the later pause.
             Ok(answer) if is_refused_as(answer, "NotPaused") && !self.governor.is_deciding_with(id) => {}
             // The application has not locked the bond of the new node yet.
             Ok(answer) if is_refused_as(answer, "NoBond") => {

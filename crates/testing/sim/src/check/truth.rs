@@ -259,8 +259,8 @@ impl Truth {
     /// Checks that a node truncates its log at `from`.
     ///
     /// # Errors
-    /// If that entry is committed and on this node's disk, unless it is the one of two blocks that no quorum has, or a quorum
-    /// of co-signers keeps it.
+    /// If that entry is committed and on this node's disk, unless it is the one of two blocks that no quorum has, or voters
+    /// take turns and enough other nodes keep it.
     pub fn truncated(&self, node: NodeId, from: LogIndex, machines: &BTreeMap<NodeId, Machine>) -> Checked {
         let Some(committed) = self.committed_at(from) else { return Ok(()) };
         let Some(own) = machines[&node].disk.durable_at(from).filter(|own| own.view == committed.view) else {
@@ -272,10 +272,11 @@ impl Truth {
         // A follower with a twin discards all that it has not locked or committed. Those who have co-signed the entry keep it.
         let others = machines.values().filter(|other| other.id != node && other.disk.durable_at(from) == Some(own));
         let has_twins = self.twins.keys().any(|(index, _)| *index >= from);
-        // So does a new node if a leader on trial claims a twin. No quorum has counted on a log that ends before the node's admission.
+        // A new node also discards entries if a leader on trial claims a twin. No quorum has counted on a log that ends before its
+        // node joins the configuration.
         let joined = self.configurations.iter().find(|(_, configuration)| configuration.contains(node));
-        let ends_before_admission = joined.is_none_or(|(index, _)| machines[&node].disk.durable_at(*index).is_none());
-        if (has_twins || ends_before_admission)
+        let ends_before_join = joined.is_none_or(|(index, _)| machines[&node].disk.durable_at(*index).is_none());
+        if (has_twins || ends_before_join)
             && Tables::new(&self.tables).mode().expect(READABLE).takes_turns()
             && Threshold::Consensus.is_met(others.count(), self.configuration().voters.len())
         {
