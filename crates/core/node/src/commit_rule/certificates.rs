@@ -144,7 +144,9 @@ impl Certificates {
             return false;
         };
         if latest.statement.seqno > recorded.seqno {
-            self.record_at.get_or_insert(now.after(RECORD_DELAY));
+            // An epoch that must end waits for the record, and so do all writes.
+            let due = if last.epoch.must_end() { now } else { now.after(RECORD_DELAY) };
+            self.record_at = Some(self.record_at.map_or(due, |earlier| earlier.min(due)));
         }
         let is_due = last.certification.open_handover().is_some()
             || latest.statement.index.0 - recorded.index.0 >= RECORD_ENTRIES

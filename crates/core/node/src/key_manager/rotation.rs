@@ -16,8 +16,18 @@ pub fn epoch_begins_at(cx: &Context, is_idle_leader: bool) -> Option<Time> {
         && consensus.transferring_to().is_none()
         && cx.log().has_committed_epoch()
         && !cx.awaits_handover()
+        && !awaits_record(cx)
         && cx.participants_are_listed();
     epoch_ends_at(cx).filter(|_| may_begin).map(|end| cx.local_time(end))
+}
+
+/// Whether a decision has ended the epoch, and no block records its certificate yet.
+///
+/// The decision may replace the key of a validator, which then gets no keys for the next epoch. If it has missed the certificate,
+/// it can commit the decision, and so knows that it must stop, only if the record comes first.
+fn awaits_record(cx: &Context) -> bool {
+    let last = cx.log().chain.last();
+    last.epoch.must_end() && last.certification.has_unrecorded_transactions(&last.tip)
 }
 
 /// As leader, begins the next epoch if it is due. Returns whether it has proposed a block.

@@ -265,6 +265,11 @@ impl Certification {
         self.records.last
     }
 
+    /// Whether transactions up to `tip` wait for the block that records their certificate.
+    pub fn has_unrecorded_transactions(&self, tip: &Tip) -> bool {
+        self.expects_certificates() && self.records.last.seqno < tip.seqno
+    }
+
     /// The recorded changes of the co-signers, oldest first.
     pub fn handovers(&self) -> impl Iterator<Item = &Handover> {
         self.records.handovers.iter().filter(|handover| !handover.certificate.signatures.is_empty())
