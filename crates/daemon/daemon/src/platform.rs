@@ -169,6 +169,18 @@ mod tests {
     use crate::node_dir::{LEDGER, NodeDir};
 
     #[test]
+    fn a_mistyped_directory_is_not_taken_for_a_lost_platform_key() {
+        let net = crate::testing::made_for_test(1);
+        let refusal = |path: &str| of_node(&net.path().join(path)).map(drop).unwrap_err().to_string();
+        for path in ["elsewhere/node-1", "node-1/ledger", "node-1/node.toml"] {
+            let refused = refusal(path);
+            assert!(refused.contains("is not the directory of a node") && !refused.contains("vouch"), "{refused}");
+        }
+        std::fs::remove_file(net.path().join("platform.key")).unwrap();
+        assert!(refusal("node-1").contains("if it is lost"));
+    }
+
+    #[test]
     fn a_container_confines_a_node_on_the_software_platform() {
         let node = tempfile::tempdir().unwrap();
         let config = NodeConfig::new(synod_types::Digest([1; 32]), "127.0.0.1:0", "127.0.0.1:0", "elsewhere");

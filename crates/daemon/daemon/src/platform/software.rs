@@ -4,6 +4,7 @@
 //! key files of the nodes are useless without it. `platform.crt` shows which organisation vouches for what runs here.
 
 use std::convert::Infallible;
+use std::io::ErrorKind::{NotADirectory, NotFound};
 use std::path::{Path, PathBuf};
 
 use synod_attest::{Claims, CodeId};
@@ -17,15 +18,26 @@ use zeroize::Zeroizing;
 use crate::clock::now;
 use crate::failure::{Failure, Hint};
 use crate::file::{Access, keep_old, write, write_new};
-use crate::node_dir::SLOT_KEY_FILE;
+use crate::node_dir::{NODE_CONFIG, SLOT_KEY_FILE};
 
 /// The software platform of the node in the directory `node`.
 pub(super) fn open(node: &Path) -> Result<Platform, Failure> {
-    let key = read_key(&key_file(node)?)?;
+    let key_file = key_file(node)?;
+    // A mistyped directory must not look like a lost key, because the remedy for that replaces the key.
+    if [&key_file, &node.join(NODE_CONFIG), &node.join(SLOT_KEY_FILE.0)].into_iter().all(|file| is_absent(file)) {
+        let error = format!("{} is not the directory of a node", node.display());
+        return Err(Failure::new(error, format!("name the directory that contains {NODE_CONFIG}")));
+    }
+    let key = read_key(&key_file)?;
     let hint = "create it with your organisation's key: synod node vouch --dir DIR --issuer PATH";
     let certificates = synod_files::chain(&endorsements_file(node)?).hint(hint)?;
     let certificates = certificates.iter().map(|certificate| certificate.der().to_vec()).collect();
     Ok(Platform::new(key, certificates, build()?))
+}
+
+/// A file that this user may not look at is not absent.
+fn is_absent(file: &Path) -> bool {
+    file.metadata().is_err_and(|error| matches!(error.kind(), NotFound | NotADirectory))
 }
 
 /// Creates the platform's key and its certificate, unless there is a key.
