@@ -7,6 +7,7 @@ use synod_host::NodeConfig;
 
 use crate::cli::NodeInitArgs;
 use crate::command::owner::check_owner;
+use crate::command::release::check_release;
 use crate::failure::{Failure, already_exists};
 use crate::output;
 use crate::overwrite::{is_vacant, make};
@@ -22,6 +23,7 @@ pub fn init(args: &NodeInitArgs, json: bool) -> Result<(), Failure> {
         );
     }
     check_owner(&args.node.owner, None)?;
+    check_release(args.node.release.as_deref())?;
     let mut slots = std::collections::BTreeSet::new();
     if let Some((slot, _)) = args.peers.iter().find(|(slot, _)| !slots.insert(*slot)) {
         return Err(Failure::new(format!("peer {slot} is listed twice"), "name one address for each peer"));

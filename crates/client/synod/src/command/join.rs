@@ -21,6 +21,7 @@ use synod_types::{Decode, NodeId};
 
 use crate::cli::NodeJoinArgs;
 use crate::command::owner::check_owner;
+use crate::command::release::check_release;
 use crate::failure::{Failure, Hint, already_exists, cannot_read};
 use crate::output;
 use crate::overwrite::{is_vacant, make};
@@ -46,6 +47,7 @@ pub fn join(args: &NodeJoinArgs, json: bool) -> Result<(), Failure> {
         );
     }
     check_owner(&args.node.owner, args.add_to.as_deref())?;
+    check_release(args.node.release.as_deref())?;
     let like = TemplateNode::read(&args.like)?;
     let id = NodeId(args.id);
     let names = [host_of(&args.node.client_address)?];

@@ -1,5 +1,7 @@
 //! `synod release`: publishers sign which builds they released, and members read what they signed.
 
+use std::path::Path;
+
 use serde_json::json;
 use synod_attest::{CodeId, Publisher, Release};
 use synod_crypto::ActorKey;
@@ -17,11 +19,7 @@ use crate::overwrite::replace_older;
 pub fn release(command: &ReleaseCommand, json: bool) -> Result<(), Failure> {
     let Release { publisher: Publisher { issuer, feed }, svn, code } = match command {
         ReleaseCommand::Sign(args) => sign(args)?,
-        ReleaseCommand::Show(args) => {
-            let message = synod_files::bytes(&args.file, synod_files::SMALL_FILE_BYTES_MAX)?;
-            let refused = |why| format!("{} is not a valid release: {why}", args.file.display());
-            Release::verify(&message).map_err(refused).hint("get release.cose from the publisher again")?
-        }
+        ReleaseCommand::Show(args) => read(&args.file)?,
     };
     let code: Vec<_> = code.iter().map(CodeId::to_string).collect();
     if json {
@@ -35,6 +33,20 @@ pub fn release(command: &ReleaseCommand, json: bool) -> Result<(), Failure> {
     let [issuer, feed] = [issuer, feed].map(|text| toml::Value::from(text.escape_debug().to_string()));
     let rule = format!("issuer = {issuer}\nfeed = {feed}\nvalue = {{ svn_min = {svn} }}\n");
     output::text(&format!("{released}[[action]]\naction = \"set_release_rule\"\n{rule}"))
+}
+
+/// Checks the file of the option `--release`, before a command creates keys for a proposal that would prove nothing.
+///
+/// # Errors
+/// If the file is unreadable, or is not a valid release.
+pub fn check_release(file: Option<&Path>) -> Result<(), Failure> {
+    file.map_or(Ok(()), |file| read(file).map(drop))
+}
+
+fn read(file: &Path) -> Result<Release, Failure> {
+    let message = synod_files::bytes(file, synod_files::SMALL_FILE_BYTES_MAX)?;
+    let refused = |why| format!("{} is not a valid release: {why}", file.display());
+    Release::verify(&message).map_err(refused).hint("get release.cose from the publisher again")
 }
 
 fn sign(args: &ReleaseSignArgs) -> Result<Release, Failure> {

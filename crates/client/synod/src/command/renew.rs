@@ -5,14 +5,16 @@ use synod_daemon::node_dir::NodeDir;
 use synod_daemon::{platform, vm};
 
 use crate::cli::{NodeRenewArgs, NodeResealArgs};
+use crate::command::release::check_release;
 use crate::failure::Failure;
 use crate::output;
 
 /// Creates the key beside the old one, and prints the proposal.
 ///
 /// # Errors
-/// If the directory contains no node of a network, or is not writable.
+/// If the directory contains no node of a network or is not writable, or if the release is not valid.
 pub fn renew(args: &NodeRenewArgs, json: bool) -> Result<(), Failure> {
+    check_release(args.release.as_deref())?;
     vm::import(&args.dir)?;
     let NextKey { slot, id, proposal } =
         NextKey::create(&args.dir, &platform::of_node(&args.dir)?, args.release.as_deref())?;

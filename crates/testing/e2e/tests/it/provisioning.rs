@@ -407,6 +407,26 @@ fn a_living_network_is_upgraded_node_by_node() {
     nodes.iter_mut().for_each(RunningNode::stop);
 }
 
+#[test]
+fn a_file_that_is_no_release_is_refused_before_any_key_is_created() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("notes.txt"), "release notes").unwrap();
+    let node = format!(
+        "--name new --owner {} --address new.example.org:7000 --client-address 127.0.0.1:7000 --peer-address 127.0.0.1:7001",
+        "a".repeat(64)
+    );
+    for command in [
+        format!("node init {node}"),
+        format!("node join {node} --id 4 --like old"),
+        "node renew".to_owned(),
+        "network apply --name new --host new.example.org".to_owned(),
+    ] {
+        let refused = shell(&format!("synod {command} --dir new --release notes.txt"), folder.path(), &[]);
+        assert!(refused.status == 1 && refused.stderr.contains("notes.txt is not a valid release"), "{refused:?}");
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1, "{command}");
+    }
+}
+
 /// The keys come from OpenSSL, with the commands of the guide.
 #[test]
 fn signed_releases_replace_the_approval_of_each_build() {
