@@ -16,7 +16,7 @@ Options:
   --without-quick  With --all, leave out the quick tests
   --nightly        Run only the nightly tests: emulated machines, and the costliest others
   --ignored        With --all and a filter, run the tests that are marked #[ignore], one at a time
-  --list           Print the chosen tests and their tools, and run none
+  --list           Build the tests, print the chosen ones and their tools, and run none
   --show-output    Print the output of passed tests too
   -h, --help       Print this text
 TEXT

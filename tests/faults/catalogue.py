@@ -96,5 +96,5 @@ def choose(faults: list[Fault], names: list[str]) -> list[Fault]:
     known = {fault.name for fault in faults} | {fault.group for fault in faults}
     for name in names:
         if name not in known:
-            raise FaultError(f"there is no fault or file of faults named {name}")
+            raise FaultError(f"there is no fault or file of faults named {name!r}")
     return [fault for fault in faults if not names or fault.name in names or fault.group in names]
