@@ -175,6 +175,7 @@ mod tests {
         for path in ["elsewhere/node-1", "node-1/ledger", "node-1/node.toml"] {
             let refused = refusal(path);
             assert!(refused.contains("is not the directory of a node") && !refused.contains("vouch"), "{refused}");
+            assert_eq!(public_key(&net.path().join(path)).map(drop).unwrap_err().to_string(), refused);
         }
         std::fs::remove_file(net.path().join("platform.key")).unwrap();
         assert!(refusal("node-1").contains("if it is lost"));

@@ -22,17 +22,22 @@ use crate::node_dir::{NODE_CONFIG, SLOT_KEY_FILE};
 
 /// The software platform of the node in the directory `node`.
 pub(super) fn open(node: &Path) -> Result<Platform, Failure> {
+    let key = key_of(node)?;
+    let hint = "create it with your organisation's key: synod node vouch --dir DIR --issuer PATH";
+    let certificates = synod_files::chain(&endorsements_file(node)?).hint(hint)?;
+    let certificates = certificates.iter().map(|certificate| certificate.der().to_vec()).collect();
+    Ok(Platform::new(key, certificates, build()?))
+}
+
+/// The key of the platform of the node in the directory `node`.
+fn key_of(node: &Path) -> Result<PlatformKey, Failure> {
     let key_file = key_file(node)?;
     // A mistyped directory must not look like a lost key, because the remedy for that replaces the key.
     if [&key_file, &node.join(NODE_CONFIG), &node.join(SLOT_KEY_FILE.0)].into_iter().all(|file| is_absent(file)) {
         let error = format!("{} is not the directory of a node", node.display());
         return Err(Failure::new(error, format!("name the directory that contains {NODE_CONFIG}")));
     }
-    let key = read_key(&key_file)?;
-    let hint = "create it with your organisation's key: synod node vouch --dir DIR --issuer PATH";
-    let certificates = synod_files::chain(&endorsements_file(node)?).hint(hint)?;
-    let certificates = certificates.iter().map(|certificate| certificate.der().to_vec()).collect();
-    Ok(Platform::new(key, certificates, build()?))
+    read_key(&key_file)
 }
 
 /// A file that this user may not look at is not absent.
@@ -79,7 +84,7 @@ pub fn lacks_platform_key(node: &Path) -> Result<bool, Failure> {
 /// # Errors
 /// If it is unreadable.
 pub fn public_key(node: &Path) -> Result<VerifyingKey, Failure> {
-    Ok(read_key(&key_file(node)?)?.verifying_key().clone())
+    Ok(key_of(node)?.verifying_key().clone())
 }
 
 /// Like [`public_key`], but creates a missing key.
@@ -113,7 +118,7 @@ pub fn key_if_encrypted(node: &Path) -> Result<Option<Zeroizing<String>>, Failur
 /// # Errors
 /// If the key is unreadable.
 pub fn signing_request(node: &Path, leaf: &NewLeaf<'_>) -> Result<Vec<u8>, Failure> {
-    let key = read_key(&key_file(node)?)?;
+    let key = key_of(node)?;
     let Ok(request) = leaf.request(|message| Ok::<_, Infallible>(der_signature(&key.sign(message).0)));
     Ok(request)
 }
