@@ -26,6 +26,7 @@ node:
     # reseal, or renew if members approve code.
     method: reseal
     # For renew: the publisher's release.cose in base64, if members accept releases instead of votes.
+    # Check the file first with `synod release show`, because the pod does not start with an invalid one.
     release: ""
   volume:
     size: 50Gi

@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 
 use synod_crypto::{ActorKey, Certificate, NodeKey};
 use synod_enclave::SLOT_KEY;
+use synod_governance::limits::EVIDENCE_BYTES_MAX;
 use synod_host::{HostError, NodeConfig, begin_ledger, is_locked};
 use synod_ledger::SealedBlock;
 use synod_tee::Platform;
@@ -162,8 +163,9 @@ impl NodeDir {
     }
 
     /// The signed release of the build that runs the node in this directory, if there is one.
-    pub(crate) fn release(&self) -> Option<PathBuf> {
-        Some(self.join(RELEASE)).filter(|release| release.exists())
+    pub(crate) fn release(&self) -> Result<Option<Vec<u8>>, Failure> {
+        let file = self.join(RELEASE);
+        Ok(file.exists().then(|| synod_files::bytes(&file, EVIDENCE_BYTES_MAX)).transpose()?)
     }
 }
 

@@ -32,9 +32,9 @@ pub struct NewNodeArgs {
 }
 
 impl NewNodeArgs {
-    /// The node that these options describe.
-    pub fn applicant(&self) -> Applicant {
-        let Self { name, owner, address, client_address, peer_address, validator, release } = self.clone();
+    /// The node that these options describe. `release` is the content of the file that `--release` names.
+    pub fn applicant(&self, release: Option<Vec<u8>>) -> Applicant {
+        let Self { name, owner, address, client_address, peer_address, validator, release: _ } = self.clone();
         Applicant { name, owner, address, client_address, peer_address, validator, release, operator: None }
     }
 }

@@ -7,7 +7,7 @@ use synod_host::NodeConfig;
 
 use crate::cli::NodeInitArgs;
 use crate::command::owner::check_owner;
-use crate::command::release::check_release;
+use crate::command::release::signed_release;
 use crate::failure::{Failure, already_exists};
 use crate::output;
 use crate::overwrite::{is_vacant, make};
@@ -23,7 +23,7 @@ pub fn init(args: &NodeInitArgs, json: bool) -> Result<(), Failure> {
         );
     }
     check_owner(&args.node.owner, None)?;
-    check_release(args.node.release.as_deref())?;
+    let applicant = args.node.applicant(signed_release(args.node.release.as_deref())?);
     let mut slots = std::collections::BTreeSet::new();
     if let Some((slot, _)) = args.peers.iter().find(|(slot, _)| !slots.insert(*slot)) {
         return Err(Failure::new(format!("peer {slot} is listed twice"), "name one address for each peer"));
@@ -31,7 +31,6 @@ pub fn init(args: &NodeInitArgs, json: bool) -> Result<(), Failure> {
     // Created now in any case, because this reports invalid arguments.
     let platform =
         if args.keys_at_start { platform::for_new_vm(&args.dir)? } else { platform::for_new_node(&args.dir, None)? };
-    let applicant = args.node.applicant();
     let NewNode { key, proposal } = NewNode::create(&applicant, &platform)?;
     let network = args.network.unwrap_or(NO_NETWORK);
     let config = NodeConfig {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use synod_client::{NETWORK_FILE, Network, NetworkFile, NodeLine};
-use synod_daemon::admission::{NewKey, Proposal, host_of};
+use synod_daemon::admission::{Applicant, NewKey, Proposal, host_of};
 use synod_daemon::file::{Access, write};
 use synod_daemon::ledger_files::{first_record, node_keys};
 use synod_daemon::node_dir::{LEDGER, NODE_CONFIG, NodeDir, SERVICE_CERTIFICATE, read_certificate};
@@ -21,7 +21,7 @@ use synod_types::{Decode, NodeId};
 
 use crate::cli::NodeJoinArgs;
 use crate::command::owner::check_owner;
-use crate::command::release::check_release;
+use crate::command::release::signed_release;
 use crate::failure::{Failure, Hint, already_exists, cannot_read};
 use crate::output;
 use crate::overwrite::{is_vacant, make};
@@ -47,13 +47,13 @@ pub fn join(args: &NodeJoinArgs, json: bool) -> Result<(), Failure> {
         );
     }
     check_owner(&args.node.owner, args.add_to.as_deref())?;
-    check_release(args.node.release.as_deref())?;
+    let applicant = args.node.applicant(signed_release(args.node.release.as_deref())?);
     let like = TemplateNode::read(&args.like)?;
     let id = NodeId(args.id);
     let names = [host_of(&args.node.client_address)?];
     if like.slots.contains(&id) {
         // The files are for a node on the machine of the template.
-        return replace_key(args, &NewKey::generate(&names, &like.platform)?, json);
+        return replace_key(args, &applicant, &NewKey::generate(&names, &like.platform)?, json);
     }
     if like.genesis_public.keys.node(id).is_some() {
         return Err(Failure::new(
@@ -70,7 +70,7 @@ pub fn join(args: &NodeJoinArgs, json: bool) -> Result<(), Failure> {
 
     let platform = platform::for_new_node(&args.dir, None)?;
     let key = NewKey::generate(&names, &platform)?;
-    let entry = key.entry(&args.node.applicant(), None)?;
+    let entry = key.entry(&applicant, None)?;
     make(&args.dir, |dir| {
         let dir = NodeDir::new(dir);
         key.write(&dir)?;
@@ -102,9 +102,9 @@ pub fn join(args: &NodeJoinArgs, json: bool) -> Result<(), Failure> {
 
 /// Creates a new key and certificate for an existing node, and prints the proposal that registers the key. The
 /// directory contains no ledger, because a node must never lose the data that it acknowledged.
-fn replace_key(args: &NodeJoinArgs, key: &NewKey<'_>, json: bool) -> Result<(), Failure> {
+fn replace_key(args: &NodeJoinArgs, applicant: &Applicant, key: &NewKey<'_>, json: bool) -> Result<(), Failure> {
     let id = NodeId(args.id);
-    let entry = key.entry(&args.node.applicant(), Some(id))?;
+    let entry = key.entry(applicant, Some(id))?;
     make(&args.dir, |dir| Ok(key.write(&NodeDir::new(dir))?))?;
     let note = format!("replace the key of node {id}");
     let AddNode { name, owner, public_key, address, evidence, .. } = entry;

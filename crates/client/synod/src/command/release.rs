@@ -19,7 +19,7 @@ use crate::overwrite::replace_older;
 pub fn release(command: &ReleaseCommand, json: bool) -> Result<(), Failure> {
     let Release { publisher: Publisher { issuer, feed }, svn, code } = match command {
         ReleaseCommand::Sign(args) => sign(args)?,
-        ReleaseCommand::Show(args) => read(&args.file)?,
+        ReleaseCommand::Show(args) => read(&args.file)?.0,
     };
     let code: Vec<_> = code.iter().map(CodeId::to_string).collect();
     if json {
@@ -35,18 +35,20 @@ pub fn release(command: &ReleaseCommand, json: bool) -> Result<(), Failure> {
     output::text(&format!("{released}[[action]]\naction = \"set_release_rule\"\n{rule}"))
 }
 
-/// Checks the file of the option `--release`, before a command creates keys for a proposal that would prove nothing.
+/// Reads the file of the option `--release`. Call it before creating keys, and only once, because the file may be a pipe.
 ///
 /// # Errors
 /// If the file is unreadable, or is not a valid release.
-pub fn check_release(file: Option<&Path>) -> Result<(), Failure> {
-    file.map_or(Ok(()), |file| read(file).map(drop))
+pub fn signed_release(file: Option<&Path>) -> Result<Option<Vec<u8>>, Failure> {
+    Ok(file.map(read).transpose()?.map(|(_, message)| message))
 }
 
-fn read(file: &Path) -> Result<Release, Failure> {
+/// The verified release in a file, and its signed message.
+fn read(file: &Path) -> Result<(Release, Vec<u8>), Failure> {
     let message = synod_files::bytes(file, synod_files::SMALL_FILE_BYTES_MAX)?;
     let refused = |why| format!("{} is not a valid release: {why}", file.display());
-    Release::verify(&message).map_err(refused).hint("get release.cose from the publisher again")
+    let release = Release::verify(&message).map_err(refused).hint("get release.cose from the publisher again")?;
+    Ok((release, message))
 }
 
 fn sign(args: &ReleaseSignArgs) -> Result<Release, Failure> {

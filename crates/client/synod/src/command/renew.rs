@@ -5,7 +5,7 @@ use synod_daemon::node_dir::NodeDir;
 use synod_daemon::{platform, vm};
 
 use crate::cli::{NodeRenewArgs, NodeResealArgs};
-use crate::command::release::check_release;
+use crate::command::release::signed_release;
 use crate::failure::Failure;
 use crate::output;
 
@@ -14,10 +14,10 @@ use crate::output;
 /// # Errors
 /// If the directory contains no node of a network or is not writable, or if the release is not valid.
 pub fn renew(args: &NodeRenewArgs, json: bool) -> Result<(), Failure> {
-    check_release(args.release.as_deref())?;
+    let release = signed_release(args.release.as_deref())?;
     vm::import(&args.dir)?;
     let NextKey { slot, id, proposal } =
-        NextKey::create(&args.dir, &platform::of_node(&args.dir)?, args.release.as_deref())?;
+        NextKey::create(&args.dir, &platform::of_node(&args.dir)?, release.as_deref())?;
     if json {
         return output::json(&serde_json::json!({"slot": slot.0, "key": id.to_hex(), "proposal": proposal}));
     }

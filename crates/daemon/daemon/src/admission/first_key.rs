@@ -1,7 +1,7 @@
 //! The key of a new node: a command creates it, or the node itself at its first start.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use synod_crypto::{ActorKey, Certificate, NodeKey, VerifyingKey};
@@ -35,7 +35,7 @@ pub struct Applicant {
     pub validator: bool,
     /// The publisher's signed release of this build (COSE_Sign1), if members accept releases instead of votes.
     #[serde(skip)]
-    pub release: Option<PathBuf>,
+    pub release: Option<Vec<u8>>,
     /// The operator's public key, if the node creates its own keys.
     #[serde(skip)]
     pub operator: Option<VerifyingKey>,
@@ -45,14 +45,14 @@ impl Applicant {
     /// Lets the node in `dir` create its key at its first start, and creates the operator's key.
     ///
     /// # Errors
-    /// If the owner or the release is unreadable, or the directory is not writable.
+    /// If the owner is unreadable, or the directory is not writable.
     pub fn write(&self, dir: &NodeDir) -> Result<(), Failure> {
         let request = Self { owner: owner(&self.owner)?.to_hex(), ..self.clone() };
         let request = toml::to_string(&request).expect("texts have a TOML form");
         write(&dir.join(REQUEST), request.as_bytes(), Access::Public)?;
         write(&dir.join(OPERATOR_KEY), ActorKey::generate().expose_pem().as_bytes(), Access::Secret)?;
         let Some(release) = &self.release else { return Ok(()) };
-        write(&dir.join(RELEASE), &fs::read(release).map_err(unreadable(release))?, Access::Public)
+        write(&dir.join(RELEASE), release, Access::Public)
     }
 
     /// The names under which clients reach the node.
@@ -74,7 +74,7 @@ impl Applicant {
         // The host of a VM writes this file, and must not choose another one for the node to read.
         ActorId::from_hex(&written.owner).ok_or("the node's owner is not an actor's id").hint(hint)?;
         let operator = dir.operator_key()?.map(|key| key.verifying_key().clone());
-        Ok(Self { release: dir.release(), operator, ..written })
+        Ok(Self { release: dir.release()?, operator, ..written })
     }
 }
 

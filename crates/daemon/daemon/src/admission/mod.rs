@@ -3,8 +3,6 @@
 mod first_key;
 mod next_key;
 
-use std::path::Path;
-
 use serde::{Deserialize, Serialize};
 use synod_attest::{Binding, Evidence};
 use synod_crypto::x509::{Validity, applicant_certificate};
@@ -42,15 +40,15 @@ impl Proposal {
 /// there is one. `operator` will sign the node's key renewals.
 ///
 /// # Errors
-/// If the platform refuses, the release is unreadable, or the evidence is too large.
+/// If the platform refuses, or the evidence is too large.
 fn admission_evidence(
     admission: &Admission,
     key: &NodeKey,
     platform: &Platform,
-    release: Option<&Path>,
+    release: Option<&[u8]>,
     operator: Option<&VerifyingKey>,
 ) -> Result<Blob<EVIDENCE_BYTES_MAX>, Failure> {
-    let release = release.map(|path| synod_files::bytes(path, EVIDENCE_BYTES_MAX)).transpose()?;
+    let release = release.map(<[u8]>::to_vec);
     let evidence = platform.evidence(&Binding::admission(key.verifying_key().digest()));
     let evidence = evidence.hint("try again: the machine's host may limit how often the processor reports")?;
     let mut signed = admission.sign(key, &Evidence { release, ..evidence });

@@ -35,7 +35,7 @@ pub fn replace_unreadable_key(dir: &NodeDir) -> Result<(), Failure> {
     if platform::keeps_inherited_key(dir, &platform, NEXT_SLOT_KEY_FILE) {
         return Ok(());
     }
-    let NextKey { slot, proposal, .. } = NextKey::create(dir, &platform, dir.release().as_deref())?;
+    let NextKey { slot, proposal, .. } = NextKey::create(dir, &platform, dir.release()?.as_deref())?;
     write(&dir.join(PROPOSAL), proposal.as_bytes(), Access::Public)?;
     if dir.operator_key()?.is_some() {
         tracing::info!(target: log::NEXT_KEY, %slot, "the node cannot read its key, and asks its peers to accept a new one");
@@ -54,7 +54,7 @@ pub fn replacement(
     slot: NodeId,
     key: &NodeKey,
     platform: &Platform,
-    release: Option<&Path>,
+    release: Option<&[u8]>,
 ) -> Result<ReplaceNode, Failure> {
     let admission = Admission { slot: Some(slot), owner: None };
     let operator = NodeDir::new(dir).operator_key()?;
@@ -84,7 +84,7 @@ impl NextKey {
     ///
     /// # Errors
     /// If the directory contains no node of a network, or is not writable.
-    pub fn create(dir: &Path, platform: &Platform, release: Option<&Path>) -> Result<Self, Failure> {
+    pub fn create(dir: &Path, platform: &Platform, release: Option<&[u8]>) -> Result<Self, Failure> {
         let hint = "set --dir to the directory of a node that has joined a network";
         let certificate = read_certificate(&dir.join(SLOT_CERTIFICATE), hint)?;
         let slot = slot_of(certificate.der()).hint(hint)?;

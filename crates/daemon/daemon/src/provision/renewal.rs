@@ -105,7 +105,7 @@ impl PendingRenewal {
         }
         let slots = SlotKey::read_all(dir, &platform)?;
         let [SlotKey { is_next: true, key, .. }] = &slots[..] else { return Ok(None) };
-        let renewal = KeyRenewal::of(replacement(dir, node, key, &platform, dir.release().as_deref())?);
+        let renewal = KeyRenewal::of(replacement(dir, node, key, &platform, dir.release()?.as_deref())?);
         Ok(renewal.zip(dir.operator_key()?).map(|(renewal, operator)| Self { renewal, operator }))
     }
 

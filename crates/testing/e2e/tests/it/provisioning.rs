@@ -423,7 +423,7 @@ fn a_file_that_is_no_release_is_refused_before_any_key_is_created() {
     ] {
         let refused = shell(&format!("synod {command} --dir new --release notes.txt"), folder.path(), &[]);
         assert!(refused.status == 1 && refused.stderr.contains("notes.txt is not a valid release"), "{refused:?}");
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1, "{command}");
+        assert_eq!(shell("find . -type f", folder.path(), &[]).stdout.trim(), "./notes.txt", "{command}");
     }
 }
 
@@ -445,8 +445,10 @@ fn signed_releases_replace_the_approval_of_each_build() {
     world.decide("publisher.toml");
 
     let renew = |release: &str| {
-        let mut renew = Command::new(&next);
-        renew.args(["node", "renew", "--dir"]).arg(&founders[0].dir).arg("--release").arg(world.path(release));
+        // A pipe can be read only once.
+        let mut renew = Command::new("sh");
+        renew.args(["-c", r#"cat "$1" | "$2" node renew --dir "$3" --release /dev/stdin"#, "sh"]);
+        renew.arg(world.path(release)).arg(&next).arg(&founders[0].dir);
         fs::write(world.path("renewal.toml"), Finished::from(renew.output().unwrap()).succeeded().stdout).unwrap();
         world.synod(&["proposal", "submit", "renewal.toml", "--json", "--identity", "north"])
     };

@@ -109,7 +109,7 @@ fn the_proposal_reads_back_as_the_action() {
     let net = made_for_test(1);
     let platform = platform::of_node(&net.path().join("node-1")).unwrap();
     let key = NewKey::generate(&["localhost".into()], &platform).unwrap();
-    let entry = key.entry(&args(net.path(), &[]).node.applicant(), None).unwrap();
+    let entry = key.entry(&args(net.path(), &[]).node.applicant(None), None).unwrap();
     let proposal = Proposal::text("n".into(), Action::AddNode(entry.clone()));
     let table: toml::Table = toml::from_str(&proposal).unwrap();
     let action = table["action"].as_array().unwrap()[0].clone();

@@ -24,7 +24,7 @@ use super::{DESK, NODE, OWN_APPLICATION, file_for};
 use crate::authority::Authority;
 use crate::cli::NetworkApplyArgs;
 use crate::command::identity::{LEAF_DAYS, VALID_DAYS};
-use crate::command::release::check_release;
+use crate::command::release::signed_release;
 use crate::command::vouch;
 use crate::failure::{Failure, Hint, already_exists, unwritable};
 use crate::output;
@@ -35,7 +35,6 @@ use crate::overwrite::is_vacant;
 /// # Errors
 /// If an argument is invalid, or one of the files exists. Nothing is written then.
 pub fn apply(args: &NetworkApplyArgs, json: bool) -> Result<(), Failure> {
-    check_release(args.release.as_deref())?;
     let dir = &args.home.dir;
     fs::create_dir_all(dir).map_err(unwritable(dir))?;
     let draft = tempfile::Builder::new().prefix(".apply-").tempdir_in(dir).map_err(unwritable(dir))?;
@@ -117,7 +116,7 @@ fn create_node(
         client_address,
         peer_address,
         validator: false,
-        release: args.release.clone(),
+        release: signed_release(args.release.as_deref())?,
         operator: None,
     };
     let key = NewKey::generate(&applicant.host_names()?, &platform)?;
