@@ -13,9 +13,8 @@ pub enum NodeCommand {
     ///
     /// Exit status 0: stopped normally; 1: failed, and may be restarted; 74: a sync failed, so the disk is unreliable;
     /// 76: at its start, the node found that members had removed it or replaced its key; 77: the disk was rolled back,
-    /// according to the other nodes or to other files on it. After 74 and 77, find the
-    /// cause before you restart the node: ledger/refused contains the reason, and the node does not start until that
-    /// file is removed.
+    /// according to the other nodes or to other files on it. After 74 and 77, find the cause before you restart the node:
+    /// ledger/refused contains the reason, and the node does not start until that file is removed.
     Run(NodeRunArgs),
     /// Create the keys of a new node on its own machine, and print the proposal that adds it.
     ///
