@@ -423,7 +423,7 @@ fn a_file_that_is_no_release_is_refused_before_any_key_is_created() {
     ] {
         let refused = shell(&format!("synod {command} --dir new --release notes.txt"), folder.path(), &[]);
         assert!(refused.status == 1 && refused.stderr.contains("notes.txt is not a valid release"), "{refused:?}");
-        assert_eq!(shell("find . -type f", folder.path(), &[]).stdout.trim(), "./notes.txt", "{command}");
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1, "{command}");
     }
 }
 

@@ -35,10 +35,11 @@ use crate::overwrite::is_vacant;
 /// # Errors
 /// If an argument is invalid, or one of the files exists. Nothing is written then.
 pub fn apply(args: &NetworkApplyArgs, json: bool) -> Result<(), Failure> {
+    let release = signed_release(args.release.as_deref())?;
     let dir = &args.home.dir;
     fs::create_dir_all(dir).map_err(unwritable(dir))?;
     let draft = tempfile::Builder::new().prefix(".apply-").tempdir_in(dir).map_err(unwritable(dir))?;
-    let application = create(args, draft.path())?;
+    let application = create(args, release, draft.path())?;
     let text = application.text();
     let own_dir = if args.no_node { draft.path().into() } else { draft.path().join(NODE) };
     write_new(&own_dir.join(OWN_APPLICATION), text.as_bytes(), Access::Public)?;
@@ -72,7 +73,7 @@ pub fn apply(args: &NetworkApplyArgs, json: bool) -> Result<(), Failure> {
     })
 }
 
-fn create(args: &NetworkApplyArgs, dir: &Path) -> Result<Application, Failure> {
+fn create(args: &NetworkApplyArgs, release: Option<Vec<u8>>, dir: &Path) -> Result<Application, Failure> {
     let name = Name::new(args.name.clone()).hint("choose another --name")?;
     let authority = Authority::open(&args.ca.clone().map_or_else(|| new_authority(dir, &args.name), Ok)?)?;
     let desk = ActorKey::generate();
@@ -86,7 +87,7 @@ fn create(args: &NetworkApplyArgs, dir: &Path) -> Result<Application, Failure> {
     write_identity(&dir.join(DESK), &desk, &chain)?;
 
     let organisation = AddActor { name, certificate: CertificateDer::of(&chain[1]), pins: Default::default() };
-    let node = args.host.as_ref().map(|host| create_node(args, host, dir, &authority, chain[1].actor_id()));
+    let node = args.host.as_ref().map(|host| create_node(args, release, host, dir, &authority, chain[1].actor_id()));
     let (node, peer_address) = node.transpose()?.unzip();
     Ok(Application { participant: args.participant, peer_address, organisation, node })
 }
@@ -94,6 +95,7 @@ fn create(args: &NetworkApplyArgs, dir: &Path) -> Result<Application, Failure> {
 /// Creates the node's directory. Returns the node's entry, and where other nodes reach it.
 fn create_node(
     args: &NetworkApplyArgs,
+    release: Option<Vec<u8>>,
     host: &str,
     dir: &Path,
     authority: &Authority,
@@ -116,7 +118,7 @@ fn create_node(
         client_address,
         peer_address,
         validator: false,
-        release: signed_release(args.release.as_deref())?,
+        release,
         operator: None,
     };
     let key = NewKey::generate(&applicant.host_names()?, &platform)?;
