@@ -34,8 +34,11 @@ fn key_of(node: &Path) -> Result<PlatformKey, Failure> {
     let key_file = key_file(node)?;
     // A mistyped directory must not look like a lost key, because the remedy for that replaces the key.
     if [&key_file, &node.join(NODE_CONFIG), &node.join(SLOT_KEY_FILE.0)].into_iter().all(|file| is_absent(file)) {
-        let error = format!("{} is not the directory of a node", node.display());
-        return Err(Failure::new(error, format!("name the directory that contains {NODE_CONFIG}")));
+        let error =
+            format!("{} is not the directory of a node, and there is no {}", node.display(), key_file.display());
+        let hint =
+            format!("name the directory that contains {NODE_CONFIG}, or for a new node the same one as with --csr");
+        return Err(Failure::new(error, hint));
     }
     read_key(&key_file)
 }
