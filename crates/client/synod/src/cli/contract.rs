@@ -75,7 +75,10 @@ pub struct ContractProtectArgs {
     /// A function that everyone may call, such as 'mint(address,uint256)'. Can be repeated.
     #[arg(long, value_name = "FUNCTION")]
     pub open: Vec<String>,
-    /// A function, and an address or an actor that may call it, such as 'mint(address,uint256)=0x…'. Can be repeated.
+    /// A function, and a further caller of it. Can be repeated.
+    ///
+    /// The name of a parameter admits the account in that argument, as in 'lockedOf(address holder)=holder'. An address or an actor,
+    /// as in 'mint(address,uint256)=0x…', may pass any arguments. If the function is a view, that caller can read the data of every account.
     #[arg(long, value_name = "FUNCTION=CALLER")]
     pub allow: Vec<String>,
     /// A TOML file with rules, as `synod contract show --rules` prints one. The other options add to it.
@@ -87,6 +90,9 @@ pub struct ContractProtectArgs {
     /// Accept functions and events that the contract's code does not contain, such as those of a later upgrade.
     #[arg(long)]
     pub allow_missing: bool,
+    /// The contract's ABI or artifact, for the check. With it, findings name all functions, and each `indexed` is compared.
+    #[arg(long, value_name = "FILE")]
+    pub abi: Option<PathBuf>,
     /// Check the rules and print them, but change nothing.
     #[arg(long)]
     pub dry_run: bool,

@@ -15,7 +15,8 @@ use crate::output;
 /// The largest file with an ABI, in bytes. The artifacts of Foundry also contain the code and its syntax tree.
 const ARTIFACT_BYTES_MAX: usize = 32 << 20;
 
-const ABI_HINT: &str = "pass the ABI as JSON, or the contract's artifact, such as out/Token.sol/Token.json";
+const ABI_HINT: &str = "pass the ABI as JSON, or the contract's artifact, such as out/Token.sol/Token.json \
+                        or artifacts/contracts/Token.sol/Token.json";
 
 const NO_PROOF: &str = "The check finds leaks. It cannot prove that there are none.\n";
 
@@ -75,8 +76,8 @@ pub async fn command(args: &ContractCheckArgs, json: bool) -> Result<(), Failure
 
 impl Outcome {
     /// Checks the rules in force, or the `proposed` ones.
-    pub async fn of(contract: &Contract, proposed: Option<&Rules>) -> Self {
-        match Report::fetch(contract, json!({"rules": proposed})).await {
+    pub async fn of(contract: &Contract, proposed: Option<&Rules>, abi: Option<&Value>) -> Self {
+        match Report::fetch(contract, json!({"rules": proposed, "abi": abi})).await {
             Ok(report) => Self::Checked(report),
             Err(failure) => Self::NotChecked(failure.message()),
         }
@@ -169,7 +170,7 @@ fn line(text: &str) -> String {
 }
 
 /// The ABI in a file, which may be an artifact of Hardhat or Foundry.
-fn read_abi(path: &Path) -> Result<Value, Failure> {
+pub fn read_abi(path: &Path) -> Result<Value, Failure> {
     let text = synod_files::text(path, ARTIFACT_BYTES_MAX).hint(ABI_HINT)?;
     // The parser's message could quote the file, which may be a key that was named by mistake.
     let missing = |cause: &str| Failure::new(format!("{} contains no ABI: {cause}", path.display()), ABI_HINT);

@@ -16,6 +16,12 @@ use crate::failure::{Failure, Hint};
 /// The hint for an unknown actor.
 pub const ACTORS_HINT: &str = "synod constitution show lists the actors; an address begins with 0x";
 
+const CALLER_HINT: &str = "name an address, an actor from synod constitution show, or a parameter of the type address, \
+                           as in --allow 'lockedOf(address holder)=holder'";
+
+const EDIT_HINT: &str =
+    "write the whole entry in a file for --rules; synod contract show --rules prints the rules that are in force";
+
 const FORM_HINT: &str = "synod contract protect --help shows a rules file";
 
 /// Rules whose readers may still be names.
@@ -115,8 +121,7 @@ impl Draft {
             let hint = "write it as in --allow 'mint(address,uint256)=ADDRESS'";
             let malformed = || Failure::new("--allow needs a function and a caller, with = between them", hint);
             let (function, caller) = option.split_once('=').ok_or_else(malformed)?;
-            let caller = actors.resolve(caller.trim());
-            let caller = caller.map_err(|reason| Failure::new(format!("--allow: {reason}"), ACTORS_HINT))?;
+            let caller = resolve_caller(function, caller.trim(), actors)?;
             if function == "SIGNATURE" || function.starts_with("0x") {
                 let hint = "write the function's name and types, as in mint(address,uint256); `forge inspect CONTRACT methods` lists them";
                 return Err(Failure::new(
@@ -128,9 +133,20 @@ impl Draft {
             let only_caller = [(function.to_owned(), Entry::Allow(vec![caller.clone()]))];
             self.check(&Rules { functions: only_caller.into(), ..Rules::default() })?;
 
-            let (signature, mut entry) = self.entry_of(function).unwrap_or((function.into(), Entry::Allow(Vec::new())));
+            let (mut signature, mut entry) =
+                self.entry_of(function).unwrap_or((function.into(), Entry::Allow(Vec::new())));
+            if entry.allowed().iter().any(|listed| listed == EVERYONE) {
+                return Err(self.refuse(function, "everyone may call it, and --allow removes no caller", EDIT_HINT));
+            }
+            let is_parameter = has_parameter(function, &caller);
+            if is_parameter {
+                self.rename_parameters(&signature, &entry, function)?;
+                signature = function.into();
+            }
             let (Entry::Allow(callers) | Entry::Limited { allow: callers, .. }) = &mut entry;
-            if !callers.iter().any(|listed| listed.eq_ignore_ascii_case(&caller)) {
+            // Case matters in a name, but not in an address.
+            if !callers.iter().any(|listed| *listed == caller || !is_parameter && listed.eq_ignore_ascii_case(&caller))
+            {
                 callers.push(caller);
             }
             self.rules.functions.insert(signature, entry);
@@ -138,16 +154,27 @@ impl Draft {
         Ok(())
     }
 
+    /// Removes the `listed` signature in favour of `renamed`, unless a name in its entry could then mean another parameter.
+    fn rename_parameters(&mut self, listed: &str, entry: &Entry, renamed: &str) -> Result<(), Failure> {
+        let uses_names =
+            matches!(entry, Entry::Limited { .. }) || entry.allowed().iter().any(|word| has_parameter(listed, word));
+        if uses_names && expand_function(listed, &[]) != expand_function(renamed, &[]) {
+            return Err(self.refuse(
+                renamed,
+                &format!("the rules already list it with other names, as {listed}"),
+                EDIT_HINT,
+            ));
+        }
+        self.rules.functions.remove(listed);
+        Ok(())
+    }
+
     /// The entry for this valid signature, in the rules or else in their preset.
     fn entry_of(&self, function: &str) -> Option<(String, Entry)> {
         // Invalid entries and presets are reported later, with their origins.
         let preset = Rules { preset: self.rules.preset.clone(), ..Rules::default() }.expanded().unwrap_or_default();
-        let is_valid = |signature: &str| {
-            let functions = [(signature.to_owned(), Entry::Allow(Vec::new()))].into();
-            Rules { functions, ..Rules::default() }.expanded().is_ok()
-        };
         let mut entries = self.rules.functions.clone().into_iter().chain(preset.functions);
-        entries.find(|(listed, _)| is_valid(listed) && is_same_function(listed, function))
+        entries.find(|(listed, _)| expand_function(listed, &[]).is_some() && is_same_function(listed, function))
     }
 
     /// Whether the user has written this entry now.
@@ -217,6 +244,32 @@ fn is_misplaced(rules: &Rules, key: &str) -> bool {
     key == "readers" && (rules.functions.contains_key(key) || rules.events.contains_key(key))
 }
 
+/// The caller of `--allow` as an entry lists it: the name of a parameter, an address, or the ID of an actor.
+fn resolve_caller(function: &str, caller: &str, actors: &Actors) -> Result<String, Failure> {
+    let (_name, parameters) = function.split_once('(').unwrap_or_default();
+    let is_in_signature = parameters.split([' ', ',', '(', ')']).any(|word| word == caller);
+    match actors.resolve(caller) {
+        // Each reading could admit callers that the other one keeps out.
+        Ok(_) if is_in_signature => Err(Failure::new(
+            "--allow: the caller names both an actor and a parameter",
+            "give the parameter another name, or pass the actor's ID",
+        )),
+        Err(_) if has_parameter(function, caller) => Ok(caller.to_owned()),
+        resolved => resolved.map_err(|reason| Failure::new(format!("--allow: {reason}"), CALLER_HINT)),
+    }
+}
+
+/// The canonical form of rules that have only this function; `None` if they are invalid.
+fn expand_function(signature: &str, callers: &[&str]) -> Option<Rules> {
+    let entry = Entry::Allow(callers.iter().map(|caller| (*caller).to_owned()).collect());
+    Rules { functions: [(signature.to_owned(), entry)].into(), ..Rules::default() }.expanded().ok()
+}
+
+/// Whether `word` names a parameter of the type `address`. Every other caller is also valid for a function without parameters.
+fn has_parameter(signature: &str, word: &str) -> bool {
+    expand_function(signature, &[word]).is_some() && expand_function("other()", &[word]).is_none()
+}
+
 /// Whether two valid signatures have one selector. The names of their parameters may differ.
 fn is_same_function(one: &str, other: &str) -> bool {
     let functions = [one, other].map(|signature| (signature.to_owned(), Entry::Allow(Vec::new()))).into();
@@ -262,6 +315,36 @@ mod tests {
         ] {
             let error = draft.add_callers(&[bad.into()], &actors).err().unwrap().to_string();
             assert!(error.contains("--allow") && !error.contains(&key[..10]), "{error}");
+        }
+    }
+
+    #[test]
+    fn an_allowed_parameter_admits_only_the_account_in_it() {
+        let actors = Actors([(ActorId([7; 32]), "north".to_owned())].into());
+        let allow = |options: &[&str]| {
+            let mut draft = Draft::parse("preset = 'erc20'", "rules.toml").unwrap();
+            draft.add_callers(&options.iter().map(ToString::to_string).collect::<Vec<_>>(), &actors)?;
+            draft.resolve(&actors).map(|rules| rules.expanded().unwrap().functions)
+        };
+        let functions = allow(&["lockedOf(address)=north", "lockedOf(address holder)=holder"]).unwrap();
+        let callers = functions["lockedOf(address holder)"].allowed();
+        assert!(callers.len() == 2 && callers.contains(&"holder".into()) && callers.contains(&"07".repeat(32)));
+
+        let functions =
+            allow(&["pairOf(address one,address One)=one", "pairOf(address one, address One)=One"]).unwrap();
+        assert_eq!(functions["pairOf(address one, address One)"].allowed().len(), 2);
+        for (options, message) in [
+            (&["pairOf(address one, address two)=one", "pairOf(address two, address one)=two"][..], "other names"),
+            (&["balanceOf(address holder)=holder"], "other names"),
+            (&["nonces(address owner)=owner"], "removes no caller"),
+            (&["transfer(address,uint256)=north"], "removes no caller"),
+            (&["mint(address north,uint256)=north"], "both an actor and a parameter"),
+            (&["positionsOf(address[] north)=north"], "both an actor and a parameter"),
+            (&["lockedOf(uint256 id)=id"], "neither an address"),
+            (&["lockedOf(address holder)=everyone"], "neither an address"),
+        ] {
+            let error = allow(options).err().unwrap().to_string();
+            assert!(error.contains(message), "{error}");
         }
     }
 

@@ -33,6 +33,7 @@ pub async fn contract(command: ContractCommand, json: bool) -> Result<(), Failur
 
 async fn protect(args: &ContractProtectArgs, json: bool) -> Result<(), Failure> {
     let mut draft = args.rules.as_deref().map(Draft::read).transpose()?.unwrap_or_default();
+    let abi = args.abi.as_deref().map(check::read_abi).transpose()?;
     let contract = Contract::open(&args.contract).await?;
     let before = contract.protection().await?;
     if args.add {
@@ -69,7 +70,7 @@ async fn protect(args: &ContractProtectArgs, json: bool) -> Result<(), Failure> 
         Some(contract.change(SET_RULES, json!(prepared.rules)).await?)
     };
     warn(&prepared.warnings);
-    let check = Outcome::of(&contract, args.dry_run.then_some(&prepared.rules)).await;
+    let check = Outcome::of(&contract, args.dry_run.then_some(&prepared.rules), abi.as_ref()).await;
     let result = json!({
         "contract": contract.address, "rules": prepared.rules, "warnings": prepared.warnings, "txid": txid, "check": check.report(),
     });
@@ -104,7 +105,7 @@ async fn show(args: &ContractShowArgs, json: bool) -> Result<(), Failure> {
     warn(&protection.warnings);
     let mut result = json!(protection);
     result["contract"] = json!(contract.address);
-    let check = Outcome::of(&contract, None).await;
+    let check = Outcome::of(&contract, None, None).await;
     result["check"] = json!(check.report());
     output::json_or_text(json, &result, || {
         format!("{}\n{}", describe::protection(contract.address, &protection, &contract.actors), check.summary())
