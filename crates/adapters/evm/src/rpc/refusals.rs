@@ -91,8 +91,20 @@ fn explanation(
             "If the function is meant for everyone, its manager runs: synod contract protect {contract} --add --open '{function}'"
         )
     } else {
+        // A holder that asks about itself must not get the right to ask about all others.
+        let may_name_account = match &listed {
+            Some((listed, entry)) => {
+                listed.contains("address") && !entry.allowed().iter().any(|word| is_parameter(&word))
+            }
+            None => signature.is_none(),
+        };
+        if may_name_account {
+            text += ". If the function shows one account's data, its manager admits only that account, \
+                     as with --allow 'lockedOf(address holder)=holder'";
+        }
         format!(
-            "To let this caller make any such call, its manager runs: synod contract protect {contract} --add --allow '{function}={caller}'"
+            "To let this caller pass any arguments, including other accounts, its manager runs: \
+             synod contract protect {contract} --add --allow '{function}={caller}'"
         )
     };
     Ok(format!("{text}. {remedy}"))

@@ -18,7 +18,9 @@ fn a_refusal_names_its_function_and_a_command() {
         for method in ["eth_call", "eth_estimateGas"] {
             let error = world.rpc(&rival, method, call.clone())["error"].take();
             let advice = format!("{command} --allow '{function}={caller}'");
-            assert_contains(error["message"].as_str().unwrap(), &advice);
+            let message = error["message"].as_str().unwrap();
+            assert_contains(message, &format!("including other accounts, its manager runs: {advice}"));
+            assert_eq!(message.contains("admits only that account"), function == "SIGNATURE", "{message}");
             // Tools decode the data, and ignore the message.
             assert_contains(error["data"].as_str().unwrap(), &hex::encode(advice));
         }
@@ -35,6 +37,14 @@ fn a_refusal_names_its_function_and_a_command() {
 
     world.result(&org(ADMIN), "access_setManager", json!([desk, "none"]));
     assert_contains(&world.call(&rival, desk, holders_position()).unwrap_err(), "Only a vote");
+}
+
+#[test]
+fn the_refusal_of_a_closed_view_suggests_its_parameter() {
+    let mut world = new_world();
+    let desk = world.protected_desk(&json!({"readers": [actor(READER)], "functions": {POSITION_OF: []}}));
+    let holder = world.log_in(HOLDER, HOLDER);
+    assert_contains(&world.call(&holder, desk, holders_position()).unwrap_err(), "admits only that account");
 }
 
 #[test]
