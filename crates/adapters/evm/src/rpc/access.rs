@@ -91,7 +91,7 @@ fn prepare_rules(reader: &Reader<'_>, contract: Address, rules: &RawValue) -> Re
     // The answer lists every entry, so it has the cautious presets under each revision. But the nodes must know the preset's name.
     Rules { preset: rules.preset.clone(), ..Rules::default() }.compile_in(options.revision)?;
     if reader.store.running_code_hash(contract)?.is_none() {
-        return Err(RpcError::invalid_params(format!("{contract} is not a contract: it has no code")));
+        return Err(RpcError::no_contract(contract));
     }
     let for_upgrades = upgrades::entries(reader, contract)?;
     let missing = advice::missing_entries(reader, contract, &without(&rules, &for_upgrades)?)?;

@@ -1,6 +1,6 @@
 //! JSON-RPC errors, with the codes and messages that tools expect.
 
-use alloy_primitives::{Bytes, U256};
+use alloy_primitives::{Address, Bytes, U256};
 use revm::context::result::HaltReason;
 use synod_kv::HistoryError;
 
@@ -96,6 +96,13 @@ impl RpcError {
     /// An error with a code that only one method has.
     pub(super) fn new(code: i64, message: impl Into<String>) -> Self {
         Self { code, message: message.into(), data: None, cause: None }
+    }
+
+    /// A method that is about a contract has got another address.
+    pub(crate) fn no_contract(address: Address) -> Self {
+        Self::invalid_params(format!(
+            "{address} is not a contract: it has no code; check that it was deployed on this chain"
+        ))
     }
 
     /// No such method. ethers interprets this message as "not supported here".

@@ -329,7 +329,8 @@ impl<'a> Simulation<'a> {
             && (marks.has_seen_sender || !self.tx.value.is_zero())
         {
             return Err(RpcError::sender_unproven(&format!(
-                "the call depends on its sender, and {from} is not proven; log in with synod_login, sign the query, or omit `from`"
+                "the call depends on its sender, and {from} is not proven; log in with synod_login, sign the query, or omit `from`. \
+                 With Hardhat and other tools, the package @synod/contracts logs your accounts in"
             )));
         }
         Ok((outcome, marks.guarded))

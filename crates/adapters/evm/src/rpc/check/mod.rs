@@ -87,7 +87,7 @@ pub(super) fn check(
     request: &Request<'_>,
 ) -> Result<Value, RpcError> {
     if reader.store.running_code_hash(contract)?.is_none() {
-        return Err(RpcError::invalid_params(format!("{contract} is not a contract: it has no code")));
+        return Err(RpcError::no_contract(contract));
     }
     let permission = Permission::new(reader, options)?;
     if !permission.may_read(contract)? {
