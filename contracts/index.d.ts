@@ -109,6 +109,8 @@ export interface Rules {
 export interface ProtectOptions {
   /** Accepts functions and events that the contract's code lacks, for example those of a later upgrade. Most are misspelt. */
   allowMissing?: boolean;
+  /** Gets each warning of `protect`, in place of `console.warn`. `protect` also warns if it has replaced other rules. */
+  onWarning?: (warning: string) => void;
 }
 
 /** Rules that a node has checked against the code of a contract. */
@@ -248,6 +250,8 @@ export function signReadProof(url: string, signer: Signer, contract: string, opt
 /**
  * Checks `rules` as `prepareRules` does, and replaces the rules of `contract` with them. The gateway's organisation must be the
  * manager, as it is for the contracts that it has deployed.
+ *
+ * This prints warnings, but looks for no leak, and also succeeds on a transparent network. So call `check` afterwards.
  */
 export function protect(gateway: Gateway, contract: string, rules: Rules, options?: ProtectOptions): Promise<PreparedRules>;
 
@@ -274,7 +278,7 @@ export function renounce(gateway: Gateway, contract: string): Promise<void>;
 
 /**
  * Lets `reader` read for the signer's account until that time. Zero removes the reader. This sends a transaction, waits for its
- * receipt, and returns its hash. The signer needs no login.
+ * receipt, and returns its hash. The signer needs no login. The right applies to all contracts, including later ones.
  *
  * The ID of an actor is first compared with those that the network has published. If the signer is a wallet that does not pass that
  * request on, give `options.gateway`. To remove a reader whose ID was never published, send `encodeSetReader(reader, 0)` yourself.

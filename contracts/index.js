@@ -37,6 +37,8 @@ const KEY_FORMS = [/[0-9a-f]{48}/i, /PRIVATE KEY-----/, /^\s*([a-z]{3,8}\s+){11,
 
 const POSSIBLE_KEY = "a value in place of an actor or an account looks like a private key, so it was not sent";
 
+const RULES_REPLACED = "these rules replace the earlier ones, including all that `synod contract protect --add` has added";
+
 const METHOD_UNKNOWN = -32601;
 
 /** The code of EIP-1193 for a method that a wallet does not support. */
@@ -245,11 +247,20 @@ export async function signReadProof(url, signer, contract, { lifetimeSeconds = L
 
 export async function protect(gateway, contract, rules, options) {
   const prepared = await prepareRules(gateway, contract, rules, options);
+  // The earlier rules serve only a warning, and a gateway may forbid its user to read them.
+  const earlier = await getRules(gateway, contract).then((protection) => protection.rules, () => null);
   await sendChecked(gateway, "access_setRules", [contract, prepared.rules]);
+
+  const warn = options?.onWarning ?? ((warning) => console.warn(`Synod: warning about ${contract}: ${warning}`));
+  if (earlier && JSON.stringify(earlier) !== JSON.stringify(prepared.rules)) warn(RULES_REPLACED);
+  for (const warning of prepared.warnings) warn(warning);
   return prepared;
 }
 
 export async function prepareRules(gateway, contract, rules, { allowMissing = false } = {}) {
+  if (Array.isArray(rules?.readers) && rules.readers.some((reader) => reader?.getAddress || reader?.address)) {
+    throw new TypeError("a reader must be an address or the ID of an actor\nhint: pass the signer's address, and not the signer");
+  }
   const prepared = await sendChecked(gateway, "access_prepareRules", [contract, rules]);
   if (prepared.missing.length > 0 && !allowMissing) {
     const entries = prepared.missing.join("; ");
@@ -357,7 +368,10 @@ export async function request(url, method, params = [], { headers } = {}) {
     headers: { "content-type": "application/json", ...headers },
     body: JSON.stringify({ jsonrpc: "2.0", id: 1, method, params }),
   });
-  // The message omits the URL, which may contain a token.
+  // The messages omit the URL, which may contain a token.
+  if (response.status === 404 && response.headers.get("content-type")?.startsWith("text/html")) {
+    throw new Error(`${method} failed: HTTP status 404: the URL serves web pages, as the console does\nhint: pass the gateway's URL for JSON-RPC`);
+  }
   if (!response.ok) throw new Error(`${method} failed: HTTP status ${response.status}: ${await response.text()}`);
   const { result, error } = await response.json();
   if (error) throw new RpcError(method, error);

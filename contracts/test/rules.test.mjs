@@ -1,5 +1,7 @@
 // Access rules from a deployment script, and Safes. Alice, Bob and Eve belong to different organisations.
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
 import { createRequire } from "node:module";
 import { test } from "node:test";
 import {
@@ -87,6 +89,27 @@ test("faulty rules change nothing, with any kind of gateway", async () => {
   assert.deepEqual(missing, ["balanceOff(address owner)"]);
   assert.match(warnings.join(), /has no reader/);
   assert.notEqual((await getRules(alice.gateway, target)).rules, null);
+});
+
+test("a script that ignores the result still gets its warnings", async (t) => {
+  const { target } = await deploy("PlainToken", alice);
+  const printed = t.mock.method(console, "warn", () => {}).mock;
+  await protect(alice.gateway, target, { preset: "erc20" });
+  assert.equal(printed.callCount(), 1);
+  assert.match(printed.calls[0].arguments[0], /has no reader/);
+
+  const warnings = [];
+  for (let run = 0; run < 2; run++) await protect(alice.gateway, target, erc20, { onWarning: (warning) => warnings.push(warning) });
+  assert.deepEqual([warnings.length, printed.callCount()], [1, 1], "the second run changes nothing");
+  assert.match(warnings[0], /replace the earlier ones/);
+});
+
+test("a signer among the readers and the URL of a web page are named as the cause", async (t) => {
+  await assert.rejects(protect(alice.gateway, bob.address, { readers: [alice.wallet] }), /pass the signer's address/);
+  const site = createServer((_, response) => response.writeHead(404, { "content-type": "text/html" }).end("<!doctype html>"));
+  await once(site.listen(0, "127.0.0.1"), "listening");
+  t.after(() => site.close());
+  await assert.rejects(getRules(`http://127.0.0.1:${site.address().port}`, bob.address), /serves web pages/);
 });
 
 test("only the manager hands over and renounces", async () => {

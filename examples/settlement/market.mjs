@@ -78,7 +78,8 @@ export async function protectMarket(issuer, safe, market) {
   // Each contract of the suite admits the issuer, and the contract that calls it.
   const { bond, registry, storage, topics, issuers, claimIssuer, compliance } = market;
   for (const [contract, caller] of [[registry, bond], [compliance, bond], [storage, registry], [topics, registry], [issuers, registry]]) {
-    await protect(issuer.gateway, contract.target, { readers: [safe.address, caller.target] });
+    // The bond has no rules yet, which causes a warning. The assertion below shows that none remains.
+    await protect(issuer.gateway, contract.target, { readers: [safe.address, caller.target] }, { onWarning() {} });
   }
   // The identity of each investor checks the signature of a new claim.
   const functions = { "isClaimValid(address, uint256, bytes, bytes)": ["everyone"] };
