@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::sync::{LazyLock, OnceLock};
 
-use synod_attest::{Claims, CloudReport, Evidence, EvidenceRefused, Tee};
+use synod_attest::{Claims, CloudReport, Evidence, EvidenceRefused, Roots, Tee};
 use synod_pki::cloud::{Cloud, Part};
 use synod_types::{Decode, Encode};
 
@@ -34,7 +34,9 @@ fn change_after_signing(mut evidence: Evidence, valid: &Claims, target: u8, edit
     if let Ok(report) = CloudReport::from_bytes(&evidence.report) {
         assert_eq!(report.to_bytes(), evidence.report);
     }
-    let Ok(claims) = verify(&evidence) else { return };
+    // The simulated TPM has the root and the firmware of the simulated Google. Under that root, it would rightly pass as Google's.
+    let roots = if valid.tee() == Tee::Tpm { Roots::production(Vec::new()) } else { CLOUD.roots() };
+    let Ok(claims) = evidence.verify(Cloud::NOW, &[9; 64], &roots) else { return };
     // A changed root of a TPM is another firmware.
     if claims.tee() != Tee::Tpm || claims.firmware() == valid.firmware() {
         // A changed digest of the bank that the platform does not use gives another code id.

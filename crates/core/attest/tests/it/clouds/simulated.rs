@@ -4,7 +4,7 @@ use synod_attest::EvidenceRefused::{self, *};
 use synod_attest::Tee::{self, *};
 use synod_attest::boot::BootRefused;
 use synod_attest::{
-    Claims, CloudReport, CodeId, Evidence, FirmwareId, Platform, PlatformRule, Policy, Reason, TpmQuote,
+    Claims, CloudReport, CodeId, Evidence, FirmwareId, Platform, PlatformRule, Policy, Reason, Roots, TpmQuote,
 };
 use synod_pki::cloud::{Cloud, Part};
 use synod_pki::{TpmMachine, image};
@@ -283,6 +283,16 @@ fn falsified_evidence_proves_nothing_new() {
             script::run(platform, &synod_crypto::sha256(&[&[platform as u8, seed]]).0[..5]);
         }
     }
+}
+
+#[test]
+fn a_tpm_under_another_root_does_not_pass_as_one_of_google() {
+    let mut evidence = CLOUD.evidence(Tpm, &[9; 64], |_, _| ());
+    let verify = |evidence: &Evidence| evidence.verify(Cloud::NOW, &[9; 64], &Roots::production(Vec::new()));
+    assert_eq!(verify(&evidence).unwrap().tee(), Tpm);
+    // The number of the platform follows the four bytes of the format.
+    evidence.report[4] = GcpSnp as u8;
+    assert_eq!(verify(&evidence), Err(EvidenceRefused::UnknownRoot { vendor: "Google" }));
 }
 
 #[test]
