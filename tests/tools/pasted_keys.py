@@ -43,6 +43,8 @@ contract check CONTRACT --abi KEY
 contract protect KEY --preset erc20
 contract protect CONTRACT --reader KEY
 contract protect CONTRACT --reader=KEY --dry-run --json
+contract protect CONTRACT --preset erc20 --abi KEY
+contract protect CONTRACT --allow f()=KEY
 contract hand-over CONTRACT KEY --yes
 log put --key 1 --message text --reader KEY
 log get --key 1 --author KEY

@@ -36,6 +36,8 @@ fn the_command_sets_rules_and_refuses_faults() {
     protects_from_a_windows_file(&vault);
     refuses_each_fault_with_its_line(&vault);
     adds_to_the_rules_and_reads_them_back(&vault);
+    allows_the_account_in_a_parameter(&vault);
+    compares_events_with_the_abi(&vault);
     obeys_only_the_manager(&vault);
 }
 
@@ -103,6 +105,38 @@ fn adds_to_the_rules_and_reads_them_back(vault: &Vault<'_>) {
     assert_failed(&vault.command("protect", "--add --reader member-3"), "has no rules to add to");
     vault.command("protect", "--rules printed.toml").succeeded();
     assert_eq!(vault.protection(), added);
+}
+
+fn allows_the_account_in_a_parameter(vault: &Vault<'_>) {
+    let before = vault.protection();
+    vault.command("protect", "--reader member-2").succeeded();
+    vault.command("protect", "--add --allow 'lockedOf(address holder)=holder'").succeeded();
+    assert_eq!(vault.protection()["rules"]["functions"], json!({"lockedOf(address holder)": ["holder"]}));
+    assert!(vault.is_refused(LOCKED_OF));
+
+    vault.command("protect", "--add --open 'lock(uint256)' --reader member-3").succeeded();
+    assert_eq!(vault.protection(), before);
+}
+
+/// Both forms of the event have two topics, so only the ABI can show the mistake.
+fn compares_events_with_the_abi(vault: &Vault<'_>) {
+    let inputs = json!([
+        {"name": "payer", "type": "address", "indexed": true},
+        {"name": "payee", "type": "address", "indexed": false},
+    ]);
+    vault.write("Vault.json", &json!({"abi": [{"type": "event", "name": "Paid", "inputs": inputs}]}).to_string());
+    vault.write("events.toml", &format!("{RULES}[events]\n'Paid(address payer, address indexed payee)' = ['payee']"));
+    let has_finding = |options: &str| {
+        let arguments = format!("--rules events.toml --allow-missing --dry-run --json {options}");
+        let findings = vault.command("protect", &arguments).succeeded().json()["check"]["findings"].take();
+        findings.as_array().unwrap().iter().any(|finding| finding["kind"] == "indexed")
+    };
+    assert!(!has_finding(""));
+    assert!(has_finding("--abi Vault.json"));
+
+    let before = vault.protection();
+    assert_failed(&vault.command("protect", "--reader member-2 --abi events.toml"), "events.toml contains no ABI");
+    assert_eq!(vault.protection(), before);
 }
 
 fn obeys_only_the_manager(vault: &Vault<'_>) {

@@ -121,7 +121,6 @@ impl Draft {
             let hint = "write it as in --allow 'mint(address,uint256)=ADDRESS'";
             let malformed = || Failure::new("--allow needs a function and a caller, with = between them", hint);
             let (function, caller) = option.split_once('=').ok_or_else(malformed)?;
-            let caller = resolve_caller(function, caller.trim(), actors)?;
             if function == "SIGNATURE" || function.starts_with("0x") {
                 let hint = "write the function's name and types, as in mint(address,uint256); `forge inspect CONTRACT methods` lists them";
                 return Err(Failure::new(
@@ -130,11 +129,13 @@ impl Draft {
                 ));
             }
             self.origins.insert(function.to_owned(), "--allow".into());
-            let only_caller = [(function.to_owned(), Entry::Allow(vec![caller.clone()]))];
-            self.check(&Rules { functions: only_caller.into(), ..Rules::default() })?;
+            // A fault of the signature would hide its parameters, and then be blamed on the caller.
+            self.check(&only_function(function, &[]))?;
 
             let (mut signature, mut entry) =
                 self.entry_of(function).unwrap_or((function.into(), Entry::Allow(Vec::new())));
+            let caller = resolve_caller(caller.trim(), function, &signature, actors)?;
+            self.check(&only_function(function, &[&caller]))?;
             if entry.allowed().iter().any(|listed| listed == EVERYONE) {
                 return Err(self.refuse(function, "everyone may call it, and --allow removes no caller", EDIT_HINT));
             }
@@ -145,8 +146,9 @@ impl Draft {
             }
             let (Entry::Allow(callers) | Entry::Limited { allow: callers, .. }) = &mut entry;
             // Case matters in a name, but not in an address.
-            if !callers.iter().any(|listed| *listed == caller || !is_parameter && listed.eq_ignore_ascii_case(&caller))
-            {
+            let is_caller =
+                |listed: &String| if is_parameter { *listed == caller } else { listed.eq_ignore_ascii_case(&caller) };
+            if !callers.iter().any(is_caller) {
                 callers.push(caller);
             }
             self.rules.functions.insert(signature, entry);
@@ -245,9 +247,10 @@ fn is_misplaced(rules: &Rules, key: &str) -> bool {
 }
 
 /// The caller of `--allow` as an entry lists it: the name of a parameter, an address, or the ID of an actor.
-fn resolve_caller(function: &str, caller: &str, actors: &Actors) -> Result<String, Failure> {
-    let (_name, parameters) = function.split_once('(').unwrap_or_default();
-    let is_in_signature = parameters.split([' ', ',', '(', ')']).any(|word| word == caller);
+///
+/// `function` is the signature in the option, and `listed` is the signature of that function in the rules.
+fn resolve_caller(caller: &str, function: &str, listed: &str, actors: &Actors) -> Result<String, Failure> {
+    let is_in_signature = words_of_parameters(function).chain(words_of_parameters(listed)).any(|word| word == caller);
     match actors.resolve(caller) {
         // Each reading could admit callers that the other one keeps out.
         Ok(_) if is_in_signature => Err(Failure::new(
@@ -259,13 +262,26 @@ fn resolve_caller(function: &str, caller: &str, actors: &Actors) -> Result<Strin
     }
 }
 
-/// The canonical form of rules that have only this function; `None` if they are invalid.
-fn expand_function(signature: &str, callers: &[&str]) -> Option<Rules> {
-    let entry = Entry::Allow(callers.iter().map(|caller| (*caller).to_owned()).collect());
-    Rules { functions: [(signature.to_owned(), entry)].into(), ..Rules::default() }.expanded().ok()
+/// The types and the names of all parameters, also of those in tuples.
+fn words_of_parameters(signature: &str) -> impl Iterator<Item = &str> {
+    let (_name, parameters) = signature.split_once('(').unwrap_or_default();
+    parameters.split(|character: char| !character.is_ascii_alphanumeric() && !matches!(character, '_' | '$'))
 }
 
-/// Whether `word` names a parameter of the type `address`. Every other caller is also valid for a function without parameters.
+/// Rules that have only this function.
+fn only_function(signature: &str, callers: &[&str]) -> Rules {
+    let entry = Entry::Allow(callers.iter().map(|caller| (*caller).to_owned()).collect());
+    Rules { functions: [(signature.to_owned(), entry)].into(), ..Rules::default() }
+}
+
+/// The canonical form of rules that have only this function; `None` if they are invalid.
+fn expand_function(signature: &str, callers: &[&str]) -> Option<Rules> {
+    only_function(signature, callers).expanded().ok()
+}
+
+/// Whether `word` names a parameter of the type `address`.
+///
+/// Such a name is the only kind of caller that is valid for this function, but not for a function without parameters.
 fn has_parameter(signature: &str, word: &str) -> bool {
     expand_function(signature, &[word]).is_some() && expand_function("other()", &[word]).is_none()
 }
@@ -340,12 +356,28 @@ mod tests {
             (&["transfer(address,uint256)=north"], "removes no caller"),
             (&["mint(address north,uint256)=north"], "both an actor and a parameter"),
             (&["positionsOf(address[] north)=north"], "both an actor and a parameter"),
+            (&["lockedOf(\n  address\tnorth\n)=north"], "both an actor and a parameter"),
+            (&["pairOf(address one, address north)=one", "pairOf(address,address)=north"], "both an actor and"),
+            (&["lockedOf(adress holder)=holder"], "not a type"),
             (&["lockedOf(uint256 id)=id"], "neither an address"),
             (&["lockedOf(address holder)=everyone"], "neither an address"),
         ] {
             let error = allow(options).err().unwrap().to_string();
             assert!(error.contains(message), "{error}");
         }
+    }
+
+    #[test]
+    fn other_names_cannot_move_a_limit_to_another_argument() {
+        let text = "[functions]\n'pay(address from, address to)' = { allow = [], only = { to = [] } }";
+        let mut draft = Draft::parse(text, "rules.toml").unwrap();
+        let actors = Actors([].into());
+        let error = draft.add_callers(&["pay(address to, address from)=from".into()], &actors).err().unwrap();
+        assert!(error.to_string().contains("other names"), "{error}");
+
+        draft.add_callers(&["pay(address from, address to)=from".into()], &actors).unwrap();
+        let functions = json!(draft.resolve(&actors).unwrap().functions);
+        assert_eq!(functions, json!({"pay(address from, address to)": {"allow": ["from"], "only": {"to": []}}}));
     }
 
     #[test]
