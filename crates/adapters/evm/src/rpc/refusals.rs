@@ -10,6 +10,7 @@ use super::reader::Reader;
 use super::rule_calls::check_gas;
 use crate::access::managers::COMPILATION_BYTE_GAS;
 use crate::access_rules::gate::Refusal;
+use crate::access_rules::signature::Signature;
 use crate::access_rules::table::{Principal, Subject};
 use crate::access_rules::{Entry, Rules};
 use crate::error::StateError;
@@ -93,14 +94,14 @@ fn explanation(
     } else {
         // A holder that asks about itself must not get the right to ask about all others.
         let may_name_account = match &listed {
-            Some((listed, entry)) => {
-                listed.contains("address") && !entry.allowed().iter().any(|word| is_parameter(&word))
-            }
+            Some((listed, entry)) => takes_address(listed) && !entry.allowed().iter().any(|word| is_parameter(&word)),
             None => signature.is_none(),
         };
         if may_name_account {
-            text += ". If the function shows one account's data, its manager admits only that account, \
-                     as with --allow 'lockedOf(address holder)=holder'";
+            text += &format!(
+                ". If the function shows one account's data, its manager admits only that account, as in: \
+                 synod contract protect {contract} --add --allow 'lockedOf(address holder)=holder'"
+            );
         }
         format!(
             "To let this caller pass any arguments, including other accounts, its manager runs: \
@@ -108,6 +109,11 @@ fn explanation(
         )
     };
     Ok(format!("{text}. {remedy}"))
+}
+
+/// Whether the function has a parameter that an entry can name as a caller.
+fn takes_address(signature: &str) -> bool {
+    Signature::parse(signature).is_ok_and(|parsed| parsed.parameters.iter().any(|each| each.kind == "address"))
 }
 
 /// The signature with this selector in the rules of `contract`, and its entry.

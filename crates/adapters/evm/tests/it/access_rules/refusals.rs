@@ -42,9 +42,17 @@ fn a_refusal_names_its_function_and_a_command() {
 #[test]
 fn the_refusal_of_a_closed_view_suggests_its_parameter() {
     let mut world = new_world();
-    let desk = world.protected_desk(&json!({"readers": [actor(READER)], "functions": {POSITION_OF: []}}));
+    let without_account = ["addressCount()", "positionsOf(address[])"];
+    let functions = json!({POSITION_OF: [], without_account[0]: [], without_account[1]: []});
+    let desk = world.protected_desk(&json!({"readers": [actor(READER)], "functions": functions}));
     let holder = world.log_in(HOLDER, HOLDER);
-    assert_contains(&world.call(&holder, desk, holders_position()).unwrap_err(), "admits only that account");
+    // Without --add, the command would remove all other rules.
+    let advice = format!("admits only that account, as in: synod contract protect {desk} --add --allow");
+    assert_contains(&world.call(&holder, desk, holders_position()).unwrap_err(), &advice);
+    for function in without_account {
+        let refusal = world.call(&holder, desk, input(function, &[])).unwrap_err();
+        assert!(refusal.contains(function) && !refusal.contains("admits only that account"), "{refusal}");
+    }
 }
 
 #[test]
