@@ -109,7 +109,10 @@ export interface Rules {
 export interface ProtectOptions {
   /** Accepts functions and events that the contract's code lacks, for example those of a later upgrade. Most are misspelt. */
   allowMissing?: boolean;
-  /** Gets each warning of `protect`, in place of `console.warn`. `protect` also warns if it has replaced other rules. */
+  /**
+   * Gets each warning of `protect`, in place of `console.warn`. `protect` also warns if it has replaced other rules.
+   * The rules are already stored by then. To decide beforehand, read the `warnings` that `prepareRules` returns.
+   */
   onWarning?: (warning: string) => void;
 }
 
@@ -256,7 +259,7 @@ export function signReadProof(url: string, signer: Signer, contract: string, opt
 export function protect(gateway: Gateway, contract: string, rules: Rules, options?: ProtectOptions): Promise<PreparedRules>;
 
 /** Expands `rules` for `contract`, and changes nothing. Throws if they are invalid, or name something that the code lacks. */
-export function prepareRules(gateway: Gateway, contract: string, rules: Rules, options?: ProtectOptions): Promise<PreparedRules>;
+export function prepareRules(gateway: Gateway, contract: string, rules: Rules, options?: Omit<ProtectOptions, "onWarning">): Promise<PreparedRules>;
 
 /**
  * Plays the rival against `contract`, as `synod contract check` does, and throws a `CheckError` if there is a finding. Run it after `protect`,
