@@ -68,8 +68,9 @@ fn examine(user: Option<&User>, endpoint: &str, body: &[u8], is_logged: bool) ->
     (asked, user.map_or(Ok(()), |user| user.check(endpoint, body)))
 }
 
-pub(crate) const ETHEREUM_PATHS: &str =
-    "the path must be /, /INSTANCE, /t/TOKEN, /INSTANCE/t/TOKEN or /INSTANCE/audit; TOKEN joins at most 32 logins\n";
+pub(crate) const ETHEREUM_PATHS: &str = "\
+    the path must be /, /INSTANCE, /t/TOKEN, /INSTANCE/t/TOKEN or /INSTANCE/audit; TOKEN joins at most 32 logins\n\
+    hint: only synod sandbox --dev serves /as/ORGANISATION; elsewhere, each organisation has its own gateway\n";
 
 /// The largest body whose rules are checked on the thread that serves all users, in bytes: some ten signatures.
 const INLINE_CHECK_BYTES_MAX: usize = 2 << 10;
