@@ -28,9 +28,13 @@ export async function nameRefusedFunction(error, artifacts, loadKeccak) {
   const signature = await findSignature(selector, artifacts, loadKeccak).catch(() => undefined);
   if (!signature) return;
 
-  // The node's command has a placeholder for a function that it does not know.
+  // The node's commands have placeholders for a function that it does not know.
+  const viewName = /^(.+)\(address\)$/.exec(signature)?.[1] ?? "VIEW";
   const complete = (/** @type {string} */ text) =>
-    text.replace(REFUSAL, (refusal) => `${refusal}. The function is ${signature}`).replace("'SIGNATURE", () => `'${signature}`);
+    text
+      .replace(REFUSAL, (refusal) => `${refusal}. The function is ${signature}`)
+      .replaceAll("'SIGNATURE", () => `'${signature}`)
+      .replace("'VIEW(", () => `'${viewName}(`);
   // Node.js prints the stack of an uncaught error, which has a copy of the message.
   const stack = complete(error.stack ?? "");
   error.message = complete(error.message);

@@ -105,6 +105,7 @@ test("each configured account reads and estimates as itself, until Hardhat exits
   assert.ok(!requests.some(({ method }) => method === "eth_sendRawTransaction"));
   for (const text of [refusal.stack, token.interface.parseError(refusal.data).args[0]]) {
     assert.match(text, /access rules: .*The function is isLarge\(address\).* 'isLarge\(address\)=0x/);
+    assert.match(text, /--add --allow 'isLarge\(address holder\)=holder'.* --add --open 'isLarge\(address\)'/);
   }
   assert.equal(token.interface.decodeFunctionResult("symbol", symbol)[0], "PLN");
 

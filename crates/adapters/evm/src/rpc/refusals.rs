@@ -100,7 +100,13 @@ fn explanation(
         if may_name_account {
             text += &format!(
                 ". If the function shows one account's data, its manager admits only that account, as in: \
-                 synod contract protect {contract} --add --allow 'lockedOf(address holder)=holder'"
+                 synod contract protect {contract} --add --allow 'VIEW(address holder)=holder'"
+            );
+        }
+        if signature.is_none() {
+            text += &format!(
+                ". If it is an action that every account may take, its manager runs: \
+                 synod contract protect {contract} --add --open '{function}'"
             );
         }
         format!(

@@ -21,6 +21,7 @@ fn a_refusal_names_its_function_and_a_command() {
             let message = error["message"].as_str().unwrap();
             assert_contains(message, &format!("including other accounts, its manager runs: {advice}"));
             assert_eq!(message.contains("admits only that account"), function == "SIGNATURE", "{message}");
+            assert_eq!(message.contains("--open"), function == "SIGNATURE", "{message}");
             // Tools decode the data, and ignore the message.
             assert_contains(error["data"].as_str().unwrap(), &hex::encode(advice));
         }
