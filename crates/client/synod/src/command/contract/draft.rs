@@ -115,8 +115,9 @@ impl Draft {
         Ok(())
     }
 
-    /// Adds the callers of `--allow` to those that each function already has.
-    pub fn add_callers(&mut self, options: &[String], actors: &Actors) -> Result<(), Failure> {
+    /// Adds the callers of `--allow` to those that each function already has. Returns warnings.
+    pub fn add_callers(&mut self, options: &[String], actors: &Actors) -> Result<Vec<String>, Failure> {
+        let mut warnings = Vec::new();
         for option in options {
             let hint = "write it as in --allow 'mint(address,uint256)=ADDRESS'";
             let malformed = || Failure::new("--allow needs a function and a caller, with = between them", hint);
@@ -142,6 +143,14 @@ impl Draft {
             let is_parameter = has_parameter(function, &caller);
             if is_parameter {
                 self.rename_parameters(&signature, &entry, function)?;
+                // A user who narrows an earlier grant in this way would believe that it has ended.
+                if entry.allowed().iter().any(|listed| !has_parameter(&signature, listed)) {
+                    warnings.push(format!(
+                        "the addresses and actors that {} already lists may still pass any arguments; \
+                         to remove them, {EDIT_HINT}",
+                        function.escape_debug()
+                    ));
+                }
                 signature = function.into();
             }
             let (Entry::Allow(callers) | Entry::Limited { allow: callers, .. }) = &mut entry;
@@ -153,7 +162,7 @@ impl Draft {
             }
             self.rules.functions.insert(signature, entry);
         }
-        Ok(())
+        Ok(warnings)
     }
 
     /// Removes the `listed` signature in favour of `renamed`, unless a name in its entry could then mean another parameter.
@@ -365,6 +374,18 @@ mod tests {
             let error = allow(options).err().unwrap().to_string();
             assert!(error.contains(message), "{error}");
         }
+    }
+
+    #[test]
+    fn a_parameter_after_a_fixed_caller_brings_a_warning() {
+        let actors = Actors([(ActorId([7; 32]), "north".to_owned())].into());
+        let mut draft = Draft::default();
+        let mut allow = |option: &str| draft.add_callers(&[option.into()], &actors).unwrap();
+        assert!(allow("pairOf(address one, address two)=one").is_empty());
+        assert!(allow("pairOf(address one, address two)=two").is_empty());
+        assert!(allow("lockedOf(address)=north").is_empty());
+        let warnings = allow("lockedOf(address holder)=holder");
+        assert!(warnings.len() == 1 && warnings[0].contains("may still pass any arguments"), "{warnings:?}");
     }
 
     #[test]

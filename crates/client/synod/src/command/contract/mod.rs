@@ -41,7 +41,7 @@ async fn protect(args: &ContractProtectArgs, json: bool) -> Result<(), Failure> 
         draft = Draft::of(before.rules.clone().ok_or_else(missing)?);
     }
     draft.add_options(args)?;
-    draft.add_callers(&args.allow, &contract.actors)?;
+    let caller_warnings = draft.add_callers(&args.allow, &contract.actors)?;
     let rules = draft.resolve(&contract.actors)?;
     if rules == Rules::default() {
         let hint = "name a --preset, a --reader or an --open function, here or in the rules file";
@@ -49,6 +49,7 @@ async fn protect(args: &ContractProtectArgs, json: bool) -> Result<(), Failure> 
     }
 
     let mut prepared = contract.prepare(&rules).await?;
+    prepared.warnings.extend(caller_warnings);
     // Rules in force contain the optional entries of their preset.
     if let Some(missing) = prepared.missing.iter().find(|entry| !args.allow_missing && draft.is_new(entry)) {
         let hint = "check the name and the types; for a function or an event of a later upgrade, add --allow-missing";
