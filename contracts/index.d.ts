@@ -161,7 +161,7 @@ export interface CheckReport {
 
 /** A check has findings. The message lists them with their hints. */
 export class CheckError extends Error {
-  constructor(contract: string, report: CheckReport);
+  constructor(contract: string, report: CheckReport, isInForce?: boolean);
   report: CheckReport;
 }
 
@@ -254,7 +254,7 @@ export function signReadProof(url: string, signer: Signer, contract: string, opt
  * Checks `rules` as `prepareRules` does, and replaces the rules of `contract` with them. The gateway's organisation must be the
  * manager, as it is for the contracts that it has deployed.
  *
- * This prints warnings, but looks for no leak, and also succeeds on a transparent network. So call `check` afterwards.
+ * This prints warnings, but looks for no leak, and also succeeds on a transparent network. So also call `check`.
  */
 export function protect(gateway: Gateway, contract: string, rules: Rules, options?: ProtectOptions): Promise<PreparedRules>;
 
@@ -262,7 +262,7 @@ export function protect(gateway: Gateway, contract: string, rules: Rules, option
 export function prepareRules(gateway: Gateway, contract: string, rules: Rules, options?: Omit<ProtectOptions, "onWarning">): Promise<PreparedRules>;
 
 /**
- * Plays the rival against `contract`, as `synod contract check` does, and throws a `CheckError` if there is a finding. Run it after `protect`,
+ * Plays the rival against `contract`, as `synod contract check` does, and throws a `CheckError` if there is a finding. Run it for new rules,
  * and after each upgrade. The gateway's organisation or its logged-in account must be a reader or the manager.
  */
 export function check(gateway: Gateway, contract: string, options?: CheckOptions): Promise<CheckReport>;

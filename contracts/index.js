@@ -76,10 +76,12 @@ export class CheckError extends Error {
   /**
    * @param {string} contract
    * @param {import("./index.js").CheckReport} report
+   * @param {boolean} [isInForce] Whether the report is about the rules in force, and not about proposed ones.
    */
-  constructor(contract, report) {
+  constructor(contract, report, isInForce = false) {
     const lines = report.findings.map(({ kind, subject, message, call, hint }) =>
       `${kind}: ${subject}: ${message}${call ? `\n  call: ${call.text}` : ""}\n  hint: ${hint}`);
+    if (isInForce) lines.push("The contract has these faults now. With the option `rules`, check examines rules before you store them.");
     super(`the access rules of ${contract} fail their check\n${lines.join("\n")}`);
     Object.assign(this, { name: "CheckError", report });
   }
@@ -286,7 +288,7 @@ export async function check(gateway, contract, { abi, rules } = {}) {
     if (next !== null && !(next > step)) throw new Error("the node's check makes no progress");
     step = next;
   }
-  if (report.findings.length > 0) throw new CheckError(contract, report);
+  if (report.findings.length > 0) throw new CheckError(contract, report, !rules);
   return report;
 }
 

@@ -31,8 +31,12 @@ test("a script fails on a leak, and passes the corrected rules", async () => {
     assert.ok(error instanceof CheckError, error);
     assert.match(error.message, /leak: isLarge\(address\): its result depends on .*\n {2}call: isLarge\(holder\)\n {2}hint: /);
     assert.deepEqual(error.report.findings.map(({ kind }) => kind), ["leak"]);
+    assert.doesNotMatch(error.message, /has these faults now/);
     return true;
   });
+
+  await protect(alice.gateway, target, leaky);
+  await assert.rejects(check(alice.gateway, target), /The contract has these faults now/);
 
   await protect(alice.gateway, target, erc20);
   assert.deepEqual((await check(alice.gateway, target)).findings, []);

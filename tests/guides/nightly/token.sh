@@ -37,6 +37,13 @@ follow develop/hardhat 'node scripts/rival.js' 8546 "$rival_port" | tee rival.tx
 grep --line-regexp 'events: 0' rival.txt
 grep '^balance: access rules' rival.txt
 
+# Faulty rules must not replace those in force.
+cp rules.js rules.good
+sed --in-place 's/\["holder"\]/["everyone"]/' rules.js
+fails_with 'leak: mintedFor' npx hardhat run --network consortium scripts/deploy.js
+synod contract show "$TOKEN" | grep 'mintedFor(address holder): holder'
+mv rules.good rules.js
+
 # A forgotten policy must stop the script before it mints.
 rm -r ignition/deployments
 fails_with 'the policy is transparent' synod sandbox --rpc-port 0 --exec 'npx hardhat run --network consortium scripts/deploy.js'
