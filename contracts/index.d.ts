@@ -262,7 +262,7 @@ export function protect(gateway: Gateway, contract: string, rules: Rules, option
 export function prepareRules(gateway: Gateway, contract: string, rules: Rules, options?: Omit<ProtectOptions, "onWarning">): Promise<PreparedRules>;
 
 /**
- * Plays the rival against `contract`, as `synod contract check` does, and throws a `CheckError` if there is a finding. Run it for new rules,
+ * Plays the rival against `contract`, as `synod contract check` does, and throws a `CheckError` if there is a finding. Run it after `protect`,
  * and after each upgrade. The gateway's organisation or its logged-in account must be a reader or the manager.
  */
 export function check(gateway: Gateway, contract: string, options?: CheckOptions): Promise<CheckReport>;

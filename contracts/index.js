@@ -81,7 +81,8 @@ export class CheckError extends Error {
   constructor(contract, report, isInForce = false) {
     const lines = report.findings.map(({ kind, subject, message, call, hint }) =>
       `${kind}: ${subject}: ${message}${call ? `\n  call: ${call.text}` : ""}\n  hint: ${hint}`);
-    if (isInForce) lines.push("The contract has these faults now. With the option `rules`, check examines rules before you store them.");
+    const hasFaultyRules = isInForce && report.findings.some(({ kind }) => kind !== "unprotected");
+    if (hasFaultyRules) lines.push("The contract has these faults now. With the option `rules`, check examines rules before you store them.");
     super(`the access rules of ${contract} fail their check\n${lines.join("\n")}`);
     Object.assign(this, { name: "CheckError", report });
   }
