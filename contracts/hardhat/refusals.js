@@ -1,7 +1,7 @@
 // Names the function in a refusal of access rules. A node knows only the signatures in rules and presets, but a project has its artifacts.
 
 /**
- * @typedef {{ type: string, name?: string, inputs?: Parameter[] }} Entry
+ * @typedef {{ type: string, name?: string, inputs?: Parameter[], stateMutability?: string }} Entry
  * @typedef {{ type: string, components?: Parameter[] }} Parameter
  * @typedef {(bytes: Uint8Array) => Uint8Array | Promise<Uint8Array>} Keccak
  *
@@ -11,6 +11,10 @@
  */
 
 const REFUSAL = /access rules: 0x[0-9a-f]{40} (?:may not call|has called) (0x[0-9a-f]{8}) of 0x[0-9a-f]{40}(?: with an address that is not listed)?/;
+
+// The node cannot tell a view from an action, so it offers a command for each. The wrong one would admit every account.
+const ADVICE_FOR_VIEW = /\. If the function shows one account's data, .*? --allow '[^']*'/;
+const ADVICE_FOR_ACTION = /\. If it is no view, .*? --open '[^']*'/;
 
 /** The selector of `Error(string)`, and the offset of its text. */
 const REASON_HEAD = `0x08c379a0${"20".padStart(64, "0")}`;
@@ -25,14 +29,16 @@ export async function nameRefusedFunction(error, artifacts, loadKeccak) {
   const selector = REFUSAL.exec(error.message)?.[1];
   if (!selector || error.message.includes(". The function is ")) return;
   // Unreadable artifacts must not hide the refusal.
-  const signature = await findSignature(selector, artifacts, loadKeccak).catch(() => undefined);
-  if (!signature) return;
+  const found = await findFunction(selector, artifacts, loadKeccak).catch(() => undefined);
+  if (!found) return;
+  const { signature, isView } = found;
 
   // The node's commands have placeholders for a function that it does not know.
   const viewName = /^(.+)\(address\)$/.exec(signature)?.[1] ?? "VIEW";
   const complete = (/** @type {string} */ text) =>
     text
       .replace(REFUSAL, (refusal) => `${refusal}. The function is ${signature}`)
+      .replace(isView ? ADVICE_FOR_ACTION : ADVICE_FOR_VIEW, "")
       .replaceAll("'SIGNATURE", () => `'${signature}`)
       .replace("'VIEW(", () => `'${viewName}(`);
   // Node.js prints the stack of an uncaught error, which has a copy of the message.
@@ -58,14 +64,15 @@ function changeReason(data, change) {
  * @param {Artifacts} artifacts
  * @param {() => Promise<Keccak>} loadKeccak
  */
-async function findSignature(selector, artifacts, loadKeccak) {
+async function findFunction(selector, artifacts, loadKeccak) {
   const keccak = await loadKeccak();
   for (const name of await artifacts.getAllFullyQualifiedNames()) {
     const { abi } = await artifacts.readArtifact(name);
     for (const entry of abi.filter(({ type }) => type === "function")) {
       const signature = `${entry.name}${tupleOf(entry.inputs)}`;
       const hash = Buffer.from(await keccak(Buffer.from(signature)));
-      if (`0x${hash.toString("hex", 0, 4)}` === selector) return signature;
+      const isView = entry.stateMutability === "view" || entry.stateMutability === "pure";
+      if (`0x${hash.toString("hex", 0, 4)}` === selector) return { signature, isView };
     }
   }
   return undefined;

@@ -105,7 +105,8 @@ test("each configured account reads and estimates as itself, until Hardhat exits
   assert.ok(!requests.some(({ method }) => method === "eth_sendRawTransaction"));
   for (const text of [refusal.stack, token.interface.parseError(refusal.data).args[0]]) {
     assert.match(text, /access rules: .*The function is isLarge\(address\).* 'isLarge\(address\)=0x/);
-    assert.match(text, /--add --allow 'isLarge\(address holder\)=holder'.* --add --open 'isLarge\(address\)'/);
+    assert.match(text, /--add --allow 'isLarge\(address holder\)=holder'\. To let this caller/);
+    assert.doesNotMatch(text, /--open/);
   }
   assert.equal(token.interface.decodeFunctionResult("symbol", symbol)[0], "PLN");
 

@@ -155,7 +155,7 @@ pub(super) fn warnings(
         for account in listed_callers(rules)? {
             warnings.extend(lent_rights(reader, account, "allowed caller")?);
         }
-        warnings.extend(opened_events(rules)?);
+        warnings.extend(opened_events(reader, rules)?);
     }
     if rules.preset.as_deref() == Some("erc3643") {
         warnings.extend(unprotected_suite(reader, contract)?);
@@ -164,8 +164,10 @@ pub(super) fn warnings(
 }
 
 /// Warns of events that the preset hides, and that `rules` show to everyone. The check of rules cannot find that leak.
-fn opened_events(rules: &Rules) -> Result<Vec<String>, RpcError> {
+fn opened_events(reader: &Reader<'_>, rules: &Rules) -> Result<Vec<String>, RpcError> {
     let Some(name) = &rules.preset else { return Ok(Vec::new()) };
+    check_gas(reader)?;
+    reader.spend_gas(COMPILATION_GAS);
     let preset = Rules { preset: Some(name.clone()), ..Rules::default() }.expanded()?;
     let mut hidden = preset.own_subjects()?;
     hidden.retain(|(signature, _)| preset.events.get(*signature).is_some_and(|entry| !is_open(entry)));
@@ -173,7 +175,7 @@ fn opened_events(rules: &Rules) -> Result<Vec<String>, RpcError> {
     for (signature, subject) in rules.own_subjects()? {
         if rules.events.get(signature).is_some_and(is_open) && hidden.iter().any(|(_, each)| *each == subject) {
             warnings.push(format!(
-                "everyone reads each event {signature}, which the preset {name} would hide; \
+                "everyone can read the event {signature}, which the preset {name} would hide; \
                  a rival can follow all accounts from such events"
             ));
         }

@@ -93,19 +93,20 @@ fn explanation(
         )
     } else {
         // A holder that asks about itself must not get the right to ask about all others.
-        let may_name_account = match &listed {
-            Some((listed, entry)) => takes_address(listed) && !entry.allowed().iter().any(|word| is_parameter(&word)),
-            None => signature.is_none(),
+        let for_own_account = match &listed {
+            Some((_, entry)) if entry.allowed().iter().any(|word| is_parameter(&word)) => None,
+            Some((listed, _)) => allow_own_account(listed),
+            None => signature.is_none().then(|| ALLOW_UNKNOWN_VIEW.to_owned()),
         };
-        if may_name_account {
+        if let Some(option) = for_own_account {
             text += &format!(
                 ". If the function shows one account's data, its manager admits only that account, as in: \
-                 synod contract protect {contract} --add --allow 'VIEW(address holder)=holder'"
+                 synod contract protect {contract} --add --allow '{option}'"
             );
         }
-        if signature.is_none() {
+        if listed.is_none() && signature.is_none_or(|known| known == BURN_OWN_TOKENS) {
             text += &format!(
-                ". If it is an action that every account may take, its manager runs: \
+                ". If it is no view, but an action that every account may take, its manager runs: \
                  synod contract protect {contract} --add --open '{function}'"
             );
         }
@@ -117,9 +118,17 @@ fn explanation(
     Ok(format!("{text}. {remedy}"))
 }
 
-/// Whether the function has a parameter that an entry can name as a caller.
-fn takes_address(signature: &str) -> bool {
-    Signature::parse(signature).is_ok_and(|parsed| parsed.parameters.iter().any(|each| each.kind == "address"))
+/// The value of `--allow` that admits the account in a parameter. `None` if the function takes no address.
+fn allow_own_account(signature: &str) -> Option<String> {
+    let mut parsed = Signature::parse(signature).ok()?;
+    let mut accounts = parsed.parameters.iter_mut().filter(|parameter| parameter.kind == "address");
+    let account = accounts.next()?;
+    // Only the manager knows which of several accounts owns the data.
+    if accounts.next().is_some() {
+        return Some(ALLOW_UNKNOWN_VIEW.to_owned());
+    }
+    let name = account.name.get_or_insert_with(|| "holder".to_owned()).clone();
+    Some(format!("{parsed}={name}"))
 }
 
 /// The signature with this selector in the rules of `contract`, and its entry.
@@ -139,13 +148,18 @@ fn listed_entry(
     Ok(found.map(|(signature, _)| (signature.to_owned(), rules.functions[signature].clone())))
 }
 
+/// A form that the manager, or the Hardhat plugin, must complete.
+const ALLOW_UNKNOWN_VIEW: &str = "VIEW(address holder)=holder";
+
+const BURN_OWN_TOKENS: &str = "burn(uint256)";
+
 const PREVIEW_OF_SAFE: &str = "simulateAndRevert(address,bytes)";
 
 /// The functions of common standards and libraries that their presets leave to the readers.
 const WELL_KNOWN: [&str; 24] = [
     "totalSupply()",
     "mint(address,uint256)",
-    "burn(uint256)",
+    BURN_OWN_TOKENS,
     "burn(address,uint256)",
     "burnFrom(address,uint256)",
     "pause()",

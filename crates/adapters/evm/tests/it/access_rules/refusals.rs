@@ -11,6 +11,7 @@ fn a_refusal_names_its_function_and_a_command() {
     for (input, function) in [
         (holders_position(), POSITION_OF),
         (input("mint(address,uint256)", &[]), "mint(address,uint256)"),
+        (input("burn(uint256)", &[]), "burn(uint256)"),
         (input("unheardOf()", &[]), "SIGNATURE"),
         (Bytes::new(), "receive"),
     ] {
@@ -21,7 +22,7 @@ fn a_refusal_names_its_function_and_a_command() {
             let message = error["message"].as_str().unwrap();
             assert_contains(message, &format!("including other accounts, its manager runs: {advice}"));
             assert_eq!(message.contains("admits only that account"), function == "SIGNATURE", "{message}");
-            assert_eq!(message.contains("--open"), function == "SIGNATURE", "{message}");
+            assert_eq!(message.contains("--open"), matches!(function, "SIGNATURE" | "burn(uint256)"), "{message}");
             // Tools decode the data, and ignore the message.
             assert_contains(error["data"].as_str().unwrap(), &hex::encode(advice));
         }
@@ -44,12 +45,19 @@ fn a_refusal_names_its_function_and_a_command() {
 fn the_refusal_of_a_closed_view_suggests_its_parameter() {
     let mut world = new_world();
     let without_account = ["addressCount()", "positionsOf(address[])"];
-    let functions = json!({POSITION_OF: [], without_account[0]: [], without_account[1]: []});
+    let (unnamed, pair) = ("lockedAt(uint256,address)", "owed(address,address)");
+    let functions = json!({POSITION_OF: [], unnamed: [], pair: [], without_account[0]: [], without_account[1]: []});
     let desk = world.protected_desk(&json!({"readers": [actor(READER)], "functions": functions}));
     let holder = world.log_in(HOLDER, HOLDER);
     // Without --add, the command would remove all other rules.
     let advice = format!("admits only that account, as in: synod contract protect {desk} --add --allow");
-    assert_contains(&world.call(&holder, desk, holders_position()).unwrap_err(), &advice);
+    for (input, option) in [
+        (holders_position(), "positionOf(address owner)=owner"),
+        (input(unnamed, &[]), "lockedAt(uint256, address holder)=holder"),
+        (input(pair, &[]), "VIEW(address holder)=holder"),
+    ] {
+        assert_contains(&world.call(&holder, desk, input).unwrap_err(), &format!("{advice} '{option}'"));
+    }
     for function in without_account {
         let refusal = world.call(&holder, desk, input(function, &[])).unwrap_err();
         assert!(refusal.contains(function) && !refusal.contains("admits only that account"), "{refusal}");
@@ -86,7 +94,7 @@ fn opening_an_event_of_the_preset_brings_a_warning() {
     {
         let rules = json!({"preset": "erc20", "events": {event: [reader]}});
         let warnings = world.result(&org(ADMIN), "access_prepareRules", json!([desk, rules]))["warnings"].to_string();
-        assert_eq!(warnings.contains("everyone reads each event"), is_warned, "{warnings}");
+        assert_eq!(warnings.contains("everyone can read the event"), is_warned, "{warnings}");
     }
 }
 

@@ -129,6 +129,11 @@ impl Draft {
                     hint,
                 ));
             }
+            if function.starts_with("VIEW(") {
+                let hint =
+                    "write your function's signature, and name the parameter with the account that owns the data";
+                return Err(Failure::new("--allow: VIEW is only a placeholder", hint));
+            }
             self.origins.insert(function.to_owned(), "--allow".into());
             // A fault of the signature would hide its parameters, and then be blamed on the caller.
             self.check(&only_function(function, &[]))?;
@@ -146,7 +151,7 @@ impl Draft {
                 // A user who narrows an earlier grant in this way would believe that it has ended.
                 if entry.allowed().iter().any(|listed| !has_parameter(&signature, listed)) {
                     warnings.push(format!(
-                        "the addresses and actors that {} already lists may still pass any arguments; \
+                        "the addresses and actors that are already allowed to call {} may still pass any arguments; \
                          to remove them, {EDIT_HINT}",
                         function.escape_debug()
                     ));
@@ -334,6 +339,7 @@ mod tests {
             "mint(adress)=north",
             "f()=nort",
             "SIGNATURE=north",
+            "VIEW(address holder)=holder",
             "0x40c10f19=north",
             &format!("f()=0x{key}"),
             &format!("{key}=north"),
