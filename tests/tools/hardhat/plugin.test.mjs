@@ -158,3 +158,9 @@ test("a remote server gets logins only for the configured chain", async (t) => {
 
   assert.equal((await hardhat({ url, chainId: 1337 }, [logs]))[0].length, 2);
 });
+
+test("the refusal of an action has no advice for a view", async () => {
+  const [refusal] = await hardhat({ url: gateway }, [call("eth_call", first, "retire", 1)]);
+  assert.match(refusal.stack, /The function is retire\(uint256\).* --add --open 'retire\(uint256\)'/);
+  assert.doesNotMatch(refusal.stack, /=holder/);
+});
