@@ -120,6 +120,7 @@ fn explanation(
 
 /// The value of `--allow` that admits the account in a parameter. `None` if the function takes no address.
 fn allow_own_account(signature: &str) -> Option<String> {
+    // Stored rules are valid, so the only entry that is no signature is `receive`.
     let mut parsed = Signature::parse(signature).ok()?;
     let mut accounts = parsed.parameters.iter_mut().filter(|parameter| parameter.kind == "address");
     let account = accounts.next()?;
