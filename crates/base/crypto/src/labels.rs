@@ -39,6 +39,8 @@ pub const CHECK_ADMIN: &str = "synod check administration v1";
 pub const CHECK_SESSION: &str = "synod check session v1";
 /// The seed for splitting the network's keys among share holders. Context: the network, the chain digest at that point, and the digest of the holders.
 pub const SPLIT_KEYS: &str = "synod split keys v1";
+/// The randomness of an encapsulation, from the sender's seed. Context: a digest of the recipient and the message.
+pub const ENCAPSULATION: &str = "synod encapsulation v1";
 
 /// The seed of the next service key, from the session key and the previous service key. Context: the network, the
 /// chain digest at that point, and the salt of the block.

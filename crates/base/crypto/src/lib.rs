@@ -1,6 +1,6 @@
 //! The cryptography of Synod: one key type per purpose, and the operations on them.
 //!
-//! All primitives come from AWS-LC. The key table of the design describes what each key protects and for how long;
+//! All primitives come from AWS-LC, except ML-KEM and SHA-3: see [`kem`]. The key table of the design describes what each key protects and for how long;
 //! [`labels`] lists the derived keys.
 //!
 //! This crate reads no clock. Only functions that say so use randomness (`generate`, [`random_bytes`]), and ECDSA
@@ -14,7 +14,9 @@ pub mod cose;
 pub mod crl;
 pub mod der;
 mod digest;
+pub mod hpke;
 pub mod issue;
+pub mod kem;
 pub mod labels;
 pub mod pem;
 pub mod remembered;
@@ -31,6 +33,7 @@ pub mod x509;
 pub use any_key::{Algorithm, Algorithms, has_unusual_pss};
 pub use certificate::{Certificate, CertificateRefused};
 pub use digest::{Hasher, HmacKey, derive, sha256, sha512};
+pub use kem::{DecryptionKey, EncryptionKey, EncryptionKeyInvalid};
 pub use request_ids::RequestIds;
 pub use seal::{OpenError, SEAL_OVERHEAD, SealingKey};
 pub use secret::{

@@ -1,17 +1,18 @@
-//! HPKE (RFC 9180) for single messages: base mode, DHKEM(P-256, HKDF-SHA256), HKDF-SHA256, AES-256-GCM.
+//! HPKE (RFC 9180) with the classical KEM DHKEM(P-256, HKDF-SHA256). [`synod_crypto::hpke`] has the key schedule and the hybrid KEM.
+//!
+//! It serves networks without hybrid keys, and the shares of a vault's key, which Bitcoin itself protects only with a curve.
 //!
 //! Libraries for HPKE need the private key itself, but an HSM only does ECDH with it. So this module takes any
-//! [`KeyAgreement`], and does the rest with AWS-LC. The tests compare it with the RFC and with rustls.
+//! [`KeyAgreement`]. The tests compare it with the RFC and with rustls.
 
-use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
-use aws_lc_rs::hmac;
+use synod_crypto::hpke::{KeySchedule, TAG_SIZE, labeled_expand, labeled_extract};
 use synod_crypto::remembered;
 use zeroize::Zeroizing;
 
 use crate::key::{KeyAgreement, KeyUnavailable, PrivateKey, PublicKey};
 
 /// The difference in size between a sealed message and its plaintext, in bytes: the ephemeral public key and the tag.
-pub const OVERHEAD: usize = PublicKey::SIZE + 16;
+pub const OVERHEAD: usize = PublicKey::SIZE + TAG_SIZE;
 
 type Secret = Zeroizing<[u8; 32]>;
 
@@ -19,21 +20,11 @@ type Secret = Zeroizing<[u8; 32]>;
 /// from it.
 pub fn seal(recipient: &PublicKey, info: &[u8], aad: &[u8], plaintext: &[u8], seed: &[u8; 32]) -> Vec<u8> {
     remembered::pure("seal", &[seed, recipient.point(), info, aad, plaintext], || {
-        seal_base(recipient, info, aad, plaintext, seed)
+        let ephemeral = PrivateKey::from_seed(seed);
+        let dh = ephemeral.agree(recipient).expect("the ephemeral key is in memory");
+        let secret = shared_secret(&dh, ephemeral.public_key(), recipient);
+        KeySchedule::new(KEM_ID, &secret, info).seal(ephemeral.public_key().point(), aad, plaintext)
     })
-}
-
-/// `SealBase` (section 6.1).
-fn seal_base(recipient: &PublicKey, info: &[u8], aad: &[u8], plaintext: &[u8], seed: &[u8; 32]) -> Vec<u8> {
-    let ephemeral = PrivateKey::from_seed(seed);
-    let dh = ephemeral.agree(recipient).expect("the ephemeral key is in memory");
-    let (key, nonce) = key_schedule(&shared_secret(&dh, ephemeral.public_key(), recipient), info);
-    let mut sealed = ephemeral.public_key().point().to_vec();
-    sealed.extend_from_slice(plaintext);
-    let message = &mut sealed[PublicKey::SIZE..];
-    let tag = key.seal_in_place_separate_tag(nonce, Aad::from(aad), message).expect("the plaintext is short");
-    sealed.extend_from_slice(tag.as_ref());
-    sealed
 }
 
 /// Opens a message that was sealed to `key`. `None` if it was changed, or sealed with another key, `info` or `aad`.
@@ -45,13 +36,8 @@ pub fn open(
 ) -> Result<Option<Zeroizing<Vec<u8>>>, KeyUnavailable> {
     let Some((ephemeral, ciphertext)) = sealed.split_at_checked(PublicKey::SIZE) else { return Ok(None) };
     let Ok(ephemeral) = PublicKey::from_point(ephemeral) else { return Ok(None) };
-    let dh = key.agree(&ephemeral)?;
-    let (key, nonce) = key_schedule(&shared_secret(&dh, &ephemeral, key.public_key()), info);
-    let mut buffer = Zeroizing::new(ciphertext.to_vec());
-    let Ok(plaintext) = key.open_in_place(nonce, Aad::from(aad), &mut buffer) else { return Ok(None) };
-    let size = plaintext.len();
-    buffer.truncate(size);
-    Ok(Some(buffer))
+    let secret = shared_secret(&key.agree(&ephemeral)?, &ephemeral, key.public_key());
+    Ok(KeySchedule::new(KEM_ID, &secret, info).open(aad, ciphertext))
 }
 
 /// The candidates of `DeriveKeyPair` (section 7.1.3). One in 2^32 is not below the group's order.
@@ -66,42 +52,10 @@ fn shared_secret(dh: &Secret, ephemeral: &PublicKey, recipient: &PublicKey) -> S
     labeled_expand(KEM, &prk, "shared_secret", &[&ephemeral.point()[..], recipient.point()].concat())
 }
 
-/// `KeySchedule` (section 5.1) without a pre-shared key.
-fn key_schedule(shared_secret: &Secret, info: &[u8]) -> (LessSafeKey, Nonce) {
-    const MODE_BASE: u8 = 0;
-    let psk_id_hash = labeled_extract(HPKE, &[], "psk_id_hash", &[]);
-    let info_hash = labeled_extract(HPKE, &[], "info_hash", info);
-    let context = [&[MODE_BASE], &psk_id_hash[..], &info_hash[..]].concat();
-    let secret = labeled_extract(HPKE, &**shared_secret, "secret", &[]);
-    let key: Secret = labeled_expand(HPKE, &secret, "key", &context);
-    let key = UnboundKey::new(&AES_256_GCM, &*key).expect("the key has 32 bytes");
-    let nonce = labeled_expand(HPKE, &secret, "base_nonce", &context);
-    (LessSafeKey::new(key), Nonce::assume_unique_for_key(*nonce))
-}
-
-/// `LabeledExtract` (section 4).
-fn labeled_extract(suite: &[u8], salt: &[u8], label: &str, ikm: &[u8]) -> Secret {
-    hmac(salt, &[VERSION, suite, label.as_bytes(), ikm])
-}
-
-/// `LabeledExpand` (section 4) for up to 32 bytes, which are the first block of HKDF's output.
-fn labeled_expand<const N: usize>(suite: &[u8], prk: &Secret, label: &str, info: &[u8]) -> Zeroizing<[u8; N]> {
-    let size = (N as u16).to_be_bytes();
-    let block = hmac(&**prk, &[&size, VERSION, suite, label.as_bytes(), info, &[1]]);
-    Zeroizing::new(block[..N].try_into().expect("a block has at least N bytes"))
-}
-
-fn hmac(key: &[u8], parts: &[&[u8]]) -> Secret {
-    let mut context = hmac::Context::with_key(&hmac::Key::new(hmac::HMAC_SHA256, key));
-    parts.iter().for_each(|part| context.update(part));
-    Zeroizing::new(context.sign().as_ref().try_into().expect("HMAC-SHA-256 gives 32 bytes"))
-}
-
-const VERSION: &[u8] = b"HPKE-v1";
-/// `suite_id` of DHKEM(P-256, HKDF-SHA256) (section 4.1).
+/// HPKE's number for DHKEM(P-256, HKDF-SHA256).
+const KEM_ID: u16 = 0x0010;
+/// Its `suite_id` (section 4.1).
 const KEM: &[u8] = b"KEM\x00\x10";
-/// `suite_id` of the whole suite (section 5.1): the numbers of KEM, KDF and AEAD.
-const HPKE: &[u8] = b"HPKE\x00\x10\x00\x01\x00\x02";
 
 #[cfg(test)]
 mod tests {
