@@ -1,4 +1,4 @@
-//! Mutual TLS 1.3, pinned to one service.
+//! Mutual TLS 1.3 with the hybrid key exchange, pinned to one service.
 //!
 //! Server names are not checked, because all nodes of a service are equivalent. A node must hold the key of a
 //! certificate that the service signed, either with the pinned key or with a later key that the pinned one endorses;
@@ -7,12 +7,12 @@
 use std::sync::Arc;
 
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
-use rustls::crypto::{CryptoProvider, aws_lc_rs};
+use rustls::crypto::CryptoProvider;
 use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, Error, RootCertStore, version};
 use rustls_pki_types::{CertificateDer, UnixTime};
-use synod_tls::{CertificatePolicy, Verifier};
+use synod_tls::{CertificatePolicy, Verifier, hybrid_provider};
 
 use crate::{ClientError, Identity};
 
@@ -25,7 +25,7 @@ pub fn tls_config(service: &CertificateDer<'_>, identity: &Identity) -> Result<A
 }
 
 fn build(service: &CertificateDer<'_>, key: CertifiedKey) -> Result<ClientConfig, Error> {
-    let provider = Arc::new(aws_lc_rs::default_provider());
+    let provider = hybrid_provider();
     let policy = ServicePin::new(service, Arc::clone(&provider))?;
     let verifier = Verifier { provider: Arc::clone(&provider), policy };
     let mut config = ClientConfig::builder_with_provider(provider)
@@ -42,7 +42,7 @@ fn build(service: &CertificateDer<'_>, key: CertifiedKey) -> Result<ClientConfig
 pub(crate) fn verify_node(service: &CertificateDer<'_>, certificates: &[bytes::Bytes]) -> Result<(), Error> {
     let certificates: Vec<_> = certificates.iter().map(|der| CertificateDer::from_slice(der)).collect();
     let (own, between) = certificates.split_first().ok_or(Error::NoCertificatesPresented)?;
-    ServicePin::new(service, Arc::new(aws_lc_rs::default_provider()))?.verify(own, between, UnixTime::now())
+    ServicePin::new(service, hybrid_provider())?.verify(own, between, UnixTime::now())
 }
 
 /// Accepts certificates that the service signed, with any server name.

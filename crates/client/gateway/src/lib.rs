@@ -71,9 +71,9 @@ use synod_client::attestation::Requirement;
 use synod_client::governance::Governance;
 use synod_client::{Client, ClientError, ClientOptions, Network};
 use synod_describe::pasted_keys::PublishedIds;
+use synod_tls::Acceptor;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
-use tokio_rustls::TlsAcceptor;
 
 pub use access::{Access, Origins, Token};
 pub use access_log::AccessLog;
@@ -131,6 +131,7 @@ pub struct Gateway {
     ports: Vec<(Protocol, Port)>,
     state: GatewayState,
     certificate: Option<Arc<ServerCertificate>>,
+    requires_hybrid_tls: bool,
     /// The network file to follow for new nodes.
     network_file: Option<PathBuf>,
     /// The identity, if it differs from the network file's.
@@ -160,6 +161,7 @@ impl Gateway {
             ports,
             state,
             certificate: None,
+            requires_hybrid_tls: false,
             network_file: None,
             identity: None,
             follows_recoveries: false,
@@ -214,6 +216,12 @@ impl Gateway {
     #[must_use]
     pub fn with_tls(self, certificate: Option<ServerCertificate>) -> Self {
         Self { certificate: certificate.map(Arc::new), ..self }
+    }
+
+    /// Whether TLS refuses users that lack the hybrid key exchange X25519MLKEM768. Otherwise, the gateway only prefers it.
+    #[must_use]
+    pub fn requiring_hybrid_tls(self, is_required: bool) -> Self {
+        Self { requires_hybrid_tls: is_required, ..self }
     }
 
     /// Follows changes of the nodes in the network file at `path`.
@@ -276,7 +284,7 @@ impl Gateway {
 
     async fn serve_within(self, capacity: Capacity) {
         let websockets = websocket::WebSockets::new(capacity.websockets());
-        let tls = self.certificate.clone().map(ServerCertificate::acceptor);
+        let tls = self.certificate.clone().map(|certificate| certificate.acceptor(self.requires_hybrid_tls));
         let state = Arc::new(GatewayState { tls, websockets, ..self.state });
         let mut servers = JoinSet::new();
         servers.spawn(sawtooth::run(Arc::clone(&state.sawtooth)));
@@ -359,7 +367,7 @@ struct GatewayState {
     access_log: Option<Arc<AccessLog>>,
     users: Option<Users>,
     console: Option<GuardedConsole>,
-    tls: Option<TlsAcceptor>,
+    tls: Option<Acceptor>,
     payloads: tessera::Payloads,
     sawtooth: Arc<sawtooth::Sawtooth>,
     filters: Filters,

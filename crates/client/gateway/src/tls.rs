@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use rustls::ServerConfig;
-use rustls::crypto::aws_lc_rs;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
+use rustls::version::TLS13;
 use synod_client::{ClientError, Identity};
-use tokio_rustls::TlsAcceptor;
+use synod_tls::Acceptor;
 
 use crate::GatewayError;
 use crate::reload::BackgroundReader;
@@ -51,10 +51,17 @@ impl ServerCertificate {
         identity.certified_key().map_err(GatewayError::Tls)
     }
 
-    pub(crate) fn acceptor(self: Arc<Self>) -> TlsAcceptor {
-        let builder = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
-        let builder = builder.with_safe_default_protocol_versions().expect("the default provider supports them");
-        Arc::new(builder.with_no_client_auth().with_cert_resolver(self)).into()
+    pub(crate) fn acceptor(self: Arc<Self>, requires_hybrid: bool) -> Acceptor {
+        let acceptor = Acceptor::preferring_hybrid(|provider| {
+            let builder = ServerConfig::builder_with_provider(provider);
+            let builder = match requires_hybrid {
+                true => builder.with_protocol_versions(&[&TLS13])?,
+                false => builder.with_safe_default_protocol_versions()?,
+            };
+            Ok(builder.with_no_client_auth().with_cert_resolver(Arc::clone(&self) as _))
+        });
+        let acceptor = acceptor.expect("both providers support these versions");
+        if requires_hybrid { acceptor.requiring_hybrid() } else { acceptor }
     }
 }
 

@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use synod_crypto::{Certificate, NodeKey};
-use synod_transport::{Credentials, HANDSHAKE_TIME_MAX, TlsSetupError, client_tls, key_id};
+use synod_transport::{Acceptor, Credentials, HANDSHAKE_TIME_MAX, TlsSetupError, client_tls, key_id};
 use synod_types::{ActorId, redacted_debug};
 use synod_worker::{Method, Reply};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
-use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use crate::http::Protocol;
@@ -24,7 +23,7 @@ use crate::session::once::respond_once;
 /// Answers probes before the enclave runs: while the node waits for keys, copies a ledger or applies its own. It is alive, and not
 /// ready.
 #[derive(Clone)]
-pub struct StartingNode(TlsAcceptor);
+pub struct StartingNode(Acceptor);
 
 redacted_debug! { StartingNode {} }
 
@@ -35,7 +34,7 @@ impl StartingNode {
     /// If they do not match.
     pub fn new(certificate: &Certificate, key: &NodeKey) -> Result<Self, TlsSetupError> {
         let credentials = Credentials::from_pem(certificate.to_pem().as_bytes(), key.expose_pem().as_bytes())?;
-        Ok(Self(client_tls(&credentials)?.into()))
+        Ok(Self(client_tls(&credentials)?))
     }
 
     /// Completes the handshake of a connection to the client port.

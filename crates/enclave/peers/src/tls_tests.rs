@@ -2,18 +2,20 @@ use std::io;
 
 use rustls::client::ResolvesClientCert;
 use rustls::crypto::aws_lc_rs::default_provider;
+use rustls::crypto::aws_lc_rs::kx_group::{SECP256R1, X25519, X25519MLKEM768};
+use rustls::crypto::{CryptoProvider, SupportedKxGroup};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::sign::CertifiedKey;
-use rustls::{HandshakeKind, RootCertStore, SignatureScheme, version};
+use rustls::{HandshakeKind, NamedGroup, PeerIncompatible, RootCertStore, SignatureScheme, version};
 use synod_crypto::rotated::{check_service, is_endorsed};
 use synod_crypto::x509::{Validity, actor_certificate, node_certificate, service_certificate};
 use synod_crypto::{ActorKey, Certificate, NodeKey as SlotKey, ServiceKey};
 use synod_ledger::{ServiceHistory, ServiceIdentity};
 use synod_node::NewService;
-use synod_transport::{Clock, ENDORSEMENTS_MAX, Lock, client_tls};
+use synod_transport::{Acceptor, Clock, ENDORSEMENTS_MAX, HYBRID_GROUP, Lock, client_tls};
 use synod_types::{ActorId, Seqno, Time, TxId, View};
-use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
 use super::*;
@@ -67,15 +69,32 @@ fn client_builder(service: &ServiceKey) -> rustls::ConfigBuilder<ClientConfig, r
 type Ends =
     (io::Result<client::TlsStream<tokio::io::DuplexStream>>, io::Result<server::TlsStream<tokio::io::DuplexStream>>);
 
-async fn handshake(client: Arc<ClientConfig>, server: Arc<ServerConfig>) -> Ends {
+/// A listener for peers, or for clients.
+trait Listener {
+    async fn accept(self, io: DuplexStream) -> io::Result<server::TlsStream<DuplexStream>>;
+}
+
+impl Listener for Arc<ServerConfig> {
+    async fn accept(self, io: DuplexStream) -> io::Result<server::TlsStream<DuplexStream>> {
+        TlsAcceptor::from(self).accept(io).await
+    }
+}
+
+impl Listener for Acceptor {
+    async fn accept(self, io: DuplexStream) -> io::Result<server::TlsStream<DuplexStream>> {
+        Self::accept(&self, io).await
+    }
+}
+
+async fn handshake(client: Arc<ClientConfig>, server: impl Listener) -> Ends {
     let (near, far) = duplex(1 << 16);
     let name = ServerName::try_from("localhost").unwrap();
-    let accepting = TlsAcceptor::from(server).accept(far);
+    let accepting = server.accept(far);
     tokio::join!(TlsConnector::from(client).connect(name, near), accepting)
 }
 
 /// The error that the server sent.
-async fn refused(client: Arc<ClientConfig>, server: Arc<ServerConfig>) -> Error {
+async fn refused(client: Arc<ClientConfig>, server: impl Listener) -> Error {
     let (_, server) = handshake(client, server).await;
     tls_error(server.expect_err("the server must refuse"))
 }
@@ -95,6 +114,61 @@ async fn any_proven_key_completes_the_handshake() {
     let server = server.unwrap();
     let shown = &server.get_ref().1.peer_certificates().unwrap()[0];
     assert_eq!(key_id(shown).unwrap(), certificate.actor_id());
+}
+
+/// A client with this certificate that offers these groups, in this order.
+fn offering(groups: &[&'static dyn SupportedKxGroup], service: &ServiceKey, own: &Credentials) -> Arc<ClientConfig> {
+    let provider = CryptoProvider { kx_groups: groups.to_vec(), ..default_provider() };
+    let mut roots = RootCertStore::empty();
+    roots.add(service_certificate(service, VALIDITY).to_pki()).unwrap();
+    let builder = ClientConfig::builder_with_provider(provider.into()).with_safe_default_protocol_versions().unwrap();
+    Arc::new(builder.with_root_certificates(roots).with_client_cert_resolver(Arc::new(own.clone())))
+}
+
+async fn chosen_group(client: Arc<ClientConfig>, server: impl Listener) -> NamedGroup {
+    let (client, server) = handshake(client, server).await;
+    server.unwrap();
+    client.unwrap().get_ref().1.negotiated_key_exchange_group().unwrap().name()
+}
+
+/// The released programs list the hybrid group last.
+#[tokio::test]
+async fn peers_need_the_hybrid_group_in_any_place() {
+    let service = ServiceKey::generate();
+    let (one, one_id, _) = node(&service, 1);
+    let (two, two_id, _) = node(&service, 2);
+    let nodes = listing(&service, &[(NodeId(1), one_id), (NodeId(2), two_id)]);
+    let listener = || peer_tls(&one, Arc::clone(&nodes), calendar()).unwrap();
+
+    assert_eq!(chosen_group(dial(&two, Arc::clone(&nodes), NodeId(1)), listener()).await, HYBRID_GROUP);
+    let released = offering(&[X25519, SECP256R1, X25519MLKEM768], &service, &two);
+    assert_eq!(chosen_group(released, listener()).await, HYBRID_GROUP);
+    let classical = offering(&[X25519, SECP256R1], &service, &two);
+    assert_eq!(refused(classical, listener()).await, PeerIncompatible::NoKxGroupsInCommon.into());
+}
+
+#[tokio::test]
+async fn nodes_dial_with_the_hybrid_group_alone() {
+    let service = ServiceKey::generate();
+    let (credentials, id, _) = node(&service, 1);
+    let dialler = dial(&credentials, listing(&service, &[(NodeId(1), id)]), NodeId(1));
+    let groups: Vec<_> = dialler.crypto_provider().kx_groups.iter().map(|group| group.name()).collect();
+    assert_eq!(groups, [HYBRID_GROUP]);
+}
+
+#[tokio::test]
+async fn clients_get_the_hybrid_group_if_they_offer_it() {
+    let service = ServiceKey::generate();
+    let (credentials, ..) = node(&service, 1);
+    let listener = client_tls(&credentials).unwrap();
+    let released = offering(&[X25519, X25519MLKEM768], &service, &credentials);
+    let classical = offering(&[X25519], &service, &credentials);
+
+    assert_eq!(chosen_group(Arc::clone(&released), listener.clone()).await, HYBRID_GROUP);
+    assert_eq!(chosen_group(Arc::clone(&classical), listener.clone()).await, NamedGroup::X25519);
+    let strict = listener.requiring_hybrid();
+    assert_eq!(chosen_group(released, strict.clone()).await, HYBRID_GROUP);
+    assert_eq!(refused(classical, strict).await, PeerIncompatible::NoKxGroupsInCommon.into());
 }
 
 /// Presents a certificate without having its key.
@@ -138,7 +212,7 @@ async fn sessions_are_never_resumed() {
     let client = client_builder(&service).with_client_auth_cert(vec![certificate.to_pki()], key).unwrap();
     let (client, listener) = (Arc::new(client), client_tls(&credentials).unwrap());
     for _ in 0..2 {
-        let (near, far) = handshake(Arc::clone(&client), Arc::clone(&listener)).await;
+        let (near, far) = handshake(Arc::clone(&client), listener.clone()).await;
         let (mut near, mut far) = (near.unwrap(), far.unwrap());
         // Tickets would arrive with the server's first bytes.
         far.write_all(b"x").await.unwrap();
@@ -189,13 +263,13 @@ async fn joining_nodes_are_accepted_and_removed_ones_get_an_alert() {
     let of_four = listing(&service, &[(NodeId(1), one_id), (NodeId(2), two_id)]);
     let listener = peer_tls(&one, Arc::clone(&nodes), calendar()).unwrap();
     let to_one = dial(&four, of_four, NodeId(1));
-    let (near, far) = handshake(Arc::clone(&to_one), Arc::clone(&listener)).await;
+    let (near, far) = handshake(Arc::clone(&to_one), listener.clone()).await;
     near.unwrap();
     far.unwrap();
 
     nodes.set_list([(NodeId(1), one_id), (NodeId(2), two_id), (NodeId(4), four_id)]);
     nodes.set_list([(NodeId(1), one_id), (NodeId(2), two_id)]);
-    let (near, far) = handshake(Arc::clone(&to_one), Arc::clone(&listener)).await;
+    let (near, far) = handshake(Arc::clone(&to_one), listener.clone()).await;
     near.unwrap();
     far.unwrap();
     let now = Clock::start().now();
@@ -243,7 +317,7 @@ async fn invalid_tls_records_end_the_handshake() {
         let (mut near, far) = duplex(1 << 16);
         near.write_all(garbage).await.unwrap();
         near.shutdown().await.unwrap();
-        assert!(TlsAcceptor::from(client_tls(&credentials).unwrap()).accept(far).await.is_err());
+        assert!(client_tls(&credentials).unwrap().accept(far).await.is_err());
     }
 }
 
@@ -284,12 +358,12 @@ async fn pins_of_earlier_service_keys_stay_valid_after_rotations() {
 
     let last = keys.last().unwrap();
     for pinned in [&keys[0], &keys[ENDORSEMENTS_MAX + 1], &keys[keys.len() - 2], last] {
-        let (near, far) = handshake(client(pinned), Arc::clone(&listener)).await;
+        let (near, far) = handshake(client(pinned), listener.clone()).await;
         near.unwrap();
         far.unwrap();
     }
     for unknown in [&keys[1], &ServiceKey::generate()] {
-        let (near, _) = handshake(client(unknown), Arc::clone(&listener)).await;
+        let (near, _) = handshake(client(unknown), listener.clone()).await;
         assert!(matches!(tls_error(near.unwrap_err()), Error::InvalidCertificate(_)));
     }
     let text = published.lock().clone();
@@ -311,7 +385,7 @@ async fn pins_of_earlier_service_keys_stay_valid_after_rotations() {
     let (four, four_id, _) = node(&keys[0], 4);
     let joining = dial(&four, listing(&keys[0], &[]), NodeId(1));
     let listener = peer_tls(&credentials, Arc::clone(&nodes), calendar()).unwrap();
-    let accepted = handshake(Arc::clone(&joining), Arc::clone(&listener)).await.1.unwrap();
+    let accepted = handshake(Arc::clone(&joining), listener.clone()).await.1.unwrap();
     let shown = accepted.get_ref().1.peer_certificates().unwrap();
     assert!(nodes.authenticate(shown, now).is_err());
     assert_eq!(nodes.authenticate_applicant(shown, now).unwrap(), Peer { node: NodeId(4), key: four_id });

@@ -1,6 +1,9 @@
-//! The certificate verifier of all connections. It checks the signature of the handshake, and leaves the chain to a policy.
+//! The certificate verifier and the key exchange of all connections. The verifier checks the signature of the handshake, and leaves
+//! the chain to a policy.
 //!
-//! Nodes and clients share it, so it depends on no other crate of the enclave.
+//! Nodes and clients share this crate, so it depends on no other crate of the enclave.
+
+mod hybrid;
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -12,6 +15,8 @@ use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use synod_types::ActorId;
+
+pub use self::hybrid::{Acceptor, HYBRID_GROUP, hybrid_provider};
 
 /// Decides which certificates the other side of a connection may present.
 pub trait CertificatePolicy: Debug + Send + Sync + 'static {

@@ -39,7 +39,7 @@ pub use pool::{Length, Pool};
 pub use quota::{Permit, Quota};
 pub use scratch::read_scratch;
 pub use stream::{HostSink, Stream};
-pub use synod_tls::{AnyKey, CertificatePolicy, key_id};
+pub use synod_tls::{Acceptor, AnyKey, CertificatePolicy, HYBRID_GROUP, key_id};
 pub use tasks::{HANDSHAKE_TIME_MAX, TaskThread, run_on};
 pub use tls::credentials::{BESIDE_MAX, Credentials, ENDORSEMENTS_MAX};
 pub use tls::{TlsSetupError, client_config, client_tls, exporter, server_config};

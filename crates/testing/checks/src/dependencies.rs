@@ -213,6 +213,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-bitcoin",
             "synod-host",
             "synod-files",
+            "synod-tls",
             "synod-client",
             "synod-describe",
             "synod-console",

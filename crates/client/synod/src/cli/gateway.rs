@@ -67,6 +67,9 @@ pub struct GatewayArgs {
     /// Serve HTTPS with the certificates PATH.crt and the key PATH.key. Changes apply without a restart.
     #[arg(long, value_name = "PATH")]
     pub tls: Option<PathBuf>,
+    /// Refuse users whose TLS lacks the hybrid key exchange X25519MLKEM768, such as those with OpenSSL before 3.5.
+    #[arg(long, requires = "tls")]
+    pub require_hybrid_tls: bool,
     /// Enable parts of the JSON API that /openapi.json describes; without a list, all but signing, bitcoin and feed. Everyone who may use the gateway
     /// can use them as this identity. With signing, they can also propose and vote with its key.
     #[arg(long, value_name = "PARTS", value_delimiter = ',', num_args = 0..=1, value_parser = api_parts())]

@@ -112,7 +112,12 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
             .collect(),
         parts => parts.unwrap_or_default(),
     };
-    let gateway = gateway.with_api(&api).requiring(requirement).with_users(users).with_tls(certificate);
+    let gateway = gateway
+        .with_api(&api)
+        .requiring(requirement)
+        .with_users(users)
+        .with_tls(certificate)
+        .requiring_hybrid_tls(args.require_hybrid_tls);
     let gateway = gateway.with_bitcoind(bitcoind).following(args.network.network).acting_as(args.network.identity);
     let gateway = gateway.following_recoveries(args.trust.constitution.is_none());
     let gateway = gateway.with_access_log(args.access_log.as_deref().map(open_access_log).transpose()?);

@@ -3,19 +3,18 @@
 use std::sync::Arc;
 
 use rustls::client::Resumption;
-use rustls::crypto::aws_lc_rs;
 use rustls::{ClientConfig, ClientConnection, Error, version};
 use rustls_pki_types::PrivateKeyDer;
 use synod_client::now;
 use synod_crypto::ActorKey;
 use synod_crypto::x509::{Validity, actor_certificate};
-use synod_tls::{AnyKey, Verifier, key_id};
+use synod_tls::{AnyKey, Verifier, hybrid_provider, key_id};
 use synod_types::ActorId;
 use tokio_rustls::TlsConnector;
 
 /// A client that authenticates with `key`, and accepts any server. The caller checks the [`server_key`].
 pub fn danger_any_server(key: &ActorKey) -> Result<TlsConnector, Error> {
-    let provider = Arc::new(aws_lc_rs::default_provider());
+    let provider = hybrid_provider();
     let verifier = Arc::new(Verifier { provider: Arc::clone(&provider), policy: AnyKey });
     let certificate = actor_certificate(key, "operator", Validity::days(now(), 1)).der().to_vec();
     let mut config = ClientConfig::builder_with_provider(provider)

@@ -10,9 +10,10 @@ use std::time::Instant;
 use synod_crypto::NodeKey;
 use synod_crypto::chain::is_monitor;
 use synod_governance::Monitor;
-use synod_transport::{Connections, Credentials, Lock, Stream, TaskThread, TlsSetupError, client_tls, exporter};
+use synod_transport::{
+    Acceptor, Connections, Credentials, Lock, Stream, TaskThread, TlsSetupError, client_tls, exporter,
+};
 use synod_types::boundary::{ConnectionId, SessionLimits};
-use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 pub use self::threads::SessionThreads;
@@ -52,7 +53,7 @@ pub struct ListenerSetup {
 /// Serves the connections to the client port.
 pub struct ClientListener {
     service: Arc<Service>,
-    acceptor: TlsAcceptor,
+    acceptor: Acceptor,
     /// The keys for requests that arrive through a proxy.
     encapsulation: Encapsulation,
     connections: Arc<Connections>,
@@ -72,7 +73,7 @@ impl ClientListener {
         let ListenerSetup { service, credentials, node_key, connections, handshakes, limits, threads, operator } =
             setup;
         let sessions = threads.first();
-        let acceptor = client_tls(&credentials)?.into();
+        let acceptor = client_tls(&credentials)?;
         let encapsulation = Encapsulation::new(node_key, credentials);
         handshakes.spawn(expiry::watch(Arc::clone(&service)));
         sessions.spawn(sample_growth(Arc::clone(&service)));
@@ -106,9 +107,9 @@ impl ClientListener {
         let _guard = TableGuard { table: &self.table, id };
         let service = Arc::clone(&self.service);
         let closed = stream.closed();
-        let accepting = self.acceptor.accept(stream);
+        let acceptor = self.acceptor.clone();
         let accepted = self.handshakes.run(async move {
-            let tls = accepting.await?;
+            let tls = acceptor.accept(stream).await?;
             let connection = tls.get_ref().1;
             let protocol = Protocol::of(connection.alpn_protocol());
             let purpose = Purpose::of(connection.server_name());

@@ -11,9 +11,10 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
+use synod_tls::hybrid_provider;
 
 use crate::lock::Lock;
-use crate::tls::{TlsSetupError, provider};
+use crate::tls::TlsSetupError;
 
 /// A certificate chain, own certificate first, and its key. Clones share both.
 #[derive(Clone)]
@@ -32,7 +33,7 @@ impl Credentials {
             return Err(TlsSetupError::PemNotValid("certificate"));
         }
         let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| TlsSetupError::PemNotValid("key"))?;
-        let certified = CertifiedKey::from_der(certificates, key, &provider())?;
+        let certified = CertifiedKey::from_der(certificates, key, &hybrid_provider())?;
         Ok(Self(Arc::new(Lock::new(Arc::new(certified)))))
     }
 

@@ -4,6 +4,8 @@
 //! afterwards which actor the chain authenticates, so that a rejected client receives the reason. `synod-peers` has the
 //! [`CertificatePolicy`] for connections between nodes.
 //!
+//! Nodes use only the hybrid key exchange with each other. The client listener prefers it.
+//!
 //! Session resumption is disabled: rustls skips the certificate verifiers when it resumes a session, so a removed
 //! node could reconnect with an old ticket.
 
@@ -13,11 +15,11 @@ use std::io;
 use std::sync::Arc;
 
 use rustls::client::Resumption;
-use rustls::crypto::{CryptoProvider, aws_lc_rs};
+use rustls::crypto::CryptoProvider;
 use rustls::server::NoServerSessionStorage;
 use rustls::{ClientConfig, Error, ServerConfig, version};
 use synod_attest::TLS_EXPORTER_LABEL;
-use synod_tls::{AnyKey, CertificatePolicy, Verifier};
+use synod_tls::{Acceptor, AnyKey, CertificatePolicy, Verifier, hybrid_provider};
 
 use crate::tls::credentials::Credentials;
 
@@ -32,12 +34,13 @@ pub enum TlsSetupError {
     Refused(#[from] Error),
 }
 
-/// The TLS configuration of the client listener.
+/// The TLS server of the client listener.
 ///
 /// # Errors
 /// If the provider does not support TLS 1.3.
-pub fn client_tls(credentials: &Credentials) -> Result<Arc<ServerConfig>, TlsSetupError> {
-    server_config(credentials, AnyKey, &[b"h2", b"http/1.1"])
+pub fn client_tls(credentials: &Credentials) -> Result<Acceptor, TlsSetupError> {
+    let configure = |provider| server_config_with(provider, credentials, AnyKey, &[b"h2", b"http/1.1"]);
+    Ok(Acceptor::preferring_hybrid(configure)?)
 }
 
 /// The configuration of a TLS client that offers these ALPN protocols.
@@ -49,10 +52,10 @@ pub fn client_config(
     policy: impl CertificatePolicy,
     protocols: &[&[u8]],
 ) -> Result<Arc<ClientConfig>, TlsSetupError> {
-    let mut config = ClientConfig::builder_with_provider(provider())
+    let mut config = ClientConfig::builder_with_provider(hybrid_provider())
         .with_protocol_versions(&[&version::TLS13])?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Verifier { provider: provider(), policy }))
+        .with_custom_certificate_verifier(Arc::new(Verifier { provider: hybrid_provider(), policy }))
         .with_client_cert_resolver(Arc::new(credentials));
     config.resumption = Resumption::disabled();
     config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
@@ -68,19 +71,23 @@ pub fn server_config(
     policy: impl CertificatePolicy,
     protocols: &[&[u8]],
 ) -> Result<Arc<ServerConfig>, TlsSetupError> {
-    let mut config = ServerConfig::builder_with_provider(provider())
+    Ok(Arc::new(server_config_with(hybrid_provider(), credentials, policy, protocols)?))
+}
+
+fn server_config_with(
+    provider: Arc<CryptoProvider>,
+    credentials: &Credentials,
+    policy: impl CertificatePolicy,
+    protocols: &[&[u8]],
+) -> Result<ServerConfig, Error> {
+    let mut config = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&[&version::TLS13])?
-        .with_client_cert_verifier(Arc::new(Verifier { provider: provider(), policy }))
+        .with_client_cert_verifier(Arc::new(Verifier { provider, policy }))
         .with_cert_resolver(Arc::new(credentials.clone()));
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
-    Ok(Arc::new(config))
-}
-
-/// The cryptography provider of all TLS connections.
-fn provider() -> Arc<CryptoProvider> {
-    Arc::new(aws_lc_rs::default_provider())
+    Ok(config)
 }
 
 /// The `tls-exporter` value of a connection.
