@@ -5,13 +5,19 @@ use std::fmt;
 use rustls_pki_types::CertificateDer;
 use synod_types::{ActorId, Digest, Time};
 
+use crate::any_key::Algorithms;
 use crate::chain::{check_is_authority, parse};
 use crate::digest::sha256;
-use crate::pem;
+use crate::kem::EncryptionKey;
 use crate::verify::VerifyingKey;
+use crate::{der, pem};
 
 /// The maximum size of a certificate, in bytes: ten times that of real ones.
 const CERTIFICATE_BYTES_MAX: usize = 16 << 10;
+
+/// The extension with an auditor's [`EncryptionKey`], as an OCTET STRING. It is the first child of [`crate::chain::MONITORING`].
+pub(crate) const ENCRYPTION_KEY_EXTENSION: [u64; 15] =
+    [1, 2, 840, 113_556, 1, 8_000, 2_554, 60_112, 22_685, 26_965, 19_329, 43_000, 7_213_388, 1_491_356, 1];
 
 /// A well-formed X.509 certificate. Its signature and dates are not verified: callers decide what to trust (Synod
 /// pins public keys).
@@ -100,6 +106,29 @@ impl Certificate {
         VerifyingKey::from_spki_der(self.spki_der()).map_err(|_| CertificateRefused::KeyNotP256)
     }
 
+    /// The encryption key in an [auditor's certificate](crate::x509::auditor_certificate), if it has a valid one.
+    /// People compare the ID of the certificate's key, so that key must have signed the certificate.
+    pub fn encryption_key(&self) -> Option<EncryptionKey> {
+        let certificate = parse(&self.der).expect("`from_der` has parsed it");
+        let extension = certificate
+            .extensions()
+            .iter()
+            .find(|extension| extension.oid.iter().is_some_and(|arcs| arcs.eq(ENCRYPTION_KEY_EXTENSION)))?;
+        let string = der::elements(extension.value).next().filter(|element| element.tag == der::OCTET_STRING)?;
+        let is_self_signed = Algorithms::Basic.is_signed(self.spki_der(), &self.der);
+        EncryptionKey::parse(string.content).ok().filter(|_| is_self_signed)
+    }
+
+    /// The certificate in the block [`AUDITOR_CERTIFICATE_TAG`] of `text`; this one if there is no such block.
+    ///
+    /// # Errors
+    /// If that block is damaged, or for another key.
+    pub fn for_auditor(self, text: &str) -> Result<Self, AuditorCertificateRefused> {
+        let Some(der) = pem::find(AUDITOR_CERTIFICATE_TAG, text) else { return Ok(self) };
+        let is_own = |other: &Self| other.spki_der() == self.spki_der() && other.encryption_key().is_some();
+        Self::from_der(der).ok().filter(is_own).ok_or(AuditorCertificateRefused)
+    }
+
     /// The subject's common name, if it has one.
     pub fn common_name(&self) -> Option<&str> {
         self.common_name.as_deref()
@@ -165,3 +194,11 @@ pub enum CertificateRefused {
     #[error("the certificate's key is not on P-256")]
     KeyNotP256,
 }
+
+/// The label of a second certificate for the same key, with its owner's encryption key. Other tools skip this block.
+pub const AUDITOR_CERTIFICATE_TAG: &str = "SYNOD AUDITOR CERTIFICATE V1";
+
+/// A file has an auditor's certificate that does not go with its first one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the block {AUDITOR_CERTIFICATE_TAG} is damaged, or belongs to another key")]
+pub struct AuditorCertificateRefused;

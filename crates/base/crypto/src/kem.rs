@@ -21,8 +21,8 @@ use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder};
 use zeroize::Zeroizing;
 
 use crate::digest::sha256;
+use crate::random::random_bytes;
 use crate::remembered;
-use crate::secret::random_bytes;
 
 /// The size of an encapsulation, in bytes.
 pub const ENCAPSULATION_SIZE: usize = ML_KEM_SIZE + POINT_SIZE;
@@ -128,10 +128,7 @@ impl DecryptionKey {
     /// The key with this seed. Never derive the seed from a signing key: its public half would then reveal both parts.
     pub fn from_seed(seed: &[u8; 32]) -> Self {
         remembered::pure("expand a seed", &[seed], || {
-            let expanded = Zeroizing::new(libcrux_sha3::shake256::<{ ML_KEM_SEED_SIZE + SCALAR_SIZE }>(seed));
-            let (ml_kem_seed, scalar) = expanded.split_first_chunk::<ML_KEM_SEED_SIZE>().expect("it is longer");
-            let (ml_kem, ml_kem_public) = mlkem1024::generate_key_pair(*ml_kem_seed).into_parts();
-            let (curve, point) = curve_key(scalar);
+            let ((ml_kem, ml_kem_public), (curve, point)) = (ml_kem_half(seed), curve_half(seed));
             let public = [&ml_kem_public.as_slice()[..], &point].concat();
             let public = EncryptionKey(Arc::new(public.try_into().expect("both parts have fixed sizes")));
             Self(Arc::new(Expanded { seed: Zeroizing::new(*seed), ml_kem, curve, public }))
@@ -146,6 +143,17 @@ impl DecryptionKey {
     /// Returns the seed. The caller must protect it.
     pub fn expose_seed(&self) -> &[u8; 32] {
         &self.0.seed
+    }
+
+    /// The key of an attacker that has broken one half, and guesses the other. The simulator checks that it opens nothing.
+    #[must_use]
+    pub fn with_only(&self, known: Half) -> Self {
+        let guess = sha256(&[self.0.public.as_bytes(), &[known as u8]]).0;
+        let seed_of = |half| if half == known { self.expose_seed() } else { &guess };
+        remembered::pure("guess one half", &[&guess], || {
+            let (ml_kem, curve) = (ml_kem_half(seed_of(Half::Lattice)).0, curve_half(seed_of(Half::Curve)).0);
+            Self(Arc::new(Expanded { seed: Zeroizing::new(guess), ml_kem, curve, public: self.0.public.clone() }))
+        })
     }
 
     /// The secret in an encapsulation; `None` if that has another size or no valid point. One for another key yields a wrong secret.
@@ -164,6 +172,27 @@ impl fmt::Debug for DecryptionKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "DecryptionKey(<redacted>, {:?})", self.0.public)
     }
+}
+
+/// One of the two parts of a [`DecryptionKey`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Half {
+    /// The key of ML-KEM.
+    Lattice,
+    /// The key on P-384.
+    Curve,
+}
+
+fn ml_kem_half(seed: &[u8; 32]) -> (MlKem1024PrivateKey, MlKem1024PublicKey) {
+    mlkem1024::generate_key_pair(*expand(seed).first_chunk().expect("the expansion is longer")).into_parts()
+}
+
+fn curve_half(seed: &[u8; 32]) -> (agreement::PrivateKey, Vec<u8>) {
+    curve_key(&expand(seed)[ML_KEM_SEED_SIZE..])
+}
+
+fn expand(seed: &[u8; 32]) -> Zeroizing<[u8; ML_KEM_SEED_SIZE + SCALAR_SIZE]> {
+    Zeroizing::new(libcrux_sha3::shake256(seed))
 }
 
 /// The key with this uniform scalar, and its point.

@@ -25,6 +25,12 @@ pub const SEAL_VOTE: &str = "synod seal vote v1";
 pub const SEAL_COPY: &str = "synod seal copy v1";
 /// The key that seals data to a platform and a build. Context: the build, and a salt.
 pub const SEAL_PLATFORM: &str = "synod seal platform v1";
+/// The key that seals the seed of a decryption key in a key file, from the file's signing key. No context.
+pub const SEAL_SEED: &str = "synod seal seed v1";
+/// The key that seals the decryption keys of nodes on the software platform, from the platform's seed. No context.
+pub const SEAL_NODE_SEED: &str = "synod seal seed of node v1";
+/// The key that seals the first service key in a recovery record, from the nodes' key. No context.
+pub const SEAL_SERVICE: &str = "synod seal service key v1";
 /// The key that seals encapsulated requests and their responses, from the secret of one exchange. No context.
 pub const SEAL_EXCHANGE: &str = "synod seal exchange v1";
 /// The key with which two nodes authenticate messages that others relay, from ECDH between their keys. Context: the network.
@@ -37,6 +43,10 @@ pub const CHECK_APPLICATION: &str = "synod check application v1";
 pub const CHECK_ADMIN: &str = "synod check administration v1";
 /// The check value of the session keys of an epoch. Context: the epoch.
 pub const CHECK_SESSION: &str = "synod check session v1";
+/// The check value of the session keys of an epoch with hybrid keys. Context: the epoch.
+pub const CHECK_HYBRID_SESSION: &str = "synod check hybrid session v1";
+/// The seed of a key for the credentials of sources, from the nodes' key. Context: the digest of a service key.
+pub const CREDENTIAL_KEY: &str = "synod credential key v1";
 /// The seed for splitting the network's keys among share holders. Context: the network, the chain digest at that point, and the digest of the holders.
 pub const SPLIT_KEYS: &str = "synod split keys v1";
 /// The randomness of an encapsulation, from the sender's seed. Context: a digest of the recipient and the message.
@@ -96,3 +106,7 @@ pub const SIGN_RENEWAL: &str = "synod lease renewal v1";
 pub const SIGN_OPERATOR_KEY: &str = "synod operator key v1";
 /// The prefix of a node's new key, which its operator key signs.
 pub const SIGN_KEY_RENEWAL: &str = "synod key renewal v1";
+/// The prefix of the encryption key that a node signs.
+pub const SIGN_ENCRYPTION_KEY: &str = "synod encryption key v1";
+/// The prefix of the hybrid HPKE key that a node signs for encapsulated requests.
+pub const SIGN_HYBRID_KEY_CONFIG: &str = "synod hybrid key configuration v1";

@@ -17,8 +17,10 @@ mod digest;
 pub mod hpke;
 pub mod issue;
 pub mod kem;
+mod key_file;
 pub mod labels;
 pub mod pem;
+mod random;
 pub mod remembered;
 mod request_ids;
 pub mod rotated;
@@ -31,14 +33,16 @@ mod verify;
 pub mod x509;
 
 pub use any_key::{Algorithm, Algorithms, has_unusual_pss};
-pub use certificate::{Certificate, CertificateRefused};
+pub use certificate::{AUDITOR_CERTIFICATE_TAG, AuditorCertificateRefused, Certificate, CertificateRefused};
 pub use digest::{Hasher, HmacKey, derive, sha256, sha512};
 pub use kem::{DecryptionKey, EncryptionKey, EncryptionKeyInvalid};
+pub use key_file::DecryptionKeyRefused;
+pub use random::random_bytes;
 pub use request_ids::RequestIds;
 pub use seal::{OpenError, SEAL_OVERHEAD, SealingKey};
 pub use secret::{
-    AdminKey, ApplicationKey, AuditorKeys, HistoryKey, LedgerKeys, LinkKey, NetworkKeys, SALT_SIZE, SecretRefused,
-    SessionKeys, random_bytes,
+    AdminKey, ApplicationKey, AuditorKeys, HistoryKey, LedgerKeys, LinkKey, NetworkKeys, NodesKey, PreviousKeys,
+    SALT_SIZE, SecretRefused, SessionKeys,
 };
 pub use sign::{
     Actor, ActorKey, KeyRefused, Node, NodeKey, Platform, PlatformKey, Purpose, Service, ServiceKey, SigningKey,

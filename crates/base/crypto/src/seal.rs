@@ -12,9 +12,10 @@ use synod_types::{Digest, NodeId, View};
 use zeroize::Zeroizing;
 
 use crate::digest::derive;
+use crate::kem::DecryptionKey;
 use crate::labels;
-use crate::secret::{AdminKey, ApplicationKey, LinkKey, NetworkKeys, SALT_SIZE};
-use crate::sign::{NodeKey, PlatformKey, ServiceKey};
+use crate::secret::{AdminKey, ApplicationKey, LinkKey, NetworkKeys, NodesKey, SALT_SIZE};
+use crate::sign::{NodeKey, PlatformKey, Purpose, ServiceKey, SigningKey};
 
 /// The difference in size between sealed data and plaintext, in bytes.
 pub const SEAL_OVERHEAD: usize = 16;
@@ -82,6 +83,22 @@ impl SealingKey {
     /// The key for data that only `build` may open, on the platform with `key`. `salt` must be random.
     pub fn platform(key: &PlatformKey, build: &[u8; 48], salt: &[u8; SALT_SIZE]) -> Self {
         Self::new(&Zeroizing::new(derive(&*key.expose_scalar(), labels::SEAL_PLATFORM, &[build, salt])))
+    }
+
+    /// The key for the decryption keys of nodes on a software platform. The platform's signing key would not do, because its
+    /// certificate is public.
+    pub fn node_seed(platform: &DecryptionKey) -> Self {
+        Self::new(&Zeroizing::new(derive(platform.expose_seed(), labels::SEAL_NODE_SEED, &[])))
+    }
+
+    /// The key for the seed in the file of `key`. It adds nothing once the curve is broken, so the file must stay secret.
+    pub(crate) fn seed<P: Purpose>(key: &SigningKey<P>) -> Self {
+        Self::new(&Zeroizing::new(derive(&*key.expose_scalar(), labels::SEAL_SEED, &[])))
+    }
+
+    /// The key for the first key of the service in the recovery records of one epoch.
+    pub fn service(key: &NodesKey) -> Self {
+        Self::new(&Zeroizing::new(derive(key.expose_secret(), labels::SEAL_SERVICE, &[])))
     }
 
     fn of_view(secret: &[u8], label: &'static str, view: View, leader: NodeId, salt: &[u8; SALT_SIZE]) -> Self {
@@ -180,8 +197,12 @@ mod tests {
         );
         let service = ServiceKey::from_scalar(&[1; 32]).unwrap();
         assert_eq!(tag(SealingKey::vote(&service, NodeId(3))), "0ac23c1b257668af6a60f66e77c14f2e");
-        let session =
-            SessionKeys { epoch: Epoch(1), application: ApplicationKey::new([1; 32]), admin: AdminKey::new([1; 32]) };
+        let session = SessionKeys {
+            epoch: Epoch(1),
+            application: ApplicationKey::new([1; 32]),
+            admin: AdminKey::new([1; 32]),
+            nodes: None,
+        };
         let (keys, node) = (NetworkKeys { service, session }, NodeKey::from_scalar(&[2; 32]).unwrap());
         assert_eq!(
             tag(SealingKey::snapshot(&keys, &node, Digest([5; 32]), Digest([6; 32]))),

@@ -3,30 +3,19 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use aws_lc_rs::rand;
 use synod_types::{Digest, Epoch};
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
 use crate::digest::{HmacKey, derive};
+use crate::kem::DecryptionKey;
 use crate::labels;
 use crate::pem;
 use crate::seal::SealingKey;
 use crate::sign::ServiceKey;
+use crate::verify::VerifyingKey;
 
 /// The size of a view's salt, in bytes.
 pub const SALT_SIZE: usize = 32;
-
-/// `N` random bytes from AWS-LC's generator.
-///
-/// The deterministic core never calls this: it receives seeds and salts as input.
-///
-/// # Panics
-/// If the system cannot provide randomness. No operation would be safe then.
-pub fn random_bytes<const N: usize>() -> [u8; N] {
-    let mut bytes = [0; N];
-    rand::fill(&mut bytes).expect("the system gives randomness");
-    bytes
-}
 
 macro_rules! secret {
     ($(#[$doc:meta])* $name:ident) => {
@@ -71,6 +60,11 @@ secret! {
     AdminKey
 }
 secret! {
+    /// The third key of an epoch with hybrid keys. Auditors never get it, so their keys open no other epoch, and no snapshot.
+    /// Without hybrid keys, the service key has this role, but its public half reveals it once the curve is broken.
+    NodesKey
+}
+secret! {
     /// Together with the keys of an epoch, opens those of all earlier ones. Share holders keep it, and nodes forget it.
     HistoryKey
 }
@@ -81,10 +75,19 @@ secret! {
 }
 
 impl HistoryKey {
-    /// The history key of the network whose first epoch has these keys. It is a scalar of P-256.
+    /// The history key from the keys of a network's first epoch, or of its first epoch with hybrid keys. It is a scalar of P-256.
     pub fn of_first_epoch(keys: &NetworkKeys) -> Self {
         let seed = Zeroizing::new(derive(&keys.expose_all(), labels::HISTORY_KEY, &[]));
         Self(*ServiceKey::from_seed(&seed).expose_scalar())
+    }
+
+    /// The history key in the last of these epochs, which begin with the network's first one.
+    ///
+    /// # Panics
+    /// If there is no epoch.
+    pub fn of_epochs(service: &ServiceKey, epochs: &[SessionKeys]) -> Self {
+        let first = epochs.iter().find(|keys| keys.is_hybrid()).unwrap_or(&epochs[0]);
+        Self::of_first_epoch(&NetworkKeys { service: service.clone(), session: first.clone() })
     }
 
     /// The link key of `epoch`. Takes one derivation for each epoch up to it.
@@ -148,6 +151,13 @@ impl AdminKey {
     }
 }
 
+impl NodesKey {
+    /// The key for the credentials of sources that are encrypted while `service` is in force. Nodes keep it when they forget this key.
+    pub fn credential_key(&self, service: &VerifyingKey) -> DecryptionKey {
+        DecryptionKey::from_seed(&Zeroizing::new(derive(&self.0, labels::CREDENTIAL_KEY, &[&service.digest().0])))
+    }
+}
+
 /// The session keys of one epoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionKeys {
@@ -157,49 +167,98 @@ pub struct SessionKeys {
     pub application: ApplicationKey,
     /// For administrative data.
     pub admin: AdminKey,
+    /// For all else that nodes keep from auditors; `None` without hybrid keys.
+    pub nodes: Option<NodesKey>,
 }
 
 impl SessionKeys {
-    /// The encoded size in bytes: the epoch and two keys.
-    pub const SIZE: usize = 4 + ApplicationKey::SIZE + AdminKey::SIZE;
+    /// The largest encoded size, in bytes.
+    pub const SIZE_MAX: usize = HYBRID_MARK.len() + 4 + ApplicationKey::SIZE + AdminKey::SIZE + NodesKey::SIZE;
 
-    /// Generates random keys for `epoch`.
+    /// Generates random keys for an `epoch` without hybrid keys.
     pub fn generate(epoch: Epoch) -> Self {
-        Self { epoch, application: ApplicationKey::generate(), admin: AdminKey::generate() }
+        Self { epoch, application: ApplicationKey::generate(), admin: AdminKey::generate(), nodes: None }
+    }
+
+    /// Generates random keys for an `epoch` with hybrid keys.
+    pub fn generate_hybrid(epoch: Epoch) -> Self {
+        Self { nodes: Some(NodesKey::generate()), ..Self::generate(epoch) }
+    }
+
+    /// Whether the epoch has hybrid keys.
+    pub const fn is_hybrid(&self) -> bool {
+        self.nodes.is_some()
     }
 
     /// A value that identifies these keys without revealing them.
     pub fn check_value(&self) -> Digest {
-        let both = Zeroizing::new([self.application.0, self.admin.0].concat());
-        Digest(derive(&both, labels::CHECK_SESSION, &[&self.epoch.0.to_le_bytes()]))
+        let label = if self.is_hybrid() { labels::CHECK_HYBRID_SESSION } else { labels::CHECK_SESSION };
+        let all = Zeroizing::new([&self.application.0[..], &self.admin.0, self.nodes_bytes()].concat());
+        Digest(derive(&all, label, &[&self.epoch.0.to_le_bytes()]))
     }
 
-    /// Encodes the keys: the epoch, the application key and the administrative key.
+    /// Encodes the keys: the epoch, the application key and the administrative key. With hybrid keys, four zero bytes come first,
+    /// and the nodes' key last.
     pub fn expose_bytes(&self) -> Zeroizing<Vec<u8>> {
-        Zeroizing::new([&self.epoch.0.to_le_bytes()[..], &self.application.0, &self.admin.0].concat())
+        let mark: &[u8] = if self.is_hybrid() { &HYBRID_MARK } else { &[] };
+        let epoch = self.epoch.0.to_le_bytes();
+        Zeroizing::new([mark, &epoch, &self.application.0, &self.admin.0, self.nodes_bytes()].concat())
     }
 
     /// Decodes the format of [`SessionKeys::expose_bytes`].
     ///
     /// # Errors
     /// If `bytes` does not have this format.
-    pub fn from_bytes(bytes: &[u8]) -> Result<Self, SecretRefused> {
-        let keys = Self::from_checked_bytes(bytes)?;
+    pub fn from_bytes(mut bytes: &[u8]) -> Result<Self, SecretRefused> {
+        let keys = Self::take(&mut bytes)?;
+        if bytes.is_empty() { Ok(keys) } else { Err(SecretRefused) }
+    }
+
+    /// Decodes the keys at the front of `bytes`, and advances it.
+    ///
+    /// # Errors
+    /// As [`Self::from_bytes`].
+    pub fn take(bytes: &mut &[u8]) -> Result<Self, SecretRefused> {
+        let keys = Self::take_checked(bytes)?;
         // Only scalars of P-256 can be split among share holders.
-        let are_scalars = [&keys.application.0, &keys.admin.0].iter().all(|key| ServiceKey::from_scalar(key).is_ok());
+        let secrets = [Some(&keys.application.0), Some(&keys.admin.0), keys.nodes.as_ref().map(|key| &key.0)];
+        let are_scalars = secrets.into_iter().flatten().all(|key| ServiceKey::from_scalar(key).is_ok());
         if are_scalars { Ok(keys) } else { Err(SecretRefused) }
     }
 
-    /// Decodes keys that nodes have checked before. The check takes much longer than their decryption.
-    fn from_checked_bytes(bytes: &[u8]) -> Result<Self, SecretRefused> {
-        let bytes: &[u8; Self::SIZE] = bytes.try_into().map_err(|_| SecretRefused)?;
-        let array = |at: usize| std::array::from_fn(|i| bytes[at + i]);
+    /// Like [`Self::take`], for keys that nodes have checked before. The check takes much longer than their decryption.
+    fn take_checked(bytes: &mut &[u8]) -> Result<Self, SecretRefused> {
+        let after_mark = bytes.strip_prefix(&HYBRID_MARK);
+        *bytes = after_mark.unwrap_or(bytes);
         Ok(Self {
-            epoch: Epoch(u32::from_le_bytes([bytes[0], bytes[1], bytes[2], bytes[3]])),
-            application: ApplicationKey(array(4)),
-            admin: AdminKey(array(36)),
+            epoch: Epoch(u32::from_le_bytes(take(bytes)?)),
+            application: ApplicationKey(take(bytes)?),
+            admin: AdminKey(take(bytes)?),
+            nodes: after_mark.map(|_| take(bytes).map(NodesKey)).transpose()?,
         })
     }
+
+    fn nodes_bytes(&self) -> &[u8] {
+        self.nodes.as_ref().map_or(&[], |key| &key.0)
+    }
+}
+
+/// Epochs are numbered from 1, so no other keys begin like this.
+const HYBRID_MARK: [u8; 4] = [0; 4];
+
+fn take<const N: usize>(bytes: &mut &[u8]) -> Result<[u8; N], SecretRefused> {
+    let (first, rest) = bytes.split_first_chunk().ok_or(SecretRefused)?;
+    *bytes = rest;
+    Ok(*first)
+}
+
+/// What the first block of an epoch keeps of the past.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PreviousKeys {
+    /// The session keys of the previous epoch.
+    pub session: SessionKeys,
+    /// The history key of that epoch, if the next one has another: only when a network switches to hybrid keys.
+    pub history: Option<HistoryKey>,
 }
 
 /// The keys that all nodes of a network have.
@@ -218,24 +277,32 @@ impl NetworkKeys {
         Zeroizing::new(derive(&self.expose_all(), labels::SPLIT_KEYS, &[&network.0, &chain.0, &holders.0]))
     }
 
-    /// Encrypts the session keys of the previous epoch. Decryption needs all of these keys, and the link key of the previous epoch.
-    pub fn seal_previous(&self, network: Digest, link: &LinkKey, previous: &SessionKeys) -> Vec<u8> {
-        SealingKey::previous_keys(self, link, network).seal(0, 0, &network.0, previous.expose_bytes().to_vec())
+    /// Encrypts the keys of the previous epoch. Decryption needs all of these keys, and the link key of the previous epoch.
+    pub fn seal_previous(&self, network: Digest, link: &LinkKey, previous: &PreviousKeys) -> Vec<u8> {
+        let history: &[u8] = previous.history.as_ref().map_or(&[], |key| &key.0);
+        let plaintext = [&previous.session.expose_bytes()[..], history].concat();
+        SealingKey::previous_keys(self, link, network).seal(0, 0, &network.0, plaintext)
     }
 
     /// Decrypts keys from [`NetworkKeys::seal_previous`].
     ///
     /// # Errors
     /// If they were encrypted with other keys.
-    pub fn open_previous(&self, network: Digest, link: &LinkKey, sealed: &[u8]) -> Result<SessionKeys, SecretRefused> {
-        let bytes = SealingKey::previous_keys(self, link, network).open(0, 0, &network.0, sealed);
-        SessionKeys::from_checked_bytes(&Zeroizing::new(bytes.map_err(|_| SecretRefused)?))
+    pub fn open_previous(&self, network: Digest, link: &LinkKey, sealed: &[u8]) -> Result<PreviousKeys, SecretRefused> {
+        let plaintext = SealingKey::previous_keys(self, link, network).open(0, 0, &network.0, sealed);
+        let plaintext = Zeroizing::new(plaintext.map_err(|_| SecretRefused)?);
+        let mut rest = &plaintext[..];
+        let session = SessionKeys::take_checked(&mut rest)?;
+        let is_switch = self.session.is_hybrid() && !session.is_hybrid();
+        let history = if is_switch { Some(HistoryKey(take(&mut rest)?)) } else { None };
+        if rest.is_empty() { Ok(PreviousKeys { session, history }) } else { Err(SecretRefused) }
     }
 
-    /// The bytes of all keys. The caller must protect them.
+    /// The bytes of the three keys that only nodes have together. The caller must protect them.
     pub(crate) fn expose_all(&self) -> Zeroizing<Vec<u8>> {
-        let Self { service, session } = self;
-        Zeroizing::new([&session.application.0[..], &session.admin.0, &*service.expose_scalar()].concat())
+        let SessionKeys { application, admin, nodes, .. } = &self.session;
+        let third = nodes.as_ref().map_or_else(|| self.service.expose_scalar(), |key| Zeroizing::new(key.0));
+        Zeroizing::new([&application.0[..], &admin.0, &*third].concat())
     }
 }
 
@@ -317,6 +384,7 @@ mod tests {
             epoch: Epoch(1),
             application: ApplicationKey::new([0xab; 32]),
             admin: AdminKey::new([0xcd; 32]),
+            nodes: Some(NodesKey::new([0xab; 32])),
         };
         let printed = format!("{keys:?}");
         assert!(printed.contains("<redacted>"));
@@ -341,7 +409,8 @@ mod tests {
         let network = Digest([3; 32]);
         let keys =
             |epoch| NetworkKeys { service: ServiceKey::generate(), session: SessionKeys::generate(Epoch(epoch)) };
-        let (previous, next) = (keys(1).session, keys(2));
+        let previous = PreviousKeys { session: keys(1).session, history: None };
+        let next = keys(2);
         let link = HistoryKey::generate().link(Epoch(1));
         let sealed = next.seal_previous(network, &link, &previous);
         assert_eq!(next.open_previous(network, &link.next(), &sealed), Err(SecretRefused), "what a node keeps");
@@ -352,6 +421,44 @@ mod tests {
             assert_eq!(other.open_previous(network, &link, &sealed), Err(SecretRefused));
         }
         assert_eq!(next.open_previous(Digest([4; 32]), &link, &sealed), Err(SecretRefused));
+    }
+
+    #[test]
+    fn session_keys_of_both_kinds_can_follow_each_other() {
+        let all = [SessionKeys::generate(Epoch(1)), SessionKeys::generate_hybrid(Epoch(2))];
+        let bytes = [all[0].expose_bytes().to_vec(), all[1].expose_bytes().to_vec()].concat();
+        let mut rest = &bytes[..];
+        assert_eq!([(); 2].map(|()| SessionKeys::take(&mut rest).unwrap()), all);
+        assert!(rest.is_empty());
+
+        let hybrid = all[1].expose_bytes();
+        assert_eq!(hybrid.len(), SessionKeys::SIZE_MAX);
+        assert!((0..hybrid.len()).all(|end| SessionKeys::from_bytes(&hybrid[..end]).is_err()));
+        let not_a_scalar = [&hybrid[..hybrid.len() - 32], &[0xff; 32]].concat();
+        assert_eq!(SessionKeys::from_bytes(&not_a_scalar), Err(SecretRefused));
+    }
+
+    /// A peer that could vary this key would get its copy accepted in place of the true one.
+    #[test]
+    fn the_check_value_covers_the_nodes_key() {
+        let keys = SessionKeys::generate_hybrid(Epoch(1));
+        for nodes in [None, Some(NodesKey::generate())] {
+            assert_ne!(SessionKeys { nodes, ..keys.clone() }.check_value(), keys.check_value());
+        }
+    }
+
+    /// An auditor with discrete logarithms has all keys of an epoch but the nodes' key.
+    #[test]
+    fn hybrid_keys_need_the_nodes_key_to_open_the_past() {
+        let (network, link) = (Digest([3; 32]), HistoryKey::generate().link(Epoch(1)));
+        let keys = NetworkKeys { service: ServiceKey::generate(), session: SessionKeys::generate_hybrid(Epoch(2)) };
+        let previous = PreviousKeys { session: SessionKeys::generate(Epoch(1)), history: Some(HistoryKey::generate()) };
+        let sealed = keys.seal_previous(network, &link, &previous);
+        assert_eq!(keys.open_previous(network, &link, &sealed), Ok(previous));
+
+        let auditor = NetworkKeys { session: SessionKeys { nodes: None, ..keys.session.clone() }, ..keys.clone() };
+        assert_eq!(auditor.open_previous(network, &link, &sealed), Err(SecretRefused));
+        assert_ne!(HistoryKey::of_first_epoch(&auditor), HistoryKey::of_first_epoch(&keys));
     }
 
     #[test]

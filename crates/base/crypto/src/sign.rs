@@ -1,4 +1,7 @@
 //! Private signing keys, with one type per purpose.
+//!
+//! The owner of a signing key may also have a [`DecryptionKey`]. The two are independent, but are created, stored and replaced
+//! together. So a signing key carries it, and a key file has it as a second PEM block.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -11,8 +14,8 @@ use synod_types::Digest;
 use zeroize::Zeroizing;
 
 use crate::digest::{HmacKey, derive, sha256};
+use crate::kem::{DecryptionKey, EncryptionKey};
 use crate::labels;
-use crate::pem;
 use crate::remembered;
 use crate::verify::{Signature, VerifyingKey, labelled};
 
@@ -68,6 +71,7 @@ pub type ActorKey = SigningKey<Actor>;
 pub struct SigningKey<P> {
     pair: EcdsaKeyPair,
     public: VerifyingKey,
+    decryption: Option<DecryptionKey>,
     purpose: PhantomData<fn() -> P>,
 }
 
@@ -104,7 +108,28 @@ impl<P: Purpose> SigningKey<P> {
 
     fn of_pair(pair: EcdsaKeyPair) -> Self {
         let public = VerifyingKey::from_point(pair.public_key().as_ref()).expect("a key pair's point is on the curve");
-        Self { pair, public, purpose: PhantomData }
+        Self { pair, public, decryption: None, purpose: PhantomData }
+    }
+
+    /// Generates a random key with a random decryption key.
+    pub fn generate_hybrid() -> Self {
+        Self::generate().with_decryption_key(Some(DecryptionKey::generate()))
+    }
+
+    /// This key with another decryption key, or without one.
+    #[must_use]
+    pub fn with_decryption_key(self, decryption: Option<DecryptionKey>) -> Self {
+        Self { decryption, ..self }
+    }
+
+    /// The decryption key of this key's owner, if it has one.
+    pub const fn decryption_key(&self) -> Option<&DecryptionKey> {
+        self.decryption.as_ref()
+    }
+
+    /// The public half of [`Self::decryption_key`].
+    pub fn encryption_key(&self) -> Option<&EncryptionKey> {
+        self.decryption.as_ref().map(DecryptionKey::encryption_key)
     }
 
     /// Parses a DER private key in PKCS #8 format.
@@ -127,23 +152,9 @@ impl<P: Purpose> SigningKey<P> {
             .map_err(|_| KeyRefused { purpose: P::NAME })
     }
 
-    /// Parses a PEM private key in PKCS #8 format.
-    ///
-    /// # Errors
-    /// If `text` is not a P-256 key in this format.
-    pub fn from_pem(text: &str) -> Result<Self, KeyRefused> {
-        let der = pem::decode(PKCS8_TAG, text).ok_or(KeyRefused { purpose: P::NAME })?;
-        Self::from_pkcs8_der(&Zeroizing::new(der))
-    }
-
     /// Encodes the private key as PKCS #8 DER. The caller must protect it.
     pub fn expose_pkcs8_der(&self) -> Zeroizing<Vec<u8>> {
         Zeroizing::new(self.pair.to_pkcs8v1().expect("a key of ours can be written").as_ref().to_vec())
-    }
-
-    /// Encodes the private key as PKCS #8 PEM. The caller must protect it.
-    pub fn expose_pem(&self) -> Zeroizing<String> {
-        Zeroizing::new(pem::encode(PKCS8_TAG, &self.expose_pkcs8_der()))
     }
 
     /// The private scalar, big-endian. The caller must protect it.
@@ -187,8 +198,6 @@ impl NodeKey {
         agree(&own, UnparsedPublicKey::new(&ECDH_P256, peer.point()), (), key).expect("a verifying key is on the curve")
     }
 }
-
-const PKCS8_TAG: &str = "PRIVATE KEY";
 
 impl<P: Purpose> fmt::Debug for SigningKey<P> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -248,6 +257,19 @@ mod tests {
         let der = key.expose_pkcs8_der();
         for end in 0..der.len() {
             assert!(ServiceKey::from_pkcs8_der(&der[..end]).is_err());
+        }
+    }
+
+    #[test]
+    fn a_key_file_keeps_its_own_decryption_key() {
+        let [key, other] = [NodeKey::generate_hybrid(), NodeKey::generate_hybrid()];
+        assert_eq!(NodeKey::from_pem(&key.expose_pem()).unwrap().encryption_key(), Some(key.encryption_key().unwrap()));
+
+        let signing = key.clone().with_decryption_key(None).expose_pem();
+        assert_eq!(NodeKey::from_pem(&signing).unwrap().encryption_key(), None);
+        let own = key.expose_decryption_block();
+        for block in [&other.expose_decryption_block(), &own[..own.len() / 2]] {
+            assert!(NodeKey::from_pem(&format!("{}{block}", *signing)).is_err());
         }
     }
 

@@ -6,14 +6,14 @@
 use std::time::Duration;
 
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
-    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SanType, SerialNumber, SignatureAlgorithm,
+    BasicConstraints, CertificateParams, CustomExtension, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SanType, SerialNumber, SignatureAlgorithm,
 };
 use synod_types::{GOVERNANCE_NAME, NodeId, Time};
 
-use crate::certificate::Certificate;
+use crate::certificate::{Certificate, ENCRYPTION_KEY_EXTENSION};
 use crate::chain::{MONITORING, check_is_authority, parse};
-use crate::secret::random_bytes;
+use crate::random::random_bytes;
 use crate::sign::{ActorKey, Purpose, ServiceKey, SigningKey};
 use crate::slot::slot_name;
 use crate::verify::{SIGNATURE_SIZE, VerifyingKey};
@@ -87,6 +87,17 @@ pub fn applicant_certificate(key: &NodeKey, names: &[String], validity: Validity
 /// Creates a self-signed certificate for an actor.
 pub fn actor_certificate(key: &ActorKey, name: &str, validity: Validity) -> Certificate {
     self_signed(&leaf(name, validity), key)
+}
+
+/// Creates a self-signed certificate with the encryption key of `key`, for an auditor. `None` if `key` has none.
+///
+/// That key is in an extension: see [`Certificate::encryption_key`]. Actors need none, and blocks with signed requests contain their
+/// certificates. So [`actor_certificate`] leaves these 1.7 kB out.
+pub fn auditor_certificate(key: &ActorKey, name: &str, validity: Validity) -> Option<Certificate> {
+    let content = der::encode(der::OCTET_STRING, &[key.encryption_key()?.as_bytes()]);
+    let mut params = leaf(name, validity);
+    params.custom_extensions.push(CustomExtension::from_oid_content(&ENCRYPTION_KEY_EXTENSION, content));
+    Some(self_signed(&params, key))
 }
 
 /// Creates the CA certificate of an organisation that issues certificates for its own actors.

@@ -175,6 +175,8 @@ features! {
         IndependentLeases,
         /// The leader chooses which node without a bond to suspend.
         ChosenBondSuspensions,
+        /// Nodes, share keys and auditors have encryption keys, and members can switch to hybrid keys.
+        HybridKeys,
     }
 }
 

@@ -12,7 +12,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use rustls_pki_types::CertificateDer;
-use synod_encapsulation::{Chunks, KEY_PATH, KEY_PERIOD, KeyConfig, PATH, PublicKey, UnsignedHello, frame_size};
+use synod_encapsulation::{Chunks, KEY_PERIOD, Kem, KeyConfig, PATH, PublicKey, UnsignedHello, frame_size};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, DuplexStream, ReadBuf, ReadHalf, duplex, join, split};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, timeout_at};
@@ -38,17 +38,10 @@ pub(crate) async fn connect(
 ) -> Result<Link, LinkError> {
     let failed = |reason| LinkError::Proxy { url: url.into(), reason };
     let (proxy, asked_at) = (Proxy::at(url).map_err(failed)?, Instant::now());
-    let fetch = async {
-        let body = https::collect(proxy.send(hyper::Method::GET, KEY_PATH, Vec::new()).await?, MESSAGE_BYTES).await?;
-        let config = KeyConfig::verify(&body).map_err(|error| error.to_string())?;
-        tls::verify_node(service, &config.certificates)
-            .map_err(|error| format!("the key is not that of a node: {error}"))?;
-        Ok(config)
-    };
-    let KeyConfig { certificates, key, .. } = fetch.await.map_err(failed)?;
+    let KeyConfig { certificates, key, .. } = proxy.fetch_key(service).await.map_err(failed)?;
+    let channel = Channel { certificate: certificates[0].to_vec(), exporter: key.id().channel_binding() };
     let (stream, pipe) = duplex(MESSAGE_BYTES);
     let sender = Sender { proxy, pipe, identity, purpose, key, key_used_until: asked_at + KEY_AGE_MAX };
-    let channel = Channel { certificate: certificates[0].to_vec(), exporter: key.channel_binding() };
     let url = url.to_owned();
     let task = tokio::spawn(async { sender.run().await.map_err(|reason| LinkError::Proxy { url, reason }) });
     let (reader, writer) = split(stream);
@@ -66,18 +59,48 @@ impl Proxy {
         Ok(Self { http, url: url.trim_end_matches('/').into() })
     }
 
+    /// The node's hybrid key. There is no fallback to the classical KEM, because a proxy could force it.
+    async fn fetch_key(&self, service: &CertificateDer<'_>) -> Result<KeyConfig, String> {
+        let response = self.request(hyper::Method::GET, Kem::Hybrid.key_target(), Vec::new()).await?;
+        // Nodes of releases without the hybrid KEM answer with this status.
+        if response.status() == 403 {
+            return Err(format!("status 403 instead of a hybrid key; upgrade the node to 0.3.0, or {PASS_QUERY}"));
+        }
+        let body = https::collect(successful(response).await?, MESSAGE_BYTES).await?;
+        let config = KeyConfig::verify(Kem::Hybrid, &body).map_err(|error| format!("{error}; {PASS_QUERY}"))?;
+        tls::verify_node(service, &config.certificates)
+            .map_err(|error| format!("the key is not that of a node: {error}"))?;
+        Ok(config)
+    }
+
     /// The proxy may have made up a refusal, so that is an error of the link, and the outcome is unknown.
     async fn send(&self, method: hyper::Method, path: &str, body: Vec<u8>) -> Result<Incoming, String> {
+        successful(self.request(method, path, body).await?).await
+    }
+
+    async fn request(
+        &self,
+        method: hyper::Method,
+        path: &str,
+        body: Vec<u8>,
+    ) -> Result<hyper::Response<Incoming>, String> {
         let request = hyper::Request::builder().method(method).uri(format!("{}{path}", self.url));
         let request = request.header("content-type", "application/octet-stream").header("cache-control", "no-store");
         let request = request.body(Full::from(body)).map_err(|error| error.to_string())?;
-        let (head, body) = self.http.send(request).await?.into_parts();
-        match head.status.as_u16() {
-            200 => Ok(body),
-            status => Err(Response { status, txid: None, body: https::collect(body, MESSAGE_BYTES).await? }.summary()),
-        }
+        self.http.send(request).await
     }
 }
+
+async fn successful(response: hyper::Response<Incoming>) -> Result<Incoming, String> {
+    let (head, body) = response.into_parts();
+    match head.status.as_u16() {
+        200 => Ok(body),
+        status => Err(Response { status, txid: None, body: https::collect(body, MESSAGE_BYTES).await? }.summary()),
+    }
+}
+
+/// Without the query, a node answers with its classical key.
+const PASS_QUERY: &str = "check that the proxy passes on the query of each URL";
 
 struct Sender {
     proxy: Proxy,
@@ -109,7 +132,7 @@ impl Sender {
 
     /// Sends `count` requests in one message, and passes on exactly as many responses.
     async fn exchange(&mut self, requests: &[u8], count: usize) -> Result<(), String> {
-        let hello = UnsignedHello::new(self.key, self.purpose == Purpose::Governance);
+        let hello = UnsignedHello::new(self.key.clone(), self.purpose == Purpose::Governance);
         let (identity, to_be_signed) = (self.identity.clone(), hello.to_be_signed());
         let sign = move || identity.sign_fixed(&to_be_signed).map_err(|error| https::with_causes(&error));
         // An HSM may take many milliseconds.
@@ -126,7 +149,8 @@ impl Sender {
         let asked_at = Instant::now();
         let body = self.proxy.send(hyper::Method::POST, PATH, message).await?;
         let mut chunks = ResponseChunks { body, chunks: exchange.responses, received: BytesMut::new() };
-        self.key = PublicKey(chunks.next().await?.try_into().map_err(|_| "the node has sent a malformed key")?);
+        self.key =
+            PublicKey::parse(self.key.kem(), &chunks.next().await?).ok_or("the node has sent a malformed key")?;
         self.key_used_until = asked_at + KEY_AGE_MAX;
         let mut missing = Missing { responses: count, head: Vec::new(), body_bytes: 0 };
         while !missing.is_empty() {

@@ -23,6 +23,12 @@ pub struct NodeStatus {
     /// The epoch of its last block.
     #[serde(default)]
     pub epoch: u32,
+    /// The seqno of the first transaction that hybrid keys protect; `None` without hybrid keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protected_from: Option<u64>,
+    /// Without hybrid keys: one sentence for each party that still needs an encryption key.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub encryption_keys_missing: Vec<String>,
     /// Whether the free disk space is below the operator's reserve.
     #[serde(default)]
     pub disk_low: bool,

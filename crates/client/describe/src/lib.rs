@@ -14,6 +14,7 @@ pub mod margins;
 pub mod pasted_keys;
 mod printable;
 pub mod proposal;
+pub mod protection;
 pub mod settings_diff;
 pub mod sources;
 pub mod succession;

@@ -12,7 +12,7 @@ use synod_governance::bounded::{Blob, Name};
 use synod_governance::document::{Document, FoundingFiles, Problem};
 use synod_governance::entries::{AdapterEntry, Address, CertificateDer};
 use synod_governance::protocol::Feature;
-use synod_governance::{AddNode, Constitution, NodeEntry, NodeRole, PublicKeyDer, Role, protocol};
+use synod_governance::{AddNode, Constitution, NodeEntry, NodeRole, PublicKeyDer, Reason, Role, protocol};
 use synod_node::{Genesis, GenesisRefused};
 use synod_types::{ActorId, NodeId};
 use synod_worker::AdapterKit;
@@ -103,7 +103,7 @@ impl Founding {
     ) -> Result<Self, Vec<Problem>> {
         let keys = RefCell::new(BTreeMap::new());
         let node_key = |slot| {
-            let key = NodeKey::generate();
+            let key = NodeKey::generate_hybrid();
             let public = Blob::new(key.verifying_key().to_spki_der()).expect("a key of ours fits");
             keys.borrow_mut().insert(slot, key);
             public
@@ -120,7 +120,9 @@ impl Founding {
         if let Ok(claims) = platform::own_claims() {
             document.add_claims(&claims);
         }
-        Ok(Self { genesis: checked(&mut document, kind, kits)?, keys: keys.into_inner() })
+        let keys = keys.into_inner();
+        keys.iter().for_each(|(slot, key)| document.set_encryption_key(*slot, key.encryption_key()));
+        Ok(Self { genesis: checked(&mut document, kind, kits)?, keys })
     }
 
     /// Reads the document at `path`, with these nodes instead of any that it lists.
@@ -255,7 +257,28 @@ fn checked(document: &mut Document, nodes: Nodes, kits: &[AdapterKit]) -> Result
         Err(other) => problems.push(document.adapter_problem("", other.to_string())),
         Ok(()) => {}
     }
-    if problems.is_empty() { Ok(genesis) } else { Err(problems) }
+    if !problems.is_empty() {
+        return Err(problems);
+    }
+    prefer_hybrid_keys(&mut genesis);
+    Ok(genesis)
+}
+
+/// Lets the network begin with hybrid keys unless its constitution has decided, or says what they lack.
+pub fn prefer_hybrid_keys(genesis: &mut Genesis) {
+    warn_of_missing_keys(&genesis.constitution.prefer_hybrid_keys(genesis.time));
+}
+
+/// Says that a new network has no hybrid keys, if these parties lack an encryption key.
+pub fn warn_of_missing_keys(missing: &[Reason]) {
+    if missing.is_empty() {
+        return;
+    }
+    eprintln!(
+        "warning: the network begins without hybrid keys, so a copy of its ledger can be read once elliptic curves are broken"
+    );
+    missing.iter().for_each(|reason| eprintln!("  {reason}\n  hint: {}", reason.hint()));
+    eprintln!("hint: members can switch later with the action set_hybrid_keys, which protects only later transactions");
 }
 
 /// Checks that the settings name only actors of the constitution. Other digits may be a private key, which genesis would publish.

@@ -15,14 +15,23 @@
 //! "synod operator key 1" || SubjectPublicKeyInfo (91 bytes) || signature (64 bytes)
 //! signed message: slot || owner || SHA-256(SubjectPublicKeyInfo)
 //! ```
+//!
+//! From protocol 7 on, another prefix before that one has the node's [encryption key](crate::hybrid_keys). A client can remove it too.
+//!
+//! ```text
+//! "synod encryption key 1" || encryption key (1,665 bytes) || signature (64 bytes)
+//! ```
+//! Below protocol 7, governance must judge that prefix exactly as the releases do, which take it for the start of a signature. So
+//! only [`Admission::after_encryption_key`] skips it, and the functions that check evidence take its result.
 
 use synod_attest::{Evidence, EvidenceRefused};
-use synod_crypto::{NodeKey, SIGNATURE_SIZE, Signature, VerifyingKey, labels, sha256};
+use synod_crypto::{EncryptionKey, NodeKey, SIGNATURE_SIZE, Signature, VerifyingKey, labels, sha256};
 use synod_types::{ActorId, Decode, Encode, Encoder, NodeId};
 
 use crate::format::bounded::Blob;
-use crate::limits::{EVIDENCE_BYTES_MAX, PUBLIC_KEY_BYTES_MAX};
-use crate::protocol::Feature;
+use crate::hybrid_keys::{self, SIGNED_KEY_SIZE};
+use crate::limits::{EVIDENCE_BYTES_MAX, P256_SPKI_SIZE, PUBLIC_KEY_BYTES_MAX};
+use crate::protocol::{Feature, LATEST};
 
 /// The entry in the node list that a node requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +57,25 @@ impl Admission {
         [OPERATOR_MAGIC, &operator, signature.as_ref(), signed].concat()
     }
 
+    /// Adds the node's encryption key, if it has one, to the result of [`Self::sign`] or [`Self::with_operator_key`].
+    pub fn with_encryption_key(key: &NodeKey, signed: Vec<u8>) -> Vec<u8> {
+        match hybrid_keys::sign(key) {
+            Some(prefix) => [ENCRYPTION_MAGIC, &prefix, &signed].concat(),
+            None => signed,
+        }
+    }
+
+    /// The encryption key in `signed`, if the node with this public key signed it.
+    pub(crate) fn encryption_key(signed: &[u8], key: &[u8]) -> Option<EncryptionKey> {
+        hybrid_keys::verify(split_encryption_key(signed)?.0, key)
+    }
+
+    /// What follows the encryption key in `signed`, if this protocol has such keys. Otherwise, all of `signed`.
+    pub(crate) fn after_encryption_key(signed: &[u8], protocol: u32) -> &[u8] {
+        let prefix = split_encryption_key(signed).filter(|_| Feature::HybridKeys.is_in(protocol));
+        prefix.map_or(signed, |(_, rest)| rest)
+    }
+
     /// The operator key in `signed`, if the node with this public key signed it for this entry.
     pub(crate) fn operator_key(&self, signed: &[u8], key: &[u8]) -> Option<Blob<PUBLIC_KEY_BYTES_MAX>> {
         let (operator, signature, _) = split_prefix(signed)?;
@@ -59,7 +87,13 @@ impl Admission {
 
     /// `signed` in the form that nodes of this protocol know.
     pub(crate) fn for_protocol(signed: &Blob<EVIDENCE_BYTES_MAX>, protocol: u32) -> Blob<EVIDENCE_BYTES_MAX> {
-        let known = if !Feature::OperatorKeys.is_in(protocol) { without_prefix(signed) } else { &signed[..] };
+        let mut known = &signed[..];
+        if !Feature::HybridKeys.is_in(protocol) {
+            known = Self::after_encryption_key(known, LATEST);
+        }
+        if !Feature::OperatorKeys.is_in(protocol) {
+            known = without_prefix(known);
+        }
         Blob::new(known.to_vec()).expect("it has not grown")
     }
 
@@ -84,7 +118,12 @@ impl Admission {
 
     /// The encoded evidence in `signed`, without a check of the signature.
     pub fn unverified(signed: &[u8]) -> &[u8] {
-        without_prefix(signed).get(SIGNATURE_SIZE..).unwrap_or_default()
+        Self::unverified_under(signed, LATEST)
+    }
+
+    /// Like [`Self::unverified`], as nodes of this protocol read it.
+    pub(crate) fn unverified_under(signed: &[u8], protocol: u32) -> &[u8] {
+        without_prefix(Self::after_encryption_key(signed, protocol)).get(SIGNATURE_SIZE..).unwrap_or_default()
     }
 
     fn message(&self, evidence: &[u8]) -> Vec<u8> {
@@ -96,9 +135,14 @@ impl Admission {
     }
 }
 
+/// The encryption key with its signature, and the rest.
+fn split_encryption_key(signed: &[u8]) -> Option<(&[u8], &[u8])> {
+    signed.strip_prefix(ENCRYPTION_MAGIC)?.split_at_checked(SIGNED_KEY_SIZE)
+}
+
 /// The operator key, its signature, and the rest.
 fn split_prefix(signed: &[u8]) -> Option<(&[u8], Signature, &[u8])> {
-    let (operator, rest) = signed.strip_prefix(OPERATOR_MAGIC)?.split_at_checked(OPERATOR_KEY_SIZE)?;
+    let (operator, rest) = signed.strip_prefix(OPERATOR_MAGIC)?.split_at_checked(P256_SPKI_SIZE)?;
     let (signature, rest) = rest.split_first_chunk()?;
     Some((operator, Signature(*signature), rest))
 }
@@ -109,11 +153,9 @@ fn without_prefix(signed: &[u8]) -> &[u8] {
 
 const NOT_SIGNED: EvidenceRefused = EvidenceRefused::Signature { what: "node for this slot and owner" };
 
-/// Long enough that no valid signature begins with it.
+/// Both are long enough that no valid signature begins with them.
 const OPERATOR_MAGIC: &[u8] = b"synod operator key 1";
-
-/// The size of a SubjectPublicKeyInfo with an uncompressed point of P-256.
-const OPERATOR_KEY_SIZE: usize = 91;
+const ENCRYPTION_MAGIC: &[u8] = b"synod encryption key 1";
 
 #[cfg(test)]
 mod tests {

@@ -21,7 +21,7 @@ use crate::entries::{
     CertificateDer, ChipList, CodeEntry, CodeVerdict, FirmwareEntry, NodeClaims, NodeEntry, ReleaseRule, Role,
     TcbComponent, TeeRule,
 };
-use crate::protocol::Feature;
+use crate::protocol::{Feature, LATEST};
 use crate::tables::{NODES, Read, Tables};
 
 impl Tables<'_> {
@@ -88,7 +88,7 @@ impl Constitution {
     pub fn admits(&self, action: &Action, now: Time) -> bool {
         match self.node_policy() {
             Some(_) => matches!(self.appraise(action, now), Some(Ok((_, violations))) if violations.is_empty()),
-            None => !action.states_cloud(),
+            None => !action.states_cloud(LATEST),
         }
     }
 
@@ -190,7 +190,7 @@ pub(crate) fn verify(
     roots: &Roots,
     protocol: u32,
 ) -> Result<(Claims, NodeClaims), EvidenceRefused> {
-    let evidence = admission.verify(evidence, key)?;
+    let evidence = admission.verify(Admission::after_encryption_key(evidence, protocol), key)?;
     let binding = Binding::admission(sha256(&[key]));
     let claims = evidence.verify(now, &binding.report_data(), roots)?;
     let claims = if !Feature::MachineClaims.is_in(protocol) { claims.before_protocol_6() } else { claims };

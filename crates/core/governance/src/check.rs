@@ -20,6 +20,7 @@ pub(crate) fn check(tables: Tables<'_>) -> Read<Vec<Reason>> {
     let mut reasons = Vec::new();
     check_policies(tables, &mut reasons)?;
     check_nodes(tables, &mut reasons)?;
+    reasons.extend(tables.check_hybrid_keys()?);
     check_settings(&tables.settings()?, &mut reasons);
     let timers = [
         ("election_timeout_ms", tables.election_timeout_ms()?, ELECTION_TIMEOUT_MS_MIN, ELECTION_TIMEOUT_MS_MAX),

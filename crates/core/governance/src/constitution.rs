@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use synod_attest::VendorRoots;
+use synod_crypto::EncryptionKey;
 use synod_kv::{EntryRefused, Lookup, State, Tx, WriteSet};
 use synod_types::codec::DecodeReason;
 use synod_types::{ActorId, DecodeError, Digest, NodeId, Seqno, Time};
@@ -21,9 +22,11 @@ use crate::entries::{
     ReleaseRule, Restart, Role, Rules, ServiceEntry, SourceApproval, SourceEntry, SourceOptions, Tee, TeeRule,
 };
 use crate::format::bounded::{List, Name};
+use crate::hybrid_keys::{self, EncodedEncryptionKey};
 use crate::limits::ADAPTERS_MAX;
 use crate::policy::Policy;
 use crate::protocol::{self, Feature};
+use crate::tables::encryption_keys;
 use crate::tables::{
     ADAPTERS, CODE, JOINS, NETWORK, NODES, NODES_LAST, POLICIES, PROPOSERS, PROTOCOL, PublicKeyDer, Read, SERVICE,
     SHARE_KEYS, Tables,
@@ -44,6 +47,8 @@ pub struct Constitution {
     pub nodes: BTreeMap<NodeId, NodeEntry>,
     /// The keys that sign the [key renewals](crate::KeyRenewal) of nodes.
     pub operator_keys: BTreeMap<NodeId, PublicKeyDer>,
+    /// The [encryption keys](crate::hybrid_keys) of nodes.
+    pub encryption_keys: BTreeMap<NodeId, EncodedEncryptionKey>,
     /// The adapters, in the order of their ids.
     pub adapters: Vec<AdapterEntry>,
     /// The code manifest.
@@ -98,6 +103,10 @@ pub struct Constitution {
     pub cosigning: Option<bool>,
     /// Whether actors must sign their writes.
     pub signed_requests: Option<bool>,
+    /// Whether the network has [hybrid keys](crate::hybrid_keys). [`Self::prefer_hybrid_keys`] chooses for a new network.
+    pub hybrid_keys: Option<bool>,
+    /// Whether nodes refuse actors whose TLS lacks the hybrid key exchange.
+    pub hybrid_tls: Option<bool>,
     /// The bond that each node needs.
     pub bond: Option<BondRule>,
     /// The nodes with the role [`Validator`](crate::NodeRole::Validator) that execute no block again.
@@ -168,6 +177,7 @@ impl Constitution {
             inherited_ids: BTreeMap::new(),
             nodes: BTreeMap::new(),
             operator_keys: BTreeMap::new(),
+            encryption_keys: BTreeMap::new(),
             adapters: Vec::new(),
             code: BTreeMap::new(),
             releases: Vec::new(),
@@ -194,6 +204,8 @@ impl Constitution {
             speculation_gas_min: None,
             cosigning: None,
             signed_requests: None,
+            hybrid_keys: None,
+            hybrid_tls: None,
             bond: None,
             replicas: BTreeSet::new(),
             consequences: None,
@@ -258,6 +270,31 @@ impl Constitution {
         let acted = actions.iter().try_for_each(|action| genesis.act(Location::Whole, action));
         let after = acted.and_then(|()| Self::from_state(&genesis.tx));
         after.expect(READABLE).expect("genesis writes the network's name")
+    }
+
+    /// Lets a new network begin with hybrid keys if it can, unless the constitution has decided. Returns what they lack.
+    pub fn prefer_hybrid_keys(&mut self, time: Time) -> Vec<Reason> {
+        if self.hybrid_keys.is_some() || !self.has(Feature::HybridKeys) {
+            return Vec::new();
+        }
+        let missing = self.missing_encryption_keys(time);
+        self.hybrid_keys = missing.is_empty().then_some(true);
+        missing
+    }
+
+    /// One reason for each party that has no [encryption key](crate::hybrid_keys).
+    pub fn missing_encryption_keys(&self, time: Time) -> Vec<Reason> {
+        let state = State::default();
+        Tables(&self.written(&state, time).tx).missing_encryption_keys().expect(READABLE)
+    }
+
+    /// Sets or removes the encryption key of the node in `slot`. A protocol without such keys gets none.
+    pub fn set_encryption_key(&mut self, slot: NodeId, key: Option<&EncryptionKey>) {
+        let protocol = self.protocol.unwrap_or(protocol::LATEST);
+        match key.filter(|_| Feature::HybridKeys.is_in(protocol)) {
+            Some(key) => self.encryption_keys.insert(slot, hybrid_keys::encoded(key)),
+            None => self.encryption_keys.remove(&slot),
+        };
     }
 
     /// The nodes that violate the rules for what nodes run, with their names. They leave when members set these rules, unless too
@@ -332,6 +369,7 @@ impl Constitution {
         constitution.actors.sort_by(|(a, x), (b, y)| (*a as u8, &x.name).cmp(&(*b as u8, &y.name)));
         constitution.nodes = tables.nodes()?;
         constitution.operator_keys = tables.operator_keys()?;
+        constitution.encryption_keys = tables.encryption_keys()?;
         constitution.adapters = tables.adapters()?;
         constitution.policies = POLICIES.range(state, ..).collect::<Read<_>>()?;
         constitution.proposers = PROPOSERS.range(state, ..).collect::<Read<_>>()?;
@@ -474,6 +512,12 @@ impl Constitution {
             genesis.refuse(Location::Node(*slot), reasons);
             NODES.put(&mut genesis.tx, slot, node);
             NODES_LAST.put(&mut genesis.tx, &(), &slot.0);
+            if let Some(key) = self.encryption_keys.get(slot) {
+                let key = EncryptionKey::parse(key).ok();
+                let refused = key.is_none().then(|| Reason::NodeKeyRefused { name: node.name.clone() });
+                genesis.refuse(Location::Node(*slot), refused);
+                encryption_keys::register(&mut genesis.tx, *slot, node, key)?;
+            }
             // The network runs without a founder that does not vote, so that node may never start.
             if self.has(Feature::RecordedJoins) && !node.role.is_voter() {
                 JOINS.put(&mut genesis.tx, slot, &Join { since: genesis.env.seqno.0, stage: JoinStage::Admitted });

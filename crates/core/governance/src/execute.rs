@@ -25,6 +25,7 @@ use crate::recovery::recover;
 use crate::refused::Refused;
 use crate::request::Request;
 use crate::revocation::{revoke, revoke_below};
+use crate::tables::encryption_keys;
 use crate::tables::{PAUSE, ProposalId};
 use crate::{bonds, departure, joins, key_renewal, lease};
 
@@ -70,6 +71,7 @@ pub fn execute(state: &State, env: &Env, caller: &Caller, request: &Request) -> 
         Request::RenewLease(renewal) => done(lease::renew(&mut work, renewal))?,
         Request::ReportJoin(report) => done(joins::report(&mut work, report))?,
         Request::SuspendUnbonded(node) => done(bonds::suspend_unbonded(&mut work, *node))?,
+        Request::ReportEncryptionKey(report) => done(encryption_keys::report(&mut work, report))?,
     };
     joins::follow_node_list(&mut work, request)?;
     let status = proposal.map(|id| status_of(&work, id)).transpose()?;

@@ -13,12 +13,14 @@ use synod_kv::{KeyCodec, State, Tx};
 use synod_types::{Digest, Encode, NodeId, Time};
 
 use crate::actions::{Action, ReplaceNode};
+use crate::admission::Admission;
 use crate::context::{Env, Work};
 use crate::entries::{KeyRenewals, Lease, NodeClaims, NodeEntry, TcbVersion};
 use crate::event::Event;
 use crate::format::bounded::{Blob, List, Name};
 use crate::limits::{FORMER_KEYS_MAX, KEY_RENEWAL_INTERVAL_SECONDS, KEY_RENEWALS_AT_ONCE};
 use crate::proposals::decide::apply_actions;
+use crate::protocol::Feature;
 use crate::refused::Refused;
 use crate::request::KeyRenewal;
 use crate::tables::{CONVICTIONS, KEY_RENEWALS, LEASES, NODES, OPERATOR_KEYS, Read, Tables};
@@ -28,6 +30,13 @@ impl KeyRenewal {
     pub fn of(change: ReplaceNode) -> Option<Self> {
         let ReplaceNode { node, public_key, evidence, .. } = change;
         Some(Self { node, public_key: public_key?, evidence: evidence?, signature: Blob::default() })
+    }
+
+    /// This unsigned renewal without the node's encryption key, as nodes before protocol 7 know it.
+    #[must_use]
+    pub fn without_encryption_key(&self) -> Self {
+        let protocol = Feature::OperatorKeys.protocol();
+        Self { evidence: Admission::for_protocol(&self.evidence, protocol), ..self.clone() }
     }
 
     /// Identifies the current entry of `node`; `None` if it has none. The entry's version never repeats, so a renewal counts once.

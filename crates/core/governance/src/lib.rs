@@ -29,6 +29,7 @@ mod event;
 mod execute;
 pub mod format;
 pub mod gate;
+pub mod hybrid_keys;
 pub mod identity;
 mod joins;
 mod key_renewal;
@@ -71,7 +72,7 @@ pub use proposals::standing::{Condition, Predicate, RuleRefused, StandingRule, S
 pub use proposals::tally::{Choice, Tally};
 pub use recovery::RecoveryBody;
 pub use refused::Refused;
-pub use request::{DepositReport, JoinReport, KeyRenewal, Request, Statement, SubCaChain};
+pub use request::{DepositReport, EncryptionKeyReport, JoinReport, KeyRenewal, Request, Statement, SubCaChain};
 pub use statement::{BallotBody, ProposalBody, RuleBody, RuleRemovalBody, StatementRefused, WithdrawalBody};
 #[doc(inline)]
 pub use synod_types::protocol;

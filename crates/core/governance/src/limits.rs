@@ -12,6 +12,9 @@ pub const CERTIFICATE_BYTES_MAX: usize = 16 << 10;
 /// The largest public key (SubjectPublicKeyInfo), in bytes: RSA-8192 fits.
 pub const PUBLIC_KEY_BYTES_MAX: usize = 2 << 10;
 
+/// The size of a SubjectPublicKeyInfo with an uncompressed point of P-256.
+pub(crate) const P256_SPKI_SIZE: usize = 91;
+
 /// The largest certificate revocation list, in bytes: some 6,000 revoked leaves. It is read whenever a leaf is checked.
 pub const CRL_BYTES_MAX: usize = 256 << 10;
 

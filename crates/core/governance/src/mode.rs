@@ -15,6 +15,8 @@ pub struct Mode {
     pub(crate) is_cosigned: bool,
     pub(crate) requires_signatures: bool,
     pub(crate) speculation_gas_min: Option<u64>,
+    pub(crate) has_hybrid_keys: bool,
+    pub(crate) requires_hybrid_tls: bool,
 }
 
 impl Mode {
@@ -79,6 +81,16 @@ impl Mode {
     /// Whether actors must sign the requests with which they write.
     pub const fn requires_signatures(self) -> bool {
         self.requires_signatures
+    }
+
+    /// Whether new epochs have [hybrid keys](crate::hybrid_keys).
+    pub const fn has_hybrid_keys(self) -> bool {
+        self.has_hybrid_keys
+    }
+
+    /// Whether nodes refuse actors whose TLS lacks the hybrid key exchange.
+    pub const fn requires_hybrid_tls(self) -> bool {
+        self.requires_hybrid_tls
     }
 
     /// The least gas of a call whose result a follower may compute; `None` if only the leader executes.

@@ -39,7 +39,9 @@ impl Tables<'_> {
         // Members appraise the node of a recovery under this protocol. Raising it alone must not change the record, because
         // all releases compute the result of that action.
         let mut recorded = self.nodes()?.into_values().filter_map(|node| node.claims);
-        if !self.chips()?.is_empty() || recorded.any(|claims| claims.chip_id().is_some()) {
+        if self.has_hybrid_keys()? {
+            PROTOCOL.put(&mut tx, &(), &Feature::HybridKeys.protocol());
+        } else if !self.chips()?.is_empty() || recorded.any(|claims| claims.chip_id().is_some()) {
             PROTOCOL.put(&mut tx, &(), &Feature::MachineClaims.protocol());
         } else if self.has(Feature::CloudPlatforms)? && self.uses_clouds()? {
             PROTOCOL.put(&mut tx, &(), &Feature::CloudPlatforms.protocol());

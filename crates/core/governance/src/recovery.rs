@@ -115,15 +115,12 @@ pub(crate) fn recover(work: &mut Work<'_>, approvals: &[Statement]) -> Result<()
     let context = ActionContext { tables: Tables(&work.tx), env: work.env, kind, roster: &roster };
     recovery.node.check(&context, &mut reasons)?;
     reasons.extend((!recovery.node.role.is_voter()).then_some(Reason::NoVoter));
-    if !reasons.is_empty() {
-        let reasons = reasons.into_iter().map(|reason| ActionReason { action: None, reason }).collect();
-        return Err(Refused::Actions { reasons });
-    }
+    refuse_if_any(std::mem::take(&mut reasons))?;
     let node = work.tables().next_slot()?;
     recovery.node.apply(kind, work.env, &mut work.tx)?;
-    if let Some(reason) = work.tables().check_shares(&work.tables().nodes()?, missing_shares)? {
-        return Err(Refused::Actions { reasons: vec![ActionReason { action: None, reason }] });
-    }
+    reasons.extend(work.tables().check_shares(&work.tables().nodes()?, missing_shares)?);
+    reasons.extend(work.tables().check_hybrid_keys()?);
+    refuse_if_any(reasons)?;
     request_rotation(&mut work.tx)?;
     skip_lost_ids(work)?;
     if work.tables().has(Feature::RecordedRecoveries)? {
@@ -131,6 +128,13 @@ pub(crate) fn recover(work: &mut Work<'_>, approvals: &[Statement]) -> Result<()
     }
     work.events.push(Event::Recovered { node, members: members.into_iter().collect() });
     Ok(())
+}
+
+fn refuse_if_any(reasons: Vec<Reason>) -> Result<(), Refused> {
+    if reasons.is_empty() {
+        return Ok(());
+    }
+    Err(Refused::Actions { reasons: reasons.into_iter().map(|reason| ActionReason { action: None, reason }).collect() })
 }
 
 /// Applies the `changes` of a recovery, if the policy of each accepts `tally`.

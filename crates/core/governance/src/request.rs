@@ -7,6 +7,7 @@ use synod_types::limits::NODES_MAX;
 use crate::entries::{Deposit, EncodedProof};
 use crate::format::bounded::{Blob, List};
 use crate::format::macros::{record, tagged};
+use crate::hybrid_keys::SignedEncryptionKey;
 use crate::lease::Renewal;
 use crate::limits::{
     APPROVALS_MAX, CERTIFICATE_BYTES_MAX, CHAIN_CERTIFICATES_MAX, CRL_BYTES_MAX, EVIDENCE_BYTES_MAX,
@@ -68,6 +69,8 @@ tagged! {
         18 => ReportJoin(JoinReport),
         /// Suspends a node that has missed the deadline for its bond.
         19 => SuspendUnbonded(NodeId),
+        /// Records the encryption key of a node that members have admitted without one. Only nodes make this request.
+        20 => ReportEncryptionKey(EncryptionKeyReport),
     }
 }
 
@@ -112,6 +115,17 @@ record! {
     }
 }
 
+record! {
+    /// A node's statement of its [encryption key](crate::hybrid_keys).
+    #[derive(PartialOrd, Ord)]
+    pub struct EncryptionKeyReport {
+        /// The node.
+        pub node: NodeId,
+        /// The key, and the node's signature.
+        pub signed: SignedEncryptionKey,
+    }
+}
+
 impl Request {
     /// Whether only nodes may make this request.
     pub const fn is_for_nodes(&self) -> bool {
@@ -127,6 +141,7 @@ impl Request {
                 | Self::AnnounceDeparture(_)
                 | Self::ReportJoin(_)
                 | Self::SuspendUnbonded(_)
+                | Self::ReportEncryptionKey(_)
         )
     }
 

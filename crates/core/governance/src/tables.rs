@@ -19,6 +19,7 @@ use crate::entries::{
 };
 use crate::format::bounded::{Blob, List, Name};
 use crate::format::macros::record;
+use crate::hybrid_keys::{EncryptionKeyEntry, ShareKeyParts};
 use crate::limits::{ACTIONS_MAX, PUBLIC_KEY_BYTES_MAX, STATE_QUOTA_BYTES};
 use crate::mode::Mode;
 use crate::policy::Policy;
@@ -43,13 +44,13 @@ pub(crate) const ACTOR_KEYS: Map<ActorId, ActorId> = Map::from_static("gov.actor
 pub(crate) const KEY_IDS: Map<ActorId, ActorId> = Map::from_static("gov.key_ids");
 /// By the digest of the actor's key, like the lists of its sub-CAs.
 pub(crate) const REVOKED: Map<ActorId, CrlEntry> = Map::from_static("gov.revoked");
-/// The keys with which actors can open their shares of the network's keys without a node.
 /// By actor, and digest of the sub-CA's key.
 pub(crate) const SUB_CA_CRLS: Map<(ActorId, Digest), CrlEntry> = Map::from_static("gov.sub_ca_crls");
 /// Written with each list of an actor's sub-CA, so that one version covers all of them.
 pub(crate) const SUB_CA_CRLS_CHANGED: Map<ActorId, Mark> = Map::from_static("gov.sub_ca_crls_changed");
 /// Empty for the first protocol.
 pub(crate) const PROTOCOL: Map<(), u32> = Map::from_static("gov.protocol");
+/// The keys with which actors can open their shares of the network's keys without a node.
 pub(crate) const SHARE_KEYS: Map<ActorId, PublicKeyDer> = Map::from_static("gov.share_keys");
 pub(crate) const AUDITORS: Map<Digest, AuditorEntry> = Map::from_static("gov.auditors");
 pub(crate) const NODES: Map<NodeId, NodeEntry> = Map::from_static("gov.nodes");
@@ -110,6 +111,9 @@ pub(crate) const JOINS: Map<NodeId, Join> = Map::from_static("gov.joins");
 pub(crate) const LEASES: Map<NodeId, Lease> = Map::from_static("gov.leases");
 /// Entries of removed nodes stay, and have no effect.
 pub(crate) const OPERATOR_KEYS: Map<NodeId, PublicKeyDer> = Map::from_static("gov.operator_keys");
+pub(crate) const ENCRYPTION_KEYS: Map<NodeId, EncryptionKeyEntry> = Map::from_static("gov.encryption_keys");
+pub(crate) const HYBRID_KEYS: Map<(), bool> = Map::from_static("gov.hybrid_keys");
+pub(crate) const HYBRID_TLS: Map<(), bool> = Map::from_static("gov.hybrid_tls");
 pub(crate) const KEY_RENEWALS: Map<NodeId, KeyRenewals> = Map::from_static("gov.key_renewals");
 pub(crate) const POLICIES: Map<PolicyKey, Policy> = Map::from_static("gov.policies");
 pub(crate) const PROPOSERS: Map<ActionKind, Proposers> = Map::from_static("gov.proposers");
@@ -254,6 +258,8 @@ impl<'s> Tables<'s> {
             is_cosigned: self.is_cosigned()?,
             requires_signatures: SIGNED_REQUESTS.get(self.0, &())?.unwrap_or(false),
             speculation_gas_min: SPECULATION_GAS_MIN.get(self.0, &())?,
+            has_hybrid_keys: self.has_hybrid_keys()?,
+            requires_hybrid_tls: HYBRID_TLS.get(self.0, &())?.unwrap_or(false),
         })
     }
 
@@ -303,10 +309,10 @@ impl<'s> Tables<'s> {
         last.checked_add(1).map(NodeId).ok_or_else(|| EntryRefused { map: NODES_LAST.name().clone(), source })
     }
 
-    /// Whether an actor has this share key.
-    pub(crate) fn is_share_key(&self, key: &PublicKeyDer) -> Read<bool> {
+    /// Whether the share key of an actor has this key on P-256.
+    pub(crate) fn is_share_key(&self, key: &[u8]) -> Read<bool> {
         let share_keys = SHARE_KEYS.range(self.0, ..).collect::<Read<BTreeMap<ActorId, _>>>()?;
-        Ok(share_keys.values().any(|other| other == key))
+        Ok(share_keys.values().any(|other| ShareKeyParts::of(other).classical == key))
     }
 
     /// The names of the adapters, in the order of their ids.
@@ -582,6 +588,8 @@ impl<'s> Tables<'s> {
         Facts::read(*self)?.tally(id, &proposal)
     }
 }
+
+pub(crate) mod encryption_keys;
 
 impl std::fmt::Debug for Tables<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -16,6 +16,11 @@ pub struct EpochPublic {
     pub recovery: Bytes,
 }
 
+/// Whether an encoded recovery record has hybrid keys. A classical one begins with its epoch, which is never 0.
+pub(crate) fn is_hybrid_record(record: &[u8]) -> bool {
+    record.starts_with(&[0; 4])
+}
+
 const EPOCH_FORMAT: u8 = 1;
 
 encode_fields! {

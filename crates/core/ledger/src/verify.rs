@@ -12,14 +12,16 @@ use bytes::Bytes;
 use synod_crypto::VerifyingKey;
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::chunk::{Damage, FILE_HEADER_SIZE, Placed, Scan, Tail, parse_file_name};
-use synod_types::codec::field::List;
+use synod_types::codec::field::{FieldCodec, List};
 use synod_types::{
-    ConfigurationChange, Decode, DecodeError, Digest, Encode, LogIndex, Seqno, TxId, View, encode_fields,
+    ConfigurationChange, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, Seqno, TxId, View,
+    encode_fields,
 };
 
 use crate::block::SealedBlock;
 use crate::check::{BlockRefused, check, check_later, check_position};
 use crate::deferred::DeferredChecks;
+use crate::epoch::{EpochPublic, is_hybrid_record};
 use crate::genesis::{GenesisPublic, check_genesis};
 use crate::header::BlockKind;
 use crate::signers::Signers;
@@ -55,15 +57,31 @@ struct State {
     engine_entries_after_last_block: u64,
     /// The first seqno of each view.
     views: Vec<(Seqno, View)>,
+    /// See [`Report::protected_from`].
+    protected_from: Option<Seqno>,
 }
 
 /// For a file that [`Verifier::committed`] returns.
 const STATE_FORMAT: u8 = 1;
 
+/// The last field is only there if it is set, so earlier releases read the state of a ledger without hybrid keys.
+struct IfSet;
+
+impl FieldCodec<Option<Seqno>> for IfSet {
+    fn encode(&self, value: &Option<Seqno>, out: &mut Encoder) {
+        value.iter().for_each(|seqno| seqno.encode(out));
+    }
+
+    fn decode(&self, input: &mut Decoder<'_>) -> Result<Option<Seqno>, DecodeError> {
+        if input.rest().is_empty() { Ok(None) } else { Seqno::decode(input).map(Some) }
+    }
+}
+
 encode_fields! {
     #[format(STATE_FORMAT)]
     State as "verified ledger" {
         genesis, tip, blocks, recoveries, engine_entries, engine_entries_after_last_block, views: List(usize::MAX),
+        protected_from: IfSet,
     }
 }
 
@@ -101,6 +119,8 @@ pub struct Report {
     pub transactions: u64,
     /// How often a new node continued the ledger after a disaster. The verifier cannot see whether members approved it.
     pub recoveries: u64,
+    /// The first transaction that hybrid keys protect, even if it does not exist yet; `None` without hybrid keys.
+    pub protected_from: Option<Seqno>,
     /// The number of engine entries.
     pub engine_entries: u64,
     /// The number of engine entries after the last block, which no signature covers yet.
@@ -401,6 +421,7 @@ impl Verifier {
             blocks: state.blocks,
             transactions: tip.seqno.0,
             recoveries: state.recoveries,
+            protected_from: state.protected_from,
             engine_entries: state.engine_entries,
             engine_entries_after_last_block: state.engine_entries_after_last_block,
             last_index: tip.index,
@@ -433,6 +454,7 @@ impl State {
         }
         let views = vec![(block.header.first_seqno, block.header.view)];
         Ok(Self {
+            protected_from: is_hybrid_record(&genesis.recovery).then_some(block.header.first_seqno),
             genesis,
             tip,
             blocks: 1,
@@ -446,6 +468,11 @@ impl State {
     fn add_block(&mut self, block: &SealedBlock, tip: Tip) {
         self.tip = tip;
         self.blocks += 1;
+        if self.protected_from.is_none() && block.header.kind == BlockKind::EpochStart {
+            let is_hybrid =
+                EpochPublic::from_bytes(&block.public).is_ok_and(|public| is_hybrid_record(&public.recovery));
+            self.protected_from = is_hybrid.then_some(self.tip.seqno.plus(1));
+        }
         self.recoveries += u64::from(block.header.kind == BlockKind::Recovery);
         self.engine_entries_after_last_block = 0;
         if self.views.last().is_none_or(|(_, view)| *view != self.tip.tx_view) {

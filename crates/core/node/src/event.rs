@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use synod_attest::Binding;
-use synod_crypto::SessionKeys;
+use synod_crypto::{DecryptionKey, SessionKeys};
 use synod_kv::State;
 use synod_ledger::Checkpoint;
 use synod_link::Lane;
@@ -195,6 +195,8 @@ pub enum Action {
     },
     /// The transaction of the last `Committed` gave the service a new identity. The response follows later.
     ServiceRotated(NewService),
+    /// A committed block yields this key for the credentials of sources. Earlier ones stay valid.
+    CredentialKeyAdded(DecryptionKey),
     /// An epoch with these session keys has begun. Nodes that start need them to open the ledger.
     EpochBegan(SessionKeys),
     /// Log what has happened to the keys of old epochs, and erase copies of forgotten ones.
@@ -326,6 +328,8 @@ pub struct RestoredHistory {
     pub governed: GovernanceCommitted,
     /// The service identities after the first one, oldest first.
     pub services: Vec<NewService>,
+    /// All keys for the credentials of sources, oldest first.
+    pub credential_keys: Vec<DecryptionKey>,
     /// The session keys of the epochs after the first one, oldest first.
     pub session_keys: Vec<SessionKeys>,
     /// As given to [`Snapshot::seal`].

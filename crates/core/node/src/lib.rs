@@ -70,7 +70,7 @@ pub use governance::genesis::{Genesis, GenesisRefused, adapters_named};
 pub use governance::{refusal as governance_refusal, tables as governance_tables};
 pub use key_manager::forgetting::SHARES_TIMEOUT;
 pub use keys::auditors::{GrantedKeys, open_grant};
-pub use keys::recovery::{HistoryShares, KeyRecords, RecoveryRecord};
+pub use keys::recovery::{KeyRecords, RecoveryRecord, ShareRequest};
 pub use log::NewService;
 pub use log::certification::{CosignersUnreadable, cosigners_among};
 pub use log::sealing::CheckRefused;

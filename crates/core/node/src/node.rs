@@ -286,6 +286,8 @@ impl Node {
             last,
             committed,
             epoch,
+            protected_from: self.cx.log().chain.committed().protected_from(),
+            has_lost_decryption_key: membership::encryption_key::is_lost(&self.cx),
             disk_low,
             disk_stalled: self.cx.disk().is_stalled(),
             memory_low,

@@ -18,7 +18,7 @@ use synod_governance::gate::Copies;
 use synod_ledger::Tip;
 use synod_link::Lane;
 use synod_misbehaviour::{Acknowledgement, Signed, SignedHeader, VoteStatement};
-use synod_threshold::SealedShare;
+use synod_threshold::SealedHistoryShare;
 use synod_types::codec::DecodeReason;
 use synod_types::codec::field::{Blob, FieldCodec, ListOf};
 use synod_types::{
@@ -71,10 +71,10 @@ pub enum PeerMessage {
     RequestKeys(Digest),
     /// The answer to [`PeerMessage::RequestKeys`].
     Keys(SessionKeys),
-    /// Asks for a share of the history key in this record.
+    /// Asks for a share of the history key: an encoded [`crate::ShareRequest`].
     RequestShare(Bytes),
     /// The answer to [`PeerMessage::RequestShare`].
-    Share(SealedShare),
+    Share(SealedHistoryShare),
     /// Asks for an acknowledgement of the last entry that has at most this view and this index.
     RequestAcknowledgement {
         /// The view.
@@ -395,11 +395,11 @@ impl PeerMessage {
             7 => Self::RequestKeys(Digest::decode(&mut input)?),
             8 => {
                 let at = input.reading("session keys").clone();
-                let keys = SessionKeys::from_bytes(input.bytes(SessionKeys::SIZE)?);
+                let keys = SessionKeys::from_bytes(input.bytes(SessionKeys::SIZE_MAX)?);
                 Self::Keys(keys.map_err(|_| at.error(DecodeReason::ValueNotAllowed))?)
             }
             9 => return Ok(Self::RequestShare(bytes.slice(1..))),
-            10 => Self::Share(SealedShare::decode(&mut input)?),
+            10 => Self::Share(SealedHistoryShare::decode(&mut input)?),
             11 => {
                 Self::RequestAcknowledgement { view: View::decode(&mut input)?, index: LogIndex::decode(&mut input)? }
             }
@@ -641,7 +641,9 @@ mod tests {
             PeerMessage::Copies(Copies { lacks_records: true, ..Copies::default() }),
             PeerMessage::RequestKeys(Digest([4; 32])),
             PeerMessage::Keys(SessionKeys::generate(Epoch(2))),
-            PeerMessage::Share(SealedShare::from_bytes(&[5; SealedShare::SIZE]).unwrap()),
+            PeerMessage::Share(
+                SealedHistoryShare::from_bytes(&[5; synod_threshold::legacy::SealedShare::SIZE]).unwrap(),
+            ),
         ]
     }
 

@@ -74,6 +74,7 @@ impl fmt::Debug for Action {
             Self::Answer { token, result } => {
                 f.debug_struct("Answer").field("token", token).field("result", result).finish()
             }
+            Self::CredentialKeyAdded(key) => f.debug_tuple("CredentialKeyAdded").field(key.encryption_key()).finish(),
             Self::ServiceRotated(service) => f.debug_tuple("ServiceRotated").field(service.verifying_key()).finish(),
             Self::OldKeys(report) => report.fmt(f),
             Self::EpochBegan(keys) => f.debug_tuple("EpochBegan").field(&keys.epoch).finish(),

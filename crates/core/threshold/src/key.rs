@@ -1,9 +1,9 @@
-//! The keys that shares are encrypted to: P-256, in memory or in an HSM.
+//! The keys that shares are encrypted to: a key on P-256, in memory or in an HSM, and the hybrid key that goes with it.
 
 use std::fmt;
 
 use aws_lc_rs::agreement::{self, ECDH_P256, ParsedPublicKey, UnparsedPublicKey};
-use synod_crypto::{Purpose, SigningKey, VerifyingKey, remembered, sha256};
+use synod_crypto::{DecryptionKey, EncryptionKey, Purpose, SigningKey, VerifyingKey, remembered, sha256};
 use zeroize::Zeroizing;
 
 use crate::hpke;
@@ -19,6 +19,31 @@ pub trait KeyAgreement {
     /// # Errors
     /// If the key cannot be used. A key in memory always can.
     fn agree(&self, peer: &PublicKey) -> Result<Zeroizing<[u8; 32]>, KeyUnavailable>;
+
+    /// The owner's key for shares in networks with hybrid keys, if it has one.
+    fn decryption_key(&self) -> Option<&DecryptionKey>;
+
+    /// The public halves of both keys.
+    fn recipient(&self) -> Recipient {
+        let hybrid = self.decryption_key().map(|key| key.encryption_key().clone());
+        Recipient { classical: self.public_key().clone(), hybrid }
+    }
+}
+
+/// The public keys of a node, a share key or an auditor.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Recipient {
+    /// The key that identifies it. Without hybrid keys, shares are encrypted to this key.
+    pub classical: PublicKey,
+    /// With hybrid keys, shares are encrypted to this one.
+    pub hybrid: Option<EncryptionKey>,
+}
+
+impl Recipient {
+    /// The recipient with these keys.
+    pub fn new(classical: &VerifyingKey, hybrid: Option<EncryptionKey>) -> Self {
+        Self { classical: classical.into(), hybrid }
+    }
 }
 
 /// The device with the private key refused.
@@ -75,6 +100,7 @@ pub struct PublicKeyInvalid;
 pub struct PrivateKey {
     key: agreement::PrivateKey,
     public: PublicKey,
+    decryption: Option<DecryptionKey>,
 }
 
 impl PrivateKey {
@@ -90,18 +116,19 @@ impl PrivateKey {
     fn new(key: agreement::PrivateKey) -> Self {
         let public = key.compute_public_key().expect("a valid private key has a public key");
         let public = PublicKey(public.as_ref().try_into().expect("AWS-LC returns an uncompressed point"));
-        Self { key, public }
+        Self { key, public, decryption: None }
     }
 }
 
-/// The key of a node's slot also decrypts the node's shares, and that of the service the credentials of sources. One key is enough for both: ECDSA and ECIES-like encryption
-/// on one curve are secure together (J. P. Degabriele et al., "On the Joint Security of Encryption and Signature in EMV",
+/// Without hybrid keys, the key of a node's slot also decrypts the node's shares, and that of the service the credentials of sources.
+/// ECDSA and ECIES-like encryption on one curve are secure together
+/// (J. P. Degabriele et al., "On the Joint Security of Encryption and Signature in EMV",
 /// CT-RSA 2012).
 impl<P: Purpose> From<&SigningKey<P>> for PrivateKey {
     fn from(key: &SigningKey<P>) -> Self {
         let scalar = key.expose_scalar();
-        let key = agreement::PrivateKey::from_private_key(&ECDH_P256, &*scalar);
-        Self::new(key.expect("a signing key is on P-256"))
+        let classical = agreement::PrivateKey::from_private_key(&ECDH_P256, &*scalar);
+        Self { decryption: key.decryption_key().cloned(), ..Self::new(classical.expect("a signing key is on P-256")) }
     }
 }
 
@@ -126,6 +153,10 @@ impl KeyAgreement for PrivateKey {
             let secret = agreement::agree(&self.key, peer, (), |x| x.try_into().map(Zeroizing::new).map_err(drop));
             secret.expect("two valid keys on one curve agree on a point")
         }))
+    }
+
+    fn decryption_key(&self) -> Option<&DecryptionKey> {
+        self.decryption.as_ref()
     }
 }
 

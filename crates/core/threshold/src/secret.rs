@@ -5,11 +5,12 @@ use std::fmt;
 use p256::Scalar;
 use p256::elliptic_curve::PrimeField;
 use rand_chacha::rand_core::CryptoRng;
+use synod_crypto::NetworkKeys;
 use zeroize::Zeroizing;
 
 /// A secret that can be split: a uniformly random scalar of P-256.
 ///
-/// The commitments in a [`crate::Dealing`] would reveal a guessable one.
+/// The public record of its shares would confirm a guess.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(pub(crate) Zeroizing<Scalar>);
 
@@ -28,6 +29,14 @@ impl Secret {
     pub fn expose_secret(&self) -> Zeroizing<[u8; 32]> {
         Zeroizing::new(self.0.to_bytes().into())
     }
+}
+
+/// The three keys that are split in each epoch. The third is the nodes' key, or without hybrid keys the service key.
+pub fn secrets_of(NetworkKeys { service, session }: &NetworkKeys) -> [Secret; 3] {
+    let service = service.expose_scalar();
+    let third = session.nodes.as_ref().map_or(&*service, |key| key.expose_secret());
+    let keys = [session.application.expose_secret(), session.admin.expose_secret(), third];
+    keys.map(|key| Secret::from_bytes(key).expect("keys are generated as scalars of P-256"))
 }
 
 /// A random scalar. One candidate in 2^32 is not below the group's order.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use synod_crypto::x509::{Validity, service_certificate};
-use synod_crypto::{NodeKey, SIGNATURE_SIZE, ServiceKey, SessionKeys, Signature, VerifyingKey, random_bytes, sha256};
+use synod_crypto::{NodeKey, SIGNATURE_SIZE, ServiceKey, Signature, VerifyingKey, random_bytes, sha256};
 use synod_governance::bounded::Blob;
 use synod_governance::document::Document;
 use synod_governance::protocol;
@@ -10,7 +10,7 @@ use synod_host::NodeConfig;
 use synod_node::Genesis;
 use synod_tee::Platform;
 use synod_types::boundary::LogRecord;
-use synod_types::{Decode, Digest, Epoch, NodeId};
+use synod_types::{Decode, Digest, NodeId};
 use synod_worker::AdapterKit;
 
 use crate::clock::now;
@@ -54,7 +54,7 @@ impl Founder {
     pub fn open(dir: NodeDir) -> Result<Self, Failure> {
         let platform = platform::of_node(&dir)?;
         platform::refuse_inherited_key(&dir, &platform, SLOT_KEY_FILE)?;
-        let key = NodeKey::from_pem(&platform::unsealed(&dir, &platform, SLOT_KEY_FILE)?).hint(OWN_NODE)?;
+        let key = platform::unsealed(&dir, &platform, SLOT_KEY_FILE)?;
         Ok(Self { dir, platform, key })
     }
 
@@ -124,7 +124,7 @@ fn statement(network: Digest, constitution: &str) -> Vec<u8> {
 
 fn seal(genesis: &Genesis, service: &ServiceKey, kits: &[AdapterKit]) -> Result<(Founded, LogRecord), Failure> {
     let record = genesis
-        .seal(kits, service, &SessionKeys::generate(Epoch(1)), random_bytes())
+        .seal(kits, service, &genesis.generate_session_keys(), random_bytes())
         .hint("synod constitution check FILE checks a constitution")?;
     let block = synod_ledger::SealedBlock::from_bytes(&record.payload).expect("it was sealed just now");
     let service_certificate = service_certificate(service, Validity::endless(now())).to_pem();

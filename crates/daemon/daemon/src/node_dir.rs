@@ -118,7 +118,7 @@ impl NodeDir {
     /// If a file is not writable.
     pub fn write_slot(&self, key: &NodeKey, certificate: &Certificate, platform: &Platform) -> Result<(), Failure> {
         let (file, name) = SLOT_KEY_FILE;
-        write(&self.join(file), &platform.seal(name, key.expose_pem().as_bytes()), Access::Secret)?;
+        write(&self.join(file), &platform.seal_node_key(name, key), Access::Secret)?;
         write(&self.join(SLOT_CERTIFICATE), certificate.to_pem().as_bytes(), Access::Public)
     }
 

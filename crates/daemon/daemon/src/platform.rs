@@ -17,10 +17,10 @@ pub use self::boot_report::BootReport;
 pub use self::measured::DISCARDS_EARLIER;
 use self::measured::Measured;
 pub use self::sealed_keys::unsealed;
+use self::sealed_keys::{add_decryption_keys, refresh_keys, reseal_key};
 pub(crate) use self::sealed_keys::{
     keeps_inherited_key, readable_key, readable_or_new_key, refuse_inherited_key, refused,
 };
-use self::sealed_keys::{refresh_keys, reseal_key};
 pub(crate) use self::software::endorsements_file;
 pub use self::software::{
     VOUCHED_DAYS, key_file, key_if_encrypted, lacks_platform_key, own_claims, public_key, public_key_or_new,
@@ -159,6 +159,28 @@ pub fn for_new_vm(node: &Path) -> Result<Platform, Failure> {
 /// If the key was sealed on another platform, or the file is unreadable or not writable.
 pub fn reseal(node: &Path) -> Result<bool, Failure> {
     reseal_key(node, &of_node(node)?, SLOT_KEY_FILE)
+}
+
+/// The files to which [`add_decryption_key`] has added a key.
+pub struct AddedKeys {
+    /// Whether `platform.key` has changed, so that its copies are outdated.
+    pub to_platform: bool,
+    /// Whether a key of the node has changed.
+    pub to_node: bool,
+    /// Whether the node's key was sealed under a decryption key that `platform.key` no longer has.
+    pub is_node_key_lost: bool,
+}
+
+/// Gives the software platform and the node in the directory `node` the decryption keys that earlier releases did not create.
+///
+/// # Errors
+/// If a file is unreadable or not writable.
+pub fn add_decryption_key(node: &Path) -> Result<AddedKeys, Failure> {
+    // The platform's key first: it must be on the disk before anything is sealed under it.
+    let to_platform = software::add_decryption_key(node)?;
+    let platform = of_node(node)?;
+    let is_node_key_lost = unsealed(node, &platform, crate::node_dir::SLOT_KEY_FILE).is_err();
+    Ok(AddedKeys { to_platform, to_node: add_decryption_keys(node, &platform)?, is_node_key_lost })
 }
 
 #[cfg(test)]

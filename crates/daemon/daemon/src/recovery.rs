@@ -18,7 +18,7 @@ use crate::node_dir::NodeDir;
 use crate::platform;
 use crate::provision::SlotKey;
 
-pub use synod_enclave::{seal_auditor_shares, seal_shares};
+pub use synod_enclave::{SealSharesError, seal_shares};
 
 pub use crate::provision::approvals::{Approvals, MORE_SHARES};
 

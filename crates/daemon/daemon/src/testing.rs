@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::net::TcpListener;
 
 use synod_crypto::x509::{Validity, node_certificate, organisation_certificate, service_certificate};
-use synod_crypto::{ActorKey, AuditorKeys, NodeKey, ServiceKey, SessionKeys, random_bytes};
+use synod_crypto::{ActorKey, AuditorKeys, NodeKey, ServiceKey, random_bytes};
 use synod_governance::{Role, protocol};
 use synod_host::NodeConfig;
 use synod_ledger::SealedBlock;
 use synod_node::Genesis;
-use synod_types::{Decode, Epoch, NodeId};
+use synod_types::{Decode, NodeId};
 use tempfile::TempDir;
 
 use crate::clock::now;
@@ -22,14 +22,17 @@ pub fn made_for_test(nodes: u64) -> TempDir {
     let net = tempfile::tempdir().unwrap();
     let members = [(&ActorKey::generate(), "north"), (&ActorKey::generate(), "south")];
     let platform = platform::for_new_node(&net.path().join("node-1"), Some(members[0])).unwrap();
-    let keys: BTreeMap<_, _> = (1..=nodes).map(|id| (NodeId(id), NodeKey::generate())).collect();
+    let keys: BTreeMap<_, _> = (1..=nodes).map(|id| (NodeId(id), platform.generate_node_key())).collect();
     let mut genesis = genesis(&members, &keys);
     let mut claims = platform::own_claims().unwrap();
     claims.platform_key = Some(platform.key_digest());
     genesis.constitution.nodes.values_mut().for_each(|node| node.claims = Some(claims.clone()));
 
+    keys.iter().for_each(|(slot, key)| genesis.constitution.set_encryption_key(*slot, key.encryption_key()));
+    genesis.constitution.hybrid_keys = Some(true);
+
     let service = ServiceKey::generate();
-    let session = SessionKeys::generate(Epoch(1));
+    let session = genesis.generate_session_keys();
     let record = genesis.seal(&[synod_log::kit()], &service, &session, random_bytes()).unwrap();
     let network = SealedBlock::from_bytes(&record.payload).unwrap().header.network;
     let validity = Validity::endless(now());

@@ -33,7 +33,14 @@ pub fn chain(path: &Path) -> Result<Vec<Certificate>, FileError> {
 /// # Errors
 /// As [`certificates`], or if the file may mean another one.
 pub fn certificate(path: &Path) -> Result<Certificate, FileError> {
-    let all = certificates(path)?;
+    certificate_in(&Contents::read(path)?, path)
+}
+
+fn certificate_in(contents: &Contents, path: &Path) -> Result<Certificate, FileError> {
+    let all = &contents.certificates;
+    if all.is_empty() {
+        return Err(invalid(path)(contents.lacks("certificate")));
+    }
     let (mut path_up, others) = split_path(all.clone(), 0);
     let is_related = |other: &Certificate| path_up.iter().any(|known| known.spki_der() == other.spki_der());
     if others.iter().all(is_related) {
@@ -83,6 +90,17 @@ pub fn pem_text(path: &Path) -> Result<Zeroizing<String>, FileError> {
     let contents = Contents::read(path)?;
     let certificates: String = contents.certificates.iter().map(Certificate::to_pem).collect();
     Ok(Zeroizing::new(certificates + &contents.own_blocks))
+}
+
+/// Like [`certificate`], but prefers the one [for an auditor](Certificate::for_auditor).
+///
+/// # Errors
+/// As [`certificate`], or if that block is damaged, or for another key.
+pub fn auditor_certificate(path: &Path) -> Result<Certificate, FileError> {
+    let contents = Contents::read(path)?;
+    certificate_in(&contents, path)?
+        .for_auditor(&contents.own_blocks)
+        .map_err(|refused| invalid(path)(refused.to_string()))
 }
 
 /// The one revocation list of a file in DER, and the certificates beside it.

@@ -105,8 +105,10 @@ impl Contents {
         let text = synod_types::text::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into_owned());
         let text = Zeroizing::new(text);
         if text.trim_start().starts_with("pkcs11:") {
-            self.keys.push(StoredKey::Hsm(text.trim().to_owned()));
-            return Ok(());
+            // The decryption key of a share key may follow.
+            let (uri, rest) = text.split_at(text.find("-----BEGIN SYNOD ").unwrap_or(text.len()));
+            self.keys.push(StoredKey::Hsm(uri.trim().to_owned()));
+            return blocks(rest)?.into_iter().try_for_each(|block| self.add_block(block, open));
         }
         blocks(&text)?.into_iter().try_for_each(|block| self.add_block(block, open))
     }

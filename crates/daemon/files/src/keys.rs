@@ -30,7 +30,10 @@ impl fmt::Debug for PrivateKey {
 /// # Errors
 /// If there is none or several, or the passphrase is missing or wrong.
 pub fn private_key(path: &Path) -> Result<PrivateKey, FileError> {
-    let mut contents = Contents::read(path)?;
+    key_in(&mut Contents::read(path)?, path)
+}
+
+fn key_in(contents: &mut Contents, path: &Path) -> Result<PrivateKey, FileError> {
     if contents.keys.len() > 1 {
         return Err(invalid(path)(format!("it contains {} private keys; keep only one", contents.keys.len())));
     }
@@ -47,14 +50,17 @@ pub fn private_key(path: &Path) -> Result<PrivateKey, FileError> {
     Ok(PrivateKey::Memory(key.clone_key()))
 }
 
-/// Like [`private_key`], for a use that needs a key on P-256 in memory.
+/// Like [`private_key`], for a use that needs a key on P-256 in memory. The result has the file's decryption key, if there is one.
 ///
 /// # Errors
 /// As [`private_key`], or if the key has another type.
 pub fn p256_key<P: Purpose>(path: &Path) -> Result<SigningKey<P>, FileError> {
-    match private_key(path)? {
+    let mut contents = Contents::read(path)?;
+    match key_in(&mut contents, path)? {
         PrivateKey::Memory(key) => {
-            SigningKey::from_der(Zeroizing::new(key).secret_der()).map_err(|_| invalid(path)("the key is not on P-256"))
+            let key = SigningKey::from_der(Zeroizing::new(key).secret_der());
+            let key = key.map_err(|_| invalid(path)("the key is not on P-256"))?;
+            key.with_decryption_block(&contents.own_blocks).map_err(invalid(path))
         }
         PrivateKey::Hsm(_) => Err(invalid(path)("it names a key in an HSM, and this command needs the key itself")),
     }

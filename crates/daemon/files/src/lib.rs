@@ -24,7 +24,9 @@ use std::path::{Path, PathBuf};
 use serde::de::DeserializeOwned;
 use zeroize::Zeroizing;
 
-pub use certificates::{certificate, certificates, chain, leaf_first, pem_text, revocation_list, starting_at};
+pub use certificates::{
+    auditor_certificate, certificate, certificates, chain, leaf_first, pem_text, revocation_list, starting_at,
+};
 pub use contents::is_encrypted;
 pub use keys::{PrivateKey, p256_key, private_key};
 pub use passphrase::{

@@ -44,6 +44,7 @@ pub struct Identity {
 pub struct AuthenticatedClient {
     presented: Vec<Vec<u8>>,
     exporter: [u8; 32],
+    key_exchange: KeyExchange,
     /// The actor id of each presented certificate.
     ids: Vec<ActorId>,
     actor: ActorId,
@@ -57,15 +58,53 @@ struct Authentication {
     scope: Scope,
 }
 
+/// What protects a connection against a recording.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyExchange {
+    /// ML-KEM and a curve.
+    Hybrid,
+    /// A curve alone.
+    Classical,
+}
+
+impl KeyExchange {
+    fn check(self, tables: &GovernanceSnapshot) -> Result<(), Failure> {
+        if self == Self::Hybrid || Tables::new(&tables.state).mode().is_ok_and(|mode| !mode.requires_hybrid_tls()) {
+            return Ok(());
+        }
+        let message = "members require the key exchange X25519MLKEM768, which the client has not offered";
+        Err(Failure::new(
+            403,
+            "HybridTlsRequired",
+            message,
+            "use OpenSSL 3.5 or later, or a gateway on the same machine",
+        ))
+    }
+}
+
 impl Identity {
     /// Authenticates the client that presented this chain, leaf first, on the TLS connection with this `tls-exporter` value.
     ///
     /// # Errors
     /// If the chain authenticates no actor.
     pub fn authenticate(service: &Service, presented: Vec<Vec<u8>>, exporter: [u8; 32]) -> Result<Self, Failure> {
+        Self::authenticate_over(service, presented, exporter, KeyExchange::Hybrid)
+    }
+
+    /// Like [`Self::authenticate`], for a connection that may lack the hybrid key exchange.
+    ///
+    /// # Errors
+    /// As [`Self::authenticate`], or if members require that key exchange.
+    pub fn authenticate_over(
+        service: &Service,
+        presented: Vec<Vec<u8>>,
+        exporter: [u8; 32],
+        key_exchange: KeyExchange,
+    ) -> Result<Self, Failure> {
         let mut tables = service.committed.tables.subscribe();
         let snapshot = Arc::clone(&tables.borrow_and_update());
         let caller = look_up(&snapshot, &service.committed.calendar, &presented)?;
+        key_exchange.check(&snapshot)?;
         // Certificates up to the actor's own are well-formed. Later ones have no effect.
         let id =
             |der: &Vec<u8>| Certificate::from_der(der.clone()).map_or_else(|_| ActorId::default(), |it| it.actor_id());
@@ -74,7 +113,14 @@ impl Identity {
         let grounds = AuthDependencies::of(&snapshot.state, &ids);
         let authentication = Lock::new(Authentication { grounds, validity, scope: caller.scope });
         Ok(Self {
-            client: Arc::new(AuthenticatedClient { presented, exporter, ids, actor: caller.actor, authentication }),
+            client: Arc::new(AuthenticatedClient {
+                presented,
+                exporter,
+                key_exchange,
+                ids,
+                actor: caller.actor,
+                authentication,
+            }),
             tables,
         })
     }
@@ -140,6 +186,7 @@ impl AuthenticatedClient {
     pub fn reauthenticate(&self, service: &Service) -> Result<SessionValidity, Failure> {
         let mut authentication = self.authentication.lock();
         let snapshot = service.committed.tables.latest();
+        self.key_exchange.check(&snapshot)?;
         let grounds = AuthDependencies::of(&snapshot.state, &self.ids);
         // Skip the chain validation if nothing that it depends on has changed.
         if grounds != authentication.grounds || authentication.validity.valid_until < service.committed.calendar.now() {
@@ -161,7 +208,14 @@ impl AuthenticatedClient {
         let validity = SessionValidity { valid_until: Time(u64::MAX), ..SessionValidity::default() };
         let grounds = AuthDependencies::of(&synod_kv::State::default(), &[]);
         let authentication = Lock::new(Authentication { grounds, validity, scope: Scope::Full });
-        Arc::new(Self { presented: Vec::new(), exporter: [0; 32], ids: Vec::new(), actor, authentication })
+        Arc::new(Self {
+            presented: Vec::new(),
+            exporter: [0; 32],
+            key_exchange: KeyExchange::Hybrid,
+            ids: Vec::new(),
+            actor,
+            authentication,
+        })
     }
 }
 

@@ -164,6 +164,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         Route::Receipt(txid) => later(async move { exchange.query(Query::Receipt(txid, actor.id)).await }),
         Route::CertifiedReceipt(txid) => later(async move { exchange.certified_receipt(txid).await }),
         Route::Service => later(async move { exchange.read_certificates().await }),
+        Route::CredentialKey => later(async move { exchange.read_credential_key().await }),
         Route::Attestation(nonce, shared_at) => later(async move { exchange.attest(nonce, shared_at).await }),
         Route::Payload(id, route) => {
             service.admission.serving.application_refusal().map_or(Ok(()), Err)?;

@@ -1,8 +1,9 @@
 //! Encapsulated requests: encryption and authentication between a client and an enclave, where a proxy ends TLS.
 //!
 //! ```text
-//! GET  /encapsulated/key    ◀──  KeyConfig: the node's certificates, its HPKE key, and its signature over that key
-//! POST /encapsulated        ──▶  frame(HPKE key, enc, HPKE(hello)), frame(sealed chunk)*      HTTP/1.1 requests
+//! GET  /encapsulated/key?hybrid
+//!                           ◀──  KeyConfig: the node's certificates, its HPKE key, and its signature over that key
+//! POST /encapsulated        ──▶  frame(key ID, HPKE(hello)), frame(sealed chunk)*      HTTP/1.1 requests
 //!                           ◀──  frame(sealed next HPKE key), frame(sealed chunk)*            their responses
 //!
 //! frame = size u32, little-endian, and as many bytes
@@ -12,23 +13,26 @@
 //! their number. So only the actor can have made the requests, and only this enclave their responses. A node opens each hello once,
 //! and erases its HPKE keys after a short time. A proxy can cut a message short, which HTTP's own lengths reveal.
 //!
-//! Source: Oblivious HTTP (RFC 9458), with HPKE (RFC 9180) in base mode: X25519, HKDF-SHA256, AES-256-GCM. Deviations: the
+//! Source: Oblivious HTTP (RFC 9458), with [HPKE and a hybrid KEM](synod_crypto::hpke). Deviations: the
 //! sender is authenticated, and the content is HTTP/1.1 in chunks. A node then knows the actor before it reads a body, and applies the
 //! same quotas as on a TLS connection. Clients of Oblivious HTTP cannot use it.
+//!
+//! Releases up to protocol 6 have only the KEM X25519. Nodes serve it until members decide on `hybrid_tls`, and clients never use it.
+
+mod keys;
+mod legacy;
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use rustls::crypto::aws_lc_rs::hpke::DH_KEM_X25519_HKDF_SHA256_AES_256 as SUITE;
-use rustls::crypto::hpke::{EncapsulatedSecret, Hpke as _, HpkePrivateKey, HpkePublicKey};
 use synod_crypto::{
     Algorithm, Certificate, NodeKey, SEAL_OVERHEAD, SealingKey, Signature, labels, random_bytes, sha256,
 };
 use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder};
 use zeroize::Zeroizing;
 
-/// The path of the [`KeyConfig`].
-pub const KEY_PATH: &str = "/encapsulated/key";
+use self::keys::PrivateKey;
+pub use self::keys::{Kem, KeyId, PublicKey};
 
 /// The path of encapsulated requests.
 pub const PATH: &str = "/encapsulated";
@@ -37,7 +41,7 @@ pub const PATH: &str = "/encapsulated";
 pub const CHUNK_BYTES_MAX: usize = 16 << 10;
 
 /// The largest frame of an encapsulated message, in bytes: a hello with a long chain of certificates.
-pub const FRAME_BYTES_MAX: usize = 32 << 10;
+pub const FRAME_BYTES_MAX: usize = (32 << 10) + synod_crypto::hpke::OVERHEAD;
 
 const _: () = assert!(CHUNK_BYTES_MAX + SEAL_OVERHEAD <= FRAME_BYTES_MAX);
 
@@ -68,27 +72,11 @@ impl From<DecodeError> for Refused {
     }
 }
 
-/// A node's HPKE key: a point on Curve25519.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PublicKey(pub [u8; 32]);
-
-impl PublicKey {
-    /// The key for which the first frame of a request is sealed.
-    pub fn of_hello(frame: &[u8]) -> Option<Self> {
-        frame.first_chunk().copied().map(Self)
-    }
-
-    /// What a node's evidence names in place of the `tls-exporter` value. It shows that the enclave has this key.
-    pub fn channel_binding(&self) -> [u8; 32] {
-        sha256(&[b"synod encapsulated channel v1", &self.0]).0
-    }
-}
-
 /// A node's HPKE key pair. The private half is erased when it is dropped.
 pub struct KeyPair {
     /// The public half.
     pub public: PublicKey,
-    private: HpkePrivateKey,
+    private: PrivateKey,
     /// By the node's key.
     signature: Signature,
 }
@@ -107,15 +95,14 @@ pub struct Hello {
 
 impl KeyPair {
     /// Creates a random key for the node with the key `node`.
-    pub fn generate(node: &NodeKey) -> Self {
-        let (public, private) = SUITE.generate_key_pair().expect("the system provides randomness");
-        let public = PublicKey(public.0.try_into().expect("keys of X25519 have 32 bytes"));
-        Self { public, private, signature: node.sign_labelled(labels::SIGN_KEY_CONFIG, &public.0) }
+    pub fn generate(kem: Kem, node: &NodeKey) -> Self {
+        let (public, private) = PrivateKey::generate(kem);
+        Self { signature: node.sign_labelled(kem.label(), public.as_bytes()), public, private }
     }
 
     /// What clients fetch. `certificates` are the node's, as in TLS.
     pub fn config(&self, certificates: Vec<Bytes>) -> KeyConfig {
-        KeyConfig { certificates, key: self.public, signature: self.signature }
+        KeyConfig { certificates, key: self.public.clone(), signature: self.signature }
     }
 
     /// Opens the first frame of a request, and verifies its signature.
@@ -123,17 +110,15 @@ impl KeyPair {
     /// # Errors
     /// If it is not for this key, or not valid.
     pub fn open(&self, frame: &[u8]) -> Result<Hello, Refused> {
-        let mut input = Decoder::new(frame);
-        let (key, enc) = (input.raw(32)?, EncapsulatedSecret(input.raw(32)?.to_vec()));
-        let opened = SUITE.open(&enc, INFO, key, input.rest(), &self.private).map_err(|_| Refused::Malformed)?;
-        let opened = Zeroizing::new(opened);
+        let (key, sealed) = frame.split_first_chunk::<32>().ok_or(Refused::Malformed)?;
+        let opened = self.private.open(INFO, key, sealed).ok_or(Refused::Malformed)?;
 
         let mut input = Decoder::new(&opened);
         let (secret, is_governance) = (Zeroizing::new(input.array()?), bool::decode(&mut input)?);
         let certificates = decode_certificates(&mut input)?;
         let (leaf, id) = (leaf(&certificates)?, sha256(&[&*secret]));
         let algorithm = Algorithm::of_spki(leaf.spki_der()).ok_or(Refused::SignatureInvalid)?;
-        let message = to_be_signed(self.public, id, is_governance);
+        let message = to_be_signed(self.public.id(), id, is_governance);
         algorithm.verify(leaf.spki_der(), &message, input.rest()).map_err(|_| Refused::SignatureInvalid)?;
         Ok(Hello { certificates, is_governance, id, exchange: Exchange::new(&secret) })
     }
@@ -154,13 +139,14 @@ impl KeyConfig {
     ///
     /// # Errors
     /// If it is not valid.
-    pub fn verify(bytes: &[u8]) -> Result<Self, Refused> {
+    pub fn verify(kem: Kem, bytes: &[u8]) -> Result<Self, Refused> {
         let mut input = Decoder::new(bytes);
-        let (certificates, key) = (decode_certificates(&mut input)?, PublicKey(input.array()?));
+        let certificates = decode_certificates(&mut input)?;
+        let key = PublicKey::parse(kem, input.raw(kem.key_size())?).ok_or(Refused::Malformed)?;
         let signature = Signature::decode(&mut input)?;
         input.finish()?;
         let node = leaf(&certificates)?.verifying_key().map_err(|_| Refused::Malformed)?;
-        node.verify_labelled(labels::SIGN_KEY_CONFIG, &key.0, &signature).map_err(|_| Refused::SignatureInvalid)?;
+        node.verify_labelled(kem.label(), key.as_bytes(), &signature).map_err(|_| Refused::SignatureInvalid)?;
         Ok(Self { certificates, key, signature })
     }
 }
@@ -168,7 +154,7 @@ impl KeyConfig {
 impl Encode for KeyConfig {
     fn encode(&self, out: &mut Encoder) {
         out.list(&self.certificates);
-        out.raw(&self.key.0);
+        out.raw(self.key.as_bytes());
         self.signature.encode(out);
     }
 }
@@ -188,7 +174,7 @@ impl UnsignedHello {
 
     /// What the actor signs.
     pub fn to_be_signed(&self) -> Vec<u8> {
-        to_be_signed(self.node, sha256(&[&*self.secret]), self.is_governance)
+        to_be_signed(self.node.id(), sha256(&[&*self.secret]), self.is_governance)
     }
 
     /// Appends the first frame of the request to `out`. `signature` has the form of COSE: `r || s` for ECDSA.
@@ -200,9 +186,9 @@ impl UnsignedHello {
         self.is_governance.encode(&mut public);
         public.list(certificates);
         let hello = Zeroizing::new([&self.secret[..], &public.finish(), signature].concat());
-        let sealed = SUITE.seal(INFO, &self.node.0, &hello, &HpkePublicKey(self.node.0.to_vec()));
-        let (enc, sealed) = sealed.map_err(|_| Refused::Malformed)?;
-        append_frame(&[&self.node.0[..], &enc.0, &sealed].concat(), out);
+        let KeyId(key) = self.node.id();
+        let sealed = self.node.seal(INFO, &key, &hello).ok_or(Refused::Malformed)?;
+        append_frame(&[&key[..], &sealed].concat(), out);
         Ok(Exchange::new(&self.secret))
     }
 }
@@ -263,7 +249,7 @@ fn append_frame(content: &[u8], out: &mut Vec<u8>) {
 }
 
 /// It names the node's key, so a node cannot use the signature at another one.
-fn to_be_signed(node: PublicKey, id: Digest, is_governance: bool) -> Vec<u8> {
+fn to_be_signed(node: KeyId, id: Digest, is_governance: bool) -> Vec<u8> {
     [labels::SIGN_HELLO.as_bytes(), &node.0, &id.0, &[is_governance.into()]].concat()
 }
 

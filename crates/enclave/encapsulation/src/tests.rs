@@ -9,27 +9,29 @@ use super::*;
 /// The content of the first frame: `signer` signs a hello for `signed_for` with the certificate of `actor`, which goes to `node`.
 fn hello(actor: &ActorKey, signer: &ActorKey, signed_for: &KeyPair, node: &KeyPair) -> (Vec<u8>, Exchange) {
     let certificate = actor_certificate(actor, "actor", Validity::days(Time(0), 1));
-    let unsigned = UnsignedHello::new(signed_for.public, true);
+    let unsigned = UnsignedHello::new(signed_for.public.clone(), true);
     let (signature, mut out) = (signer.sign(&unsigned.to_be_signed()).to_bytes(), Vec::new());
-    let unsigned = UnsignedHello { node: node.public, ..unsigned };
+    let unsigned = UnsignedHello { node: node.public.clone(), ..unsigned };
     let exchange = unsigned.seal(&[certificate.der().to_vec().into()], &signature, &mut out).unwrap();
     (out.split_off(4), exchange)
 }
 
 fn node() -> KeyPair {
-    KeyPair::generate(&NodeKey::generate())
+    KeyPair::generate(Kem::Hybrid, &NodeKey::generate())
 }
 
-/// Each flipped byte, and each prefix.
+/// Flipped bytes and prefixes: at each place of a short message, and at about 200 of a long one.
 fn damaged(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
-    (0..bytes.len()).flat_map(|at| [bytes[..at].to_vec(), [&bytes[..at], &[bytes[at] ^ 1], &bytes[at + 1..]].concat()])
+    (0..bytes.len())
+        .step_by(1 + bytes.len() / 200)
+        .flat_map(|at| [bytes[..at].to_vec(), [&bytes[..at], &[bytes[at] ^ 1], &bytes[at + 1..]].concat()])
 }
 
 #[test]
 fn a_hello_opens_only_unchanged_and_at_its_node() {
     let (actor, own, other) = (ActorKey::generate(), node(), node());
     let (frame, _) = hello(&actor, &actor, &own, &own);
-    assert_eq!(PublicKey::of_hello(&frame), Some(own.public));
+    assert_eq!(KeyId::of_hello(&frame), Some(own.public.id()));
     assert!(own.open(&frame).unwrap().is_governance && other.open(&frame).is_err());
     assert!(damaged(&frame).all(|frame| own.open(&frame).is_err()));
 }
@@ -65,9 +67,23 @@ fn a_proxy_cannot_replace_the_key_of_a_node() {
     let key = NodeKey::generate();
     let certificate = applicant_certificate(&key, &[], Validity::days(Time(0), 1)).unwrap();
     let config = |pair: &KeyPair| pair.config(vec![certificate.der().to_vec().into()]).to_bytes();
-    let pair = KeyPair::generate(&key);
-    assert_eq!(KeyConfig::verify(&config(&pair)).unwrap().key, pair.public);
-    assert_eq!(KeyConfig::verify(&config(&node())).err(), Some(Refused::SignatureInvalid));
+    let pair = KeyPair::generate(Kem::Hybrid, &key);
+    assert_eq!(KeyConfig::verify(Kem::Hybrid, &config(&pair)).unwrap().key, pair.public);
+    assert_eq!(KeyConfig::verify(Kem::Hybrid, &config(&node())).err(), Some(Refused::SignatureInvalid));
     let genuine = |config: KeyConfig| config.key == pair.public;
-    assert!(damaged(&config(&pair)).all(|bytes| KeyConfig::verify(&bytes).map_or(true, genuine)));
+    assert!(damaged(&config(&pair)).all(|bytes| KeyConfig::verify(Kem::Hybrid, &bytes).map_or(true, genuine)));
+}
+
+#[test]
+fn the_classical_kem_keeps_its_format() {
+    let (actor, key) = (ActorKey::generate(), NodeKey::generate());
+    let pair = KeyPair::generate(Kem::Classical, &key);
+    let (frame, _) = hello(&actor, &actor, &pair, &pair);
+    assert!(frame.starts_with(pair.public.as_bytes()) && pair.open(&frame).is_ok());
+
+    let certificate = applicant_certificate(&key, &[], Validity::days(Time(0), 1)).unwrap();
+    let config = pair.config(vec![certificate.der().to_vec().into()]).to_bytes();
+    assert_eq!(config.len(), 4 + 4 + certificate.der().len() + 32 + 64);
+    assert_eq!(KeyConfig::verify(Kem::Classical, &config).unwrap().key, pair.public);
+    assert!(KeyConfig::verify(Kem::Hybrid, &config).is_err());
 }

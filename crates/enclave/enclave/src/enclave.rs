@@ -12,7 +12,7 @@ use synod_api::{
     SessionThreads,
 };
 use synod_companion::{CompanionKit, Identity};
-use synod_crypto::{Certificate, LedgerKeys, NodeKey};
+use synod_crypto::{Certificate, LedgerKeys};
 use synod_governance::gate::Holding;
 use synod_jail::{Launcher, Loader, WorkerHandle, block_on};
 use synod_ledger::{GenesisPublic, SealedBlock, ServiceIdentity, Tip, check_genesis};
@@ -30,7 +30,6 @@ use synod_types::boundary::{LogRecord, Restart, SealedFiles, SessionLimits, ToEn
 use synod_types::{Decode, Digest, LogIndex, NodeId, TxId, Untrusted, redacted_debug};
 use synod_worker::AdapterKit;
 use tokio::sync::mpsc::unbounded_channel;
-use zeroize::Zeroizing;
 
 use crate::companions::{Resources, run_kit};
 use crate::manager::{CommitBatch, Job, Manager};
@@ -40,7 +39,7 @@ use crate::pools;
 use crate::publisher::Publisher;
 use crate::sessions::{Sessions, ToSessions};
 use crate::snapshots::{self, SnapshotSettings};
-use crate::sources::Sources;
+use crate::sources::{CredentialKeys, Sources};
 use crate::supervisor::{self, Supervisor};
 
 /// The inputs of an enclave.
@@ -293,7 +292,7 @@ impl Enclave {
             sources: Sources {
                 connections: Arc::clone(&connections),
                 calendar: service.committed.calendar.clone(),
-                identities: Arc::clone(&publisher.identities),
+                credential_keys: Arc::clone(&publisher.credential_keys),
                 worker: service.committed.worker.clone(),
                 tokens: Default::default(),
             },
@@ -440,11 +439,8 @@ fn resume(
         records(LogIndex(1)).next().ok_or(EnclaveError::NoGenesis)?.map_err(EnclaveError::LedgerUnreadable)?;
     let (public, tip) = genesis.clone().check(|record| read_genesis(&record).ok_or(EnclaveError::NoGenesis))?;
 
-    let slot_key = setup.platform.unseal(SLOT_KEY, &setup.slot_key);
-    let slot_key = slot_key.map_err(|source| EnclaveError::KeySealed { name: SLOT_KEY, source })?;
-    // Other bytes become replacement characters, which the parsers refuse.
-    let slot_key = Zeroizing::new(String::from_utf8_lossy(&slot_key).into_owned());
-    let node_key = NodeKey::from_pem(&slot_key).map_err(not_valid("slot's key"))?;
+    let node_key = setup.platform.unseal_node_key(SLOT_KEY, &setup.slot_key);
+    let node_key = node_key.map_err(|source| EnclaveError::KeySealed { name: SLOT_KEY, source })?;
     let mut nodes = NodeKeys::new(public.keys.service.clone());
     if let Some(grace) = setup.removed_grace {
         nodes.set_grace(grace);
@@ -453,7 +449,7 @@ fn resume(
     let certificate = Certificate::from_pem(&setup.slot_certificate).map_err(not_valid("slot's certificate"))?;
     let id = own_slot(&certificate, node_key.verifying_key(), &public)?;
     let own = Peer { node: id, key: node_key.verifying_key().actor_id() };
-    let credentials = Credentials::from_pem(setup.slot_certificate.as_bytes(), slot_key.as_bytes())?;
+    let credentials = Credentials::from_pem(setup.slot_certificate.as_bytes(), node_key.expose_pem().as_bytes())?;
     let keys = KeyProvider {
         network: tip.network,
         genesis: genesis.clone().danger_unchecked("read_genesis has verified it").payload,
@@ -485,7 +481,8 @@ fn resume(
     let attester = Attester::new(setup.platform, tip.network, Digest(own.key.0), calendar.clone());
     let committed = CommittedState::new(handle.clone(), calendar, governance);
     let service = Arc::new(Service::new(committed, manager.clone(), pools, attester));
-    let identities = Arc::new(Lock::new(vec![Arc::clone(&first)]));
+    let credential_keys =
+        Arc::new(Lock::new(CredentialKeys { services: vec![Arc::clone(&first)], hybrid: Vec::new() }));
     let rotation = Rotation::new(RotationSetup {
         node: id,
         slot: certificate,
@@ -498,7 +495,7 @@ fn resume(
     let state = start.governance_tables().committed().clone();
     nodes.govern(&state);
     service.govern(GovernanceSnapshot::new(TxId::new(tip.tx_view, tip.seqno), tip.time, state));
-    let mut publisher = Publisher { service, nodes, keys: Arc::new(keys), rotation, identities };
+    let mut publisher = Publisher { service, nodes, keys: Arc::new(keys), rotation, credential_keys };
     let restored =
         snapshots::restore(&mut start, &mut worker, &snapshots, setup.snapshots.as_ref(), &setup.snapshots_set_aside);
     worker.check().map_err(EnclaveError::Worker)?;

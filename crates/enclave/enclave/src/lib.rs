@@ -73,8 +73,8 @@ pub use synod_jail::{
 };
 pub use synod_peers::{
     Answer, Confirmations, ContinueError, CopyTarget, LockedError, LockedNode, MissingShares, OlderRecords, Outline,
-    PeerAddresses, Provision, ProvisionError, RENEWAL_PAUSE, RecordSource, RenewalAnswer, SlotUnknown, Stored,
-    StoredLedger, StoredSnapshots, request_renewal, seal_auditor_shares, seal_shares,
+    PeerAddresses, Provision, ProvisionError, RENEWAL_PAUSE, RecordSource, RenewalAnswer, SealSharesError, SlotUnknown,
+    Stored, StoredLedger, StoredSnapshots, request_renewal, seal_shares,
 };
 pub use synod_transport::TlsSetupError;
 

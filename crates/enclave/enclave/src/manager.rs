@@ -236,7 +236,9 @@ impl Manager {
                     self.publisher.publish(action);
                 }
                 Action::OldKeys(report) => self.publisher.keys.session.update(report),
-                Action::GovernanceCommitted(_) | Action::StateCompared { .. } => self.publisher.publish(action),
+                Action::GovernanceCommitted(_) | Action::StateCompared { .. } | Action::CredentialKeyAdded(_) => {
+                    self.publisher.publish(action)
+                }
                 Action::PeersChanged(nodes) => self.publisher.nodes.keep(nodes),
                 Action::Availability(serving) => {
                     if serving == Availability::Removed {

@@ -3,14 +3,15 @@
 use std::sync::Arc;
 
 use synod_api::{Contents, Service};
+use synod_crypto::DecryptionKey;
 use synod_governance::{Mode, Tables};
-use synod_ledger::ServiceIdentity;
 use synod_node::{Action, NewService, RestoredHistory};
 use synod_peers::{KeyProvider, NodeKeys, Rotation};
 use synod_transport::Lock;
 use synod_types::{Decode, Seqno};
 
 use crate::snapshots;
+use crate::sources::CredentialKeys;
 
 /// The parts of the enclave that follow the committed ledger.
 pub struct Publisher {
@@ -22,8 +23,8 @@ pub struct Publisher {
     pub keys: Arc<KeyProvider>,
     /// The service keys.
     pub rotation: Rotation,
-    /// The same keys, for the credentials of sources.
-    pub identities: Arc<Lock<Vec<Arc<ServiceIdentity>>>>,
+    /// The keys for the credentials of sources.
+    pub credential_keys: Arc<Lock<CredentialKeys>>,
 }
 
 impl Publisher {
@@ -32,16 +33,22 @@ impl Publisher {
     /// # Panics
     /// On any other action.
     pub fn publish(&mut self, action: Action) {
-        let Self { service, nodes, keys, rotation, identities } = self;
+        let Self { service, nodes, keys, rotation, credential_keys } = self;
         let mut rotate = |next: NewService| {
-            identities.lock().push(Arc::clone(&next.identity));
+            credential_keys.lock().services.push(Arc::clone(&next.identity));
             rotation.rotated(next);
+        };
+        let add_credential_key = |key: DecryptionKey| {
+            *service.committed.credential_key.lock() = Some(key.encryption_key().clone());
+            credential_keys.lock().hybrid.push(key);
         };
         match action {
             Action::Restored(restored) => {
-                let RestoredHistory { views, governed, services, session_keys, events } = *restored;
+                let RestoredHistory { views, governed, services, credential_keys: restored_keys, session_keys, events } =
+                    *restored;
                 keys.session.extend(&session_keys);
                 services.into_iter().for_each(rotate);
+                restored_keys.into_iter().for_each(add_credential_key);
                 nodes.govern(&governed.state);
                 // Another version may have written them. Older events are then reconstructed from the tables.
                 let last = views.last().map_or(Seqno(0), |last| last.seqno);
@@ -50,6 +57,7 @@ impl Publisher {
             }
             Action::Committed { txid, time } => service.committed.record_block(txid, time),
             Action::ServiceRotated(next) => rotate(next),
+            Action::CredentialKeyAdded(key) => add_credential_key(key),
             Action::EpochBegan(session) => keys.session.extend(&[session]),
             Action::GovernanceCommitted(governed) => {
                 keys.copy.note_committed(governed.committed);

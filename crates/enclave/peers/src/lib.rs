@@ -35,7 +35,7 @@ pub use frame::{read_frame, write_frame};
 pub use locked::certified_copy::{Confirmation, Confirmations};
 pub use locked::copy_target::CopyTarget;
 pub use locked::older_records::OlderRecords;
-pub use locked::recover::{ContinueError, seal_auditor_shares, seal_shares};
+pub use locked::recover::{ContinueError, SealSharesError, seal_shares};
 pub use locked::{LockedError, LockedNode, MissingShares};
 pub use network::{AcceptedPeer, PeerNetwork, PeerSetup};
 pub use nodes::{NodeKeys, Peer};

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  starting node  ── TLS with the slot's key, evidence on both sides ──▶  any node
-//!                 ──  the last recovery record in its ledger, if it has one  ──▶
+//!                 ──  the last recovery record in its ledger, if it has one: a `ShareRequest`  ──▶
 //!                 ◀──  an [`Answer`]  ──
 //! ```
 //! A node hands over keys only if its own log has reached their epoch, and shares only to nodes that the recovery record itself
@@ -22,8 +22,8 @@ use synod_attest::Binding;
 use synod_crypto::{HistoryKey, LedgerKeys, NetworkKeys, NodeKey, ServiceKey, SessionKeys, VerifyingKey, random_bytes};
 use synod_governance::Tables;
 use synod_ledger::{SealedBlock, check_genesis};
-use synod_node::{KeyRecords, NoCosigners, RecoveryRecord, check_peer};
-use synod_threshold::{PublicKey, SealedKeyShares, ShareRefused};
+use synod_node::{KeyRecords, NoCosigners, RecoveryRecord, ShareRequest, check_peer};
+use synod_threshold::{SealedKeyShares, ShareRefused};
 use synod_transport::HANDSHAKE_TIME_MAX;
 use synod_types::boundary::LogRecord;
 use synod_types::codec::DecodeReason;
@@ -125,16 +125,17 @@ impl From<io::Error> for ProvisionError {
 impl Answer {
     /// Encodes the shares of the actor that owns this node for `recipient`. `own` are the keys that this node has had.
     ///
-    /// The list in `asked` decides who the owner is and who may get shares. This node's own list may be older.
+    /// The list in the request decides who the owner is and who may get shares. This node's own list may be older.
     ///
     /// # Errors
     /// If the actor holds no shares of these keys, or the recipient may not have them.
     pub fn shares(
         network: Digest,
-        asked: &RecoveryRecord,
+        request: &ShareRequest,
         own: &[NodeKey],
         recipient: &VerifyingKey,
     ) -> io::Result<Vec<u8>> {
+        let asked = &request.record;
         if asked.owner(recipient).is_none() {
             return Err(io::Error::other("the node was removed before the network had these keys"));
         }
@@ -144,7 +145,8 @@ impl Answer {
         let mut out = Encoder::default();
         SHARES.encode(&mut out);
         holder.encode(&mut out);
-        asked.keys.seal(asked.scope(network), &shares, &PublicKey::from(recipient), &mut rng).encode(&mut out);
+        let sealed = asked.keys.seal(asked.scope(network), &shares, &request.recipient(recipient), &mut rng);
+        sealed.map_err(io::Error::other)?.encode(&mut out);
         Ok(out.finish())
     }
 
@@ -221,16 +223,20 @@ impl Provision {
         let peers = (0..count).map(|_| address(input)).collect::<Result<_, DecodeError>>()?;
         let genesis = SealedBlock::from_bytes(input.reading("genesis block").bytes(BLOCK_BYTES_MAX)?)?;
         let service = Zeroizing::new(input.reading("service's key").text(PEM_BYTES_MAX)?.to_owned());
-        let session = input.reading("session keys").bytes(SessionKeys::SIZE)?;
+        let session = input.reading("session keys").bytes(SessionKeys::SIZE_MAX)?;
         let history = HistoryKey::new(input.reading("history key").array()?);
         let other = || ProvisionError::OtherNetwork { expected: network };
         let (public, tip) = check_genesis(&genesis).map_err(|_| other())?;
         let service = ServiceKey::from_pem(&service).map_err(|_| other())?;
         let session = SessionKeys::from_bytes(session).map_err(|_| other())?;
         let keys = records.unlock(network, NetworkKeys { service, session }, &history).map_err(|_| other())?;
+        // The nodes' key has no check value of its own in the genesis block.
+        let first_record = RecoveryRecord::from_bytes(&public.recovery).map_err(|_| other())?;
+        let first = NetworkKeys { service: keys.service.clone(), session: keys.session[0].clone() };
         let is_right = tip.network == network
-            && public.keys.service == *keys.service.verifying_key()
-            && keys.session.first().is_some_and(|first| public.fits(first));
+            && public.keys.service == *first.service.verifying_key()
+            && public.fits(&first.session)
+            && first_record.keys.is_of(&first);
         if is_right { Ok(Self { slot, genesis: genesis.to_record(), keys, peers }) } else { Err(other()) }
     }
 }
@@ -253,7 +259,8 @@ mod tests {
     use synod_crypto::{ActorKey, Certificate};
     use synod_governance::Role;
     use synod_kv::State;
-    use synod_node::{Genesis, HistoryShares};
+    use synod_node::Genesis;
+    use synod_threshold::HistoryShares;
     use synod_types::{Epoch, Seqno};
 
     use super::*;
@@ -314,7 +321,8 @@ mod tests {
         };
         let [(_, node), (_, removed)] = &actors.0[..] else { panic!("two actors") };
         let shares = |asked: &RecoveryRecord, recipient: &NodeKey| {
-            Answer::shares(network, asked, std::slice::from_ref(node), recipient.verifying_key()).is_ok()
+            let request = ShareRequest { record: asked.clone(), encryption_key: None };
+            Answer::shares(network, &request, std::slice::from_ref(node), recipient.verifying_key()).is_ok()
         };
         assert!(shares(&record(2), removed), "it was not removed yet");
         assert!(shares(&record(1), node) && !shares(&record(1), removed));

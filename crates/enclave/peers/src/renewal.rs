@@ -37,6 +37,8 @@ pub enum RenewalAnswer {
     NoQuorum,
     /// The renewal is refused: the reason, with a hint.
     Refused(String),
+    /// The network has hybrid keys, and the evidence has no encryption key.
+    NeedsEncryptionKey,
 }
 
 impl RenewalAnswer {
@@ -46,6 +48,7 @@ impl RenewalAnswer {
             Self::Busy => vec![1],
             Self::NoQuorum => vec![2],
             Self::Refused(reason) => [3].into_iter().chain(reason.bytes()).take(ANSWER_BYTES_MAX).collect(),
+            Self::NeedsEncryptionKey => vec![4],
         }
     }
 
@@ -56,6 +59,7 @@ impl RenewalAnswer {
             [2] => Ok(Self::NoQuorum),
             // The peer wrote the text: it must not control a terminal.
             [3, reason @ ..] => Ok(Self::Refused(String::from_utf8_lossy(reason).replace(char::is_control, " "))),
+            [4] => Ok(Self::NeedsEncryptionKey),
             _ => Err(io::Error::new(io::ErrorKind::InvalidData, "the answer to a renewal is malformed")),
         }
     }
@@ -110,7 +114,8 @@ mod tests {
             assert_eq!(answer.to_frame(), frame.as_bytes());
             assert_eq!(RenewalAnswer::from_frame(frame.as_bytes()).unwrap(), answer);
         }
+        assert_eq!(RenewalAnswer::from_frame(&[4]).unwrap().to_frame(), RenewalAnswer::NeedsEncryptionKey.to_frame());
         assert_eq!(RenewalAnswer::from_frame(b"\x03a\x1bb").unwrap(), Refused("a b".into()));
-        assert!([&[][..], &[0, 0], &[4]].iter().all(|frame| RenewalAnswer::from_frame(frame).is_err()));
+        assert!([&[][..], &[0, 0], &[5]].iter().all(|frame| RenewalAnswer::from_frame(frame).is_err()));
     }
 }

@@ -49,6 +49,12 @@ pub enum UnsealError {
     /// The data was changed, or another platform has sealed it.
     #[error("the data was sealed on another platform, or changed since")]
     Refused,
+    /// The data is not the key of a node.
+    #[error("the sealed data is not a key")]
+    NotAKey,
+    /// `platform.key` has the right signing key, but another decryption key, or none.
+    #[error("platform.key lacks the block SYNOD DECRYPTION KEY V1 with which the node's decryption key was sealed")]
+    OtherSeed,
     /// The firmware of SEV-SNP was downgraded.
     #[error("the data was sealed under the TCB version {sealed:?}, and this machine has only {own:?}")]
     NewerFirmware {

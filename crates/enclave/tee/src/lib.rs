@@ -18,6 +18,7 @@ mod firmware;
 mod inherited;
 mod machine;
 mod memory;
+mod node_key;
 mod platform;
 #[cfg(feature = "remembered-builds")]
 mod remembered;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use synod_attest::{Binding, Claims, CodeId, Evidence, Policy, Purpose, Roots, SoftwareReport};
-use synod_crypto::{PlatformKey, SealingKey, random_bytes};
+use synod_crypto::{DecryptionKey, PlatformKey, SealingKey, random_bytes};
 use synod_types::{Decode, Digest, Encode, Time};
 use zeroize::Zeroizing;
 
@@ -242,6 +242,11 @@ impl Platform {
             return Err(UnsealError::NewerFirmware { sealed: named.0, own: own.0 });
         }
         firmware.derive(named).map(Some).map_err(|error| UnsealError::Derivation { cause: error.to_string() })
+    }
+
+    /// The decryption key in `platform.key`. It decrypts nothing: its seed seals those of nodes.
+    pub(crate) const fn decryption_key(&self) -> Option<&DecryptionKey> {
+        self.key.decryption_key()
     }
 
     /// The stamp of a new secret.

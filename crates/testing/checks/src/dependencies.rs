@@ -273,6 +273,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
         "synod-sim",
         &[
             "synod-types",
+            "synod-tee",
             "synod-crypto",
             "synod-kv",
             "synod-lsm",

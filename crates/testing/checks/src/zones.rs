@@ -16,7 +16,6 @@ const SECRETS_OF_CLIENTS: &[(&str, &str)] = &[
     ("migrate/", "NodeKey ServiceKey SessionKeys"),
     ("synod/src/founding.rs", "NodeKey"),
     ("synod/src/local_network/genesis.rs", "ServiceKey SessionKeys AuditorKeys"),
-    ("synod/src/sandbox/create.rs", "NodeKey"),
     // Audits open a ledger with a grant, with shares, or through the directory of a node. An auditor's own key is a `NodeKey`.
     ("synod/src/command/audit.rs", "NodeKey AuditorKeys"),
     ("synod/src/command/decrypt.rs", "NodeKey SessionKeys AuditorKeys GrantedKeys disclosure"),

@@ -55,7 +55,25 @@ impl Tls {
     /// # Errors
     /// If the node is unreachable or refuses.
     pub fn connect(address: &str, identity: Option<&Identity>, protocols: &[&[u8]]) -> io::Result<Self> {
-        let provider = Arc::new(aws_lc_rs::default_provider());
+        Self::connect_with(aws_lc_rs::default_provider(), address, identity, protocols)
+    }
+
+    /// Like [`Self::connect`], as a program that knows only the key exchange X25519.
+    ///
+    /// # Errors
+    /// If the node is unreachable or refuses.
+    pub fn connect_classical(address: &str, identity: Option<&Identity>, protocols: &[&[u8]]) -> io::Result<Self> {
+        let provider = CryptoProvider { kx_groups: vec![aws_lc_rs::kx_group::X25519], ..aws_lc_rs::default_provider() };
+        Self::connect_with(provider, address, identity, protocols)
+    }
+
+    fn connect_with(
+        provider: CryptoProvider,
+        address: &str,
+        identity: Option<&Identity>,
+        protocols: &[&[u8]],
+    ) -> io::Result<Self> {
+        let provider = Arc::new(provider);
         let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&[&rustls::version::TLS13])
             .map_err(io::Error::other)?

@@ -32,7 +32,7 @@ pub use dice::Dice;
 pub use explorer::{Explorer, Outcome};
 pub use knowledge::Knowledge;
 pub use operation::{Kind, Operation};
-pub use plan::{Adapters, Founding, Plan, Rules};
+pub use plan::{Adapters, Founding, OPERATIONS, Plan, Rules};
 pub use record::{Place, Record};
 pub use shrink::shrink;
 pub use violation::{Checked, Violation, violated};

@@ -155,6 +155,7 @@ impl World {
                 let told = self.machines[&node].process.as_ref().map_or(Seqno(0), |process| process.told);
                 self.truth.rotated(node, told, service.verifying_key())?;
             }
+            Action::CredentialKeyAdded(_) => {}
             Action::GovernanceCommitted(governed) => {
                 if let Some(process) = self.process(node) {
                     process.offer.last = governed.committed.0;

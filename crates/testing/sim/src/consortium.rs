@@ -271,6 +271,7 @@ fn session_keys() -> SessionKeys {
         epoch: Epoch(1),
         application: ApplicationKey::new(seed(b'p', 1)),
         admin: AdminKey::new(seed(b'p', 2)),
+        nodes: None,
     }
 }
 

@@ -1,7 +1,10 @@
 //! Asks nodes for their status, and for the outcomes and receipts of transactions.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use serde::Deserialize;
+use synod_crypto::EncryptionKey;
 use synod_types::{NodeId, Seqno, TxId};
 use tokio::time::{Instant, sleep_until};
 
@@ -54,6 +57,32 @@ impl Client {
     /// If no node responds.
     pub async fn protocol(&self) -> Result<NodeProtocol, ClientError> {
         Ok(protocol(&self.send(Request::get("/node/status")).await?))
+    }
+
+    /// The key to which credentials of sources are encrypted; `None` if the network has no hybrid keys.
+    ///
+    /// It asks all nodes, because one that lags may have no key yet, or one that removed nodes know.
+    ///
+    /// # Errors
+    /// If no node responds, or the most recent one sends no valid key.
+    pub async fn credential_key(&self) -> Result<Option<EncryptionKey>, ClientError> {
+        let request = Request { at_least: self.mark(), ..Request::get("/node/credential-key") };
+        let answers = self.send_to_all(&request).await.into_iter();
+        let with_key = answers.filter_map(|(node, answer)| Some((node, answer.ok().filter(|it| it.status == 200)?)));
+        let (node, response) = match with_key.max_by_key(|(_, response)| response.txid.map(|txid| txid.seqno)) {
+            Some(latest) => latest,
+            // The nodes may be starting.
+            None => (self.preferred(), self.send(request).await?),
+        };
+        let key = match response.status {
+            200 => {
+                EncryptionKey::parse(&response.body).map_err(|_| LinkError::MalformedResponse("no key for credentials"))
+            }
+            // Earlier releases lack the route, and hybrid keys too.
+            404 => return Ok(None),
+            _ => Err(LinkError::MalformedResponse("a refusal instead of the key for credentials")),
+        };
+        key.map(Some).map_err(|source| ClientError::NoNodeAnswered { within: Duration::ZERO, node, source })
     }
 
     /// What one node reports about its worker. `None` for a release whose worker is not a separate process.

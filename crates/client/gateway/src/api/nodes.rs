@@ -47,6 +47,9 @@ struct Status {
     /// The last transaction that it knows to be committed.
     committed: String,
     epoch: u32,
+    /// The seqno of the first transaction that hybrid keys protect. Absent without hybrid keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    protected_from: Option<u64>,
     disk_low: bool,
     // The gateway always sends the next three fields. The schema makes them optional, because gateways of release 0.2.0 lack them.
     /// Whether a write or a read that it needs has waited for its disk for some seconds.
@@ -84,6 +87,7 @@ impl From<NodeStatus> for Status {
             last: status.last,
             committed: status.committed,
             epoch: status.epoch,
+            protected_from: status.protected_from,
             disk_low: status.disk_low,
             disk_stalled: status.disk_stalled,
             stalled_files: status.stalled_files,

@@ -90,6 +90,9 @@ pub enum NodeCommand {
     /// Each node also has "worker": {"running", "stalled", "seccomp", "landlock", "restarts"}, or null.
     /// A warning appears if the worker, the process that runs adapters, is down or not jailed.
     ///
+    /// "hybrid_keys": {"protected_from", "missing"} has the seqno of the first transaction that hybrid keys protect, or else null
+    /// and a sentence for each party that lacks an encryption key.
+    ///
     /// A node whose disk hangs has "disk_stalled": true, or "stalled_files" with the kinds of files that do not respond.
     ///
     /// A node that has found damage in its ledger has "damaged_files": [{"name", "repaired"}].
@@ -157,6 +160,9 @@ pub struct NodeResealArgs {
     /// The node's directory.
     #[arg(long)]
     pub dir: PathBuf,
+    /// Add the decryption keys that hybrid keys need to platform.key and to the node's key, if an earlier release has created them.
+    #[arg(long)]
+    pub add_decryption_key: bool,
 }
 
 /// The options of a node.

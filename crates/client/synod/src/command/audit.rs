@@ -323,6 +323,7 @@ pub const fn request_name(request: &Request) -> &'static str {
         Request::AdvanceBonds => "advance_bonds",
         Request::AnnounceDeparture(_) => "announce_departure",
         Request::ReportJoin(_) => "report_join",
+        Request::ReportEncryptionKey(_) => "report_encryption_key",
         Request::SuspendUnbonded(_) => "suspend_unbonded",
         Request::RenewLease(_) => "renew_lease",
     }

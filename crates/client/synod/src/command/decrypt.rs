@@ -9,21 +9,21 @@ use synod_crypto::{NodeKey, SessionKeys, VerifyingKey};
 use synod_daemon::disclosure;
 use synod_daemon::file::{Access, write_new};
 use synod_daemon::ledger_files::locate;
-use synod_daemon::node_dir::read_certificate;
-use synod_daemon::recovery::seal_auditor_shares;
+use synod_daemon::recovery::seal_shares;
 use synod_describe::events;
 use synod_governance::bounded::Blob;
 use synod_governance::{Request, statement};
 use synod_kv::WriteSet;
 use synod_ledger::{CallRecord, RequestRecord, SealedBlock, open_admin, open_application};
 use synod_node::{GrantedKeys, KeyRecords, RecoveryRecord, open_grant};
-use synod_threshold::{PrivateKey, SealedSessionShares};
+use synod_threshold::{PrivateKey, Recipient, SealedSessionShares};
 use synod_types::{ActorId, Decode, Digest, Encode, Epoch, TxId};
 use synod_worker::{AdapterKit, Apply, Reply};
 
 use super::audit::request_name;
 use super::ledger::{walk, walk_blocks};
-use super::recover::{DEVICE, own_key};
+use super::recover::{not_sealed, own_key};
+use super::share::NO_DECRYPTION_KEY;
 use crate::cli::{AuditCommand, AuditDecryptArgs, AuditShareArgs, LedgerKeyArgs};
 use crate::failure::{Failure, Hint, SAME_VERSION, unreadable};
 use crate::output;
@@ -63,11 +63,13 @@ impl Granted {
         let shares = shares.iter().map(|file| read_share(file)).collect::<Result<Vec<_>, _>>()?;
         let (mut granted, private) = (Self::default(), PrivateKey::from(key));
         let mut opened = BTreeSet::new();
+        let mut has_unreadable_grants = false;
         walk_blocks(dir, |block| {
             let Some(recovery) = RecoveryRecord::of_block(block).hint(SAME_VERSION)? else { return Ok(()) };
             let network = block.header.network;
+            has_unreadable_grants |= recovery.keys.is_hybrid() && key.decryption_key().is_none();
             for grant in &recovery.grants {
-                let keys = open_grant(network, grant, &private).hint(AUDITOR_KEY)?;
+                let keys = open_grant(network, grant, recovery.keys.is_hybrid(), &private).hint(AUDITOR_KEY)?;
                 keys.into_iter().flatten().for_each(|keys| granted.add(keys));
             }
             // Only the first record of an epoch counts, so that all organisations use the same one.
@@ -77,7 +79,7 @@ impl Granted {
             }
             let of_epoch = shares.iter().filter(|share| share.0 == epoch);
             let open = |(_, holder, sealed): &(Epoch, ActorId, SealedSessionShares)| {
-                recovery.keys.open_sent_session(recovery.scope(network), *holder, sealed, &private)
+                recovery.keys.open_sent(recovery.scope(network), *holder, sealed, &private)
             };
             let found = of_epoch.map(open).collect::<Result<Vec<_>, _>>();
             let found = found.hint("let this organisation give its share again, for this auditor and this ledger")?;
@@ -87,6 +89,11 @@ impl Granted {
             opened.insert(epoch);
             Ok(())
         })?;
+        if has_unreadable_grants {
+            eprintln!(
+                "warning: this key has no decryption key, so it opens no epoch with hybrid keys\nhint: {NO_DECRYPTION_KEY}"
+            );
+        }
         Ok(granted)
     }
 
@@ -164,8 +171,9 @@ fn read_share(file: &Path) -> Result<(Epoch, ActorId, SealedSessionShares), Fail
 
 fn share(args: &AuditShareArgs) -> Result<(), Failure> {
     let key = own_key(args.share_key.as_deref(), args.node.as_deref())?.expect("the command line has one of them");
-    let certificate = read_certificate(&args.to, AUDITOR_KEY)?;
+    let certificate = synod_files::auditor_certificate(&args.to).hint(AUDITOR_KEY)?;
     let recipient = VerifyingKey::from_spki_der(certificate.spki_der()).hint(AUDITOR_KEY)?;
+    let recipient = Recipient::new(&recipient, certificate.encryption_key());
     let mut first = None;
     walk_blocks(&args.dir, |block| {
         if first.is_none() {
@@ -178,8 +186,8 @@ fn share(args: &AuditShareArgs) -> Result<(), Failure> {
     let (network, recovery) = first
         .ok_or_else(|| format!("the ledger contains no epoch {}", args.epoch))
         .hint("synod ledger show prints the entries that begin an epoch")?;
-    let (holder, shares) = seal_auditor_shares(&recovery, network, &key, &recipient)
-        .hint(DEVICE)?
+    let (holder, shares): (_, SealedSessionShares) = seal_shares(&recovery, network, &key, &recipient)
+        .map_err(|error| not_sealed(error, "use the whole file that synod identity new of this release has written"))?
         .ok_or("this key opens no share of this epoch's keys")
         .hint(
             "use a key that your organisation had when the epoch began; without a node at that time, it has no share",

@@ -19,7 +19,7 @@ use synod_types::{ActorId, Digest, NodeId};
 use synod_worker::AdapterKit;
 
 use crate::failure::{Failure, Hint};
-use crate::founding::{GENESIS, Refused, read_expected};
+use crate::founding::{GENESIS, Refused, read_expected, warn_of_missing_keys};
 
 /// The content of the file. Programs rely on the field names.
 #[derive(Serialize, Deserialize)]
@@ -109,12 +109,20 @@ fn compare(genesis: &Constitution, agreed: &Path, kits: &[AdapterKit]) -> Result
     expected.protocol = expected.protocol.or(Some(implied_protocol(founded)));
     expected.nodes.clone_from(&genesis.nodes);
     expected.operator_keys.clone_from(&genesis.operator_keys);
+    expected.hybrid_keys = expected.hybrid_keys.or(implied_hybrid_keys(genesis));
     let changes: Vec<_> = diff(&expected, genesis).iter().map(ToString::to_string).collect();
     if changes.is_empty() {
         return Ok(());
     }
     let what = format!("the network began with another constitution than {}\n{}", agreed.display(), changes.join("\n"));
     Err(Failure::new(what, "do not join: found the network again with the agreed file"))
+}
+
+/// The setting `hybrid_keys` that an agreed file without it stands for, with the parties of `genesis`.
+fn implied_hybrid_keys(genesis: &Constitution) -> Option<bool> {
+    let mut implied = Constitution { hybrid_keys: None, ..genesis.clone() };
+    warn_of_missing_keys(&implied.prefer_hybrid_keys(now()));
+    implied.hybrid_keys
 }
 
 /// The protocol that an agreed file without a number stands for, if the network began with `founded`.

@@ -5,9 +5,10 @@ use synod_client::pkcs11::{self, Uri};
 use synod_client::{IdentityFiles, now};
 use synod_crypto::issue::{NewLeaf, Usage};
 use synod_crypto::x509::{
-    RenewalRefused, Validity, actor_certificate, der_signature, organisation_certificate, renewed_certificate,
+    RenewalRefused, Validity, actor_certificate, auditor_certificate, der_signature, organisation_certificate,
+    renewed_certificate,
 };
-use synod_crypto::{ActorKey, Certificate, pem};
+use synod_crypto::{AUDITOR_CERTIFICATE_TAG, ActorKey, Certificate, pem};
 use synod_daemon::admission::Proposal;
 use synod_daemon::file::{Access, keep_old, write, write_new};
 use synod_governance::bounded::Name;
@@ -41,7 +42,9 @@ fn new(args: &IdentityNewArgs, json: bool) -> Result<(), Failure> {
     }
     let authority = args.issuer.as_deref().map(Authority::open).transpose()?;
     let device = args.hsm.as_deref().map(|uri| Uri::parse(uri)?.create(pkcs11::Usage::Sign)).transpose()?;
-    let key = ActorKey::generate();
+    // Only such an identity can become an auditor.
+    let is_plain = authority.is_none() && !args.csr && !args.ca && device.is_none();
+    let key = if is_plain { ActorKey::generate_hybrid() } else { ActorKey::generate() };
     // Certificates without an issuer are registered with the network, so renewing one needs a vote.
     let days = args.days.unwrap_or(if authority.is_some() { LEAF_DAYS } else { VALID_DAYS });
     let leaf = NewLeaf {
@@ -72,8 +75,15 @@ fn new(args: &IdentityNewArgs, json: bool) -> Result<(), Failure> {
         None if args.ca => vec![organisation_certificate(&key, &args.name, leaf.validity)],
         None => vec![actor_certificate(&key, &args.name, leaf.validity)],
     };
-    write_both(chain.iter().map(Certificate::to_pem).collect())?;
+    let text: String = chain.iter().map(Certificate::to_pem).collect();
+    write_both(text + &auditor_block(&key, &args.name, leaf.validity))?;
     print(&chain, json)
+}
+
+/// The PEM block that lets members grant this identity the keys of a network with hybrid keys. Empty without a decryption key.
+fn auditor_block(key: &ActorKey, name: &str, validity: Validity) -> String {
+    let certificate = auditor_certificate(key, name, validity);
+    certificate.map(|certificate| pem::encode(AUDITOR_CERTIFICATE_TAG, certificate.der())).unwrap_or_default()
 }
 
 fn renew(args: &IdentityRenewArgs, json: bool) -> Result<(), Failure> {
@@ -90,7 +100,8 @@ fn renew(args: &IdentityRenewArgs, json: bool) -> Result<(), Failure> {
             "keep the certificate in a file of its own",
         ));
     }
-    let new = renewed_certificate(&key, &old, Validity::days(now(), args.days)).map_err(|refused| {
+    let validity = Validity::days(now(), args.days);
+    let new = renewed_certificate(&key, &old, validity).map_err(|refused| {
         let hint = match refused {
             RenewalRefused::Issued => {
                 "let the authority issue a new one, such as with synod identity new --issuer; this needs no vote"
@@ -106,7 +117,8 @@ fn renew(args: &IdentityRenewArgs, json: bool) -> Result<(), Failure> {
     let proposal = Proposal::text(note, action);
 
     let kept = keep_old(&path, Access::Public)?;
-    write(&path, new.to_pem().as_bytes(), Access::Public)?;
+    let text = new.to_pem() + &auditor_block(&key, new.common_name().unwrap_or_default(), validity);
+    write(&path, text.as_bytes(), Access::Public)?;
     if json {
         let valid_until = new.valid_until().seconds();
         return output::json(&json!({"certificate": path, "valid_until": valid_until, "proposal": proposal}));

@@ -201,6 +201,7 @@ fn as_json(report: &Report) -> serde_json::Value {
         "blocks": report.blocks,
         "transactions": report.transactions,
         "recoveries": report.recoveries,
+        "protected_from": report.protected_from.map(|first| first.0),
         "engine_entries": report.engine_entries,
         "engine_entries_after_last_block": report.engine_entries_after_last_block,
         "last_index": report.last_index.0,
@@ -213,12 +214,14 @@ fn as_json(report: &Report) -> serde_json::Value {
 
 fn as_text(report: &Report) -> String {
     let known = report.last_known_committed.map_or("none".into(), |txid| txid.to_string());
+    let protected = report.protected_from.map_or("none".into(), |first| format!("from transaction {first} on"));
     let is_rotated = report.service_in_force != report.service;
     let now =
         if is_rotated { format!("  and now           {}\n", report.service_in_force.digest()) } else { String::new() };
     format!(
         "network               {}\nservice identity      {}\n{now}files                 {}\nblocks                {}\n\
-         transactions          {}\nlast signed           {}\nlast known committed  {known}\nroot                  {}\n",
+         transactions          {}\nlast signed           {}\nlast known committed  {known}\nroot                  {}\n\
+         hybrid keys           {protected}\n",
         report.network,
         report.service.digest(),
         report.files,

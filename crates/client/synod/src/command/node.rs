@@ -4,6 +4,7 @@ pub(super) mod clocks;
 mod cosigners;
 mod damage;
 mod links;
+mod protection;
 mod protocol;
 mod worker;
 
@@ -22,6 +23,7 @@ use synod_governance::renewal::expires_soon;
 use synod_types::NodeId;
 use synod_types::limits::{STATE_QUOTA_WARNING_PERCENT, is_near_state_quota};
 
+use self::protection::Protection;
 use super::key_holders::{self, KeyHolders};
 use crate::cli::NetworkArgs;
 use crate::failure::Failure;
@@ -38,6 +40,8 @@ pub struct Nodes {
     pub certificates: Vec<CertificateExpiring>,
     /// Who can restore the network's keys, if a node sends the constitution.
     pub keys: Option<KeyHolders>,
+    /// From which transaction on hybrid keys protect the ledger, if a node responds.
+    pub hybrid_keys: Option<Protection>,
     /// How many more failures the network survives, and why nothing commits, if a node sends the constitution.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub margins: Option<Margins>,
@@ -239,6 +243,9 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
         output::text(&certificates_text(&nodes.certificates, now().seconds()))?;
         output::text(&protocol::text(nodes.nodes.iter().map(|node| (node.id, node.protocol))))?;
         nodes.keys.iter().try_for_each(|keys| output::text(&keys.text()))?;
+        if let (Some(protection), Some(constitution)) = (&nodes.hybrid_keys, &constitution) {
+            output::text(&protection.text(constitution.protocol_number()))?;
+        }
     }
     if let Some(constitution) = &constitution {
         warn_of_omitted_voters(&nodes, constitution);
@@ -321,8 +328,20 @@ pub async fn ask(client: &Client) -> Nodes {
     let latest = latest(&statuses);
     let certificates = latest.map(|status| status.certificates_expiring.clone()).unwrap_or_default();
     let pause = latest.and_then(|status| status.pause);
+    let hybrid_keys =
+        latest.map(|latest| Protection::of(latest, statuses.iter().filter_map(|(_, status)| status.as_ref().ok())));
     let nodes = entries.iter().zip(statuses).map(|(entry, (_, status))| NodeLine::new(entry, status)).collect();
-    Nodes { nodes, state: None, certificates, keys: None, margins: None, pause, wrong_clocks: Vec::new(), refusal }
+    Nodes {
+        nodes,
+        state: None,
+        certificates,
+        keys: None,
+        hybrid_keys,
+        margins: None,
+        pause,
+        wrong_clocks: Vec::new(),
+        refusal,
+    }
 }
 
 /// Warns of adapters whose settings in the constitution are not in force.

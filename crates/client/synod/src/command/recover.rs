@@ -19,18 +19,21 @@ use synod_crypto::statement::SignedStatement;
 use synod_crypto::{Certificate, VerifyingKey, sha256};
 use synod_daemon::file::{Access, write, write_new};
 use synod_daemon::node_dir::{APPROVALS, NodeDir};
-use synod_daemon::recovery::{Approvals, Continued, MORE_SHARES, Recovery, refused_statement, seal_shares};
+use synod_daemon::recovery::{
+    Approvals, Continued, MORE_SHARES, Recovery, SealSharesError, refused_statement, seal_shares,
+};
 use synod_daemon::setup::path;
 use synod_daemon::{disclosure, ledger_files, vm};
 use synod_describe::{events, evidence};
 use synod_files::LARGE_FILE_BYTES_MAX;
 use synod_governance::bounded::Blob;
 use synod_governance::limits::CHAIN_CERTIFICATES_MAX;
+use synod_governance::protocol::{self, Feature};
 use synod_governance::statement::prepare as prepare_statement;
 use synod_governance::{Action, AddNode, Admission, Constitution, RecoveryBody, Statement, Tables};
 use synod_kv::State;
 use synod_node::RecoveryRecord;
-use synod_threshold::SealedKeyShares;
+use synod_threshold::{Recipient, SealedKeyShares};
 use synod_types::{ActorId, Decode, Digest, Encode, NodeId, Seqno};
 use synod_worker::AdapterKit;
 
@@ -38,7 +41,7 @@ use super::governance::{certificates, prepared};
 use super::ledger_copy::LedgerCopy;
 use super::network::read_node;
 use super::recovery_rules;
-use super::share::ShareKey;
+use super::share::{NO_DECRYPTION_KEY, ShareKey};
 use crate::cli::{RecoverApproveArgs, RecoverCommand, RecoverFinishArgs, RecoverPlanArgs, RecoverPrepareArgs};
 use crate::failure::{Failure, Hint, SAME_VERSION, unreadable};
 use crate::founding::read_expected;
@@ -196,7 +199,16 @@ fn plan(args: &RecoverPlanArgs, json: bool) -> Result<(), Failure> {
     let has_operator_key = node.operator_key().is_some();
     let rules = public_rules(&record, &node)?;
     let changes = args.changes.as_deref().map(|file| recovery_rules::read_changes(file, &rules)).transpose()?;
-    let node = if changes.is_some() { node } else { node.for_protocol(rules.protocol_number()) };
+    if record.keys.is_hybrid() && node.encryption_key().is_none() {
+        return Err(Failure::new(
+            "the network has hybrid keys, but the new node has no encryption key",
+            NODE_WITHOUT_KEY,
+        ));
+    }
+    warn_of_classical_keys(&record);
+    // Changes raise the protocol.
+    let raised_to = changes.as_ref().map_or(protocol::FIRST, |_| Feature::RecoveryChanges.protocol());
+    let node = node.for_protocol(protocol::highest(rules.protocol_number(), raised_to));
     if has_operator_key && node.operator_key().is_none() {
         eprintln!("warning: this recovery cannot register the node's operator key; set_operator_key does that later");
     }
@@ -267,6 +279,15 @@ fn prepare(args: &RecoverPrepareArgs) -> Result<(), Failure> {
     prepared::write(&args.out, &prepare_statement(&plan.body, plan.network, now(), chain).hint(KEY_KINDS)?)
 }
 
+/// A recovery from a copy that precedes the vote on hybrid keys undoes that vote.
+fn warn_of_classical_keys(record: &RecoveryRecord) {
+    if !record.keys.is_hybrid() {
+        eprintln!(
+            "warning: this copy has no hybrid keys; if members have switched to them since, they must vote again after the recovery"
+        );
+    }
+}
+
 fn approve(args: &RecoverApproveArgs, kits: &[AdapterKit]) -> Result<(), Failure> {
     let plan = Plan::load(&args.plan)?;
     let own =
@@ -287,6 +308,7 @@ fn approve(args: &RecoverApproveArgs, kits: &[AdapterKit]) -> Result<(), Failure
         None => Constitution::named(plan.body.node.name.clone()),
     };
     plan.show(&known)?;
+    warn_of_classical_keys(&plan.record);
     let mut rules = vec![plan.record.tables().hint(SAME_VERSION)?];
     if let Some(own) = &own {
         eprintln!("your copy  ends with transaction {} of {}", own.last, events::time(own.time));
@@ -380,11 +402,22 @@ fn shares_for_node(
     Plan { network, body, record }: &Plan,
 ) -> Result<(ActorId, SealedKeyShares), Failure> {
     let recipient = VerifyingKey::from_spki_der(&body.node.public_key).hint("the plan contains no valid node")?;
-    let shares = seal_shares(record, *network, key, &recipient).hint(DEVICE)?;
+    let shares = seal_shares(record, *network, key, &Recipient::new(&recipient, body.node.encryption_key()));
+    let shares = shares.map_err(|error| not_sealed(error, NODE_WITHOUT_KEY))?;
     shares.ok_or("this key opens no share of the network's last keys").hint(
         "use the share key that members registered last, or the directory of a node that was in the last node list; \
          an organisation without a node holds no share, and sets only --identity",
     )
+}
+
+/// Explains an error of [`seal_shares`]. `recipient_hint` says how the recipient gets an encryption key.
+pub fn not_sealed(error: SealSharesError, recipient_hint: &'static str) -> Failure {
+    let hint = match error {
+        SealSharesError::Device(_) => DEVICE,
+        SealSharesError::DecryptionKeyMissing => NO_DECRYPTION_KEY,
+        SealSharesError::Recipient(_) => recipient_hint,
+    };
+    Failure::new(error, hint)
 }
 
 /// The key with which an organisation opens its shares: its share key, or that of a node.
@@ -530,6 +563,8 @@ fn read_approvals<'f>(files: &'f [PathBuf], plan: &RecoveryBody) -> Result<(Appr
 }
 
 const BOTH_COPIES: &str = "To check this, add the copy that the plan names with a second --ledger";
+const NODE_WITHOUT_KEY: &str =
+    "create the new node with this release, beside a platform.key that has a decryption key, and plan again";
 const KEY_KINDS: &str = "use a key on P-256 or P-384, or an Ed25519 key";
 const LONG_CHAIN: &str = "use a shorter certificate chain";
 /// For errors of an HSM.

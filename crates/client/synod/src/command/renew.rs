@@ -1,7 +1,10 @@
 //! `synod node renew` and `synod node reseal`: give a node a key that this build can read.
 
+use std::path::Path;
+
 use synod_daemon::admission::NextKey;
 use synod_daemon::node_dir::NodeDir;
+use synod_daemon::platform::AddedKeys;
 use synod_daemon::{platform, vm};
 
 use crate::cli::{NodeRenewArgs, NodeResealArgs};
@@ -44,10 +47,35 @@ pub fn reseal(args: &NodeResealArgs) -> Result<(), Failure> {
         ),
         false => eprintln!("the keys in {dir} are already sealed for this version"),
     }
+    if args.add_decryption_key {
+        add_decryption_key(&args.dir)?;
+    }
     if NodeDir::new(&args.dir).is_running() {
         eprintln!(
             "warning: the node is still running; start it with this version next time, because no other can read its keys"
         );
+    }
+    Ok(())
+}
+
+fn add_decryption_key(dir: &Path) -> Result<(), Failure> {
+    let AddedKeys { to_platform, to_node, is_node_key_lost } = platform::add_decryption_key(dir)?;
+    if to_platform {
+        let file = platform::key_file(dir)?;
+        eprintln!("added a decryption key to {}", file.display());
+        eprintln!("warning: replace all copies of this file, because the node cannot start with an older one");
+    }
+    match to_node {
+        true => eprintln!(
+            "added a decryption key to the node's key\n\
+             hint: restart the node, which then reports the key; synod node status names the parties that still lack one"
+        ),
+        false if is_node_key_lost => eprintln!(
+            "warning: the node's key is unreadable, because it was sealed under an earlier decryption key of platform.key\n\
+             hint: restore the platform.key that has sealed it, or give the node a new key: synod node renew --dir {}",
+            dir.display()
+        ),
+        false => eprintln!("the node's key already has a decryption key"),
     }
     Ok(())
 }

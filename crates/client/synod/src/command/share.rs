@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use serde_json::json;
-use synod_crypto::{NodeKey, VerifyingKey, sha256};
+use synod_crypto::{DecryptionKey, NodeKey, VerifyingKey, sha256};
 use synod_daemon::admission::{Proposal, owner};
 use synod_daemon::file::{Access, write_new};
-use synod_governance::bounded::Blob;
+use synod_governance::hybrid_keys::ShareKeyParts;
 use synod_governance::{Action, PublicKeyDer, SetShareKey};
 use synod_threshold::{KeyAgreement, KeyUnavailable, PrivateKey, PublicKey};
 use zeroize::Zeroizing;
@@ -16,7 +16,7 @@ use super::recover::DEVICE;
 use super::share_backup::{backup, restore};
 use crate::cli::{ShareCommand, ShareNewArgs, ShareShowArgs};
 use crate::command::owner::check_owner;
-use crate::failure::{Failure, Hint};
+use crate::failure::{Failure, Hint, already_exists};
 use crate::hsm::{self, DeviceKey};
 use crate::output;
 
@@ -51,14 +51,18 @@ impl ShareKey {
             return DeviceKey::open(place).map(Self::Device);
         }
         match synod_files::private_key(Path::new(place)) {
-            Ok(synod_files::PrivateKey::Hsm(uri)) => DeviceKey::open(&uri).map(Self::Device),
+            Ok(synod_files::PrivateKey::Hsm(uri)) => {
+                let blocks = synod_files::pem_text(Path::new(place))?;
+                Ok(Self::Device(DeviceKey::open(&uri)?.with_decryption_block(&blocks)?))
+            }
             _ => Ok(Self::File(PrivateKey::from(&read(place)?))),
         }
     }
 
-    fn spki(&self) -> PublicKeyDer {
-        let key = VerifyingKey::from_point(self.public_key().point()).expect("it is a point on P-256");
-        Blob::new(key.to_spki_der()).expect("a key on P-256 is short")
+    /// The value that members register.
+    fn public_value(&self) -> PublicKeyDer {
+        let classical = VerifyingKey::from_point(self.public_key().point()).expect("it is a point on P-256");
+        ShareKeyParts::join(&classical, self.decryption_key().map(DecryptionKey::encryption_key))
     }
 }
 
@@ -76,6 +80,13 @@ impl KeyAgreement for ShareKey {
             Self::Device(key) => key.agree(peer),
         }
     }
+
+    fn decryption_key(&self) -> Option<&DecryptionKey> {
+        match self {
+            Self::File(key) => key.decryption_key(),
+            Self::Device(key) => key.decryption_key(),
+        }
+    }
 }
 
 /// Reads the share key in a file.
@@ -90,9 +101,15 @@ pub fn read(file: &str) -> Result<NodeKey, Failure> {
 fn new(args: &ShareNewArgs, json: bool) -> Result<(), Failure> {
     check_owner(&args.owner, None)?;
     let id = owner(&args.owner)?;
-    let public_key = match hsm::is_uri(&args.out) {
-        true => ShareKey::Device(DeviceKey::create(&args.out)?).spki(),
-        false => create(Path::new(&args.out))?,
+    let public_key = match (hsm::is_uri(&args.out), &args.decryption_key) {
+        (true, file) => create_in_device(&args.out, file.as_deref())?,
+        (false, None) => create(Path::new(&args.out))?,
+        (false, Some(_)) => {
+            return Err(Failure::new(
+                "only a key in an HSM needs --decryption-key",
+                "leave it out: the file has both keys",
+            ));
+        }
     };
     let digest = sha256(&[&public_key]).to_hex();
     let action = Action::SetShareKey(SetShareKey { id, public_key: Some(public_key) });
@@ -111,28 +128,58 @@ fn new(args: &ShareNewArgs, json: bool) -> Result<(), Failure> {
 /// # Errors
 /// If the file is not writable.
 pub fn create(file: &Path) -> Result<PublicKeyDer, Failure> {
-    let key = NodeKey::generate();
+    let key = NodeKey::generate_hybrid();
     write_new(file, key.expose_pem().as_bytes(), Access::Secret)?;
-    Ok(Blob::new(key.verifying_key().to_spki_der()).expect("a key on P-256 is short"))
+    Ok(ShareKeyParts::join(key.verifying_key(), key.encryption_key()))
+}
+
+/// Creates a share key in an HSM, and returns its public half. `file` gets its decryption key.
+fn create_in_device(uri: &str, file: Option<&Path>) -> Result<PublicKeyDer, Failure> {
+    let Some(file) = file else {
+        let key = ShareKey::Device(DeviceKey::create(uri)?);
+        eprintln!(
+            "warning: this key has no decryption key, so a network with hybrid keys cannot use it\n\
+             hint: for such a network, create a key with --decryption-key FILE"
+        );
+        return Ok(key.public_value());
+    };
+    // Check that the file can be written, before a key is created in the device.
+    if file.exists() {
+        return Err(already_exists(file, "choose a new file with --decryption-key").into());
+    }
+    write_new(file, &[], Access::Secret)?;
+    std::fs::remove_file(file).map_err(|error| {
+        Failure::new(format!("cannot remove {}: {error}", file.display()), "choose another file with --decryption-key")
+    })?;
+    let (key, block) = DeviceKey::create(uri)?.with_new_decryption_key();
+    write_new(file, Zeroizing::new(format!("{uri}\n{}", *block)).as_bytes(), Access::Secret)?;
+    eprintln!(
+        "hint: name {} wherever a command needs this share key; it works only together with the HSM",
+        file.display()
+    );
+    Ok(ShareKey::Device(key).public_value())
 }
 
 fn show(args: &ShareShowArgs, json: bool) -> Result<(), Failure> {
     let key = ShareKey::open(&args.key)?;
-    let digest = sha256(&[&key.spki()]).to_hex();
+    let digest = sha256(&[&key.public_value()]).to_hex();
     let Some(ledger) = &args.ledger else {
         let facts = json!({"key": digest, "holder": null, "epoch": null, "needed": null, "holders": null});
         return output::json_or_text(json, &facts, || format!("share key {digest}\n"));
     };
     let copy = LedgerCopy::read(ledger)?;
     let recovery = copy.recovery()?;
-    let holder = recovery.open_with(copy.network, &key).hint(DEVICE)?.map(|(holder, _)| holder.to_hex());
+    let holder = recovery.open_with::<4>(copy.network, &key).hint(DEVICE)?.map(|(holder, _)| holder.to_hex());
     let (needed, holders) = (recovery.keys.threshold(), recovery.keys.holders().count());
     if json {
         let epoch = copy.epoch.0;
         output::json(&json!({"key": digest, "holder": holder, "epoch": epoch, "needed": needed, "holders": holders}))?;
     }
     let Some(holder) = holder else {
-        let hint = "use the key that members registered last, and a later copy of the ledger";
+        let hint = match recovery.keys.is_hybrid() && key.decryption_key().is_none() {
+            true => NO_DECRYPTION_KEY,
+            false => "use the key that members registered last, and a later copy of the ledger",
+        };
         return Err(Failure::new(format!("the key {digest} opens no share of the network's last keys"), hint));
     };
     if json {
@@ -143,3 +190,8 @@ fn show(args: &ShareShowArgs, json: bool) -> Result<(), Failure> {
         copy.epoch
     ))
 }
+
+/// The hint if a network has hybrid keys, and a private key has no decryption key.
+pub const NO_DECRYPTION_KEY: &str = "this key has no block SYNOD DECRYPTION KEY V1. If it is from before the switch to hybrid keys, use its \
+                                     successor. If a tool has converted or encrypted it, append that block from the original. For an HSM, \
+                                     name the file from --decryption-key";

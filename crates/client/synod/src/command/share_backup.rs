@@ -1,7 +1,7 @@
 //! `synod share backup` and `restore`: a share key, encrypted with a passphrase.
 //!
 //! ```text
-//! backup = PEM(salt: 32 bytes, encrypted scalar: 32 bytes, tag: 16 bytes)
+//! backup = PEM(salt: 32 bytes, encrypted scalar: 32 bytes, encrypted seed of the decryption key: 32 bytes or none, tag: 16 bytes)
 //! ```
 //! PBKDF2-HMAC-SHA-256 (RFC 8018) derives a key for AES-256-GCM. Each backup has a random salt and so a key of its own. The nonce
 //! is therefore zero.
@@ -12,8 +12,9 @@ use std::path::Path;
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use aws_lc_rs::pbkdf2;
 use serde_json::json;
-use synod_crypto::{NodeKey, SALT_SIZE, pem, random_bytes};
+use synod_crypto::{DecryptionKey, NodeKey, SALT_SIZE, pem, random_bytes, sha256};
 use synod_daemon::file::{Access, write_new};
+use synod_governance::hybrid_keys::ShareKeyParts;
 use zeroize::Zeroizing;
 
 use super::share;
@@ -36,6 +37,9 @@ pub fn backup(args: &ShareCopyArgs, json: bool) -> Result<(), Failure> {
     if passphrase.chars().count() < PASSPHRASE_CHARACTERS_MIN {
         let why = format!("the passphrase has fewer than {PASSPHRASE_CHARACTERS_MIN} characters");
         return Err(Failure::new(why, "use a random one: openssl rand -base64 24"));
+    }
+    if key.decryption_key().is_none() {
+        eprintln!("warning: this backup cannot recover a network with hybrid keys\nhint: {}", share::NO_DECRYPTION_KEY);
     }
     let text = pem::encode(TAG, &seal(&key, &passphrase, &random_bytes()));
     write_new(&args.out, text.as_bytes(), Access::Secret)?;
@@ -61,7 +65,7 @@ pub fn restore(args: &ShareCopyArgs, json: bool) -> Result<(), Failure> {
 }
 
 fn report(key: &NodeKey, done: &str, hint: &str, json: bool) -> Result<(), Failure> {
-    let digest = key.verifying_key().digest().to_hex();
+    let digest = sha256(&[&ShareKeyParts::join(key.verifying_key(), key.encryption_key())]).to_hex();
     if json {
         return output::json(&json!({"key": digest}));
     }
@@ -70,16 +74,19 @@ fn report(key: &NodeKey, done: &str, hint: &str, json: bool) -> Result<(), Failu
 }
 
 fn seal(key: &NodeKey, passphrase: &str, salt: &[u8; SALT_SIZE]) -> Vec<u8> {
-    let ((cipher, nonce), mut scalar) = (cipher(passphrase, salt), key.expose_scalar());
-    let tag = cipher.seal_in_place_separate_tag(nonce, Aad::empty(), &mut *scalar).expect("the plaintext is short");
-    [salt, &scalar[..], tag.as_ref()].concat()
+    let (cipher, nonce) = cipher(passphrase, salt);
+    let seed: &[u8] = key.decryption_key().map_or(&[], |key| key.expose_seed());
+    let mut secrets = Zeroizing::new([&key.expose_scalar()[..], seed].concat());
+    let tag = cipher.seal_in_place_separate_tag(nonce, Aad::empty(), &mut secrets).expect("the plaintext is short");
+    [salt, &secrets[..], tag.as_ref()].concat()
 }
 
 fn open(sealed: &[u8], passphrase: &str) -> Option<NodeKey> {
     let (salt, encrypted) = sealed.split_first_chunk()?;
     let ((cipher, nonce), mut buffer) = (cipher(passphrase, salt), Zeroizing::new(encrypted.to_vec()));
-    let scalar: &[u8] = cipher.open_in_place(nonce, Aad::empty(), &mut buffer).ok()?;
-    NodeKey::from_scalar(scalar.try_into().ok()?).ok()
+    let (scalar, seed) = cipher.open_in_place(nonce, Aad::empty(), &mut buffer).ok()?.split_first_chunk()?;
+    let decryption_key = if seed.is_empty() { None } else { Some(DecryptionKey::from_seed(seed.try_into().ok()?)) };
+    Some(NodeKey::from_scalar(scalar).ok()?.with_decryption_key(decryption_key))
 }
 
 fn cipher(passphrase: &str, salt: &[u8; SALT_SIZE]) -> (LessSafeKey, Nonce) {
@@ -100,6 +107,13 @@ const PASSPHRASE_CHARACTERS_MIN: usize = 16;
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_backup_keeps_the_decryption_key() {
+        let key = NodeKey::generate_hybrid();
+        let restored = open(&seal(&key, "passphrase", &[2; 32]), "passphrase").unwrap();
+        assert_eq!((restored.verifying_key(), restored.encryption_key()), (key.verifying_key(), key.encryption_key()));
+    }
 
     /// Computed with Node.js. A change would make existing backups unreadable.
     #[test]

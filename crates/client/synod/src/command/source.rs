@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use synod_client::governance::Governance;
-use synod_client::now;
+use synod_client::{Client, now};
 use synod_crypto::{Certificate, random_bytes};
 use synod_describe::{events, sources};
 use synod_files::PrivateKey;
@@ -22,7 +22,7 @@ use crate::cli::{SourceCommand, SourceCredentialArgs};
 use crate::failure::{Failure, Hint};
 use crate::output;
 
-/// Encrypts a secret to the service's key in force.
+/// Encrypts a secret to the network's key for credentials.
 ///
 /// # Errors
 /// If an argument or the file is not valid, or no node responds.
@@ -38,10 +38,7 @@ pub async fn source(SourceCommand::Credential(args): SourceCommand, json: bool) 
         None => (purpose(&args)?, one_line(path)?),
     };
     let client = args.network.client()?;
-    let service = client.service().await?.certificates;
-    let key = &service.history.in_force().key;
-    let encrypted =
-        CredentialUse { origin, header: &purpose.binding() }.encrypt(key, value.as_bytes(), &random_bytes());
+    let encrypted = encrypt(&client, CredentialUse { origin, header: &purpose.binding() }, value.as_bytes()).await?;
     let encrypted = Blob::new(encrypted).hint("use a smaller key")?;
     let view = Governance::new(&client).constitution().await?.view;
     let document = Document::parse(&view.toml).map_err(|problems| {
@@ -70,6 +67,15 @@ pub async fn source(SourceCommand::Credential(args): SourceCommand, json: bool) 
             output::json_or_text(json, &secret, || format!("\ncredential.{:?} = {fields}\n", secret.purpose.label()))
         }
     }
+}
+
+async fn encrypt(client: &Client, place: CredentialUse<'_>, value: &[u8]) -> Result<Vec<u8>, Failure> {
+    if let Some(key) = client.credential_key().await? {
+        return Ok(place.encrypt(&key, value, &random_bytes()));
+    }
+    let service = client.service().await?.certificates;
+    eprintln!("warning: the network has no hybrid keys, so only an elliptic curve protects this credential");
+    Ok(place.encrypt_to_service(&service.history.in_force().key, value, &random_bytes()))
 }
 
 /// Prints what members should know about the sources that these actions approve.

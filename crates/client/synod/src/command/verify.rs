@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use synod_attest::{CodeId, Platform};
-use synod_client::{NodeEntry, now};
+use synod_client::{Client, NodeEntry, now};
 use synod_describe::events;
 use synod_governance::Constitution;
 use synod_governance::document::Document;
@@ -17,7 +17,7 @@ use synod_tee::Build;
 use synod_types::NodeId;
 
 use self::bundle::{Bundle, BundledNode};
-use self::report::report;
+use self::report::{HybridKeys, report};
 use self::trust::{Trusted, parse};
 use self::verdict::Scope;
 use crate::cli::{MeasureArgs, VerifyBundleArgs, VerifyNodeArgs};
@@ -54,7 +54,18 @@ pub async fn node(args: VerifyNodeArgs, json: bool) -> Result<ExitCode, Failure>
         warn_if_outdated(&constitution, &bundle.nodes);
     }
     let scope = if args.url.is_none() { Scope::AllNodes } else { Scope::OneNode };
-    report(&constitution, &bundle.nodes, now(), (&args.trust, scope), json)
+    let hybrid_keys = hybrid_keys(&client, &bundle.nodes).await;
+    report(&constitution, &bundle.nodes, now(), (&args.trust, scope), hybrid_keys, json)
+}
+
+/// The weakest protection that one of the nodes with evidence reports, so that no single node can overstate it.
+async fn hybrid_keys(client: &Client, nodes: &[BundledNode]) -> Option<HybridKeys> {
+    let mut reports = Vec::new();
+    for node in nodes.iter().filter(|node| node.evidence().is_ok()) {
+        reports.extend(client.status(NodeId(node.id)).await.map(|status| status.protected_from));
+    }
+    let weakest = reports.into_iter().max_by_key(|first| first.unwrap_or(u64::MAX))?;
+    Some(HybridKeys { protected_from: weakest })
 }
 
 fn chosen(nodes: Vec<NodeEntry>, url: Option<&str>) -> Result<Vec<NodeEntry>, Failure> {
@@ -106,7 +117,7 @@ pub fn bundle(args: &VerifyBundleArgs, json: bool) -> Result<ExitCode, Failure> 
     }
     let at = args.at.unwrap_or_else(now);
     eprintln!("verifying the evidence as of {}", events::time(at));
-    report(&constitution, &nodes, at, (&args.trust, Scope::Bundle), json)
+    report(&constitution, &nodes, at, (&args.trust, Scope::Bundle), None, json)
 }
 
 /// The exit status for a malformed file.

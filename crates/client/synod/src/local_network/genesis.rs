@@ -11,7 +11,6 @@ use synod_daemon::node_dir::{LEDGER, NodeDir, SERVICE_CERTIFICATE};
 use synod_daemon::platform;
 use synod_governance::document::to_toml;
 use synod_node::Genesis;
-use synod_types::Epoch;
 use synod_types::boundary::LogRecord;
 use synod_types::chunk::file_name;
 use synod_worker::AdapterKit;
@@ -41,9 +40,13 @@ pub fn found_with(
 ) -> Result<(), Failure> {
     let service = ServiceKey::generate();
     let service_certificate = service_certificate(&service, Validity::endless(now()));
-    let session_keys = SessionKeys::generate(Epoch(1));
     let Founding { genesis, keys } = founding;
+    let session_keys = genesis.generate_session_keys();
     let platform = platform::for_new_node(dir.node(1).path(), None)?;
+    if !platform.protects_decryption_keys() && keys.values().any(|key| key.decryption_key().is_some()) {
+        let what = format!("{} has a platform.key without a decryption key", dir.path().display());
+        return Err(Failure::new(what, "choose an empty directory with --dir"));
+    }
     let mut genesis = genesis.clone();
     for claims in genesis.constitution.nodes.values_mut().filter_map(|node| node.claims.as_mut()) {
         claims.platform_key = Some(platform.key_digest());

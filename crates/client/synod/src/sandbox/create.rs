@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::json;
 use synod_client::now;
 use synod_crypto::x509::{Validity, actor_certificate, organisation_certificate};
-use synod_crypto::{ActorKey, Certificate, NodeKey};
+use synod_crypto::{ActorKey, Certificate};
 use synod_daemon::file::{Access, write};
 use synod_daemon::platform;
 use synod_governance::entries::AdminPart;
@@ -19,7 +19,7 @@ use crate::cli::{Admin, ReadPolicy, SandboxArgs};
 use crate::command::identity::VALID_DAYS;
 use crate::command::share;
 use crate::failure::{Failure, Hint};
-use crate::founding::Founding;
+use crate::founding::{Founding, prefer_hybrid_keys};
 use crate::local_network::genesis::found;
 use crate::local_network::{ACCOUNTS, NetworkDir};
 
@@ -53,14 +53,18 @@ pub fn create(dir: &NetworkDir, args: &SandboxArgs, kits: &[AdapterKit]) -> Resu
         genesis.constitution.share_keys.insert(organisation.certificate.actor_id(), key);
     }
     // The first member operates this machine.
-    platform::for_new_node(dir.node(1).path(), organisations.first().map(|first| (&first.key, first.name.as_str())))?;
-    let keys: BTreeMap<_, _> = (1..=args.node_count()).map(|id| (NodeId(id), NodeKey::generate())).collect();
+    let platform = platform::for_new_node(
+        dir.node(1).path(),
+        organisations.first().map(|first| (&first.key, first.name.as_str())),
+    )?;
+    let keys: BTreeMap<_, _> = (1..=args.node_count()).map(|id| (NodeId(id), platform.generate_node_key())).collect();
     for ((id, key), owner) in keys.iter().zip(organisations.iter().cycle()) {
         // Peers find each other through node.toml. The address in the constitution is informational.
         let address = format!("node-{id}.sandbox.invalid:7000");
         genesis
             .add_node(*id, &format!("node-{id}"), owner.certificate.actor_id(), key.verifying_key(), &address)
             .hint(MISTAKE)?;
+        genesis.constitution.set_encryption_key(*id, key.encryption_key());
     }
     for (_, validator) in genesis.constitution.nodes.range_mut(NodeId(args.nodes + 1)..) {
         validator.role = NodeRole::Validator;
@@ -72,6 +76,7 @@ pub fn create(dir: &NetworkDir, args: &SandboxArgs, kits: &[AdapterKit]) -> Resu
         let settings = adapter_settings(kit.name, &genesis, args);
         genesis.add_adapter(kit.name, &settings).hint(OWN_SETTINGS)?;
     }
+    prefer_hybrid_keys(&mut genesis);
     found(dir, &Founding { genesis, keys }, kits, OWN_SETTINGS)?;
     Ok(write(&dir.path().join(ACCOUNTS), accounts().as_bytes(), Access::Secret)?)
 }

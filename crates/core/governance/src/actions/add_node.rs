@@ -1,7 +1,7 @@
 //! Adds a node.
 
 use synod_attest::{Evidence, Roots};
-use synod_crypto::VerifyingKey;
+use synod_crypto::{EncryptionKey, VerifyingKey};
 use synod_kv::Tx;
 use synod_types::{ActorId, Decode, NodeId, limits::NODES_MAX};
 
@@ -14,7 +14,8 @@ use crate::format::bounded::{Blob, Name};
 use crate::format::macros::record;
 use crate::limits::{EVIDENCE_BYTES_MAX, PUBLIC_KEY_BYTES_MAX};
 use crate::proposals::standing::Subject;
-use crate::protocol::Feature;
+use crate::protocol::{Feature, LATEST};
+use crate::tables::encryption_keys;
 use crate::tables::{NODES, NODES_LAST, OPERATOR_KEYS, PublicKeyDer, Read, Tables};
 
 record! {
@@ -40,7 +41,17 @@ record! {
 impl AddNode {
     /// The key that will sign the node's [key renewals](crate::KeyRenewal), if the node has named one in its evidence.
     pub fn operator_key(&self) -> Option<PublicKeyDer> {
-        self.admission().operator_key(self.evidence.as_ref()?, &self.public_key)
+        self.operator_key_under(LATEST)
+    }
+
+    fn operator_key_under(&self, protocol: u32) -> Option<PublicKeyDer> {
+        let signed = Admission::after_encryption_key(self.evidence.as_ref()?, protocol);
+        self.admission().operator_key(signed, &self.public_key)
+    }
+
+    /// The node's [encryption key](crate::hybrid_keys), if it has signed one in its evidence.
+    pub fn encryption_key(&self) -> Option<EncryptionKey> {
+        Admission::encryption_key(self.evidence.as_ref()?, &self.public_key)
     }
 
     /// See [`crate::Action::for_protocol`].
@@ -81,16 +92,16 @@ pub(super) fn with_claims(
     env: &Env,
 ) -> Read<Result<NodeEntry, Reason>> {
     let Some(evidence) = evidence else { return Ok(Ok(node)) };
-    let operators = tables.operators_for(node.owner, Admission::unverified(evidence))?;
-    let roots = Roots { vendors: env.vendors, ..Roots::production(operators) };
     let protocol = tables.protocol()?;
+    let operators = tables.operators_for(node.owner, Admission::unverified_under(evidence, protocol))?;
+    let roots = Roots { vendors: env.vendors, ..Roots::production(operators) };
     let verified = crate::attestation::verify(admission, evidence, &node.public_key, env.time, &roots, protocol);
     Ok(match Admission::check_form(evidence, protocol).and(verified) {
         Ok((_, claims)) => Ok(NodeEntry { claims: Some(claims), ..node }),
         // No rule needs it.
         Err(_)
             if tables.node_policy()?.is_none()
-                && (!Feature::CloudPlatforms.is_in(protocol) || !states_cloud(evidence)) =>
+                && (!Feature::CloudPlatforms.is_in(protocol) || !states_cloud(evidence, protocol)) =>
         {
             Ok(node)
         }
@@ -99,8 +110,9 @@ pub(super) fn with_claims(
 }
 
 /// Whether this signed evidence states a platform that members must allow by name.
-pub(crate) fn states_cloud(signed: &[u8]) -> bool {
-    Evidence::from_bytes(Admission::unverified(signed)).is_ok_and(|evidence| evidence.tee().needs_rule())
+pub(crate) fn states_cloud(signed: &[u8], protocol: u32) -> bool {
+    Evidence::from_bytes(Admission::unverified_under(signed, protocol))
+        .is_ok_and(|evidence| evidence.tee().needs_rule())
 }
 
 impl ActionHandler for AddNode {
@@ -126,11 +138,11 @@ impl ActionHandler for AddNode {
         NODES_LAST.put(tx, &(), &slot.0);
         NODES.put(tx, &slot, &entry);
         if Tables(tx).has(Feature::OperatorKeys)?
-            && let Some(key) = self.operator_key()
+            && let Some(key) = self.operator_key_under(Tables(tx).protocol()?)
         {
             OPERATOR_KEYS.put(tx, &slot, &key);
         }
-        Ok(())
+        encryption_keys::register(tx, slot, &entry, self.encryption_key())
     }
 
     fn summary(&self, _kind: ActionKind) -> String {

@@ -72,8 +72,9 @@ pub use set_share_key::SetShareKey;
 pub use set_tee_rule::{SetAnyTeeRule, SetTeeRule};
 pub(crate) use settings::{SETTINGS, Setting};
 pub use settings::{
-    SetBlocks, SetConsequences, SetCosigning, SetElectionTimeout, SetEpochs, SetLease, SetProposalExpiry, SetRestart,
-    SetSample, SetShareThreshold, SetSignedRequests, SetSpeculation, SetStateQuota, SetTurn,
+    SetBlocks, SetConsequences, SetCosigning, SetElectionTimeout, SetEpochs, SetHybridKeys, SetHybridTls, SetLease,
+    SetProposalExpiry, SetRestart, SetSample, SetShareThreshold, SetSignedRequests, SetSpeculation, SetStateQuota,
+    SetTurn,
 };
 pub use settle_bitcoin::{Remedy, SettleBitcoin};
 pub use sources::{ApproveSource, RemoveSource};
@@ -86,6 +87,7 @@ use crate::admission::Admission;
 use crate::context::Env;
 use crate::entries::{Proposers, Role, SourceApproval};
 use crate::format::bounded::Name;
+use crate::hybrid_keys::ShareKeyParts;
 use crate::proposals::standing::Subject;
 use crate::protocol::{self, Feature};
 use crate::tables::{Read, Tables};
@@ -349,6 +351,8 @@ registry! {
     57 => SettleBitcoin(SettleBitcoin), "settle_bitcoin", "Credits, closes or pays a debt of the vault, or spends from its reserve.";
     58 => SetChips(SetChips), "set_chips", "Lists the only processors or TPMs of a platform that nodes may run on; with an empty list, any.";
     59 => SetTurn(SetTurn), "set_turn", "Sets how long one node leads a network with co-signatures; without a value, the default applies.";
+    60 => SetHybridKeys(SetHybridKeys), "set_hybrid_keys", "Switches to hybrid keys for good, so that a recorded ledger stays secret if elliptic curves are broken.";
+    61 => SetHybridTls(SetHybridTls), "set_hybrid_tls", "Sets whether nodes refuse actors whose TLS lacks the hybrid key exchange; without a value, they do not.";
 }
 
 impl ActionKind {
@@ -369,6 +373,7 @@ impl ActionKind {
             Self::SettleBitcoin => Feature::BitcoinRevision2,
             Self::SetChips => Feature::MachineClaims,
             Self::SetTurn => Feature::Turns,
+            Self::SetHybridKeys | Self::SetHybridTls => Feature::HybridKeys,
             Self::ResetMember | Self::LinkActor | Self::RestoreActor => Feature::InheritedIds,
             _ => return protocol::FIRST,
         };
@@ -391,6 +396,8 @@ impl ActionKind {
             Self::ApproveSource | Self::RemoveSource => Some(Self::SetAdapter),
             // New settings can give the funds to another council.
             Self::SettleBitcoin => Some(Self::SetAdapter),
+            // Both shut out programs that are too old.
+            Self::SetHybridKeys | Self::SetHybridTls => Some(Self::SetProtocol),
             Self::SetSpeculation => Some(Self::SetSample),
             Self::ResetMember | Self::LinkActor => Some(Self::ReplaceMember),
             Self::RestoreActor => Some(Self::AddParticipant),
@@ -470,10 +477,10 @@ impl Action {
     }
 
     /// Whether the action's evidence states a platform that members must allow by name. The evidence is not verified.
-    pub(crate) fn states_cloud(&self) -> bool {
+    pub(crate) fn states_cloud(&self, protocol: u32) -> bool {
         match self {
             Self::AddNode(AddNode { evidence, .. }) | Self::ReplaceNode(ReplaceNode { evidence, .. }) => {
-                evidence.as_deref().is_some_and(states_cloud)
+                evidence.as_deref().is_some_and(|signed| states_cloud(signed, protocol))
             }
             _ => false,
         }
@@ -484,11 +491,14 @@ impl Action {
         self.handler().summary(self.kind())
     }
 
-    /// This action for a network with this protocol: without an operator key in its evidence, if the protocol has none.
+    /// This action for a network with this protocol: without operator keys and encryption keys, if the protocol has none.
     #[must_use]
     pub fn for_protocol(mut self, protocol: u32) -> Self {
         if let Self::AddNode(AddNode { evidence, .. }) | Self::ReplaceNode(ReplaceNode { evidence, .. }) = &mut self {
             *evidence = evidence.as_ref().map(|signed| Admission::for_protocol(signed, protocol));
+        }
+        if let Self::SetShareKey(SetShareKey { public_key: Some(key), .. }) = &mut self {
+            *key = ShareKeyParts::for_protocol(key, protocol);
         }
         self
     }

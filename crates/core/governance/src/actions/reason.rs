@@ -386,6 +386,39 @@ coded! {
             /// Its size.
             size: usize,
         } => "copy the ID from the node's refusal, or from the output of `synod verify node`",
+        /// With hybrid keys, a node would have no encryption key.
+        #[error("hybrid keys need an encryption key of node {node}, {name:?}", name = name.as_str())]
+        NodeLacksEncryptionKey {
+            /// Its slot.
+            node: NodeId,
+            /// Its name.
+            name: Name,
+        } => "a running node reports the key by itself under protocol 7. On the software platform, its operator first runs \
+              `synod node reseal --add-decryption-key`, and then restarts the node, or creates a new node's proposal again",
+        /// With hybrid keys, a share key would have no encryption key.
+        #[error("hybrid keys need an encryption key in the share key of {name:?}", name = name.as_str())]
+        ShareKeyLacksEncryptionKey {
+            /// Its owner's name.
+            name: Name,
+        } => "let the owner create a share key with `synod share new`, for an HSM with --decryption-key, and register that key",
+        /// With hybrid keys, an auditor would have no encryption key.
+        #[error("hybrid keys need an encryption key of auditor {name:?}, with the key {key}", name = name.as_str())]
+        AuditorLacksEncryptionKey {
+            /// Its name.
+            name: Name,
+            /// The ID of its key, by which members revoke the grant.
+            key: synod_types::Digest,
+        } => "use the whole certificate file that `synod identity new` of this release writes, with its block SYNOD AUDITOR CERTIFICATE V1. \
+              If members have granted this key before, they also end that grant with revoke_auditor",
+        /// The action would end hybrid keys.
+        #[error("a network with hybrid keys cannot switch back")]
+        HybridKeysStay => "remove the action: classical keys would also expose all that hybrid keys have protected",
+        /// With hybrid keys, a new credential is encrypted to a key on P-256.
+        #[error("a credential of source {name:?} is not encrypted with hybrid keys", name = name.as_str())]
+        CredentialNotHybrid {
+            /// The source's name.
+            name: Name,
+        } => "get a new secret from its issuer, and encrypt it with `synod source credential` of the release that the nodes run",
         /// A stop of all nodes could destroy the network's keys.
         #[error("after a stop of all nodes, the ledger could be lost: {missing} more of the organisations whose nodes cannot seal keys must have a share key")]
         ShareKeysMissing {

@@ -13,6 +13,8 @@ use crate::format::bounded::{Blob, Name};
 use crate::format::macros::record;
 use crate::limits::{EVIDENCE_BYTES_MAX, PUBLIC_KEY_BYTES_MAX};
 use crate::proposals::standing::Subject;
+use crate::protocol::LATEST;
+use crate::tables::encryption_keys;
 use crate::tables::{KEY_RENEWALS, NODES, OPERATOR_KEYS, Read, Tables};
 
 record! {
@@ -46,14 +48,22 @@ impl ReplaceNode {
 
     /// The operator key that the node's new key names in its evidence.
     pub fn operator_key(&self) -> Option<Blob<PUBLIC_KEY_BYTES_MAX>> {
-        self.admission().operator_key(self.evidence.as_ref()?, self.public_key.as_ref()?)
+        self.named_operator_key(self.public_key.as_ref()?, LATEST)
     }
 
     /// Whether the node with the entry `old` keeps this operator key. A new key must name it again in its evidence. Otherwise a machine
     /// that members have replaced could take the slot back.
     pub fn keeps_operator_key(&self, old: &NodeEntry, operator: &[u8]) -> bool {
+        self.keeps_operator_key_under(old, operator, LATEST)
+    }
+
+    fn named_operator_key(&self, node_key: &[u8], protocol: u32) -> Option<Blob<PUBLIC_KEY_BYTES_MAX>> {
+        self.admission().operator_key(Admission::after_encryption_key(self.evidence.as_ref()?, protocol), node_key)
+    }
+
+    fn keeps_operator_key_under(&self, old: &NodeEntry, operator: &[u8], protocol: u32) -> bool {
         let new = self.without_evidence(old);
-        let named = || self.admission().operator_key(self.evidence.as_ref()?, &new.public_key);
+        let named = || self.named_operator_key(&new.public_key, protocol);
         new.owner == old.owner && (new.public_key == old.public_key || named().is_some_and(|key| key[..] == *operator))
     }
 
@@ -108,13 +118,15 @@ impl ActionHandler for ReplaceNode {
         let old = Tables(tx).node(self.node)?.expect("checked: there is this node");
         let new = self.entry(&old, Tables(tx), env)?.expect("checked: the evidence is valid");
         NODES.put(tx, &self.node, &new);
-        if Tables(tx).operator_key(self.node)?.is_some_and(|key| !self.keeps_operator_key(&old, &key)) {
+        let protocol = Tables(tx).protocol()?;
+        if Tables(tx).operator_key(self.node)?.is_some_and(|key| !self.keeps_operator_key_under(&old, &key, protocol)) {
             OPERATOR_KEYS.remove(tx, &self.node);
         }
         if new.public_key != old.public_key && KEY_RENEWALS.has(tx, &self.node) {
             KEY_RENEWALS.remove(tx, &self.node);
         }
-        Ok(())
+        let key = self.evidence.as_ref().and_then(|signed| Admission::encryption_key(signed, &new.public_key));
+        encryption_keys::register(tx, self.node, &new, key)
     }
 
     fn summary(&self, _kind: ActionKind) -> String {

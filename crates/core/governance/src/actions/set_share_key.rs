@@ -10,7 +10,9 @@ use crate::context::Env;
 use crate::entries::ActorEntry;
 use crate::format::bounded::Blob;
 use crate::format::macros::record;
+use crate::hybrid_keys::ShareKeyParts;
 use crate::limits::PUBLIC_KEY_BYTES_MAX;
+use crate::protocol::Feature;
 use crate::tables::{Read, SHARE_KEYS, Tables};
 
 record! {
@@ -19,7 +21,7 @@ record! {
     pub struct SetShareKey {
         /// The actor's id.
         pub id: ActorId,
-        /// The public key on P-256: SubjectPublicKeyInfo, DER.
+        /// The public key on P-256: SubjectPublicKeyInfo, DER. From protocol 7 on, an encryption key may [follow it](ShareKeyParts).
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub public_key: Option<Blob<PUBLIC_KEY_BYTES_MAX>>,
     }
@@ -31,14 +33,23 @@ impl ActionHandler for SetShareKey {
             None => reasons.push(Reason::NoSuchActor { role: "actor", id: self.id }),
             Some(_) if context.tables.share_key(&self.id)? == self.public_key => reasons.push(Reason::NothingChanges),
             Some(ActorEntry { name, .. }) => {
-                let Some(key) = &self.public_key else { return Ok(()) };
-                if VerifyingKey::from_spki_der(key).is_err() {
+                let Some(value) = &self.public_key else { return Ok(()) };
+                let key = match context.tables.has(Feature::HybridKeys)? {
+                    true => ShareKeyParts::of(value),
+                    false => ShareKeyParts { classical: value, hybrid: None },
+                };
+                let has_invalid_part = key.hybrid.is_some() && key.encryption_key().is_none();
+                if VerifyingKey::from_spki_der(key.classical).is_err() || has_invalid_part {
                     reasons.push(Reason::ShareKeyRefused { name: name.clone() });
                 }
-                if context.tables.is_share_key(key)? {
+                // An actor may add an encryption key to its own key.
+                let own = context.tables.share_key(&self.id)?;
+                let is_own = own.is_some_and(|own| ShareKeyParts::of(&own).classical == key.classical);
+                if !is_own && context.tables.is_share_key(key.classical)? {
                     reasons.push(Reason::ShareKeyTaken { name });
                 }
-                if let Some((node, _)) = context.tables.nodes()?.iter().find(|(_, node)| node.public_key == *key) {
+                let nodes = context.tables.nodes()?;
+                if let Some((node, _)) = nodes.iter().find(|(_, node)| node.public_key[..] == *key.classical) {
                     reasons.push(Reason::NodeTaken { node: *node, what: "key" });
                 }
             }

@@ -16,8 +16,8 @@ use crate::format::macros::record;
 use crate::limits::{ELECTION_TIMEOUT_MS, LEASE_SECONDS_MIN, STATE_QUOTA_BYTES, TURN_SECONDS};
 use crate::protocol::Feature;
 use crate::tables::{
-    CONSEQUENCES, COSIGNING, ELECTION_TIMEOUT, EPOCHS, EXPIRY, LEASE, RESTART, RULES, Read, SAMPLE_PERCENT,
-    SHARE_THRESHOLD, SIGNED_REQUESTS, SPECULATION_GAS_MIN, STATE_QUOTA, TURN, Tables,
+    CONSEQUENCES, COSIGNING, ELECTION_TIMEOUT, EPOCHS, EXPIRY, HYBRID_KEYS, HYBRID_TLS, LEASE, RESTART, RULES, Read,
+    SAMPLE_PERCENT, SHARE_THRESHOLD, SIGNED_REQUESTS, SPECULATION_GAS_MIN, STATE_QUOTA, TURN, Tables,
 };
 
 /// How one optional value of a [`Constitution`] is read, written and compared. The functions return `None` if it is unset.
@@ -57,6 +57,7 @@ pub(crate) const SETTINGS: &[&[Setting]] = &[
     &[SetSpeculation::SETTING],
     &[SetCosigning::SETTING, SetSignedRequests::SETTING, BOND],
     &[SetTurn::SETTING],
+    &[SetHybridKeys::SETTING, SetHybridTls::SETTING],
 ];
 
 impl Setting {
@@ -308,6 +309,40 @@ setting! {
     difference: "leaders' turn", |seconds| format!("{seconds} s"),
     summary_set: |seconds| format!("set each leader's turn: {seconds} s"),
     summary_removed: "set each leader's turn to the default",
+}
+
+setting! {
+    /// Switches to [hybrid keys](crate::hybrid_keys). The network cannot switch back. That every party has an encryption key is
+    /// checked after all actions of a proposal.
+    SetHybridKeys { value: bool } in HYBRID_KEYS,
+    constitution: hybrid_keys,
+    key: "hybrid_keys",
+    comment: "hybrid_keys: on from the start if every party has an encryption key (see synod node status)".into(),
+    difference: "hybrid keys", short,
+    summary_set: |is_on| if *is_on { HYBRID_KEYS_ON } else { HYBRID_KEYS_OFF }.into(),
+    summary_removed: "keep encrypting the network's keys with elliptic curves alone",
+    check: check_no_switch_back,
+}
+
+/// The first classical epoch would reveal all hybrid ones before it, because its keys open theirs.
+fn check_no_switch_back(action: &SetHybridKeys, context: &ActionContext<'_>) -> Read<Option<Reason>> {
+    Ok((context.tables.has_hybrid_keys()? && action.value != Some(true)).then_some(Reason::HybridKeysStay))
+}
+
+const HYBRID_KEYS_ON: &str =
+    "switch to hybrid keys for good: later transactions stay secret even if elliptic curves are broken";
+const HYBRID_KEYS_OFF: &str = "keep encrypting the network's keys with elliptic curves alone";
+
+setting! {
+    /// Sets whether nodes refuse actors whose TLS lacks the hybrid key exchange, and released clients behind proxies, which lack the
+    /// hybrid KEM. Without a value, nodes only prefer these.
+    SetHybridTls { value: bool } in HYBRID_TLS,
+    constitution: hybrid_tls,
+    key: "hybrid_tls",
+    comment: "hybrid_tls = false (true: nodes refuse actors whose TLS lacks the key exchange X25519MLKEM768)".into(),
+    difference: "hybrid TLS", short,
+    summary_set: |is_on| if *is_on { "refuse actors whose TLS lacks X25519MLKEM768" } else { "serve actors whose TLS lacks X25519MLKEM768" }.into(),
+    summary_removed: "serve actors whose TLS lacks X25519MLKEM768 (the default)",
 }
 
 /// [`SetQuorums`] has checks of its own.

@@ -77,7 +77,15 @@ impl ActionHandler for SourceApproval {
         }
         let body_bytes_max = if selects_values { SOURCE_BODY_BYTES_MAX } else { SOURCE_RESPONSE_BYTES_MAX };
         self.check_ranges(body_bytes_max, reasons);
-        match context.tables.source(entry.name.as_str())? {
+        let known = context.tables.source(entry.name.as_str())?;
+        if context.tables.has_hybrid_keys()? {
+            // A secret from before the switch may stay, so that members can change a source's other rules.
+            let earlier = known.as_ref().map(|known| known.entry.secrets()).unwrap_or_default();
+            if entry.secrets().iter().any(|secret| !secret.is_hybrid() && !earlier.contains(secret)) {
+                reasons.push(Reason::CredentialNotHybrid { name: entry.name.clone() });
+            }
+        }
+        match known {
             Some(known) if known == *self => reasons.push(Reason::NothingChanges),
             None if context.tables.sources()?.len() >= SOURCES_MAX => {
                 reasons.push(Reason::TooManyEntries { what: "sources" });

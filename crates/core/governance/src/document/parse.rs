@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use synod_attest::Roots;
+use synod_crypto::EncryptionKey;
 use synod_kv::WriteSet;
 use synod_types::{ActorId, NodeId, Time};
 use toml::Spanned;
@@ -20,8 +21,8 @@ use crate::entries::{
     Rules, ServiceEntry, TcbComponent, TcbStatus, Tee, TeeRule,
 };
 use crate::format::bounded::{Blob, List, Name};
+use crate::hybrid_keys::{EncodedEncryptionKey, ShareKeyParts};
 use crate::limits::{LIST_MAX, PUBLIC_KEY_BYTES_MAX, TCB_COMPONENTS_MAX};
-use crate::protocol::Feature;
 use crate::tables::PublicKeyDer;
 
 /// A parsed constitution document, with the location of every entry.
@@ -121,6 +122,7 @@ struct ParsedNode {
     role: ParsedRole,
     claims: Option<NodeClaims>,
     operator_key: Option<PublicKeyDer>,
+    encryption_key: Option<EncodedEncryptionKey>,
 }
 
 #[derive(Default, Deserialize, PartialEq)]
@@ -172,6 +174,8 @@ struct ParsedSettings {
     speculation_gas_min: Option<u64>,
     cosigning: Option<bool>,
     signed_requests: Option<bool>,
+    hybrid_keys: Option<bool>,
+    hybrid_tls: Option<bool>,
     bond: Option<crate::entries::BondRule>,
     election_timeout_ms: Option<Spanned<u32>>,
     turn_seconds: Option<Spanned<u32>>,
@@ -237,6 +241,7 @@ impl Document {
 
     /// Removes all nodes. Returns whether there were any.
     pub fn remove_nodes(&mut self) -> bool {
+        self.constitution.encryption_keys.clear();
         !std::mem::take(&mut self.constitution.nodes).is_empty()
     }
 
@@ -245,18 +250,20 @@ impl Document {
     /// # Errors
     /// If the evidence proves nothing, and its platform needs a rule.
     pub fn add_founder(&mut self, slot: NodeId, node: AddNode, now: Time) -> Result<(), Problem> {
+        let protocol = self.constitution.protocol.unwrap_or(crate::protocol::LATEST);
+        let node = node.for_protocol(protocol);
         let mut entry = node.without_evidence();
-        // Only the node itself names its operator key.
+        // Only the node itself names its operator key and its encryption key.
         self.constitution.operator_keys.remove(&slot);
+        self.constitution.set_encryption_key(slot, node.encryption_key().as_ref());
         if let Some(evidence) = &node.evidence {
             let roots = Roots::production(self.constitution.operators(node.owner));
-            let protocol = self.constitution.protocol.unwrap_or(crate::protocol::LATEST);
-            let operator = node.operator_key().filter(|_| Feature::OperatorKeys.is_in(protocol));
+            let operator = node.operator_key();
             self.constitution.operator_keys.extend(operator.map(|key| (slot, key)));
             let verified =
                 crate::attestation::verify(&node.admission(), evidence, &node.public_key, now, &roots, protocol);
             entry.claims = match verified.map(|(_, recorded)| recorded) {
-                Err(why) if states_cloud(evidence) => {
+                Err(why) if states_cloud(evidence, protocol) => {
                     return Err(self.problem(Reason::EvidenceRefused { name: node.name, why }.to_string()));
                 }
                 claims => claims.ok(),
@@ -290,6 +297,11 @@ impl Document {
         self.constitution.protocol.get_or_insert(crate::protocol::LATEST);
     }
 
+    /// See [`Constitution::set_encryption_key`].
+    pub fn set_encryption_key(&mut self, slot: NodeId, key: Option<&EncryptionKey>) {
+        self.constitution.set_encryption_key(slot, key);
+    }
+
     /// Sets what the nodes run that do not say it.
     pub fn add_claims(&mut self, claims: &NodeClaims) {
         for node in self.constitution.nodes.values_mut() {
@@ -306,7 +318,13 @@ impl Document {
             }
             (Location::Whole, Reason::RuleOutOfRange { what: "election_timeout_ms", .. }) => Location::ElectionTimeout,
             (Location::Whole, Reason::RuleOutOfRange { what: "turn_seconds", .. }) => Location::Turn,
-            (location, reason @ Reason::ShareKeysMissing { .. }) => {
+            (
+                location,
+                reason @ (Reason::ShareKeysMissing { .. }
+                | Reason::NodeLacksEncryptionKey { .. }
+                | Reason::ShareKeyLacksEncryptionKey { .. }
+                | Reason::AuditorLacksEncryptionKey { .. }),
+            ) => {
                 return self.problem_at(location, format!("{reason}; {}", reason.hint()));
             }
             (location, _) => location,
@@ -372,6 +390,8 @@ impl Reader<'_> {
         constitution.sample_percent = settings.sample_percent;
         constitution.speculation_gas_min = settings.speculation_gas_min;
         constitution.cosigning = settings.cosigning;
+        constitution.hybrid_keys = settings.hybrid_keys;
+        constitution.hybrid_tls = settings.hybrid_tls;
         constitution.bond = settings.bond;
         constitution.signed_requests = settings.signed_requests;
         if let Some(timeout) = settings.election_timeout_ms {
@@ -393,7 +413,8 @@ impl Reader<'_> {
             match self.id_of(name.get_ref()) {
                 Some(id) => {
                     self.document.places.insert(Location::ShareKey(id), at);
-                    self.document.constitution.share_keys.insert(id, key);
+                    let protocol = parsed.network.protocol.unwrap_or(crate::protocol::LATEST);
+                    self.document.constitution.share_keys.insert(id, ShareKeyParts::for_protocol(&key, protocol));
                 }
                 None => self.refuse(at, format!("there is no actor {:?}", name.get_ref())),
             }
@@ -436,7 +457,8 @@ impl Reader<'_> {
 
     fn node(&mut self, node: Spanned<ParsedNode>) {
         let at = node.span().start;
-        let ParsedNode { slot, name, owner, public_key, address, role, claims, operator_key } = node.into_inner();
+        let ParsedNode { slot, name, owner, public_key, address, role, claims, operator_key, encryption_key } =
+            node.into_inner();
         let Some(owner_id) = self.id_of(owner.get_ref()) else {
             let reason = format!("there is no actor {:?}", owner.get_ref());
             return self.refuse(owner.span().start, reason);
@@ -450,6 +472,7 @@ impl Reader<'_> {
         }
         self.document.constitution.nodes.insert(NodeId(slot), entry);
         self.document.constitution.operator_keys.extend(operator_key.map(|key| (NodeId(slot), key)));
+        self.document.constitution.encryption_keys.extend(encryption_key.map(|key| (NodeId(slot), key)));
     }
 
     fn code(&mut self, builds: Vec<Spanned<ParsedCode>>) {

@@ -92,6 +92,7 @@ impl Writer<'_> {
             }
             self.key("public_key", &node.public_key);
             self.key_if("operator_key", constitution.operator_keys.get(slot));
+            self.key_if("encryption_key", constitution.encryption_keys.get(slot));
             self.key_if("claims", node.claims.as_ref());
         }
     }

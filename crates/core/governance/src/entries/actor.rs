@@ -114,6 +114,7 @@ record! {
         /// The display name.
         pub name: Name,
         /// The certificate of the key that receives the ledger's keys.
+        #[serde(deserialize_with = "auditor_certificate")]
         pub certificate: CertificateDer,
         /// The readable part of the ledger.
         pub part: Part,
@@ -204,6 +205,13 @@ impl Serialize for CertificateDer {
         let certificate = self.read().map_err(S::Error::custom)?;
         serializer.serialize_str(&certificate.to_pem())
     }
+}
+
+/// Prefers the certificate with the auditor's encryption key, if the text has one for the same key.
+fn auditor_certificate<'de, D: Deserializer<'de>>(deserializer: D) -> Result<CertificateDer, D::Error> {
+    let text = String::deserialize(deserializer)?;
+    let plain = Certificate::from_pem(&text).map_err(D::Error::custom)?;
+    Ok(CertificateDer::of(&plain.for_auditor(&text).map_err(D::Error::custom)?))
 }
 
 impl<'de> Deserialize<'de> for CertificateDer {

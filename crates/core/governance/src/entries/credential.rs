@@ -20,7 +20,7 @@ record! {
     pub struct Credential {
         /// Its name.
         pub header: Name,
-        /// Its value, encrypted to a key of the service for this header and the source's origin.
+        /// Its value, encrypted to a key of the network for this header and the source's origin.
         pub encrypted: Blob<CREDENTIAL_BYTES_MAX>,
     }
 }
@@ -32,7 +32,7 @@ record! {
         pub origin: Name,
         /// What nodes do with it.
         pub purpose: Purpose,
-        /// Its value, encrypted to a key of the service for this origin and purpose.
+        /// Its value, encrypted to a key of the network for this origin and purpose.
         pub encrypted: Blob<CREDENTIAL_BYTES_MAX>,
     }
 }
@@ -113,6 +113,13 @@ impl Credential {
         let secrets = Secrets::from_bytes(&self.encrypted).ok()?;
         let is_canonical = !secrets.is_empty() && secrets.is_sorted_by_key(|secret| &secret.purpose);
         (self.header.as_str() == LIST && is_canonical).then_some(secrets)
+    }
+}
+
+impl Secret {
+    /// Whether it is encrypted with the hybrid KEM. Such a value begins with 1, and one for a key of the service with 4.
+    pub fn is_hybrid(&self) -> bool {
+        self.encrypted.first() == Some(&1)
     }
 }
 

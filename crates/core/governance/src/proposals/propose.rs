@@ -79,7 +79,7 @@ pub fn check_draft(state: &State, env: &Env, draft: &Draft<'_>) -> Result<(), Re
 /// # Errors
 /// If a platform needs a higher protocol, and no earlier action raises it.
 pub fn check_platforms(actions: &[Action], in_force: u32) -> Result<(), Refused> {
-    match actions.iter().position(Action::states_cloud) {
+    match actions.iter().position(|action| action.states_cloud(in_force)) {
         Some(place)
             if !Feature::CloudPlatforms.is_in(SetProtocol::requested(&actions[..place]).unwrap_or(in_force)) =>
         {

@@ -12,6 +12,8 @@ mod proposal;
 mod reasons;
 mod rules;
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use synod_types::{Digest, Seqno, Time, TxId};
 
@@ -85,7 +87,8 @@ pub fn constitution(tables: Tables<'_>, as_of: &AsOf<'_>) -> Read<Option<Constit
         network: as_of.network.to_hex(),
         txid: as_of.txid.to_string(),
         time: as_of.time.0,
-        toml: to_toml(&constitution),
+        // Released clients refuse keys that they do not know, and every new network has these. The status shows the setting.
+        toml: to_toml(&Constitution { hybrid_keys: None, encryption_keys: BTreeMap::new(), ..constitution }),
     }))
 }
 

@@ -96,6 +96,8 @@ fn each_kind_of_action_changes_only_its_own_entries() {
         ActionKind::SetCosigning,
         ActionKind::SetSignedRequests,
     ]);
+    // See `hybrid_keys.rs`.
+    executed.extend([ActionKind::SetHybridKeys, ActionKind::SetHybridTls]);
     // See `turns.rs`.
     executed.insert(ActionKind::SetTurn);
     // See `gate.rs`.

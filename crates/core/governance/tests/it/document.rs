@@ -60,6 +60,9 @@ fn full() -> Constitution {
     Constitution {
         chips: Default::default(),
         operator_keys: Default::default(),
+        encryption_keys: Default::default(),
+        hybrid_keys: None,
+        hybrid_tls: None,
         firmware: Default::default(),
         sources: Default::default(),
         source_options: Default::default(),

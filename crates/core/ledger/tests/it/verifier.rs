@@ -44,6 +44,7 @@ fn reports_match_the_ledger() {
         blocks: 8,
         transactions: 9,
         recoveries: 0,
+        protected_from: None,
         engine_entries: 2,
         engine_entries_after_last_block: 0,
         last_index: LogIndex(10),

@@ -31,7 +31,7 @@ use crate::accountability::proofs::Proofs;
 use crate::accountability::statements::Statements;
 use crate::context::Context;
 use crate::event::{Action, Report};
-use crate::membership::joins;
+use crate::membership::{encryption_key, joins};
 use crate::peer::rate_limit::RateLimit;
 use crate::requests::Requests;
 use crate::types::{ClientRequest, Response, SessionValidity};
@@ -87,12 +87,13 @@ impl Accountability {
         Self { leases: Leases::new(launch), ..Self::default() }
     }
 
-    /// When to call [`Self::review`]; `None` if no proof, rotation, lease or join needs it.
+    /// When to call [`Self::review`]; `None` if no proof, rotation, lease or report needs it.
     pub fn review_at(&self, cx: &Context) -> Option<Time> {
         let is_needed = self.proofs.are_pending()
             || cx.governance().is_rotation_due()
             || cx.governance().lease().is_some()
-            || joins::unreported(cx).is_some();
+            || joins::unreported(cx).is_some()
+            || encryption_key::is_unreported(cx);
         (cx.is_running() && is_needed).then_some(self.review_at)
     }
 
@@ -103,7 +104,8 @@ impl Accountability {
         let conviction = self.review_proofs(now, cx);
         let rotation = (is_leading && cx.governance().is_rotation_due()).then_some(Request::RotateServiceKey);
         let lease = self.leases.review(now, cx, is_leading);
-        [conviction, rotation, joins::report(cx)].into_iter().flatten().map(Duty::from).chain(lease).collect()
+        let requests = [conviction, rotation, joins::report(cx), encryption_key::report(cx)];
+        requests.into_iter().flatten().map(Duty::from).chain(lease).collect()
     }
 
     /// Chooses one of the `due` requests for the node to admit, unless an earlier one waits for its response.

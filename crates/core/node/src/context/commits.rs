@@ -9,6 +9,7 @@ use crate::context::Context;
 use crate::event::{Action, GovernanceCommitted};
 use crate::log::NewService;
 use crate::log::chain::Position;
+use crate::log::credential_keys;
 
 impl Context {
     /// Commits the next entry in the chain, and returns it for the other steps of its commit.
@@ -26,6 +27,16 @@ impl Context {
         if position.begins_epoch() {
             assert_eq!(position.epochs.len(), position.tip.epoch.0 as usize, "each epoch has one record of its keys");
             self.emit(Action::EpochBegan(position.sealer.keys().clone()));
+            if position.first_hybrid_epoch == Some(position.tip.epoch) {
+                self.report_credential_key(position);
+            }
+        }
+    }
+
+    /// Reports the key for credentials that a committed block yields, if the network has hybrid keys.
+    pub fn report_credential_key(&mut self, position: &Position) {
+        if let Some(key) = credential_keys::new_key(position) {
+            self.emit(Action::CredentialKeyAdded(key));
         }
     }
 
@@ -45,6 +56,7 @@ impl Context {
             let service = NewService { identity: Arc::clone(position.sealer.service()), decided: txid, time };
             self.log.services.push(service.clone());
             self.emit(Action::ServiceRotated(service));
+            self.report_credential_key(position);
         }
         if !self.governance.commit(position.record.index) {
             self.adopt_governance(position);

@@ -126,8 +126,11 @@ impl Audit {
             BlockKind::Governance | BlockKind::Recovery => self.governance(block).map(Some),
             BlockKind::EpochStart => {
                 let recovery = EpochPublic::from_bytes(&block.public)?.recovery;
-                let is_right = RecoveryRecord::from_bytes(&recovery)?.is_for(&self.tables)?;
-                if is_right { Ok(None) } else { Err(AuditRefused::RecoveryDiffers) }
+                if begins_epoch(&RecoveryRecord::from_bytes(&recovery)?, &self.tables)? {
+                    Ok(None)
+                } else {
+                    Err(AuditRefused::RecoveryDiffers)
+                }
             }
             BlockKind::ViewStart | BlockKind::Application | BlockKind::Certificate => Ok(None),
         }
@@ -159,6 +162,11 @@ impl Audit {
     }
 }
 
+/// Whether an epoch under these tables may begin with `record`.
+fn begins_epoch(record: &RecoveryRecord, tables: &State) -> Result<bool, EntryRefused> {
+    Ok(record.is_for(tables)? && record.keys.is_hybrid() == Tables::new(tables).has_hybrid_keys()?)
+}
+
 /// The tables after the genesis block, whose administrative part is `admin`.
 ///
 /// # Errors
@@ -174,7 +182,7 @@ pub fn genesis_tables(block: &SealedBlock, admin: &AdminRecord) -> Result<State,
         return Err(AuditRefused::Genesis);
     }
     let public = check_genesis(block).map_err(|_| AuditRefused::Genesis)?.0;
-    if !RecoveryRecord::from_bytes(&public.recovery)?.is_for(&tables)? {
+    if !begins_epoch(&RecoveryRecord::from_bytes(&public.recovery)?, &tables)? {
         return Err(AuditRefused::RecoveryDiffers);
     }
     if public.keys.nodes != node_keys(&tables)? {

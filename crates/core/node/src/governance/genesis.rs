@@ -12,7 +12,7 @@ use synod_governance::{AddActor, Constitution, ConstitutionError, NodeEntry, Nod
 use synod_kv::{State, WriteSet};
 use synod_ledger::{AdminRecord, BlockTooLarge, Content, GenesisParts, seal_genesis};
 use synod_types::boundary::LogRecord;
-use synod_types::{ActorId, AdapterId, Encode, NodeId, Seqno, Time};
+use synod_types::{ActorId, AdapterId, Encode, Epoch, NodeId, Seqno, Time};
 use synod_worker::{AdapterKit, SetupError, Worker};
 
 use crate::keys::recovery::first_recovery;
@@ -117,11 +117,24 @@ impl Genesis {
         Ok(())
     }
 
+    /// Whether the network begins with hybrid keys.
+    pub fn has_hybrid_keys(&self) -> bool {
+        self.constitution.hybrid_keys == Some(true)
+    }
+
+    /// Generates random session keys for the first epoch.
+    pub fn generate_session_keys(&self) -> SessionKeys {
+        if self.has_hybrid_keys() { SessionKeys::generate_hybrid(Epoch(1)) } else { SessionKeys::generate(Epoch(1)) }
+    }
+
     /// Seals the genesis block, the first record of each node's ledger. `kits` are the available adapters; `salt` must
     /// be fresh randomness.
     ///
     /// # Errors
     /// If the document contradicts itself, names an unknown adapter, or contains settings that an adapter rejects.
+    ///
+    /// # Panics
+    /// If the session keys are not of the kind that [`Self::generate_session_keys`] makes.
     pub fn seal(
         &self,
         kits: &[AdapterKit],
@@ -145,6 +158,7 @@ impl Genesis {
         change: impl FnOnce(WriteSet) -> WriteSet,
     ) -> Result<LogRecord, GenesisRefused> {
         let governance = self.writes()?;
+        assert_eq!(session_keys.is_hybrid(), self.has_hybrid_keys(), "the first epoch has the agreed kind of keys");
         let setup = Bytes::from(change(self.setup(kits)?).to_bytes());
         let content = Content { setup: Some(setup), ..Content::default() };
         let admin = AdminRecord { write_set: Bytes::from(governance.to_bytes()), detail: Bytes::new() };

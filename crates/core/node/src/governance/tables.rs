@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use synod_companion::reports::removed_asker;
 use synod_governance::entries::{Join, Pause, Restart};
+use synod_governance::hybrid_keys::EncodedEncryptionKey;
 use synod_governance::limits::TURN_SECONDS;
 use synod_governance::{LastChange, Mode, Role, Rules, Settings, Tables, UnchangedTables};
 use synod_kv::{EntryRefused, State, WriteSet};
@@ -40,6 +41,7 @@ struct View {
     learners: Arc<BTreeSet<NodeId>>,
     replicas: BTreeSet<NodeId>,
     joins: BTreeMap<NodeId, Join>,
+    encryption_keys: BTreeMap<NodeId, EncodedEncryptionKey>,
     mode: Mode,
     sample_percent: u32,
     lease: Option<Duration>,
@@ -164,6 +166,11 @@ impl GovernanceTables {
         self.committed.joins.get(&node).copied()
     }
 
+    /// The encryption key of `node` in the committed tables.
+    pub fn encryption_key(&self, node: NodeId) -> Option<&EncodedEncryptionKey> {
+        self.committed.encryption_keys.get(&node)
+    }
+
     /// Whether `node` executes every block again, in the committed tables.
     pub fn is_validator(&self, node: NodeId) -> bool {
         self.committed.learners.contains(&node) && !self.committed.replicas.contains(&node)
@@ -269,6 +276,7 @@ impl View {
             learners,
             replicas: tables.replicas()?,
             joins: tables.joins()?,
+            encryption_keys: tables.encryption_keys()?,
             mode: tables.mode()?,
             sample_percent,
             lease,

@@ -13,13 +13,13 @@ use std::time::Duration;
 
 use synod_crypto::HistoryKey;
 use synod_governance::{NodeEntry, Tables};
-use synod_threshold::{PrivateKey, PublicKey, SealedShare, Share};
+use synod_threshold::{HistoryShare, PrivateKey, SealedHistoryShare};
 use synod_types::{Decode, Digest, Encode, Epoch, NodeId, Time};
 
 use crate::context::Context;
 use crate::event::{Action, OldKeys};
 use crate::key_manager::{KeyManager, last_listed_epoch};
-use crate::keys::recovery::RecoveryRecord;
+use crate::keys::recovery::{RecoveryRecord, ShareRequest};
 use crate::log::synced::LogEnd;
 use crate::peer::PeerMessage;
 use crate::peer::rate_limit::{Rate, RateLimit};
@@ -58,7 +58,7 @@ pub(super) struct Forgetting {
 struct Round {
     record: RecoveryRecord,
     /// Checked shares of different holders, with their senders.
-    shares: Vec<(NodeId, Share)>,
+    shares: Vec<(NodeId, HistoryShare)>,
     ask_at: Time,
     deadline: Time,
     /// Governance requests that wait. They keep their quotas in the inbox.
@@ -119,6 +119,10 @@ impl KeyManager {
     fn may_forget(&mut self, cx: &Context, promises: &PeerPromises) -> bool {
         let Some(consensus) = cx.consensus() else { return false };
         let committed = cx.log().chain.committed();
+        // The first hybrid epoch needs the old history key, and no transaction commits before it.
+        if committed.awaits_hybrid_keys() {
+            return false;
+        }
         // Other nodes may need the history key to check an uncommitted decision.
         if cx.log().chain.uncommitted().any(|position| position.recovery != committed.recovery) {
             return false;
@@ -181,22 +185,29 @@ impl KeyManager {
         let ended = self.combine_shares(now, cx);
         if let Some(round) = &mut self.forgetting.round {
             round.ask_at = now.after(SHARES_RETRY_DELAY);
-            let request = PeerMessage::RequestShare(round.record.to_bytes().into());
+            let own_key = cx.log().chain.committed().sealer.node_key();
+            let request = PeerMessage::RequestShare(ShareRequest::encode(&round.record.to_bytes(), own_key).into());
             cx.peers().into_iter().for_each(|peer| cx.send(peer, &request));
         }
         ended
     }
 
     /// Answers a peer's request for a share. That takes milliseconds, so it ignores a peer that asks much more often than a correct one.
-    pub fn on_request_share(&mut self, now: Time, cx: &mut Context, from: NodeId, record: &[u8]) {
+    pub fn on_request_share(&mut self, now: Time, cx: &mut Context, from: NodeId, request: &[u8]) {
         if last_listed_epoch(cx, from).is_some() && self.forgetting.requests.admits(now, from, SHARE_RATE, 1) {
-            send_share(cx, from, record);
+            send_share(cx, from, request);
         }
     }
 
-    /// Checks a peer's share against the commitments in the record.
+    /// Checks a peer's share against the record.
     #[must_use]
-    pub fn on_share(&mut self, now: Time, cx: &mut Context, from: NodeId, sealed: &SealedShare) -> Option<RoundEnded> {
+    pub fn on_share(
+        &mut self,
+        now: Time,
+        cx: &mut Context,
+        from: NodeId,
+        sealed: &SealedHistoryShare,
+    ) -> Option<RoundEnded> {
         let Round { record, shares, .. } = self.forgetting.round.as_mut()?;
         let (holder, _) = record.node(from)?;
         if shares.iter().any(|(_, share)| share.holder == holder) {
@@ -204,7 +215,7 @@ impl KeyManager {
         }
         let committed = cx.log().chain.committed();
         let key = PrivateKey::from(committed.sealer.node_key());
-        match record.keys.history().open_sent(record.scope(committed.tip.network), holder, sealed, &key) {
+        match record.keys.open_sent(record.scope(committed.tip.network), holder, sealed, &key) {
             Ok(share) => shares.push((from, share)),
             Err(_) => cx.emit(Action::OldKeys(OldKeys::ShareRefused { from })),
         }
@@ -217,7 +228,7 @@ impl KeyManager {
             return None;
         }
         let (senders, shares): (_, Vec<_>) = shares.iter().cloned().unzip();
-        let history = record.keys.history().combine(&shares).ok()?;
+        let history = record.keys.combine_history(&shares).ok()?;
         self.restore_keys(now, cx, &history, senders)
     }
 
@@ -251,15 +262,16 @@ impl KeyManager {
 }
 
 /// Sends the share of this node's owner to a listed node, encrypted to its key. The record must list this key too.
-fn send_share(cx: &mut Context, from: NodeId, record: &[u8]) {
-    let Ok(record) = RecoveryRecord::from_bytes(record) else { return };
+fn send_share(cx: &mut Context, from: NodeId, request: &[u8]) {
+    let Ok(request) = ShareRequest::from_bytes(request) else { return };
+    let record = &request.record;
     let Some((_, key)) = record.node(from) else { return };
     if cx.channels().key(from) != Some(&key.digest()) {
         return;
     }
-    let Some(share) = own_share(cx, &record) else { return };
+    let Some(share) = own_share(cx, record) else { return };
     let scope = record.scope(cx.log().chain.committed().tip.network);
-    let sealed = record.keys.history().seal(scope, &share, &PublicKey::from(&key), cx.generator());
+    let Ok(sealed) = record.keys.seal(scope, &share, &request.recipient(&key), cx.generator()) else { return };
     cx.send(from, &PeerMessage::Share(sealed));
     cx.emit(Action::OldKeys(OldKeys::ShareSent { to: from }));
 }
@@ -268,8 +280,8 @@ fn committed_record(cx: &Context) -> RecoveryRecord {
     cx.log().key_records.recovery().expect("nodes check the records that they acknowledge")
 }
 
-fn own_share(cx: &Context, record: &RecoveryRecord) -> Option<Share> {
+fn own_share(cx: &Context, record: &RecoveryRecord) -> Option<HistoryShare> {
     let (committed, (owner, _)) = (cx.log().chain.committed(), record.node(cx.id())?);
     let key = PrivateKey::from(committed.sealer.node_key());
-    record.keys.history().open_own(record.scope(committed.tip.network), owner, &key).ok()
+    record.keys.open_own(record.scope(committed.tip.network), owner, &key).ok()
 }

@@ -50,7 +50,7 @@ impl KeyManager {
         self.deferred = Some(DeferredMessage { from, asked, check, message });
         cx.send(asked, &PeerMessage::RequestKeys(check));
         // The sender may be a removed node, which cannot restore forgotten keys any more.
-        if check == cx.log().chain.committed().epochs[0].check {
+        if check == cx.log().chain.committed().history_epoch().1.check {
             self.need_old_keys(now, cx);
         }
     }
@@ -72,7 +72,7 @@ impl KeyManager {
     pub fn on_keys(&mut self, now: Time, cx: &mut Context, from: NodeId, keys: SessionKeys) -> Option<KeysReceived> {
         let deferred =
             self.deferred.take_if(|deferred| deferred.asked == from && deferred.check == keys.check_value())?;
-        let round = if deferred.check == cx.log().chain.committed().epochs[0].check {
+        let round = if deferred.check == cx.log().chain.committed().history_epoch().1.check {
             let history = cx.log().seals.history_key(&keys);
             self.restore_keys(now, cx, &history, vec![from])
         } else {

@@ -2,7 +2,7 @@
 
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng;
-use synod_crypto::{AdminKey, ApplicationKey, SessionKeys};
+use synod_crypto::{AdminKey, ApplicationKey, NodesKey, SessionKeys};
 use synod_threshold::Secret;
 use synod_types::{Epoch, Time};
 
@@ -17,6 +17,7 @@ pub fn epoch_begins_at(cx: &Context, is_idle_leader: bool) -> Option<Time> {
         && cx.log().has_committed_epoch()
         && !cx.awaits_handover()
         && !awaits_record(cx)
+        && cx.log().seals.can_begin_epoch(cx.log().chain.last())
         && cx.participants_are_listed();
     epoch_ends_at(cx).filter(|_| may_begin).map(|end| cx.local_time(end))
 }
@@ -40,7 +41,7 @@ pub fn begin_epoch_if_due(now: Time, cx: &mut Context, is_idle_leader: bool) -> 
     }
     let epoch = cx.log().chain.last().tip.epoch.next();
     assert_eq!(epoch, cx.log().chain.committed().tip.epoch.next(), "share holders can restore all earlier keys");
-    let keys = generate(epoch, cx.generator());
+    let keys = generate(epoch, cx.log().chain.last().mode.has_hybrid_keys(), cx.generator());
     cx.add_session_keys(keys.clone());
     let last = cx.log().chain.last();
     let block = cx.log().seals.seal_epoch_start(last, cx.log().moment(last.tip.open_view, time), keys);
@@ -65,9 +66,11 @@ fn epoch_ends_at(cx: &Context) -> Option<Time> {
 /// Random keys. Each is a scalar of P-256, so that it can be split among share holders.
 ///
 /// Replaces the seed of `rng` afterwards. A seed determines all earlier output too, so it would keep forgotten keys in memory.
-fn generate(epoch: Epoch, rng: &mut ChaCha20Rng) -> SessionKeys {
+fn generate(epoch: Epoch, is_hybrid: bool, rng: &mut ChaCha20Rng) -> SessionKeys {
     let mut key = || *Secret::generate(rng).expose_secret();
-    let keys = SessionKeys { epoch, application: ApplicationKey::new(key()), admin: AdminKey::new(key()) };
+    let application = ApplicationKey::new(key());
+    let admin = AdminKey::new(key());
+    let keys = SessionKeys { epoch, application, admin, nodes: is_hybrid.then(|| NodesKey::new(key())) };
     *rng = ChaCha20Rng::from_rng(rng);
     keys
 }
@@ -79,8 +82,8 @@ mod tests {
     #[test]
     fn the_generator_cannot_repeat_earlier_keys() {
         let mut rng = ChaCha20Rng::from_seed([1; 32]);
-        let keys = generate(Epoch(2), &mut rng);
+        let keys = generate(Epoch(2), true, &mut rng);
         rng.set_word_pos(0);
-        assert_ne!(generate(Epoch(2), &mut rng), keys);
+        assert_ne!(generate(Epoch(2), true, &mut rng), keys);
     }
 }

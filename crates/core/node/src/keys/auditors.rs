@@ -55,22 +55,31 @@ impl Place<'_> {
             let seed = self.keys.splitting_seed(self.network, self.chain, sha256(&[LABEL, &key.digest().0]));
             let seed = self.history.map(|history| history.seed(&seed)).unwrap_or(seed);
             let plaintext = Zeroizing::new(out.finish());
-            Some(Bytes::from(hpke::seal(&PublicKey::from(&key), &info(self.network), &[], &plaintext, &seed)))
+            let info = info(self.network);
+            Some(Bytes::from(match self.keys.session.is_hybrid() {
+                // With hybrid keys, governance accepts only auditors that have an encryption key.
+                true => synod_crypto::hpke::seal(&auditor.encryption_key()?, &info, &[], &plaintext, &seed),
+                false => hpke::seal(&PublicKey::from(&key), &info, &[], &plaintext, &seed),
+            }))
         };
         auditors.into_iter().filter_map(grant).collect()
     }
 }
 
-/// Opens a grant with the auditor's key. `None` if it is for another auditor.
+/// Opens a grant of a hybrid or a classical record with the auditor's key. `None` if it is for another auditor.
 ///
 /// # Errors
 /// If the key cannot be used.
 pub fn open_grant(
     network: Digest,
     grant: &[u8],
+    is_hybrid: bool,
     key: &impl KeyAgreement,
 ) -> Result<Option<Vec<GrantedKeys>>, KeyUnavailable> {
-    let opened = hpke::open(key, &info(network), &[], grant)?;
+    let opened = match is_hybrid {
+        true => key.decryption_key().and_then(|key| synod_crypto::hpke::open(key, &info(network), &[], grant)),
+        false => hpke::open(key, &info(network), &[], grant)?,
+    };
     Ok(opened.and_then(|bytes| Decoder::new(&bytes).list(GRANTED_EPOCHS_MAX).ok()))
 }
 
@@ -124,7 +133,7 @@ mod tests {
 
     fn session(epoch: u8) -> SessionKeys {
         let (application, admin) = (ApplicationKey::new([epoch; 32]), AdminKey::new([epoch + 100; 32]));
-        SessionKeys { epoch: Epoch(epoch.into()), application, admin }
+        SessionKeys { epoch: Epoch(epoch.into()), application, admin, nodes: None }
     }
 
     fn auditor(seed: u8, part: Part, first_epoch: u32, last_epoch: Option<u32>) -> AuditorEntry {
@@ -149,7 +158,7 @@ mod tests {
 
     fn opened(grant: &[u8], seed: u8) -> Option<Vec<GrantedKeys>> {
         let key = NodeKey::from_pem(&ActorKey::from_seed(&[seed; 32]).expose_pem()).unwrap();
-        open_grant(NETWORK, grant, &PrivateKey::from(&key)).unwrap()
+        open_grant(NETWORK, grant, false, &PrivateKey::from(&key)).unwrap()
     }
 
     #[test]

@@ -5,26 +5,30 @@
 //! record is in the public part of the ledger. It also contains the rules by which nodes check each other.
 //!
 //! The first block of each epoch contains a record, and so does each governance block that changes the nodes, these rules, the share
-//! keys, M or the auditors. All nodes derive the same record, and reject a block with another one.
+//! keys, M or the auditors, or that decides on hybrid keys. All nodes derive the same record, and reject a block with another one.
+//!
+//! A record has the format of its session keys. So the block that decides on hybrid keys still has a classical record: its random values
+//! come from the ending epoch, and would expose any new secret. The next epoch is the first hybrid one, and has a new history key.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use rand_chacha::ChaCha20Rng;
-use rand_chacha::rand_core::SeedableRng;
-use synod_crypto::{HistoryKey, LedgerKeys, NetworkKeys, NodeKey, SecretRefused, VerifyingKey, sha256};
+use synod_crypto::{
+    EncryptionKey, HistoryKey, LedgerKeys, LinkKey, NetworkKeys, NodeKey, SecretRefused, VerifyingKey, sha256,
+};
 use synod_governance::entries::shares_needed;
+use synod_governance::hybrid_keys::ShareKeyParts;
 use synod_governance::limits::AUDITORS_MAX;
 use synod_governance::protocol;
 use synod_governance::{Tables, UnchangedTables};
 use synod_kv::{EntryRefused, State, WriteSet};
 use synod_ledger::{BlockKind, CHAIN_START, EpochPublic, GenesisPublic, GovernancePublic, SealedBlock};
 use synod_threshold::{
-    KeyAgreement, KeyShares, KeyUnavailable, PrivateKey, PublicKey, ShareRefused, SplitHistoryKey, SplitKeys,
+    HistoryShares, KeyAgreement, KeyShares, KeyUnavailable, PrivateKey, Recipient, ShareRefused, Shares, SplitKeys,
 };
 use synod_types::codec::field::{Blob, ListOf};
 use synod_types::limits::BLOCK_BYTES_MAX;
-use synod_types::{ActorId, Decode, DecodeError, Digest, Encode, Epoch, NodeId, Seqno, Time, encode_fields};
+use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Epoch, NodeId, Seqno, Time, encode_fields};
 
 use crate::keys::auditors::Place;
 
@@ -37,14 +41,6 @@ pub struct RecoveryRecord {
     rules: Bytes,
     /// Session keys for auditors: see [`crate::open_grant`].
     pub grants: Vec<Bytes>,
-}
-
-/// Where a new record gets its shares of the history key.
-pub enum HistoryShares<'a> {
-    /// It splits the key.
-    Split(&'a HistoryKey),
-    /// It repeats those of this record, which has the same holders and rules.
-    Keep(&'a RecoveryRecord),
 }
 
 impl RecoveryRecord {
@@ -64,18 +60,11 @@ impl RecoveryRecord {
         // The rules contain the owners and keys of all nodes.
         let seed = keys.splitting_seed(network, chain, sha256(&[&rules]));
         let (scope, threshold) = (scope(network, &rules), threshold(tables, holders.len())?);
-        let history = match history {
-            HistoryShares::Split(key) => {
-                SplitHistoryKey::new(scope, key, threshold, &holders, &mut ChaCha20Rng::from_seed(*key.seed(&seed)))
-            }
-            HistoryShares::Keep(record) => Ok(record.keys.history().clone()),
-        };
-        let mut rng = ChaCha20Rng::from_seed(*seed);
-        let split = history.and_then(|history| SplitKeys::new(scope, keys, history, threshold, &holders, &mut rng));
+        let split = SplitKeys::new(scope, keys, history, threshold, &holders, &seed);
         Ok(Self { keys: split.expect("a network has 1 to 64 nodes"), rules, grants })
     }
 
-    /// The record in a block, if there is one.
+    /// The record in a block, if there is one. It may [omit](SplitKeys::omits_history) the shares of the history key.
     ///
     /// # Errors
     /// If this version cannot decode it.
@@ -122,11 +111,11 @@ impl RecoveryRecord {
     ///
     /// # Errors
     /// If a device has the key, and refuses.
-    pub fn open_with(
+    pub fn open_with<const N: usize>(
         &self,
         network: Digest,
         key: &impl KeyAgreement,
-    ) -> Result<Option<(ActorId, KeyShares)>, KeyUnavailable> {
+    ) -> Result<Option<(ActorId, Shares<N>)>, KeyUnavailable> {
         let scope = self.scope(network);
         for holder in self.keys.holders() {
             match self.keys.open_own(scope, holder, key) {
@@ -171,6 +160,49 @@ pub fn recovery_of(block: &SealedBlock) -> Result<Option<Bytes>, DecodeError> {
     })
 }
 
+/// The encoded record after a block, with the shares of the history key. `previous` is the one before the block.
+pub fn recovery_after_block(block: &SealedBlock, previous: &Bytes) -> Result<Bytes, DecodeError> {
+    let Some(encoded) = recovery_of(block)? else { return Ok(previous.clone()) };
+    if block.header.kind != BlockKind::EpochStart || !SplitKeys::is_encoded_as_hybrid(&encoded) {
+        return Ok(encoded);
+    }
+    let mut record = RecoveryRecord::from_bytes(&encoded)?;
+    if record.keys.omits_history() {
+        record.keys.complete_with(RecoveryRecord::from_bytes(previous)?.keys);
+    }
+    Ok(record.to_bytes().into())
+}
+
+/// A node's request for the shares in a record. It travels over a channel that the node's listed key authenticates.
+#[derive(Clone, Debug)]
+pub struct ShareRequest {
+    /// The last record in the node's ledger.
+    pub record: RecoveryRecord,
+    /// The node's encryption key, if the record is hybrid. Records omit these keys, which would make them half as large again.
+    pub encryption_key: Option<EncryptionKey>,
+}
+
+impl ShareRequest {
+    /// The request of the node with `key` for the encoded `record`.
+    pub fn encode(record: &[u8], key: &NodeKey) -> Vec<u8> {
+        let encryption_key = key.encryption_key().filter(|_| SplitKeys::is_encoded_as_hybrid(record));
+        [record, encryption_key.map_or(&[], |key| key.as_bytes())].concat()
+    }
+
+    /// The keys to which the shares are encrypted. `sender` is the listed key of the node.
+    pub fn recipient(&self, sender: &VerifyingKey) -> Recipient {
+        Recipient::new(sender, self.encryption_key.clone())
+    }
+}
+
+impl Decode for ShareRequest {
+    fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let record = RecoveryRecord::decode(input)?;
+        let has_key = record.keys.is_hybrid() && !input.rest().is_empty();
+        Ok(Self { record, encryption_key: has_key.then(|| EncryptionKey::decode(input)).transpose()? })
+    }
+}
+
 /// What everyone can read in a ledger about the network's keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyRecords {
@@ -196,7 +228,7 @@ impl KeyRecords {
         if block.header.kind == BlockKind::EpochStart {
             self.previous.push(EpochPublic::from_bytes(&block.public)?.previous);
         }
-        self.recovery = recovery_of(block)?.unwrap_or(std::mem::take(&mut self.recovery));
+        self.recovery = recovery_after_block(block, &self.recovery)?;
         Ok(())
     }
 
@@ -228,13 +260,17 @@ impl KeyRecords {
         if last.session.epoch.0 as usize != count + 1 {
             return Err(SecretRefused);
         }
+        let mut links = link_keys(history, count);
         // Growth would leave copies of the keys in memory.
-        let (mut links, mut session) = (Vec::with_capacity(count), Vec::with_capacity(count + 1));
-        links.extend(std::iter::successors(Some(history.link(Epoch(1))), |link| Some(link.next())).take(count));
+        let mut session = Vec::with_capacity(count + 1);
         let mut keys = last;
         session.push(keys.session.clone());
-        for (previous, link) in self.previous.iter().zip(&links).rev() {
-            keys.session = keys.open_previous(network, link, previous)?;
+        for (place, sealed) in self.previous.iter().enumerate().rev() {
+            let previous = keys.open_previous(network, &links[place], sealed)?;
+            if let Some(earlier_history) = &previous.history {
+                links = link_keys(earlier_history, place);
+            }
+            keys.session = previous.session;
             session.push(keys.session.clone());
         }
         session.reverse();
@@ -257,6 +293,14 @@ impl KeyRecords {
     }
 }
 
+/// The link keys of the first `count` epochs.
+fn link_keys(history: &HistoryKey, count: usize) -> Vec<LinkKey> {
+    // Growth would leave copies of the keys in memory.
+    let mut links = Vec::with_capacity(count);
+    links.extend(std::iter::successors(Some(history.link(Epoch(1))), |link| Some(link.next())).take(count));
+    links
+}
+
 fn scope(network: Digest, rules: &[u8]) -> Digest {
     sha256(&[&network.0, rules])
 }
@@ -274,7 +318,8 @@ pub fn needs_new_record(before: &State, after: &State) -> Result<bool, EntryRefu
     Ok(!(unchanged.nodes() && unchanged.node_policy() && unchanged.operator_keys()) && rules(before)? != rules(after)?
         || (is_raised || !unchanged.share_keys()) && holders(before)? != holders(after)?
         || !unchanged.share_threshold() && share_threshold(before)? != share_threshold(after)?
-        || !unchanged.auditors() && auditors(before)? != auditors(after)?)
+        || !unchanged.auditors() && auditors(before)? != auditors(after)?
+        || Tables::new(before).has_hybrid_keys()? != Tables::new(after).has_hybrid_keys()?)
 }
 
 fn threshold(tables: &State, holders: usize) -> Result<usize, EntryRefused> {
@@ -286,17 +331,26 @@ fn rules(tables: &State) -> Result<Bytes, EntryRefused> {
 }
 
 /// The share holders, with the keys of their nodes, and their share keys.
-fn holders(tables: &State) -> Result<BTreeMap<ActorId, Vec<PublicKey>>, EntryRefused> {
-    let owners = Tables::new(tables).gate()?.share_holders();
-    let mut holders: BTreeMap<ActorId, Vec<PublicKey>> = owners.into_iter().map(|owner| (owner, Vec::new())).collect();
-    for node in Tables::new(tables).nodes()?.into_values().filter(|node| !node.is_suspended()) {
-        // Governance accepts only node keys of this type.
-        let Ok(key) = VerifyingKey::from_spki_der(&node.public_key) else { continue };
-        holders.entry(node.owner).or_default().push(PublicKey::from(&key));
+fn holders(tables: &State) -> Result<BTreeMap<ActorId, Vec<Recipient>>, EntryRefused> {
+    let tables = Tables::new(tables);
+    // Before the switch, a new encryption key changes no record.
+    let is_hybrid = tables.has_hybrid_keys()?;
+    // Governance accepts only valid keys, and with hybrid keys no party without an encryption key. A liar's tables may have others.
+    let recipient = |classical: &[u8], hybrid: Option<&[u8]>| {
+        let hybrid = hybrid.filter(|_| is_hybrid).and_then(|key| EncryptionKey::parse(key).ok());
+        let classical = VerifyingKey::from_spki_der(classical).ok()?;
+        (hybrid.is_some() == is_hybrid).then(|| Recipient::new(&classical, hybrid))
+    };
+    let owners = tables.gate()?.share_holders();
+    let mut holders: BTreeMap<ActorId, Vec<Recipient>> = owners.into_iter().map(|owner| (owner, Vec::new())).collect();
+    for (slot, node) in tables.nodes()?.into_iter().filter(|(_, node)| !node.is_suspended()) {
+        let keys = recipient(&node.public_key, tables.encryption_key(slot)?.as_deref());
+        holders.entry(node.owner).or_default().extend(keys);
     }
     for (id, keys) in &mut holders {
-        let own = Tables::new(tables).share_key(id)?;
-        keys.extend(own.and_then(|key| VerifyingKey::from_spki_der(&key).ok()).map(|key| PublicKey::from(&key)));
+        let Some(value) = tables.share_key(id)? else { continue };
+        let ShareKeyParts { classical, hybrid } = ShareKeyParts::of(&value);
+        keys.extend(recipient(classical, hybrid));
     }
     // A share without a key could not be encrypted.
     holders.retain(|_, keys| !keys.is_empty());

@@ -10,13 +10,13 @@ use synod_governance::{Event, Mode, Tables};
 use synod_kv::State;
 use synod_ledger::{BlockKind, Checkpoint, Content, Cosigned, Cosigners, RequestRecord, SealedBlock, Sealer, Tip};
 use synod_types::boundary::LogRecord;
-use synod_types::{DecodeError, Digest, LogIndex, Seqno, TxId, View};
+use synod_types::{DecodeError, Digest, Epoch, LogIndex, Seqno, TxId, View};
 use synod_worker::Apply;
 
 use crate::governance::Governance;
 use crate::governance::settings::{SettingsProgress, applied};
 use crate::keys::epochs::{EpochStart, EpochState};
-use crate::keys::recovery::recovery_of;
+use crate::keys::recovery::recovery_after_block;
 use crate::log::certification::{Certification, Recorded};
 use crate::log::synced::LogEnd;
 use crate::precautions::{Precaution, Precautions};
@@ -72,6 +72,8 @@ pub struct Position {
     pub epoch: EpochState,
     /// All epochs up to the entry, the first one first.
     pub epochs: Arc<Vec<EpochStart>>,
+    /// The first of them with hybrid keys. All later ones have hybrid keys too.
+    pub first_hybrid_epoch: Option<Epoch>,
     /// The link key of the epoch. It is shared, so that moving a position leaves no copy in memory.
     pub link: Arc<LinkKey>,
     /// The last recovery record up to the entry, encoded.
@@ -91,7 +93,8 @@ impl Position {
             epoch: EpochState::begin(&tip),
             epochs: Arc::new(vec![EpochStart::new(sealer.keys(), tip.time, Seqno(0))]),
             link: Arc::new(link),
-            recovery: recovery(&block).unwrap_or_default(),
+            first_hybrid_epoch: sealer.keys().is_hybrid().then_some(Epoch(1)),
+            recovery: recovery(&block, &Bytes::new()),
             tip,
             parent_chain: Digest::default(),
             record,
@@ -115,7 +118,7 @@ impl Position {
             tip,
             parent_chain: parent.tip.chain,
             record,
-            recovery: block.as_ref().and_then(recovery).unwrap_or_else(|| parent.recovery.clone()),
+            recovery: block.as_ref().map_or_else(|| parent.recovery.clone(), |block| recovery(block, &parent.recovery)),
             block: block.map(Arc::new),
             content: None,
             events: None,
@@ -125,6 +128,7 @@ impl Position {
             sealer: Arc::clone(&parent.sealer),
             epoch: parent.epoch,
             epochs: Arc::clone(&parent.epochs),
+            first_hybrid_epoch: parent.first_hybrid_epoch,
             link: Arc::clone(&parent.link),
             announced: parent.announced,
             certification: parent.certification.clone(),
@@ -147,12 +151,29 @@ impl Position {
         Self { tables, mode, settings, epoch, sealer, certification, events: Some(events.into()), ..self }
     }
 
-    /// Begins an epoch with the keys of `sealer`.
+    /// Begins an epoch with the keys of `sealer`, and this link key.
     #[must_use]
-    pub fn with_epoch(mut self, sealer: Sealer) -> Self {
-        Arc::make_mut(&mut self.epochs).push(EpochStart::new(sealer.keys(), self.tip.time, self.tip.seqno));
-        self.link = Arc::new(self.link.next());
-        Self { epoch: EpochState::begin(&self.tip), sealer: Arc::new(sealer), ..self }
+    pub fn with_epoch(mut self, sealer: Sealer, link: LinkKey) -> Self {
+        let keys = sealer.keys();
+        Arc::make_mut(&mut self.epochs).push(EpochStart::new(keys, self.tip.time, self.tip.seqno));
+        self.first_hybrid_epoch = self.first_hybrid_epoch.or(keys.is_hybrid().then_some(keys.epoch));
+        Self { epoch: EpochState::begin(&self.tip), sealer: Arc::new(sealer), link: Arc::new(link), ..self }
+    }
+
+    /// Whether members have decided on hybrid keys, and their first epoch has not begun yet.
+    pub const fn awaits_hybrid_keys(&self) -> bool {
+        self.mode.has_hybrid_keys() && self.first_hybrid_epoch.is_none()
+    }
+
+    /// The epoch whose keys yield the history key, with its record.
+    pub fn history_epoch(&self) -> (Epoch, &EpochStart) {
+        let epoch = self.first_hybrid_epoch.unwrap_or(Epoch(1));
+        (epoch, &self.epochs[epoch.0 as usize - 1])
+    }
+
+    /// The first transaction that hybrid keys protect, even if it does not exist yet; `None` without hybrid keys.
+    pub fn protected_from(&self) -> Option<Seqno> {
+        self.first_hybrid_epoch.map(|_| self.history_epoch().1.after.plus(1))
     }
 
     /// Whether nodes take this precaution for the next entry.
@@ -219,9 +240,9 @@ fn mode_of(tables: &State) -> Mode {
     Tables::new(tables).mode().expect("governance has read and written the tables")
 }
 
-/// The recovery record in a block. The checks of a block refuse a public part that cannot be decoded.
-fn recovery(block: &SealedBlock) -> Option<Bytes> {
-    recovery_of(block).ok()?
+/// The recovery record after a block. The checks of a block refuse a public part or a record that cannot be decoded.
+fn recovery(block: &SealedBlock, previous: &Bytes) -> Bytes {
+    recovery_after_block(block, previous).unwrap_or_else(|_| previous.clone())
 }
 
 /// All entries from the last committed one to the end of the log, and checked entries that the engine has not appended

@@ -2,6 +2,7 @@
 
 pub mod certification;
 pub mod chain;
+pub mod credential_keys;
 pub mod history;
 pub mod legacy;
 pub mod quorums;

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_crypto::{
-    HistoryKey, LedgerKeys, NetworkKeys, NodeKey, SALT_SIZE, SealingKey, ServiceKey, SessionKeys, VerifyingKey,
+    HistoryKey, LedgerKeys, LinkKey, NetworkKeys, NodeKey, PreviousKeys, SALT_SIZE, SealingKey, ServiceKey,
+    SessionKeys, VerifyingKey,
 };
 use synod_governance::Tables;
 use synod_kv::{EntryRefused, State};
@@ -15,13 +16,14 @@ use synod_ledger::{
     KeyHistory, Moment, PublicChange, Sealed, Sealer, ServiceIdentity, Tip, check_genesis,
 };
 use synod_misbehaviour::{Evidence, Proof};
+use synod_threshold::HistoryShares;
 use synod_types::boundary::LogRecord;
 use synod_types::{Decode, Digest, Encode, Epoch, NodeId, Time};
 
 use crate::governance::Governance;
 use crate::keys::auditors::Place;
 use crate::keys::epochs::KeyRing;
-use crate::keys::recovery::{HistoryShares, RecoveryRecord, first_recovery, needs_new_record};
+use crate::keys::recovery::{RecoveryRecord, first_recovery, needs_new_record};
 use crate::log::chain::Position;
 use crate::log::vote_record::VoteRecord;
 use crate::probe::{Probe, Stage};
@@ -119,7 +121,7 @@ impl Seals {
         first_recovery(&genesis.tables, &keys, self.network, genesis.tip.time)
     }
 
-    /// The history key, from the session keys of the first epoch.
+    /// The history key, from the session keys of its [first epoch](Position::history_epoch).
     pub fn history_key(&self, first: &SessionKeys) -> HistoryKey {
         HistoryKey::of_first_epoch(&self.network_keys(first))
     }
@@ -137,9 +139,9 @@ impl Seals {
         if !needs_new_record(&parent.tables, tables).expect("governance has read and written the tables") {
             return Ok(None);
         }
-        let forgotten = CheckRefused::KeysUnknown { epoch: Epoch(1), check: parent.epochs[0].check };
-        let session = self.ring.find_all(&parent.epochs).ok_or(forgotten)?;
-        let (keys, history) = (self.network_keys(parent.sealer.keys()), self.history_key(&session[0]));
+        let session = self.ring.find_all(&parent.epochs).ok_or_else(|| old_keys_unknown(parent))?;
+        let keys = self.network_keys(parent.sealer.keys());
+        let history = HistoryKey::of_epochs(&self.service_key, &session);
         let recovery = || {
             let (before, mut granted) = (Tables::new(&parent.tables).auditors()?, Tables::new(tables).auditors()?);
             granted.retain(|key, auditor| before.get(key) != Some(auditor));
@@ -167,29 +169,59 @@ impl Seals {
         Position { certification, ..position(parent, parent.sealer.certificate(&parent.tip, certificate)) }
     }
 
+    /// Whether this node has the keys that the first block of the epoch after `parent` needs.
+    pub fn can_begin_epoch(&self, parent: &Position) -> bool {
+        !parent.awaits_hybrid_keys() || self.ring.find(parent.history_epoch().1.check).is_some()
+    }
+
     /// Seals the block that begins the epoch with these session keys, after `parent`.
+    ///
+    /// # Panics
+    /// Unless this node [can begin it](Self::can_begin_epoch).
     pub fn seal_epoch_start(&self, parent: &Position, moment: Moment, keys: SessionKeys) -> Position {
+        assert_eq!(keys.is_hybrid(), parent.mode.has_hybrid_keys(), "an epoch has the keys that members have decided");
         let public = self.epoch_public(parent, &keys, moment.time.max(parent.tip.time));
+        let public = public.expect("the caller has checked that the node can begin the epoch");
+        let link = self.link_before(parent, &keys).next();
         let sealer = parent.sealer.with_keys(keys);
-        position(parent, sealer.epoch_start(&parent.tip, moment, &public)).with_epoch(sealer)
+        position(parent, sealer.epoch_start(&parent.tip, moment, &public)).with_epoch(sealer, link)
+    }
+
+    /// The link key with which the epoch with these session keys encrypts those of `parent`.
+    fn link_before(&self, parent: &Position, next: &SessionKeys) -> LinkKey {
+        match parent.awaits_hybrid_keys() {
+            true => self.history_key(next).link(parent.tip.epoch),
+            false => LinkKey::clone(&parent.link),
+        }
     }
 
     /// The public part of the block that begins the epoch with these session keys, after `parent`. All nodes compute the
     /// same.
-    fn epoch_public(&self, parent: &Position, session: &SessionKeys, time: Time) -> EpochPublic {
+    ///
+    /// The first hybrid epoch yields a new history key, because a recording of the old shares will reveal the old one. It keeps the
+    /// old one for the epochs before it.
+    fn epoch_public(&self, parent: &Position, session: &SessionKeys, time: Time) -> Result<EpochPublic, CheckRefused> {
         let (network, keys, chain) = (self.network, self.network_keys(session), parent.tip.chain);
         let last = RecoveryRecord::from_bytes(&parent.recovery).expect("nodes check the records that they acknowledge");
+        let mut previous = PreviousKeys { session: parent.sealer.keys().clone(), history: None };
+        let mut new_history = None;
+        if parent.awaits_hybrid_keys() {
+            let first = self.ring.find(parent.history_epoch().1.check).ok_or_else(|| old_keys_unknown(parent))?;
+            previous.history = Some(self.history_key(first));
+            new_history = Some(self.history_key(session));
+        }
         let recovery = || {
             let auditors = Tables::new(&parent.tables).auditors()?;
             let grants = Place { network, chain, time, keys: &keys, history: None }
                 .grants(auditors.into_values(), std::slice::from_ref(session));
-            RecoveryRecord::new(&parent.tables, &keys, HistoryShares::Keep(&last), network, chain, grants)
+            let history = new_history.as_ref().map_or(HistoryShares::Keep(&last.keys), HistoryShares::Split);
+            RecoveryRecord::new(&parent.tables, &keys, history, network, chain, grants)
         };
-        EpochPublic {
+        Ok(EpochPublic {
             check: session.check_value(),
-            previous: keys.seal_previous(network, &parent.link, parent.sealer.keys()).into(),
+            previous: keys.seal_previous(network, &self.link_before(parent, session), &previous).into(),
             recovery: recovery().expect("governance has read and written the tables").to_bytes().into(),
-        }
+        })
     }
 
     /// Seals a block with the transactions in `content`, after `parent`.
@@ -273,6 +305,12 @@ impl Seals {
     fn vote_key(&self) -> SealingKey {
         SealingKey::vote(&self.service_key, self.id)
     }
+}
+
+/// The refusal that makes a node restore the keys that it has forgotten.
+fn old_keys_unknown(parent: &Position) -> CheckRefused {
+    let (epoch, first) = parent.history_epoch();
+    CheckRefused::KeysUnknown { epoch, check: first.check }
 }
 
 fn position(parent: &Position, sealed: Sealed) -> Position {

@@ -12,6 +12,7 @@
 //! know of the removal may depend on it.
 
 pub mod attestation;
+pub mod encryption_key;
 pub mod ignored_leader;
 pub mod joins;
 pub mod key_renewal;

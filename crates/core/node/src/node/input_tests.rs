@@ -20,7 +20,12 @@ use crate::node::start::{Config, Start};
 const NOW: Time = Time(1);
 
 fn session_keys(epoch: u32, seed: u8) -> SessionKeys {
-    SessionKeys { epoch: Epoch(epoch), application: ApplicationKey::new([seed; 32]), admin: AdminKey::new([seed; 32]) }
+    SessionKeys {
+        epoch: Epoch(epoch),
+        application: ApplicationKey::new([seed; 32]),
+        admin: AdminKey::new([seed; 32]),
+        nodes: None,
+    }
 }
 
 const PEER: NodeId = NodeId(2);

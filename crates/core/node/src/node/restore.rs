@@ -17,6 +17,7 @@ use crate::event::{Action, GovernanceCommitted, RestoredHistory};
 use crate::governance::tables::GovernanceTables;
 use crate::log::certification::{Certification, cosigners_among};
 use crate::log::chain::Position;
+use crate::log::credential_keys;
 use crate::node::recover::entry;
 use crate::node::start::Start;
 use crate::resume::Disk;
@@ -116,7 +117,14 @@ impl Start {
         let checkpoint = Checkpoint { index: state.tip.index, format: FORMAT, digest, size: parts.size() };
 
         let NodeState { tip, services, history, prefix, .. } = state;
-        let link = Arc::new(seals.history_key(&session_keys[0]).link(current.epoch));
+        let first_hybrid = session_keys.iter().find(|keys| keys.is_hybrid());
+        let link = Arc::new(seals.history_key(first_hybrid.unwrap_or(&session_keys[0])).link(current.epoch));
+        let credential_keys =
+            credential_keys::keys_so_far(seals.service_key(), &services, &state.epochs, &session_keys);
+        // The seal of an epoch relies on this.
+        if first_hybrid.is_some() && !(current.is_hybrid() && governance.mode().has_hybrid_keys()) {
+            return Err(parts.damaged());
+        }
         let sealer = genesis.sealer.with_keys(current);
         let sealer = services.last().map(|last| sealer.with_service(Arc::clone(&last.identity))).unwrap_or(sealer);
         if *sealer.service_key() != tip.signers.keys().service {
@@ -138,6 +146,7 @@ impl Start {
             sealer: Arc::new(sealer),
             epoch: state.epoch,
             epochs: Arc::new(state.epochs),
+            first_hybrid_epoch: first_hybrid.map(|keys| keys.epoch),
             link,
             recovery: Bytes::copy_from_slice(state.key_records.recovery_bytes()),
             age: state.age,
@@ -156,6 +165,7 @@ impl Start {
                 events: Vec::new(),
             },
             services: services.clone(),
+            credential_keys,
             session_keys: session_keys[1..].to_vec(),
             events,
         };

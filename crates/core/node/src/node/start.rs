@@ -203,6 +203,9 @@ impl Start {
         position.mode = governance_tables.mode();
         position.settings = SettingsProgress::begin(&position.tables);
         position.certification = Certification::genesis(&position.tip, &position.tables);
+        if position.sealer.keys().is_hybrid() != position.mode.has_hybrid_keys() {
+            return Err(StartError::Genesis);
+        }
         // Only nodes with the keys can check the shares, and they need them when all have stopped.
         let recovery = seals.first_recovery(&position).map_err(|_| StartError::Genesis)?;
         if recovery.to_bytes() != public.recovery {
@@ -244,6 +247,7 @@ impl Start {
             stopped: false,
         };
         node.cx.commit_transactions(&position);
+        node.cx.report_credential_key(&position);
         let apply = Apply::one(position.record.first_seqno, &setup);
         node.cx.emit(Action::Worker(ToWorker::Apply(apply)));
         node.cx.emit(Action::Worker(ToWorker::Commit { upto: position.tip.seqno }));

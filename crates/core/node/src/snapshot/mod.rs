@@ -326,7 +326,7 @@ mod tests {
     fn state() -> NodeState {
         let (service, node) = (ServiceKey::from_seed(&[1; 32]), NodeKey::from_seed(&[2; 32]));
         let (application, admin) = (ApplicationKey::new([3; 32]), AdminKey::new([4; 32]));
-        let keys = SessionKeys { epoch: Epoch(1), application, admin };
+        let keys = SessionKeys { epoch: Epoch(1), application, admin, nodes: None };
         let content = Content { setup: Some(Bytes::new()), ..Content::default() };
         let parts = GenesisParts { content: &content, admin: &AdminRecord::default(), admin_is_public: false };
         let nodes = [(NodeId(1), node.verifying_key().clone())].into();

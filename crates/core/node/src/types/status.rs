@@ -22,6 +22,10 @@ pub struct Status {
     pub committed: TxId,
     /// The epoch of its last block.
     pub epoch: Epoch,
+    /// The first transaction that hybrid keys protect; `None` without hybrid keys.
+    pub protected_from: Option<Seqno>,
+    /// Whether it lacks the private half of the encryption key that governance has for it.
+    pub has_lost_decryption_key: bool,
     /// Whether less disk space is free than the operator's reserve.
     pub disk_low: bool,
     /// Whether a write or a read of the disk has missed its deadline.

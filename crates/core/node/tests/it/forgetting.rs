@@ -7,7 +7,7 @@ use synod_governance::entries::Epochs;
 use synod_governance::{Action, BeginEpoch, SetEpochs, SetShareThreshold};
 use synod_ledger::{BlockKind, EpochPublic, SealedBlock, open};
 use synod_node::{CLIENT_READS_WAITING_MAX, OldKeys, Query, QueryAnswer, Refusal, SHARES_TIMEOUT, StopReason};
-use synod_threshold::SealedShare;
+use synod_threshold::legacy::SealedShare;
 use synod_types::{ActorId, Decode, Encode, Epoch, NodeId, TxId};
 
 use crate::harness::{Cluster, put};
@@ -114,7 +114,7 @@ fn too_few_actors_open_no_block_of_a_forgotten_epoch() {
     let previous = EpochPublic::from_bytes(&block(BlockKind::EpochStart).public).unwrap().previous;
     let history = HistoryKey::of_first_epoch(&first);
     assert!(current.open_previous(network, &history.link(Epoch(2)), &previous).is_err());
-    assert_eq!(current.open_previous(network, &history.link(Epoch(1)), &previous), Ok(first.session));
+    assert_eq!(current.open_previous(network, &history.link(Epoch(1)), &previous).unwrap().session, first.session);
 }
 
 #[test]

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng;
-use synod_threshold::{Context, Dealing, KeyAgreement, PrivateKey, PublicKey, Purpose, SealedShare, Secret, Share};
+use synod_threshold::legacy::{Dealing, SealedShare, Share};
+use synod_threshold::{Context, KeyAgreement, PrivateKey, PublicKey, Purpose, Secret};
 use synod_types::{ActorId, Digest, Epoch};
 
 pub const CONTEXT: Context = Context { scope: Digest([1; 32]), epoch: Epoch(3), purpose: Purpose::Application };

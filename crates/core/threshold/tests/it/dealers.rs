@@ -1,4 +1,5 @@
-use synod_threshold::{Dealing, SealedShare, ShareRefused};
+use synod_threshold::ShareRefused;
+use synod_threshold::legacy::{Dealing, SealedShare};
 use synod_types::{ActorId, Decode, Encode};
 
 use crate::committee::{CONTEXT, Committee, actor, key};

@@ -1,4 +1,5 @@
-use synod_threshold::{Dealing, KeyAgreement, PublicKey, PublicKeyInvalid};
+use synod_threshold::legacy::Dealing;
+use synod_threshold::{KeyAgreement, PublicKey, PublicKeyInvalid};
 use synod_types::{Decode, Encode};
 
 use crate::committee::{Committee, key};

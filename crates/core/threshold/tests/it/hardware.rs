@@ -2,7 +2,9 @@ use p256::elliptic_curve::PrimeField;
 use p256::elliptic_curve::point::AffineCoordinates;
 use p256::elliptic_curve::sec1::ToEncodedPoint;
 use p256::{NonZeroScalar, ProjectivePoint, Scalar};
-use synod_threshold::{Dealing, KeyAgreement, KeyUnavailable, PublicKey, ShareRefused};
+use synod_crypto::DecryptionKey;
+use synod_threshold::legacy::Dealing;
+use synod_threshold::{KeyAgreement, KeyUnavailable, PublicKey, ShareRefused};
 use zeroize::Zeroizing;
 
 use crate::committee::{CONTEXT, Committee, actor, holders, key};
@@ -26,6 +28,10 @@ impl KeyAgreement for Device {
         let peer = p256::PublicKey::from_sec1_bytes(peer.point()).unwrap();
         let shared = (peer.to_projective() * *self.secret).to_affine();
         Ok(Zeroizing::new(shared.x().into()))
+    }
+
+    fn decryption_key(&self) -> Option<&DecryptionKey> {
+        None
     }
 }
 

@@ -1,4 +1,5 @@
-use synod_threshold::{Dealing, KEYS_MAX, KeyAgreement, Share, ThresholdRefused, TooFewShares};
+use synod_threshold::legacy::{Dealing, Share};
+use synod_threshold::{KEYS_MAX, KeyAgreement, ThresholdRefused, TooFewShares};
 
 use crate::committee::{CONTEXT, Committee, actor, holders, key, recipient};
 

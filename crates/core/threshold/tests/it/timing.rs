@@ -1,6 +1,6 @@
 use std::time::Instant;
 
-use synod_threshold::Dealing;
+use synod_threshold::legacy::Dealing;
 use synod_types::Encode;
 
 use crate::committee::{CONTEXT, Committee, actor, holders, recipient};

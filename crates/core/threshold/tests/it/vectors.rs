@@ -1,5 +1,5 @@
 use data_encoding::HEXLOWER;
-use synod_threshold::Dealing;
+use synod_threshold::legacy::Dealing;
 use synod_types::{Decode, Encode};
 
 use crate::committee::{Committee, actor};

@@ -91,7 +91,7 @@ impl<'p> NewKey<'p> {
     /// # Errors
     /// If a name is invalid.
     pub fn generate(names: &[String], platform: &'p Platform) -> Result<Self, Failure> {
-        Self::certify(NodeKey::generate(), names, platform)
+        Self::certify(platform.generate_node_key(), names, platform)
     }
 
     fn certify(key: NodeKey, names: &[String], platform: &'p Platform) -> Result<Self, Failure> {
@@ -127,6 +127,14 @@ impl<'p> NewKey<'p> {
     /// # Errors
     /// If a file is not writable.
     pub fn write(&self, dir: &NodeDir) -> Result<(), Failure> {
+        if !self.platform.protects_decryption_keys() {
+            eprintln!(
+                "warning: platform.key has no decryption key, so this node cannot be part of a network with hybrid keys\n\
+                 hint: to add one, run synod node reseal --dir {} --add-decryption-key; then remove that directory, and create \
+                 the node again",
+                dir.display()
+            );
+        }
         dir.write_slot(&self.key, &self.certificate, self.platform)
     }
 }
@@ -145,7 +153,7 @@ impl<'p> NewNode<'p> {
     /// # Errors
     /// If a field of `applicant` is invalid, or the platform refuses.
     pub fn create(applicant: &Applicant, platform: &'p Platform) -> Result<Self, Failure> {
-        Self::with_key(applicant, NodeKey::generate(), platform)
+        Self::with_key(applicant, platform.generate_node_key(), platform)
     }
 
     fn with_key(applicant: &Applicant, key: NodeKey, platform: &'p Platform) -> Result<Self, Failure> {
@@ -187,7 +195,7 @@ pub fn proposal_as_new_node(dir: &NodeDir) -> Result<String, Failure> {
     let has_next = platform::unsealed(dir, &platform, NEXT_SLOT_KEY_FILE).is_ok();
     let file = if has_next { NEXT_SLOT_KEY_FILE } else { SLOT_KEY_FILE };
     platform::refuse_inherited_key(dir, &platform, file)?;
-    let key = NodeKey::from_pem(&platform::unsealed(dir, &platform, file)?).hint("start the node again")?;
+    let key = platform::unsealed(dir, &platform, file)?;
     Ok(NewNode::with_key(&Applicant::read(dir)?, key, &platform)?.proposal)
 }
 

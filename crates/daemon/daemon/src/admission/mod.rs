@@ -55,7 +55,7 @@ fn admission_evidence(
     if let Some(operator) = operator {
         signed = admission.with_operator_key(key, operator, &signed);
     }
-    Blob::new(signed).hint("vouch with a shorter certificate chain")
+    Blob::new(Admission::with_encryption_key(key, signed)).hint("vouch with a shorter certificate chain")
 }
 
 /// The certificate of a slot's key, until the node gets one from the service at its start.

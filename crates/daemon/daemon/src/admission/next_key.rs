@@ -104,7 +104,7 @@ impl NextKey {
         let key = platform::readable_or_new_key(dir, platform, NEXT_SLOT_KEY_FILE)?;
         let certificate = provisional_certificate(&key, &names(&certificate))?;
         write(&dir.join(NEXT_SLOT_CERTIFICATE), certificate.to_pem().as_bytes(), Access::Public)?;
-        write(&dir.join(file), &platform.seal(name, key.expose_pem().as_bytes()), Access::Secret)?;
+        write(&dir.join(file), &platform.seal_node_key(name, &key), Access::Secret)?;
 
         let replace = replacement(dir, slot, &key, platform, release)?;
         let proposal = Proposal::text(format!("new key for node {slot}"), Action::ReplaceNode(replace));
@@ -117,7 +117,7 @@ mod tests {
     use std::fs;
 
     use synod_attest::Evidence;
-    use synod_crypto::{PlatformKey, SIGNATURE_SIZE};
+    use synod_crypto::PlatformKey;
     use synod_tee::Build;
     use synod_types::Decode;
 
@@ -130,9 +130,9 @@ mod tests {
         let net = made_for_test(1);
         let node = NodeDir::new(net.path().join("node-1"));
         let (file, name) = SLOT_KEY_FILE;
-        let pem = platform::unsealed(&node, &platform::of_node(&node).unwrap(), SLOT_KEY_FILE).unwrap();
+        let old = platform::unsealed(&node, &platform::of_node(&node).unwrap(), SLOT_KEY_FILE).unwrap();
         let key = PlatformKey::from_pem(&fs::read_to_string(net.path().join("platform.key")).unwrap()).unwrap();
-        fs::write(node.join(file), Platform::new(key, Vec::new(), Build([7; 48])).seal(name, pem.as_bytes())).unwrap();
+        fs::write(node.join(file), Platform::new(key, Vec::new(), Build([7; 48])).seal_node_key(name, &old)).unwrap();
         (net, node)
     }
 
@@ -140,8 +140,7 @@ mod tests {
     fn proposed(node: &Path) -> (Vec<u8>, Option<Vec<u8>>) {
         let proposal: Proposal = toml::from_str(&fs::read_to_string(node.join(PROPOSAL)).unwrap()).unwrap();
         let [Action::ReplaceNode(change)] = proposal.action else { panic!("another action") };
-        // The node's signature comes first.
-        let evidence = Evidence::from_bytes(&change.evidence.unwrap()[SIGNATURE_SIZE..]).unwrap();
+        let evidence = Evidence::from_bytes(Admission::unverified(&change.evidence.unwrap())).unwrap();
         (change.public_key.unwrap().to_vec(), evidence.release)
     }
 

@@ -4,26 +4,25 @@ use std::fs;
 use std::path::Path;
 
 use synod_attest::Tee;
-use synod_crypto::NodeKey;
+use synod_crypto::{DecryptionKey, NodeKey};
 use synod_tee::{Platform, UnsealError};
-use zeroize::Zeroizing;
 
-use crate::failure::{Failure, Hint, unreadable};
+use crate::failure::{Failure, unreadable};
 use crate::file::{Access, write};
 use crate::log;
 use crate::node_dir::{KeyFile, NEXT_SLOT_KEY_FILE, SLOT_KEY_FILE};
 
-/// Reads a key of the node in the directory `node`, in PEM.
+/// Reads a key of the node in the directory `node`.
 ///
 /// # Errors
 /// If the file is unreadable, or was sealed on another platform or by another build.
-pub fn unsealed(node: &Path, platform: &Platform, (file, name): KeyFile) -> Result<Zeroizing<String>, Failure> {
+pub fn unsealed(node: &Path, platform: &Platform, (file, name): KeyFile) -> Result<NodeKey, Failure> {
     let path = node.join(file);
-    let key = platform.unseal(name, &fs::read(&path).map_err(unreadable(&path))?);
-    key.map(|key| text(&key)).map_err(|error| refused(name, &error))
+    let key = platform.unseal_node_key(name, &fs::read(&path).map_err(unreadable(&path))?);
+    key.map_err(|error| refused(name, &error))
 }
 
-/// Reads a key of the node in the directory `node`, in PEM. `None` if the file does not exist, or the node needs a new
+/// Reads a key of the node in the directory `node`. `None` if the file does not exist, or the node needs a new
 /// key, because its build or its processor's key is new.
 ///
 /// # Errors
@@ -32,19 +31,19 @@ pub(crate) fn readable_key(
     node: &Path,
     platform: &Platform,
     (file, name): KeyFile,
-) -> Result<Option<Zeroizing<String>>, Failure> {
+) -> Result<Option<NodeKey>, Failure> {
     let path = node.join(file);
     if !path.exists() {
         return Ok(None);
     }
     let sealed = fs::read(&path).map_err(unreadable(&path))?;
-    let found = match platform.unseal(name, &sealed) {
+    let found = match platform.unseal_node_key(name, &sealed) {
         Err(error @ UnsealError::Derivation { .. }) => Err(error),
         // SEV-SNP has another key for each build, and the others for each start.
         Err(_) if platform.kind() != Tee::Software => Ok(None),
         // Only the right platform.key can reseal it.
         Err(UnsealError::OtherBuild { .. }) => platform.reseal(name, &sealed).map(|_| None),
-        found => found.map(|key| Some(text(&key))),
+        found => found.map(Some),
     };
     found.map_err(|error| refused(name, &error))
 }
@@ -81,14 +80,20 @@ pub(crate) fn refuse_inherited_key(node: &Path, platform: &Platform, (file, name
 /// # Errors
 /// As [`readable_key`].
 pub(crate) fn readable_or_new_key(node: &Path, platform: &Platform, file: KeyFile) -> Result<NodeKey, Failure> {
-    match readable_key(node, platform, file)? {
-        Some(pem) => NodeKey::from_pem(&pem).hint("remove the file, so that the node gets a new key"),
-        None => Ok(NodeKey::generate()),
-    }
+    Ok(readable_key(node, platform, file)?.unwrap_or_else(|| platform.generate_node_key()))
 }
 
-fn text(key: &[u8]) -> Zeroizing<String> {
-    Zeroizing::new(String::from_utf8_lossy(key).into_owned())
+/// Gives each key of the node that this build can read a decryption key, unless it has one. Returns whether any lacked it.
+pub(super) fn add_decryption_keys(node: &Path, platform: &Platform) -> Result<bool, Failure> {
+    let mut has_added = false;
+    for (file, name) in [SLOT_KEY_FILE, NEXT_SLOT_KEY_FILE] {
+        let lacking = unsealed(node, platform, (file, name)).ok().filter(|key| key.decryption_key().is_none());
+        let Some(key) = lacking else { continue };
+        let key = key.with_decryption_key(Some(DecryptionKey::generate()));
+        write(&node.join(file), &platform.seal_node_key(name, &key), Access::Secret)?;
+        has_added = true;
+    }
+    Ok(has_added)
 }
 
 /// Seals a key for the build of `platform`, if another build has sealed it. Returns whether it did.
@@ -143,6 +148,10 @@ pub(crate) fn refused(name: &str, error: &UnsealError) -> Failure {
              or start the version of the program that created the key"
         }
         UnsealError::NewerFirmware { .. } => NEWER_FIRMWARE,
+        UnsealError::OtherSeed => {
+            "restore the whole platform.key: tools that convert or encrypt a key drop that block, so append it to their output; \
+             if it is lost, run synod node reseal --add-decryption-key, and then synod node renew"
+        }
         UnsealError::Derivation { .. } => "restart the VM; if that fails too, see the log of the host's kernel",
         _ => {
             "use the key file and the platform.key with which the node was created; if platform.key is lost, create a new key for the \
@@ -185,7 +194,7 @@ mod tests {
         let net = made_for_test(1);
         let node = net.path().join("node-1");
         let platform = of_node(&node).unwrap();
-        let text = unsealed(&node, &platform, SLOT_KEY_FILE).unwrap();
+        let text = unsealed(&node, &platform, SLOT_KEY_FILE).unwrap().expose_pem();
         let der = pem::decode("PRIVATE KEY", &text).unwrap();
         // The private scalar in PKCS #8.
         let place = 36;
@@ -208,7 +217,7 @@ mod tests {
         let old = Platform::new(key, Vec::new(), Build([7; 48]));
         let (file, name) = SLOT_KEY_FILE;
         let before = unsealed(&node, &of_node(&node).unwrap(), SLOT_KEY_FILE).unwrap();
-        fs::write(node.join(file), old.seal(name, before.as_bytes())).unwrap();
+        fs::write(node.join(file), old.seal_node_key(name, &before)).unwrap();
         let refused = unsealed(&node, &of_node(&node).unwrap(), SLOT_KEY_FILE).unwrap_err().to_string();
         assert!(
             refused.contains("sealed by build 0707070707070707") && refused.contains("synod node reseal"),
@@ -216,7 +225,7 @@ mod tests {
         );
         assert!(refused.find("node renew").unwrap() < refused.find("node reseal").unwrap(), "{refused}");
         assert!(reseal(&node).unwrap());
-        assert_eq!(unsealed(&node, &of_node(&node).unwrap(), SLOT_KEY_FILE).unwrap(), before);
+        assert_eq!(unsealed(&node, &of_node(&node).unwrap(), SLOT_KEY_FILE).unwrap().expose_pem(), before.expose_pem());
         assert!(!reseal(&node).unwrap(), "nothing is left to do");
     }
 }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use synod_attest::{Claims, CodeId};
 use synod_crypto::issue::NewLeaf;
 use synod_crypto::x509::{Validity, der_signature, platform_certificate};
-use synod_crypto::{ActorKey, Certificate, PlatformKey, VerifyingKey};
+use synod_crypto::{ActorKey, Certificate, DecryptionKey, PlatformKey, VerifyingKey};
 use synod_governance::entries::NodeClaims;
 use synod_tee::{Build, Platform};
 use zeroize::Zeroizing;
@@ -51,11 +51,29 @@ fn is_absent(file: &Path) -> bool {
 /// Creates the platform's key and its certificate, unless there is a key.
 pub(super) fn create_if_missing(node: &Path, operator: Option<(&ActorKey, &str)>) -> Result<(), Failure> {
     if !key_file(node)?.exists() {
-        let key = PlatformKey::generate();
+        let key = PlatformKey::generate_hybrid();
         write_certificates(node, &[certificate(&key, operator)])?;
         write_new(&key_file(node)?, key.expose_pem().as_bytes(), Access::Secret)?;
     }
     Ok(())
+}
+
+/// Appends a decryption key to the platform's key file, unless it has one. Returns whether it did.
+pub(super) fn add_decryption_key(node: &Path) -> Result<bool, Failure> {
+    let key = key_of(node)?;
+    if key.decryption_key().is_some() {
+        return Ok(false);
+    }
+    // The signing key stays as it is, because it may be encrypted.
+    let path = key_file(node)?.canonicalize().hint("check the path of platform.key")?;
+    let hint = "convert platform.key to PEM with openssl pkey, and run this command again";
+    let text = Zeroizing::new(synod_files::text(&path, synod_files::SMALL_FILE_BYTES_MAX).hint(hint)?);
+    if !text.contains("-----BEGIN ") {
+        return Err(Failure::new(format!("{} is not in PEM", path.display()), hint));
+    }
+    let block = key.with_decryption_key(Some(DecryptionKey::generate())).expose_decryption_block();
+    write(&path, Zeroizing::new([text.trim_end(), "\n", &block].concat()).as_bytes(), Access::Secret)?;
+    Ok(true)
 }
 
 /// A platform with which to check the arguments of a new node. Creates the files that a VM without hardware needs, if they are missing.
@@ -63,7 +81,7 @@ pub(super) fn for_new_vm(node: &Path) -> Result<Platform, Failure> {
     if !endorsements_file(node)?.exists() {
         create_if_missing(node, None)?;
     }
-    let key = PlatformKey::generate();
+    let key = PlatformKey::generate_hybrid();
     let certificates = vec![certificate(&key, None).der().to_vec()];
     Ok(Platform::new(key, certificates, build()?))
 }
@@ -97,7 +115,7 @@ pub fn public_key(node: &Path) -> Result<VerifyingKey, Failure> {
 pub fn public_key_or_new(node: &Path) -> Result<VerifyingKey, Failure> {
     let path = key_file(node)?;
     if !path.exists() {
-        write_new(&path, PlatformKey::generate().expose_pem().as_bytes(), Access::Secret)?;
+        write_new(&path, PlatformKey::generate_hybrid().expose_pem().as_bytes(), Access::Secret)?;
     }
     public_key(node)
 }

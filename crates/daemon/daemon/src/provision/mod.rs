@@ -69,6 +69,7 @@ pub fn unlock(
         let mut slots = stall::watched(|| SlotKey::read_all(dir, platform))?;
         let renewal = stall::watched(|| PendingRenewal::read(dir, &slots, host))?;
         let requests = KeyRequests::new(dir, &slots, host, platform)?;
+        let renewal = renewal.map(|renewal| renewal.knowing_hybrid_keys(requests.has_hybrid_keys()));
         let granted = runtime.block_on(async {
             let acceptor = host.acceptor(Listener::Peer).hint("let the process open files and sockets")?;
             tokio::select! {

@@ -11,7 +11,7 @@ use synod_crypto::ActorKey;
 use synod_enclave::{ProvisionError, RENEWAL_PAUSE, RenewalAnswer, request_renewal};
 use synod_governance::{Action, KeyRenewal, PublicKeyDer};
 use synod_host::{Host, NodeConfig, dial};
-use synod_types::NodeId;
+use synod_types::Digest;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -25,6 +25,8 @@ use crate::{log, platform};
 pub struct PendingRenewal {
     renewal: KeyRenewal,
     operator: ActorKey,
+    /// Whether the node's ledger shows hybrid keys. Otherwise, peers may be too old to accept an encryption key.
+    is_hybrid: bool,
 }
 
 /// What the answers of the peers mean to the operator. The lowest value says the most.
@@ -54,7 +56,26 @@ impl PendingRenewal {
             return Ok(None);
         }
         let renewal = KeyRenewal::of(change).filter(|it| it.public_key[..] == key.verifying_key().to_spki_der());
-        Ok(renewal.map(|renewal| Self { renewal, operator }))
+        Ok(renewal.map(|renewal| Self { renewal, operator, is_hybrid: false }))
+    }
+
+    /// Notes whether the node's ledger shows hybrid keys, which saves a round of requests.
+    #[must_use]
+    pub fn knowing_hybrid_keys(self, is_hybrid: bool) -> Self {
+        Self { is_hybrid, ..self }
+    }
+
+    /// Sends the renewal to one peer, and again with the encryption key if the peer asks for that.
+    async fn ask(&self, network: Digest, address: &str) -> Result<RenewalAnswer, ProvisionError> {
+        if !self.is_hybrid {
+            let renewal = self.renewal.without_encryption_key();
+            let answer = request_renewal(dial(address).await?, network, &renewal, &self.operator).await?;
+            if answer != RenewalAnswer::NeedsEncryptionKey {
+                return Ok(answer);
+            }
+            sleep(RENEWAL_PAUSE).await;
+        }
+        request_renewal(dial(address).await?, network, &self.renewal, &self.operator).await
     }
 
     /// Repeats the request, if there is one, and logs each change of the result. Drop the future when the node has the keys.
@@ -68,10 +89,7 @@ impl PendingRenewal {
             if let Ok(NodeConfig { network, peers, .. }) = dir.config() {
                 for (peer, address) in peers.into_iter().filter(|(peer, _)| asked.insert(*peer)) {
                     let own = Arc::clone(&pending);
-                    let ask = async move {
-                        request_renewal(dial(&address).await?, network, &own.renewal, &own.operator).await
-                    };
-                    requests.spawn(async move { (peer, Progress::of(ask.await)) });
+                    requests.spawn(async move { (peer, Progress::of(own.ask(network, &address).await)) });
                 }
             }
             // A silent peer delays no other. The margin keeps the next request out of the peers' pause.
@@ -84,7 +102,7 @@ impl PendingRenewal {
             rounds_without_quorum = if progress == Progress::NoQuorum { rounds_without_quorum + 1 } else { 0 };
             if matches!(progress, Progress::Refused(_)) && attested.elapsed() >= ATTEST_EVERY {
                 attested = Instant::now();
-                match Self::with_fresh_evidence(dir, pending.renewal.node) {
+                match pending.with_fresh_evidence(dir) {
                     Ok(fresh) => pending = fresh.map_or(pending, Arc::new),
                     Err(failure) => tracing::warn!(target: log::NEXT_KEY, %failure, "cannot renew the evidence"),
                 }
@@ -98,15 +116,15 @@ impl PendingRenewal {
     }
 
     /// The same request with today's endorsements, which may have improved; `None` on the software platform.
-    fn with_fresh_evidence(dir: &NodeDir, node: NodeId) -> Result<Option<Self>, Failure> {
+    fn with_fresh_evidence(&self, dir: &NodeDir) -> Result<Option<Self>, Failure> {
         let platform = platform::of_node(dir)?;
         if platform.kind() == Tee::Software {
             return Ok(None);
         }
         let slots = SlotKey::read_all(dir, &platform)?;
         let [SlotKey { is_next: true, key, .. }] = &slots[..] else { return Ok(None) };
-        let renewal = KeyRenewal::of(replacement(dir, node, key, &platform, dir.release()?.as_deref())?);
-        Ok(renewal.zip(dir.operator_key()?).map(|(renewal, operator)| Self { renewal, operator }))
+        let renewal = KeyRenewal::of(replacement(dir, self.renewal.node, key, &platform, dir.release()?.as_deref())?);
+        Ok(renewal.zip(dir.operator_key()?).map(|(renewal, operator)| Self { renewal, operator, ..*self }))
     }
 
     fn log(&self, progress: &Progress) {
@@ -141,12 +159,16 @@ impl Progress {
         match answer {
             Ok(RenewalAnswer::Submitted) => Self::Submitted,
             Ok(RenewalAnswer::Refused(reason)) => Self::Refused(reason),
+            Ok(RenewalAnswer::NeedsEncryptionKey) => Self::Refused(NO_DECRYPTION_KEY.into()),
             Ok(RenewalAnswer::Busy) => Self::Busy,
             Err(ProvisionError::NotListed) => Self::NotRegistered,
             Ok(RenewalAnswer::NoQuorum) | Err(_) => Self::NoQuorum,
         }
     }
 }
+
+const NO_DECRYPTION_KEY: &str = "the network has hybrid keys, but the new key has no decryption key; hint: stop the node, and run \
+                                 synod node reseal --add-decryption-key";
 
 /// How often a refused node asks its platform for new evidence. Clouds limit the rate of reports.
 const ATTEST_EVERY: Duration = Duration::from_secs(60);

@@ -97,6 +97,11 @@ impl<'a> KeyRequests<'a> {
         Ok(requests)
     }
 
+    /// Whether the node's ledger has reached an epoch with hybrid keys.
+    pub fn has_hybrid_keys(&self) -> bool {
+        self.nodes.iter().any(|node| node.has_hybrid_keys())
+    }
+
     /// Repeats the requests until the node can start. A new node calls
     /// `before_copy` with the accepted key, before it copies the ledger.
     ///

@@ -36,7 +36,7 @@ impl SlotKey {
         let _turn = KEY_FILES.lock().unwrap_or_else(PoisonError::into_inner);
         let is_readable = |file| platform::unsealed(dir, platform, file).is_ok();
         let read = |file: KeyFile, certificate, is_next| {
-            let key = NodeKey::from_pem(&platform::unsealed(dir, platform, file)?).hint(CREATE)?;
+            let key = platform::unsealed(dir, platform, file)?;
             let certificate = read_certificate(&dir.join(certificate), CREATE)?;
             Ok::<_, Failure>(Self { is_next, key, certificate, replaces: None })
         };

@@ -11,6 +11,7 @@ pub mod waits;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use synod_crypto::EncryptionKey;
 use synod_jail::WorkerHandle;
 use synod_transport::{Calendar, Lock};
 use synod_types::{Seqno, Time, TxId, View};
@@ -35,6 +36,8 @@ pub struct CommittedState {
     pub calendar: Calendar,
     /// The service certificates for clients, in PEM: the current one, and its endorsements by earlier keys.
     pub certificates: Arc<Lock<String>>,
+    /// The key for new credentials of sources; `None` without hybrid keys.
+    pub credential_key: Lock<Option<EncryptionKey>>,
     /// Governance events and the transaction ids of governance transactions.
     pub governance: GovernanceApi,
     /// Requests that wait for a snapshot.
@@ -68,6 +71,7 @@ impl CommittedState {
             tables: GovernanceTables::default(),
             calendar,
             certificates: Arc::default(),
+            credential_key: Lock::default(),
             governance,
             waits,
             confirmation: Confirmation::default(),

@@ -14,7 +14,8 @@ use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use synod_crypto::NodeKey;
-use synod_encapsulation::{CHUNK_BYTES_MAX, Chunks, Exchange, KEY_PATH, PATH, PublicKey, Refused, frame_size};
+use synod_encapsulation::{CHUNK_BYTES_MAX, Chunks, Exchange, Kem, KeyId, PATH, PublicKey, Refused, frame_size};
+use synod_governance::Tables;
 use synod_transport::Credentials;
 use synod_types::{ActorId, Encode};
 use synod_worker::{ContentType, Method, Reply};
@@ -69,7 +70,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite>(
     let (mut reader, mut last_actor) = (BufReader::new(reader), None);
     loop {
         let time_max = if last_actor.is_some() { IDLE_TIME_MAX } else { SESSIONLESS_TIME_MAX };
-        let Message { handshake, exchange, facts, expires } =
+        let Message { handshake, exchange, kem, facts, expires } =
             match timeout(time_max, receive(&mut reader, last_actor, service, encapsulation)).await?? {
                 Received::Message(message) => *message,
                 Received::Other(reply) => {
@@ -98,7 +99,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite>(
                 _ = session::serve(inside, Arc::clone(service), handshake) => Ok(()),
             }
         };
-        let next_key = encapsulation.keys.current(Instant::now()).public;
+        let next_key = encapsulation.keys.current(kem, Instant::now()).public.clone();
         tokio::try_join!(
             session,
             seal_responses(from_session, (exchange.responses, next_key), keep_alive, &mut writer)
@@ -120,6 +121,7 @@ enum Received {
 struct Message {
     handshake: Handshake,
     exchange: Exchange,
+    kem: Kem,
     /// With the size of the body after the hello.
     facts: Facts,
     /// No more of the body is read afterwards.
@@ -148,11 +150,14 @@ async fn receive(
     if let Some(probe) = Probe::at(&target) {
         return Ok(Received::Other(probe.reply(readiness::is_ready(service), readiness::fault(service)).await));
     }
-    match (facts.method, target.as_str()) {
-        (Some(Method::Post), PATH) => {}
-        (Some(Method::Get), KEY_PATH) => {
+    match (facts.method, Kem::of_key_target(&target)) {
+        (Some(Method::Post), None) if target == PATH => {}
+        (Some(Method::Get), Some(kem)) => {
+            if let Err(failure) = check_kem(service, kem) {
+                return refuse(failure);
+            }
             let certificates = credentials.certificates().iter().map(|der| Bytes::copy_from_slice(der)).collect();
-            let config = keys.current(Instant::now()).config(certificates);
+            let config = keys.current(kem, Instant::now()).config(certificates);
             return Ok(Received::Other(Reply::new(200, ContentType::Binary, config.to_bytes().into())));
         }
         _ => return refuse(certificate_required()),
@@ -169,21 +174,37 @@ async fn receive(
 
 /// Opens a hello, and authenticates its actor. Takes as long as a TLS handshake.
 fn open(frame: &[u8], facts: Facts, keys: &Keys, service: &Service) -> Result<Message, Failure> {
-    let (pair, expires) = PublicKey::of_hello(frame).and_then(|key| keys.find(key)).ok_or_else(key_unknown)?;
+    let key = KeyId::of_hello(frame).ok_or_else(key_unknown)?;
+    let (pair, expires) = keys.find(key).ok_or_else(key_unknown)?;
+    let kem = pair.public.kem();
+    check_kem(service, kem)?;
     let hello = pair.open(frame).map_err(invalid)?;
-    if !keys.accept(pair.public, hello.id) {
+    if !keys.accept(key, hello.id) {
         let hint = "encapsulate each request separately, also a retry";
         return Err(Failure::new(409, "Replayed", "this encapsulated message has arrived before", hint));
     }
     let presented = hello.certificates.iter().map(|der| der.to_vec()).collect();
-    let identity = Identity::authenticate(service, presented, pair.public.channel_binding());
+    let identity = Identity::authenticate(service, presented, key.channel_binding());
     let purpose = if hello.is_governance { Purpose::Governance } else { Purpose::Applications };
     Ok(Message {
         handshake: Handshake { identity, purpose, protocol: Protocol::Http1 },
         exchange: hello.exchange,
+        kem,
         facts,
         expires,
     })
+}
+
+/// Refuses the classical KEM of released clients if members refuse classical TLS. A proxy sees all that passes, and may record it.
+fn check_kem(service: &Service, kem: Kem) -> Result<(), Failure> {
+    let is_tolerated =
+        || Tables::new(&service.committed.tables.latest().state).mode().is_ok_and(|mode| !mode.requires_hybrid_tls());
+    if kem == Kem::Hybrid || is_tolerated() {
+        return Ok(());
+    }
+    let message = "members require that requests are encapsulated with the hybrid KEM";
+    let hint = "upgrade the client, and let the proxy pass the query of each URL";
+    Err(Failure::new(403, "HybridKemRequired", message, hint))
 }
 
 /// Reads a head, and nothing after it. Returns the target too.
@@ -240,7 +261,7 @@ async fn seal_responses(
         "HTTP/1.1 200 OK\r\ncontent-type: application/octet-stream\r\nx-accel-buffering: no\r\n{framing}\r\n\r\n"
     );
     let (mut output, mut sealed, mut plaintext) = (head.into_bytes(), Vec::new(), Vec::with_capacity(CHUNK_BYTES_MAX));
-    chunks.seal(&next_key.0, &mut sealed);
+    chunks.seal(next_key.as_bytes(), &mut sealed);
     while session.read_buf(&mut plaintext).await? > 0 {
         chunks.seal(&plaintext, &mut sealed);
         if keep_alive {

@@ -11,7 +11,7 @@ use synod_crypto::NodeKey;
 use synod_crypto::chain::is_monitor;
 use synod_governance::Monitor;
 use synod_transport::{
-    Acceptor, Connections, Credentials, Lock, Stream, TaskThread, TlsSetupError, client_tls, exporter,
+    Acceptor, Connections, Credentials, HYBRID_GROUP, Lock, Stream, TaskThread, TlsSetupError, client_tls, exporter,
 };
 use synod_types::boundary::{ConnectionId, SessionLimits};
 use tokio_rustls::server::TlsStream;
@@ -20,7 +20,7 @@ pub use self::threads::SessionThreads;
 use crate::encapsulated::{self, Encapsulation};
 use crate::http::Protocol;
 use crate::http::error::Failure;
-use crate::identity::Identity;
+use crate::identity::{Identity, KeyExchange};
 use crate::listener::session_table::{Holder, Kind, SessionTable};
 use crate::metrics::sample_growth;
 use crate::operator::OperatorRoutes;
@@ -121,7 +121,12 @@ impl ClientListener {
                     Ok(monitor) => ClientKind::Monitor(monitor, protocol),
                     Err(failure) => actor(Err(failure)),
                 },
-                Some(_) => actor(Identity::authenticate(&service, presented, exporter(connection)?)),
+                Some(_) => {
+                    let group = connection.negotiated_key_exchange_group().map(|group| group.name());
+                    let exchange =
+                        if group == Some(HYBRID_GROUP) { KeyExchange::Hybrid } else { KeyExchange::Classical };
+                    actor(Identity::authenticate_over(&service, presented, exporter(connection)?, exchange))
+                }
                 None if protocol == Protocol::Http2 => actor(Err(encapsulated::certificate_required())),
                 None => ClientKind::Proxy,
             };

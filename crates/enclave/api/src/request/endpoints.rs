@@ -127,6 +127,18 @@ impl Exchange {
         Ok(Response { reply: Reply::text(200, service.committed.certificates.lock().clone()), txid: Some(txid) })
     }
 
+    /// The key to which new credentials of sources are encrypted.
+    pub(super) async fn read_credential_key(&self) -> Result<Response, Failed> {
+        let committed = &self.connection.service.committed;
+        self.wait_for_snapshot().await?;
+        let txid = committed.latest();
+        let Some(key) = committed.credential_key.lock().clone() else {
+            let hint = "encrypt the credential to the service's key";
+            return Err(Failure::new(404, "NoHybridKeys", "the network has no hybrid keys", hint).into());
+        };
+        Ok(Response { reply: Reply::new(200, ContentType::Binary, key.as_bytes().to_vec().into()), txid: Some(txid) })
+    }
+
     /// Refuses a request for an adapter that the worker does not serve. Members may have added it, and clients take status 404 as
     /// final. So only recent tables can say that the network lacks it.
     pub(super) async fn refuse_adapter(&self, name: &str) -> Result<Response, Failed> {

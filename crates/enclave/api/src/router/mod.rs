@@ -39,6 +39,8 @@ pub enum Route<'a> {
     Proofs,
     /// `GET /node/service`
     Service,
+    /// `GET /node/credential-key`
+    CredentialKey,
     /// `GET /node/tx/<txid>`
     Transaction(TxId),
     /// `GET /node/seqno/<seqno>`
@@ -80,6 +82,7 @@ impl Route<'_> {
                 | Self::UnknownAdapter(_)
                 | Self::Governance(_)
                 | Self::Service
+                | Self::CredentialKey
                 | Self::Usage
                 | Self::Payload(..)
                 | Self::Erasures
@@ -117,6 +120,7 @@ pub fn route<'a>(
         "commit" => Route::Commit,
         "metrics" => Route::Metrics,
         "service" => Route::Service,
+        "credential-key" => Route::CredentialKey,
         "usage" => Route::Usage,
         "proofs" => Route::Proofs,
         "erasures" => Route::Erasures,

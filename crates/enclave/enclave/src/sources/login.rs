@@ -1,10 +1,13 @@
 //! The decrypted secrets of a source, and where they go in a request.
 
+use std::sync::Arc;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use percent_encoding::percent_decode_str;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use synod_companion::Fetch;
+use synod_crypto::DecryptionKey;
 use synod_governance::entries::{Purpose, Secret, SourceEntry};
 use synod_ledger::ServiceIdentity;
 use synod_threshold::CredentialUse;
@@ -14,17 +17,30 @@ use zeroize::Zeroizing;
 use super::echo::echoes;
 use super::http::{Request, SecretBytes, form_encoded};
 
+/// All keys so far to which a credential may be encrypted, oldest first.
+#[derive(Clone)]
+pub struct CredentialKeys {
+    /// Those of a network with hybrid keys.
+    pub hybrid: Vec<DecryptionKey>,
+    /// Without hybrid keys, a credential is encrypted to a key of the service.
+    pub services: Vec<Arc<ServiceIdentity>>,
+}
+
 /// Each secret of a source with its value.
 pub struct Login(pub Vec<(Secret, SecretBytes)>);
 
 impl Login {
-    /// A secret is encrypted to one of the `identities` of the service.
-    pub fn decrypt(source: &SourceEntry, identities: &[impl AsRef<ServiceIdentity>]) -> Result<Self, Failure> {
+    /// Decrypts each secret with the newest key that opens it.
+    pub fn decrypt(source: &SourceEntry, keys: &CredentialKeys) -> Result<Self, Failure> {
         let mut decrypted = Vec::new();
         for secret in source.secrets() {
             let place = CredentialUse { origin: source.origin.as_str(), header: &secret.purpose.binding() };
-            let mut keys = identities.iter().rev().map(|identity| identity.as_ref().key());
-            let value = keys.find_map(|key| place.decrypt(key, &secret.encrypted));
+            let value = match secret.is_hybrid() {
+                true => keys.hybrid.iter().rev().find_map(|key| place.decrypt(key, &secret.encrypted)),
+                false => {
+                    keys.services.iter().rev().find_map(|it| place.decrypt_as_service(it.key(), &secret.encrypted))
+                }
+            };
             decrypted.push((secret, value.ok_or(Failure::CredentialUnusable)?));
         }
         Ok(Self(decrypted))

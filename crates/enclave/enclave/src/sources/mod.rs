@@ -14,7 +14,6 @@ use bytes::Bytes;
 use synod_companion::sources::{Selection, SourcesQuery};
 use synod_companion::{Attempt, Fetch};
 use synod_jail::WorkerHandle;
-use synod_ledger::ServiceIdentity;
 use synod_transport::{Calendar, Connections, HttpResponse, Lock};
 use synod_worker::sources::{Failure, Response};
 use tokio::time::{Instant, timeout_at};
@@ -25,13 +24,14 @@ use self::login::Login;
 use self::oauth::{Bearer, Tokens};
 use self::tls::Client;
 
+pub use self::login::CredentialKeys;
+
 /// What a node needs to ask sources.
 pub struct Sources {
     pub connections: Arc<Connections>,
     /// The time for checking certificates.
     pub calendar: Calendar,
-    /// All identities of the service so far. A credential is encrypted to one of them.
-    pub identities: Arc<Lock<Vec<Arc<ServiceIdentity>>>>,
+    pub credential_keys: Arc<Lock<CredentialKeys>>,
     /// Parses the bodies.
     pub worker: WorkerHandle,
     pub tokens: Tokens,
@@ -45,8 +45,8 @@ impl Sources {
 
     async fn try_fetch(&self, fetch: &Fetch) -> Result<Attempt, Attempt> {
         let source = &fetch.source;
-        let identities = self.identities.lock().clone();
-        let login = Login::decrypt(source, &identities)?;
+        let keys = self.credential_keys.lock().clone();
+        let login = Login::decrypt(source, &keys)?;
         if login.is_shadowed_by(fetch) {
             return Err(Failure::NotAllowed.into());
         }

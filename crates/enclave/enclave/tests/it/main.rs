@@ -201,7 +201,7 @@ async fn inconsistent_inputs_prevent_the_start() {
     assert!(matches!(start(&|setup| setup.slot_key = foreign().slot_key), EnclaveError::SlotUnknown(_)));
     assert!(matches!(
         start(&|setup| setup.slot_key = platform().seal(SLOT_KEY, b"no key")),
-        EnclaveError::KeyNotValid { .. }
+        EnclaveError::KeySealed { source: synod_tee::UnsealError::NotAKey, .. }
     ));
     assert!(matches!(start(&|setup| setup.keys.session = foreign().keys.session), EnclaveError::Start(_)));
     assert!(matches!(start(&|setup| setup.keys.service = foreign().keys.service), EnclaveError::Start(_)));

@@ -278,9 +278,9 @@ impl<'c> Receiving<'c> {
         let opened =
             key.open(0, 0, &[], content).map_err(|_| invalid("the sender does not have the network's keys"))?;
         let opened = Zeroizing::new(opened);
-        let (chain, session) = opened.split_first_chunk().ok_or_else(out_of_order)?;
-        let session = session.chunks(SessionKeys::SIZE).map(SessionKeys::from_bytes).collect::<Result<_, _>>();
-        self.session = session.map_err(invalid)?;
+        let (chain, mut rest) = opened.split_first_chunk().ok_or_else(out_of_order)?;
+        let session = std::iter::from_fn(|| (!rest.is_empty()).then(|| SessionKeys::take(&mut rest)));
+        self.session = session.collect::<Result<_, _>>().map_err(invalid)?;
         let anchor = self.needs_cosigners.then(TrustAnchor::default);
         self.ledger = Some(CheckedLedger::begin(&self.provision.genesis, &self.session, Digest(*chain), anchor)?);
         Ok(())

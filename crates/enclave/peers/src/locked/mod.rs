@@ -23,7 +23,7 @@ use synod_crypto::{Certificate, LedgerKeys, NodeKey, VerifyingKey};
 use synod_governance::Tables;
 use synod_kv::State;
 use synod_ledger::{BlockKind, GovernancePublic, KeyHistory, SealedBlock, check_alone, check_genesis};
-use synod_node::{KeyRecords, RecoveryRecord, check_peer};
+use synod_node::{KeyRecords, RecoveryRecord, ShareRequest, check_peer};
 use synod_tee::Platform;
 use synod_threshold::{KeyShares, PrivateKey, SealedKeyShares, ShareRefused};
 use synod_transport::{Attester, Calendar, Clock, Credentials, HANDSHAKE_TIME_MAX, Lock, TlsSetupError, exporter};
@@ -137,6 +137,11 @@ impl LockedNode {
         self.ledger.is_some()
     }
 
+    /// Whether its ledger has reached an epoch with hybrid keys.
+    pub fn has_hybrid_keys(&self) -> bool {
+        self.ledger.as_ref().is_some_and(|ledger| ledger.recovery.keys.is_hybrid())
+    }
+
     /// Whether its ledger lists the node with this key.
     pub fn is_listed(&self) -> bool {
         self.slot_in_ledger().is_some()
@@ -165,7 +170,7 @@ impl LockedNode {
         let ledger = self.ledger.as_ref().ok_or(ContinueError::Empty)?;
         let shares: Vec<_> = self.shares.lock().values().cloned().collect();
         let (last, history) = ledger.recovery.keys.combine(&shares)?;
-        // The commitments in signed blocks match these shares, so the keys are right.
+        // The record in a signed block matches these shares, so the keys are right.
         Ok(ledger.records.unlock(self.network, last, &history)?)
     }
 
@@ -250,7 +255,7 @@ impl LockedNode {
         let exporter = exporter(tls.get_ref().1)?;
         let evidence = prepare(self.calendar.now(), &mut tls, exporter, &self.attester).await?;
         exchange(&mut tls, &evidence, |_| async { Ok(Ok(())) }).await?;
-        write_frame(&mut tls, records.recovery_bytes()).await?;
+        write_frame(&mut tls, &ShareRequest::encode(records.recovery_bytes(), &self.key)).await?;
         Answer::read(&read_frame(&mut tls, KEYS_BYTES_MAX).await?, self.network, records)
     }
 
@@ -310,15 +315,15 @@ impl LockedNode {
         if let (true, Ok(asked @ Asked::Records { .. })) = (is_known, Asked::from_bytes(&asked)) {
             return Ok((tls, Some(asked)));
         }
-        let answer = match RecoveryRecord::from_bytes(&asked) {
+        let answer = match ShareRequest::from_bytes(&asked) {
             // The other node may have more or fewer blocks, and so another record.
             Ok(asked) => {
                 // A node that has not joined yet, or was away, lacks the latest nodes. The list in the record then decides.
-                if !is_known && self.is_listed() && !is_later_record(&asked, ledger.next_slot)? {
+                if !is_known && self.is_listed() && !is_later_record(&asked.record, ledger.next_slot)? {
                     return Err(io::Error::other(ONLY_LISTED));
                 }
                 // Its rules may be newer than those of this node's ledger.
-                check_recipient(&asked, &key, &evidence_of_peer, &expected, now)?;
+                check_recipient(&asked.record, &key, &evidence_of_peer, &expected, now)?;
                 Answer::shares(self.network, &asked, &self.own, &key)?
             }
             Err(_) if is_known => Answer::genesis(&ledger.genesis.payload),

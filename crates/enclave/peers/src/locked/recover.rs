@@ -4,12 +4,12 @@ use std::io;
 
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng;
-use synod_crypto::{SecretRefused, VerifyingKey, random_bytes};
+use synod_crypto::{SecretRefused, random_bytes};
 use synod_governance::Statement;
 use synod_governance::bounded::List;
 use synod_governance::limits::APPROVALS_MAX;
 use synod_node::{Config, RecoverError, Recovered, RecoveryRecord, Start, StartError};
-use synod_threshold::{KeyAgreement, KeyUnavailable, PublicKey, SealedKeyShares, SealedSessionShares, TooFewShares};
+use synod_threshold::{EncryptionKeyMissing, KeyAgreement, KeyUnavailable, Recipient, RestoreRefused, SealedShares};
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{ActorId, Digest, NodeId, Untrusted};
 
@@ -26,7 +26,7 @@ pub enum ContinueError {
     Unreadable(#[from] io::Error),
     /// More share holders must send their shares.
     #[error("the network's keys cannot be restored")]
-    Locked(#[from] TooFewShares),
+    Locked(#[from] RestoreRefused),
     /// The keys do not open those of earlier epochs.
     #[error("the network's keys do not open its earlier epochs")]
     Keys(#[from] SecretRefused),
@@ -38,40 +38,37 @@ pub enum ContinueError {
     Refused(#[from] RecoverError),
 }
 
-/// Opens the shares of the network's keys with `key`, and encrypts them to the node that continues the ledger. `key` is that of a
-/// node, or an actor's share key. `None` if it opens none.
+/// Opens shares of the network's keys with `key`, and encrypts them to the node that continues the ledger, or to an auditor. The type
+/// of the result selects the shares. `key` is that of a node, or an actor's share key. `None` if it opens none.
 ///
 /// # Errors
-/// If a device has the key, and refuses.
-pub fn seal_shares(
+/// If a device has the key and refuses, or one side lacks its hybrid key.
+pub fn seal_shares<const N: usize>(
     recovery: &RecoveryRecord,
     network: Digest,
     key: &impl KeyAgreement,
-    recipient: &VerifyingKey,
-) -> Result<Option<(ActorId, SealedKeyShares)>, KeyUnavailable> {
-    let (scope, recipient) = (recovery.scope(network), PublicKey::from(recipient));
-    let opened = recovery.open_with(network, key)?;
-    Ok(opened.map(|(holder, shares)| (holder, recovery.keys.seal(scope, &shares, &recipient, &mut rng()))))
+    recipient: &Recipient,
+) -> Result<Option<(ActorId, SealedShares<N>)>, SealSharesError> {
+    if recovery.keys.is_hybrid() && key.decryption_key().is_none() {
+        return Err(SealSharesError::DecryptionKeyMissing);
+    }
+    let Some((holder, shares)) = recovery.open_with(network, key)? else { return Ok(None) };
+    let mut rng = ChaCha20Rng::from_seed(random_bytes());
+    Ok(Some((holder, recovery.keys.seal(recovery.scope(network), &shares, recipient, &mut rng)?)))
 }
 
-/// Like [`seal_shares`], but only the shares of the session keys, for an auditor.
-///
-/// # Errors
-/// As [`seal_shares`].
-pub fn seal_auditor_shares(
-    recovery: &RecoveryRecord,
-    network: Digest,
-    key: &impl KeyAgreement,
-    auditor: &VerifyingKey,
-) -> Result<Option<(ActorId, SealedSessionShares)>, KeyUnavailable> {
-    let (scope, auditor) = (recovery.scope(network), PublicKey::from(auditor));
-    let opened = recovery.open_with(network, key)?;
-    Ok(opened
-        .map(|(holder, shares)| (holder, recovery.keys.seal_session(scope, &shares.session, &auditor, &mut rng()))))
-}
-
-fn rng() -> ChaCha20Rng {
-    ChaCha20Rng::from_seed(random_bytes())
+/// Why an organisation cannot pass on its shares.
+#[derive(Debug, thiserror::Error)]
+pub enum SealSharesError {
+    /// The device with its key refuses.
+    #[error(transparent)]
+    Device(#[from] KeyUnavailable),
+    /// Its own key is only on P-256.
+    #[error("the network has hybrid keys, but this key has no decryption key")]
+    DecryptionKeyMissing,
+    /// The recipient's key is only on P-256.
+    #[error(transparent)]
+    Recipient(#[from] EncryptionKeyMissing),
 }
 
 impl LockedNode {

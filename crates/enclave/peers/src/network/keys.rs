@@ -4,7 +4,7 @@ use std::io;
 
 use synod_crypto::VerifyingKey;
 use synod_governance::Tables;
-use synod_node::RecoveryRecord;
+use synod_node::ShareRequest;
 use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_types::{Decode, Digest};
 use tokio::io::AsyncWriteExt;
@@ -45,12 +45,9 @@ impl PeerNetwork {
             if let Ok(asked) = Asked::from_bytes(&asked) {
                 return Ok(Some((tls, asked)));
             }
-            let asked = if asked.is_empty() {
-                None
-            } else {
-                Some(RecoveryRecord::from_bytes(&asked).map_err(io::Error::other)?)
-            };
-            let found = keys.find(asked.as_ref()).await;
+            let asked =
+                if asked.is_empty() { None } else { Some(ShareRequest::from_bytes(&asked).map_err(io::Error::other)?) };
+            let found = keys.find(asked.as_ref().map(|asked| &asked.record)).await;
             self.listed_key(peer)?;
             let answer = match (found, asked) {
                 (Some((session, history)), _) => {
@@ -78,15 +75,16 @@ impl PeerNetwork {
     /// The answer to a peer that only the record `asked` lists. A node that is still catching up may hold a share without which its leader
     /// cannot restart.
     fn shares_for_unlisted(&self, peer: Peer, asked: &[u8], presented: &Presented) -> io::Result<Vec<u8>> {
-        let Ok(asked) = RecoveryRecord::from_bytes(asked) else { return Err(io::Error::other(ONLY_LISTED)) };
+        let Ok(request) = ShareRequest::from_bytes(asked) else { return Err(io::Error::other(ONLY_LISTED)) };
+        let asked = &request.record;
         let next_slot = Tables::new(&self.nodes.tables()).next_slot().map_err(io::Error::other)?;
-        if !is_later_record(&asked, next_slot)? {
+        if !is_later_record(asked, next_slot)? {
             return Err(io::Error::other(ONLY_LISTED));
         }
         let listed = asked.node(peer.node).filter(|(_, key)| key.digest() == Digest(peer.key.0));
         let Some((_, recipient)) = listed else { return Err(io::Error::other(ONLY_LISTED)) };
-        check_recipient(&asked, &recipient, &presented.evidence, &presented.binding, presented.at)?;
-        Answer::shares(self.keys.network, &asked, std::slice::from_ref(&self.keys.own), &recipient)
+        check_recipient(asked, &recipient, &presented.evidence, &presented.binding, presented.at)?;
+        Answer::shares(self.keys.network, &request, std::slice::from_ref(&self.keys.own), &recipient)
     }
 
     /// The key of a listed peer. Check it after each wait: members may have removed the node meanwhile, and evidence about

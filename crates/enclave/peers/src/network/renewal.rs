@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use synod_attest::VendorRoots;
 use synod_crypto::sha256;
-use synod_governance::{Env, KeyRenewal, Refused, Tables};
+use synod_governance::{ActionReason, Env, KeyRenewal, Reason, Refused, Tables};
 use synod_kv::State;
 use synod_node::Event;
 use synod_transport::{Stream, key_id};
@@ -76,7 +76,9 @@ impl PeerNetwork {
 }
 
 fn refusal(refused: &Refused) -> RenewalAnswer {
+    let lacks_key = |it: &ActionReason| matches!(it.reason, Reason::NodeLacksEncryptionKey { .. });
     let hint = match refused {
+        Refused::Actions { reasons } if reasons.iter().any(lacks_key) => return RenewalAnswer::NeedsEncryptionKey,
         Refused::Actions { reasons } => reasons.first().map_or(refused.hint(), |first| first.reason.hint()),
         _ => refused.hint(),
     };

@@ -201,7 +201,7 @@ impl KeyProvider {
     /// The content of the frame `KEYS`.
     fn seal_keys(&self, chain: Digest, session: &[SessionKeys], exporter: &[u8; 32]) -> Vec<u8> {
         // Growth would leave copies of the keys in memory.
-        let mut exposed = Vec::with_capacity(chain.0.len() + session.len() * SessionKeys::SIZE);
+        let mut exposed = Vec::with_capacity(chain.0.len() + session.len() * SessionKeys::SIZE_MAX);
         exposed.extend_from_slice(&chain.0);
         session.iter().for_each(|keys| exposed.extend_from_slice(&keys.expose_bytes()));
         SealingKey::copy(&self.service, exporter).seal(0, 0, &[], exposed)

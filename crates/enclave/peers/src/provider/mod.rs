@@ -32,18 +32,17 @@ pub struct KeyProvider {
 }
 
 impl KeyProvider {
-    /// The keys that `asked` contains and the history key, if this node has them or can restore them. Without a ledger, a node
+    /// The keys that `asked` contains and the history key of their epoch, if this node has them or can restore them. Without a ledger, a node
     /// asks for the first ones.
     pub(crate) async fn find(&self, asked: Option<&RecoveryRecord>) -> Option<(SessionKeys, HistoryKey)> {
         let all = self.session.all().await?;
         let network_keys =
             |session: &SessionKeys| NetworkKeys { service: self.service.clone(), session: session.clone() };
-        let first = all.first()?;
-        let session = match asked {
-            Some(asked) => all.iter().rev().find(|session| asked.keys.is_of(&network_keys(session)))?,
-            None => first,
+        let place = match asked {
+            Some(asked) => all.iter().rposition(|session| asked.keys.is_of(&network_keys(session)))?,
+            None => 0,
         };
-        Some((session.clone(), HistoryKey::of_first_epoch(&network_keys(first))))
+        Some((all.get(place)?.clone(), HistoryKey::of_epochs(&self.service, &all[..=place])))
     }
 
     /// Encodes these keys for the node in `slot`. It adds the addresses to its `node.toml`, so removed nodes are left out.

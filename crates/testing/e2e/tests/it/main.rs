@@ -30,6 +30,7 @@ mod governance;
 mod governance_load;
 mod guides;
 mod hung_disks;
+mod hybrid_keys;
 mod interrupted_copies;
 mod json_api;
 mod key_renewal;

@@ -39,18 +39,18 @@ fn a_key_in_an_hsm_opens_the_share_of_its_organisation() {
         assert_eq!(finished.status, 0, "{line}: {}\n{}", finished.stdout, finished.stderr);
         finished.stdout
     };
-    shell("synod share new --owner members/member-1.crt --out \"$URI\" > share-key.toml");
+    shell("synod share new --owner members/member-1.crt --out \"$URI\" --decryption-key hsm.share > share-key.toml");
     decide(&sandbox.dir, &sandbox.dir.join("share-key.toml"));
     // The next epoch begins with shares for this key.
     sandbox.synod(&["log", "put", "--key", "1", "--message", "in the second epoch"]).succeeded();
 
-    let shown = shell("synod share show \"$URI\" --ledger node-1");
+    let shown = shell("synod share show hsm.share --ledger node-1");
     assert!(shown.contains("opens the share of") && shown.contains("up to epoch 2"), "{shown}");
     let old = run(["share", "show", &path("members/member-1.share"), "--ledger", &path("node-1")]);
     assert!(old.status == 1 && old.stderr.contains("opens no share"), "{}", old.stderr);
 
     shell("synod identity new --name Eve --out eve");
-    shell("synod audit share node-1 --epoch 2 --to eve.crt --share-key \"$URI\" --out 1.json");
+    shell("synod audit share node-1 --epoch 2 --to eve.crt --share-key hsm.share --out 1.json");
     shell("synod audit share node-1 --epoch 2 --to eve.crt --share-key members/member-2.share --out 2.json");
     let read = shell("synod audit decrypt node-1 --key eve.key --share 1.json --share 2.json");
     assert!(read.contains("in the second epoch"), "{read}");

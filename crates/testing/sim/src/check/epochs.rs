@@ -16,9 +16,9 @@ pub struct SentKeys(BTreeSet<(NodeId, Digest)>);
 impl SentKeys {
     /// Notes a message to `to`, if it contains keys.
     pub fn note(&mut self, to: NodeId, message: &[u8]) {
-        let is_keys = message.first() == Some(&KEYS_MESSAGE);
-        let keys = message.last_chunk::<{ SessionKeys::SIZE }>().filter(|_| is_keys);
-        if let Some(Ok(keys)) = keys.map(|bytes| SessionKeys::from_bytes(bytes)) {
+        if let [KEYS_MESSAGE, _, _, _, _, keys @ ..] = message
+            && let Ok(keys) = SessionKeys::from_bytes(keys)
+        {
             self.0.insert((to, keys.check_value()));
         }
     }
@@ -78,5 +78,5 @@ impl SentKeys {
     }
 }
 
-/// The first byte of a message with session keys.
+/// The first byte of a message with session keys. Their length follows in four bytes.
 const KEYS_MESSAGE: u8 = 8;

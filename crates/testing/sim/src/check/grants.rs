@@ -23,7 +23,9 @@ pub fn check(block: &SealedBlock, tables: Tables<'_>, holders: &[Organisation]) 
     let header = &block.header;
     for holder in holders {
         let key = PrivateKey::from(&holder.key);
-        let open = |grant: &_| open_grant(header.network, grant, &key).expect("this key is in memory");
+        let open = |grant: &_| {
+            open_grant(header.network, grant, record.keys.is_hybrid(), &key).expect("this key is in memory")
+        };
         let opened: Vec<GrantedKeys> = record.grants.iter().filter_map(|grant| open(grant)).flatten().collect();
         let auditor = auditors.get(&Digest(holder.id().0));
         let part_in = |epoch: u32| {

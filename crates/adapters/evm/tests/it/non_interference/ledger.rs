@@ -54,8 +54,12 @@ pub fn receipts(chain: &Chain, reader: Party, protocol: Protocol) -> BTreeMap<Se
 fn found() -> (Sealer, Tip) {
     let service = ServiceKey::from_seed(&[1; 32]);
     let node = NodeKey::from_seed(&[2; 32]);
-    let keys =
-        SessionKeys { epoch: Epoch(1), application: ApplicationKey::new([3; 32]), admin: AdminKey::new([4; 32]) };
+    let keys = SessionKeys {
+        epoch: Epoch(1),
+        application: ApplicationKey::new([3; 32]),
+        admin: AdminKey::new([4; 32]),
+        nodes: None,
+    };
     let nodes = [(NodeId(1), node.verifying_key().clone())].into();
     let parts = GenesisParts { content: &Content::default(), admin: &AdminRecord::default(), admin_is_public: false };
     let genesis = seal_genesis(&service, nodes, &keys, [5; 32], Time(1), parts, |_| Bytes::new()).unwrap();

@@ -49,7 +49,8 @@ fn parse(toml: &str) -> Result<Constitution, Failure> {
 
 /// Prints how the constitution in force differs from the file.
 async fn compare(args: &ConstitutionDiffArgs, kits: &[AdapterKit], json: bool) -> Result<(), Failure> {
-    let AgreedConstitution { view, silent } = Session::open(&args.network)?.governance.agreed_constitution().await?;
+    let session = Session::open(&args.network)?;
+    let AgreedConstitution { view, silent } = session.governance.agreed_constitution().await?;
     if let Some(node) = silent.first() {
         // It may be the only honest one.
         return Err(Failure::new(
@@ -60,6 +61,12 @@ async fn compare(args: &ConstitutionDiffArgs, kits: &[AdapterKit], json: bool) -
     let mut in_force = parse(&view.toml)?;
     let mut expected =
         read_expected(&args.file, Some(&in_force), kits).map_err(|refused| refused.into_failure(&args.file))?;
+    // The nodes' document omits this setting, so it is compared with their status, if the file states it.
+    if expected.hybrid_keys.is_some() {
+        let statuses = session.governance.client().statuses().await;
+        let is_on = statuses.iter().all(|(_, status)| status.as_ref().is_ok_and(|it| it.protected_from.is_some()));
+        in_force.hybrid_keys = Some(is_on);
+    }
     let mut nodes = Vec::new();
     if expected.nodes.is_empty() {
         // The program that founds a network chooses its protocol, unless the document does.

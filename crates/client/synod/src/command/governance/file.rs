@@ -67,7 +67,9 @@ pub fn rule(path: &Path, constitution: &Constitution) -> Result<StandingRule, Fa
 }
 
 fn action(mut table: Table, base: &Path, constitution: &Constitution) -> Result<Action, String> {
-    take_file(&mut table, "certificate", base, |file| synod_files::certificate(file).map(|read| read.to_pem().into()))?;
+    let is_grant = table.get("action").and_then(Value::as_str) == Some(ActionKind::GrantAuditor.name());
+    let read = if is_grant { synod_files::auditor_certificate } else { synod_files::certificate };
+    take_file(&mut table, "certificate", base, |file| Ok(read(file)?.to_pem().into()))?;
     take_file(&mut table, "roots", base, roots)?;
     take_file(&mut table, "settings", base, |file| {
         synod_files::text(file, ADAPTER_SETTINGS_BYTES_MAX).map(Value::from)
@@ -98,7 +100,7 @@ fn take_file(
     table: &mut Table,
     key: &str,
     base: &Path,
-    read: fn(&Path) -> Result<Value, FileError>,
+    read: impl Fn(&Path) -> Result<Value, FileError>,
 ) -> Result<(), String> {
     let Some(file) = table.remove(&format!("{key}_file")) else { return Ok(()) };
     let file = base.join(file.as_str().ok_or_else(|| format!("{key}_file must be a path"))?);

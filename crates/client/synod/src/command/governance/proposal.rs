@@ -10,7 +10,8 @@ use synod_describe::pasted_keys::{PublishedIds, check_actions};
 use synod_describe::{evidence, proposal as show, settings_diff, succession};
 use synod_governance::bounded::{Blob, List, Note};
 use synod_governance::protocol;
-use synod_governance::{Action, ProposalBody, Refused, Request, SetProtocol, WithdrawalBody};
+use synod_governance::protocol::Feature;
+use synod_governance::{Action, ActionKind, ProposalBody, Refused, Request, SetProtocol, WithdrawalBody};
 use synod_types::Digest;
 
 use crate::cli::{
@@ -75,12 +76,13 @@ async fn body(session: &Session, path: &Path, terms: &ProposalTerms, signer: &Si
     check_actions(&PublishedIds::default(), &session.governance, &file.actions).await?;
     let note = terms.note.clone().unwrap_or(file.note);
     let protocol = signer.constitution.protocol_number();
-    let actions: Vec<_> = file.actions.iter().map(|action| action.clone().for_protocol(protocol)).collect();
-    if actions != file.actions {
-        eprintln!(
-            "warning: protocol {protocol} has no operator keys, so members must vote on each new key of this node"
-        );
-    }
+    // An action applies after those before it, which may raise the protocol.
+    let for_place = |(place, action): (usize, &Action)| {
+        let raised_to = SetProtocol::requested(&file.actions[..place]).unwrap_or(protocol);
+        action.clone().for_protocol(synod_governance::protocol::highest(protocol, raised_to))
+    };
+    let actions: Vec<_> = file.actions.iter().enumerate().map(for_place).collect();
+    file.actions.iter().zip(&actions).for_each(|(written, known)| warn_of_omitted_keys(written, known, protocol));
     warn_of_council(&signer.constitution, &actions);
     let too_many = |refused| Failure::new(format!("too many actions: {refused}"), "split the proposal");
     Ok(ProposalBody {
@@ -90,6 +92,27 @@ async fn body(session: &Session, path: &Path, terms: &ProposalTerms, signer: &Si
         expires: terms.expires.map(|after| now().after(after).0),
         note: Note::new(note).hint("shorten the note, and remove invisible characters")?,
     })
+}
+
+/// Says what the `known` form of an action lacks. A node reports an omitted encryption key by itself later.
+fn warn_of_omitted_keys(written: &Action, known: &Action, protocol: u32) {
+    let operator_key = |action: &Action| match action {
+        Action::AddNode(node) => node.operator_key(),
+        Action::ReplaceNode(change) => change.operator_key(),
+        _ => None,
+    };
+    if operator_key(written) != operator_key(known) {
+        eprintln!(
+            "warning: protocol {protocol} has no operator keys, so members must vote on each new key of this node"
+        );
+    }
+    if written.kind() == ActionKind::SetShareKey && written != known {
+        eprintln!(
+            "warning: protocol {protocol} has no encryption keys, so the proposal has only the key on P-256, with another digest\n\
+             hint: submit the same file again under protocol {}",
+            Feature::HybridKeys.protocol()
+        );
+    }
 }
 
 /// Refuses a protocol that a node lacks. The leader does so too, but one of an earlier release cannot name the cause.

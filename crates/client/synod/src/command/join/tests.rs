@@ -38,7 +38,7 @@ fn args(net: &Path, others: &[(&str, &str)]) -> NodeJoinArgs {
 }
 
 fn key(node: &Path, file: KeyFile) -> Zeroizing<String> {
-    platform::unsealed(node, &platform::of_node(node).unwrap(), file).unwrap()
+    platform::unsealed(node, &platform::of_node(node).unwrap(), file).unwrap().expose_pem()
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn listed_nodes_get_only_a_new_key() {
     assert_eq!(files, ["slot.crt", "slot.key"].map(Into::into).into());
     let certificate = Certificate::from_pem(&fs::read_to_string(fresh.join("slot.crt")).unwrap()).unwrap();
     let platform = platform::of_node(&net.path().join("node-2")).unwrap();
-    let slot_key = NodeKey::from_pem(&platform::unsealed(&fresh, &platform, SLOT_KEY_FILE).unwrap()).unwrap();
+    let slot_key = platform::unsealed(&fresh, &platform, SLOT_KEY_FILE).unwrap();
     assert_eq!(certificate.verifying_key().as_ref(), Ok(slot_key.verifying_key()));
     assert_eq!(fs::read(net.path().join("network.json")).unwrap(), before, "clients already know the node");
 }

@@ -32,6 +32,8 @@ fn line(role: Option<&str>) -> NodeLine {
         voters: Vec::new(),
         cosigners: None,
         sign_for: None,
+        protected_from: None,
+        encryption_keys_missing: Vec::new(),
     });
     NodeLine::new(&entry, status.ok_or(LinkError::TimedOut))
 }
@@ -46,6 +48,7 @@ fn nodes(nodes: Vec<NodeLine>) -> Nodes {
         pause: None,
         wrong_clocks: Vec::new(),
         refusal: None,
+        hybrid_keys: None,
     }
 }
 
@@ -90,6 +93,8 @@ fn certificates_come_from_the_most_advanced_node() {
             voters: Vec::new(),
             cosigners: None,
             sign_for: None,
+            protected_from: None,
+            encryption_keys_missing: Vec::new(),
         };
         (NodeId(1), Ok(status))
     };
@@ -107,11 +112,11 @@ fn the_json_has_exactly_the_documented_fields() {
     let json = |line| serde_json::to_string(&nodes(vec![line])).unwrap();
     assert_eq!(
         json(line(Some("leader"))),
-        r#"{"nodes":[{"id":2,"url":"https://127.0.0.1:7","pid":null,"role":"leader","view":3,"last":"3.9","committed":"3.8","disk_low":true,"memory_low":false,"growth":null,"protocol":null,"worker":null,"dir":null,"problem":null}],"state":null,"certificates":[],"keys":null}"#
+        r#"{"nodes":[{"id":2,"url":"https://127.0.0.1:7","pid":null,"role":"leader","view":3,"last":"3.9","committed":"3.8","disk_low":true,"memory_low":false,"growth":null,"protocol":null,"worker":null,"dir":null,"problem":null}],"state":null,"certificates":[],"keys":null,"hybrid_keys":null}"#
     );
     assert_eq!(
         json(line(None)),
-        r#"{"nodes":[{"id":2,"url":"https://127.0.0.1:7","pid":null,"role":null,"view":null,"last":null,"committed":null,"disk_low":null,"memory_low":null,"growth":null,"protocol":null,"worker":null,"dir":null,"problem":"the response timed out"}],"state":null,"certificates":[],"keys":null}"#
+        r#"{"nodes":[{"id":2,"url":"https://127.0.0.1:7","pid":null,"role":null,"view":null,"last":null,"committed":null,"disk_low":null,"memory_low":null,"growth":null,"protocol":null,"worker":null,"dir":null,"problem":"the response timed out"}],"state":null,"certificates":[],"keys":null,"hybrid_keys":null}"#
     );
 }
 

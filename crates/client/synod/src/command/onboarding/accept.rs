@@ -12,6 +12,7 @@ use synod_daemon::file::{Access, write};
 use synod_daemon::node_dir::SERVICE_CERTIFICATE;
 use synod_describe::evidence::{OPEN_TO_OPERATORS, is_open_to_operators};
 use synod_governance::document::{Document, to_toml};
+use synod_governance::protocol::Feature;
 use synod_governance::{Constitution, Role};
 use synod_types::NodeId;
 
@@ -155,6 +156,10 @@ fn check(home: &Home, invitation: &Invitation, constitution: &Constitution) -> R
         (sha256(&[&node.public_key]), node.owner, node.role) == (invited.key, own.actor(), own_node.role)
             && node.address == own_node.address
     });
+    let encryption_key =
+        own_node.encryption_key().filter(|_| Feature::HybridKeys.is_in(constitution.protocol_number()));
+    let listed_key = constitution.encryption_keys.get(&NodeId(invited.slot)).map(|key| &key[..]);
+    let is_same = is_same && listed_key == encryption_key.as_ref().map(|key| &key.as_bytes()[..]);
     // The operator's key signs the renewals of the node's key.
     if !is_same || constitution.operator_keys.get(&NodeId(invited.slot)) != own_node.operator_key().as_ref() {
         return Err(Failure::new("the constitution does not list your node as you have applied with it", ASK_AGAIN));

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 use synod_attest::Assurance;
-use synod_describe::events;
+use synod_describe::{events, protection};
 use synod_governance::Constitution;
 use synod_types::Time;
 
@@ -21,6 +21,7 @@ pub(super) fn report(
     nodes: &[BundledNode],
     now: Time,
     (trust, scope): (&TrustArgs, Scope),
+    hybrid_keys: Option<HybridKeys>,
     json: bool,
 ) -> Result<ExitCode, Failure> {
     let mut verdicts: Vec<_> = nodes.iter().map(|node| Verdict::new(node, constitution, now, scope)).collect();
@@ -39,6 +40,7 @@ pub(super) fn report(
         assurance: Assurance::of_network(verdicts.iter().map(|verdict| verdict.assurance)),
         has_rules: constitution.node_policy().is_some(),
         warnings: constitution.warnings().iter().map(ToString::to_string).collect(),
+        hybrid_keys,
         nodes: verdicts,
     };
     output::json_or_text(json, &verified, || verified.text())?;
@@ -80,6 +82,16 @@ struct Verified {
     has_rules: bool,
     /// The weaknesses of the constitution.
     warnings: Vec<String>,
+    /// `None` if no node has reported it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hybrid_keys: Option<HybridKeys>,
+}
+
+/// What nodes report about hybrid keys.
+#[derive(Clone, Copy, Serialize)]
+pub(super) struct HybridKeys {
+    /// The seqno of the first transaction that they protect.
+    pub protected_from: Option<u64>,
 }
 
 impl Verified {
@@ -133,6 +145,9 @@ impl Verified {
         if !self.has_rules {
             text += "The members have set no rules for code and platforms, so nodes may run anything.\n";
         }
+        if let Some(HybridKeys { protected_from }) = self.hybrid_keys {
+            text += &format!("{}\n", protection::sentence(protected_from));
+        }
         text + match self.assurance {
             Assurance::None => {
                 "It is not proven which code every node runs. Its operator may have changed the code, and can read all data.\n"
@@ -184,6 +199,7 @@ mod tests {
             assurance,
             has_rules: true,
             warnings: Vec::new(),
+            hybrid_keys: None,
         };
         let text = verified.text();
         for part in

@@ -77,6 +77,7 @@ impl Network {
 
 pub fn session_keys(seed: u8) -> SessionKeys {
     SessionKeys {
+        nodes: None,
         epoch: Epoch(1),
         application: ApplicationKey::new([seed ^ 0x55; 32]),
         admin: AdminKey::new([seed ^ 0xaa; 32]),

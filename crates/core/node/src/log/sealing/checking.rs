@@ -62,7 +62,7 @@ pub enum CheckRefused {
     /// The epoch's keys are unknown to this node.
     #[error("this node does not have the session keys of epoch {epoch}")]
     KeysUnknown {
-        /// The epoch that begins with the block, or the first one if the block needs the history key.
+        /// The epoch that begins with the block, or the one that yields the history key if the block needs that.
         epoch: Epoch,
         /// The check value of its keys.
         check: Digest,
@@ -185,7 +185,11 @@ impl Seals {
         if keys.epoch != block.header.epoch {
             return Err(CheckRefused::SharesDiffer);
         }
-        Ok(position.with_epoch(parent.sealer.with_keys(keys.clone())))
+        if keys.is_hybrid() != parent.mode.has_hybrid_keys() {
+            return Err(CheckRefused::FormatNotDecided);
+        }
+        let link = self.link_before(parent, keys).next();
+        Ok(position.with_epoch(parent.sealer.with_keys(keys.clone()), link))
     }
 
     /// Like [`Self::check`], for a record that this node has not acknowledged yet: also checks the shares of the network's
@@ -205,7 +209,7 @@ impl Seals {
         let is_right = match block.header.kind {
             BlockKind::EpochStart => {
                 EpochPublic::from_bytes(&block.public)?
-                    == self.epoch_public(parent, position.sealer.keys(), block.header.time)
+                    == self.epoch_public(parent, position.sealer.keys(), block.header.time)?
             }
             BlockKind::Governance | BlockKind::Recovery => {
                 let recovery = match self.recovery_after(parent, &position.tables, block.header.time) {
@@ -230,6 +234,8 @@ impl Seals {
             (Some(content), _) if !is_as_decided(&content, &parent.settings, &parent.tables) => {
                 return Err(CheckRefused::SettingsNotDue);
             }
+            // Members have decided that no further transaction is encrypted under classical keys.
+            (Some(_), _) if parent.awaits_hybrid_keys() => return Err(CheckRefused::FormatNotDecided),
             (Some(content), _) if content.is_packed && !parent.mode.has(Feature::PackedBlocks) => {
                 return Err(CheckRefused::FormatNotDecided);
             }

@@ -52,7 +52,7 @@ impl World {
     fn of_network(salt: u8, action: Asked) -> Self {
         let (service_key, node_key) = (ServiceKey::from_seed(&[1; 32]), NodeKey::from_seed(&[2; 32]));
         let (application, admin) = (ApplicationKey::new([8; 32]), AdminKey::new([9; 32]));
-        let session_keys = SessionKeys { epoch: Epoch(1), application, admin };
+        let session_keys = SessionKeys { epoch: Epoch(1), application, admin, nodes: None };
         let key = ActorKey::from_seed(&[3; 32]);
         let founder = actor_certificate(&key, "Port of Antwerp", VALIDITY);
         let member = founder.actor_id();
@@ -251,7 +251,7 @@ fn too_many_open_proposals_are_no_reason_to_send_the_same_again() {
 fn epochs_with_wrong_shares_are_refused() {
     let world = World::new();
     let (application, admin) = (ApplicationKey::new([10; 32]), AdminKey::new([11; 32]));
-    let keys = SessionKeys { epoch: Epoch(2), application, admin };
+    let keys = SessionKeys { epoch: Epoch(2), application, admin, nodes: None };
     let begun = world.seals.seal_epoch_start(&world.parent, moment(), keys.clone());
     let right = EpochPublic::from_bytes(&begun.block.unwrap().public).unwrap();
     let checked = |seals: &Seals, public: &EpochPublic| {

@@ -8,7 +8,7 @@ use super::*;
 
 fn session_keys(application: u8) -> SessionKeys {
     let (application, admin) = (ApplicationKey::new([application; 32]), AdminKey::new([9; 32]));
-    SessionKeys { epoch: Epoch(1), application, admin }
+    SessionKeys { epoch: Epoch(1), application, admin, nodes: None }
 }
 
 /// A checker, and the first block with transactions of an elected leader, sealed with `keys`.

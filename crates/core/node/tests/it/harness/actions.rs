@@ -117,7 +117,7 @@ impl Cluster {
                 Action::Committed { .. } => {}
                 Action::PeersChanged(nodes) => drop(self.announced_peers.insert(id, nodes)),
                 Action::Availability(serving) => drop(self.availability.insert(id, serving)),
-                Action::EpochBegan(_) => {}
+                Action::EpochBegan(_) | Action::CredentialKeyAdded(_) => {}
                 Action::OldKeys(report) => self.old_keys.entry(id).or_default().push(report),
                 Action::ServiceRotated(service) => {
                     self.rotated.entry(id).or_default().push(service.verifying_key().clone());

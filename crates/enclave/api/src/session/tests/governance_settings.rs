@@ -113,6 +113,8 @@ async fn the_status_lists_settings_that_an_adapter_refused() {
             epoch: synod_types::Epoch(1),
             disk_low: false,
             disk_stalled: false,
+            protected_from: None,
+            has_lost_decryption_key: false,
             memory_low: false,
             pause: None,
             protocol: synod_node::Protocols { in_force: 1, known_by_all: 2 },

@@ -128,10 +128,14 @@ fn recovery_plans_warn_of_a_withdrawn_share_key() {
     let world = World::with_nodes(1);
     let owner = world.sandbox.synod(&["identity", "show", world.member(1).to_str().unwrap(), "--json"]).json();
     // A signature, and evidence whose report only names the platform `tpm`. A plan verifies neither.
-    let evidence = "00".repeat(64) + "0005000000534352310a0000000000";
+    let key = synod_crypto::NodeKey::generate_hybrid();
+    let hex = |bytes: Vec<u8>| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    let encryption_key = hex(synod_governance::Admission::with_encryption_key(&key, Vec::new()));
+    let evidence = encryption_key + &"00".repeat(64) + "0005000000534352310a0000000000";
     let node = format!(
         "note = ''\n[[action]]\naction = 'add_node'\nname = 'west'\naddress = '127.0.0.1:1'\n\
-         public_key = '00'\nowner = {}\nevidence = '{evidence}'",
+         public_key = '{}'\nowner = {}\nevidence = '{evidence}'",
+        hex(key.verifying_key().to_spki_der()),
         owner["certificates"][0]["id"]
     );
     let plan = |out| {
@@ -165,7 +169,9 @@ fn cloud_rows() -> [Row; 4] {
 }
 
 /// The actions that are tested with the features that they control.
-const WITH_OWN_TESTS: [&str; 19] = [
+const WITH_OWN_TESTS: [&str; 21] = [
+    "set_hybrid_keys",
+    "set_hybrid_tls",
     "reset_member",
     "link_actor",
     "restore_actor",

@@ -10,6 +10,7 @@ mod answers;
 mod basics;
 mod bonds;
 mod history;
+mod hybrid_keys;
 mod network;
 mod privacy_group;
 mod receipts;
@@ -68,7 +69,8 @@ fn the_network_of_663bfb9e_continues() {
     answers::check_lasting(&sandbox, &release);
     receipts::check(&sandbox);
     access_rules::check(&mut sandbox, 71);
-    let mut sandbox = vault::check_after_upgrade(Custody { sandbox, chain });
+    let sandbox = vault::check_after_upgrade(Custody { sandbox, chain });
+    let mut sandbox = hybrid_keys::switch(sandbox);
 
     // These features were recorded under the transparent policy, and their checks do not log in.
     network::change_ethereum_settings(&sandbox, |settings| settings["policy"] = "transparent".into());

@@ -56,7 +56,7 @@ fn platform_key(sandbox: &Sandbox) -> PlatformKey {
 pub fn restored_keys(sandbox: &Sandbox) -> (LedgerKeys, Vec<NodeKey>) {
     let machine = Platform::new(platform_key(sandbox), Vec::new(), Build::of_file(synod()).unwrap());
     let unsealed = sandbox.nodes.iter().map(|node| platform::unsealed(&node.dir, &machine, SLOT_KEY_FILE).unwrap());
-    let node_keys: Vec<_> = unsealed.map(|pem| NodeKey::from_pem(&pem).unwrap()).collect();
+    let node_keys: Vec<_> = unsealed.collect();
 
     let genesis = ledger_files::first_record(&sandbox.nodes[0].dir.join("ledger")).unwrap();
     let genesis = SealedBlock::from_bytes(&genesis.payload).unwrap();
@@ -65,7 +65,7 @@ pub fn restored_keys(sandbox: &Sandbox) -> (LedgerKeys, Vec<NodeKey>) {
     (records.restore(genesis.header.network, &node_keys).expect("all shares are enough"), node_keys)
 }
 
-fn keys_of(sandbox: &Sandbox, node: usize) -> [(&'static str, [u8; 32]); 5] {
+fn keys_of(sandbox: &Sandbox, node: usize) -> [(&'static str, [u8; 32]); 8] {
     let (network, node_keys) = restored_keys(sandbox);
     [
         ("platform", *platform_key(sandbox).expose_scalar()),
@@ -73,5 +73,8 @@ fn keys_of(sandbox: &Sandbox, node: usize) -> [(&'static str, [u8; 32]); 5] {
         ("service", *network.service.expose_scalar()),
         ("application", *network.session[0].application.expose_secret()),
         ("admin", *network.session[0].admin.expose_secret()),
+        ("nodes'", *network.session[0].nodes.as_ref().unwrap().expose_secret()),
+        ("node's decryption", *node_keys[node].decryption_key().unwrap().expose_seed()),
+        ("platform's decryption", *platform_key(sandbox).decryption_key().unwrap().expose_seed()),
     ]
 }

@@ -5,41 +5,15 @@ use std::fmt;
 use p256::Scalar;
 use p256::elliptic_curve::PrimeField;
 use rand_chacha::rand_core::CryptoRng;
-use synod_types::{ActorId, Digest, Encode, Epoch, encode_fields, encode_variants, redacted_debug};
+use synod_types::{ActorId, Digest, Encode, encode_fields, redacted_debug};
 use zeroize::Zeroizing;
 
+use crate::context::Context;
+use crate::error::ShareRefused;
 use crate::hpke;
-use crate::key::{KeyAgreement, KeyUnavailable, PublicKey};
+use crate::key::{KeyAgreement, PublicKey};
 
-/// The key that is split. Encrypted shares are bound to it, so that none can pass for a share of another key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Context {
-    /// What the key belongs to, for example a network, and who may get shares.
-    pub scope: Digest,
-    /// The epoch of the key.
-    pub epoch: Epoch,
-    /// The purpose of the key.
-    pub purpose: Purpose,
-}
-
-encode_fields! { Context { scope, epoch, purpose } }
-
-/// The purpose of a key that is split.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Purpose {
-    /// The session key for application data.
-    Application,
-    /// The session key for administrative data.
-    Administration,
-    /// The first key of the service.
-    Service,
-    /// The history key.
-    History,
-}
-
-encode_variants! { Purpose { Application, Administration, Service, History } }
-
-/// One holder's share, which matches the commitments of its [`crate::Dealing`].
+/// One holder's share, which matches the commitments of its [`super::Dealing`].
 #[derive(Clone)]
 pub struct Share {
     /// The holder.
@@ -51,7 +25,7 @@ redacted_debug! { Share { holder } }
 
 /// An encrypted share: from the dealer to the holder, or from the holder to a recipient.
 #[derive(Clone, PartialEq, Eq)]
-pub struct SealedShare([u8; Self::SIZE]);
+pub struct SealedShare(pub(crate) [u8; Self::SIZE]);
 
 /// The label of shares from the dealer.
 pub const DEALT: &str = "synod dealt share v1";
@@ -112,32 +86,3 @@ impl fmt::Debug for SealedShare {
 }
 
 encode_fields! { SealedShare as "sealed share" { 0 } }
-
-/// Why a share is not accepted.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ShareRefused {
-    /// The actor is not a holder in this dealing.
-    #[error("actor {actor} holds no share of this secret")]
-    HoldsNoShare {
-        /// The actor.
-        actor: ActorId,
-    },
-    /// The share was changed, or sealed for another purpose or recipient.
-    #[error(
-        "the share of actor {holder} cannot be opened: it was changed, or encrypted for another network, epoch, \
-         purpose, holder or recipient"
-    )]
-    CannotBeOpened {
-        /// The stated holder.
-        holder: ActorId,
-    },
-    /// The sender encrypted a wrong share: the dealer, or the holder.
-    #[error("the share of actor {holder} does not match the dealer's commitments")]
-    DiffersFromCommitments {
-        /// The holder.
-        holder: ActorId,
-    },
-    /// The recipient's own key cannot be used.
-    #[error(transparent)]
-    KeyUnavailable(#[from] KeyUnavailable),
-}

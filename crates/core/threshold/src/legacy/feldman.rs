@@ -1,10 +1,8 @@
 //! Feldman's verifiable secret sharing on P-256. (P. Feldman, "A practical scheme for non-interactive verifiable secret
 //! sharing", FOCS 1987.)
 //!
-//! The dealer chooses a random polynomial `f` of degree M - 1 with `f(0)` = secret. Share `i` is `f(i)`, for `i` from 1
-//! to N. M shares determine `f`. The dealer publishes `g^a` for each coefficient `a`, which is enough to check shares.
-
-use std::iter;
+//! The dealer publishes `g^a` for each coefficient `a` of [Shamir's polynomial](crate::shamir), which is enough to check shares.
+//! The first of these is the public key of the secret, so a discrete logarithm reveals the secret.
 
 use aws_lc_rs::agreement::{ECDH_P256, PrivateKey};
 use p256::elliptic_curve::Field;
@@ -13,7 +11,7 @@ use rand_chacha::rand_core::CryptoRng;
 use synod_crypto::remembered;
 use zeroize::Zeroizing;
 
-use crate::secret::random_scalar;
+use crate::shamir::Polynomial;
 
 /// Splits `secret` into `count` shares, of which `threshold` restore it. Returns the commitments and the shares.
 pub fn split(
@@ -22,11 +20,8 @@ pub fn split(
     count: usize,
     rng: &mut impl CryptoRng,
 ) -> (Vec<PublicKey>, Zeroizing<Vec<Scalar>>) {
-    let random = iter::repeat_with(|| random_scalar(rng)).take(threshold - 1);
-    let coefficients: Zeroizing<Vec<_>> = Zeroizing::new(iter::once(*secret).chain(random).collect());
-    let commitments = coefficients.iter().map(commit).collect();
-    let evaluate = |x: Scalar| coefficients.iter().rev().fold(Scalar::ZERO, |sum, coefficient| sum * x + coefficient);
-    (commitments, Zeroizing::new((1..=count).map(scalar).map(evaluate).collect()))
+    let polynomial = Polynomial::new(secret, threshold, rng);
+    (polynomial.coefficients().iter().map(commit).collect(), polynomial.shares(count))
 }
 
 /// Multiplies the generator by a secret other than zero, in constant time. AWS-LC has tables for this, and the crate `p256` has not.
@@ -58,31 +53,13 @@ fn times(point: ProjectivePoint, index: usize) -> ProjectivePoint {
     bits.fold(ProjectivePoint::IDENTITY, |sum, is_set| if is_set { sum + sum + point } else { sum + sum })
 }
 
-/// Restores the secret from as many verified shares as the threshold requires, with their distinct indices: Lagrange's
-/// interpolation at 0.
-pub fn combine(shares: &[(usize, &Scalar)]) -> Zeroizing<Scalar> {
-    let mut secret = Zeroizing::new(Scalar::ZERO);
-    for (index, share) in shares {
-        let others = shares.iter().filter(|(other, _)| other != index).map(|(other, _)| scalar(*other));
-        let weight = others.fold(Scalar::ONE, |weight, other| {
-            weight * other * (other - scalar(*index)).invert().expect("indices are distinct")
-        });
-        *secret += weight * *share;
-    }
-    secret
-}
-
-fn scalar(index: usize) -> Scalar {
-    Scalar::from(index as u64)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn both_libraries_multiply_alike() {
-        for secret in [Scalar::ZERO, Scalar::ONE, scalar(77).invert().unwrap(), -Scalar::ONE] {
+        for secret in [Scalar::ZERO, Scalar::ONE, Scalar::from(77_u64).invert().unwrap(), -Scalar::ONE] {
             assert_eq!(times_generator(&secret), (ProjectivePoint::GENERATOR * secret).to_affine());
         }
     }

@@ -7,17 +7,16 @@ use p256::elliptic_curve::sec1::ToEncodedPoint;
 use rand_chacha::rand_core::CryptoRng;
 use synod_crypto::{remembered, sha256};
 use synod_types::codec::DecodeReason;
-use synod_types::limits::NODES_MAX;
 use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder};
 use zeroize::Zeroizing;
 
-use crate::feldman;
+use super::feldman;
+use super::share::{DEALT, SENT, SealedShare, Share, Sharing};
+use crate::context::Context;
+use crate::error::{ShareRefused, ThresholdRefused, TooFewShares};
 use crate::key::{KeyAgreement, PublicKey};
 use crate::secret::Secret;
-use crate::share::{Context, DEALT, SENT, SealedShare, Share, ShareRefused, Sharing};
-
-/// The most keys of share holders: one for each node, and one for each owner.
-pub const KEYS_MAX: usize = 2 * NODES_MAX;
+use crate::shamir::{self, KEYS_MAX, is_possible};
 
 /// A secret that was split among share holders: a public record in the ledger.
 ///
@@ -150,7 +149,7 @@ impl Dealing {
         if needed.len() < self.threshold() {
             return Err(TooFewShares { found: needed.len(), threshold: self.threshold() });
         }
-        Ok(Secret(feldman::combine(&needed)))
+        Ok(Secret(shamir::combine(&needed)))
     }
 
     fn sharing<'a>(&self, context: &'a Context) -> Sharing<'a> {
@@ -170,30 +169,6 @@ fn digest(commitments: &[p256::PublicKey]) -> Digest {
 
 /// The index of the secret itself among its shares.
 const SECRET: usize = 0;
-
-const fn is_possible(threshold: usize, holders: usize) -> bool {
-    1 <= threshold && threshold <= holders
-}
-
-/// A secret cannot be split like this.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("cannot split a secret {threshold} of {holders}, for at most {KEYS_MAX} keys")]
-pub struct ThresholdRefused {
-    /// The number of shares that would restore the secret.
-    pub threshold: usize,
-    /// The number of holders.
-    pub holders: usize,
-}
-
-/// The shares do not restore the secret.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the shares of {threshold} holders are needed, but only {found} were given")]
-pub struct TooFewShares {
-    /// The number of different holders.
-    pub found: usize,
-    /// The number needed.
-    pub threshold: usize,
-}
 
 impl Encode for Dealing {
     fn encode(&self, out: &mut Encoder) {

@@ -1,0 +1,62 @@
+//! The part of `synod node status` on hybrid keys.
+
+use serde::Serialize;
+use synod_client::NodeStatus;
+use synod_describe::protection::sentence;
+use synod_governance::protocol::Feature;
+
+/// What the nodes report. Programs rely on the field names.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+pub struct Protection {
+    /// The seqno of the first transaction that hybrid keys protect.
+    protected_from: Option<u64>,
+    /// The parties without an encryption key, in words.
+    missing: Vec<String>,
+}
+
+impl Protection {
+    /// Only a node itself knows that it has lost its decryption key, so `all` nodes are read.
+    pub fn of<'s>(latest: &NodeStatus, all: impl Iterator<Item = &'s NodeStatus>) -> Self {
+        let mut missing = latest.encryption_keys_missing.clone();
+        for party in all.flat_map(|status| &status.encryption_keys_missing) {
+            if !missing.contains(party) {
+                missing.push(party.clone());
+            }
+        }
+        Self { protected_from: latest.protected_from, missing }
+    }
+
+    /// The state, and the next step of a network with this protocol towards hybrid keys.
+    pub fn text(&self, protocol: u32) -> String {
+        let next_step = match (self.protected_from, &self.missing[..]) {
+            (None, _) if !Feature::HybridKeys.is_in(protocol) => {
+                format!("Hybrid keys need protocol {}.\n", Feature::HybridKeys.protocol())
+            }
+            (None, []) => "Members can switch with the action set_hybrid_keys.\n".into(),
+            (_, missing) => missing.iter().map(|party| format!("  {party}\n")).collect(),
+        };
+        format!("\n{}\n{next_step}", sentence(self.protected_from))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_governance::protocol::{PROTOCOL_6, PROTOCOL_7};
+
+    use super::*;
+
+    #[test]
+    fn a_network_without_hybrid_keys_learns_its_next_step() {
+        let last_line = |protected_from, missing: &[&str], protocol| {
+            let missing = missing.iter().map(ToString::to_string).collect();
+            Protection { protected_from, missing }.text(protocol).lines().last().unwrap().to_owned()
+        };
+        assert_eq!(last_line(None, &[], PROTOCOL_6), "Hybrid keys need protocol 7.");
+        assert_eq!(last_line(None, &["node 2"], PROTOCOL_7), "  node 2");
+        assert_eq!(last_line(Some(9), &["node 2"], PROTOCOL_7), "  node 2");
+        assert_eq!(last_line(None, &[], PROTOCOL_7), "Members can switch with the action set_hybrid_keys.");
+        assert!(
+            last_line(Some(9), &[], PROTOCOL_7).starts_with("Hybrid keys protect the ledger from transaction 9 on.")
+        );
+    }
+}
