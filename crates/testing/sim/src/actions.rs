@@ -5,6 +5,7 @@ mod companions;
 mod lifecycle;
 mod machines;
 mod messages;
+mod recording;
 mod snapshots;
 mod worker;
 
@@ -155,7 +156,9 @@ impl World {
                 let told = self.machines[&node].process.as_ref().map_or(Seqno(0), |process| process.told);
                 self.truth.rotated(node, told, service.verifying_key())?;
             }
-            Action::CredentialKeyAdded(_) => {}
+            Action::CredentialKeyAdded(key) => {
+                self.credential_keys.insert(key.encryption_key().digest());
+            }
             Action::GovernanceCommitted(governed) => {
                 if let Some(process) = self.process(node) {
                     process.offer.last = governed.committed.0;

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use synod_crypto::x509::{Validity, actor_certificate};
 use synod_crypto::{
-    ActorKey, AdminKey, ApplicationKey, AuditorKeys, Certificate, LedgerKeys, NodeKey, ServiceKey, SessionKeys,
-    VerifyingKey, sha256,
+    ActorKey, AdminKey, ApplicationKey, AuditorKeys, Certificate, DecryptionKey, LedgerKeys, NodeKey, NodesKey,
+    Purpose, ServiceKey, SessionKeys, SigningKey, VerifyingKey, sha256,
 };
 use synod_governance::entries::{Consequence, Consequences, Epochs};
 use synod_governance::{NodeRole, Role, Rules};
@@ -41,6 +41,8 @@ pub struct Consortium {
     pub actors: Vec<ActorFacts>,
     /// The adapters.
     pub adapters: Adapters,
+    /// The kind of its keys.
+    pub keys: Keys,
     /// The network's id.
     pub network: Digest,
     /// The genesis block.
@@ -49,6 +51,25 @@ pub struct Consortium {
     /// The keys that were restored last, by the digest of their recovery record.
     restored: Mutex<BTreeMap<Digest, LedgerKeys>>,
     node_keys: BTreeMap<NodeId, NodeKey>,
+}
+
+/// Which keys a network and its parties have at first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Keys {
+    /// No party has a decryption key.
+    Classical,
+    /// All parties have one, but members have not decided on hybrid keys.
+    ReadyToSwitch,
+    /// The network is founded with hybrid keys.
+    Hybrid,
+}
+
+impl Keys {
+    /// The key with this purpose and number.
+    pub fn key<P: Purpose>(self, purpose: u8, number: u64) -> SigningKey<P> {
+        let decryption = || DecryptionKey::from_seed(&sha256(&[b"decryption key", &seed(purpose, number)]).0);
+        SigningKey::from_seed(&seed(purpose, number)).with_decryption_key((self != Self::Classical).then(decryption))
+    }
 }
 
 /// An actor with its signing key.
@@ -88,7 +109,7 @@ impl Organisation {
 }
 
 /// Signatures are random, and so is their size in DER. Runs would differ with the sizes of blocks.
-fn has_longest_signature(certificate: &Certificate) -> bool {
+pub(crate) fn has_longest_signature(certificate: &Certificate) -> bool {
     // A bit string of 73 bytes, with a sequence of 70 bytes.
     certificate.der().last_chunk::<75>().is_some_and(|end| end.starts_with(&[0x03, 73, 0, 0x30, 70]))
 }
@@ -105,23 +126,23 @@ pub const ACTORS: usize = 5;
 impl Consortium {
     /// The network with `nodes` nodes, these rules, and only the log.
     pub fn of(nodes: u64, rules: RuleSet) -> Arc<Self> {
-        Self::with_adapters(nodes, rules, Adapters::Log)
+        Self::with_adapters(nodes, rules, Adapters::Log, Keys::Classical)
     }
 
-    /// The network with `nodes` nodes, these rules and these adapters. Created on first use.
-    pub fn with_adapters(nodes: u64, rules: RuleSet, adapters: Adapters) -> Arc<Self> {
-        type Shape = (u64, RuleSet, Adapters);
+    /// The network with `nodes` nodes, these rules, adapters and keys. Created on first use.
+    pub fn with_adapters(nodes: u64, rules: RuleSet, adapters: Adapters, keys: Keys) -> Arc<Self> {
+        type Shape = (u64, RuleSet, Adapters, Keys);
         static MADE: Mutex<BTreeMap<Shape, Arc<Consortium>>> = Mutex::new(BTreeMap::new());
         let mut made = MADE.lock().unwrap_or_else(PoisonError::into_inner);
-        let found = || Arc::new(Self::found(nodes, rules, adapters));
-        Arc::clone(made.entry((nodes, rules, adapters)).or_insert_with(found))
+        let found = || Arc::new(Self::found(nodes, rules, adapters, keys));
+        Arc::clone(made.entry((nodes, rules, adapters, keys)).or_insert_with(found))
     }
 
-    fn found(count: u64, rules: RuleSet, adapters: Adapters) -> Self {
+    fn found(count: u64, rules: RuleSet, adapters: Adapters, keys: Keys) -> Self {
         let nodes: Vec<_> = (1..=count).map(NodeId).collect();
         let reserve: Vec<_> = (count + 1..=count + RESERVE).map(NodeId).collect();
         let slots = nodes.iter().chain(&reserve);
-        let node_keys: BTreeMap<_, _> = slots.map(|node| (*node, NodeKey::from_seed(&seed(b'n', node.0)))).collect();
+        let node_keys: BTreeMap<_, NodeKey> = slots.map(|node| (*node, keys.key(b'n', node.0))).collect();
         let service_key = ServiceKey::from_seed(&seed(b's', 0));
         let mut organisations = certificates().into_iter().zip(0..).map(|(certificate, number)| {
             let key = ActorKey::from_seed(&seed(b'a', number));
@@ -136,12 +157,7 @@ impl Consortium {
             .chain(others.iter().map(|other| other.facts(ActorKind::Participant)))
             .collect();
         let mut genesis = Genesis::new(&format!("{MARKER} network"), EPOCH).expect("a name");
-        let protocol = match rules {
-            RuleSet::Earlier => synod_governance::protocol::PROTOCOL_4,
-            RuleSet::Released | RuleSet::ReleasedCosigned => synod_governance::protocol::PROTOCOL_5,
-            RuleSet::SignedWithProtocol6 => synod_governance::protocol::PROTOCOL_6,
-            _ => synod_governance::protocol::LATEST,
-        };
+        let protocol = rules.protocol();
         genesis.constitution.protocol = Some(protocol);
         genesis.constitution.rules = Some(rules.into());
         genesis.constitution.epochs = rules.epochs();
@@ -154,7 +170,9 @@ impl Consortium {
             genesis
                 .add_node(*node, &name, owner(&actors, *node), node_keys[node].verifying_key(), &address)
                 .expect("a name");
+            genesis.constitution.set_encryption_key(*node, node_keys[node].encryption_key());
         }
+        genesis.constitution.hybrid_keys = (keys == Keys::Hybrid).then_some(true);
         let validator = nodes
             .last()
             .copied()
@@ -181,10 +199,10 @@ impl Consortium {
             genesis.add_adapter(kit.name, &adapters::settings(kit.name, protocol, &operators)).expect("a name");
         }
         let genesis = genesis
-            .seal(&kits, &service_key, &session_keys(), seed(b'g', count))
+            .seal(&kits, &service_key, &session_keys(keys), seed(b'g', count))
             .expect("the genesis document of the simulation is valid");
         let block = SealedBlock::from_shared(&genesis.payload).expect("the genesis block was just made");
-        let mut audit = synod_node::Audit::new(AuditorKeys::new(&[session_keys()]));
+        let mut audit = synod_node::Audit::new(AuditorKeys::new(&[session_keys(keys)]));
         audit.block(&block).expect("the genesis block was just made");
         let (network, tables) = (block.header.network, audit.tables().clone());
         Self {
@@ -196,6 +214,7 @@ impl Consortium {
             tables,
             actors,
             adapters,
+            keys,
             network,
             genesis,
             service_key,
@@ -266,12 +285,12 @@ fn certificates() -> Vec<Certificate> {
 }
 
 /// The session keys of the first epoch.
-fn session_keys() -> SessionKeys {
+fn session_keys(keys: Keys) -> SessionKeys {
     SessionKeys {
         epoch: Epoch(1),
         application: ApplicationKey::new(seed(b'p', 1)),
         admin: AdminKey::new(seed(b'p', 2)),
-        nodes: None,
+        nodes: (keys == Keys::Hybrid).then(|| NodesKey::new(seed(b'p', 3))),
     }
 }
 
@@ -283,6 +302,16 @@ pub(crate) fn seed(purpose: u8, number: u64) -> [u8; 32] {
 }
 
 impl RuleSet {
+    /// The protocol in the genesis block.
+    pub const fn protocol(self) -> u32 {
+        match self {
+            Self::Earlier => synod_governance::protocol::PROTOCOL_4,
+            Self::Released | Self::ReleasedCosigned => synod_governance::protocol::PROTOCOL_5,
+            Self::SignedWithProtocol6 => synod_governance::protocol::PROTOCOL_6,
+            _ => synod_governance::protocol::LATEST,
+        }
+    }
+
     /// Whether voters co-sign from the genesis block on.
     pub const fn is_cosigned(self) -> bool {
         matches!(self, Self::Cosigned | Self::Signed | Self::ReleasedCosigned | Self::SignedWithProtocol6)

@@ -425,7 +425,9 @@ pub fn blocks<'r>(records: impl IntoIterator<Item = &'r LogRecord>) -> impl Iter
 fn restore(start: &mut Start, disk: &Disk, facts: StartFacts) -> Store {
     let open = |manifest: &[u8], older| {
         let snapshots = Snapshots { kept: SNAPSHOTS_KEPT, older, set_aside: 0 };
-        Store::open(disk.history.clone(), manifest, snapshots, facts.seed)
+        // With the node's own seed, the keys of files would equal its session keys.
+        let seed = synod_crypto::sha256(&[b"history", &facts.seed]).0;
+        Store::open(disk.history.clone(), manifest, snapshots, seed)
     };
     let count = disk.snapshots().count();
     for (place, parts) in disk.snapshots().enumerate() {

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use synod_sim::lifetimes::{Coverage, Lifetime, Operation, coverage_table};
 use synod_sim::{
-    Failure, Probes, Report, simulate, simulate_cosigned, simulate_liar, simulate_members, simulate_product,
-    simulate_quorums, simulate_relays, simulate_tampering, simulate_upgrade,
+    Failure, Probes, Report, simulate, simulate_cosigned, simulate_hybrid, simulate_liar, simulate_members,
+    simulate_product, simulate_quorums, simulate_relays, simulate_tampering, simulate_upgrade,
 };
 
 #[global_allocator]
@@ -29,6 +29,7 @@ struct Options {
     /// Those of each lifetime, in place of the drawn ones.
     operations: Option<Vec<Operation>>,
     has_vault: bool,
+    switches_keys: bool,
     shrinks: bool,
 }
 
@@ -36,8 +37,8 @@ struct Options {
 type Simulate = fn(u64, bool) -> Result<Report, Failure>;
 
 const USAGE: &str = "\
-usage: synod-sim [--seed N] [--count N] [--log] [--liars | --cosigned | --tampering | --members | --quorums | --relays | --upgrade | --product]
-       synod-sim [--seed N] [--count N] [--log] --lifetimes [--operations NAME[:PICK],...] [--no-shrink] [--vault]
+usage: synod-sim [--seed N] [--count N] [--log] [--liars | --cosigned | --tampering | --members | --quorums | --relays | --upgrade | --product | --hybrid]
+       synod-sim [--seed N] [--count N] [--log] --lifetimes [--operations NAME[:PICK],...] [--no-shrink] [--vault] [--switch]
 
 --seed N      the first seed; 0 by default
 --count N     the number of seeds; 1 by default
@@ -45,7 +46,8 @@ usage: synod-sim [--seed N] [--count N] [--log] [--liars | --cosigned | --tamper
 --operations  carry out these in place of the drawn ones. PICK selects a node or an organisation; 0 is the oldest.
               An impossible one is skipped, and after 39, only the last two follow. The final table counts those that ran
 --no-shrink   do not search for the fewest operations that cause a failure
---vault       let the network hold bitcoin, and pay all of it out in the end";
+--vault       let the network hold bitcoin, and pay all of it out in the end
+--switch      let members switch to hybrid keys at a random moment, and attack all that hosts have seen";
 
 /// How many failures end a run: the first few are enough.
 const FAILURES_MAX: u64 = 10;
@@ -119,11 +121,9 @@ fn as_option(operations: &[Operation]) -> String {
 }
 
 fn lifetime(seed: u64, options: &Options) -> Lifetime {
-    match options.operations.clone() {
-        Some(operations) => Lifetime { seed, has_vault: options.has_vault, operations },
-        None if options.has_vault => Lifetime::draw_with_vault(seed),
-        None => Lifetime::draw(seed),
-    }
+    let drawn = if options.has_vault { Lifetime::draw_with_vault(seed) } else { Lifetime::draw(seed) };
+    let operations = options.operations.clone().unwrap_or(drawn.operations);
+    Lifetime { operations, switches_keys: options.switches_keys, ..drawn }
 }
 
 fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String> {
@@ -134,6 +134,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
         run: Some(simulate),
         operations: None,
         has_vault: false,
+        switches_keys: false,
         shrinks: true,
     };
     let mut kinds: Vec<Option<Simulate>> = Vec::new();
@@ -152,11 +153,13 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
             "--relays" => kinds.push(Some(simulate_relays)),
             "--upgrade" => kinds.push(Some(simulate_upgrade)),
             "--product" => kinds.push(Some(simulate_product)),
+            "--hybrid" => kinds.push(Some(simulate_hybrid)),
             "--lifetimes" => kinds.push(None),
             "--operations" => {
                 options.operations = Some(value()?.split_terminator(',').map(str::parse).collect::<Result<_, _>>()?);
             }
             "--vault" => options.has_vault = true,
+            "--switch" => options.switches_keys = true,
             "--no-shrink" => options.shrinks = false,
             _ => return Err(format!("there is no option {argument}")),
         }
@@ -180,6 +183,9 @@ fn check(options: &Options) -> Result<(), String> {
     }
     if options.has_vault && options.run.is_some() {
         return Err("--vault needs --lifetimes".into());
+    }
+    if options.switches_keys && options.run.is_some() {
+        return Err("--switch needs --lifetimes".into());
     }
     match options.operations.iter().flatten().find(|operation| operation.kind.needs_vault()) {
         Some(operation) if !options.has_vault => Err(format!("the operation {operation} needs --vault")),

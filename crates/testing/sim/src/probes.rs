@@ -255,4 +255,10 @@ probes! {
     payouts_by_nodes,
     /// Lifetimes at whose end the council has done so.
     payouts_by_council,
+    /// Blocks from before the vote on hybrid keys in which the oracle has read messages.
+    blocks_exposed,
+    /// Later blocks with messages, which it could not read.
+    blocks_protected,
+    /// Hybrid epochs that it has opened with the keys of their auditors.
+    hybrid_epochs_granted,
 }

@@ -120,6 +120,14 @@ pub fn simulate_upgrade(seed: u64, prints: bool) -> Result<Report, Failure> {
     simulate_swarm(seed, Swarm::draw_with_upgrade(seed), prints).map_err(|it| Failure { option: " --upgrade", ..it })
 }
 
+/// Like [`simulate`], with hybrid keys. The [oracle](crate::check::oracle) attacks what hosts have seen.
+///
+/// # Errors
+/// The first violation.
+pub fn simulate_hybrid(seed: u64, prints: bool) -> Result<Report, Failure> {
+    simulate_swarm(seed, Swarm::draw_with_hybrid_keys(seed), prints).map_err(|it| Failure { option: " --hybrid", ..it })
+}
+
 /// Like [`simulate`], with all adapters, their companions and their applications.
 ///
 /// # Errors
@@ -176,5 +184,6 @@ fn end(world: &mut World, seed: u64, served: Checked, outlasts_timeouts: bool) -
         world.outlast_timeouts()?;
     }
     world.audit(seed)?;
+    world.attack_recording()?;
     Ok(recovery)
 }

@@ -9,6 +9,7 @@ mod decisions;
 mod demands;
 mod disks;
 mod faults;
+mod hybrid;
 mod links;
 mod members;
 mod outages;
@@ -21,7 +22,7 @@ use synod_node::{Lie, Times};
 use self::decisions::{decision, quorums};
 use self::faults::faults;
 use crate::adapters::Adapters;
-use crate::consortium::RESERVE;
+use crate::consortium::{Keys, RESERVE};
 use crate::prng::Prng;
 use crate::sabotage::Sabotage;
 
@@ -82,6 +83,8 @@ pub struct Swarm {
     pub rules: RuleSet,
     /// The adapters.
     pub adapters: Adapters,
+    /// The keys at the founding.
+    pub keys: Keys,
     /// How many of a million actions of companions fail, because of the worker, the disk or a server.
     pub companion_faults_ppm: u32,
     /// How long a node takes to copy payloads from another.
@@ -352,6 +355,7 @@ impl Swarm {
             nodes,
             rules: RuleSet::Default,
             adapters: Adapters::Log,
+            keys: Keys::Classical,
             companion_faults_ppm: 0,
             payload_copy: Delay { min: 1_000, max: 300_000 },
             reports_protocols: false,

@@ -20,12 +20,13 @@ use crate::check::Checked;
 use crate::check::accusations::Statements;
 use crate::check::epochs::SentKeys;
 use crate::check::history::History;
+use crate::check::oracle::Recording;
 use crate::check::questions::Questions;
 use crate::check::truth::Truth;
 use crate::check::voters::Voters;
 use crate::client::{Client, LateCopies};
 use crate::clock::{Clock, HostClocks, Instant};
-use crate::consortium::{Consortium, Organisation};
+use crate::consortium::{Consortium, Keys, Organisation};
 use crate::disk::{Disk, Stall};
 use crate::governor::Governor;
 use crate::governor::assembly::Assembly;
@@ -68,6 +69,10 @@ pub struct World {
     pub(crate) withholds_reads: Option<NodeId>,
     /// The keys of all nodes so far.
     pub(crate) node_keys: Vec<NodeKey>,
+    /// What hosts have seen, if the network has or will have hybrid keys.
+    pub(crate) recording: Option<Recording>,
+    /// The digests of the keys for credentials that nodes have reported.
+    pub(crate) credential_keys: BTreeSet<Digest>,
     /// The key with which each actor signs its requests now.
     pub(crate) signers: BTreeMap<ActorId, Organisation>,
     pub(crate) clients: Vec<Client>,
@@ -207,7 +212,7 @@ pub(crate) enum Question {
 impl World {
     /// Creates the cluster of `seed`. With `prints`, each event is a line on stdout.
     pub fn new(seed: u64, swarm: Swarm, prints: bool) -> Self {
-        let consortium = Consortium::with_adapters(swarm.nodes, swarm.rules, swarm.adapters);
+        let consortium = Consortium::with_adapters(swarm.nodes, swarm.rules, swarm.adapters, swarm.keys);
         let mut clocks = Prng::new(seed, "clocks");
         let machine = |node: &NodeId| {
             let disk_chance = Prng::new(seed ^ (node.0 << 48), "disk");
@@ -232,6 +237,8 @@ impl World {
             trace: Trace::new(prints),
             network: Network::new(&slots, swarm.links, Prng::new(seed, "network")),
             node_keys: machines.values().map(|machine| machine.key.clone()).collect(),
+            recording: (swarm.keys != Keys::Classical).then(Recording::default),
+            credential_keys: BTreeSet::new(),
             signers: organisations.map(|organisation| (organisation.id(), organisation.clone())).collect(),
             machines,
             stalls: BTreeMap::new(),

@@ -16,6 +16,8 @@ use crate::world::{Local, World};
 impl World {
     pub(super) fn append(&mut self, node: NodeId, append: Append) -> Checked {
         secrecy::check_append(node, &append)?;
+        self.record(|recording| recording.note_records(&append.records));
+        self.record(|recording| recording.note_files(append.vote.clone()));
         for record in &append.records {
             let is_ahead = self.process(node).is_some_and(|process| process.node.has_deferred_work());
             if is_ahead && self.truth.has_falsified_signature(record) {

@@ -9,7 +9,6 @@ use synod_types::boundary::{Append, LogRecord};
 use crate::check::epochs::SentKeys;
 use crate::check::questions::Questions;
 use crate::clock::Clock;
-use crate::consortium::seed;
 use crate::disk::{Disk, Ending, Job};
 use crate::machine::{Fate, Machine};
 use crate::prng::Prng;
@@ -31,7 +30,7 @@ impl World {
 
     /// A key that no node has had.
     pub(crate) fn new_node_key(&mut self) -> NodeKey {
-        let key = NodeKey::from_seed(&seed(b'k', self.node_keys.len() as u64));
+        let key: NodeKey = self.swarm.keys.key(b'k', self.node_keys.len() as u64);
         self.node_keys.push(key.clone());
         key
     }
@@ -55,6 +54,7 @@ impl World {
             disk.step();
         }
         let first_new = self.truth.recovered(ledger, tables);
+        self.record(|recording| recording.note_recovery(ledger, first_new.index));
         self.states.split_off(&first_new.index);
         self.history.forget_from(first_new.first_seqno);
         self.questions = Questions::default();

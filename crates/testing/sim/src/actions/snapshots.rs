@@ -1,12 +1,14 @@
 //! Seals and stores the snapshots of nodes, and checks those from which nodes start.
 
 use bytes::Bytes;
+use synod_crypto::DecryptionKey;
 use synod_kv::State;
 use synod_ledger::Checkpoint;
 use synod_node::{Event, RestoredHistory, Snapshot};
 use synod_types::NodeId;
 
 use crate::check::{Checked, secrecy, violated};
+use crate::consortium::Keys;
 use crate::swarm::Delay;
 use crate::world::{Local, World};
 
@@ -44,6 +46,10 @@ impl World {
     ) -> Checked {
         secrecy::check_snapshot(node, &parts)?;
         secrecy::check_history(node, &self.machines[&node].disk.history)?;
+        if let Some(recording) = &mut self.recording {
+            recording.note_snapshot(&self.machines[&node].key, checkpoint.index, &parts);
+            recording.note_files(self.machines[&node].disk.history.contents());
+        }
         self.trace.note(self.now, node, "has a snapshot", &[("index", checkpoint.index.0)]);
         self.probes.snapshots += 1;
         match self.states.insert(checkpoint.index, checkpoint.digest) {
@@ -77,6 +83,11 @@ impl World {
             .services
             .iter()
             .try_for_each(|service| self.truth.rotated(node, service.decided.seqno, service.verifying_key()))?;
+        let is_reported = |key: &DecryptionKey| self.credential_keys.contains(&key.encryption_key().digest());
+        let is_hybrid = self.swarm.keys == Keys::Hybrid || earlier.session_keys.iter().any(|keys| keys.is_hybrid());
+        if earlier.credential_keys.is_empty() == is_hybrid || !earlier.credential_keys.iter().all(is_reported) {
+            return violated("a snapshot yields the same keys for credentials as its blocks", format!("node {node}"));
+        }
         let index = self.truth.index_of(last.seqno);
 
         if let Some(process) = self.process(node) {

@@ -15,6 +15,7 @@
 //! | [`services`] | the keys that sign blocks, at the end | nodes have reported each key |
 //! | [`questions`] | every request to a source | all copies have one idempotency key; none comes from an old disk |
 //! | [`secrecy`] | every byte that a host sees | no planted private data |
+//! | [`oracle`] | the same, at the end of a run with hybrid keys | discrete logarithms reveal nothing from after the vote |
 //!
 //! Each [application](crate::applications) also checks what its own users see.
 
@@ -26,6 +27,7 @@ pub mod grants;
 pub mod history;
 pub mod margins;
 pub mod membership;
+pub mod oracle;
 pub mod questions;
 pub mod secrecy;
 pub mod services;

@@ -231,6 +231,12 @@ impl Truth {
         &self.tables
     }
 
+    /// The transaction that has decided on hybrid keys.
+    pub fn vote_on_hybrid_keys(&self) -> Option<Seqno> {
+        let is_hybrid = |tables| Tables::new(tables).has_hybrid_keys().expect(READABLE);
+        self.governed.iter().find(|(_, (_, tables))| is_hybrid(tables)).map(|(seqno, _)| *seqno)
+    }
+
     /// The transaction of these tables.
     pub fn tables_at(&self) -> Seqno {
         self.governed.last_key_value().map_or(Seqno(1), |(seqno, _)| *seqno)

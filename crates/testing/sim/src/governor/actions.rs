@@ -1,12 +1,13 @@
 //! The actions with which members carry out a decision, and the care that they take.
 
+use synod_crypto::NodeKey;
 use synod_governance::bounded::{Blob, Name};
 use synod_governance::entries::{Address, CertificateDer, QuorumSettings, Restart};
 use synod_governance::limits::TURN_SECONDS_MIN;
 use synod_governance::protocol::{LATEST, PROTOCOL_6};
 use synod_governance::{
-    AcceptLoss, Action, AddActor, Loss, NodeRole, Pins, RemoveActor, RemoveNode, RotateServiceIdentity, SetCosigning,
-    SetProtocol, SetQuorums, SetRestart, SetShareThreshold, SetTurn, Tables,
+    AcceptLoss, Action, AddActor, Admission, Loss, NodeRole, Pins, RemoveActor, RemoveNode, RotateServiceIdentity,
+    SetCosigning, SetHybridKeys, SetProtocol, SetQuorums, SetRestart, SetShareThreshold, SetTurn, Tables,
 };
 use synod_types::NodeId;
 
@@ -51,6 +52,7 @@ impl World {
             Decision::ToggleCosigning => {
                 vec![Action::SetCosigning(SetCosigning { value: Some(!tables.is_cosigned().expect(READABLE)) })]
             }
+            Decision::SwitchToHybridKeys => vec![Action::SetHybridKeys(SetHybridKeys { value: Some(true) })],
             Decision::VoteAfterStops if settings.restart == Restart::Vote => Vec::new(),
             Decision::VoteAfterStops => vec![Action::SetRestart(SetRestart { value: Some(Restart::Vote) })],
             Decision::SetShareThreshold { holders } => {
@@ -144,7 +146,7 @@ impl World {
             owner: if is_actor { owner } else { self.consortium.members[0].id() },
             public_key: Blob::new(self.consortium.node_key(node).verifying_key().to_spki_der()).expect("a key"),
             address: Address::new(format!("127.0.0.1:{}", 7_000 + node.0)).expect("an address"),
-            evidence: None,
+            evidence: encryption_evidence(&self.consortium.node_key(node)),
             role: NodeRole::Voter,
         }))
     }
@@ -154,4 +156,9 @@ impl World {
 pub(crate) fn protocol_steps(tables: Tables<'_>, target: u32) -> Vec<Action> {
     let first = PROTOCOL_6.max(tables.protocol().expect(READABLE) + 1);
     (first..=target).map(|number| Action::SetProtocol(SetProtocol { number })).collect()
+}
+
+/// What an admission without attestation says about the node with this key: its encryption key, if it has one.
+pub(crate) fn encryption_evidence<const MAX: usize>(key: &NodeKey) -> Option<Blob<MAX>> {
+    key.encryption_key().map(|_| Blob::new(Admission::with_encryption_key(key, Vec::new())).expect("one key fits"))
 }

@@ -7,6 +7,7 @@
 //! cargo run --release -p synod-sim -- --lifetimes --count 20                        shrinks each failing sequence
 //! cargo run --release -p synod-sim -- --lifetimes --seed 7 --operations backup,recover
 //! cargo run --release -p synod-sim -- --lifetimes --vault                           with bitcoin, and a final payout in place of the recovery
+//! cargo run --release -p synod-sim -- --lifetimes --switch                          with a switch to hybrid keys, and the oracle
 //! ```
 
 mod operator;
@@ -23,6 +24,7 @@ use crate::adapters::Adapters;
 use crate::check::secrecy::MARKER;
 use crate::check::{Checked, Violation};
 use crate::clock::Instant;
+use crate::consortium::Keys;
 use crate::prng::Prng;
 use crate::report::{Failure, Report};
 use crate::swarm::{Delay, RuleSet, Swarm, Workload};
@@ -38,6 +40,8 @@ pub struct Lifetime {
     pub seed: u64,
     /// Whether the network holds bitcoin.
     pub has_vault: bool,
+    /// Whether members switch to hybrid keys after one of the operations.
+    pub switches_keys: bool,
     /// What happens to it, as in a [`Plan`].
     pub operations: Vec<Operation>,
 }
@@ -45,12 +49,12 @@ pub struct Lifetime {
 impl Lifetime {
     /// Draws the lifetime of `seed`.
     pub fn draw(seed: u64) -> Self {
-        Self { seed, has_vault: false, operations: Plan::draw(seed, false).operations }
+        Self { seed, has_vault: false, switches_keys: false, operations: Plan::draw(seed, false).operations }
     }
 
     /// Draws a lifetime with a funded vault.
     pub fn draw_with_vault(seed: u64) -> Self {
-        Self { seed, has_vault: true, operations: Plan::draw(seed, true).operations }
+        Self { seed, has_vault: true, switches_keys: false, operations: Plan::draw(seed, true).operations }
     }
 
     /// Whether a voter lies during some operations, while the network tolerates that. One liar could keep a vault from getting a key.
@@ -65,10 +69,16 @@ impl Lifetime {
     /// The first violation.
     pub fn run(&self, prints: bool) -> Result<(Report, Coverage), Failure> {
         let founding = Founding::draw(self.seed, self.has_vault);
-        let world = RefCell::new(World::new(self.seed, swarm(self.seed, founding), prints));
+        let keys = if self.switches_keys { Keys::ReadyToSwitch } else { Keys::Classical };
+        let world = RefCell::new(World::new(self.seed, Swarm { keys, ..swarm(self.seed, founding) }, prints));
         let lived = self.live(&world, founding);
         let world = world.into_inner();
-        let option = if self.has_vault { " --lifetimes --vault" } else { " --lifetimes" };
+        let option = match (self.has_vault, self.switches_keys) {
+            (false, false) => " --lifetimes",
+            (false, true) => " --lifetimes --switch",
+            (true, false) => " --lifetimes --vault",
+            (true, true) => " --lifetimes --vault --switch",
+        };
         match lived {
             Ok(coverage) => {
                 Ok((Report { trace: world.trace.digest(), probes: world.final_probes(), recovery: 0 }, coverage))

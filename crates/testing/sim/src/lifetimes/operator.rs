@@ -1,10 +1,11 @@
 //! Leads the explorer through a lifetime, and adds what only the simulation has: the vault, liars and the audit.
 
+mod hybrid;
 mod liar;
 
 use std::cell::Cell;
 
-use synod_explorer::{Actor, Consortium, Coverage, Explorer, Kind, Operation, Outcome};
+use synod_explorer::{Actor, Consortium, Coverage, Explorer, Kind, OPERATIONS, Operation, Outcome};
 use synod_governance::Action;
 
 use super::Lifetime;
@@ -12,6 +13,7 @@ use super::simulation::Simulation;
 use super::vault::Vault;
 use crate::check::{Checked, violated};
 use crate::clock::Instant;
+use crate::prng::Prng;
 use crate::users::{Task, User};
 use crate::world::World;
 
@@ -37,6 +39,10 @@ impl<'t> Operator<'t> {
         if lifetime.has_vault {
             self.back_up(vault.insert(Vault::found(self).await?)).await?;
         }
+        let mut prng = Prng::new(lifetime.seed, "switch");
+        let switch_after =
+            lifetime.switches_keys.then(|| prng.index(lifetime.operations.len().clamp(1, OPERATIONS - 1)));
+        let mut performed = 0;
         let perform = async |operation: Operation| {
             self.allow_time();
             self.task.remark(|| operation.to_string());
@@ -50,6 +56,13 @@ impl<'t> Operator<'t> {
                 None => self.perform(operation).await?,
             };
             self.allow_time();
+            if switch_after == Some(performed) {
+                Box::pin(self.switch_to_hybrid_keys()).await?;
+                vault.iter_mut().for_each(Vault::note_backup);
+            } else if switch_after.is_some_and(|switch| switch < performed) && prng.chance(GRANTS_PPM) {
+                Box::pin(self.grant_epoch()).await?;
+            }
+            performed += 1;
             Ok(outcome)
         };
         let coverage = self.explorer.live(&lifetime.operations, perform).await?;
@@ -59,6 +72,7 @@ impl<'t> Operator<'t> {
         self.allow_time();
         self.explorer.check_all_records().await?;
         self.audit().await?;
+        self.task.world().attack_recording()?;
         Ok(coverage)
     }
 
@@ -140,3 +154,6 @@ impl<'t> Operator<'t> {
 
 /// How long one operation may take, and how long its checks, in microseconds.
 const STEP_MAX: u64 = 600_000_000;
+
+/// After how many operations in a million members grant an auditor an epoch, once they have switched to hybrid keys.
+const GRANTS_PPM: u32 = 150_000;

@@ -49,6 +49,8 @@ pub enum Decision {
     RaiseProtocolTo6,
     /// Switch co-signatures on, or off.
     ToggleCosigning,
+    /// Switch to hybrid keys.
+    SwitchToHybridKeys,
     /// Lets the leaders of co-signers change as often as possible.
     ShortenTurns,
     /// Remove a participant, or add it again.

@@ -21,6 +21,7 @@ fn with_operations(seed: u64, operations: &str) -> Lifetime {
     Lifetime {
         seed,
         has_vault: false,
+        switches_keys: false,
         operations: operations.split(',').map(|operation| operation.parse().unwrap()).collect(),
     }
 }
@@ -42,6 +43,17 @@ fn drawn_lifetimes_with_a_vault_keep_all_promises() {
         let probes = run(&Lifetime::draw_with_vault(seed));
         assert_eq!(probes.payouts_by_nodes + probes.payouts_by_council, 1, "seed {seed}");
     }
+}
+
+#[test]
+fn logarithms_open_a_lifetime_only_up_to_its_switch() {
+    let mut total = Probes::default();
+    for seed in seeds_of_ci("switch") {
+        let probes = run(&Lifetime { switches_keys: true, ..Lifetime::draw(seed) });
+        assert!(probes.blocks_exposed > 0 && probes.blocks_protected > 0, "seed {seed}: {probes:?}");
+        total.add(&probes);
+    }
+    assert!(total.hybrid_epochs_granted > 0 && total.starts_from_snapshots > 0, "{total:?}");
 }
 
 #[test]

@@ -8,8 +8,8 @@ use synod_node::{Lie, Times};
 use synod_sim::adapters::Adapters;
 use synod_sim::swarm::{Decision, Delay, DiskFaults, Fault, RuleSet, Target, Workload};
 use synod_sim::{
-    Failure, Probes, Report, Swarm, simulate, simulate_cosigned, simulate_liar, simulate_members, simulate_product,
-    simulate_quorums, simulate_relays, simulate_swarm, simulate_tampering, simulate_upgrade,
+    Failure, Probes, Report, Swarm, simulate, simulate_cosigned, simulate_hybrid, simulate_liar, simulate_members,
+    simulate_product, simulate_quorums, simulate_relays, simulate_swarm, simulate_tampering, simulate_upgrade,
 };
 
 type Simulate = fn(u64, bool) -> Result<Report, Failure>;
@@ -74,6 +74,18 @@ fn a_thousand_seeds_pass_and_reach_every_fault() {
         .filter(|(name, count)| *count == 0 && !["given_up", "lease_restarts", "forks_left_to_members"].contains(name))
         .collect();
     assert!(never.is_empty(), "a simulation in which this never happens does not test it: {never:?}");
+}
+
+#[test]
+fn hybrid_keys_protect_a_ledger_during_faults() {
+    let total = run(seeds_of_ci("hybrid"), simulate_hybrid).unwrap_or_else(|failure| panic!("{failure}"));
+    assert!(total.blocks_exposed > 0 && total.blocks_protected > 0 && total.epochs > 0, "{total:?}");
+}
+
+/// A leader forges the admission of a node that has no encryption key.
+#[test]
+fn a_forged_recipient_gets_no_share() {
+    assert_eq!(simulate_hybrid(227, false).err(), None);
 }
 
 /// This counter and all later ones count only in seeds with all adapters.

@@ -71,6 +71,7 @@ impl World {
             return violated("an ID names one payload", format!("node {node} has another digest for payload {id}"));
         };
         secrecy::check_payload(node, &file)?;
+        self.record(|recording| recording.note_files([file.clone().into()]));
         self.trace.note(self.now, node, "stores a payload", &[("id", id)]);
         self.machine(node).payloads.insert(id, file);
         Ok(true)

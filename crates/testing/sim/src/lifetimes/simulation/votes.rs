@@ -3,16 +3,17 @@
 use std::time::Duration;
 
 use serde_json::Value;
-use synod_crypto::{NodeKey, VerifyingKey};
+use synod_crypto::{NodeKey, Purpose, SigningKey, VerifyingKey};
 use synod_explorer::{Action as Wanted, Actor, Backend, Ballot, Checked, LEASE_SECONDS, Node, Refusal, Role, violated};
 use synod_governance::bounded::{Blob, List, Name, Note, TextBlob};
 use synod_governance::entries::{AdapterEntry, Address, CertificateDer};
-use synod_governance::protocol::PROTOCOL_6;
+use synod_governance::hybrid_keys::ShareKeyParts;
+use synod_governance::protocol::{Feature, PROTOCOL_6};
 use synod_governance::statement::{WithdrawalBody, proposal_digest};
 use synod_governance::{
     AcceptLoss, Action, AddActor, AddNode, BallotBody, Choice, Loss, NodeRole, Pins, ProposalBody, RemoveActor,
     RemoveNode, ReplaceActor, ReplaceNode, Request, RotateServiceIdentity, SetCosigning, SetLease, SetShareKey,
-    SetSignedRequests, Status,
+    SetSignedRequests, Status, Tables,
 };
 use synod_types::{Digest, NodeId};
 use synod_worker::Reply;
@@ -21,18 +22,19 @@ use super::Simulation;
 use super::identities::share_key;
 use crate::adapters::settings;
 use crate::check::secrecy::MARKER;
-use crate::governor::actions::protocol_steps;
+use crate::governor::actions::{encryption_evidence, protocol_steps};
 use crate::governor::{READABLE, sign};
 use crate::swarm::Delay;
 use crate::world::World;
 
 impl Simulation<'_> {
     /// The actions of governance for one of the explorer.
-    pub(super) fn translate(&self, wanted: Wanted) -> Vec<Action> {
+    pub fn translate(&self, wanted: Wanted) -> Vec<Action> {
         let action = match wanted {
             Wanted::SetProtocol(number) => return protocol_steps(self.task.world().tables(), number),
             Wanted::AddNode(slot, node) => {
-                Action::AddNode(admission(slot, node, &self.task.world().machines[&slot].key))
+                let world = self.task.world();
+                Action::AddNode(admission(slot, node, &as_registered(world.tables(), &world.machines[&slot].key)))
             }
             Wanted::RemoveNode(node) => Action::RemoveNode(RemoveNode { node }),
             Wanted::RenewNodeKey(node) => self.renewal(node),
@@ -53,10 +55,7 @@ impl Simulation<'_> {
                     Action::ReplaceParticipant(replace)
                 }
             }
-            Wanted::SetShareKey(actor) => Action::SetShareKey(SetShareKey {
-                id: actor.id,
-                public_key: Some(spki(share_key(actor).verifying_key())),
-            }),
+            Wanted::SetShareKey(actor) => self.share_key_registration(actor),
             Wanted::RotateService => Action::RotateServiceIdentity(RotateServiceIdentity {}),
             Wanted::SetCosigning(value) => Action::SetCosigning(SetCosigning { value: Some(value) }),
             Wanted::SetSignedRequests(value) => Action::SetSignedRequests(SetSignedRequests { value: Some(value) }),
@@ -67,14 +66,24 @@ impl Simulation<'_> {
         vec![action]
     }
 
+    fn share_key_registration(&self, actor: Actor) -> Action {
+        let mut world = self.task.world();
+        let key = share_key(world.swarm.keys, actor);
+        let registered = as_registered(world.tables(), &key);
+        world.record(|recording| drop(recording.share_keys.insert(actor.id, key)));
+        let public_key = Some(ShareKeyParts::join(registered.verifying_key(), registered.encryption_key()));
+        Action::SetShareKey(SetShareKey { id: actor.id, public_key })
+    }
+
     fn renewal(&self, node: NodeId) -> Action {
         let mut world = self.task.world();
         let is_suspended = world.tables().node(node).expect(READABLE).is_some_and(|entry| entry.is_suspended());
         world.probes.suspensions += u64::from(is_suspended);
         let key = world.new_node_key();
         let public_key = Some(spki(key.verifying_key()));
+        let evidence = encryption_evidence(&as_registered(world.tables(), &key));
         world.machine(node).next_key = Some(key);
-        Action::ReplaceNode(ReplaceNode { node, name: None, owner: None, public_key, address: None, evidence: None })
+        Action::ReplaceNode(ReplaceNode { node, name: None, owner: None, public_key, address: None, evidence })
     }
 
     fn usual_settings(&self, name: &str) -> Action {
@@ -192,9 +201,15 @@ pub fn admission(slot: NodeId, node: Node, key: &NodeKey) -> AddNode {
         owner: node.owner,
         public_key: spki(key.verifying_key()),
         address: Address::new(format!("127.0.0.1:{}", 7_000 + slot.0)).expect("an address"),
-        evidence: None,
+        evidence: encryption_evidence(key),
         role: if node.is_voter { NodeRole::Voter } else { NodeRole::Validator },
     }
+}
+
+/// A key as members register it under these tables: an earlier protocol has no encryption keys.
+pub fn as_registered<P: Purpose>(tables: Tables<'_>, key: &SigningKey<P>) -> SigningKey<P> {
+    let is_known = tables.has(Feature::HybridKeys).expect(READABLE);
+    key.clone().with_decryption_key(key.decryption_key().filter(|_| is_known).cloned())
 }
 
 fn spki<const MAX: usize>(key: &VerifyingKey) -> Blob<MAX> {

@@ -1,0 +1,24 @@
+//! Swarms whose networks have hybrid keys, or switch to them during the faults.
+
+use super::{Decision, Fault, RuleSet, Swarm};
+use crate::consortium::Keys;
+use crate::prng::Prng;
+
+impl Swarm {
+    /// Draws an ordinary swarm or one with co-signatures, under the latest protocol. In two of three, members switch.
+    pub fn draw_with_hybrid_keys(seed: u64) -> Self {
+        let mut prng = Prng::new(seed, "hybrid keys");
+        let mut swarm = if prng.chance(250_000) { Self::draw_cosigned(seed) } else { Self::draw(seed) };
+        if swarm.rules.protocol() < synod_governance::protocol::LATEST {
+            swarm = Self { rules: RuleSet::Default, ..Self::draw(seed) };
+        }
+        if prng.below(3) == 0 {
+            return Self { keys: Keys::Hybrid, ..swarm };
+        }
+        // Members would have to remove a voter that is lost for good.
+        swarm.faults.retain(|(_, fault)| !matches!(fault, Fault::RollBack { .. } | Fault::Forge { .. }));
+        swarm.decisions.push((prng.below(swarm.faults_last), Decision::SwitchToHybridKeys));
+        swarm.decisions.sort_by_key(|(at, _)| *at);
+        Self { keys: Keys::ReadyToSwitch, ..swarm }
+    }
+}
