@@ -18,16 +18,17 @@ def synod(network: Sandbox, *arguments: str) -> Json:
 
 
 def accept(network: Sandbox, file: pathlib.Path) -> None:
-    """Submits the proposal in this file, and lets two members accept it."""
+    """Submits the proposal in this file, and lets a majority of the members accept it."""
     folder = pathlib.Path(network.nodes).parent
-    members = [["--identity", str(folder / f"members/member-{number}")] for number in (1, 2)]
+    majority = len(list(folder.glob("members/member-*.crt"))) // 2 + 1
+    members = [["--identity", str(folder / f"members/member-{number + 1}")] for number in range(majority)]
     proposal = synod(network, "proposal", "submit", str(file), *members[0])["proposal"]
     for member in members:
         synod(network, "ballot", "submit", str(proposal), "accept", *member)
 
 
 def decide(network: Sandbox, action: str) -> None:
-    """Lets two members accept a proposal with this action, in TOML."""
+    """Lets the members accept a proposal with this action, in TOML."""
     file = pathlib.Path(network.nodes).with_name("proposal.toml")
     file.write_text(f"[[action]]\n{action}\n")
     accept(network, file)
