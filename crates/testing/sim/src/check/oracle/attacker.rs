@@ -87,8 +87,8 @@ impl<'t> Attacker<'t> {
         self
     }
 
-    /// Gives it the network's keys that a node keeps during the epoch with these session keys.
-    pub fn with_memory_of_node(mut self, session: &SessionKeys) -> Self {
+    /// Gives it these session keys, and the link key that nodes keep with them.
+    pub fn with_keys_of_epoch(mut self, session: &SessionKeys) -> Self {
         let record = self.targets.records.iter().find(|record| record.keys.session == *session).expect("a known epoch");
         self.learn(secrets_of(session).chain([*record.history.link(session.epoch).expose_secret()]));
         self

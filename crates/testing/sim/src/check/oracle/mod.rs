@@ -1,14 +1,15 @@
-//! Attacks all bytes that hosts have seen, as if elliptic curves were broken.
+//! Attacks all files that hosts have seen, and the approvals of recoveries, as if elliptic curves were broken.
 //!
 //! | the attacker has | it must read | it must not get |
 //! |---|---|---|
-//! | every discrete logarithm | messages from before the vote on hybrid keys | a later message or snapshot, or a key of a hybrid epoch |
-//! | these, and the auditors' keys | | a key of a hybrid epoch that no auditor was granted |
-//! | these, and the keys in a node's memory | | a key of another hybrid epoch |
+//! | every discrete logarithm | messages from before the vote on hybrid keys | a message in a later committed block, a later snapshot, or a key of a hybrid epoch |
+//! | these, and the auditors' keys | | a later snapshot, or a key of a hybrid epoch that no auditor was granted |
+//! | these, and the session keys and link key of the first or the last hybrid epoch | | a key of another hybrid epoch |
 //! | every secret of ML-KEM | | any message or key |
 //! | every private key | all committed messages, which shows that the attack works | |
 //!
-//! The oracle knows only the paths in [`attacker`], so it cannot replace a review. The simulation has no TLS: other tests cover links.
+//! The oracle knows only the paths in [`attacker`], so it cannot replace a review. It attacks no credential of a source, and no message
+//! between peers: the simulation has no TLS, and other tests cover links.
 
 mod attacker;
 mod recording;
@@ -54,6 +55,9 @@ pub fn check(recording: &Recording, committed: &[LogRecord], vote: Seqno) -> Che
     if let Some(block) = ledger.private.difference(&with_all_keys.opened).next() {
         return violated("the oracle opens the ledger if it has all private keys", format!("not the block {block}"));
     }
+    if with_all_keys.last_snapshot != recording.snapshots.iter().map(|snapshot| snapshot.index).max() {
+        return violated("the oracle opens the ledger if it has all private keys", "not the last snapshot");
+    }
     let exposed = found.messages.intersection(&ledger.before).count();
     if exposed != with_all_keys.messages.intersection(&ledger.before).count() {
         return violated("logarithms open the blocks before the vote", format!("only {exposed} of them"));
@@ -68,13 +72,15 @@ pub fn check(recording: &Recording, committed: &[LogRecord], vote: Seqno) -> Che
     if let Some(keys) = found.hybrid_epochs().find(|keys| !recording.granted.contains(&keys.epoch)) {
         return violated("auditors with logarithms open only their hybrid epochs", format!("epoch {}", keys.epoch));
     }
+    ledger.check_snapshots("auditors with logarithms open no snapshot from after the vote", &found)?;
     let granted = found.hybrid_epochs().count();
 
-    if let Some(stolen) = with_all_keys.hybrid_epochs().max_by_key(|keys| keys.epoch) {
-        let found = with_logarithms.with_memory_of_node(stolen).attack();
+    let first = with_all_keys.hybrid_epochs().min_by_key(|keys| keys.epoch);
+    for stolen in first.into_iter().chain(with_all_keys.hybrid_epochs().max_by_key(|keys| keys.epoch)) {
+        let found = with_logarithms.clone().with_keys_of_epoch(stolen).attack();
         if let Some(keys) = found.hybrid_epochs().find(|keys| *keys != stolen) {
             let seen = format!("those of epoch {} open epoch {}", stolen.epoch, keys.epoch);
-            return violated("a node's current keys and logarithms open no other hybrid epoch", seen);
+            return violated("the keys of one epoch and logarithms open no other hybrid epoch", seen);
         }
     }
     Ok(Outcome { exposed: exposed as u64, protected: messages.len() as u64, granted: granted as u64 })
@@ -120,8 +126,12 @@ impl Ledger {
         if let Some(keys) = found.hybrid_epochs().next() {
             return violated(CLAIM, format!("a key of epoch {}", keys.epoch));
         }
+        self.check_snapshots(CLAIM, found)
+    }
+
+    fn check_snapshots(&self, claim: &'static str, found: &Findings<'_>) -> Checked {
         match found.last_snapshot.filter(|index| self.first_protected.is_some_and(|first| *index >= first)) {
-            Some(index) => violated(CLAIM, format!("the snapshot after entry {index}")),
+            Some(index) => violated(claim, format!("the snapshot after entry {index}")),
             None => Ok(()),
         }
     }

@@ -11,7 +11,7 @@ use synod_tee::{Build, Platform};
 use synod_threshold::{KeyShares, PrivateKey};
 use synod_types::{ActorId, Digest};
 
-use super::recording::{Recording, Snapshot};
+use super::recording::{Approval, Recording, Snapshot};
 use crate::consortium::{Keys, seed};
 use crate::governor::READABLE;
 
@@ -62,6 +62,10 @@ impl<'r> Targets<'r> {
 
         let by_check: BTreeMap<_, _> =
             records.iter().map(|it| (it.keys.session.check_value().0, it.keys.clone())).collect();
+        for Approval { record, holder, node, shares } in &recording.approvals {
+            let opened = record.keys.open_sent(record.scope(network), *holder, shares, &PrivateKey::from(node));
+            assert!(opened.is_ok(), "an approval opens with the key of its node");
+        }
         // A header begins with the check value of the session keys.
         let with_keys =
             |snapshot: &'r Snapshot| (snapshot, by_check[&snapshot.parts[0][..size_of::<Digest>()]].clone());
