@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Measures the start of an epoch in networks of 4 and 25 organisations: epoch_cost.py SYNOD...
 
-Each organisation has one node and one share key. Prints the bytes that an epoch adds to the ledger, and the longest wait
-of one client that writes without a pause, with and without an epoch's start. All nodes share this machine, and each of them
-computes all shares.
+Each organisation has one node and one share key. Prints the bytes that an epoch adds to the ledger, and the longest
+wait of one client that writes without a pause, with and without an epoch's start. All nodes share this machine, and
+each of them computes all shares.
 """
 
 import statistics

@@ -6,7 +6,7 @@ use libfuzzer_sys::fuzz_target;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use synod_fuzz::{canonical, seeds};
-use synod_threshold::legacy::{Dealing};
+use synod_threshold::legacy::Dealing;
 use synod_threshold::{Context, KeyAgreement as _, PrivateKey, Purpose, Secret};
 use synod_types::{ActorId, Digest, Encode, Epoch};
 

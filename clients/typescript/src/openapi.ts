@@ -1009,6 +1009,11 @@ export interface components {
             memory_low: boolean;
             /** @description Whether the network waits for a vote after a stop of all nodes. */
             paused: boolean;
+            /**
+             * Format: int64
+             * @description The seqno of the first transaction that hybrid keys protect. Absent without hybrid keys.
+             */
+            protected_from?: number | null;
             /** @description Such as `leader`, `follower` or `joining`. */
             role: string;
             /** @description The kinds of files on which an operation does not return: `ledger`, `history`, `snapshots`, `payloads` or `archive`. */

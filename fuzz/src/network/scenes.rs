@@ -272,8 +272,12 @@ fn found(rules: Rules) -> Founding {
     let mut genesis = consortium::genesis(&["log"]);
     rules.write(&mut genesis.constitution);
     let service = ServiceKey::from_seed(&[100; 32]);
-    let session =
-        SessionKeys { epoch: Epoch(1), application: ApplicationKey::new([1; 32]), admin: AdminKey::new([2; 32]), nodes: None };
+    let session = SessionKeys {
+        epoch: Epoch(1),
+        application: ApplicationKey::new([1; 32]),
+        admin: AdminKey::new([2; 32]),
+        nodes: None,
+    };
     let genesis = genesis.seal(&[synod_log::kit()], &service, &session, [3; 32]).expect("the constitution is valid");
     Founding {
         network: SealedBlock::from_shared(&genesis.payload).expect("it is a block").header.network,

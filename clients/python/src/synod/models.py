@@ -131,6 +131,8 @@ class NodeStatus:
     """The kinds of files on which an operation does not return, such as `ledger` or `archive`."""
     wrong_clocks: list[WrongClock] = field(default_factory=list, hash=False)
     """The machines whose system clocks it finds wrong: its own, or those of connected peers."""
+    protected_from: int | None = None
+    """The seqno of the first transaction that hybrid keys protect; `None` without hybrid keys."""
 
 
 @dataclass(frozen=True)

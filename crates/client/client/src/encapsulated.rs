@@ -63,10 +63,10 @@ impl Proxy {
     async fn fetch_key(&self, service: &CertificateDer<'_>) -> Result<KeyConfig, String> {
         let response = self.request(hyper::Method::GET, Kem::Hybrid.key_target(), Vec::new()).await?;
         // Nodes of releases without the hybrid KEM answer with this status.
-        if response.status() == 403 {
-            return Err(format!("status 403 instead of a hybrid key; upgrade the node to 0.3.0, or {PASS_QUERY}"));
-        }
-        let body = https::collect(successful(response).await?, MESSAGE_BYTES).await?;
+        let hint =
+            if response.status() == 403 { "; a node of release 0.2.0 or earlier must be upgraded first" } else { "" };
+        let body = successful(response).await.map_err(|refusal| refusal + hint)?;
+        let body = https::collect(body, MESSAGE_BYTES).await?;
         let config = KeyConfig::verify(Kem::Hybrid, &body).map_err(|error| format!("{error}; {PASS_QUERY}"))?;
         tls::verify_node(service, &config.certificates)
             .map_err(|error| format!("the key is not that of a node: {error}"))?;

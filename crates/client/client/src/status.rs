@@ -29,6 +29,9 @@ pub struct NodeStatus {
     /// Without hybrid keys: one sentence for each party that still needs an encryption key.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub encryption_keys_missing: Vec<String>,
+    /// Whether this node lacks the private half of the encryption key that the network has for it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub decryption_key_lost: bool,
     /// Whether the free disk space is below the operator's reserve.
     #[serde(default)]
     pub disk_low: bool,

@@ -83,18 +83,16 @@ impl KeyExchange {
 }
 
 impl Identity {
-    /// Authenticates the client that presented this chain, leaf first, on the TLS connection with this `tls-exporter` value.
-    ///
-    /// # Errors
-    /// If the chain authenticates no actor.
+    /// Like [`Self::authenticate_over`], with the hybrid key exchange.
+    #[cfg(test)]
     pub fn authenticate(service: &Service, presented: Vec<Vec<u8>>, exporter: [u8; 32]) -> Result<Self, Failure> {
         Self::authenticate_over(service, presented, exporter, KeyExchange::Hybrid)
     }
 
-    /// Like [`Self::authenticate`], for a connection that may lack the hybrid key exchange.
+    /// Authenticates the client that presented this chain, leaf first, on the TLS connection with this `tls-exporter` value.
     ///
     /// # Errors
-    /// As [`Self::authenticate`], or if members require that key exchange.
+    /// If the chain authenticates no actor, or members require the hybrid key exchange and the connection lacks it.
     pub fn authenticate_over(
         service: &Service,
         presented: Vec<Vec<u8>>,

@@ -70,18 +70,13 @@ fn own_nodes(tables: Tables<'_>, caller: ActorId) -> Read<Option<Vec<u64>>> {
     Ok(Some(tables.nodes()?.iter().filter(|(_, node)| node.owner == caller).map(|(slot, _)| slot.0).collect()))
 }
 
-/// Who lacks a key that hybrid keys need, in words. Below their protocol, no party can have an encryption key.
+/// Who keeps the network from switching to hybrid keys, in words. Below their protocol, no party can have an encryption key.
 fn missing_encryption_keys(service: &Service, status: &Status) -> Vec<String> {
-    let mut missing = Vec::new();
-    if status.has_lost_decryption_key {
-        let node = status.id;
-        missing.push(format!("node {node} has lost its decryption key, and opens no share: run synod node renew"));
+    if !Feature::HybridKeys.is_in(status.protocol.in_force) {
+        return Vec::new();
     }
-    if Feature::HybridKeys.is_in(status.protocol.in_force) && status.protected_from.is_none() {
-        let reasons = Tables(&service.committed.tables.latest().state).missing_encryption_keys();
-        missing.extend(reasons.unwrap_or_default().iter().map(ToString::to_string));
-    }
-    missing
+    let missing = Tables(&service.committed.tables.latest().state).missing_encryption_keys();
+    missing.unwrap_or_default().iter().map(ToString::to_string).collect()
 }
 
 async fn status_reply(service: &Service, caller: ActorId, status: &Status) -> Reply {
@@ -113,10 +108,13 @@ async fn status_reply(service: &Service, caller: ActorId, status: &Status) -> Re
             "known_by_all": status.protocol.known_by_all,
         },
     });
-    if let Some(first) = status.protected_from {
-        shown["protected_from"] = first.0.into();
+    match status.protected_from {
+        Some(first) => shown["protected_from"] = first.0.into(),
+        None => shown["encryption_keys_missing"] = missing_encryption_keys(service, status).into(),
     }
-    shown["encryption_keys_missing"] = missing_encryption_keys(service, status).into();
+    if status.has_lost_decryption_key {
+        shown["decryption_key_lost"] = true.into();
+    }
     if let Some(CosignerDigests { first, current }) = status.cosigners {
         shown["cosigners"] = serde_json::json!({ "first": first.to_hex(), "current": current.to_hex() });
     }

@@ -61,19 +61,13 @@ impl Client {
 
     /// The key to which credentials of sources are encrypted; `None` if the network has no hybrid keys.
     ///
-    /// It asks all nodes, because one that lags may have no key yet, or one that removed nodes know.
+    /// The read is linearizable, because a node that lags may have no key yet, or one that removed nodes know.
     ///
     /// # Errors
-    /// If no node responds, or the most recent one sends no valid key.
+    /// If no node responds with a key.
     pub async fn credential_key(&self) -> Result<Option<EncryptionKey>, ClientError> {
-        let request = Request { at_least: self.mark(), ..Request::get("/node/credential-key") };
-        let answers = self.send_to_all(&request).await.into_iter();
-        let with_key = answers.filter_map(|(node, answer)| Some((node, answer.ok().filter(|it| it.status == 200)?)));
-        let (node, response) = match with_key.max_by_key(|(_, response)| response.txid.map(|txid| txid.seqno)) {
-            Some(latest) => latest,
-            // The nodes may be starting.
-            None => (self.preferred(), self.send(request).await?),
-        };
+        let response = self.send(Request { linearizable: true, ..Request::get("/node/credential-key") }).await?;
+        let node = self.preferred();
         let key = match response.status {
             200 => {
                 EncryptionKey::parse(&response.body).map_err(|_| LinkError::MalformedResponse("no key for credentials"))

@@ -90,8 +90,8 @@ pub enum NodeCommand {
     /// Each node also has "worker": {"running", "stalled", "seccomp", "landlock", "restarts"}, or null.
     /// A warning appears if the worker, the process that runs adapters, is down or not jailed.
     ///
-    /// "hybrid_keys": {"protected_from", "missing"} has the seqno of the first transaction that hybrid keys protect, or else null
-    /// and a sentence for each party that lacks an encryption key.
+    /// "hybrid_keys": {"protected_from", "missing"} has the seqno of the first transaction that hybrid keys protect, or null,
+    /// and a sentence for each party that lacks an encryption key, or has lost its decryption key.
     ///
     /// A node whose disk hangs has "disk_stalled": true, or "stalled_files" with the kinds of files that do not respond.
     ///

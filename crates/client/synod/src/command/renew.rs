@@ -60,20 +60,26 @@ pub fn reseal(args: &NodeResealArgs) -> Result<(), Failure> {
 
 fn add_decryption_key(dir: &Path) -> Result<(), Failure> {
     let AddedKeys { to_platform, to_node, is_node_key_lost } = platform::add_decryption_key(dir)?;
+    let file = platform::key_file(dir)?;
     if to_platform {
-        let file = platform::key_file(dir)?;
         eprintln!("added a decryption key to {}", file.display());
+    }
+    if is_node_key_lost {
+        eprintln!(
+            "warning: the node's key is unreadable, because it was sealed under an earlier decryption key of {}\n\
+             hint: keep all older copies of that file, and restore the right one; if it is lost, run synod node renew --dir {}",
+            file.display(),
+            dir.display()
+        );
+        return Ok(());
+    }
+    if to_platform {
         eprintln!("warning: replace all copies of this file, because the node cannot start with an older one");
     }
     match to_node {
         true => eprintln!(
             "added a decryption key to the node's key\n\
              hint: restart the node, which then reports the key; synod node status names the parties that still lack one"
-        ),
-        false if is_node_key_lost => eprintln!(
-            "warning: the node's key is unreadable, because it was sealed under an earlier decryption key of platform.key\n\
-             hint: restore the platform.key that has sealed it, or give the node a new key: synod node renew --dir {}",
-            dir.display()
         ),
         false => eprintln!("the node's key already has a decryption key"),
     }

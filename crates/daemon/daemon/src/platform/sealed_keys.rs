@@ -43,6 +43,8 @@ pub(crate) fn readable_key(
         Err(_) if platform.kind() != Tee::Software => Ok(None),
         // Only the right platform.key can reseal it.
         Err(UnsealError::OtherBuild { .. }) => platform.reseal(name, &sealed).map(|_| None),
+        // The platform's seed was lost, and has been replaced. A next key can simply be created again.
+        Err(UnsealError::OtherSeed) if file == NEXT_SLOT_KEY_FILE.0 && platform.protects_decryption_keys() => Ok(None),
         found => found.map(Some),
     };
     found.map_err(|error| refused(name, &error))

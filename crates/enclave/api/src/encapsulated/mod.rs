@@ -29,7 +29,7 @@ use crate::http::Protocol;
 use crate::http::error::Failure;
 use crate::http::head::{Facts, parse_any_size};
 use crate::http::response::Response;
-use crate::identity::Identity;
+use crate::identity::{Identity, KeyExchange};
 use crate::probe::Probe;
 use crate::purpose::Purpose;
 use crate::readiness;
@@ -184,7 +184,9 @@ fn open(frame: &[u8], facts: Facts, keys: &Keys, service: &Service) -> Result<Me
         return Err(Failure::new(409, "Replayed", "this encapsulated message has arrived before", hint));
     }
     let presented = hello.certificates.iter().map(|der| der.to_vec()).collect();
-    let identity = Identity::authenticate(service, presented, key.channel_binding());
+    // An open stream of events also ends when members refuse classical clients.
+    let key_exchange = if kem == Kem::Hybrid { KeyExchange::Hybrid } else { KeyExchange::Classical };
+    let identity = Identity::authenticate_over(service, presented, key.channel_binding(), key_exchange);
     let purpose = if hello.is_governance { Purpose::Governance } else { Purpose::Applications };
     Ok(Message {
         handshake: Handshake { identity, purpose, protocol: Protocol::Http1 },

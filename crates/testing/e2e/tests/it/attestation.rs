@@ -101,7 +101,9 @@ fn saved_evidence_shows_what_ran_when_it_was_signed() {
     let sandbox = Sandbox::start();
     let saved = sandbox.dir.join("evidence.json");
     let path = saved.display().to_string();
-    let fresh = sandbox.synod(&["verify", "node", "--json", "--save", &path]).succeeded().json();
+    let mut fresh = sandbox.synod(&["verify", "node", "--json", "--save", &path]).succeeded().json();
+    // This is what running nodes say, and no part of their evidence.
+    assert_eq!(fresh.as_object_mut().unwrap().remove("hybrid_keys").unwrap()["protected_from"], 1);
     let verify = |more: &[&str]| sandbox.synod(&[&["verify", "bundle", &path, "--json"], more].concat());
     let reason = |refused: &Finished| refused.json()["nodes"][0]["reasons"][0].to_string();
     let current = verify(&[]).succeeded();

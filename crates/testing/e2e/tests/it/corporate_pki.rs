@@ -124,7 +124,9 @@ cat bank.crt desk.key desk.pem > all.pem; put all.pem"#,
 fn a_node_starts_from_encrypted_files() {
     let stopped = Sandbox::with_arguments(&["--nodes=1"]).stop();
     let script = r#"cd "$SYNOD_DIR"; echo secret > ../passphrase
-openssl pkcs8 -topk8 -in platform.key -passout pass:secret -out ../made; cp ../made platform.key
+openssl pkcs8 -topk8 -in platform.key -passout pass:secret -out ../made
+# OpenSSL drops the decryption key.
+sed -n '/BEGIN SYNOD/,$p' platform.key >> ../made; cp ../made platform.key
 openssl pkcs12 -export -nokeys -in platform.crt -passout pass: -out ../made; cp ../made platform.crt
 openssl pkcs12 -export -nokeys -in node-1/slot.crt -passout pass:secret -out ../made; cp ../made node-1/slot.crt
 sha256sum platform.key platform.crt node-1/slot.crt > ../digests

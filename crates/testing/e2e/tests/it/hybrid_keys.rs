@@ -67,6 +67,24 @@ fn a_new_network_is_protected_from_its_first_transaction() {
     assert_eq!(verified["protected_from"], 1, "{verified}");
 }
 
+#[test]
+fn a_node_gets_a_new_key_after_the_platforms_decryption_key_is_lost() {
+    let stopped = Sandbox::start().stop();
+    let dir = stopped.nodes[2].dir.to_str().unwrap();
+    // This key is lost too.
+    run(["node", "renew", "--dir", dir]).succeeded();
+    let file = stopped.dir.join("platform.key");
+    let whole = fs::read_to_string(&file).unwrap();
+    fs::write(&file, whole.split_once("-----BEGIN SYNOD").unwrap().0).unwrap();
+
+    let added = run(["node", "reseal", "--add-decryption-key", "--dir", dir]).succeeded().stderr;
+    assert!(added.contains("keep all older copies") && !added.contains("replace all copies"), "{added}");
+    let proposal = run(["node", "renew", "--dir", dir]).succeeded();
+    assert!(proposal.stderr.contains("cannot read the key that an earlier call created"), "{}", proposal.stderr);
+    // Only an admission with an encryption key is this long.
+    assert!(proposal.stdout.len() > 2 * synod_crypto::EncryptionKey::SIZE, "{}", proposal.stdout);
+}
+
 /// The group in each ServerHello with which a connection begins in this direction.
 fn chosen_groups(mut recording: &[u8], direction: &str) -> Vec<u16> {
     let mut groups = Vec::new();

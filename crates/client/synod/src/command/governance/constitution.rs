@@ -63,8 +63,12 @@ async fn compare(args: &ConstitutionDiffArgs, kits: &[AdapterKit], json: bool) -
         read_expected(&args.file, Some(&in_force), kits).map_err(|refused| refused.into_failure(&args.file))?;
     // The nodes' document omits this setting, so it is compared with their status, if the file states it.
     if expected.hybrid_keys.is_some() {
-        let statuses = session.governance.client().statuses().await;
-        let is_on = statuses.iter().all(|(_, status)| status.as_ref().is_ok_and(|it| it.protected_from.is_some()));
+        let mut is_on = true;
+        for (node, status) in session.governance.client().statuses().await {
+            let status = status
+                .map_err(|error| Failure::new(format!("node {node} has sent no status: {error}"), "try again"))?;
+            is_on &= status.protected_from.is_some();
+        }
         in_force.hybrid_keys = Some(is_on);
     }
     let mut nodes = Vec::new();

@@ -17,12 +17,10 @@ pub struct Protection {
 impl Protection {
     /// Only a node itself knows that it has lost its decryption key, so `all` nodes are read.
     pub fn of<'s>(latest: &NodeStatus, all: impl Iterator<Item = &'s NodeStatus>) -> Self {
-        let mut missing = latest.encryption_keys_missing.clone();
-        for party in all.flat_map(|status| &status.encryption_keys_missing) {
-            if !missing.contains(party) {
-                missing.push(party.clone());
-            }
-        }
+        let lost = all.filter(|status| status.decryption_key_lost).map(|status| {
+            format!("node {} has lost its decryption key: restore its slot.key, or run synod node renew", status.id)
+        });
+        let missing = lost.chain(latest.encryption_keys_missing.iter().cloned()).collect();
         Self { protected_from: latest.protected_from, missing }
     }
 

@@ -34,6 +34,7 @@ fn line(role: Option<&str>) -> NodeLine {
         sign_for: None,
         protected_from: None,
         encryption_keys_missing: Vec::new(),
+        decryption_key_lost: false,
     });
     NodeLine::new(&entry, status.ok_or(LinkError::TimedOut))
 }
@@ -95,6 +96,7 @@ fn certificates_come_from_the_most_advanced_node() {
             sign_for: None,
             protected_from: None,
             encryption_keys_missing: Vec::new(),
+            decryption_key_lost: false,
         };
         (NodeId(1), Ok(status))
     };
