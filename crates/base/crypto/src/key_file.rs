@@ -24,7 +24,7 @@ impl<P: Purpose> SigningKey<P> {
         Zeroizing::new([signing.as_str(), &self.expose_decryption_block()].concat())
     }
 
-    /// The PEM block with the decryption key; empty if there is none.
+    /// The PEM block with the decryption key; empty without such a key.
     ///
     /// The seed is sealed under this signing key. So a passphrase on the signing key also protects the seed while the curve holds,
     /// and the block of another key is noticed.

@@ -98,7 +98,7 @@ impl<'r> Targets<'r> {
     }
 }
 
-/// Opens the record in a block with the keys of its holders. `None` if there is none, or a liar has made it up.
+/// Opens the record in a block with the keys of its holders. `None` if the block has no record, or a forged one.
 fn open_record<'r>(recording: &Recording, block: &'r SealedBlock, earlier: &[Record<'r>]) -> Option<Record<'r>> {
     let written = RecoveryRecord::of_block(block).ok()??;
     let (recipients, scope) = (recipients(recording, &written)?, written.scope(block.header.network));
