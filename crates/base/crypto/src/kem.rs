@@ -146,6 +146,9 @@ impl DecryptionKey {
     }
 
     /// The key of an attacker that has broken one half, and guesses the other. The simulator checks that it opens nothing.
+    ///
+    /// It reveals nothing that [`Self::expose_seed`] does not. Behind a feature, it would make the tests build every crate again.
+    #[doc(hidden)]
     #[must_use]
     pub fn with_only(&self, known: Half) -> Self {
         let guess = sha256(&[self.0.public.as_bytes(), &[known as u8]]).0;
@@ -175,6 +178,7 @@ impl fmt::Debug for DecryptionKey {
 }
 
 /// One of the two parts of a [`DecryptionKey`].
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Half {
     /// The key of ML-KEM.

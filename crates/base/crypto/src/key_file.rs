@@ -11,11 +11,12 @@ impl<P: Purpose> SigningKey<P> {
     /// Parses a PEM private key in PKCS #8 format, and the decryption key after it.
     ///
     /// # Errors
-    /// If `text` is not a P-256 key in this format, or has the decryption key of another.
+    /// If `text` is not a P-256 key in this format, or has the decryption key of another. For a user's file, call
+    /// [`Self::with_decryption_block`] separately, so that the error names the block.
     pub fn from_pem(text: &str) -> Result<Self, KeyRefused> {
         let der = pem::decode(PKCS8_TAG, text).ok_or(KeyRefused { purpose: P::NAME })?;
         let key = Self::from_pkcs8_der(&Zeroizing::new(der))?;
-        key.with_decryption_block(text).map_err(|_| KeyRefused { purpose: P::NAME })
+        key.with_decryption_block(text).map_err(|DecryptionKeyRefused| KeyRefused { purpose: P::NAME })
     }
 
     /// Encodes the private key as PKCS #8 PEM, followed by its decryption key. The caller must protect it.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_consensus::Restored;
+use synod_crypto::HistoryKey;
 use synod_governance::{Constitution, Tables};
 use synod_kv::{DiskMaps, Entry, StateBuilder};
 use synod_ledger::Checkpoint;
@@ -117,12 +118,13 @@ impl Start {
         let checkpoint = Checkpoint { index: state.tip.index, format: FORMAT, digest, size: parts.size() };
 
         let NodeState { tip, services, history, prefix, .. } = state;
-        let first_hybrid = session_keys.iter().find(|keys| keys.is_hybrid());
-        let link = Arc::new(seals.history_key(first_hybrid.unwrap_or(&session_keys[0])).link(current.epoch));
+        let first_hybrid_epoch = session_keys.iter().find(|keys| keys.is_hybrid()).map(|keys| keys.epoch);
+        let history_key = HistoryKey::of_epochs(&seals.network_keys(&current).service, &session_keys);
+        let link = Arc::new(history_key.link(current.epoch));
         let credential_keys =
             credential_keys::keys_so_far(seals.service_key(), &services, &state.epochs, &session_keys);
         // The seal of an epoch relies on this.
-        if first_hybrid.is_some() && !(current.is_hybrid() && governance.mode().has_hybrid_keys()) {
+        if first_hybrid_epoch.is_some() && !(current.is_hybrid() && governance.mode().has_hybrid_keys()) {
             return Err(parts.damaged());
         }
         let sealer = genesis.sealer.with_keys(current);
@@ -146,7 +148,7 @@ impl Start {
             sealer: Arc::new(sealer),
             epoch: state.epoch,
             epochs: Arc::new(state.epochs),
-            first_hybrid_epoch: first_hybrid.map(|keys| keys.epoch),
+            first_hybrid_epoch,
             link,
             recovery: Bytes::copy_from_slice(state.key_records.recovery_bytes()),
             age: state.age,

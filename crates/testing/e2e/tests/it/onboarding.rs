@@ -182,6 +182,12 @@ fn mistakes_are_named_and_change_nothing() {
     all.refuses("south", &format!("synod network accept --yes --join {INVITATION}"), "is for a founder");
     let moved = format!("sed s/127.0.0.1/127.0.0.9/ {INVITATION} > moved.toml; synod network accept --yes moved.toml");
     all.refuses("south", &moved, "as you have applied");
+    let invitation = fs::read_to_string(all.dir("south").join(INVITATION)).unwrap();
+    let keys: Vec<_> = invitation.lines().filter(|line| line.starts_with("encryption_key = ")).collect();
+    let [first, second] = keys[..] else { panic!("two nodes have applied: {invitation}") };
+    let swapped = invitation.replace(first, "\0").replace(second, first).replace('\0', second);
+    fs::write(all.dir("south").join("swapped.toml"), swapped).unwrap();
+    all.refuses("south", "synod network accept --yes swapped.toml", "as you have applied");
     for answer in ["true", "echo n"] {
         all.refuses("south", &format!("{answer} | synod network accept {INVITATION}"), "was not accepted");
     }

@@ -67,6 +67,22 @@ fn only_packed_blocks_have_abridged_writes() {
 }
 
 #[test]
+fn no_transaction_follows_the_vote_for_hybrid_keys_in_a_classical_epoch() {
+    let mut writes = synod_kv::WriteSet::default();
+    let (checker, parent, record) = block_with_salt(session_keys(1), writes.to_bytes(), true);
+    writes.put(&synod_kv::MapName::from_static("gov.protocol"), &b""[..], 7u32.to_le_bytes());
+    let check_with = |writes: &synod_kv::WriteSet| {
+        let mut tables = synod_kv::State::default();
+        tables.apply(writes, Seqno(1));
+        let mode = synod_governance::Tables::new(&tables).mode().unwrap();
+        checker.check(&record, &Position { mode, ..parent.clone() })
+    };
+    assert!(check_with(&writes).is_ok());
+    writes.put(&synod_kv::MapName::from_static("gov.hybrid_keys"), &b""[..], true.to_bytes());
+    assert!(matches!(check_with(&writes), Err(CheckRefused::FormatNotDecided)));
+}
+
+#[test]
 fn blocks_have_a_salt_exactly_from_protocol_7_on() {
     for (protocol, is_salted, is_accepted) in
         [(6u32, false, true), (6, true, false), (7, false, false), (7, true, true)]
