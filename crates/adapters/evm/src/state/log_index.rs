@@ -6,14 +6,14 @@
 //! closes.
 //!
 //! A query intersects the block lists of its items ("leapfrog": Veldhuizen, Triejoin, 2014). Its cost depends on the
-//! rarest item, not on the most common one.
+//! rarest item, not on the most common one. It reads each entry at most once, however many alternatives a condition has.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use alloy_primitives::{Address, B256};
 use smallvec::SmallVec;
-use synod_kv::{Append, KeyBuffer, Lookup};
+use synod_kv::{Append, KeyBuffer, Lookup, Value};
 
 use super::maps::Maps;
 use crate::error::StateError;
@@ -104,6 +104,8 @@ pub(crate) struct Candidates<'a, L> {
     view: &'a L,
     maps: &'a Maps,
     conditions: &'a [AnyOf],
+    /// One for each item of each condition.
+    cursors: Vec<Vec<Cursor>>,
     /// The next block to look at, or `None` at the end.
     next: Option<u64>,
     to: u64,
@@ -112,17 +114,51 @@ pub(crate) struct Candidates<'a, L> {
     is_exhausted: bool,
 }
 
+/// How far a search has read the entries of one item.
+#[derive(Clone)]
+enum Cursor {
+    Unread,
+    At {
+        block: u64,
+        places: Value,
+    },
+    /// The item has no further entry in the range.
+    End,
+}
+
+/// The number of cursors that take as long to compare as one entry takes to read.
+const CURSORS_PER_READ: usize = 64;
+
+impl Cursor {
+    fn block(&self) -> Option<u64> {
+        match self {
+            Self::At { block, .. } => Some(*block),
+            Self::Unread | Self::End => None,
+        }
+    }
+
+    /// Whether it takes a read to find the item's first entry from the block `from` on.
+    const fn is_behind(&self, from: u64) -> bool {
+        match self {
+            Self::Unread => true,
+            Self::At { block, .. } => *block < from,
+            Self::End => false,
+        }
+    }
+}
+
 impl<'a, L: Lookup> Candidates<'a, L> {
     /// Searches the blocks `from` to `to` for transactions that meet all of `conditions` (at least one, none empty).
     /// Reads at most `budget` entries.
-    pub(crate) const fn new(
+    pub(crate) fn new(
         view: &'a L,
         maps: &'a Maps,
         conditions: &'a [AnyOf],
         (from, to): (u64, u64),
         budget: &'a Cell<u64>,
     ) -> Self {
-        Self { view, maps, conditions, next: Some(from), to, budget, is_exhausted: false }
+        let cursors = conditions.iter().map(|any_of| vec![Cursor::Unread; any_of.len()]).collect();
+        Self { view, maps, conditions, cursors, next: Some(from), to, budget, is_exhausted: false }
     }
 
     /// Whether the search stopped because of its budget.
@@ -151,10 +187,14 @@ impl<'a, L: Lookup> Candidates<'a, L> {
         let mut at = 0;
         // Each iteration advances `block`, at most to `to`, or increments `agreed`.
         while agreed < self.conditions.len() {
-            if !self.spend(self.conditions[at].len() as u64) {
+            let cursors = &self.cursors[at];
+            let read_count = cursors.iter().filter(|cursor| cursor.is_behind(block)).count();
+            // The comparisons count too, but never more than a read of every item.
+            let cost = (read_count + cursors.len() / CURSORS_PER_READ).min(cursors.len());
+            if !self.spend(cost as u64) {
                 return Ok(None);
             }
-            let Some(found) = self.first_block(&self.conditions[at], block)? else { return Ok(None) };
+            let Some(found) = self.advance(at, block)? else { return Ok(None) };
             agreed = if found == block { agreed + 1 } else { 1 };
             block = found;
             at = (at + 1) % self.conditions.len();
@@ -170,27 +210,33 @@ impl<'a, L: Lookup> Candidates<'a, L> {
         !self.is_exhausted
     }
 
-    /// The first block, from `from` on, with an entry for any item.
-    fn first_block(&self, condition: &AnyOf, from: u64) -> Result<Option<u64>, StateError> {
-        let mut first = None;
-        for item in condition {
-            // Later blocks of other items do not matter.
-            let to = first.unwrap_or(self.to);
-            if let Some((key, _)) = self.maps.logs.first(self.view, &item.key(from), &item.key(to))? {
-                let number = key.as_slice().last_chunk().expect("keys end with a block number");
-                first = Some(u64::from_be_bytes(*number));
+    /// Moves the cursors of the condition `at` to the block `from` or later. Returns the first block with an entry for any item.
+    fn advance(&mut self, at: usize, from: u64) -> Result<Option<u64>, StateError> {
+        for (item, cursor) in self.conditions[at].iter().zip(&mut self.cursors[at]) {
+            if !cursor.is_behind(from) {
+                continue;
             }
+            *cursor = match self.maps.logs.first(self.view, &item.key(from), &item.key(self.to))? {
+                Some((key, places)) => {
+                    let number = key.as_slice().last_chunk().expect("keys end with a block number");
+                    Cursor::At { block: u64::from_be_bytes(*number), places }
+                }
+                None => Cursor::End,
+            };
         }
-        Ok(first)
+        Ok(self.cursors[at].iter().filter_map(Cursor::block).min())
     }
 
+    /// The transactions that meet all conditions in `block`, which [`Self::common_block`] has just returned.
     fn common_places(&self, block: u64) -> Result<Vec<u32>, StateError> {
         let mut common: Option<Vec<u32>> = None;
-        for condition in self.conditions {
+        for cursors in &self.cursors {
             let mut places = Vec::new();
-            for item in condition {
-                if let Some(value) = self.maps.logs.get(self.view, &item.key(block))? {
-                    places.extend(places_decode(value.as_slice())?);
+            for cursor in cursors {
+                if let Cursor::At { block: found, places: encoded } = cursor
+                    && *found == block
+                {
+                    places.extend(places_decode(encoded.as_slice())?);
                 }
             }
             places.sort_unstable();

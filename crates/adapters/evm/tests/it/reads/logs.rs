@@ -144,3 +144,18 @@ fn an_answer_has_at_most_ten_thousand_logs() {
         (-32005, "query returned more than 10000 results, narrow the range. Try with this block range [0x1, 0x1].")
     );
 }
+
+/// A search that read every alternative for each block would take 450,000 reads, of the batch's 400,000.
+#[test]
+fn alternatives_without_logs_are_read_once() {
+    let alice = Wallet::new(1);
+    let mut network = token::network(&[]);
+    let token = token::deploy(&mut network, &alice);
+    for nonce in 1..450 {
+        network.result("eth_sendRawTransaction", json!([alice.send(nonce, token, 0, transfer(alice.address, 1))]));
+    }
+    let mut addresses: Vec<Address> = (1..1_000).map(|nonce| token.create(nonce)).collect();
+    addresses.push(token);
+    let logs = network.result("eth_getLogs", json!([{"fromBlock": "0x0", "address": addresses}]));
+    assert_eq!(logs.as_array().unwrap().len(), 450);
+}
