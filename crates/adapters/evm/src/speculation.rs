@@ -11,6 +11,7 @@ use synod_types::codec::field::Blob;
 use synod_types::{Decode, Encode, Seqno, encode_fields};
 use synod_worker::{ContentType, Reply, Speculation, SpeculationContext};
 
+use crate::access_rules::revision::Revision;
 use crate::call::{Action, Call};
 use crate::chain::{AcceptedTransaction, Chain, OpenBlock, RECEIPT_BYTES_MAX, Runtime, placed};
 use crate::formats::account::Account;
@@ -115,7 +116,10 @@ impl Speculated {
         chain.check_policy(&envelope, block).ok()?;
         // The block adds up the gas of its transactions.
         (receipt.gas_used <= chain.instance.limits.gas_limit).then_some(())?;
-        chain.record(tx, block, transaction, &placed(receipt, block)).ok()
+        // The settings decide this, not the follower: earlier releases ignore the flag.
+        let has_account_topics = chain.instance.is_confidential()
+            && Revision::of(store::revision(&*tx)).is_some_and(Revision::has_account_topics);
+        chain.record(tx, block, transaction, &placed(Receipt { has_account_topics, ..receipt }, block)).ok()
     }
 }
 

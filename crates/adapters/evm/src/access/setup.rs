@@ -11,7 +11,7 @@ use crate::execution::registry;
 use crate::meter::Meter;
 use crate::state::maps::Maps;
 use crate::state::predeploys::{self, REGISTRY};
-use crate::state::store;
+use crate::state::{account_topics, store};
 
 /// The first revision with access rules.
 pub(crate) const ACCESS_RULES_REVISION: u8 = 3;
@@ -30,6 +30,8 @@ pub(crate) fn configure(
     let instance = store::instance(&*tx, name).ok().flatten().ok_or_else(unreadable)?;
     let maps = Maps::of(name, &instance);
     install_registry(tx, &maps, revision).map_err(|_| unreadable())?;
+    let has_account_topics = instance.is_confidential() && revision.has_account_topics();
+    account_topics::set_in_use(tx, &maps, has_account_topics).map_err(|_| unreadable())?;
 
     let is_new = before.is_none() && instance.imported.is_none();
     let situation = Situation { revision, is_confidential: instance.is_confidential(), is_new };

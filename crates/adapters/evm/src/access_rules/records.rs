@@ -135,6 +135,11 @@ impl Records<'_> {
         Ok(self.get(Key::Rule(table, subject))?.unwrap_or_default())
     }
 
+    /// The rule of `table` for `subject`, if the table lists it.
+    pub(crate) fn listed_rule(self, table: Digest, subject: Subject) -> Result<Option<Rule>, StateError> {
+        self.get(Key::Rule(table, subject))
+    }
+
     /// The readers of `table`.
     pub(crate) fn readers(self, table: Digest) -> Result<Readers, StateError> {
         self.get(Key::Readers(table))?.ok_or(DAMAGED)

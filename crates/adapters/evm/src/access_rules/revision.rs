@@ -20,4 +20,9 @@ impl Revision {
             4.. => Some(Self::Fourth),
         }
     }
+
+    /// Whether confidential transactions have [account topics](crate::state::account_topics).
+    pub(crate) const fn has_account_topics(self) -> bool {
+        matches!(self, Self::Fourth)
+    }
 }

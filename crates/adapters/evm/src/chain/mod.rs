@@ -225,6 +225,8 @@ impl Chain {
         let marks = Marks { randomness, ..Marks::new(runtime.meter, PERMUTATIONS_MAX, gate) };
         let (outcome, marks) = run(store.database(), cfg, block.env.clone(), precompiles, env, marks);
         let Marks { has_seen_number, has_seen_time, has_seen_randomness, guarded, gate, .. } = marks;
+        let has_account_topics =
+            private_to.is_some() && gate.as_ref().is_some_and(|gate| gate.options.revision.has_account_topics());
         let access = gate.map(AccessChanges::of);
         let outcome = outcome.map_err(|error| match TxRefused::from_run(error, &self.instance, *sender, &facts) {
             TxRefused::NonceTooLow { .. } if self.holds(tx, block, hash) => TxRefused::AlreadyKnown,
@@ -249,6 +251,7 @@ impl Chain {
                 randomness,
                 gas_cap,
                 guarded,
+                has_account_topics,
                 gas_used: if is_used_up { asked } else { outcome.result.tx_gas_used() },
                 ..Receipt::new(hash, outcome.result)
             },

@@ -34,6 +34,8 @@ pub(crate) struct Receipt {
     pub(crate) gas_cap: Option<u64>,
     /// The contracts whose logs need the consent of a rule: see [`crate::execution::guarded`].
     pub(crate) guarded: BTreeSet<Address>,
+    /// Whether the index has [account topics](crate::state::account_topics) for its logs. Followers derive the index from receipts alone.
+    pub(crate) has_account_topics: bool,
     pub(crate) gas_used: u64,
     /// The gas used in the block up to and including this transaction. With parties, only that of this transaction.
     pub(crate) cumulative_gas_used: u64,
@@ -51,6 +53,7 @@ const HAS_PARTIES: u8 = 2;
 const HAS_SEQNO: u8 = 4;
 const HAS_RANDOMNESS: u8 = 8;
 const HAS_GAS_CAP: u8 = 16;
+const HAS_ACCOUNT_TOPICS: u8 = 32;
 
 /// Marks a guarded log, in the byte with the number of its topics.
 pub(crate) const GUARDED: u8 = 0x80;
@@ -77,7 +80,8 @@ impl Receipt {
                 + u8::from(self.parties.is_some()) * HAS_PARTIES
                 + u8::from(self.seqno.is_some()) * HAS_SEQNO
                 + u8::from(self.randomness.is_some()) * HAS_RANDOMNESS
-                + u8::from(self.gas_cap.is_some()) * HAS_GAS_CAP,
+                + u8::from(self.gas_cap.is_some()) * HAS_GAS_CAP
+                + u8::from(self.has_account_topics) * HAS_ACCOUNT_TOPICS,
         );
         out.extend_from_slice(self.hash.as_slice());
         if let Some(parties) = &self.parties {
@@ -126,6 +130,7 @@ impl Receipt {
             randomness,
             gas_cap,
             guarded,
+            has_account_topics: flags & HAS_ACCOUNT_TOPICS != 0,
             gas_used,
             cumulative_gas_used,
             first_log,
@@ -231,6 +236,14 @@ mod tests {
         let receipt = Receipt { gas_cap: Some(300), ..transfer() };
         let record = receipt.encode();
         assert_eq!((record[0], record[33], record[34]), (17, 0xac, 2));
+        assert_eq!(Receipt::decode(&record), Ok(receipt));
+    }
+
+    #[test]
+    fn the_flag_for_account_topics_is_stored() {
+        let receipt = Receipt { has_account_topics: true, ..transfer() };
+        let record = receipt.encode();
+        assert_eq!((record[0], &record[1..]), (33, &transfer().encode()[1..]));
         assert_eq!(Receipt::decode(&record), Ok(receipt));
     }
 

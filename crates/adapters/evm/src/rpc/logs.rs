@@ -1,7 +1,8 @@
 //! `eth_getLogs`, based on the index.
 //!
 //! For a viewer with restrictions, the search ignores topics until it has removed the hidden logs. Otherwise, its time
-//! and its limits would confirm a guess of a hidden topic.
+//! and its limits would confirm a guess of a hidden topic. The exception is [a search for accounts](super::holder_search) whose
+//! events the viewer may read.
 
 use alloy_primitives::{Address, B256, Log};
 use serde::Deserialize;
@@ -11,14 +12,14 @@ use super::error::{RpcError, too_large, too_much};
 use super::json::{Json, is_too_large};
 use super::params::{AddressParam, BlockId};
 use super::reader::Reader;
-use super::render;
 use super::signed_query::{self, Auth, hash, number};
-use super::viewer::Viewer;
 use super::visible::Visible;
+use super::{holder_search, open_search, render};
 use crate::error::StateError;
 use crate::formats::block::Position;
 use crate::formats::hex::Word;
 use crate::formats::receipt::Receipt;
+use crate::state::account_topics;
 use crate::state::log_index::{AnyOf, Candidates, Item};
 
 /// The maximum number of logs in one response. Clients then narrow the range; providers of geth use the same limit.
@@ -85,18 +86,6 @@ impl Wanted {
         let is_among = |(any_of, topic): (&Vec<B256>, &B256)| any_of.is_empty() || any_of.contains(topic);
         log.topics().len() >= self.topics.len() && self.topics.iter().zip(log.topics()).all(is_among)
     }
-
-    /// What to look up in the index for `viewer`.
-    fn conditions(&self, viewer: Viewer) -> Vec<AnyOf> {
-        let mut conditions: Vec<AnyOf> = vec![self.addresses.iter().copied().map(Item::Address).collect()];
-        if viewer.sees_all {
-            for (place, any_of) in (0..).zip(&self.topics) {
-                conditions.push(any_of.iter().map(|topic| Item::Topic(place, *topic)).collect());
-            }
-        }
-        conditions.retain(|any_of| !any_of.is_empty());
-        conditions
-    }
 }
 
 /// The logs that `filter` asks for, as a JSON array.
@@ -104,13 +93,12 @@ pub(crate) fn get_logs(reader: &Reader<'_>, json: &mut Json, mut filter: Filter)
     let mut wanted = wanted(filter.address.take(), filter.topics.take().unwrap_or_default())?;
     let visible = visible(reader, &filter, &wanted)?;
     wanted.addresses.sort_unstable();
-    let conditions = wanted.conditions(visible.viewer);
     let query = check(reader, &filter, wanted)?;
     let written = Found::write(reader, json, |found| {
         visible.padded(|| match &query {
             None => Ok(()),
-            Some(query) if conditions.is_empty() => scan(&visible, query, found),
-            Some(query) => search(&visible, query, &conditions, found),
+            Some(query) if visible.viewer.sees_all => find_open(&visible, query, found),
+            Some(query) => find_restricted(&visible, query, found),
         })
     });
     written.map_err(|error| with_smaller_query(error, query.as_ref()))
@@ -217,11 +205,47 @@ fn wanted(
     Ok(Wanted { addresses, topics })
 }
 
-fn search(visible: &Visible<'_>, query: &Query, conditions: &[AnyOf], found: &mut Found) -> Result<(), RpcError> {
+/// Finds the logs for a viewer that sees all.
+fn find_open(visible: &Visible<'_>, query: &Query, found: &mut Found) -> Result<(), RpcError> {
+    let Query { range, wanted } = query;
+    let conditions = open_search::conditions(visible.reader, &wanted.addresses, &wanted.topics)?;
+    if conditions.is_empty() {
+        return scan(visible, query, found);
+    }
+    search(visible, *range, wanted, &conditions, found)
+}
+
+/// Finds the logs for a viewer with restrictions.
+fn find_restricted(visible: &Visible<'_>, query: &Query, found: &mut Found) -> Result<(), RpcError> {
+    let Query { range: (from, to), ref wanted } = *query;
+    if wanted.addresses.is_empty() {
+        return scan(visible, query, found);
+    }
+    let by_contract: AnyOf = wanted.addresses.iter().copied().map(Item::Address).collect();
+    let store = &visible.reader.store;
+    if let Some(first_indexed) = account_topics::first_block(store.view, store.maps)?
+        && first_indexed <= to
+        && let Some(by_account) = holder_search::condition(visible, &wanted.addresses, &wanted.topics)?
+    {
+        if from < first_indexed {
+            search(visible, (from, first_indexed - 1), wanted, &[by_contract], found)?;
+        }
+        return search(visible, (from.max(first_indexed), to), wanted, &[by_account], found);
+    }
+    search(visible, (from, to), wanted, &[by_contract], found)
+}
+
+fn search(
+    visible: &Visible<'_>,
+    range: (u64, u64),
+    wanted: &Wanted,
+    conditions: &[AnyOf],
+    found: &mut Found,
+) -> Result<(), RpcError> {
     let Reader { store, reads_left, .. } = visible.reader;
-    let mut candidates = Candidates::new(store.view, store.maps, conditions, query.range, reads_left);
+    let mut candidates = Candidates::new(store.view, store.maps, conditions, range, reads_left);
     while let Some((number, places)) = candidates.next()? {
-        found.collect(visible, number, places, &query.wanted)?;
+        found.collect(visible, number, places, wanted)?;
     }
     if candidates.is_exhausted() { Err(too_much()) } else { Ok(()) }
 }

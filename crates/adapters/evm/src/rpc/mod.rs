@@ -10,6 +10,7 @@
 //! |---|---|
 //! | planning and dispatch | `plan`, `quorum`, `methods` |
 //! | methods | `access`, `advice`, `blind`, `check`, `config`, `estimate`, `event_proofs`, `feed`, `fees`, `logs`, `next`, `privacy`, `private_contracts`, `raw`, `simulate`, `record_date`, `simulate_blocks`, `trace`, `trial`, `upgrades`, and `pending` for gateways |
+//! | what a search for logs looks up | `holder_search`, `open_search` |
 //! | parts of responses | `render`, `trie`, `outer_call`, `refusals`, `transfers` |
 //! | unsigned calls | `multicall`, `simulation`, `call_object`, `authorizations`, `signed_query`, `overrides` |
 //! | one snapshot, as one viewer sees it | `visible`, `allowance`, `rules`, `public_events`, `rule_calls`, `scratch`, `slots`, `reader`, `emitters`, `viewer` |
@@ -30,11 +31,13 @@ mod estimate;
 mod event_proofs;
 pub(crate) mod feed;
 mod fees;
+mod holder_search;
 mod json;
 mod logs;
 mod methods;
 mod multicall;
 mod next;
+mod open_search;
 mod outer_call;
 mod overrides;
 mod params;

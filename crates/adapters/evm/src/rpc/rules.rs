@@ -221,7 +221,7 @@ fn can_read_event(reader: &Reader<'_>, viewer: Viewer, log: &Log, emission: Emis
 }
 
 /// The gas for the lookups of one log in a table of access rules. It is constant, because their number depends on hidden topics.
-const TABLE_GAS: u64 = 4_000;
+pub(super) const TABLE_GAS: u64 = 4_000;
 
 /// The gas for one search of the history. With this price, a submitter's allowance ends long before the request's budget for reads.
 const SEARCH_GAS: u64 = 5_000;

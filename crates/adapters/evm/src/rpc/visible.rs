@@ -473,7 +473,8 @@ impl<'a> Visible<'a> {
         Ok(false)
     }
 
-    fn viewers(&self) -> impl Iterator<Item = Viewer> {
+    /// One viewer for each login, or the one without a login.
+    pub(super) fn viewers(&self) -> impl Iterator<Item = Viewer> {
         self.viewer.and_others(self.further_accounts)
     }
 }

@@ -70,7 +70,7 @@ pub(crate) struct Settings {
 /// Revision 2 adds imports in steps, and calls from private contracts to public ones. Revision 3 makes those calls from an address of the
 /// privacy group, instead of the zero address, and adds [access rules](crate::access_rules). It also lets imports grow,
 /// follows more rules of Besu and GoQuorum, and continues in seconds after a block that counts nanoseconds. Revision 4 closes leaks in access rules, and
-/// lets contracts with constant gas work within the stipend of `transfer`.
+/// lets contracts with constant gas work within the stipend of `transfer`. It also indexes confidential events by the accounts that they name.
 pub const REVISION: u8 = 4;
 
 #[derive(Debug, Deserialize)]

@@ -3,7 +3,7 @@
 //! There is one entry for each (item, block). An item is an address, or a topic at one of the four positions. The key
 //! is a byte for the position, the item, and the big-endian block number, so the blocks of an item are adjacent and in
 //! order. The value lists the indexes of the transactions as varint differences. Entries are written when a block
-//! closes.
+//! closes. From revision 4 on, confidential topics that name an account have [other keys](super::account_topics).
 //!
 //! A query intersects the block lists of its items ("leapfrog": Veldhuizen, Triejoin, 2014). Its cost depends on the
 //! rarest item, not on the most common one. It reads each entry at most once, however many alternatives a condition has.
@@ -15,6 +15,7 @@ use alloy_primitives::{Address, B256};
 use smallvec::SmallVec;
 use synod_kv::{Append, KeyBuffer, Lookup, Value};
 
+use super::account_topics::{AccountTopic, account_in};
 use super::maps::Maps;
 use crate::error::StateError;
 use crate::formats::receipt::Receipt;
@@ -27,6 +28,11 @@ pub(crate) enum Item {
     Address(Address),
     /// A topic at this position (0 to 3).
     Topic(u8, B256),
+    /// What replaces a [`Self::Topic`] that names an account.
+    Account(AccountTopic),
+    /// The emitter of a [guarded](crate::execution::guarded) log that names an account. Such a log keeps its [`Self::Topic`]s: a table may
+    /// open its event while the contract's own rule hides it, so a reader's search must not depend on its topics.
+    Guarded(Address),
 }
 
 impl Item {
@@ -34,6 +40,8 @@ impl Item {
         let (position, item) = match self {
             Self::Address(address) => (0, address.as_slice()),
             Self::Topic(place, topic) => (1 + place, topic.as_slice()),
+            Self::Guarded(address) => (5, address.as_slice()),
+            Self::Account(topic) => return topic.key(block),
         };
         let mut key = KeyBuffer::from_slice(&[position]);
         key.extend_from_slice(item);
@@ -61,13 +69,26 @@ impl BlockIndex {
     pub(crate) fn add(&mut self, index: u32, receipt: &Receipt) {
         self.hashes.extend_from_slice(receipt.hash.as_slice());
         for log in &receipt.logs {
-            let topics = log.topics().iter().zip(0..).map(|(topic, place)| Item::Topic(place, *topic));
-            for item in topics.chain([Item::Address(log.address)]) {
-                let places = self.places.entry(item).or_default();
-                if places.last() != Some(&index) {
-                    places.push(index);
-                }
+            self.add_item(index, Item::Address(log.address));
+            for (topic, place) in log.topics().iter().zip(0..) {
+                let account = if receipt.has_account_topics && place > 0 { account_in(topic) } else { None };
+                let item = match account {
+                    None => Item::Topic(place, *topic),
+                    Some(_) if receipt.guarded.contains(&log.address) => {
+                        self.add_item(index, Item::Guarded(log.address));
+                        Item::Topic(place, *topic)
+                    }
+                    Some(account) => Item::Account(AccountTopic::new(log.address, &log.topics()[0], place, account)),
+                };
+                self.add_item(index, item);
             }
+        }
+    }
+
+    fn add_item(&mut self, index: u32, item: Item) {
+        let places = self.places.entry(item).or_default();
+        if places.last() != Some(&index) {
+            places.push(index);
         }
     }
 
@@ -93,7 +114,8 @@ pub(crate) fn size_max(receipt: &Receipt) -> u64 {
     receipt.logs.iter().map(|log| (1 + log.topics().len() as u64) * ENTRY_BYTES_MAX).sum()
 }
 
-/// A key of 41 bytes, one place in the block, lengths and marks.
+/// An entry takes its key and 12 bytes: one place in the block, lengths and marks. So an address takes 41 bytes, a topic 53, and an account
+/// topic 69. The largest average is that of a guarded log with two topics, which also has an [`Item::Guarded`]: 188 bytes for 3 times 64.
 const ENTRY_BYTES_MAX: u64 = 64;
 
 /// One condition: any of these items.
@@ -299,5 +321,26 @@ mod tests {
         assert_eq!(entries, expected.map(|(key, value)| (key, value.to_owned())));
         assert_eq!(places_decode(&hex!("0001ab02")), Ok(vec![0, 1, 300]));
         assert!(places_decode(&hex!("00ff")).is_err() && places_decode(&hex!("ffffffffffffffffff01")).is_err());
+    }
+
+    #[test]
+    fn the_keys_of_account_topics_are_unchanged() {
+        let contract = Address::repeat_byte(0xaa);
+        let topics = vec![B256::repeat_byte(0xee), B256::ZERO, Address::repeat_byte(0xbb).into_word()];
+        let logs = vec![Log::new_unchecked(contract, topics, Bytes::new())];
+        let keys = |has_account_topics, guarded: &[Address]| {
+            let guarded = guarded.iter().copied().collect();
+            let receipt = Receipt { has_account_topics, guarded, logs: logs.clone(), ..Receipt::default() };
+            let index = BlockIndex::of(&[receipt]);
+            index.places.keys().map(|item| hex::encode(item.key(5))).collect::<Vec<_>>()
+        };
+        let key = |parts: &[&str]| format!("{}0000000000000005", parts.concat());
+        let [aa, bb, ee, zero] = [("aa", 20), ("bb", 20), ("ee", 32), ("00", 32)].map(|(byte, size)| byte.repeat(size));
+        let common = [key(&["00", &aa]), key(&["01", &ee]), key(&["02", &zero])];
+        let ordinary = key(&["03", &zero[..24], &bb]);
+
+        assert_eq!(keys(false, &[contract]), [&common[..], std::slice::from_ref(&ordinary)].concat());
+        assert_eq!(keys(true, &[]), [&common[..], &[key(&["07", &bb, &aa, &ee[..16]])]].concat());
+        assert_eq!(keys(true, &[contract]), [&common[..], &[ordinary, key(&["05", &aa])]].concat());
     }
 }

@@ -1,5 +1,6 @@
 //! The state of an instance: the names of its `maps`, reads through `store`, and writes of accounts through `settle`.
 
+pub(crate) mod account_topics;
 pub(crate) mod alloc;
 pub(crate) mod code_cache;
 pub(crate) mod log_index;

@@ -10,6 +10,7 @@ mod event_proofs;
 mod events;
 mod fixed_addresses;
 mod frames;
+mod holder_logs;
 mod logins;
 mod managers;
 mod methods;

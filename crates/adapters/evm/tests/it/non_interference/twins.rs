@@ -154,6 +154,14 @@ impl Twins {
             assert!(answer["result"].is_array(), "{answer}");
         }
         self.ask(party, "eth_getLogs", json!([{"fromBlock": "0x0"}]));
+        let transfer = alloy_primitives::keccak256("Transfer(address,address,uint256)");
+        for account in market.victims().into_iter().chain([party.address()]).map(|account| account.into_word()) {
+            for topics in [json!([transfer, account]), json!([transfer, null, account])] {
+                let filter = json!({"fromBlock": "0x0", "address": [market.asset, market.cash], "topics": topics});
+                let answer = self.ask(party, "eth_getLogs", json!([filter]));
+                assert!(answer["result"].is_array(), "{answer}");
+            }
+        }
         for victim in market.victims().into_iter().map(|victim| victim.into_word()) {
             self.ask(party, "eth_getLogs", json!([{"fromBlock": "0x0", "topics": [null, victim]}]));
             self.ask(party, "eth_getLogs", json!([{"fromBlock": "0x0", "topics": [null, null, victim]}]));
