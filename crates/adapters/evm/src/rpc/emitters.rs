@@ -157,6 +157,30 @@ impl Probe {
         Self { contract, ..Self::default() }
     }
 
+    /// Whether the noted code and slots have been the same ever since the start of the transaction `seqno`. `store` has the latest state.
+    ///
+    /// Unlike [`Emitters::held_after`], this also excludes a change that was undone later. It is false wherever the state cannot prove that.
+    pub(super) fn has_held_since(&self, store: &Store<'_, State>, seqno: Seqno) -> Result<bool, StateError> {
+        let earlier = Store { before: Some(seqno), ..*store };
+        for (account, code) in &self.codes {
+            if can_delegate(store, *account)? {
+                return Ok(false);
+            }
+            // Any other account gets code only once, so it is enough to compare both ends.
+            if earlier.account(*account)?.and_then(|account| account.code_hash) != *code {
+                return Ok(false);
+            }
+        }
+        for slot in self.slots.keys() {
+            // An empty slot has no version. It may have named a facet with the rule until the latest transaction.
+            let written_at = store.view.version(&store.maps.storage, &slot_key(self.contract, *slot));
+            if written_at.is_none_or(|written_at| written_at >= seqno) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     /// Notes that the probe has looked at the code of `account`.
     pub(super) fn note_code(&mut self, account: Address, hash: Option<B256>) {
         self.codes.insert(account, hash);
@@ -172,6 +196,15 @@ impl Probe {
                 self.reads_other_storage = true;
             }
         }
+    }
+}
+
+/// Whether `account` has a delegate (EIP-7702), or may have had one. Each delegation raises the nonce.
+fn can_delegate(store: &Store<'_, State>, account: Address) -> Result<bool, StateError> {
+    let Some(account) = store.account(account)? else { return Ok(false) };
+    match account.code_hash {
+        Some(hash) => Ok(store.code(hash)?.is_eip7702()),
+        None => Ok(account.nonce > 0),
     }
 }
 

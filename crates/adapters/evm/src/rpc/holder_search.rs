@@ -3,16 +3,22 @@
 //! A holder asks for `Transfer` with its own address as the recipient. The [account topic](crate::state::account_topics) of that
 //! contract, event and place leads to these logs alone, so the transfers of other holders cost nothing.
 //!
-//! **The filter alone decides what is found.** Each log that matches it has one of the items that this module returns, whatever the
-//! rules are or were. [`Visible`] then judges each candidate as in any other search.
+//! The cost of a search shows how many entries it has met. So the viewer may use an account topic only if it may read all logs there.
+//! Each other log that it may read is found by an item that does not depend on what the log's topics say:
 //!
-//! **The rules only decide whether the viewer may use an account topic.** The cost of a search shows how many entries it has met. So the
-//! contract's table must open all logs of that topic to the viewer. Otherwise, the search reads all logs of the contract. This choice
-//! depends on tables and code, which are public, and on whether an account has named the viewer, which `mayReadFor` tells the viewer too.
+//! | logs | item |
+//! |---|---|
+//! | of an event for which the table admits the viewer | [`Item::Account`] |
+//! | with the same first topic, and a number of topics that the table does not list | [`Item::Submitted`] |
+//! | guarded ones | [`Item::Guarded`] |
+//! | older than the account topics, or than [the contract's last change of code](public_events::public_from) | [`Item::Address`] |
+//! | of a contract whose table lists the event, but not for the viewer | [`Item::Address`] |
 //!
-//! Two kinds of hidden logs can still be candidates, because only their receipts tell them from readable ones. Both have the contract,
-//! the signature and the account for which the table admits the viewer: logs with another number of topics than the table lists, and
-//! unguarded logs from a time when the contract had `canReadEvent`.
+//! An unlisted event is for the contract's readers. A viewer that is no reader sees it in one case only: its organisation has submitted
+//! the transaction of a reader. So the search checks the transactions of that organisation, whose gas shows it the size of their logs anyway.
+//!
+//! [`Visible`] then judges each candidate as in any other search. The choice of items depends on tables and code, which are public, and
+//! on whether an account has named the viewer, which `mayReadFor` tells the viewer too.
 
 use alloy_primitives::{Address, B256};
 use synod_types::Digest;
@@ -25,125 +31,134 @@ use super::visible::Visible;
 use crate::access_rules::caller::Caller;
 use crate::access_rules::table::{Rule, Subject, Words};
 use crate::formats::receipt::TOPICS_MAX;
-use crate::state::account_topics::{AccountTopic, account_in};
-use crate::state::log_index::{AnyOf, Item};
+use crate::state::account_topics::{self, AccountTopic, account_in};
+use crate::state::log_index::{Alternative, AnyOf, Item};
 
-/// A place at which all alternatives of a filter are accounts.
-struct Holders {
+/// What a filter asks for, at a place where all its alternatives are accounts.
+struct Statement<'f> {
+    events: &'f [B256],
     place: u8,
     accounts: Vec<Address>,
+    /// A log with fewer topics does not match the filter.
+    topic_count_min: u8,
 }
 
-/// The condition for a filter with these `contracts` and `topics`, in blocks that have account topics. `None` if the viewer may use none.
+/// The condition for a filter with these `contracts` and `topics`, in the blocks `from` to `to`.
 pub(super) fn condition(
     visible: &Visible<'_>,
+    (from, to): (u64, u64),
     contracts: &[Address],
     topics: &[Vec<B256>],
-) -> Result<Option<AnyOf>, RpcError> {
-    let Some(events) = topics.first().filter(|events| !events.is_empty()) else { return Ok(None) };
-    let checks_per_account = contracts.len() * events.len() * visible.viewers().count();
-    let mut choices = holders_in(topics);
-    choices.retain(|holders| holders.accounts.len().saturating_mul(checks_per_account) <= CHECKS_MAX);
-    if choices.is_empty() {
-        return Ok(None);
-    }
+) -> Result<AnyOf, RpcError> {
+    let store = &visible.reader.store;
+    let whole_contract = |contract: &Address| Alternative::anywhere(Item::Address(*contract));
+    let first_indexed = account_topics::first_block(store.view, store.maps)?;
+    let Some(first_indexed) = first_indexed.filter(|first_indexed| *first_indexed <= to) else {
+        return Ok(contracts.iter().map(whole_contract).collect());
+    };
+    let checks_per_pair = contracts.len() * visible.viewers().count();
+    let mut statements = statements_in(topics);
+    statements.retain(|statement| {
+        let pair_count = statement.events.len() * statement.accounts.len();
+        pair_count.saturating_mul(checks_per_pair) <= CHECKS_MAX
+    });
 
     let mut any_of = Vec::new();
-    let mut has_account_topics = false;
     for &contract in contracts {
-        let Some(Holders { place, accounts }) = choose(visible, contract, events, &choices)? else {
-            any_of.push(Item::Address(contract));
+        let Some(items) = choose_items(visible, contract, &statements)? else {
+            any_of.push(whole_contract(&contract));
             continue;
         };
-        has_account_topics = true;
-        any_of.push(Item::Guarded(contract));
-        for event in events {
-            let item = |account: &Address| Item::Account(AccountTopic::new(contract, event, *place, *account));
-            any_of.extend(accounts.iter().map(item));
+        // `canReadEvent` may hide any log before this block, whatever the table says.
+        let indexed = (from.max(first_indexed), to);
+        let first_public = public_events::public_from(visible.reader, visible.viewer, contract, indexed)?;
+        if from < first_public {
+            any_of.push(Alternative { item: Item::Address(contract), blocks: (from, first_public - 1) });
+        }
+        if first_public <= to {
+            any_of.extend(items.into_iter().map(|item| Alternative { item, blocks: (first_public, to) }));
         }
     }
-    Ok(has_account_topics.then_some(any_of))
+    Ok(any_of)
 }
 
-fn holders_in(topics: &[Vec<B256>]) -> Vec<Holders> {
-    let mut choices = Vec::new();
+fn statements_in(topics: &[Vec<B256>]) -> Vec<Statement<'_>> {
+    let Some(events) = topics.first().filter(|events| !events.is_empty()) else { return Vec::new() };
+    let mut statements = Vec::new();
     for (place, alternatives) in (0..).zip(topics).skip(1) {
         let accounts: Vec<Address> = alternatives.iter().filter_map(account_in).collect();
         if !accounts.is_empty() && accounts.len() == alternatives.len() {
-            choices.push(Holders { place, accounts });
+            statements.push(Statement { events, place, accounts, topic_count_min: topics.len() as u8 });
         }
     }
-    choices
+    statements
 }
 
-/// The first of the `choices` whose `events` of `contract` are all open to the viewer.
-fn choose<'c>(
+/// The items for the first of the `statements` that the table of `contract` opens to the viewer.
+fn choose_items(
     visible: &Visible<'_>,
     contract: Address,
-    events: &[B256],
-    choices: &'c [Holders],
-) -> Result<Option<&'c Holders>, RpcError> {
-    let Some(table) = lasting_table(visible, contract)? else { return Ok(None) };
-    for holders in choices {
-        if opens_all(visible, (contract, table), events, holders)? {
-            // `canReadEvent` could hide any of these logs.
-            let has_no_own_rule = public_events::is_public(visible.reader, visible.viewer, contract, None)?;
-            return Ok(has_no_own_rule.then_some(holders));
+    statements: &[Statement<'_>],
+) -> Result<Option<Vec<Item>>, RpcError> {
+    if statements.is_empty() {
+        return Ok(None);
+    }
+    pay_for_check(visible)?;
+    let Some(table) = visible.reader.store.table_of(contract)? else { return Ok(None) };
+    for statement in statements {
+        if let Some(items) = items_of(visible, (contract, table), statement)? {
+            return Ok(Some(items));
         }
     }
     Ok(None)
 }
 
-/// The table that decides about all logs of `contract`. That of a delegate (EIP-7702) does not, because earlier delegates had others.
-fn lasting_table(visible: &Visible<'_>, contract: Address) -> Result<Option<Digest>, RpcError> {
-    pay_for_check(visible)?;
-    let store = &visible.reader.store;
-    if let Some(table) = store.records().own_table(contract)? {
-        return Ok(Some(table));
-    }
-    let own_code = store.account(contract)?.and_then(|account| account.code_hash);
-    if own_code != store.running_code_hash(contract)? {
-        return Ok(None);
-    }
-    Ok(store.table_of_code(own_code)?)
-}
-
-/// Whether the table admits the viewer to each of the `events` that names one of the `holders`, whatever else the log contains.
-fn opens_all(
+/// The items that lead to all readable logs of `statement`. `None` if the table lists one of its events, but does not admit the viewer.
+fn items_of(
     visible: &Visible<'_>,
     (contract, table): (Address, Digest),
-    events: &[B256],
-    holders: &Holders,
-) -> Result<bool, RpcError> {
-    for event in events {
-        for rule in rules_of(visible, table, event, holders.place)? {
-            for account in &holders.accounts {
-                let mut topics = [B256::ZERO; TOPICS_MAX];
-                topics[usize::from(holders.place)] = account.into_word();
-                if !admits_viewer(visible, (contract, table), &rule, Words { topics: &topics, data: &[] })? {
-                    return Ok(false);
+    statement: &Statement<'_>,
+) -> Result<Option<Vec<Item>>, RpcError> {
+    let records = visible.reader.store.records();
+    let no_words = Words { topics: &[], data: &[] };
+    let is_reader = admits_viewer(visible, (contract, table), &Rule::default(), no_words)?;
+    let mut items = vec![Item::Guarded(contract)];
+    for topic_count in statement.topic_count_min..=TOPICS_MAX as u8 {
+        for event in statement.events {
+            if !is_reader {
+                let Some(rule) = records.listed_rule(table, Subject::Event(event.0, topic_count))? else {
+                    items.push(Item::Submitted { contract, topic_count, submitter: visible.viewer.actor });
+                    continue;
+                };
+                if !opens_all(visible, (contract, table), &rule, statement)? {
+                    return Ok(None);
                 }
+            }
+            for account in &statement.accounts {
+                items.push(Item::Account(AccountTopic::new(contract, (event, topic_count), statement.place, *account)));
             }
         }
     }
-    Ok(true)
+    items.sort_unstable();
+    items.dedup();
+    Ok(Some(items))
 }
 
-/// The rules for `event` with a topic at `place`. A table may list it with several numbers of topics, which share an account topic.
-fn rules_of(visible: &Visible<'_>, table: Digest, event: &B256, place: u8) -> Result<Vec<Rule>, RpcError> {
-    let records = visible.reader.store.records();
-    let mut rules = Vec::new();
-    for topic_count in place + 1..=TOPICS_MAX as u8 {
-        if let Some(rule) = records.listed_rule(table, Subject::Event(event.0, topic_count))? {
-            // A contract's earlier `canReadEvent` may still hide old logs. So `everyone` lets no rival search for another's account.
-            rules.push(Rule { admits_everyone: false, ..rule });
+/// Whether `rule` admits the viewer to each log that names an account of `statement`, whatever else the log contains.
+fn opens_all(
+    visible: &Visible<'_>,
+    (contract, table): (Address, Digest),
+    rule: &Rule,
+    statement: &Statement<'_>,
+) -> Result<bool, RpcError> {
+    for account in &statement.accounts {
+        let mut topics = [B256::ZERO; TOPICS_MAX];
+        topics[usize::from(statement.place)] = account.into_word();
+        if !admits_viewer(visible, (contract, table), rule, Words { topics: &topics, data: &[] })? {
+            return Ok(false);
         }
     }
-    if rules.is_empty() {
-        // An unlisted event is for the contract's readers.
-        rules.push(Rule::default());
-    }
-    Ok(rules)
+    Ok(true)
 }
 
 fn admits_viewer(
@@ -171,6 +186,6 @@ fn pay_for_check(visible: &Visible<'_>) -> Result<(), RpcError> {
     Ok(())
 }
 
-/// The most combinations of contract, event, account and login for which a filter uses account topics. Each takes a check of a table
-/// and a read, even if it has no logs.
+/// The most combinations of contract, event, account and login for which a filter uses account topics. Each takes up to three checks of
+/// a table and as many reads, even if it has no logs.
 const CHECKS_MAX: usize = 1_000;

@@ -19,8 +19,7 @@ use crate::error::StateError;
 use crate::formats::block::Position;
 use crate::formats::hex::Word;
 use crate::formats::receipt::Receipt;
-use crate::state::account_topics;
-use crate::state::log_index::{AnyOf, Candidates, Item};
+use crate::state::log_index::{AnyOf, Candidates};
 
 /// The maximum number of logs in one response. Clients then narrow the range; providers of geth use the same limit.
 pub(crate) const LOGS_MAX: usize = 10_000;
@@ -207,45 +206,29 @@ fn wanted(
 
 /// Finds the logs for a viewer that sees all.
 fn find_open(visible: &Visible<'_>, query: &Query, found: &mut Found) -> Result<(), RpcError> {
-    let Query { range, wanted } = query;
+    let wanted = &query.wanted;
     let conditions = open_search::conditions(visible.reader, &wanted.addresses, &wanted.topics)?;
     if conditions.is_empty() {
         return scan(visible, query, found);
     }
-    search(visible, *range, wanted, &conditions, found)
+    search(visible, query, &conditions, found)
 }
 
 /// Finds the logs for a viewer with restrictions.
 fn find_restricted(visible: &Visible<'_>, query: &Query, found: &mut Found) -> Result<(), RpcError> {
-    let Query { range: (from, to), ref wanted } = *query;
+    let Query { range, wanted } = query;
     if wanted.addresses.is_empty() {
         return scan(visible, query, found);
     }
-    let by_contract: AnyOf = wanted.addresses.iter().copied().map(Item::Address).collect();
-    let store = &visible.reader.store;
-    if let Some(first_indexed) = account_topics::first_block(store.view, store.maps)?
-        && first_indexed <= to
-        && let Some(by_account) = holder_search::condition(visible, &wanted.addresses, &wanted.topics)?
-    {
-        if from < first_indexed {
-            search(visible, (from, first_indexed - 1), wanted, &[by_contract], found)?;
-        }
-        return search(visible, (from.max(first_indexed), to), wanted, &[by_account], found);
-    }
-    search(visible, (from, to), wanted, &[by_contract], found)
+    let condition = holder_search::condition(visible, *range, &wanted.addresses, &wanted.topics)?;
+    search(visible, query, &[condition], found)
 }
 
-fn search(
-    visible: &Visible<'_>,
-    range: (u64, u64),
-    wanted: &Wanted,
-    conditions: &[AnyOf],
-    found: &mut Found,
-) -> Result<(), RpcError> {
+fn search(visible: &Visible<'_>, query: &Query, conditions: &[AnyOf], found: &mut Found) -> Result<(), RpcError> {
     let Reader { store, reads_left, .. } = visible.reader;
-    let mut candidates = Candidates::new(store.view, store.maps, conditions, range, reads_left);
+    let mut candidates = Candidates::new(store.view, store.maps, conditions, query.range, reads_left);
     while let Some((number, places)) = candidates.next()? {
-        found.collect(visible, number, places, wanted)?;
+        found.collect(visible, number, places, &query.wanted)?;
     }
     if candidates.is_exhausted() { Err(too_much()) } else { Ok(()) }
 }

@@ -8,7 +8,7 @@ use alloy_primitives::{Address, B256};
 use super::error::RpcError;
 use super::reader::Reader;
 use crate::state::account_topics::{Listing, account_in};
-use crate::state::log_index::{AnyOf, Item};
+use crate::state::log_index::{Alternative, AnyOf, Item};
 
 /// The conditions for a filter with these `contracts`, and these alternatives at each place. None of them is empty.
 pub(super) fn conditions(
@@ -16,7 +16,7 @@ pub(super) fn conditions(
     contracts: &[Address],
     topics: &[Vec<B256>],
 ) -> Result<Vec<AnyOf>, RpcError> {
-    let mut conditions: Vec<AnyOf> = vec![contracts.iter().copied().map(Item::Address).collect()];
+    let mut conditions: Vec<Vec<Item>> = vec![contracts.iter().copied().map(Item::Address).collect()];
     for (place, alternatives) in (0..).zip(topics) {
         // Without a condition for this place, the search only meets more candidates.
         let Some(mut any_of) = account_topics(reader, contracts, place, alternatives)? else { continue };
@@ -24,7 +24,7 @@ pub(super) fn conditions(
         conditions.push(any_of);
     }
     conditions.retain(|any_of| !any_of.is_empty());
-    Ok(conditions)
+    Ok(conditions.into_iter().map(|items| items.into_iter().map(Alternative::anywhere).collect()).collect())
 }
 
 /// The account topics that stand for these `alternatives`; `None` if there are too many to list.
@@ -33,7 +33,7 @@ fn account_topics(
     contracts: &[Address],
     place: u8,
     alternatives: &[B256],
-) -> Result<Option<AnyOf>, RpcError> {
+) -> Result<Option<Vec<Item>>, RpcError> {
     let store = &reader.store;
     let accounts: Vec<Address> = alternatives.iter().filter_map(account_in).collect();
     let mut items = Vec::new();

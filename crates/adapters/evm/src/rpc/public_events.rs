@@ -15,6 +15,7 @@ use super::rule_calls::{call, check_gas, event_arguments, returns, word};
 use super::viewer::Viewer;
 use crate::error::StateError;
 use crate::execution::guarded::{self, CAN_READ_EVENT, CAN_READ_TX};
+use crate::state::log_index::Item;
 use crate::state::store::Store;
 
 /// Whether `emitter` has no `canReadEvent`, and had none after the transaction `seqno`. A simulation has no seqno.
@@ -37,6 +38,44 @@ pub(super) fn is_public(
     let was_public = was_public(reader, viewer, latest, seqno)?;
     reader.emitters.borrow_mut().last_verdicts.insert(emitter, (seqno, was_public));
     Ok(was_public)
+}
+
+/// A block such that [`is_public`] holds for all logs of `emitter` from that block up to `to`. It is `to + 1` if none is known.
+///
+/// The result depends on the last change of the code and the slots that the probe has read, such as the upgrade of a proxy. The cost of
+/// [`is_public`] shows for each log whether it is older than that change. This search looks only at blocks with logs, so it shows no more.
+pub(super) fn public_from(
+    reader: &Reader<'_>,
+    viewer: Viewer,
+    emitter: Address,
+    (from, to): (u64, u64),
+) -> Result<u64, RpcError> {
+    let store = &reader.store;
+    let probe = latest_probe(reader, viewer, emitter)?;
+    if !probe.is_public || needs_call_for_each_transaction(reader, &probe)? {
+        return Ok(to + 1);
+    }
+    // A binary search. The probe has held for all logs from `high` on, and the result is at least `low`.
+    let mut low = from;
+    let mut high = to + 1;
+    let mut step_count = 0;
+    while low < high {
+        // Most contracts have not changed since their first log, or since the logs of their constructor.
+        let guess = if step_count < 2 { low } else { low.midpoint(high) };
+        step_count += 1;
+        reader.count_read(0)?;
+        let Some((number, _)) = Item::Address(emitter).first_entry(store.view, store.maps, (guess, high - 1))? else {
+            high = guess;
+            continue;
+        };
+        let block = reader.block_at(number)?.ok_or(StateError::Damaged("block"))?;
+        if probe.has_held_since(store, block.begins)? {
+            high = guess;
+        } else {
+            low = number + 1;
+        }
+    }
+    Ok(high)
 }
 
 fn latest_probe(reader: &Reader<'_>, viewer: Viewer, emitter: Address) -> Result<Rc<Probe>, RpcError> {
@@ -68,14 +107,20 @@ fn applies_after(reader: &Reader<'_>, viewer: Viewer, probe: &Probe, seqno: Seqn
     if !reader.emitters.borrow_mut().held_after(&reader.store, probe, seqno)? {
         return Ok(false);
     }
-    // The proxies of ERC-3643 ask another contract for their code. Their own table keeps restricting their events, whatever that answers.
-    // A call for each of their transactions would make a search five times as expensive.
-    if !probe.reads_other_storage || reader.store.records().own_table(probe.contract)?.is_some() {
+    if !needs_call_for_each_transaction(reader, probe)? {
         return Ok(true);
     }
     let outcome = ask_rule(reader, emitters::after(&reader.store, seqno), viewer, probe.contract)?;
     let reached: BTreeSet<Address> = outcome.state.into_keys().collect();
     Ok(reached == probe.reached)
+}
+
+/// Whether only a call on the earlier state shows that `probe` applies to it.
+///
+/// The proxies of ERC-3643 ask another contract for their code. Their own table keeps restricting their events, whatever that answers.
+/// A call for each of their transactions would make a search five times as expensive.
+fn needs_call_for_each_transaction(reader: &Reader<'_>, probe: &Probe) -> Result<bool, StateError> {
+    Ok(probe.reads_other_storage && reader.store.records().own_table(probe.contract)?.is_none())
 }
 
 fn ask_rule(

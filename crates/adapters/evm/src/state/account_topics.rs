@@ -1,13 +1,13 @@
 //! The keys of the [index over logs](super::log_index) for confidential topics that name an account, from revision 4 on.
 //!
 //! The ordinary key of a topic is shared by all contracts and events. If a holder could search it, the cost would show each hidden
-//! event that names the holder, such as `Suspected(address indexed)`. These keys also contain the contract and the event, which are
-//! what an access rule is for. So a holder's search meets only entries that one rule opens to it.
+//! event that names the holder, such as `Suspected(address indexed)`. These keys also contain the contract, the event and its number of
+//! topics, which together select an access rule. So a holder's search meets only entries that one rule opens to it.
 //!
 //! ```text
-//! key = 5 + place: u8, account: 20 B, contract: 20 B, the start of the first topic: 8 B, block: u64
+//! key = 5 + place: u8, account: 20 B, contract: 20 B, the start of the first topic: 8 B, number of topics: u8, block: u64
 //! ```
-//! Such a key *replaces* the ordinary one, so a transfer writes as many entries as before. It does not depend on the rules, which may
+//! Such a key *replaces* the ordinary one, so it adds no entry to a transfer. It does not depend on the rules, which may
 //! change at any time. The account comes first, so that auditors can [list](Listing) the contracts and events that name it.
 
 use std::cmp::Ordering;
@@ -25,12 +25,13 @@ pub(crate) struct AccountTopic([u8; ITEM_BYTES]);
 
 impl AccountTopic {
     /// `event` is the first topic, and `place` is from 1 to 3.
-    pub(crate) fn new(contract: Address, event: &B256, place: u8, account: Address) -> Self {
+    pub(crate) fn new(contract: Address, (event, topic_count): (&B256, u8), place: u8, account: Address) -> Self {
         let mut item = [0; ITEM_BYTES];
         item[0] = TAG + place;
         item[1..21].copy_from_slice(account.as_slice());
         item[21..41].copy_from_slice(contract.as_slice());
-        item[41..].copy_from_slice(&event[..EVENT_BYTES]);
+        item[41..49].copy_from_slice(&event[..EVENT_BYTES]);
+        item[49] = topic_count;
         Self(item)
     }
 
@@ -44,7 +45,7 @@ impl AccountTopic {
 /// The order of the bytes. The first eight nearly always decide, and comparing them as a number needs no call of `memcmp`.
 impl Ord for AccountTopic {
     fn cmp(&self, other: &Self) -> Ordering {
-        let start = |topic: &Self| u64::from_be_bytes(*topic.0.first_chunk().expect("an item has 49 bytes"));
+        let start = |topic: &Self| u64::from_be_bytes(*topic.0.first_chunk().expect("an item has 50 bytes"));
         start(self).cmp(&start(other)).then_with(|| self.0.cmp(&other.0))
     }
 }
@@ -126,12 +127,13 @@ fn read_number(view: &impl Lookup, maps: &Maps, key: &[u8]) -> Result<Option<u64
 /// Key in the meta map: see [`first_block`]. The number is big-endian.
 const FIRST_BLOCK: &[u8] = b"account topics from";
 
-/// The first byte of a key, before the place is added. The other items of the index use 0 to 5.
+/// The first byte of a key, before the place is added. The other items of the index use 0 to 5, and 9.
 const TAG: u8 = 5;
 
-/// Enough to tell the events of one contract apart. A collision would only add candidates, and the key fits into a [`KeyBuffer`].
+/// Enough to tell the events of one contract apart, and the key fits into a [`KeyBuffer`]. A collision only adds candidates. It needs a
+/// first topic that was chosen for that purpose, and the party that chooses it could as well emit the readable event.
 const EVENT_BYTES: usize = 8;
 
-const ITEM_BYTES: usize = 1 + 20 + 20 + EVENT_BYTES;
+const ITEM_BYTES: usize = 1 + 20 + 20 + EVENT_BYTES + 1;
 
 const DAMAGED: StateError = StateError::Damaged("log index");

@@ -11,9 +11,10 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use alloy_primitives::{Address, B256};
+use alloy_primitives::{Address, B256, Log};
 use smallvec::SmallVec;
 use synod_kv::{Append, KeyBuffer, Lookup, Value};
+use synod_types::ActorId;
 
 use super::account_topics::{AccountTopic, account_in};
 use super::maps::Maps;
@@ -30,18 +31,40 @@ pub(crate) enum Item {
     Topic(u8, B256),
     /// What replaces a [`Self::Topic`] that names an account.
     Account(AccountTopic),
-    /// The emitter of a [guarded](crate::execution::guarded) log that names an account. Such a log keeps its [`Self::Topic`]s: a table may
-    /// open its event while the contract's own rule hides it, so a reader's search must not depend on its topics.
+    /// The emitter of a [guarded](crate::execution::guarded) log. Such a log keeps its [`Self::Topic`]s: a table may open its event while
+    /// the contract's own rule hides it, so a reader's search must not depend on its topics.
     Guarded(Address),
+    /// The unguarded logs of `contract` with this number of topics, in the transactions of `submitter`. The submitter may read some
+    /// of them even if the table does not list their event: see `rpc::holder_search`.
+    Submitted { contract: Address, topic_count: u8, submitter: ActorId },
 }
 
 impl Item {
+    /// The first block from `from` to `to` that has an entry of this item, and that entry. Takes one read.
+    pub(crate) fn first_entry(
+        &self,
+        view: &impl Lookup,
+        maps: &Maps,
+        (from, to): (u64, u64),
+    ) -> Result<Option<(u64, Value)>, StateError> {
+        let Some((key, places)) = maps.logs.first(view, &self.key(from), &self.key(to))? else { return Ok(None) };
+        let number = key.as_slice().last_chunk().expect("keys end with a block number");
+        Ok(Some((u64::from_be_bytes(*number), places)))
+    }
+
     fn key(&self, block: u64) -> KeyBuffer {
         let (position, item) = match self {
             Self::Address(address) => (0, address.as_slice()),
             Self::Topic(place, topic) => (1 + place, topic.as_slice()),
             Self::Guarded(address) => (5, address.as_slice()),
             Self::Account(topic) => return topic.key(block),
+            Self::Submitted { contract, topic_count, submitter } => {
+                let mut key = KeyBuffer::from_slice(&[9, *topic_count]);
+                key.extend_from_slice(contract.as_slice());
+                key.extend_from_slice(&submitter.0[..SUBMITTER_BYTES]);
+                key.extend_from_slice(&block.to_be_bytes());
+                return key;
+            }
         };
         let mut key = KeyBuffer::from_slice(&[position]);
         key.extend_from_slice(item);
@@ -70,18 +93,39 @@ impl BlockIndex {
         self.hashes.extend_from_slice(receipt.hash.as_slice());
         for log in &receipt.logs {
             self.add_item(index, Item::Address(log.address));
-            for (topic, place) in log.topics().iter().zip(0..) {
-                let account = if receipt.has_account_topics && place > 0 { account_in(topic) } else { None };
-                let item = match account {
-                    None => Item::Topic(place, *topic),
-                    Some(_) if receipt.guarded.contains(&log.address) => {
-                        self.add_item(index, Item::Guarded(log.address));
-                        Item::Topic(place, *topic)
-                    }
-                    Some(account) => Item::Account(AccountTopic::new(log.address, &log.topics()[0], place, account)),
-                };
-                self.add_item(index, item);
+            match &receipt.parties {
+                Some(_) if receipt.has_account_topics && receipt.guarded.contains(&log.address) => {
+                    self.add_item(index, Item::Guarded(log.address));
+                    self.add_topics(index, log);
+                }
+                Some(parties) if receipt.has_account_topics => self.add_account_topics(index, log, parties.submitter),
+                _ => self.add_topics(index, log),
             }
+        }
+    }
+
+    fn add_topics(&mut self, index: u32, log: &Log) {
+        for (topic, place) in log.topics().iter().zip(0..) {
+            self.add_item(index, Item::Topic(place, *topic));
+        }
+    }
+
+    /// Like [`Self::add_topics`], for an unguarded log with account topics.
+    fn add_account_topics(&mut self, index: u32, log: &Log, submitter: ActorId) {
+        let Some((event, arguments)) = log.topics().split_first() else { return };
+        let contract = log.address;
+        let topic_count = log.topics().len() as u8;
+        self.add_item(index, Item::Topic(0, *event));
+        for (topic, place) in arguments.iter().zip(1..) {
+            let item = match account_in(topic) {
+                Some(account) => Item::Account(AccountTopic::new(contract, (event, topic_count), place, account)),
+                None => Item::Topic(place, *topic),
+            };
+            self.add_item(index, item);
+        }
+        // The submitter can search for this item, so it must not depend on whether the topics name an account.
+        if !arguments.is_empty() {
+            self.add_item(index, Item::Submitted { contract, topic_count, submitter });
         }
     }
 
@@ -111,15 +155,41 @@ impl BlockIndex {
 
 /// What the entries for a receipt's logs take at most in a write set, in bytes.
 pub(crate) fn size_max(receipt: &Receipt) -> u64 {
-    receipt.logs.iter().map(|log| (1 + log.topics().len() as u64) * ENTRY_BYTES_MAX).sum()
+    let ordinary_size = receipt.logs.iter().map(|log| (1 + log.topics().len() as u64) * ENTRY_BYTES_MAX).sum();
+    if !receipt.has_account_topics {
+        return ordinary_size;
+    }
+    let logs_with_arguments = receipt.logs.iter().filter(|log| log.topics().len() > 1).count();
+    ordinary_size + (logs_with_arguments + receipt.guarded.len()) as u64 * FURTHER_BYTES_MAX
 }
 
-/// An entry takes its key and 12 bytes: one place in the block, lengths and marks. So an address takes 41 bytes, a topic 53, and an account
-/// topic 69. The largest average is that of a guarded log with two topics, which also has an [`Item::Guarded`]: 188 bytes for 3 times 64.
+/// A key of 41 bytes, one place in the block, lengths and marks.
 const ENTRY_BYTES_MAX: u64 = 64;
 
-/// One condition: any of these items.
-pub(crate) type AnyOf = Vec<Item>;
+/// What account topics add for a log, or for an [`Item::Guarded`]. An entry takes its key and 12 bytes. So an address takes 41 bytes, a
+/// topic 53, an account topic 70, and an [`Item::Submitted`] 58. A log that names three accounts thus takes 362 bytes, or 5 times 64 and these.
+const FURTHER_BYTES_MAX: u64 = 42;
+
+/// The part of an actor's ID in a key. The ID is a hash, so no actor can choose the same 128 bits as another.
+const SUBMITTER_BYTES: usize = 16;
+
+/// One condition: any of these alternatives.
+pub(crate) type AnyOf = Vec<Alternative>;
+
+/// An item, and the blocks in which it meets a condition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Alternative {
+    pub(crate) item: Item,
+    /// The first block and the last one.
+    pub(crate) blocks: (u64, u64),
+}
+
+impl Alternative {
+    /// `item` in any block.
+    pub(crate) const fn anywhere(item: Item) -> Self {
+        Self { item, blocks: (0, u64::MAX) }
+    }
+}
 
 /// Iterates over the blocks and transactions that meet all conditions.
 pub(crate) struct Candidates<'a, L> {
@@ -234,15 +304,13 @@ impl<'a, L: Lookup> Candidates<'a, L> {
 
     /// Moves the cursors of the condition `at` to the block `from` or later. Returns the first block with an entry for any item.
     fn advance(&mut self, at: usize, from: u64) -> Result<Option<u64>, StateError> {
-        for (item, cursor) in self.conditions[at].iter().zip(&mut self.cursors[at]) {
+        for (Alternative { item, blocks }, cursor) in self.conditions[at].iter().zip(&mut self.cursors[at]) {
             if !cursor.is_behind(from) {
                 continue;
             }
-            *cursor = match self.maps.logs.first(self.view, &item.key(from), &item.key(self.to))? {
-                Some((key, places)) => {
-                    let number = key.as_slice().last_chunk().expect("keys end with a block number");
-                    Cursor::At { block: u64::from_be_bytes(*number), places }
-                }
+            let range = (from.max(blocks.0), self.to.min(blocks.1));
+            *cursor = match item.first_entry(self.view, self.maps, range)? {
+                Some((block, places)) => Cursor::At { block, places },
                 None => Cursor::End,
             };
         }
@@ -285,13 +353,14 @@ fn places_decode(value: &[u8]) -> Result<Vec<u32>, StateError> {
 
 #[cfg(test)]
 mod tests {
-    use alloy_primitives::{Bytes, Log, LogData, hex};
+    use alloy_primitives::{Bytes, LogData, hex};
     use revm::primitives::hardfork::SpecId;
     use synod_kv::{State, Tx};
 
     use super::*;
     use crate::formats::fork::Forks;
     use crate::formats::instance::{Instance, Kind, Limits};
+    use crate::formats::parties::Parties;
 
     #[test]
     fn each_item_has_one_index_entry_per_block() {
@@ -328,9 +397,11 @@ mod tests {
         let contract = Address::repeat_byte(0xaa);
         let topics = vec![B256::repeat_byte(0xee), B256::ZERO, Address::repeat_byte(0xbb).into_word()];
         let logs = vec![Log::new_unchecked(contract, topics, Bytes::new())];
+        let submitter = ActorId([0xcc; 32]);
+        let parties = Some(Parties { submitter, sender: contract, recipient: contract, selector: Default::default() });
         let keys = |has_account_topics, guarded: &[Address]| {
             let guarded = guarded.iter().copied().collect();
-            let receipt = Receipt { has_account_topics, guarded, logs: logs.clone(), ..Receipt::default() };
+            let receipt = Receipt { has_account_topics, parties, guarded, logs: logs.clone(), ..Receipt::default() };
             let index = BlockIndex::of(&[receipt]);
             index.places.keys().map(|item| hex::encode(item.key(5))).collect::<Vec<_>>()
         };
@@ -338,9 +409,11 @@ mod tests {
         let [aa, bb, ee, zero] = [("aa", 20), ("bb", 20), ("ee", 32), ("00", 32)].map(|(byte, size)| byte.repeat(size));
         let common = [key(&["00", &aa]), key(&["01", &ee]), key(&["02", &zero])];
         let ordinary = key(&["03", &zero[..24], &bb]);
+        let account = key(&["07", &bb, &aa, &ee[..16], "03"]);
+        let submitted = key(&["0903", &aa, &"cc".repeat(16)]);
 
         assert_eq!(keys(false, &[contract]), [&common[..], std::slice::from_ref(&ordinary)].concat());
-        assert_eq!(keys(true, &[]), [&common[..], &[key(&["07", &bb, &aa, &ee[..16]])]].concat());
+        assert_eq!(keys(true, &[]), [&common[..], &[account, submitted]].concat());
         assert_eq!(keys(true, &[contract]), [&common[..], &[ordinary, key(&["05", &aa])]].concat());
     }
 }

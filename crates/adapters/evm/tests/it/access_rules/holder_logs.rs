@@ -16,6 +16,12 @@ const TRANSFER: &str = "Transfer(address indexed from, address indexed to, uint2
 /// Code that emits the three words of its input as topics.
 const EMITTER: &str = "6040356020355f355f5fa3";
 
+/// Like [`EMITTER`], but an input of four words gives four topics.
+const WIDE_EMITTER: &str = "366080146013576040356020355f355f5fa3005b6060356040356020355f355f5fa4";
+
+/// For three words, this code is like [`EMITTER`]. It stores a single word as its facet, and passes other calls to that facet.
+const DIAMOND: &str = "36606014601b5736602014602857365f5f375f5f365f5f545af4005b6040356020355f355f5fa3005b5f355f55";
+
 fn transfer_topic() -> B256 {
     keccak256("Transfer(address,address,uint256)")
 }
@@ -27,6 +33,11 @@ fn invented(number: u64) -> Address {
 /// The input with which [`EMITTER`] emits `event`.
 fn emit(event: B256, from: Address, to: Address) -> Bytes {
     [event, from.into_word(), to.into_word()].concat().into()
+}
+
+/// The input with which [`WIDE_EMITTER`] emits `event` with a fourth topic.
+fn emit_wide(event: B256, to: Address) -> Bytes {
+    [event, invented(0).into_word(), to.into_word(), B256::ZERO].concat().into()
 }
 
 fn received_by(contract: Address, account: Address) -> Value {
@@ -129,10 +140,13 @@ fn the_rules_decide_who_searches_by_account() {
         assert!(is_cheap(&mut world, client), "{}", client.path);
     }
     assert!(!is_cheap(&mut world, &rival));
-    for readers in [json!(["from"]), json!(["everyone"]), json!(["transaction sender"]), json!([])] {
+    for readers in [json!(["from"]), json!(["transaction sender"]), json!([])] {
         world.protect(emitter, &emitter_rules(readers.clone()));
         assert!(!is_cheap(&mut world, &holder), "{readers}");
     }
+
+    world.protect(emitter, &emitter_rules(json!(["everyone"])));
+    assert!(is_cheap(&mut world, &rival));
 
     // The table of a code serves like the contract's own.
     let code_hash = keccak256(hex::decode(EMITTER).unwrap()).to_string();
@@ -265,6 +279,62 @@ fn a_contracts_own_rule_lets_no_reader_test_a_guess() {
     });
     assert!(first.0.is_empty() && first.1 > synod_kv::ReadBudget::PADDING_STEPS, "{first:?}");
     assert_eq!(first, second);
+}
+
+/// The table lists transfers with three topics. Three networks differ in 1,500 hidden logs with four: transfers to the rival, transfers
+/// to another account, or another event.
+#[test]
+fn logs_with_another_number_of_topics_cost_nothing() {
+    let hidden = [(transfer_topic(), address(RIVAL)), (transfer_topic(), invented(1)), (B256::ZERO, invented(1))];
+    for (event, account) in hidden {
+        let mut world = new_world();
+        let emitter = world.install(WIDE_EMITTER);
+        world.protect(emitter, &emitter_rules(json!(["to"])));
+        world.call_as_bank(emitter, emit(transfer_topic(), invented(0), address(RIVAL)));
+        for _ in 0..1_500 {
+            world.call_as_bank(emitter, emit_wide(event, account));
+        }
+        let rival = world.log_in(RIVAL, RIVAL);
+        let (logs, steps) = world.search(&rival, &received_by(emitter, address(RIVAL)));
+        assert_eq!((logs.len(), steps), (1, synod_kv::ReadBudget::PADDING_STEPS), "{event} {account}");
+    }
+}
+
+/// The account `READER` is a reader, and the holder's organisation submits one of its two transactions.
+#[test]
+fn a_submitter_finds_the_unlisted_events_of_a_reader() {
+    let mut world = new_world();
+    let emitter = world.install(WIDE_EMITTER);
+    world.protect(emitter, &json!({"readers": [actor(BANK), address(READER)], "events": {TRANSFER: ["to"]}}));
+    world.call_as_bank(emitter, emit(transfer_topic(), invented(0), address(HOLDER)));
+    for submitter in [HOLDER, READER] {
+        let transaction = world.sign(READER, emitter, 0, emit_wide(transfer_topic(), address(HOLDER)));
+        world.block(vec![(submitter, transaction)]);
+    }
+    let topics = [vec![transfer_topic()], vec![], vec![address(HOLDER).into_word()]];
+    let clients = [world.log_in(HOLDER, HOLDER), world.log_in(RIVAL, HOLDER), org(HOLDER), org(BANK), auditor()];
+    assert_eq!(clients.map(|client| world.check_against_scan(&client, &[emitter], &topics)), [2, 1, 1, 3, 3]);
+}
+
+#[test]
+fn blocks_after_an_upgrade_are_searched_by_account() {
+    let mut world = new_world();
+    let plain = world.install("00");
+    let diamond = world.install(DIAMOND);
+    world.protect(diamond, &emitter_rules(json!(["to"])));
+    for facet in [plain, world.notes, plain] {
+        world.call_as_bank(diamond, facet.into_word().into());
+        for _ in 0..3 {
+            world.call_as_bank(diamond, emit(transfer_topic(), invented(0), address(HOLDER)));
+        }
+    }
+    for _ in 0..1_500 {
+        world.call_as_bank(diamond, emit(transfer_topic(), invented(0), invented(1)));
+    }
+    let holder = world.log_in(HOLDER, HOLDER);
+    let (logs, steps) = world.search(&holder, &received_by(diamond, address(HOLDER)));
+    assert_eq!((logs.len(), steps), (6, synod_kv::ReadBudget::PADDING_STEPS));
+    assert_eq!(logs, world.search(&holder, &json!({"fromBlock": "0x0", "address": diamond})).0);
 }
 
 /// One transaction names the holder in more events than a search lists.
