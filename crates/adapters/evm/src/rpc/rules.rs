@@ -17,6 +17,7 @@ use super::reader::Reader;
 use super::rule_calls::{account, call, check_gas, event_arguments, returns, word};
 use super::viewer::Viewer;
 use crate::access_rules::caller::Caller;
+use crate::access_rules::revision::Revision;
 use crate::access_rules::table::{Place, Subject, Words};
 use crate::error::StateError;
 use crate::execution::guarded::{CAN_READ_EVENT, CAN_READ_TX};
@@ -127,13 +128,31 @@ fn is_log_allowed(
     if caller.regulates(records, log.address)? {
         return Ok(true);
     }
+    let mut is_admitted = true;
     for table in tables_of(reader, log.address, emission.seqno)? {
-        if !is_admitted_by_table(reader, table, &mut caller, relation, log)? {
+        is_admitted &= is_admitted_by_table(reader, table, &mut caller, relation, log)?;
+        if !is_admitted && options.revision == Revision::Third {
             return Ok(false);
         }
     }
-    if matches!(relation, Relation::Own { .. }) || can_read_event(reader, viewer, log, emission)? {
+    if matches!(relation, Relation::Own { .. }) {
+        return Ok(is_admitted);
+    }
+    // From revision 4 on, the contract is asked even if a table has refused. Otherwise, the cost would count the logs that the table
+    // opens and the contract hides, such as those that name the viewer.
+    let has_consent = can_read_event(reader, viewer, log, emission)?;
+    if !is_admitted {
+        return Ok(false);
+    }
+    if has_consent {
         return Ok(true);
+    }
+    // A contract that has lost its rule admits no holder either. A call for each holder would count the hidden logs that name it.
+    if options.revision >= Revision::Fourth
+        && !emission.is_guarded
+        && public_events::is_public(reader, viewer, log.address, None)?
+    {
+        return Ok(false);
     }
     // A named reader stands in for the account in a topic.
     let words = Words { topics: log.topics(), data: &[] };

@@ -84,6 +84,14 @@ impl World {
         (logs, before - steps_left(self))
     }
 
+    /// The number of searches for `filter` that succeed in one batch, which shows how much of its gas and its reads each takes.
+    fn searches_per_batch(&mut self, client: &Client, filter: &Value) -> usize {
+        let request = json!({"id": 1, "method": "eth_getLogs", "params": [filter]});
+        let reply = self.post(client, &json!(vec![request; 40]));
+        let answers: Vec<Value> = serde_json::from_slice(&reply.body).unwrap();
+        answers.iter().filter(|answer| answer["result"].is_array()).count()
+    }
+
     /// Checks that `topics` select from the logs of `contracts` what a search without topics finds. Returns the number of logs.
     #[track_caller]
     fn check_against_scan(&mut self, client: &Client, contracts: &[Address], topics: &[Vec<B256>]) -> usize {
@@ -314,6 +322,37 @@ fn a_submitter_finds_the_unlisted_events_of_a_reader() {
     let topics = [vec![transfer_topic()], vec![], vec![address(HOLDER).into_word()]];
     let clients = [world.log_in(HOLDER, HOLDER), world.log_in(RIVAL, HOLDER), org(HOLDER), org(BANK), auditor()];
     assert_eq!(clients.map(|client| world.check_against_scan(&client, &[emitter], &topics)), [2, 1, 1, 3, 3]);
+}
+
+/// Two networks differ in the recipient of 600 transfers from a time when a facet had `canReadEvent`: the holder, or another account.
+/// The diamond has then replaced that facet, or removed it.
+#[test]
+fn logs_under_an_earlier_rule_cost_the_same_for_all() {
+    for is_replaced in [true, false] {
+        let [named, unnamed] = [address(HOLDER), invented(1)].map(|account| {
+            let mut world = new_world();
+            let plain = if is_replaced { world.install("00") } else { Address::ZERO };
+            let diamond = world.install(DIAMOND);
+            world.protect(diamond, &emitter_rules(json!(["to"])));
+            world.transact(HOLDER, REGISTRY, set_reader(org_word(CUSTODIAN), u64::MAX));
+            for (facet, recipient, count) in
+                [(plain, address(HOLDER), 1), (world.notes, account, 600), (plain, address(HOLDER), 1)]
+            {
+                world.call_as_bank(diamond, facet.into_word().into());
+                for _ in 0..count {
+                    world.call_as_bank(diamond, emit(transfer_topic(), invented(0), recipient));
+                }
+            }
+            let filter = received_by(diamond, address(HOLDER));
+            [world.log_in(HOLDER, HOLDER), org(CUSTODIAN)].map(|client| {
+                let (logs, steps) = world.search(&client, &filter);
+                assert_eq!(logs.len(), 2);
+                (steps, world.searches_per_batch(&client, &filter))
+            })
+        });
+        assert_eq!(named, unnamed, "replaced: {is_replaced}");
+        assert!(named.iter().all(|(_, count)| (1..40).contains(count)), "the batch must reach a limit: {named:?}");
+    }
 }
 
 #[test]
