@@ -177,6 +177,10 @@ features! {
         ChosenBondSuspensions,
         /// Nodes, share keys and auditors have encryption keys, and members can switch to hybrid keys.
         HybridKeys,
+        /// All nodes keep their history in the same segments, and the digest of a snapshot covers them.
+        Segments,
+        /// Members set a least time between blocks.
+        BlockInterval,
     }
 }
 

@@ -143,6 +143,10 @@ impl<'c> Sections<'c> {
             ("A node that contradicts itself", consequences.contradiction.name().into()),
             ("A node that signs an invalid block", consequences.invalid_block.name().into()),
             ("Blocks", format!("close after {} calls or {delay:?}", format::grouped(rules.block_calls_max))),
+            (
+                "Least time between blocks",
+                constitution.block_interval_ms.map_or("none".into(), |it| format!("{it} ms")),
+            ),
             ("Quorums", constitution.quorums.as_ref().map_or("majorities".into(), inline)),
             ("Co-signatures", required(constitution.cosigning)),
             ("Signed requests", required(constitution.signed_requests)),

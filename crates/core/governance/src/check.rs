@@ -9,8 +9,9 @@ use crate::actions::PolicyKey;
 use crate::actions::reason::Reason;
 use crate::entries::{NodeEntry, Rules, Settings};
 use crate::limits::{
-    BLOCK_DELAY_US_MAX, BLOCKS_UNCOMMITTED_MAX, ELECTION_TIMEOUT_MS_MAX, ELECTION_TIMEOUT_MS_MIN, PERIOD_SECONDS_MAX,
-    STATE_QUOTA_BYTES_MAX, TURN_SECONDS_MAX, TURN_SECONDS_MIN,
+    BLOCK_DELAY_US_MAX, BLOCK_INTERVAL_MS_MAX, BLOCKS_UNCOMMITTED_MAX, ELECTION_TIMEOUT_MS_MAX,
+    ELECTION_TIMEOUT_MS_MIN, PERIOD_SECONDS_MAX, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, STATE_QUOTA_BYTES_MAX,
+    TURN_SECONDS_MAX, TURN_SECONDS_MIN,
 };
 use crate::policy::Policy;
 use crate::tables::{POLICIES, Read, Tables};
@@ -25,10 +26,13 @@ pub(crate) fn check(tables: Tables<'_>) -> Read<Vec<Reason>> {
     let timers = [
         ("election_timeout_ms", tables.election_timeout_ms()?, ELECTION_TIMEOUT_MS_MIN, ELECTION_TIMEOUT_MS_MAX),
         ("turn_seconds", tables.turn_seconds()?, TURN_SECONDS_MIN, TURN_SECONDS_MAX),
+        ("block_interval_ms", tables.block_interval_ms()?, 0, BLOCK_INTERVAL_MS_MAX),
     ];
-    for (what, value, min, max) in timers {
+    let timers = timers.map(|(what, value, min, max)| (what, value.map(u64::from), min.into(), max.into()));
+    let segments = ("segment_bytes", tables.segment_bytes()?, SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX);
+    for (what, value, min, max) in timers.into_iter().chain([segments]) {
         if let Some(value) = value.filter(|value| !(min..=max).contains(value)) {
-            reasons.push(Reason::RuleOutOfRange { what, value: value.into(), range: format!("{min} to {max}") });
+            reasons.push(Reason::RuleOutOfRange { what, value, range: format!("{min} to {max}") });
         }
     }
     Ok(reasons)

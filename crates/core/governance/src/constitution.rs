@@ -107,6 +107,10 @@ pub struct Constitution {
     pub hybrid_keys: Option<bool>,
     /// Whether nodes refuse actors whose TLS lacks the hybrid key exchange.
     pub hybrid_tls: Option<bool>,
+    /// The size of a segment of history in bytes; `None` for [the default](crate::limits::SEGMENT_BYTES).
+    pub segment_bytes: Option<u64>,
+    /// The least time between blocks of applications that are not full, in milliseconds.
+    pub block_interval_ms: Option<u32>,
     /// The bond that each node needs.
     pub bond: Option<BondRule>,
     /// The nodes with the role [`Validator`](crate::NodeRole::Validator) that execute no block again.
@@ -165,6 +169,10 @@ pub enum Location {
     Source(usize),
     /// The length of a leader's turn.
     Turn,
+    /// The size of segments.
+    SegmentSize,
+    /// The least time between blocks.
+    BlockInterval,
 }
 
 impl Constitution {
@@ -206,6 +214,8 @@ impl Constitution {
             signed_requests: None,
             hybrid_keys: None,
             hybrid_tls: None,
+            segment_bytes: None,
+            block_interval_ms: None,
             bond: None,
             replicas: BTreeSet::new(),
             consequences: None,
@@ -590,6 +600,8 @@ const fn location_of(action: &Action) -> Location {
         Action::SetElectionTimeout(_) => Location::ElectionTimeout,
         Action::SetQuorums(_) => Location::Quorums,
         Action::SetTurn(_) => Location::Turn,
+        Action::SetSegmentSize(_) => Location::SegmentSize,
+        Action::SetBlockInterval(_) => Location::BlockInterval,
         _ => Location::Whole,
     }
 }

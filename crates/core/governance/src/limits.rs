@@ -216,5 +216,17 @@ pub const TURN_SECONDS_MIN: u32 = 2;
 /// The longest turn in seconds. Censorship by one leader then still ends within an hour.
 pub const TURN_SECONDS_MAX: u32 = 3_600;
 
+/// The size of a segment of history in bytes, unless members set another. A sixty-fourth of it is in a node's memory.
+pub const SEGMENT_BYTES: u64 = 2 << 30;
+
+/// The smallest segment in bytes. Such a size suits only tests, because each segment is a file.
+pub const SEGMENT_BYTES_MIN: u64 = 16 << 10;
+
+/// The largest segment in bytes. A node that joins copies up to this much history before it starts.
+pub const SEGMENT_BYTES_MAX: u64 = 4 << 30;
+
+/// The longest least time between blocks, in milliseconds. Requests must not come near their timeout while they wait.
+pub const BLOCK_INTERVAL_MS_MAX: u32 = 1_000;
+
 /// The fewest voters that commit a transaction, where there are as many: one disk may be lost.
 pub const COMMIT_QUORUM_MIN: u32 = 2;

@@ -80,6 +80,8 @@ pub(crate) const SAMPLE_PERCENT: Map<(), u32> = Map::from_static("gov.sample_per
 pub(crate) const ELECTION_TIMEOUT: Map<(), u32> = Map::from_static("gov.election_timeout");
 /// In seconds.
 pub(crate) const TURN: Map<(), u32> = Map::from_static("gov.turn");
+pub(crate) const SEGMENT_SIZE: Map<(), u64> = Map::from_static("gov.segment_size");
+pub(crate) const BLOCK_INTERVAL: Map<(), u32> = Map::from_static("gov.block_interval");
 pub(crate) const QUORUMS: Map<(), QuorumSettings> = Map::from_static("gov.quorums");
 /// The seqno of the last change of [`QUORUMS`], which may have removed the entry.
 pub(crate) const QUORUMS_SET_AT: Map<(), u64> = Map::from_static("gov.quorums_set_at");
@@ -413,6 +415,16 @@ impl<'s> Tables<'s> {
     /// The length of a [leader's turn](Mode::takes_turns) in seconds; `None` for [the default](crate::limits::TURN_SECONDS).
     pub fn turn_seconds(&self) -> Read<Option<u32>> {
         TURN.get(self.0, &())
+    }
+
+    /// The size of a segment of history in bytes; `None` for [the default](crate::limits::SEGMENT_BYTES).
+    pub fn segment_bytes(&self) -> Read<Option<u64>> {
+        SEGMENT_SIZE.get(self.0, &())
+    }
+
+    /// The least time between blocks of applications, in milliseconds.
+    pub fn block_interval_ms(&self) -> Read<Option<u32>> {
+        BLOCK_INTERVAL.get(self.0, &())
     }
 
     /// [`Mode::is_cosigned`], for callers without another question.

@@ -48,6 +48,8 @@ Other actions, with their keys:
   set_share_key        as `synod share new` prints it
   set_election_timeout milliseconds: how long a leader may be silent
   set_turn             seconds: how long one node leads, with co-signatures
+  set_block_interval   milliseconds: the least time between blocks that are not full
+  set_segment_size     bytes: how much history forms one segment
   set_quorums          value: commit, two_owners, groups
   set_role             nodes, role: \"replica\" or \"validator\", for nodes without a vote
   set_speculation      gas_min: followers execute calls of that much gas for the leader

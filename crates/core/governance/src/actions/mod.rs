@@ -72,9 +72,9 @@ pub use set_share_key::SetShareKey;
 pub use set_tee_rule::{SetAnyTeeRule, SetTeeRule};
 pub(crate) use settings::{SETTINGS, Setting};
 pub use settings::{
-    SetBlocks, SetConsequences, SetCosigning, SetElectionTimeout, SetEpochs, SetHybridKeys, SetHybridTls, SetLease,
-    SetProposalExpiry, SetRestart, SetSample, SetShareThreshold, SetSignedRequests, SetSpeculation, SetStateQuota,
-    SetTurn,
+    SetBlockInterval, SetBlocks, SetConsequences, SetCosigning, SetElectionTimeout, SetEpochs, SetHybridKeys,
+    SetHybridTls, SetLease, SetProposalExpiry, SetRestart, SetSample, SetSegmentSize, SetShareThreshold,
+    SetSignedRequests, SetSpeculation, SetStateQuota, SetTurn,
 };
 pub use settle_bitcoin::{Remedy, SettleBitcoin};
 pub use sources::{ApproveSource, RemoveSource};
@@ -353,6 +353,8 @@ registry! {
     59 => SetTurn(SetTurn), "set_turn", "Sets how long one node leads a network with co-signatures; without a value, the default applies.";
     60 => SetHybridKeys(SetHybridKeys), "set_hybrid_keys", "Switches to hybrid keys for good, so that a recorded ledger stays secret if elliptic curves are broken.";
     61 => SetHybridTls(SetHybridTls), "set_hybrid_tls", "Sets whether nodes refuse actors whose TLS lacks the hybrid key exchange; without a value, they do not.";
+    62 => SetSegmentSize(SetSegmentSize), "set_segment_size", "Sets how much history forms one segment; without a value, the default applies.";
+    63 => SetBlockInterval(SetBlockInterval), "set_block_interval", "Sets the least time between blocks that are not full; without a value, there is no such time.";
 }
 
 impl ActionKind {
@@ -374,6 +376,8 @@ impl ActionKind {
             Self::SetChips => Feature::MachineClaims,
             Self::SetTurn => Feature::Turns,
             Self::SetHybridKeys | Self::SetHybridTls => Feature::HybridKeys,
+            Self::SetSegmentSize => Feature::Segments,
+            Self::SetBlockInterval => Feature::BlockInterval,
             Self::ResetMember | Self::LinkActor | Self::RestoreActor => Feature::InheritedIds,
             _ => return protocol::FIRST,
         };
@@ -388,7 +392,9 @@ impl ActionKind {
             Self::SetOperatorKey => Some(Self::ReplaceNode),
             // In earlier protocols, a removal could cause each of these losses.
             Self::AcceptLoss => Some(Self::RemoveNode),
-            Self::SetElectionTimeout | Self::SetTurn => Some(Self::SetBlocks),
+            Self::SetElectionTimeout | Self::SetTurn | Self::SetSegmentSize | Self::SetBlockInterval => {
+                Some(Self::SetBlocks)
+            }
             Self::SetQuorums | Self::SetRole | Self::SetCosigning | Self::SetSignedRequests => Some(Self::RemoveNode),
             // Both can take a node out.
             Self::SetBond | Self::SettleBond => Some(Self::RemoveNode),

@@ -13,11 +13,12 @@ use crate::context::Env;
 use crate::document::{short, value};
 use crate::entries::{Consequences, Epochs, Restart, Rules};
 use crate::format::macros::record;
-use crate::limits::{ELECTION_TIMEOUT_MS, LEASE_SECONDS_MIN, STATE_QUOTA_BYTES, TURN_SECONDS};
+use crate::limits::{ELECTION_TIMEOUT_MS, LEASE_SECONDS_MIN, SEGMENT_BYTES, STATE_QUOTA_BYTES, TURN_SECONDS};
 use crate::protocol::Feature;
 use crate::tables::{
-    CONSEQUENCES, COSIGNING, ELECTION_TIMEOUT, EPOCHS, EXPIRY, HYBRID_KEYS, HYBRID_TLS, LEASE, RESTART, RULES, Read,
-    SAMPLE_PERCENT, SHARE_THRESHOLD, SIGNED_REQUESTS, SPECULATION_GAS_MIN, STATE_QUOTA, TURN, Tables,
+    BLOCK_INTERVAL, CONSEQUENCES, COSIGNING, ELECTION_TIMEOUT, EPOCHS, EXPIRY, HYBRID_KEYS, HYBRID_TLS, LEASE, RESTART,
+    RULES, Read, SAMPLE_PERCENT, SEGMENT_SIZE, SHARE_THRESHOLD, SIGNED_REQUESTS, SPECULATION_GAS_MIN, STATE_QUOTA,
+    TURN, Tables,
 };
 
 /// How one optional value of a [`Constitution`] is read, written and compared. The functions return `None` if it is unset.
@@ -58,6 +59,8 @@ pub(crate) const SETTINGS: &[&[Setting]] = &[
     &[SetCosigning::SETTING, SetSignedRequests::SETTING, BOND],
     &[SetTurn::SETTING],
     &[SetHybridKeys::SETTING, SetHybridTls::SETTING],
+    &[SetSegmentSize::SETTING],
+    &[SetBlockInterval::SETTING],
 ];
 
 impl Setting {
@@ -343,6 +346,29 @@ setting! {
     difference: "hybrid TLS", short,
     summary_set: |is_on| if *is_on { "refuse actors whose TLS lacks X25519MLKEM768" } else { "serve actors whose TLS lacks X25519MLKEM768" }.into(),
     summary_removed: "serve actors whose TLS lacks X25519MLKEM768 (the default)",
+}
+
+setting! {
+    /// Sets how much history forms one segment. It applies to history that is written from now on. Without bytes, the default applies.
+    SetSegmentSize { bytes: u64 } in SEGMENT_SIZE,
+    constitution: segment_bytes,
+    key: "segment_bytes",
+    comment: format!("segment_bytes = {SEGMENT_BYTES} (how much history forms one file that never changes again)"),
+    difference: "size of segments", |bytes| format!("{bytes} bytes"),
+    summary_set: |bytes| format!("set the size of segments: {bytes} bytes"),
+    summary_removed: "set the size of segments to the default",
+}
+
+setting! {
+    /// Sets the least time between two blocks of applications, unless the second one is full. Fewer blocks take less disk space. Without
+    /// milliseconds, there is no such time.
+    SetBlockInterval { milliseconds: u32 } in BLOCK_INTERVAL,
+    constitution: block_interval_ms,
+    key: "block_interval_ms",
+    comment: "block_interval_ms = 0 (the least time between blocks that are not full; 100 saves disk space)".into(),
+    difference: "least time between blocks", |milliseconds| format!("{milliseconds} ms"),
+    summary_set: |milliseconds| format!("set the least time between blocks: {milliseconds} ms"),
+    summary_removed: "remove the least time between blocks",
 }
 
 /// [`SetQuorums`] has checks of its own.

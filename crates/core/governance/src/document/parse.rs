@@ -179,6 +179,8 @@ struct ParsedSettings {
     bond: Option<crate::entries::BondRule>,
     election_timeout_ms: Option<Spanned<u32>>,
     turn_seconds: Option<Spanned<u32>>,
+    segment_bytes: Option<Spanned<u64>>,
+    block_interval_ms: Option<Spanned<u32>>,
     quorums: Option<Spanned<super::fixed::Quorums>>,
     consequences: Option<Consequences>,
 }
@@ -318,6 +320,8 @@ impl Document {
             }
             (Location::Whole, Reason::RuleOutOfRange { what: "election_timeout_ms", .. }) => Location::ElectionTimeout,
             (Location::Whole, Reason::RuleOutOfRange { what: "turn_seconds", .. }) => Location::Turn,
+            (Location::Whole, Reason::RuleOutOfRange { what: "segment_bytes", .. }) => Location::SegmentSize,
+            (Location::Whole, Reason::RuleOutOfRange { what: "block_interval_ms", .. }) => Location::BlockInterval,
             (
                 location,
                 reason @ (Reason::ShareKeysMissing { .. }
@@ -401,6 +405,14 @@ impl Reader<'_> {
         if let Some(turn) = settings.turn_seconds {
             self.document.places.insert(Location::Turn, turn.span().start);
             constitution.turn_seconds = Some(turn.into_inner());
+        }
+        if let Some(size) = settings.segment_bytes {
+            self.document.places.insert(Location::SegmentSize, size.span().start);
+            constitution.segment_bytes = Some(size.into_inner());
+        }
+        if let Some(interval) = settings.block_interval_ms {
+            self.document.places.insert(Location::BlockInterval, interval.span().start);
+            constitution.block_interval_ms = Some(interval.into_inner());
         }
         if let Some(quorums) = settings.quorums {
             self.document.places.insert(Location::Quorums, quorums.span().start);

@@ -98,6 +98,8 @@ fn each_kind_of_action_changes_only_its_own_entries() {
     ]);
     // See `hybrid_keys.rs`.
     executed.extend([ActionKind::SetHybridKeys, ActionKind::SetHybridTls]);
+    // See `growth.rs`.
+    executed.extend([ActionKind::SetSegmentSize, ActionKind::SetBlockInterval]);
     // See `turns.rs`.
     executed.insert(ActionKind::SetTurn);
     // See `gate.rs`.

@@ -63,6 +63,8 @@ fn full() -> Constitution {
         encryption_keys: Default::default(),
         hybrid_keys: None,
         hybrid_tls: None,
+        segment_bytes: None,
+        block_interval_ms: None,
         firmware: Default::default(),
         sources: Default::default(),
         source_options: Default::default(),

@@ -10,6 +10,7 @@ mod bonds;
 mod cost;
 mod document;
 mod gate;
+mod growth;
 mod hybrid_keys;
 mod identity;
 mod joins;

@@ -253,6 +253,22 @@ fn rows(add_node: &str, eve: &str) -> Vec<Row> {
         ),
         row(
             [
+                "action = 'set_segment_size'\nbytes = 65536",
+                "action = 'set_segment_size'\nbytes = 32768",
+                "action = 'set_segment_size'",
+            ],
+            ["segment_bytes = 65536", "segment_bytes = 32768"],
+        ),
+        row(
+            [
+                "action = 'set_block_interval'\nmilliseconds = 7",
+                "action = 'set_block_interval'\nmilliseconds = 9",
+                "action = 'set_block_interval'",
+            ],
+            ["block_interval_ms = 7", "block_interval_ms = 9"],
+        ),
+        row(
+            [
                 "action = 'set_policy'\nvalue = { m_of_n = 2 }",
                 "action = 'set_policy'\nvalue = { at_least = { k = 1, of = ['unanimous', { m_of_n = 2 }] } }",
                 "action = 'set_policy'",

@@ -79,7 +79,9 @@ pub fn inherits_from(kind: ActionKind) -> Option<ActionKind> {
     use ActionKind as Kind;
     match kind {
         Kind::ApproveFirmware | Kind::RemoveFirmware | Kind::SetChips => Some(Kind::SetTeeRule),
-        Kind::SetElectionTimeout | Kind::SetTurn => Some(Kind::SetBlocks),
+        Kind::SetElectionTimeout | Kind::SetTurn | Kind::SetSegmentSize | Kind::SetBlockInterval => {
+            Some(Kind::SetBlocks)
+        }
         Kind::SetSpeculation => Some(Kind::SetSample),
         Kind::AcceptLoss
         | Kind::SetQuorums
