@@ -98,7 +98,7 @@ impl Results {
 const REPORTS_MAX: usize = 100;
 
 /// The most files of the ledger whose indexes stay in memory: some 50 MB for 70 GB of records. The first read of another file loads
-/// its index from disk. On a raw device, it scans the whole file.
+/// its index from disk.
 const INDEXES_MAX: usize = 2_048;
 
 /// In this time, reads add about as many indexes as [`INDEXES_MAX`].

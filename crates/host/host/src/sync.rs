@@ -98,7 +98,9 @@ pub mod safe {
 
     pub fn note_file(file: &File, path: &Path, fsync: Fsync) {
         // A file that was unlinked while open does not survive a crash.
-        if let (Fsync::Always, Ok(bytes)) = (fsync, fs::read(path)) {
+        if fsync == Fsync::Always
+            && let Ok(bytes) = fs::read(path)
+        {
             let inode = file.metadata().unwrap().ino();
             SAFE.with_borrow_mut(|safe| safe.files.insert(inode, bytes));
         }

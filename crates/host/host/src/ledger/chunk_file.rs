@@ -14,6 +14,7 @@ use synod_types::{Digest, LogIndex, Seqno};
 
 use super::error::{LedgerError, doing};
 use super::index_file::{self, Entry};
+use super::index_slots::IndexSlots;
 use super::outline::is_in_outline;
 use crate::page_cache;
 
@@ -24,12 +25,14 @@ pub struct Place {
     pub path: PathBuf,
     /// The position of the first byte in it.
     pub start: u64,
+    /// Where a device stores the index; `None` for a file of its own.
+    pub indexes: Option<Arc<IndexSlots>>,
 }
 
 impl Place {
     /// A file of its own.
     pub const fn file(path: PathBuf) -> Self {
-        Self { path, start: 0 }
+        Self { path, start: 0, indexes: None }
     }
 
     /// Whether it is a slot of a device.
@@ -271,7 +274,8 @@ impl ChunkFile {
             // Otherwise, the record would keep its whole region in memory.
             Ok(LogRecord { payload: Bytes::copy_from_slice(&record.payload), ..record })
         };
-        regions.map(first).collect()
+        // The index of an earlier release also marks certificates.
+        regions.map(first).filter(|record| record.as_ref().map_or(true, is_in_outline)).collect()
     }
 
     fn region_of_index(&self, index: LogIndex) -> Result<usize, LedgerError> {
@@ -307,6 +311,10 @@ impl ChunkFile {
 
     fn suspect(&self) {
         self.is_suspect.store(true, Ordering::Relaxed);
+        // An earlier release may have rewritten the file, and no operator can remove an index from a device.
+        if self.place.is_slot() {
+            index_file::remove(self);
+        }
     }
 
     /// The error for damage in this file.

@@ -96,6 +96,9 @@ impl Device {
         device.sync()?;
         device.recover_state(access)?;
         device.read_vote_slots()?;
+        if access == Access::Write {
+            device.slots.take_for_indexes().map_err(doing("write", path))?;
+        }
         Ok(device)
     }
 
@@ -107,6 +110,7 @@ impl Device {
     /// Begins a chunk file in the next free slot.
     pub fn begin(&self, first_index: LogIndex) -> Result<(Place, File), LedgerError> {
         let slot = self.slots.take_for_ledger(first_index).map_err(doing("append to", &self.path))?;
+        self.slots.take_for_indexes().map_err(doing("write", &self.path))?;
         let place = self.slots.place(slot);
         let mut header = FileHeader { network: self.network, first_index }.to_bytes().to_vec();
         // A cloud's new disk may read as random bytes.

@@ -121,6 +121,37 @@ fn records_continue_in_the_next_slot_until_the_device_is_full() {
     assert_eq!(all(&disk.open().unwrap()), expected(1..=2, 1));
 }
 
+/// A scan would find the damage. Each record is a region of its own, and three fill a file.
+#[test]
+fn the_outline_needs_only_the_indexes_and_its_own_records() {
+    const SIZE: usize = 100_000;
+    let disk = Disk::new(80);
+    // All but the third are application blocks.
+    let block = |index, view| {
+        let kind = if index == 3 { 3 } else { 2 };
+        LogRecord { payload: vec![kind; SIZE + view as usize].into(), ..record(index, view, 0) }
+    };
+    let write = |ledger: &mut Ledger, from: u64, view| {
+        ledger.set_chunk_bytes_max(7 * SIZE / 2);
+        let records = (from..=8).map(|index| block(index, view)).collect();
+        ledger
+            .write(&[Append { records, truncate_from: Some(LogIndex(from)).filter(|_| from > 1), ..Append::default() }])
+            .unwrap();
+    };
+    let outline = |ledger: &Ledger| {
+        let records = ledger.reader().outline(LogIndex(8), 0).unwrap().unwrap().flat_map(Result::unwrap);
+        records.map(|record| record.check(Ok::<_, ()>).unwrap()).collect::<Vec<_>>()
+    };
+    write(&mut disk.open().unwrap(), 1, 1);
+    // The records move, so the earlier indexes must not outlast this.
+    write(&mut disk.open().unwrap(), 2, 2);
+
+    let ledger = disk.open().unwrap();
+    disk.write_at(SLOTS + CHUNK_BYTES_MAX as u64 + 2 * SIZE as u64, b"damage");
+    assert_eq!(outline(&ledger), [block(3, 2), block(7, 2)]);
+    assert_eq!(ledger.space().unwrap().free, 76 * CHUNK_BYTES_MAX as u64, "one slot has all indexes");
+}
+
 #[test]
 fn records_before_a_snapshot_are_checked_when_they_are_read() {
     let disk = Disk::new(4);
@@ -418,7 +449,11 @@ fn a_gap_is_filled_across_restarts_and_closes_only_at_the_end() {
     assert!(ledger.gap().is_none());
     assert_eq!(all(&ledger), expected(1..=9, 1));
     let outline = ledger.reader().outline(LogIndex(9), 0).unwrap().unwrap();
-    assert_eq!(outline.flat_map(Result::unwrap).count(), 6, "all from 3 to 8; the bytes of 2 make it an application's");
+    assert_eq!(
+        outline.flat_map(Result::unwrap).count(),
+        5,
+        "the bytes of 2 make it an application's, and those of 6 a certificate"
+    );
 }
 
 #[test]

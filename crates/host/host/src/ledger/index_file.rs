@@ -6,7 +6,8 @@
 //! entry                        index u64, first seqno u64, offset u64, whether the record is in the outline u8
 //! ```
 //! An index is only a cache, and is never synced. If it is missing, damaged or outdated, the next read scans the chunk file and
-//! writes it again. It stays in the ledger's directory when its chunk file moves to an archive.
+//! writes it again. It stays in the ledger's directory when its chunk file moves to an archive. A device has it in a
+//! [slot for indexes](super::index_slots).
 
 use std::fs;
 use std::path::PathBuf;
@@ -32,7 +33,11 @@ encode_fields! { Entry { index, first_seqno, offset, is_in_outline } }
 
 /// The stored index of `file`, which has `size` bytes; `None` unless it is complete and was written for this file.
 pub fn read(file: &ChunkFile, size: u64) -> Option<Vec<Entry>> {
-    let record = read_record(&fs::read(path(file)?).ok()?.into()).ok()?;
+    let bytes = match &file.place.indexes {
+        Some(slots) => slots.read(file.place.start)?,
+        None => fs::read(path(file)).ok()?,
+    };
+    let record = read_record(&bytes.into()).ok()?;
     let mut input = Decoder::new(record.payload.strip_prefix(&begin(file, size).finish()[..])?);
     let entries: Vec<Entry> = input.list(ENTRIES_MAX).ok()?;
     let (first, last) = (entries.first()?, entries.last()?);
@@ -42,20 +47,25 @@ pub fn read(file: &ChunkFile, size: u64) -> Option<Vec<Entry>> {
 
 /// Stores the index of `file`, which has `size` bytes. A failure only slows a later read.
 pub fn write(file: &ChunkFile, size: u64, entries: &[Entry]) {
-    let Some(path) = path(file) else { return };
     let mut payload = begin(file, size);
     payload.list(entries);
     let (index, payload) = (file.first_index, payload.finish().into());
     let record = LogRecord { index, view: View(0), kind: EntryKind::Block, first_seqno: Seqno(0), count: 0, payload };
     let mut bytes = Vec::new();
     append_record(&record, &mut bytes);
-    let _ = fs::write(path, bytes);
+    let _ = match &file.place.indexes {
+        Some(slots) => slots.write(file.place.start, &bytes),
+        None => fs::write(path(file), bytes),
+    };
 }
 
 /// Removes the index of a file that is about to be truncated or removed.
 pub fn remove(file: &ChunkFile) {
     // Usually there is no index, because truncations affect the last file.
-    let _ = path(file).map(fs::remove_file);
+    let _ = match &file.place.indexes {
+        Some(slots) => slots.write(file.place.start, &[]),
+        None => fs::remove_file(path(file)),
+    };
 }
 
 /// The part of the payload before the entries.
@@ -63,13 +73,13 @@ fn begin(file: &ChunkFile, size: u64) -> Encoder {
     let mut out = Encoder::default();
     FORMAT.encode(&mut out);
     file.next_index.encode(&mut out);
-    size.encode(&mut out);
+    // A device does not store where a chunk file ends.
+    (if file.place.is_slot() { 0 } else { size }).encode(&mut out);
     out
 }
 
-/// `None` for the slot of a device, which has no space for an index.
-fn path(file: &ChunkFile) -> Option<PathBuf> {
-    (file.place.start == 0).then(|| file.place.path.with_extension(EXTENSION))
+fn path(file: &ChunkFile) -> PathBuf {
+    file.place.path.with_extension(EXTENSION)
 }
 
 pub const EXTENSION: &str = "index";

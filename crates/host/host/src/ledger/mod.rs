@@ -17,6 +17,7 @@ pub mod device;
 mod error;
 mod gap;
 mod index_file;
+mod index_slots;
 mod listing;
 mod older_slots;
 mod open;

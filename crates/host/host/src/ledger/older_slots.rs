@@ -113,9 +113,14 @@ impl OlderSlots {
         }
         let mut file = Vec::with_capacity(CHUNK_BYTES_MAX);
         file.extend(FileHeader { network: self.network, first_index }.to_bytes());
-        self.pending.drain(..).for_each(|record| append_record(&record, &mut file));
+        let records = std::mem::take(&mut self.pending);
+        records.iter().for_each(|record| append_record(record, &mut file));
         self.pending_bytes = 0;
-        self.slots.write_older(first_index, file).map_err(doing("write to", &self.path))
+        let place = self.slots.write_older(first_index, file).map_err(doing("write to", &self.path))?;
+        let mut stored = ChunkFile::new(place, first_index);
+        records.iter().for_each(|record| stored.push(record));
+        stored.store_index();
+        Ok(())
     }
 }
 

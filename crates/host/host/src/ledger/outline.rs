@@ -1,5 +1,5 @@
-//! The outline of a ledger: all blocks but those of applications. They change the signers and the governance tables, so a new node verifies
-//! them before it starts.
+//! The outline of a ledger: all blocks but those of applications and certificates. They change the signers and the governance tables, so a
+//! node verifies them before it starts from a snapshot that it has not written.
 
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{LogIndex, Untrusted};
@@ -15,7 +15,7 @@ impl RecordReader {
     /// The outline after the genesis block, followed by the block with which the file of the committed record `needed` begins. So the new node's
     /// files get the same names and content as these.
     ///
-    /// `None` if the files before have at most `bytes_min` bytes. A raw device stores no indexes, so it reads all these files.
+    /// `None` if the files before have at most `bytes_min` bytes.
     ///
     /// # Errors
     /// If the directory or an archive is unreadable.
@@ -50,7 +50,8 @@ impl RecordReader {
 
 /// Whether the record belongs to the outline.
 pub(super) fn is_in_outline(record: &LogRecord) -> bool {
-    record.kind == EntryKind::Block && record.index >= START && record.payload.get(KIND_AT) != Some(&APPLICATION)
+    let is_left_out = matches!(record.payload.get(KIND_AT), Some(&(APPLICATION | CERTIFICATE)));
+    record.kind == EntryKind::Block && record.index >= START && !is_left_out
 }
 
 /// A block begins with its format, the network's ID and its kind.
@@ -58,3 +59,6 @@ const KIND_AT: usize = 2 + 32;
 
 /// The kind of an application block.
 const APPLICATION: u8 = 2;
+
+/// The kind of a block with a certificate. A leader writes up to ten a second.
+const CERTIFICATE: u8 = 6;

@@ -1,4 +1,5 @@
-//! The slots of a device. Each is free, or contains a chunk file of the ledger or a part of a [sealed file](crate::sealed).
+//! The slots of a device. Each is free, or contains a chunk file of the ledger, [indexes](super::index_slots), or a part of a
+//! [sealed file](crate::sealed).
 //!
 //! ```text
 //! 0      4 KiB   "SYNODPRT", the kind of the file u8, its number u64, the part u32, the size of the file u64
@@ -14,6 +15,7 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use synod_types::chunk::{FILE_HEADER_SIZE, Scan};
@@ -21,6 +23,7 @@ use synod_types::{Decode, Decoder, Encode, Encoder, LogIndex, encode_fields};
 
 use super::chunk_file::Place;
 use super::device::{SECTOR_SIZE, SLOTS, ZEROS};
+use super::index_slots::IndexSlots;
 use super::{CHUNK_BYTES_MAX, Space};
 use crate::lock::Lock;
 use crate::sealed::Kind;
@@ -33,6 +36,8 @@ pub struct Slots {
     file: File,
     fsync: Fsync,
     contents: Lock<Vec<Content>>,
+    indexes: Arc<IndexSlots>,
+    taking_for_indexes: Lock<()>,
     /// Whether the older files are complete, and take the place of the file with only the genesis block.
     is_gap_closed: AtomicBool,
     /// Held during a sync. The system reports a failed write to only one of the threads that share the file.
@@ -109,6 +114,8 @@ impl Slots {
     pub fn read(path: PathBuf, file: File, fsync: Fsync) -> io::Result<Self> {
         let slots = Self {
             path,
+            indexes: Arc::new(IndexSlots::new(file.try_clone()?)),
+            taking_for_indexes: Lock::new(()),
             file,
             fsync,
             contents: Lock::new(Vec::new()),
@@ -121,6 +128,7 @@ impl Slots {
             match content {
                 Content::Ledger(first_index) if first_index < latest => content = Content::Older(first_index),
                 Content::Ledger(first_index) => latest = first_index,
+                Content::Part(Part { kind: Kind::Indexes, number, .. }) => slots.indexes.add(number, slot),
                 _ => {}
             }
             slots.contents.lock().push(content);
@@ -184,7 +192,7 @@ impl Slots {
     }
 
     /// Stores a whole file for the gap. A crash leaves all of it, or a free slot.
-    pub fn write_older(&self, first_index: LogIndex, mut file: Vec<u8>) -> io::Result<()> {
+    pub fn write_older(&self, first_index: LogIndex, mut file: Vec<u8>) -> io::Result<Place> {
         let slot = {
             let mut contents = self.contents.lock();
             let last = contents.iter().rposition(|content| content.is_free() || content.is_ledger());
@@ -195,7 +203,8 @@ impl Slots {
         };
         file.resize(CHUNK_BYTES_MAX, 0);
         let (first, rest) = file.split_at(SECTOR_SIZE);
-        let written = self.sync().and_then(|()| {
+        let written = self.indexes.write(start(slot), &[]).and_then(|()| {
+            self.sync()?;
             // Bit by bit, so that the ledger's next sync does not wait for the whole file.
             for (offset, part) in (0..).step_by(SYNC_BYTES).zip(rest.chunks(SYNC_BYTES)) {
                 self.write_part(slot, offset, part)?;
@@ -204,18 +213,21 @@ impl Slots {
             self.file.write_all_at(first, start(slot))?;
             self.sync()
         });
-        written.inspect_err(|_| drop(self.replace(slot, Content::Remains)))
+        written.inspect_err(|_| drop(self.replace(slot, Content::Remains)))?;
+        // Without a slot for its index, the file is only slower to read.
+        let _ = self.take_for_indexes();
+        Ok(self.place(slot))
     }
 
     /// Frees the slot of a file from [`Self::write_older`].
     pub fn remove_older(&self, place: &Place) -> io::Result<()> {
-        self.replace((place.start - SLOTS) as usize / CHUNK_BYTES_MAX, Content::Remains)?;
+        self.replace(slot_at(place.start), Content::Remains)?;
         self.sync()
     }
 
     /// The place of a chunk file.
     pub fn place(&self, slot: usize) -> Place {
-        Place { path: self.path.clone(), start: start(slot) }
+        Place { path: self.path.clone(), start: start(slot), indexes: Some(Arc::clone(&self.indexes)) }
     }
 
     /// The space that the ledger can still take.
@@ -235,8 +247,27 @@ impl Slots {
         if contents[slot] == Content::Remains {
             self.clear_rest(start(slot))?;
         }
+        self.indexes.write(start(slot), &[])?;
         contents[slot] = Content::Ledger(first_index);
         Ok(slot)
+    }
+
+    /// Takes the slots that the indexes of all chunk files need, as long as the device has room to spare.
+    pub fn take_for_indexes(&self) -> io::Result<()> {
+        // The thread that fills a gap calls this too.
+        let _one_caller = self.taking_for_indexes.lock();
+        for (slot, content) in self.contents().into_iter().enumerate() {
+            if matches!(content, Content::Ledger(_) | Content::Older(_))
+                && let Some(group) = self.indexes.missing_group(slot)
+            {
+                if self.space().free < SPARE_BYTES {
+                    break;
+                }
+                self.indexes
+                    .add(group, self.take_for_part(Part { kind: Kind::Indexes, number: group, part: 0, size: 0 })?);
+            }
+        }
+        Ok(())
     }
 
     /// Fills the slot of a chunk file with zeros.
@@ -244,8 +275,7 @@ impl Slots {
         self.clear_rest(start)?;
         self.file.write_all_at(&ZEROS, start)?;
         self.sync()?;
-        let slot = (start - SLOTS) as usize / CHUNK_BYTES_MAX;
-        self.contents.lock()[slot] = Content::Nothing;
+        self.contents.lock()[slot_at(start)] = Content::Nothing;
         Ok(())
     }
 
@@ -308,6 +338,14 @@ impl Slots {
 pub const fn start(slot: usize) -> u64 {
     SLOTS + (slot * CHUNK_BYTES_MAX) as u64
 }
+
+/// The reverse of [`start`].
+pub const fn slot_at(start: u64) -> usize {
+    (start - SLOTS) as usize / CHUNK_BYTES_MAX
+}
+
+/// The free space below which the ledger needs a slot more than its indexes do, in bytes: twice the default reserve.
+const SPARE_BYTES: u64 = 2 << 30;
 
 /// The largest part of a sealed file, in bytes.
 pub const PART_BYTES_MAX: u64 = (CHUNK_BYTES_MAX - SECTOR_SIZE) as u64;

@@ -123,6 +123,11 @@ impl SealedFiles for SealedDirectory {
     }
 }
 
+/// Files with history in `directory` that need not survive a crash, for a command that executes a ledger again.
+pub fn temporary_history(directory: &Path) -> Arc<dyn SealedFiles> {
+    Arc::new(SealedDirectory::new(directory, Kind::History, Fsync::Never, None))
+}
+
 pub(super) fn remove(path: &Path) {
     if let Err(error) = fs::remove_file(path)
         && error.kind() != ErrorKind::NotFound

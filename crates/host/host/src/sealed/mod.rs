@@ -29,9 +29,11 @@ pub enum Kind {
     History = 2,
     /// [Many payloads](payload_slots), only on a device.
     Payloads = 3,
+    /// The indexes of chunk files, only on a device. They are the host's own, and not sealed.
+    Indexes = 4,
 }
 
-encode_variants! { Kind { Snapshot, History, Payloads } }
+encode_variants! { Kind { Snapshot, History, Payloads, Indexes } }
 
 impl Kind {
     /// The kinds in a ledger's directory.
@@ -42,6 +44,7 @@ impl Kind {
             Self::Snapshot => "snapshot",
             Self::History => "history",
             Self::Payloads => "payloads",
+            Self::Indexes => "indexes",
         }
     }
 
@@ -50,6 +53,7 @@ impl Kind {
             Self::Snapshot => "a snapshot",
             Self::History => "history",
             Self::Payloads => "payloads",
+            Self::Indexes => "indexes",
         }
     }
 
@@ -88,8 +92,14 @@ impl Reports {
 
     fn report(&self, number: u64, error: &io::Error) {
         if self.reported.lock().insert(number) {
-            let hint =
-                "restart the node: if the file is damaged or missing, it applies the ledger and writes the file again";
+            let hint = match self.kind {
+                Kind::History => {
+                    "from protocol 7 on, the node fetches it from a peer; otherwise, restart the node to write it again"
+                }
+                _ => {
+                    "restart the node: if the file is damaged or missing, it applies the ledger and writes the file again"
+                }
+            };
             let file = self.kind.path(Path::new(""), number);
             tracing::error!(file = %file.display(), %error, hint, "a file with {} is not usable", self.kind.content());
         }
