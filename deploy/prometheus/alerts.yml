@@ -165,6 +165,14 @@ groups:
           summary: "The new node {{ $labels.instance }} gets no older records."
           description: "Its log names the cause. It needs disk space, and a running peer with the whole ledger."
 
+      - alert: SynodHistoryIncomplete
+        expr: synod_history_missing_files > 0 and changes(synod_history_missing_files[15m]) == 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} gets no files with history, so some reads of old data fail there."
+          description: "Its log names the cause. It needs disk space, and a running peer with these files."
+
       - alert: SynodDiskStalled
         expr: synod_disk_stalled == 1
         for: 1m

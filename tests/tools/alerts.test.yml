@@ -242,6 +242,19 @@ tests:
         exp_samples:
           - { labels: '{alertname="SynodLedgerIncomplete", instance="b"}', value: 1 }
 
+  - name: a node gets no files with history
+    interval: 1m
+    input_series:
+      - { series: 'synod_role{job="synod", instance="a", role="leader"}', values: '1x40' }
+      - { series: 'synod_history_missing_files{job="synod", instance="a"}', values: '0x40' }
+      - { series: 'synod_history_missing_files{job="synod", instance="b"}', values: '2x40' }
+      - { series: 'synod_history_missing_files{job="synod", instance="c"}', values: '90-1x40' }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="SynodHistoryIncomplete", instance="b"}', value: 1 }
+
   - name: clocks differ
     interval: 1m
     input_series:

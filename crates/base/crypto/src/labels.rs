@@ -17,6 +17,8 @@ pub const LINK_KEY: &str = "synod link key v1";
 pub const HISTORY_SEED: &str = "synod history seed v1";
 /// The key that seals a snapshot. Context: the network, and the digest of the snapshot's header.
 pub const SEAL_SNAPSHOT: &str = "synod seal snapshot v1";
+/// The key that seals a snapshot which outlives its node's key. Context: the network, and the digest of the snapshot's header.
+pub const SEAL_SHARED_SNAPSHOT: &str = "synod seal shared snapshot v1";
 /// The key that seals the header of a snapshot. Context: the network, and a salt.
 pub const SEAL_SNAPSHOT_HEADER: &str = "synod seal header of snapshot v1";
 /// The key that seals a node's vote record. Context: the node.

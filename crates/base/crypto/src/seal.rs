@@ -54,6 +54,11 @@ impl SealingKey {
         Self::new(&Zeroizing::new(derive(&secret, labels::SEAL_SNAPSHOT, &[&network.0, &header.0])))
     }
 
+    /// Like [`Self::snapshot`], for a snapshot that outlives the key of its node. All who have these keys could forge one.
+    pub fn shared_snapshot(keys: &NetworkKeys, network: Digest, header: Digest) -> Self {
+        Self::new(&Zeroizing::new(derive(&keys.expose_all(), labels::SEAL_SHARED_SNAPSHOT, &[&network.0, &header.0])))
+    }
+
     /// The key for the header of a snapshot of `node`, which it reads before it has the network's keys. `salt` must be random.
     pub fn snapshot_header(node: &NodeKey, network: Digest, salt: &[u8; SALT_SIZE]) -> Self {
         Self::new(&Zeroizing::new(derive(&*node.expose_scalar(), labels::SEAL_SNAPSHOT_HEADER, &[&network.0, salt])))

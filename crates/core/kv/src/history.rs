@@ -16,6 +16,7 @@ use synod_types::Seqno;
 
 use crate::appended::{Appended, OnConflict, Rows};
 use crate::memtable::{Derivation, HistoryJob, Memtable};
+use crate::runs::{Cut, RUN_BYTES_RANGE, Runs};
 use crate::table::Table;
 use crate::{Key, KeyBuffer, Lookup, MapName, ReadBudget, Tx, Value};
 
@@ -71,6 +72,26 @@ pub trait DiskMaps: Send + Sync {
         budget: &ReadBudget,
     ) -> Result<Option<(Key, Value)>, HistoryError>;
 
+    /// Like [`DiskMaps::first`], for keys that differ only in the seqno of their transaction, from `since` on. Older files have
+    /// no such key, and newer files only greater ones.
+    ///
+    /// # Errors
+    /// As [`DiskMaps::get`].
+    fn first_since(
+        &self,
+        map: &MapName,
+        (from, to): (&[u8], &[u8]),
+        _since: Seqno,
+        budget: &ReadBudget,
+    ) -> Result<Option<(Key, Value)>, HistoryError> {
+        self.first(map, from, to, budget)
+    }
+
+    /// The runs of the state that these files were restored for; `None` if it has none.
+    fn runs(&self) -> Option<Runs> {
+        None
+    }
+
     /// The numbers of the files.
     fn files(&self) -> Vec<u64>;
 
@@ -85,6 +106,8 @@ pub struct History {
     /// Full memtables that are not in `disk`, oldest first.
     pub(crate) full: Arc<Vec<Memtable>>,
     recent: Memtable,
+    /// The number of complete runs; `None` until memtables are runs.
+    pub(crate) complete_runs: Option<u64>,
     /// The entries of the current block.
     pub(crate) open: Appended,
     pub(crate) budget: Arc<ReadBudget>,
@@ -188,11 +211,19 @@ impl History {
         from: &[u8],
         to: &[u8],
     ) -> Result<Option<(Key, Value)>, HistoryError> {
+        let on_disk = disk.map(|disk| disk.first(map, from, to, &self.budget)).transpose()?;
+        self.first_with(map, on_disk.flatten(), from, to)
+    }
+
+    /// The first entry with a key from `from` to `to`, if the first such entry in the files is `on_disk`.
+    fn first_with(
+        &self,
+        map: &MapName,
+        on_disk: Option<(Key, Value)>,
+        from: &[u8],
+        to: &[u8],
+    ) -> Result<Option<(Key, Value)>, HistoryError> {
         self.spend()?;
-        let on_disk = match disk {
-            Some(disk) => disk.first(map, from, to, &self.budget)?,
-            None => None,
-        };
         let prefix = map.as_str().len() + 1;
         let (from, mut to) = (entry_key(map.as_str(), from), entry_key(map.as_str(), to));
         let mut first = on_disk.map(|(key, value)| {
@@ -232,7 +263,9 @@ impl History {
     ) -> Result<Option<Option<Value>>, HistoryError> {
         // The files contain only what earlier transactions have replaced.
         let disk = self.disk.as_ref().filter(|disk| before <= disk.upto());
-        let found = self.first((name, disk), &earlier_key(key, before), &earlier_key(key, Seqno(u64::MAX)))?;
+        let (from, to) = (earlier_key(key, before), earlier_key(key, Seqno(u64::MAX)));
+        let on_disk = disk.map(|disk| disk.first_since(name, (&from, &to), before, &self.budget)).transpose()?;
+        let found = self.first_with(name, on_disk.flatten(), &from, &to)?;
         Ok(found.map(|(_, value)| value.as_slice().split_first().map(|(_, value)| Value::new(value))))
     }
 
@@ -288,17 +321,56 @@ impl History {
         self.full.iter().chain([&self.recent]).all(Memtable::is_built)
     }
 
-    /// Drops the memtables that are in `disk`. Begins a new one after the last transaction `upto` if the recent one takes
-    /// `memtable_bytes`.
-    pub(crate) fn move_to(&mut self, disk: &Arc<dyn DiskMaps>, upto: Seqno, memtable_bytes: usize) {
+    /// Drops the memtables that are in `disk`.
+    pub(crate) fn move_to(&mut self, disk: &Arc<dyn DiskMaps>) {
         if self.disk.as_ref().is_none_or(|own| !Arc::ptr_eq(own, disk)) {
             self.disk = Some(Arc::clone(disk));
             self.full = Arc::new(self.full.iter().filter(|full| full.upto() > disk.upto()).cloned().collect());
         }
-        if self.recent.size() >= memtable_bytes {
-            let full = self.recent.take(upto);
-            self.full = Arc::new(self.full.iter().cloned().chain([full]).collect());
-        }
+    }
+
+    /// Whether a run ends or the first one begins after the current block. `run_bytes` is the entry of [`crate::RUN_BYTES`].
+    ///
+    /// Call it before the block ends. The block itself does not count, because another thread may still derive its entries.
+    pub(crate) fn agreed_cut(&self, run_bytes: Option<u64>) -> Option<Cut> {
+        let (min, max) = RUN_BYTES_RANGE;
+        let run_bytes = run_bytes.map(|bytes| bytes.clamp(min, max));
+        let Some(complete) = self.complete_runs else { return run_bytes.map(|run_bytes| Cut::LastOwn { run_bytes }) };
+        (self.recent.added_bytes() >= run_bytes.unwrap_or(max)).then_some(Cut::Run(complete + 1))
+    }
+
+    /// Whether a memtable that is no run has reached `memtable_bytes`.
+    pub(crate) fn own_cut(&self, memtable_bytes: usize) -> Option<Cut> {
+        (self.complete_runs.is_none() && self.recent.size() >= memtable_bytes).then_some(Cut::Own)
+    }
+
+    /// Ends the recent memtable after the transaction `upto`.
+    pub(crate) fn cut(&mut self, upto: Seqno, cut: Cut) {
+        self.complete_runs = match cut {
+            Cut::Own => None,
+            Cut::LastOwn { .. } => Some(0),
+            Cut::Run(number) => Some(number),
+        };
+        let full = self.recent.take(upto, cut);
+        self.full = Arc::new(self.full.iter().cloned().chain([full]).collect());
+    }
+
+    pub(crate) fn runs(&self) -> Option<Runs> {
+        Some(Runs { complete: self.complete_runs?, open_bytes: self.recent.added_bytes() })
+    }
+
+    /// Continues after `runs`, whose open one has come from a snapshot.
+    pub(crate) fn continue_runs(&mut self, runs: Runs) {
+        self.end_block();
+        self.complete_runs = Some(runs.complete);
+        self.recent.set_added_bytes(runs.open_bytes);
+    }
+
+    /// Replaces all complete runs by `disk`, and sorts the entries of the open one.
+    pub(crate) fn settle(&mut self, disk: Arc<dyn DiskMaps>) {
+        assert_eq!(disk.runs(), self.runs(), "the files have exactly the complete runs");
+        (self.disk, self.full) = (Some(disk), Arc::default());
+        self.recent.merge_all();
     }
 
     /// The names of maps, the keys and the values in memory, oldest first.
@@ -365,6 +437,7 @@ fn earlier_key(key: &[u8], version: Seqno) -> KeyBuffer {
 impl Default for History {
     fn default() -> Self {
         let budget = Arc::new(ReadBudget::new(u64::MAX));
-        Self { disk: None, full: Arc::default(), recent: Memtable::default(), open: Appended::default(), budget }
+        let (recent, open) = (Memtable::default(), Appended::default());
+        Self { disk: None, full: Arc::default(), recent, complete_runs: None, open, budget }
     }
 }

@@ -8,7 +8,10 @@ use std::sync::Arc;
 
 use synod_types::{Seqno, redacted_debug};
 
-use crate::{Derivation, DiskMaps, HistoryJob, State};
+use crate::{Derivation, DiskMaps, HistoryJob, Map, State};
+
+/// The size at which a [run](crate::Runs) ends, in bytes. Until the state has this entry, each node ends its memtables where it likes.
+pub const RUN_BYTES: Map<(), u64> = Map::from_static("worker.run_bytes");
 
 /// The committed state, a layer for each uncommitted block, and the tip.
 ///
@@ -52,7 +55,8 @@ impl Layers {
     }
 
     /// From the next block on, entries of append-only maps that are in `disk` leave memory. Entries that take
-    /// `memtable_bytes` form a [full](State::full_memtables) memtable. Without this, all stay in memory.
+    /// `memtable_bytes` form a [full](State::full_memtables) memtable, unless the state has [`RUN_BYTES`]. Without this call, all
+    /// stay in memory.
     pub fn set_disk_maps(&mut self, disk: Arc<dyn DiskMaps>, memtable_bytes: usize) {
         self.disk = Some((disk, memtable_bytes));
     }
@@ -99,9 +103,15 @@ impl Layers {
     #[doc(hidden)]
     pub fn push_with(&mut self, upto: Seqno, derivations: Vec<Derivation>, run: impl FnOnce(HistoryJob)) {
         assert!(upto > self.tip_seqno(), "a block must end after the previous one: {upto} after {}", self.tip_seqno());
+        // Only a lying leader writes an entry that cannot be decoded, and all nodes ignore it alike.
+        let agreed_cut =
+            self.disk.as_ref().and_then(|_| self.tip.history.agreed_cut(RUN_BYTES.get(&self.tip, &()).ok().flatten()));
         self.tip.history.end_block_with(derivations, run);
         if let Some((disk, memtable_bytes)) = &self.disk {
-            self.tip.history.move_to(disk, upto, *memtable_bytes);
+            self.tip.history.move_to(disk);
+            if let Some(cut) = agreed_cut.or_else(|| self.tip.history.own_cut(*memtable_bytes)) {
+                self.tip.history.cut(upto, cut);
+            }
         }
         self.uncommitted.push_back(Layer { upto, after: self.tip.clone() });
     }
@@ -134,6 +144,7 @@ impl Layers {
             self.committed = self.uncommitted.pop_front().expect("checked in the condition");
         }
         assert!(self.committed.upto == upto, "commit of {upto}, but the block ends at {}", self.committed.upto);
+        self.committed.after.refresh_indexes(upto);
         &self.committed.after
     }
 

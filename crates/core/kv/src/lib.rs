@@ -27,6 +27,7 @@ mod memtable;
 mod name;
 mod payer;
 mod range;
+mod runs;
 mod state;
 mod table;
 mod tx;
@@ -41,7 +42,7 @@ pub use encoded::EncodedWriteSet;
 pub use hasher::StateHasher;
 pub use history::{AppendOnly, DiskMaps, HistoryError, entry_key, map_name};
 pub use key::{FixedKey, Key, KeyBuffer, KeyCodec};
-pub use layers::Layers;
+pub use layers::{Layers, RUN_BYTES};
 pub use map::{Entries, EntryRefused, Map};
 pub use memtable::Memtable;
 #[doc(hidden)]
@@ -49,6 +50,7 @@ pub use memtable::{Derivation, HistoryJob};
 pub use name::{MapName, MapNameRefused};
 pub use payer::{Charges, Payer};
 pub use range::{Bounds, Order, Range};
+pub use runs::{AGREED_MANIFEST, Cut, RUNS_PER_SEGMENT, Runs, agreed_part};
 #[doc(hidden)]
 pub use state::Write;
 pub use state::{ENTRY_BYTES, Entry, Lookup, State, Stored};

@@ -106,16 +106,22 @@ impl<K: KeyCodec, V: ValueCodec> Map<K, V> {
         self.scan(view, bounds, Order::Descending)
     }
 
-    /// The keys whose latest write is among these transactions, oldest write first. Visits every entry of the map.
+    /// The keys whose latest write is among these transactions, oldest write first.
     pub fn written_in(&self, state: &State, transactions: RangeInclusive<Seqno>) -> Vec<(Seqno, K)> {
-        if transactions.is_empty() {
-            return Vec::new();
-        }
-        let within = state.versions(&self.name).filter(|(_, version)| transactions.contains(version));
-        let mut written: Vec<_> =
-            within.filter_map(|(key, version)| Some((version, self.key(key.as_slice()).ok()?))).collect();
-        written.sort_by_key(|(version, _)| *version);
-        written
+        self.writes_in(state, transactions).collect()
+    }
+
+    /// Like [`Self::written_in`], one key after the other. The first call for a map indexes all its entries, and later calls only the
+    /// changes.
+    pub fn writes_in(&self, state: &State, transactions: RangeInclusive<Seqno>) -> impl Iterator<Item = (Seqno, K)> {
+        let writes = state.writes_of(&self.name);
+        let mut from = Bound::Included((*transactions.start(), Key::new(&[])));
+        let next = move || {
+            let next = writes.range((from.clone(), Bound::Unbounded)).next()?.clone();
+            from = Bound::Excluded(next.clone());
+            Some(next).filter(|(seqno, _)| seqno <= transactions.end())
+        };
+        std::iter::from_fn(next).filter_map(|(seqno, key)| Some((seqno, self.key(key.as_slice()).ok()?)))
     }
 
     fn scan<'v>(

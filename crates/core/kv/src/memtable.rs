@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use synod_types::{Seqno, redacted_debug};
 
 use crate::appended::Appended;
+use crate::runs::Cut;
 use crate::table::{Merged, Table};
 
 /// Entries of append-only maps in memory. Cheap to clone.
@@ -15,11 +16,19 @@ use crate::table::{Merged, Table};
 pub struct Memtable {
     /// Not set until the [`HistoryJob`] of the last block has run. Readers wait for that. If they ran it themselves, a reader
     /// with low priority could hold up all others.
-    tables: Arc<OnceLock<Tables>>,
+    built: Arc<OnceLock<Built>>,
     /// The size of the tables before the last block, in bytes.
     earlier_size: usize,
     /// The last transaction whose entries are included.
     upto: Seqno,
+    cut: Cut,
+}
+
+#[derive(Clone, Default)]
+struct Built {
+    tables: Tables,
+    /// The sizes of the tables that blocks have added. Unlike the size of `tables`, this does not depend on merges.
+    added_bytes: u64,
 }
 
 /// Tables with their levels, oldest first.
@@ -33,8 +42,8 @@ pub type Derivation = Box<dyn FnOnce(&mut Appended) + Send>;
 pub struct HistoryJob {
     appended: Appended,
     derivations: Vec<Derivation>,
-    earlier: Tables,
-    result: Arc<OnceLock<Tables>>,
+    earlier: Built,
+    result: Arc<OnceLock<Built>>,
 }
 
 /// The number of tables that are merged.
@@ -47,35 +56,57 @@ const TABLE_BYTES_MAX: usize = 2 << 20;
 impl Memtable {
     /// Adds a block. Waits for the job of the block before, so that jobs cannot pile up.
     pub(crate) fn add(&mut self, appended: Appended, derivations: Vec<Derivation>) -> HistoryJob {
-        let earlier = self.tables.wait().clone();
-        self.earlier_size = size_of_tables(&earlier);
-        self.tables = Arc::default();
-        HistoryJob { appended, derivations, earlier, result: Arc::clone(&self.tables) }
+        let earlier = self.built.wait().clone();
+        self.earlier_size = size_of_tables(&earlier.tables);
+        self.built = Arc::default();
+        HistoryJob { appended, derivations, earlier, result: Arc::clone(&self.built) }
     }
 
     /// Takes all entries, which end with the transaction `upto`.
-    pub(crate) fn take(&mut self, upto: Seqno) -> Self {
-        Self { upto, ..std::mem::take(self) }
+    pub(crate) fn take(&mut self, upto: Seqno, cut: Cut) -> Self {
+        Self { upto, cut, ..std::mem::take(self) }
+    }
+
+    /// What blocks have added, in bytes. All nodes count the same.
+    pub(crate) fn added_bytes(&self) -> u64 {
+        self.built.wait().added_bytes
+    }
+
+    /// Continues the count of a memtable whose entries come from a snapshot.
+    pub(crate) fn set_added_bytes(&mut self, added_bytes: u64) {
+        self.built = Arc::new(Built { added_bytes, ..self.built.wait().clone() }.into());
+    }
+
+    /// Merges all tables into one, which has the same bytes on all nodes.
+    pub(crate) fn merge_all(&mut self) {
+        let table = Table::of(self.entries(), self.tables().map(Table::size).sum());
+        self.built =
+            Arc::new(Built { tables: vec![(u8::MAX, Arc::new(table))], added_bytes: self.added_bytes() }.into());
     }
 
     /// The tables, oldest first.
     pub(crate) fn tables(&self) -> impl DoubleEndedIterator<Item = &Table> {
-        self.tables.wait().iter().map(|(_, table)| &**table)
+        self.built.wait().tables.iter().map(|(_, table)| &**table)
     }
 
     /// Whether the job of the last block has run.
     pub(crate) fn is_built(&self) -> bool {
-        self.tables.get().is_some()
+        self.built.get().is_some()
     }
 
     /// The size in bytes. It lacks the last block until its job has run, so a memtable can count as full one block late.
     pub(crate) fn size(&self) -> usize {
-        self.tables.get().map_or(self.earlier_size, size_of_tables)
+        self.built.get().map_or(self.earlier_size, |built| size_of_tables(&built.tables))
     }
 
     /// The last transaction whose entries are included.
     pub const fn upto(&self) -> Seqno {
         self.upto
+    }
+
+    /// Why it has ended.
+    pub const fn cut(&self) -> Cut {
+        self.cut
     }
 
     /// The entries, ascending by [`entry_key`](crate::entry_key).
@@ -87,7 +118,7 @@ impl Memtable {
 impl HistoryJob {
     /// Does the work, and wakes the threads that wait for it.
     pub fn run(self) {
-        let Self { mut appended, derivations, earlier: mut tables, result } = self;
+        let Self { mut appended, derivations, earlier: mut built, result } = self;
         for derive in derivations {
             derive(&mut appended);
         }
@@ -95,10 +126,12 @@ impl HistoryJob {
             // Names end with a zero byte in the keys of a table, so those have the same order.
             let sorted = appended.sorted();
             let entries = sorted.iter().map(|&(map, key, value)| ([map.as_bytes(), &[0], key], value));
-            tables.push((0, Arc::new(Table::of_parts(entries))));
-            merge_newest(&mut tables);
+            let table = Table::of_parts(entries);
+            built.added_bytes = built.added_bytes.saturating_add(table.size() as u64);
+            built.tables.push((0, Arc::new(table)));
+            merge_newest(&mut built.tables);
         }
-        assert!(result.set(tables).is_ok(), "only this job sets the tables");
+        assert!(result.set(built).is_ok(), "only this job sets the tables");
     }
 }
 
@@ -119,7 +152,7 @@ fn size_of_tables(tables: &Tables) -> usize {
 
 impl Default for Memtable {
     fn default() -> Self {
-        Self { tables: Arc::new(Tables::new().into()), earlier_size: 0, upto: Seqno::default() }
+        Self { built: Arc::new(Built::default().into()), earlier_size: 0, upto: Seqno::default(), cut: Cut::Own }
     }
 }
 

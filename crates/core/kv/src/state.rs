@@ -1,5 +1,7 @@
 //! The state: all maps after one transaction.
 
+mod written;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::{Bound, RangeBounds};
@@ -9,13 +11,16 @@ use imbl::OrdMap;
 use synod_types::limits::KEY_BYTES_MAX;
 use synod_types::{Digest, Seqno};
 
+use self::written::{WriteIndexes, Writes};
 use crate::appended::Appended;
 use crate::hasher::StateHasher;
 use crate::history::{self, History};
 use crate::name::{is_append_only, keeps_earlier};
 use crate::payer::{Charges, Payer, settle};
 use crate::range::{self, Bounds, Range};
-use crate::{DiskMaps, EncodedWriteSet, HistoryError, Key, MapName, Memtable, Order, ReadBudget, Value, WriteSet};
+use crate::{
+    DiskMaps, EncodedWriteSet, HistoryError, Key, MapName, Memtable, Order, ReadBudget, Runs, Value, WriteSet,
+};
 
 /// All maps after one transaction. A clone is O(1) and serves as a snapshot: later writes to one copy do not affect the
 /// other.
@@ -40,12 +45,14 @@ pub struct State {
     /// Inner maps are never empty.
     maps: Maps,
     pub(crate) history: History,
+    /// Shared by all versions of a state.
+    written: Arc<WriteIndexes>,
 }
 
 pub type Maps = OrdMap<MapName, OrdMap<Key, Stored>>;
 
 /// A value with the seqno of its transaction and its payer.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Stored {
     /// The seqno of the transaction that wrote the value.
     pub version: Seqno,
@@ -291,7 +298,7 @@ impl State {
     /// A state with only the entries that the current block has added to append-only maps. Unlike older ones, all nodes have these in memory.
     #[must_use]
     pub fn appended_in_block(&self) -> Self {
-        Self { maps: Maps::default(), history: self.history.only_open() }
+        Self { history: self.history.only_open(), ..Self::default() }
     }
 
     /// Whether reads of history need not wait for a [`HistoryJob`](crate::HistoryJob).
@@ -308,7 +315,30 @@ impl State {
     /// The same state, with these older entries of append-only maps.
     #[must_use]
     pub fn with_disk_maps(mut self, disk: Arc<dyn DiskMaps>) -> Self {
+        if let Some(runs) = disk.runs() {
+            self.history.continue_runs(runs);
+        }
         self.history.disk = Some(disk);
+        self
+    }
+
+    /// How far the runs have come; `None` until the state has [`crate::RUN_BYTES`]. Waits for the job of the last block.
+    pub fn runs(&self) -> Option<Runs> {
+        self.history.runs()
+    }
+
+    /// The number of complete runs, without a wait.
+    pub const fn complete_runs(&self) -> Option<u64> {
+        self.history.complete_runs
+    }
+
+    /// The same state with all complete runs in `disk`. Its [entries](Self::entries) are then the same on all nodes.
+    ///
+    /// # Panics
+    /// Unless `disk` has the [runs](Self::runs) of this state.
+    #[must_use]
+    pub fn settled_on(mut self, disk: Arc<dyn DiskMaps>) -> Self {
+        self.history.settle(disk);
         self
     }
 
@@ -445,9 +475,14 @@ impl State {
         charges
     }
 
-    /// Each key of a map, with the transaction that has written its value.
-    pub(crate) fn versions(&self, map: &MapName) -> impl Iterator<Item = (&Key, Seqno)> {
-        self.maps.get(map).into_iter().flatten().map(|(key, stored)| (key, stored.version))
+    /// The keys of a map, in the order of the transactions that have written their values.
+    pub(crate) fn writes_of(&self, map: &MapName) -> Writes {
+        self.written.of(map, self.maps.get(map))
+    }
+
+    /// Lets the indexes of [`Self::writes_of`] follow this committed state, whose last transaction is `seqno`.
+    pub(crate) fn refresh_indexes(&self, seqno: Seqno) {
+        self.written.follow(&self.maps, seqno);
     }
 
     /// SHA-256 of all maps, keys, versions and values, except those of append-only maps. Independent of the history of the state.

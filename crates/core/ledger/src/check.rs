@@ -30,7 +30,7 @@ pub fn check(block: &SealedBlock, tip: &Tip) -> Result<Tip, BlockRefused> {
     Ok(tip.after(block, public.as_ref()))
 }
 
-/// Like [`check`] for a later block. Only application blocks and the engine's entries may lie between: they change no signers.
+/// Like [`check`] for a later block. Only application blocks, certificates and the engine's entries may lie between: they change no signers.
 pub(crate) fn check_later(block: &SealedBlock, tip: &Tip) -> Result<Tip, BlockRefused> {
     let header = &block.header;
     if header.index <= tip.index {

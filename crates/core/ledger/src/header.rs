@@ -75,6 +75,11 @@ impl BlockKind {
         matches!(self, Self::Governance | Self::Recovery)
     }
 
+    /// Whether the block belongs to the outline of its ledger. A verifier can [skip](crate::Verifier::skip_to) all others.
+    pub const fn is_in_outline(self) -> bool {
+        !matches!(self, Self::Application | Self::Certificate)
+    }
+
     /// Whether the block is the first one of its view.
     pub const fn opens_view(self) -> bool {
         matches!(self, Self::ViewStart | Self::Recovery)

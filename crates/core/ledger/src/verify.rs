@@ -274,15 +274,23 @@ impl Verifier {
         }
     }
 
-    /// Continues with a later block, and returns it with the new tip. The caller leaves out only application blocks and the engine's entries,
-    /// which stay unverified.
+    /// Begins with the genesis block or continues with a later one, and returns it with the new tip. The caller leaves out only entries that
+    /// are not [in the outline](BlockKind::is_in_outline), which stay unverified.
     ///
     /// # Errors
     /// If the block is not later, or the signers so far have not signed it.
     pub fn skip_to(&mut self, record: &LogRecord) -> Result<(SealedBlock, &Tip), FailureReason> {
-        let (state, block) = (self.state.as_mut().ok_or(FailureReason::NoGenesis)?, block_of(record)?);
-        state.add_block(&block, check_later(&block, &state.tip).map_err(FailureReason::Refused)?);
-        Ok((block, &state.tip))
+        let block = block_of(record)?;
+        match &mut self.state {
+            Some(state) => state.add_block(&block, check_later(&block, &state.tip).map_err(FailureReason::Refused)?),
+            None => self.state = Some(State::genesis(&block, self.expected.as_ref())?),
+        }
+        Ok((block, &self.state.as_ref().expect("it was set above").tip))
+    }
+
+    /// Lets the next file begin with records that were verified or skipped before.
+    pub const fn allow_overlap(&mut self) {
+        self.overlaps = true;
     }
 
     fn scan(

@@ -1,31 +1,32 @@
 //! Writes, merges and removes files.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
-use rand_chacha::ChaCha20Rng;
-use rand_chacha::rand_core::SeedableRng;
-use synod_kv::{DiskMaps, Memtable, Merged, State};
+use synod_kv::{Cut, DiskMaps, Memtable, Merged, Runs, State, map_name};
 use synod_types::boundary::SealedFiles;
-use synod_types::{Decode, DecodeError, Decoder, Seqno};
+use synod_types::{DecodeError, Seqno};
 
-use crate::SortedFiles;
-use crate::file::{SortedFile, Writer};
-use crate::files::{FORMAT, Pages};
+use crate::file::{FILES_PER_LEVEL, KeyRange, Pages, SEGMENT_LEVEL, SortedFile, Span, runs_at};
+use crate::files::SortedFiles;
+use crate::inventory::{Inventory, Latest};
+use crate::manifest::{LEVEL_MAX, Manifest};
+use crate::writer::{Locations, Writer};
 
 /// Moves the entries of append-only maps from memory to disk. A node has one.
 pub struct Store {
-    rng: ChaCha20Rng,
-    next_number: u64,
-    current: SortedFiles,
+    locations: Locations,
+    pub(crate) pages: Arc<Pages>,
+    pub(crate) inventory: Inventory,
     latest: Latest,
     obsolete: Vec<Obsolete>,
     /// The files that each snapshot on disk uses, the oldest snapshot first.
     snapshots: VecDeque<BTreeSet<u64>>,
     snapshots_kept: usize,
-    /// Whether the last merge has failed. The next one waits for a snapshot: the disk then has space, and unused files are gone.
-    is_merge_failed: bool,
+    /// The levels whose last merge has failed. The next one waits for a snapshot: the disk then has space, unused files are gone,
+    /// and peers may have replaced missing ones.
+    failed_levels: BTreeSet<u8>,
     /// The newest memtable when the host could not write.
     failed_at: Option<Seqno>,
     /// Whether the store was opened with files.
@@ -41,18 +42,8 @@ pub struct Snapshots {
     pub older: usize,
     /// The number on disk that the node has set aside. A later start may still use them.
     pub set_aside: usize,
-}
-
-/// The latest files, for the thread that executes blocks.
-#[derive(Clone)]
-pub struct Latest(Arc<RwLock<Arc<SortedFiles>>>);
-
-impl Latest {
-    /// The latest files.
-    pub fn get(&self) -> Arc<SortedFiles> {
-        // A panic cannot leave the pointer inconsistent.
-        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
-    }
+    /// Whether the node fetches missing files from its peers. A snapshot is then usable without them.
+    pub may_lack_files: bool,
 }
 
 /// A file that only older states or snapshots use.
@@ -79,12 +70,11 @@ pub enum ManifestRefused {
     },
 }
 
-/// How many files of one level are merged into one of the next level. With more, lookups search more files; with fewer, entries
-/// are written more often.
-const FILES_PER_LEVEL: usize = 4;
+/// Own files of this level are not merged: that would take too much time and space. They have some 30 GB.
+pub(crate) const OWN_LEVEL_MAX: u8 = 5;
 
-/// Files of the last level are not merged: that would take too much time and space. They have some 30 GB.
-pub(crate) const LEVELS_MAX: u8 = 5;
+/// Returns the committed state.
+pub(crate) type Committed<'s> = &'s dyn Fn() -> State;
 
 impl Store {
     /// Continues with the files of a manifest; without any if it is empty. `seed` must be random.
@@ -94,33 +84,40 @@ impl Store {
     pub fn open(
         files: Arc<dyn SealedFiles>,
         manifest: &[u8],
-        Snapshots { kept, older, set_aside }: Snapshots,
+        Snapshots { kept, older, set_aside, may_lack_files }: Snapshots,
         seed: [u8; 32],
     ) -> Result<Self, ManifestRefused> {
-        let present = files.list()?.check(check_numbers)?;
-        let files_listed = read(manifest)?;
-        let listed: BTreeSet<u64> = files_listed.iter().map(|file| file.number).collect();
-        if let Some(number) = listed.difference(&present).next() {
-            return Err(ManifestRefused::Missing { number: *number });
+        let present = files.list()?.danger_unchecked("pages are authenticated when they are read");
+        let present = BTreeSet::from_iter(present);
+        let manifest = Manifest::decode(manifest)?;
+        let listed: BTreeSet<u64> = manifest.all().filter_map(|file| file.number()).collect();
+        let required =
+            |file: &&Arc<SortedFile>| !may_lack_files || file.tree.root.is_some_and(|root| root.digest.is_none());
+        let missing =
+            manifest.all().filter(required).filter_map(|file| file.number()).find(|number| !present.contains(number));
+        if let Some(number) = missing {
+            return Err(ManifestRefused::Missing { number });
         }
         let obsolete = present.difference(&listed).map(|number| Obsolete { number: *number, file: None }).collect();
         // An older snapshot may use any file, except for those that were written later.
         let newest = listed.last().copied().unwrap_or_default();
         let unknown = present.iter().copied().filter(|number| *number <= newest || listed.is_empty()).collect();
+        let last_number = present.last().map_or(newest, |last| newest.max(*last));
+        let last_number = u32::try_from(last_number).map_err(|_| io::Error::from(io::ErrorKind::InvalidData))?;
+        let is_continued = !listed.is_empty();
         let mut snapshots: VecDeque<_> = std::iter::repeat_n(unknown, older).chain([listed]).collect();
         // Those that are set aside are newer, and may use any file.
-        snapshots.extend(std::iter::repeat_n(present.clone(), set_aside));
-        let is_continued = !files_listed.is_empty();
-        let current = SortedFiles { pages: Arc::new(Pages::new(files)), files: files_listed };
+        snapshots.extend(std::iter::repeat_n(present, set_aside));
+        let pages = Arc::new(Pages::new(files));
         let mut store = Self {
-            rng: ChaCha20Rng::from_seed(seed),
-            next_number: present.last().map_or(1, |last| last + 1),
-            latest: Latest(Arc::new(RwLock::new(Arc::new(current.clone())))),
-            current,
+            locations: Locations::new(u64::from(last_number) + 1, seed),
+            latest: Latest::new(SortedFiles { pages: Arc::clone(&pages), listed: manifest.clone() }),
+            pages,
+            inventory: Inventory(manifest),
             obsolete,
             snapshots,
             snapshots_kept: kept,
-            is_merge_failed: false,
+            failed_levels: BTreeSet::new(),
             failed_at: None,
             is_continued,
         };
@@ -140,7 +137,7 @@ impl Store {
     /// If the host cannot write or read. The entries then stay in memory or in the files before. A call tries again once another
     /// memtable is full.
     pub fn flush(&mut self, state: &dyn Fn() -> State) -> io::Result<()> {
-        self.try_flush_below(LEVELS_MAX, state)
+        self.try_flush_below(LEVEL_MAX, state)
     }
 
     /// Like [`Self::flush`], while the node starts. It merges only if the node writes all files during this start. A merge of
@@ -149,11 +146,17 @@ impl Store {
     /// # Errors
     /// As [`Self::flush`].
     pub fn flush_at_start(&mut self, state: &dyn Fn() -> State) -> io::Result<()> {
-        self.try_flush_below(if self.is_continued { 0 } else { LEVELS_MAX }, state)
+        self.try_flush_below(if self.is_continued { 0 } else { LEVEL_MAX }, state)
     }
 
-    /// Flushes, unless that has failed since the last memtable became full.
-    fn try_flush_below(&mut self, level: u8, state: &dyn Fn() -> State) -> io::Result<()> {
+    /// Lets the next flush try again what has failed.
+    pub fn forget_failures(&mut self) {
+        self.failed_at = None;
+        self.failed_levels.clear();
+    }
+
+    /// Flushes, unless a memtable could not be written since the last one became full.
+    fn try_flush_below(&mut self, level: u8, state: Committed<'_>) -> io::Result<()> {
         let newest = state().full_memtables().last().map(Memtable::upto);
         if self.failed_at.is_some() && self.failed_at == newest {
             return Ok(());
@@ -165,12 +168,12 @@ impl Store {
     }
 
     /// Merges only files of levels below this one.
-    fn flush_below(&mut self, level: u8, state: &dyn Fn() -> State) -> io::Result<()> {
+    pub(crate) fn flush_below(&mut self, level: u8, state: Committed<'_>) -> io::Result<()> {
         loop {
-            if let Some(memtable) = state().full_memtables().iter().find(|full| full.upto() > self.current.upto()) {
+            if let Some(memtable) = state().full_memtables().iter().find(|full| full.upto() > self.inventory.0.upto()) {
                 self.write(memtable)?;
-            } else if let Some(files) = self.due(level).filter(|_| !self.is_merge_failed) {
-                self.merge(&files, state).inspect_err(|_| self.is_merge_failed = true)?;
+            } else if let Some(files) = self.due_merge(level) {
+                self.merge(&files, state).inspect_err(|_| self.failed_levels.extend([files[0].span.level]))?;
             } else {
                 return Ok(());
             }
@@ -178,55 +181,111 @@ impl Store {
     }
 
     fn write(&mut self, memtable: &Memtable) -> io::Result<()> {
-        let mut writer = self.begin();
+        let last_run = if let Cut::Run(number) = memtable.cut() { number } else { 0 };
+        let mut writer = if last_run == 0 { self.begin_own() } else { self.begin() };
         for (key, value) in memtable.entries() {
             writer.add(key, value)?;
         }
-        self.current.files.push(Arc::new(writer.finish(0, memtable.upto())?));
+        let file = Arc::new(writer.finish(Span { level: 0, upto: memtable.upto(), last_run })?);
+        let all = &mut self.inventory.0;
+        match memtable.cut() {
+            Cut::Own => all.own.push(file),
+            Cut::LastOwn { run_bytes } => {
+                all.own.extend(file.number().map(|_| file));
+                (all.runs, all.base) = (Some(Runs::default()), memtable.upto());
+                all.converted_bytes = run_bytes * runs_at(SEGMENT_LEVEL);
+            }
+            Cut::Run(complete) => {
+                assert_eq!(all.runs.map(|runs| runs.complete + 1), Some(complete), "runs are written in order");
+                all.runs = Some(Runs { complete, open_bytes: 0 });
+                all.merging.push(file);
+            }
+        }
         self.publish();
         Ok(())
     }
 
     /// The files to merge next, oldest first.
-    fn due(&self, below: u8) -> Option<Vec<Arc<SortedFile>>> {
-        let newest = self.current.files.last()?.level;
-        let levels = newest..self.current.files[0].level.saturating_add(1).min(below);
-        levels.into_iter().find_map(|level| {
-            let of_level = self.current.files.iter().filter(|file| file.level == level);
+    fn due_merge(&self, below: u8) -> Option<Vec<Arc<SortedFile>>> {
+        let mut levels = (0..below).filter(|level| !self.failed_levels.contains(level));
+        if self.inventory.0.runs.is_some() {
+            return levels.find_map(|level| self.inventory.due_merge(level));
+        }
+        levels.take_while(|level| *level < OWN_LEVEL_MAX).find_map(|level| {
+            let of_level = self.inventory.0.own.iter().filter(|file| file.span.level == level);
             let files: Vec<_> = of_level.take(FILES_PER_LEVEL).cloned().collect();
             (files.len() == FILES_PER_LEVEL).then_some(files)
         })
     }
 
-    fn merge(&mut self, files: &[Arc<SortedFile>], state: &dyn Fn() -> State) -> io::Result<()> {
-        let newest = &files[files.len() - 1];
-        let mut writer = self.begin();
-        let pages = Arc::clone(&self.current.pages);
-        for entry in Merged::new(files.iter().map(|file| file.entries(&pages))) {
+    fn merge(&mut self, files: &[Arc<SortedFile>], state: Committed<'_>) -> io::Result<()> {
+        let newest = files[files.len() - 1].span;
+        let span = Span { level: newest.level + 1, ..newest };
+        let is_own = span.last_run == 0;
+        let mut writer = if is_own { self.begin_own() } else { self.begin() };
+        let mut segment = (!is_own && span.level == SEGMENT_LEVEL).then(|| (self.ascending_maps(files), self.begin()));
+        let pages = Arc::clone(&self.pages);
+        for entry in Merged::new(files.iter().map(|file| file.entries(&pages, &[]))) {
             let (key, value) = entry.map_err(io::Error::other)?;
-            if writer.add(&key, &value)? {
+            let target = match &mut segment {
+                Some((maps, segment)) if maps.contains(map_name(&key)) => segment,
+                _ => &mut writer,
+            };
+            if target.add(&key, &value)? {
                 self.flush_below(newest.level, state)?;
             }
         }
-        let merged = Arc::new(writer.finish(newest.level + 1, newest.upto)?);
-        let is_merged = |file: &Arc<SortedFile>| files.iter().any(|other| Arc::ptr_eq(file, other));
-        let place = self.current.files.iter().position(is_merged).expect("only this function removes files");
-        self.current.files.retain(|file| !is_merged(file));
-        self.current.files.insert(place, merged);
+        let segment = segment.map(|(_, segment)| segment.finish(span)).transpose()?;
+        let merged = writer
+            .finish(span)
+            .inspect_err(|_| segment.iter().for_each(|file| pages.files.remove(file.location.number)));
+        let merged = Arc::new(merged?);
+        if is_own {
+            let own = &mut self.inventory.0.own;
+            let is_merged = |file: &Arc<SortedFile>| files.iter().any(|other| Arc::ptr_eq(file, other));
+            let place = own.iter().position(is_merged).expect("no conversion runs during a merge");
+            own.retain(|file| !is_merged(file));
+            own.insert(place, merged);
+            self.retire(files.iter().cloned());
+        } else {
+            segment.into_iter().for_each(|segment| self.inventory.add_segment(segment));
+            self.inventory.0.merging.push(merged);
+        }
         self.publish();
-        let obsolete = |file: &Arc<SortedFile>| Obsolete { number: file.number, file: Some(Arc::clone(file)) };
-        self.obsolete.extend(files.iter().map(obsolete));
         Ok(())
     }
 
-    fn begin(&mut self) -> Writer {
-        let number = self.next_number;
-        self.next_number += 1;
-        Writer::begin(Arc::clone(&self.current.pages.files), number, &mut self.rng)
+    /// The maps whose keys have only grown, from the beginning of the history to the last of these `files` of the open segment.
+    fn ascending_maps(&self, files: &[Arc<SortedFile>]) -> BTreeSet<Vec<u8>> {
+        let mut greatest: BTreeMap<&[u8], &[u8]> = BTreeMap::new();
+        for key in self.inventory.closed_keys() {
+            greatest.entry(map_name(key)).and_modify(|known| *known = key.max(known)).or_insert(key);
+        }
+        let mut is_ascending = BTreeMap::new();
+        for KeyRange { first, last } in files.iter().flat_map(|file| &file.tree.ranges) {
+            let follows = greatest.insert(map_name(last), last).is_none_or(|known| *known < **first);
+            *is_ascending.entry(map_name(last)).or_insert(true) &= follows;
+        }
+        is_ascending.into_iter().filter(|(_, is_ascending)| *is_ascending).map(|(map, _)| map.to_vec()).collect()
     }
 
-    fn publish(&self) {
-        *self.latest.0.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(self.current.clone());
+    pub(crate) fn begin(&mut self) -> Writer {
+        Writer::begin(Arc::clone(&self.pages.files), self.locations.next())
+    }
+
+    fn begin_own(&mut self) -> Writer {
+        Writer::without_digests(Arc::clone(&self.pages.files), self.locations.next())
+    }
+
+    pub(crate) fn publish(&mut self) {
+        let replaced = self.latest.publish(&mut self.inventory);
+        self.retire(replaced);
+    }
+
+    /// Removes `files` as soon as neither a state nor a snapshot uses them.
+    pub(crate) fn retire(&mut self, files: impl IntoIterator<Item = Arc<SortedFile>>) {
+        let obsolete = |file: Arc<SortedFile>| Some(Obsolete { number: file.number()?, file: Some(file) });
+        self.obsolete.extend(files.into_iter().filter_map(obsolete));
     }
 
     /// Notes that the node has completed a snapshot with these files, and removes others that are no longer used.
@@ -235,13 +294,13 @@ impl Store {
         while self.snapshots.len() > self.snapshots_kept {
             self.snapshots.pop_front();
         }
-        self.is_merge_failed = false;
+        self.failed_levels.clear();
         self.remove_unused();
     }
 
     /// Removes files that neither a state nor a snapshot uses.
     fn remove_unused(&mut self) {
-        let (snapshots, files) = (&self.snapshots, &self.current.pages.files);
+        let (snapshots, files) = (&self.snapshots, &self.pages.files);
         self.obsolete.retain(|Obsolete { number, file }| {
             let is_read = file.as_ref().is_some_and(|file| Arc::strong_count(file) > 1);
             let is_used = is_read || snapshots.iter().any(|listed| listed.contains(number));
@@ -251,22 +310,4 @@ impl Store {
             is_used
         });
     }
-}
-
-/// The numbers of all files. The next one must exist.
-fn check_numbers(numbers: Vec<u64>) -> Result<BTreeSet<u64>, io::Error> {
-    let is_last = numbers.contains(&u64::MAX);
-    if is_last { Err(io::ErrorKind::InvalidData.into()) } else { Ok(numbers.into_iter().collect()) }
-}
-
-pub(crate) fn read(manifest: &[u8]) -> Result<Vec<Arc<SortedFile>>, DecodeError> {
-    if manifest.is_empty() {
-        return Ok(Vec::new());
-    }
-    let input = &mut Decoder::new(manifest);
-    input.reading("manifest").constant(FORMAT)?;
-    let count = input.count(usize::MAX)?;
-    let files = (0..count).map(|_| SortedFile::decode(input).map(Arc::new)).collect::<Result<_, _>>()?;
-    input.clone().finish()?;
-    Ok(files)
 }

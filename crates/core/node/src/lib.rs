@@ -67,6 +67,7 @@ pub use event::sealing::{Sealing, Unsigned};
 pub use event::{Action, EntryFault, Event, GovernanceCommitted, LocalFault, OldKeys, Report, RestoredHistory};
 pub use governance::audit::{Audit, AuditRefused, Audited, Replayed};
 pub use governance::genesis::{Genesis, GenesisRefused, adapters_named};
+pub use governance::worker_writes;
 pub use governance::{refusal as governance_refusal, tables as governance_tables};
 pub use key_manager::forgetting::SHARES_TIMEOUT;
 pub use keys::auditors::{GrantedKeys, open_grant};
@@ -93,8 +94,9 @@ pub use requests::pauses::{Arrivals, Pauses, Progress};
 pub use requests::signatures::method_name;
 pub use requests::table::WINDOW as REQUEST_ID_WINDOW;
 pub use snapshot::{
-    CopyDigest, Export, MapsEnd, MapsSink, MapsSource, NoCosigners, PublicState, ReceivedState, Snapshot, SnapshotCopy,
-    SnapshotRefused, TrustAnchor, open_snapshot, public_state,
+    CopyDigest, Export, ForeignSnapshot, MapsEnd, MapsSink, MapsSource, NoCosigners, PublicState, ReceivedState,
+    SHARED_FORMAT, SharedDigest, Snapshot, SnapshotCopy, SnapshotFacts, SnapshotRefused, TrustAnchor, Voucher,
+    is_shared, open_snapshot, public_state,
 };
 pub use synod_types::tolerances::BLOCK_TIME_AHEAD_MAX;
 #[cfg(feature = "adversary")]

@@ -124,6 +124,9 @@ pub trait Adapter: Send {
 
     /// Ends a block in which at least one call of this adapter wrote. The writes become part of the adapter's last
     /// transaction.
+    ///
+    /// It should not resize an entry from an earlier block that this transaction has written too. Followers see only the result of both
+    /// writes, and might charge the entry to another actor. They would then report that their state differs.
     fn close(&mut self, _tx: &mut Tx<'_>, _block: &BlockEnv) {}
 
     /// Shortens what the ledger stores of a call that wrote, from protocol 5 on. The result leaves out `writes` that [`Adapter::expand`] can

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use synod_kv::{DiskMaps, HistoryError, Key, MapName, ReadBudget, Value};
+use synod_kv::{DiskMaps, HistoryError, Key, MapName, ReadBudget, State, Value};
 use synod_types::{Seqno, TxId};
 
 use crate::threads::Threads;
@@ -59,6 +59,17 @@ impl Reexecutor {
             snapshot.state = snapshot.state.with_disk_maps(Arc::new(watched));
         }
         self.worker.replace_state(snapshot);
+    }
+
+    /// See [`Worker::set_disk_maps`].
+    pub fn set_disk_maps(&mut self, disk: Arc<dyn DiskMaps>, memtable_bytes: usize) {
+        let watched = WatchedDisk { disk, failed: Arc::clone(&self.read_failed) };
+        self.worker.set_disk_maps(Arc::new(watched), memtable_bytes);
+    }
+
+    /// The state after the last applied block.
+    pub const fn state(&self) -> &State {
+        self.worker.layers().committed()
     }
 
     /// Applies the next block as it is recorded.
@@ -186,6 +197,16 @@ impl DiskMaps for WatchedDisk {
         self.note(self.disk.first(map, from, to, budget))
     }
 
+    fn first_since(
+        &self,
+        map: &MapName,
+        keys: (&[u8], &[u8]),
+        since: Seqno,
+        budget: &ReadBudget,
+    ) -> Result<Option<(Key, Value)>, HistoryError> {
+        self.note(self.disk.first_since(map, keys, since, budget))
+    }
+
     fn files(&self) -> Vec<u64> {
         self.disk.files()
     }
@@ -197,8 +218,6 @@ impl DiskMaps for WatchedDisk {
 
 #[cfg(test)]
 mod tests {
-    use synod_kv::State;
-
     use super::*;
 
     /// Files without entries that reach up to a transaction.

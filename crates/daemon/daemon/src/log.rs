@@ -226,6 +226,8 @@ pub(crate) const PROVISION: &str = "synod::provision";
 pub(crate) const KEY_REQUESTS: &str = "synod::provision::requests";
 /// The records that a node fetches after it has joined from a snapshot.
 pub(crate) const OLDER_RECORDS: &str = "synod::provision::older_records";
+/// The files with history that a node fetches from its peers.
+pub(crate) const HISTORY: &str = "synod::provision::history";
 /// The damaged files of the ledger, and their repair.
 pub(crate) const REPAIR: &str = "synod::provision::repair";
 /// The approvals of a recovery.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use synod_companion::CompanionKit;
-use synod_enclave::{Enclave, EnclaveError, Launcher, Setup, SnapshotSettings, StartingNode};
+use synod_enclave::{Enclave, EnclaveError, HistoryFiles, Launcher, Setup, SnapshotSettings, StartingNode, Vouchers};
 use synod_governance::protocol::{self, Feature};
 use synod_host::{Acceptor, Host, HostError, LedgerError, NodeConfig, last_access, terminated};
 use synod_types::LogIndex;
@@ -27,7 +27,7 @@ use crate::file::{Access, write};
 use crate::host_failure::{THREADS, WORKER, host_failure};
 use crate::ledger_presence::Presence;
 use crate::node_dir::{ADOPTED_COLLATERAL, DISK, NEXT_SLOT_KEY_FILE, NodeDir, OPERATOR_KEY, SLOT_KEY_FILE};
-use crate::provision::{self, Fetcher, NEXT_KEY, Repairer, Scanner, SlotKey, is_caused_by_gap};
+use crate::provision::{self, Fetcher, HistoryFetcher, NEXT_KEY, Repairer, Scanner, SlotKey, is_caused_by_gap};
 use crate::setup::{Orders, Routes};
 use crate::{decryptor, ledger_origin, log, platform, stall, vm};
 
@@ -125,6 +125,14 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let to_host = host.port();
     let sockets = host.port();
+    let ledger = provision::stored_ledger(&host);
+    let vouchers = accepted_key.vouchers(&keys, &ledger, until_true(is_asked_to_stop.clone()))?;
+    let Some(Vouchers { found: vouchers, unconfirmed }) = vouchers else { return Ok(()) };
+    let mut snapshots_set_aside = accepted_key.snapshots_of_old_key(&host)?;
+    snapshots_set_aside.retain(|index| !vouchers.contains_key(index));
+    snapshots_set_aside.extend(unconfirmed);
+    let history = HistoryFiles::new(host.history());
+    let history_fetcher = HistoryFetcher::new(dir, &platform, history.clone(), ledger.snapshots.clone());
     let setup = Setup {
         platform: Arc::clone(&platform),
         slot_certificate: accepted.certificate.to_pem(),
@@ -134,13 +142,15 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         adapters: kits.to_vec(),
         companions: companions.to_vec(),
         launcher: Launcher::Process,
-        ledger: provision::stored_ledger(&host),
+        ledger,
         snapshots: host.snapshot_interval().map(|interval| SnapshotSettings {
             interval,
             kept: host.snapshots_kept(),
-            history: host.history(),
+            history,
+            has_peers: config.peers.values().any(|address| *address != config.peer_address),
         }),
-        snapshots_set_aside: accepted_key.snapshots_of_old_key(&host)?,
+        snapshots_set_aside,
+        vouchers,
         payloads: Some(host.payloads()),
         payloads_protocol: if host.is_on_device() { Feature::PayloadsOnDevices.protocol() } else { protocol::FIRST },
         operator,
@@ -188,6 +198,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         let fetch = move || fetcher.run(|missing| port.report_missing_records(missing), std::future::pending());
         thread::Builder::new().name("older records".into()).spawn(fetch).hint(THREADS)?;
     }
+    history_fetcher.start(enclave.port()).hint(THREADS)?;
     let scanner = Scanner::new(Repairer::new(dir, &platform, host.ledger_files()));
     let port = enclave.port();
     repaired.into_iter().for_each(|file| port.report_damaged_file(file, true));

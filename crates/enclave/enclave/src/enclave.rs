@@ -1,6 +1,6 @@
 //! Starts the enclave: replays the ledger, connects the threads, and routes the host's messages.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -16,7 +16,9 @@ use synod_crypto::{Certificate, LedgerKeys};
 use synod_governance::gate::Holding;
 use synod_jail::{Launcher, Loader, WorkerHandle, block_on};
 use synod_ledger::{GenesisPublic, SealedBlock, ServiceIdentity, Tip, check_genesis};
-use synod_node::{Action, Config, Event, GenesisRefused, Node, Start, StartError, Times, adapters_named};
+use synod_node::{
+    Action, Config, Event, GenesisRefused, Node, SnapshotFacts, Start, StartError, Times, Voucher, adapters_named,
+};
 use synod_peers::{
     CopySource, EpochKeys, KeyProvider, NodeKeys, Peer, PeerAddresses, PeerNetwork, PeerSetup, Rotation, RotationSetup,
     SlotUnknown, StoredLedger, check_listed, own_slot,
@@ -67,6 +69,8 @@ pub struct Setup {
     pub snapshots: Option<SnapshotSettings>,
     /// The snapshots that the node neither uses nor removes, until newer ones replace them.
     pub snapshots_set_aside: BTreeSet<LogIndex>,
+    /// Why the node may start from snapshots that an earlier key has written, by their entries.
+    pub vouchers: BTreeMap<LogIndex, Voucher>,
     /// The files with payloads; `None` if the node cannot store any.
     pub payloads: Option<Arc<dyn SealedFiles>>,
     /// The first protocol under which the node writes these files. Earlier releases overwrite those on a raw device.
@@ -168,6 +172,16 @@ impl EnclavePort {
         self.manager.event(Event::Holding(Holding::Records { are_missing: count > 0 }));
     }
 
+    /// The keys of the nodes, according to the committed ledger.
+    pub fn nodes(&self) -> &NodeKeys {
+        &self.sessions.network.nodes
+    }
+
+    /// Tells operators how many files with history the node has still to fetch.
+    pub fn report_missing_history(&self, count: usize) {
+        self.sessions.service.telemetry.metrics.history_missing.set(count as u64);
+    }
+
     /// Tells operators that the ledger's file that begins with the record `file` is damaged, or is repaired.
     pub fn report_damaged_file(&self, file: LogIndex, is_repaired: bool) {
         let telemetry = &self.sessions.service.telemetry;
@@ -221,7 +235,7 @@ impl Enclave {
         let manager = ManagerPort::new(to_manager);
         let clock = Clock::start();
         let (stored_snapshots, payload_files) = (setup.ledger.snapshots.clone(), setup.payloads.clone());
-        let kept = setup.snapshots.as_ref().map_or(0, |settings| settings.kept);
+        let snapshot_settings = setup.snapshots.clone();
         let session_limits = setup.sessions;
         let companion_kits = setup.companions.clone();
         let Setup { cores, payloads_protocol, .. } = setup;
@@ -237,7 +251,10 @@ impl Enclave {
         });
         // It has the keys of all epochs, which the node forgets.
         drop(setup);
-        let Resumed { own, mut node, worker, supervisor, credentials, publisher, .. } = resumed?;
+        let Resumed { own, mut node, worker, supervisor, credentials, publisher, snapshot, .. } = resumed?;
+        if let (Some(settings), Some(snapshot)) = (&snapshot_settings, snapshot) {
+            settings.history.note(snapshot, settings.kept);
+        }
         let service = Arc::clone(&publisher.service);
         service.telemetry.metrics.state_differs.set(has_disputed_snapshot.into());
         service.note_replayed();
@@ -334,7 +351,7 @@ impl Enclave {
             }
         })?;
         let ((to_snapshots, inbox), stored, manager) = (channel(), stored_snapshots.clone(), port.manager.clone());
-        spawn("snapshots", &host, move || snapshots::run(&inbox, &stored, kept, &manager))?;
+        spawn("snapshots", &host, move || snapshots::run(&inbox, &stored, snapshot_settings.as_ref(), &manager))?;
         let ((to_reexecution, inbox), shared) = (channel(), Arc::clone(&service));
         spawn("reexecution", &host, move || supervisor::reexecute(inbox, &shared))?;
         let manager = Manager {
@@ -410,24 +427,39 @@ struct Resumed {
     supervisor: Supervisor,
     credentials: Credentials,
     publisher: Publisher,
-    /// The snapshot from which the node has continued, if it differs from the digest in the ledger.
+    /// The snapshot from which the node has continued.
+    snapshot: Option<SnapshotFacts>,
+    /// Its entry, if it differs from the digest in the ledger.
     disputed_snapshot: Option<LogIndex>,
 }
 
-/// Replays the ledger. If that fails with a snapshot from another node, removes the snapshot and tries again.
-fn resume_without_false_copy(setup: Setup, manager: &ManagerPort, clock: &Clock) -> Result<Resumed, EnclaveError> {
-    let remove = |index| setup.ledger.snapshots.remove(index);
-    match snapshots::remove_copy_on_panic(remove, |copied| resume(setup.clone(), manager, clock, copied)) {
-        (Err(error), Some(index)) if !matches!(error, EnclaveError::Worker(_)) => {
+/// Replays the ledger. If that fails with a snapshot from another node, removes the snapshot and tries again. One of an earlier key is
+/// only set aside.
+fn resume_without_false_copy(mut setup: Setup, manager: &ManagerPort, clock: &Clock) -> Result<Resumed, EnclaveError> {
+    let snapshots = setup.ledger.snapshots.clone();
+    let remove = |index| snapshots.remove(index);
+    // Each round sets another snapshot aside.
+    loop {
+        let (error, index) =
+            match snapshots::remove_copy_on_panic(remove, |copied| resume(setup.clone(), manager, clock, copied)) {
+                (Err(error), Some(index)) if !matches!(error, EnclaveError::Worker(_)) => (error, index),
+                (resumed, _) => return resumed,
+            };
+        if !setup.vouchers.contains_key(&index) {
             tracing::warn!(%error, "the state from another node is not usable; applying the whole ledger");
             remove(index);
-            resume(setup, manager, clock, &mut None)
+        } else if matches!(error, EnclaveError::LedgerUnreadable(_)) {
+            return Err(error);
+        } else {
+            tracing::warn!(snapshot = %index, %error, "{}", snapshots::EARLIER_KEY);
         }
-        (resumed, _) => resumed,
+        if !setup.snapshots_set_aside.insert(index) {
+            return Err(error);
+        }
     }
 }
 
-/// Replays the ledger. Sets `copied` to the entry of the snapshot with which it begins, if another node has sent that.
+/// Replays the ledger. Sets `copied` to the entry of the snapshot with which it begins, if the ledger must confirm that.
 fn resume(
     setup: Setup,
     manager: &ManagerPort,
@@ -458,15 +490,13 @@ fn resume(
         session: EpochKeys::new(setup.keys.session.iter().take(1).cloned().collect(), manager.clone()),
         peers: setup.peers,
         own: node_key.clone(),
-        copy: CopySource::new(
-            setup.ledger.clone(),
-            setup.snapshots.as_ref().map(|settings| Arc::clone(&settings.history)),
-        ),
+        copy: CopySource::new(setup.ledger.clone(), setup.snapshots.as_ref().map(|settings| settings.history.clone())),
     };
     let first = Arc::new(ServiceIdentity::new(setup.keys.service.clone()));
     let config = Config { id, node_key, keys: setup.keys, seed: synod_crypto::random_bytes(), times: setup.times };
 
     let mut start = Start::new(config, genesis.clone())?;
+    start.accept_snapshots(setup.vouchers);
     let adapters = start.governance_tables().adapters().to_vec();
     adapters_named(&setup.adapters, adapters.iter().map(String::as_str))?;
     let results = manager.clone();
@@ -515,6 +545,7 @@ fn resume(
     let Publisher { service, nodes, keys, .. } = &publisher;
     check_listed(own, nodes)?;
     handle.begin_after(start.commit_point());
+    let snapshot = start.snapshot_facts().cloned();
     let mut node = start.finish(clock.now(), setup.vote)?;
     // Members may have added adapters since the genesis block.
     adapters_named(&setup.adapters, node.governance_tables().adapters().iter().map(String::as_str))?;
@@ -530,8 +561,9 @@ fn resume(
         ledger: setup.ledger,
         snapshots: setup.snapshots,
         set_aside: Lock::new(setup.snapshots_set_aside),
+        vouchers: snapshot.iter().filter_map(|facts| Some((facts.index, Voucher::Digest(facts.digest?)))).collect(),
     };
-    Ok(Resumed { own, node, worker, supervisor, credentials, publisher, disputed_snapshot })
+    Ok(Resumed { own, node, worker, supervisor, credentials, publisher, snapshot, disputed_snapshot })
 }
 
 /// Applies the node's actions for the records read so far. Returns the node's snapshot, if these records have another digest for it.

@@ -72,9 +72,10 @@ pub use synod_jail::{
     Confinement, Launcher, Loader, confine_child, is_worker_process, own_program, run_worker_process, spawn_confined,
 };
 pub use synod_peers::{
-    Answer, Confirmations, ContinueError, CopyTarget, LockedError, LockedNode, MissingShares, OlderRecords, Outline,
-    PeerAddresses, Provision, ProvisionError, RENEWAL_PAUSE, RecordSource, RenewalAnswer, SealSharesError, SlotUnknown,
-    Stored, StoredLedger, StoredSnapshots, request_renewal, seal_shares,
+    AgreedFile, Answer, Confirmations, ContinueError, CopyTarget, HistoryFiles, LockedError, LockedNode, MissingShares,
+    OlderRecords, Outline, PeerAddresses, Provision, ProvisionError, RENEWAL_PAUSE, RecordSource, RenewalAnswer,
+    SealSharesError, SlotUnknown, Stored, StoredLedger, StoredSnapshots, Vouchers, Vouching, request_renewal,
+    seal_shares,
 };
 pub use synod_transport::TlsSetupError;
 

@@ -12,10 +12,9 @@ use bytes::Bytes;
 use synod_api::{Contents, Service};
 use synod_jail::{HistorySettings, Loader, PendingSnapshot};
 use synod_ledger::Checkpoint;
-use synod_node::{Event, MapsSink, Snapshot, Start};
-use synod_peers::StoredSnapshots;
+use synod_node::{Event, MapsSink, SHARED_FORMAT, Snapshot, SnapshotFacts, Start};
+use synod_peers::{HistoryFiles, StoredSnapshots};
 use synod_transport::ManagerPort;
-use synod_types::boundary::SealedFiles;
 use synod_types::{Encode, LogIndex, Seqno};
 
 /// The state of a node after a block.
@@ -26,12 +25,25 @@ pub struct FullSnapshot {
 }
 
 /// Seals snapshots until the manager has ended.
-pub fn run(inbox: &Receiver<FullSnapshot>, snapshots: &StoredSnapshots, kept: usize, manager: &ManagerPort) {
+pub fn run(
+    inbox: &Receiver<FullSnapshot>,
+    snapshots: &StoredSnapshots,
+    settings: Option<&SnapshotSettings>,
+    manager: &ManagerPort,
+) {
     while let Ok(FullSnapshot { node, events, worker }) = inbox.recv() {
+        let SnapshotSettings { kept, history, .. } = settings.expect("only a node with these settings takes snapshots");
         let (begun, index) = (Instant::now(), node.index());
         let written = worker.write(|maps| {
-            let checkpoint = node.seal_from(maps, events.to_bytes(), |part: Bytes| snapshots.write(index, &part))?;
-            snapshots.complete(index, kept).map(|()| checkpoint)
+            let (checkpoint, manifest) =
+                node.seal_from(maps, events.to_bytes(), |part: Bytes| snapshots.write(index, &part))?;
+            if history.lists_lost_file(&manifest) {
+                return Err(io::Error::other("it would list a file with history that no peer has; restart the node"));
+            }
+            snapshots.complete(index, *kept)?;
+            let digest = (checkpoint.format == SHARED_FORMAT).then_some(checkpoint.digest);
+            history.note(SnapshotFacts { index, digest, is_copy: false, manifest }, *kept);
+            Ok(checkpoint)
         });
         match &written {
             Ok(Checkpoint { size, .. }) => {
@@ -73,26 +85,30 @@ pub struct SnapshotSettings {
     /// The number of snapshots to keep.
     pub kept: usize,
     /// The files for older entries of append-only maps. The snapshots list them.
-    pub history: Arc<dyn SealedFiles>,
+    pub history: HistoryFiles,
+    /// Whether the node has peers, from which it fetches missing files with history.
+    pub has_peers: bool,
 }
 
 impl SnapshotSettings {
     /// The worker's part.
     pub(crate) fn for_worker(&self) -> HistorySettings {
         HistorySettings {
-            files: Arc::clone(&self.history),
+            files: Arc::clone(&self.history.files),
+            may_lack_files: self.has_peers,
             snapshots_kept: self.kept,
             memtable_bytes: self.interval.min(MEMTABLE_BYTES),
         }
     }
 }
 
-/// The size at which entries leave memory, in bytes. Larger memtables take more memory; smaller ones are merged more often.
+/// The size at which entries leave memory before protocol 7, in bytes. Larger memtables take more memory; smaller ones are merged more often.
 const MEMTABLE_BYTES: u64 = 32 << 20;
 
 /// Continues from the newest snapshot that is not damaged, and removes the others: they would count among those to keep.
 ///
-/// The snapshots that are `set_aside` are neither used nor removed. They keep their history files until newer snapshots replace them.
+/// The snapshots that are `set_aside` are neither used nor removed, and nor are unusable ones with a voucher: the node may return to
+/// the key that has written them. They keep their history files until newer snapshots replace them.
 ///
 /// # Errors
 /// If the host cannot list its files, or the worker ends. This says nothing about the snapshots.
@@ -104,7 +120,7 @@ pub fn restore(
     set_aside: &BTreeSet<LogIndex>,
 ) -> io::Result<()> {
     if let Some(settings) = settings {
-        settings.history.list()?;
+        settings.history.files.list()?;
     }
     let indexes = snapshots.list()?;
     let mut skipped = 0;
@@ -126,8 +142,13 @@ pub fn restore(
                 worker.check()?;
                 let causes = std::iter::successors(error.source(), |cause| (*cause).source());
                 let cause = causes.last().map(ToString::to_string);
-                tracing::warn!(snapshot = %index, %error, cause, "removing a snapshot that is not usable");
-                snapshots.remove(index);
+                if start.has_voucher(index) {
+                    tracing::warn!(snapshot = %index, %error, cause, "{EARLIER_KEY}");
+                    skipped += 1;
+                } else {
+                    tracing::warn!(snapshot = %index, %error, cause, "removing a snapshot that is not usable");
+                    snapshots.remove(index);
+                }
             }
         }
     }
@@ -141,6 +162,9 @@ pub fn restore(
     }
     Ok(())
 }
+
+/// The message about a snapshot with a voucher, from which the node cannot start.
+pub const EARLIER_KEY: &str = "cannot use a snapshot of an earlier key";
 
 /// Calls `resume` with more and more snapshots set aside, until it continues from one that the ledger does not dispute, or from none.
 /// `resume` also returns its snapshot, if the ledger has another digest for it.

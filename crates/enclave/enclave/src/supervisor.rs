@@ -3,7 +3,7 @@
 //! The new worker gets its state the way the first one did: a second [`Start`] checks and opens the newest snapshot and the ledger after
 //! it. That never becomes a node. It must arrive at the running node's own commit, so the host cannot pass off another history.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use std::{io, thread};
 use synod_api::Service;
 use synod_crypto::LedgerKeys;
 use synod_jail::{Attached, Launcher, Loader, PendingReexecution, WorkerHandle};
-use synod_node::{Action, CommitPoint, Config, Event, Refusal, Start};
+use synod_node::{Action, CommitPoint, Config, Event, Refusal, Start, Voucher};
 use synod_peers::{KeyProvider, StoredLedger};
 use synod_transport::{Lock, ManagerPort};
 use synod_types::boundary::LogRecord;
@@ -32,6 +32,8 @@ pub struct Supervisor {
     pub snapshots: Option<SnapshotSettings>,
     /// The snapshots on disk that no new worker gets.
     pub set_aside: Lock<BTreeSet<LogIndex>>,
+    /// For the snapshot from which the node has started, which an earlier key may have written.
+    pub vouchers: BTreeMap<LogIndex, Voucher>,
 }
 
 impl Supervisor {
@@ -80,6 +82,7 @@ impl Supervisor {
             times: None,
         };
         let mut start = Start::new(config, self.genesis.clone()).map_err(io::Error::other)?;
+        start.accept_snapshots(self.vouchers.clone());
         let mut loader = launch(&self.launcher, handle, self.snapshots.as_ref())?;
         let set_aside = self.set_aside.lock().clone();
         snapshots::restore(&mut start, &mut loader, &self.ledger.snapshots, self.snapshots.as_ref(), &set_aside)?;

@@ -4,21 +4,25 @@
 //!  new node  ── TLS as for the keys, then [`Asked`]  ──▶  any node
 //!            ◀── frames: a kind, then content ──
 //!  KEYS      the chain over the ledger, and the session keys of all epochs, sealed for this connection
+//!  SHARED    the description of the snapshot's files with history
 //!  STATE     a part of the snapshot
-//!  OUTLINE   records, each after its size: older blocks without those of applications, then the first block that the new node stores
+//!  FILE      the digest of a file, whose leaves follow in frames `HISTORY`; the new node fetches [the other files](crate::history) later
+//!  OUTLINE   records, each after its size: older blocks without applications and certificates, then the first block that the new node stores
 //!  RECORDS   a chunk file with the next records of the ledger, after the genesis block or the outline; the last one is a block
-//!  HISTORY   parts of the files with older entries of append-only maps: see [`synod_lsm::CopyPart`]
 //!  END       without content
 //!  BUSY      instead of all others: another node copies
 //! ```
 //! **What the new node relies on:** it verifies all signatures of the ledger, and executes the governance requests in it again. The committed
-//! ledger must contain the digest of the state; otherwise, the node applies the whole ledger when it starts. The history has no digest. So the
-//! sender must be in the last node list of that ledger, which must contain the new node too, and satisfy the members' rules for what nodes run.
-//! Otherwise, the node discards the copy. A removed node could send an older ledger, but only one from after the new node was added.
+//! ledger must contain the digest of the snapshot; otherwise, the node applies the whole ledger when it starts. The sender must be in the last
+//! node list of that ledger, which must contain the new node too, and satisfy the members' rules for what nodes run. Otherwise, the node discards
+//! the copy. A removed node could send an older ledger, but only one from after the new node was added.
 //!
-//! **With co-signatures**, one lying sender could change the history. Below protocol 6, no node then sends or accepts a copy. From then on,
-//! the co-signers certify it: see [`synod_node::CopyDigest`]. Such a copy begins with the frame `CERTIFIED`, its ledger ends at the snapshot,
-//! and its `HISTORY` has keys and values. A co-signer answers [`Asked::Digest`] with frames `DIGEST`, which are empty until it has the result.
+//! **With co-signatures**, the digest in the ledger is only the leader's word. Below protocol 6, no node then sends or accepts a copy. From then
+//! on, the co-signers certify it: see [`synod_node::CopyDigest`]. Such a copy begins with the frame `CERTIFIED`, and its ledger ends at the
+//! snapshot. A co-signer answers [`Asked::Digest`] with frames `DIGEST`, which are empty until it has the result.
+//!
+//! **Before protocol 7**, a copy has neither `SHARED` nor `FILE`, and all history follows the records, in frames `HISTORY`. Without co-signatures,
+//! these have [parts of files](synod_lsm::CopyPart), which no digest covers. With them, they have keys and values.
 //!
 //! The records come from the disk of the sender, whose host may add some that were never committed. The chain shows this. Until it is checked,
 //! the node seals no vote record.
@@ -41,7 +45,7 @@ use synod_ledger::SealedBlock;
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::chunk::{FileHeader, append_record};
 use synod_types::limits::BLOCK_BYTES_MAX;
-use synod_types::{Decode, Digest, LogIndex, encode_variants};
+use synod_types::{Decode, Digest, Encoder, LogIndex, encode_variants};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc::{Sender, channel};
 use tokio::task::spawn_blocking;
@@ -77,6 +81,11 @@ pub enum Asked {
         /// A ledger of at most this size comes whole.
         whole_bytes: u64,
     },
+    /// Only a [file with history](crate::history).
+    History {
+        /// The digest of its root.
+        file: Digest,
+    },
 }
 
 impl Asked {
@@ -91,6 +100,14 @@ impl Asked {
             _ => self,
         }
     }
+
+    /// The size up to which the ledger, and likewise the history, comes whole.
+    pub const fn whole_bytes(self) -> u64 {
+        match self {
+            Self::Outlined { whole_bytes } => whole_bytes,
+            _ => u64::MAX,
+        }
+    }
 }
 
 encode_variants! {
@@ -100,6 +117,7 @@ encode_variants! {
         3 => Records { from, to },
         4 => Digest { snapshot },
         5 => OutlinedForDevice { whole_bytes },
+        6 => History { file },
     }
 }
 
@@ -112,6 +130,15 @@ pub const BUSY: u8 = 5;
 pub const OUTLINE: u8 = 6;
 pub const CERTIFIED: u8 = 7;
 pub const DIGEST: u8 = 8;
+pub const SHARED: u8 = 9;
+pub const FILE: u8 = 10;
+
+/// An empty frame of this kind, with room for a full one.
+pub fn begin_frame(kind: u8) -> Encoder {
+    let mut frame = Encoder::with_capacity(2 * FRAME_BYTES);
+    frame.raw(&[kind]);
+    frame
+}
 
 /// Collects records in frames of the kind [`RECORDS`].
 pub struct RecordFrames {

@@ -24,7 +24,7 @@ pub struct StoredLedger {
 /// Reads an outline that ends at or before an index, unless the ledger up to there has at most this many bytes.
 pub type OutlineSource = Arc<dyn Fn(LogIndex, u64) -> io::Result<Option<Outline>> + Send + Sync>;
 
-/// The blocks after the genesis block that are not of applications, and then any block. Each part takes little time.
+/// The blocks after the genesis block that have neither applications nor certificates, and then any block. Each part takes little time.
 pub type Outline = Box<dyn Iterator<Item = io::Result<Vec<Untrusted<LogRecord>>>>>;
 
 /// Reads the records from an index on, in order. Also while the node writes others.
@@ -44,6 +44,26 @@ impl StoredLedger {
             Box::new(records.map(|record| record.map(Untrusted::new))) as Stored<LogRecord>
         };
         Self { records: Arc::new(records), outline: None, snapshots: StoredSnapshots::default() }
+    }
+
+    /// The records after the genesis block. Of the files before the one with the record `needed`, it reads only the outline, if the host
+    /// can find that.
+    pub(crate) fn outline_and_rest(&self, needed: LogIndex) -> Stored<LogRecord> {
+        // The outline of a ledger with a gap would be incomplete.
+        let is_whole = (self.records)(LogIndex(2)).next().is_some_and(|second| second.is_ok());
+        let outline = self.outline.as_ref().filter(|_| is_whole).and_then(|outline| outline(needed, 0).ok()?);
+        let Some(outline) = outline else { return (self.records)(LogIndex(2)) };
+        let parts = outline
+            .flat_map(|part| part.map_or_else(|error| vec![Err(error)], |part| part.into_iter().map(Ok).collect()));
+        let (mut parts, mut next, mut rest, records) = (parts.fuse(), LogIndex(2), None, Arc::clone(&self.records));
+        Box::new(std::iter::from_fn(move || match parts.next() {
+            Some(record) => Some(record.map(|record| {
+                let record = record.danger_unchecked("the index only says where to continue");
+                next = LogIndex(record.index.0.saturating_add(1));
+                Untrusted::new(record)
+            })),
+            None => rest.get_or_insert_with(|| records(next)).next(),
+        }))
     }
 }
 

@@ -20,7 +20,6 @@ const TOLERATED: &[(&str, &str)] = &[
     ),
     ("crates/core/kv", "budget encoded history range state tx write_set"),
     ("crates/core/ledger", "block check deferred genesis governance open receipt signers tip verify"),
-    ("crates/core/lsm", "file files"),
     ("crates/core/misbehaviour", "evidence statement"),
     ("crates/core/threshold", "hpke key"),
     ("crates/core/worker", "block message settings"),

@@ -9,6 +9,7 @@ use synod_crypto::{
     Purpose, ServiceKey, SessionKeys, SigningKey, VerifyingKey, sha256,
 };
 use synod_governance::entries::{Consequence, Consequences, Epochs};
+use synod_governance::protocol::Feature;
 use synod_governance::{NodeRole, Role, Rules};
 use synod_kv::State;
 use synod_ledger::SealedBlock;
@@ -172,6 +173,7 @@ impl Consortium {
                 .expect("a name");
             genesis.constitution.set_encryption_key(*node, node_keys[node].encryption_key());
         }
+        genesis.constitution.segment_bytes = Feature::Segments.is_in(protocol).then_some(SEGMENT_BYTES);
         genesis.constitution.hybrid_keys = (keys == Keys::Hybrid).then_some(true);
         let validator = nodes
             .last()
@@ -341,3 +343,6 @@ impl From<RuleSet> for Rules {
         }
     }
 }
+
+/// So small that a few blocks complete a run, and a long simulation closes segments.
+const SEGMENT_BYTES: u64 = 32 << 10;

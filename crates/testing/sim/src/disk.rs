@@ -389,6 +389,11 @@ impl Disk {
         self.snapshots.truncate(SNAPSHOTS_KEPT);
     }
 
+    /// Keeps only the snapshots of these entries.
+    pub fn retain_snapshots(&mut self, is_kept: impl Fn(LogIndex) -> bool) {
+        self.snapshots.retain(|(index, _)| is_kept(*index));
+    }
+
     /// Removes the snapshots of the entry `from` and of later ones.
     pub fn remove_snapshots(&mut self, from: LogIndex) {
         self.snapshots.retain(|(index, _)| *index < from);

@@ -11,8 +11,8 @@ use synod_kv::DiskMaps;
 use synod_ledger::SealedBlock;
 use synod_lsm::{ManifestRefused, Snapshots, Store};
 use synod_node::{
-    Action, Config, Event, Node, QueryAnswer, Reexecution, Refusal, Response, Snapshot, Start, Status, StopReason,
-    Times,
+    Action, Config, Event, Node, QueryAnswer, Reexecution, Refusal, Response, Snapshot, Start, StartError, Status,
+    StopReason, Times, Voucher,
 };
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{Decode, Epoch, LogIndex, NodeId, RequestId, Seqno, Time, TxId, Untrusted, View};
@@ -55,6 +55,10 @@ pub struct Machine {
     pub refusal: Option<StopReason>,
     /// Whether its disk has the snapshot of a lying sender.
     pub has_forged_copy: bool,
+    /// The manifests of the snapshots on its disk, and of some earlier ones.
+    pub manifests: BTreeMap<LogIndex, Vec<u8>>,
+    /// For the snapshots that its earlier keys have written.
+    pub vouchers: BTreeMap<LogIndex, Voucher>,
     last_shown: Time,
 }
 
@@ -249,6 +253,8 @@ impl Machine {
             fate: Fate::Honest,
             refusal: None,
             has_forged_copy: false,
+            manifests: BTreeMap::new(),
+            vouchers: BTreeMap::new(),
             last_shown: Time(0),
         }
     }
@@ -285,7 +291,7 @@ impl Machine {
         &mut self,
         now: Instant,
         (consortium, node_keys): (&Consortium, &[NodeKey]),
-        facts: StartFacts,
+        mut facts: StartFacts,
     ) -> Checked<(Vec<Action>, bool)> {
         let id = self.id;
         let refused = |seen| Violation { claim: "a node restarts after any crash", seen };
@@ -295,7 +301,16 @@ impl Machine {
         self.last_shown = self.clock.shows(now);
         let keys = consortium.ledger_keys(&blocks(self.disk.readable()).collect::<Vec<_>>(), node_keys);
         let keys = keys.expect("the share holders can restore the keys");
-        let started = caught(id, || self.start_process(now, consortium, keys, facts))?;
+        let started = loop {
+            match caught(id, || self.start_process(now, consortium, keys.clone(), facts))? {
+                // As in the enclave, the node continues with an older snapshot.
+                Err(StartError::CopyUnconfirmed { index }) if self.vouchers.remove(&index).is_some() => {
+                    self.disk.remove_snapshots(index);
+                    facts.is_snapshot_damaged = false;
+                }
+                started => break started,
+            }
+        };
         let (process, actions) = started.map_err(|error| refused(format!("node {id}: {error:?}")))?;
         if facts.is_snapshot_damaged {
             // A starting node removes the snapshots that it cannot use.
@@ -303,6 +318,19 @@ impl Machine {
         }
         self.process = Some(process);
         Ok((actions, torn))
+    }
+
+    /// Completes a snapshot with this `manifest`.
+    pub fn store_snapshot(&mut self, index: LogIndex, parts: Vec<bytes::Bytes>, manifest: Vec<u8>) {
+        self.disk.store_snapshot(index, parts);
+        self.manifests.retain(|earlier, _| self.disk.snapshot(*earlier).is_some());
+        self.manifests.insert(index, manifest);
+    }
+
+    /// The manifest of its snapshot of the entry `index`, if that is shared.
+    pub fn shared_manifest(&self, index: LogIndex) -> Option<&[u8]> {
+        self.disk.snapshot(index).filter(|parts| synod_node::is_shared(&parts[0]))?;
+        self.manifests.get(&index).map(Vec::as_slice)
     }
 
     /// Ends the process and applies the effect on the disk. Returns the open sessions by their tokens.
@@ -358,13 +386,14 @@ impl Machine {
         consortium: &Consortium,
         keys: LedgerKeys,
         facts: StartFacts,
-    ) -> Result<(Process, Vec<Action>), synod_node::StartError> {
+    ) -> Result<(Process, Vec<Action>), StartError> {
         let disk = &self.disk;
         let config = Config { id: self.id, node_key: self.key.clone(), keys, seed: facts.seed, times: facts.times };
         let mut records = disk.readable().cloned().map(Untrusted::new);
         let genesis = records.next().expect("a disk holds the genesis block");
         let mut start = Start::new(config, genesis)?;
         start.retain(facts.retained_bytes_max);
+        start.accept_snapshots(self.vouchers.clone());
         start.take_snapshots(facts.snapshot_interval);
         let store = restore(&mut start, disk, facts);
         for record in records {
@@ -424,7 +453,7 @@ pub fn blocks<'r>(records: impl IntoIterator<Item = &'r LogRecord>) -> impl Iter
 /// Continues from the newest snapshot that is not damaged.
 fn restore(start: &mut Start, disk: &Disk, facts: StartFacts) -> Store {
     let open = |manifest: &[u8], older| {
-        let snapshots = Snapshots { kept: SNAPSHOTS_KEPT, older, set_aside: 0 };
+        let snapshots = Snapshots { kept: SNAPSHOTS_KEPT, older, set_aside: 0, may_lack_files: false };
         // With the node's own seed, the keys of files would equal its session keys.
         let seed = synod_crypto::sha256(&[b"history", &facts.seed]).0;
         Store::open(disk.history.clone(), manifest, snapshots, seed)

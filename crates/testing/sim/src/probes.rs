@@ -121,6 +121,8 @@ probes! {
     snapshots,
     /// Starts from a snapshot.
     starts_from_snapshots,
+    /// Files with history that a lying sender has changed or cut, and that the new node has refused.
+    forged_files_refused,
     /// Nodes that copied the ledger and the state of another one.
     copies,
     /// Copies that ended early, because the sender failed or the new node lost power.
@@ -239,6 +241,8 @@ probes! {
     protocol_votes_repeated,
     /// Nodes whose lease has ended.
     suspensions,
+    /// Snapshots that a node has kept when its key was replaced.
+    snapshots_of_earlier_keys,
     /// Disaster recoveries.
     recoveries,
     /// Copies that the co-signers have confirmed. A few seeds with all adapters have them too.

@@ -90,8 +90,8 @@ pub struct World {
     pub(crate) responses: BTreeMap<u64, Delivery>,
     /// The task of an application that the last event has woken.
     pub(crate) woken: Option<usize>,
-    /// The digests of the states in snapshots.
-    pub(crate) states: BTreeMap<LogIndex, Digest>,
+    /// The digests of the states in snapshots, by their entries and formats.
+    pub(crate) states: BTreeMap<(LogIndex, u8), Digest>,
     pub(crate) probes: Probes,
     pub(crate) chance: Prng,
     /// The randomness of companions and their drivers.
@@ -177,7 +177,7 @@ pub(crate) enum Local {
     /// Another thread has a result for the node.
     Done(Event),
     /// A snapshot is on disk.
-    SnapshotStored(Checkpoint, Vec<Bytes>, State),
+    SnapshotStored(Checkpoint, Vec<Bytes>, Box<State>),
     /// The next step of a companion's driver.
     Companion { place: usize, step: Box<Step> },
     /// A client's request arrives.

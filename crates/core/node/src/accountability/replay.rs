@@ -1,13 +1,14 @@
 //! Executes a whole ledger again, offline.
 //!
 //! [`synod_ledger::Verifier`] checks the signatures of the blocks: run it over the same files, and pass on each verified block.
-//! The state is in memory, including the entries that nodes move to disk.
+//! The caller can [move older entries to disk](Replay::set_disk_maps), as nodes do.
 
 use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
 use synod_crypto::{AdminKey, ApplicationKey};
 use synod_governance::{Tables, settings_decided};
-use synod_kv::{State, WriteSet};
+use synod_kv::{DiskMaps, State, WriteSet};
 use synod_ledger::{BlockKind, Content, SealedBlock, open_admin, open_application};
 use synod_misbehaviour::Offence;
 use synod_types::{ActorId, AdapterId, Decode, Encode, RequestId, Time, TxId};
@@ -90,6 +91,16 @@ impl Replay {
             },
             replayed,
         ))
+    }
+
+    /// See [`Reexecutor::set_disk_maps`].
+    pub fn set_disk_maps(&mut self, disk: Arc<dyn DiskMaps>, memtable_bytes: usize) {
+        self.reexecutor.set_disk_maps(disk, memtable_bytes);
+    }
+
+    /// The state of the adapters.
+    pub const fn state(&self) -> &State {
+        self.reexecutor.state()
     }
 
     /// Executes a block that extends the state, which does not change.

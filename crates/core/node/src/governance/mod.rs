@@ -6,8 +6,8 @@
 //! the request again before it acknowledges the block, and so does an audit. So a leader cannot forge the members'
 //! decisions.
 //!
-//! The worker does not execute governance transactions. It applies an empty write set for each, to keep its seqnos in
-//! step.
+//! The worker does not execute governance transactions. It applies a write set for each, to keep its seqnos in step. That is empty
+//! unless [the size of runs](worker_writes) changes.
 
 pub mod audit;
 pub mod bonds;
@@ -19,14 +19,36 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_attest::VendorRoots;
+use synod_governance::limits::SEGMENT_BYTES;
+use synod_governance::protocol::Feature;
 use synod_governance::{Caller, Env, Event, Outcome, Refused, Request, Role, Scope, Tables, execute, view};
-use synod_kv::{State, WriteSet};
+use synod_kv::{RUN_BYTES, RUNS_PER_SEGMENT, State, Tx, WriteSet};
 use synod_ledger::{ActorRecord, AdminRecord, CallRecord, Content, PublicChange, RequestRecord, ServiceIdentity, Tip};
 use synod_types::{AdapterId, Decode, DecodeError, Digest, Encode, RequestId, Time};
 use synod_worker::{ActorFacts, ActorKind, Reply};
 
 use crate::governance::audit::changed_nodes;
 use crate::types::{ClientRequest, SessionValidity};
+
+/// What the worker applies for a governance transaction that changes the tables `before` to `after`. No block records it.
+///
+/// # Panics
+/// Unless governance has written these tables.
+pub fn worker_writes(before: &State, after: &State) -> WriteSet {
+    let run_bytes = |tables: &State| {
+        let tables = Tables::new(tables);
+        let segment_bytes = tables.segment_bytes()?.unwrap_or(SEGMENT_BYTES);
+        tables.has(Feature::Segments).map(|has_segments| has_segments.then_some(segment_bytes / RUNS_PER_SEGMENT))
+    };
+    let [old, new] =
+        [before, after].map(|tables| run_bytes(tables).expect("governance has read and written the tables"));
+    let empty = State::default();
+    let mut tx = Tx::new(&empty);
+    if let Some(run_bytes) = new.filter(|_| new != old) {
+        RUN_BYTES.put(&mut tx, &(), &run_bytes);
+    }
+    tx.into_write_set()
+}
 
 /// The request of a governance block as block content, with one call that writes nothing for the worker.
 ///

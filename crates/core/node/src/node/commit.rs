@@ -155,10 +155,10 @@ impl Node {
 
     /// Compares this node's state with the one that a leader has announced up to the committed block `position`.
     fn compare_state(&mut self, position: &Position) {
-        if let Some((index, is_equal)) = self.snapshots.compare(position.announced) {
+        // Voters co-sign the announcement without comparing it, so it confirms no snapshot that another key has written.
+        let may_be_copied = !position.takes(Precaution::DoubtCheckpoints);
+        if let Some((index, is_equal)) = self.snapshots.compare(position.announced, may_be_copied) {
             let committed = (position.tip.index, position.tip.chain);
-            // Voters co-sign the announcement without comparing it, so it proves nothing to a new node.
-            let may_be_copied = !position.takes(Precaution::DoubtCheckpoints);
             self.cx.emit(Action::StateCompared { index, committed, is_equal, may_be_copied });
         }
     }

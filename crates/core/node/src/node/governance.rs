@@ -3,7 +3,6 @@
 use synod_governance::Request;
 use synod_governance::entries::Deposit;
 use synod_governance::protocol::Feature;
-use synod_kv::WriteSet;
 use synod_ledger::Content;
 use synod_types::{Encode, Time, TxId};
 use synod_worker::{ActorFacts, Apply, BlockEnv, BondTerms, Configure, DecidedSettings, Executed, ToWorker};
@@ -13,6 +12,7 @@ use crate::event::Action;
 use crate::governance::settings::record;
 use crate::governance::{
     Governance, admin_record, after, answer, bonds, carry_out, env_after, public_change, refusal, rotates,
+    worker_writes,
 };
 use crate::membership::remainder::Postponed;
 use crate::membership::{key_renewal, protocol, remainder};
@@ -86,6 +86,7 @@ impl Node {
         let key = self.requests.table.key(request.actor, request.request_id);
         let admin = admin_record(request.request_id, &request.calls, actor, &outcome);
         let moment = self.cx.log().moment(view, time);
+        let apply = Apply::one(env.seqno, &worker_writes(before, &tables));
         let governance = Governance { tables, events: outcome.events, service };
         let Ok(block) = self.cx.log().seals.seal_governance(parent, moment, &admin, change, governance) else {
             return self.refuse(waiting, Refusal::TooLarge);
@@ -94,7 +95,6 @@ impl Node {
         self.requests.table.push(block.age, [(key, known(txid))]);
         self.requests.disk_space.charge(&waiting, block.record.payload.len());
         let index = self.cx.propose_governance(block);
-        let apply = Apply::one(env.seqno, &WriteSet::default());
         self.cx.emit(Action::Worker(ToWorker::Apply(apply)));
         let done = Done { key, answer: Ok(Answer { txid, replies: vec![reply] }), waiting: vec![waiting] };
         self.leader.layers.push(Layer { index, upto: txid, requests: vec![done], readers: Vec::new() });

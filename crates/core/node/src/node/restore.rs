@@ -7,11 +7,12 @@ use bytes::Bytes;
 use synod_consensus::Restored;
 use synod_crypto::HistoryKey;
 use synod_governance::{Constitution, Tables};
-use synod_kv::{DiskMaps, Entry, StateBuilder};
+use synod_kv::{DiskMaps, Entry, StateBuilder, agreed_part};
 use synod_ledger::Checkpoint;
 use synod_types::boundary::EntryKind;
 use synod_types::{ActorId, Decode, Digest, Seqno, TxId, Untrusted};
 use synod_worker::{ToWorker, WorkerSnapshot};
+use zeroize::Zeroizing;
 
 use crate::context::SnapshotLog;
 use crate::event::{Action, GovernanceCommitted, RestoredHistory};
@@ -23,7 +24,9 @@ use crate::node::recover::entry;
 use crate::node::start::Start;
 use crate::resume::Disk;
 use crate::snapshot::digest::state_digest;
-use crate::snapshot::{FORMAT, MapsSink, NodeState, SnapshotRefused, parts};
+use crate::snapshot::{
+    FORMAT, MapsSink, NodeState, SHARED_FORMAT, SharedDigest, SnapshotFacts, SnapshotRefused, Voucher, parts,
+};
 
 impl Start {
     /// Continues from a snapshot instead of the genesis block. Call it before [`Start::push`], which then ignores all records
@@ -49,7 +52,7 @@ impl Start {
     }
 
     /// Like [`Self::restore`], for a worker in another process: its state goes to `maps`, and into no action.
-    /// If another node has sent the snapshot, it calls `on_copy` before it relies on anything in it.
+    /// If another node has sent the snapshot or another key has written it, it calls `on_copy` before it relies on anything in it.
     ///
     /// # Errors
     /// As [`Self::restore`]. Only `maps` has changed then.
@@ -82,10 +85,22 @@ impl Start {
         let keys = |check| seals.ring.find(check).map(|session| seals.network_keys(session));
         let mut parts = parts::Reader::begin(parts, genesis.tip.network, genesis.sealer.node_key(), keys)?;
         let state = parts.next(|part, _| Ok(NodeState::from_bytes(part)?))?.ok_or(parts.damaged())?;
-        if state.is_copy {
+        let voucher = parts.is_foreign().then(|| self.vouchers.get(&state.tip.index).ok_or(SnapshotRefused::OtherKey));
+        let voucher = voucher.transpose()?;
+        let is_copy = match voucher {
+            Some(Voucher::Ledger(tip)) if **tip != state.tip => return Err(SnapshotRefused::Unconfirmed),
+            Some(voucher) => matches!(voucher, Voucher::Ledger(_)),
+            None => state.is_copy,
+        };
+        if is_copy || voucher.is_some() {
             on_copy();
         }
-        let events = parts.next(|part, _| Ok(Bytes::copy_from_slice(part)))?.ok_or(parts.damaged())?;
+        let mut shared_digest = parts.is_shared().then(|| SharedDigest::of(&state)).transpose()?;
+        let read_events = |part: &[u8], _| {
+            let covered = shared_digest.as_mut().map(|digest| digest.add_part(part)).transpose()?;
+            Ok(Bytes::copy_from_slice(covered.filter(|_| voucher.is_some()).unwrap_or(part)))
+        };
+        let events = parts.next(read_events)?.ok_or(parts.damaged())?;
         let session_keys = seals.ring.find_all(&state.epochs).ok_or(SnapshotRefused::KeysUnknown)?;
         let Some(current) = session_keys.last().cloned() else { return Err(parts.damaged()) };
         // A copy is from a peer, and the key manager asserts that each epoch has one record.
@@ -95,27 +110,37 @@ impl Start {
 
         let mut requests = self.node.requests.table.emptied(&state.requesters);
         let mut tables = StateBuilder::default();
-        let mut manifest = Vec::new();
+        let mut manifest = Zeroizing::default();
         let mut read = |part: &[u8], is_last| {
             if is_last {
-                manifest = part.to_vec();
+                manifest = Zeroizing::new(part.to_vec());
                 return Ok(());
             }
+            shared_digest.iter_mut().try_for_each(|digest| digest.add_part(part).map(drop))?;
             Ok(parts::read(part, state.payers.len(), &mut requests, &mut tables, maps)?)
         };
         while parts.next(&mut read)?.is_some() {}
+        let finish =
+            |digest: SharedDigest| agreed_part(&manifest).map(|files| digest.finish(files)).ok_or(parts.damaged());
+        let shared_digest = shared_digest.map(finish).transpose()?;
+        if matches!(voucher, Some(Voucher::Digest(confirmed)) if Some(*confirmed) != shared_digest) {
+            return Err(SnapshotRefused::Unconfirmed);
+        }
         let tables = tables.finish();
         let governance = GovernanceTables::of(tables.clone())?;
         // A copy from another node is confirmed only later, so governance may not have written these tables. `Certification` relies on
         // the keys of all voters, also of those that begin to co-sign later.
         cosigners_among(state.tip.network, Tables::new(&tables), |_| true)?;
         // The replay takes the constitution for readable, and looks up each decision that is due.
-        if state.is_copy && (Constitution::from_state(&tables)?.is_none() || !state.settings.fits(&tables)) {
+        if is_copy && (Constitution::from_state(&tables)?.is_none() || !state.settings.fits(&tables)) {
             return Err(parts.damaged());
         }
         let maps = maps.finish(state.tip.seqno, &state.payers, &manifest).map_err(SnapshotRefused::History)?;
-        let digest = state_digest(&state, &requests.committed(0), &tables, maps);
-        let checkpoint = Checkpoint { index: state.tip.index, format: FORMAT, digest, size: parts.size() };
+        let (format, digest) = match shared_digest {
+            Some(digest) => (SHARED_FORMAT, digest),
+            None => (FORMAT, state_digest(&state, &requests.committed(0), &tables, maps)),
+        };
+        let checkpoint = Checkpoint { index: state.tip.index, format, digest, size: parts.size() };
 
         let NodeState { tip, services, history, prefix, .. } = state;
         let first_hybrid_epoch = session_keys.iter().find(|keys| keys.is_hybrid()).map(|keys| keys.epoch);
@@ -174,7 +199,9 @@ impl Start {
         // The ledger after the snapshot may contain the digest that the leader announced.
         self.node.snapshots.ended(Some(checkpoint));
         self.node.snapshots.set_grown(state.grown);
-        self.copy = state.is_copy.then_some(position.tip.index);
+        self.copy = is_copy.then_some(position.tip.index);
+        self.snapshot_facts =
+            Some(SnapshotFacts { index: position.tip.index, digest: shared_digest, is_copy, manifest });
         self.disk = Disk::after(&prefix);
         self.restored = restored_log;
         self.snapshot = Some(history.committed());

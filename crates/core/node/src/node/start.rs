@@ -7,13 +7,14 @@
 //!  finish(now, vote)                   the node, which first asks its peers to confirm the disk
 //! ```
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use rand_chacha::rand_core::Rng;
 use synod_consensus::{ConfigError, RestoreError, Restored};
 use synod_crypto::{LedgerKeys, NodeKey};
-use synod_kv::WriteSet;
+use synod_kv::{State, WriteSet};
 use synod_ledger::BlockRefused;
 use synod_types::boundary::{EntryKind, LogRecord, Restart};
 use synod_types::{Decode, Encode, LogIndex, NodeId, Time, TxId, Untrusted, View};
@@ -27,6 +28,7 @@ use crate::continuity::Continuity;
 use crate::event::{Action, EntryFault, Report};
 use crate::governance::settings::SettingsProgress;
 use crate::governance::tables::GovernanceTables;
+use crate::governance::worker_writes;
 use crate::health::Health;
 use crate::key_manager::KeyManager;
 use crate::keys::recovery::KeyRecords;
@@ -49,7 +51,7 @@ use crate::reads::Reads;
 use crate::requests::Requests;
 use crate::resume::confirmations::Confirmations;
 use crate::resume::{Disk, Promises, Resuming};
-use crate::snapshot::Schedule;
+use crate::snapshot::{Schedule, SnapshotFacts, Voucher};
 use crate::types::CommitPoint;
 
 /// The configuration of a node.
@@ -115,8 +117,10 @@ pub enum StartError {
         /// The first such entry.
         index: LogIndex,
     },
-    /// The committed ledger does not contain the digest of a state that another node has sent: apply the whole ledger instead.
-    #[error("the ledger does not confirm the state after entry {index}, which another node has sent")]
+    /// The committed ledger does not contain the digest of a state from another node or key: start without that snapshot.
+    #[error(
+        "the ledger does not confirm the state after entry {index}, which another node has sent or another key has written"
+    )]
     CopyUnconfirmed {
         /// The entry.
         index: LogIndex,
@@ -166,8 +170,11 @@ pub struct Start {
     pub(super) disk: Disk,
     /// The last transaction of the snapshot, until its block was read.
     pub(super) snapshot: Option<TxId>,
-    /// The entry of the snapshot, if another node has sent it.
+    /// The entry of the snapshot, if the ledger must confirm it.
     pub(super) copy: Option<LogIndex>,
+    /// For the snapshots that another key has written, by their entries.
+    pub(super) vouchers: BTreeMap<LogIndex, Voucher>,
+    pub(super) snapshot_facts: Option<SnapshotFacts>,
     /// The last record, if a signature is wrong. That is an error unless it ends the ledger: see [`super::write_ahead`].
     left_out: Option<LeftOut>,
     /// The settings of the engine, with the voters of the genesis document. [`Self::finish`] draws the seed.
@@ -197,7 +204,7 @@ impl Start {
         if public.keys.service != *seals.service_key() {
             return Err(StartError::Credential { node: id });
         }
-        let (governance, setup) = open_genesis(&seals, &position).ok_or(StartError::Genesis)?;
+        let (governance, mut setup) = open_genesis(&seals, &position).ok_or(StartError::Genesis)?;
         let governance_tables = GovernanceTables::begin(&governance).map_err(|_| StartError::Genesis)?;
         position.tables = governance_tables.committed().clone();
         position.mode = governance_tables.mode();
@@ -248,6 +255,7 @@ impl Start {
         };
         node.cx.commit_transactions(&position);
         node.cx.report_credential_key(&position);
+        setup.merge(worker_writes(&State::default(), &position.tables));
         let apply = Apply::one(position.record.first_seqno, &setup);
         node.cx.emit(Action::Worker(ToWorker::Apply(apply)));
         node.cx.emit(Action::Worker(ToWorker::Commit { upto: position.tip.seqno }));
@@ -260,7 +268,18 @@ impl Start {
             consensus.election_timeout = times.election_timeout;
             consensus.heartbeat = times.heartbeat;
         }
-        Ok(Self { node, restored, disk, snapshot: None, copy: None, left_out: None, consensus })
+        let (vouchers, snapshot_facts) = (BTreeMap::new(), None);
+        Ok(Self {
+            node,
+            restored,
+            disk,
+            snapshot: None,
+            copy: None,
+            vouchers,
+            snapshot_facts,
+            left_out: None,
+            consensus,
+        })
     }
 
     /// Reads the next record.
@@ -355,9 +374,25 @@ impl Start {
         if self.snapshot.is_some() { last } else { last.next() }
     }
 
-    /// The entry of the snapshot, if another node has sent it. After any error, remove that snapshot and start again without it.
+    /// The entry of the snapshot, if the ledger must confirm it: another node has sent it, or another key has written it. After any
+    /// error, start again without that snapshot.
     pub const fn copied(&self) -> Option<LogIndex> {
         self.copy
+    }
+
+    /// Lets [`Self::restore`] use these snapshots, although another key has written them.
+    pub fn accept_snapshots(&mut self, vouchers: BTreeMap<LogIndex, Voucher>) {
+        self.vouchers = vouchers;
+    }
+
+    /// Whether [`Self::accept_snapshots`] has named the snapshot of this entry.
+    pub fn has_voucher(&self, index: LogIndex) -> bool {
+        self.vouchers.contains_key(&index)
+    }
+
+    /// The snapshot from which the node continues.
+    pub const fn snapshot_facts(&self) -> Option<&SnapshotFacts> {
+        self.snapshot_facts.as_ref()
     }
 
     /// The next message to the worker or governance event since genesis, in order.

@@ -7,7 +7,8 @@
 //! An honest node takes snapshots only of committed entries. It therefore suffices that these co-signers have formed any true term,
 //! which [`TrustAnchor`] checks. The argument has the limits of [`crate::log::certification`].
 //!
-//! Nodes compute these digests only on request, because each one reads the whole history.
+//! For a [shared](super::shared) snapshot, each node knows that digest already. For an older one, it computes the digest only on request,
+//! because that reads the whole history.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,6 +49,10 @@ impl CopyDigest {
     /// # Errors
     /// If an actor has two numbers, or there are too many. The digest would not show that.
     pub fn begin(ReceivedState(state): &ReceivedState) -> Result<Self, DecodeError> {
+        Self::of(state, state.grown)
+    }
+
+    pub(super) fn of(state: &NodeState, grown: u64) -> Result<Self, DecodeError> {
         for actors in [&state.payers, &state.requesters] {
             if actors.len() > NUMBERED_ACTORS_MAX || BTreeSet::from_iter(actors).len() != actors.len() {
                 return Err(not_allowed("actors"));
@@ -56,7 +61,7 @@ impl CopyDigest {
         let mut out = Encoder::default();
         out.bytes(b"synod certified snapshot v1");
         out.bytes(&shared_part(state));
-        state.grown.encode(&mut out);
+        grown.encode(&mut out);
         state.certificates.encode(&mut out);
         out.count(state.services.len());
         for service in &state.services {
@@ -126,6 +131,9 @@ impl CopyDigest {
         ENTRIES.encode(&mut kept);
         for entry in Entry::decode_all(entries) {
             let mut entry = entry?;
+            if entry.payer.0 as usize > self.payers.len() {
+                return Err(not_allowed("payer"));
+            }
             if entry.is_append_only() {
                 set_aside(entry);
                 continue;
@@ -135,10 +143,7 @@ impl CopyDigest {
                 entry.payer = Payer::NONE;
             }
             // Refunds go to the payer, so a false one would change the results of later blocks.
-            let payer = match (entry.payer.0 as usize).checked_sub(1) {
-                Some(place) => Some(*self.payers.get(place).ok_or_else(|| not_allowed("payer"))?),
-                None => None,
-            };
+            let payer = (entry.payer.0 as usize).checked_sub(1).map(|place| self.payers[place]);
             ENTRIES.encode(&mut hashed);
             hashed.bytes(entry.map.as_bytes());
             hashed.bytes(entry.key);
@@ -174,8 +179,8 @@ where
     E: std::error::Error + Send + Sync + 'static,
     I: Iterator<Item = Result<Untrusted<Bytes>, E>>,
 {
-    /// Takes the arguments of [`super::open_snapshot`]. `None` if the snapshot is from before all co-signatures, or rests on the word of
-    /// one other node.
+    /// Takes the arguments of [`super::open_snapshot`]. `None` if the snapshot is shared, is from before all co-signatures, or rests on
+    /// the word of one other node.
     ///
     /// # Errors
     /// If the snapshot is not readable.
@@ -188,7 +193,7 @@ where
         let mut parts = parts::Reader::begin(parts, network, own, keys)?;
         let state = parts.next(|part, _| Ok(Zeroizing::new(part.to_vec())))?.ok_or(parts.damaged())?;
         let decoded = NodeState::from_bytes(&state)?;
-        if decoded.is_copy || decoded.certificates == Default::default() {
+        if parts.is_shared() || decoded.is_copy || decoded.certificates == Default::default() {
             return Ok(None);
         }
         let digest = CopyDigest::begin(&ReceivedState(decoded))?;

@@ -12,7 +12,8 @@ use crate::keys::recovery::KeyRecords;
 /// Decrypts the parts of a snapshot that the node with the key `own` has written. `keys` finds the network's keys by the check value of the
 /// session keys.
 ///
-/// The last part is missing: it lists files of this node.
+/// The last part is missing: it lists files of this node. Of a [foreign](super::shared) snapshot, the events are left out, because no digest
+/// covers them.
 ///
 /// # Errors
 /// If the snapshot is not readable. The iterator returns the error of a later part.
@@ -27,7 +28,10 @@ where
 {
     let mut parts = parts::Reader::begin(parts, network, own, keys)?;
     Ok(std::iter::from_fn(move || {
-        let read = |part: &[u8], is_last: bool| Ok((!is_last).then(|| Zeroizing::new(part.to_vec())));
+        let is_left_out = parts.is_foreign() && parts.awaits_events();
+        let read = |part: &[u8], is_last: bool| {
+            Ok((!is_last).then(|| Zeroizing::new(if is_left_out { Vec::new() } else { part.to_vec() })))
+        };
         parts.next(read).map(Option::flatten).transpose()
     }))
 }
@@ -83,6 +87,11 @@ impl ReceivedState {
     /// confirmed its [`CopyDigest`](super::CopyDigest).
     pub const fn expect_certification(&mut self) {
         self.0.is_copy = false;
+    }
+
+    /// Makes this node's snapshot of the state a [shared](super::shared) one, as that of the sender is.
+    pub const fn share(&mut self) {
+        self.0.is_shared = true;
     }
 
     /// The last session keys in the state; `None` if `all` does not contain them.

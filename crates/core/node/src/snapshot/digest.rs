@@ -9,8 +9,8 @@ use crate::requests::table::ExecutedRequests;
 
 /// SHA-256 of a state: of everything on which later blocks depend.
 ///
-/// It excludes entries of append-only maps, which are mostly on disk, and who pays for an entry. The latter can differ, because a leader
-/// charges the calls of a block one by one. Only its own decisions about quotas depend on that.
+/// It excludes entries of append-only maps, which are mostly on disk, and who pays for an entry. The
+/// [digest of a shared snapshot](super::SharedDigest) covers both.
 pub fn state_digest(state: &NodeState, requests: &ExecutedRequests, tables: &State, maps: Digest) -> Digest {
     sha256(&[&shared_part(state), &requests_digest(requests).0, &tables.digest().0, &maps.0])
 }

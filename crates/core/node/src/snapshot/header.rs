@@ -1,7 +1,7 @@
 //! The first part of a snapshot. It lets a starting node ask for the network's keys without reading its whole ledger.
 //!
 //! ```text
-//! check value of the session keys, salt, PublicState, sealed with the node's own key
+//! a mark if the snapshot is shared, check value of the session keys, salt, PublicState, sealed with the node's own key
 //! ```
 //! The public state comes from signed blocks, but a host could combine it with others. It would then name other nodes, which
 //! would get shares of the keys.
@@ -31,15 +31,20 @@ encode_fields! { PublicState as "public state" { index, signers, key_history, re
 pub struct Header {
     /// The check value of the session keys with which the other parts are sealed.
     pub check: Digest,
+    /// Whether the snapshot is [shared](super::shared).
+    pub is_shared: bool,
     salt: [u8; SALT_SIZE],
     sealed: Vec<u8>,
 }
+
+/// No check value begins with these bytes.
+const SHARED: &[u8] = b"synod shared snapshot v1";
 
 impl Header {
     /// Seals the public state of a node. `salt` must be random.
     pub fn new(network: Digest, check: Digest, salt: [u8; SALT_SIZE], state: &PublicState, node: &NodeKey) -> Self {
         let sealed = SealingKey::snapshot_header(node, network, &salt).seal(0, 0, &check.0, state.to_bytes());
-        Self { check, salt, sealed }
+        Self { check, is_shared: false, salt, sealed }
     }
 
     /// The public state, if one of these keys has sealed it, and this version can decode it.
@@ -52,6 +57,9 @@ impl Header {
 
 impl Encode for Header {
     fn encode(&self, out: &mut Encoder) {
+        if self.is_shared {
+            out.raw(SHARED);
+        }
         self.check.encode(out);
         out.raw(&self.salt);
         out.raw(&self.sealed);
@@ -60,7 +68,9 @@ impl Encode for Header {
 
 impl Decode for Header {
     fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let is_shared = input.rest().starts_with(SHARED);
+        input.raw(if is_shared { SHARED.len() } else { 0 })?;
         let (check, salt) = (Digest::decode(input.reading("header of a snapshot"))?, input.array()?);
-        Ok(Self { check, salt, sealed: input.raw(input.rest().len())?.to_vec() })
+        Ok(Self { check, is_shared, salt, sealed: input.raw(input.rest().len())?.to_vec() })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-use synod_kv::Entry;
+use synod_kv::{Entry, agreed_part};
 use synod_types::{ActorId, Digest, Seqno};
 use synod_worker::WorkerSnapshot;
 
@@ -11,10 +11,13 @@ pub trait MapsSource<E> {
     /// See [`WorkerSnapshot::payers`].
     fn payers(&self) -> &[ActorId];
 
+    /// Whether the manifest will have an [agreed part](synod_kv::agreed_part).
+    fn has_agreed_history(&self) -> bool;
+
     /// Passes each entry to `write`. None may belong to governance.
     ///
     /// # Errors
-    /// The first error of `write`, or one of the source.
+    /// The first error of `write`, or one of the source, such as a manifest that contradicts [`Self::has_agreed_history`].
     fn for_each(&mut self, write: &mut dyn FnMut(Entry<'_>) -> Result<(), E>) -> Result<MapsEnd, E>;
 }
 
@@ -46,6 +49,10 @@ pub trait MapsSink {
 impl<E> MapsSource<E> for &WorkerSnapshot {
     fn payers(&self) -> &[ActorId] {
         &self.payers
+    }
+
+    fn has_agreed_history(&self) -> bool {
+        agreed_part(&self.state.manifest()).is_some()
     }
 
     fn for_each(&mut self, write: &mut dyn FnMut(Entry<'_>) -> Result<(), E>) -> Result<MapsEnd, E> {

@@ -8,8 +8,8 @@
 //! The state is immutable, so the node continues meanwhile. A crash leaves an incomplete snapshot, which the host removes.
 //! A damaged snapshot is refused as a whole: the node then starts from an older one, or from the genesis block.
 //!
-//! Only this node can read its snapshots, and only with the network's keys: see [`synod_crypto::SealingKey::snapshot`]. After its key
-//! was replaced, it reads its whole ledger once.
+//! Most snapshots are [`shared`], and outlive the node's key. Only this node can read the others: those from before protocol 7, and
+//! those whose history is still being converted or merged.
 
 mod certified;
 mod copy;
@@ -18,6 +18,7 @@ mod header;
 mod maps;
 pub mod parts;
 mod schedule;
+pub mod shared;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,11 +28,12 @@ use digest::state_digest;
 use header::Header;
 use synod_consensus::LogPrefix;
 use synod_crypto::{NetworkKeys, NodeKey, SALT_SIZE, ServiceKey};
-use synod_kv::EntryRefused;
+use synod_kv::{EntryRefused, agreed_part};
 use synod_ledger::{Checkpoint, KeyHistory, ServiceIdentity, Tip};
 use synod_types::codec::DecodeReason;
 use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, Time, TxId};
 use synod_worker::WorkerSnapshot;
+use zeroize::Zeroizing;
 
 use crate::governance::settings::SettingsProgress;
 use crate::keys::epochs::{EpochStart, EpochState};
@@ -47,6 +49,7 @@ pub use copy::{ReceivedState, SnapshotCopy, open_snapshot};
 pub use header::PublicState;
 pub use maps::{MapsEnd, MapsSink, MapsSource};
 pub use schedule::Schedule;
+pub use shared::{ForeignSnapshot, SHARED_FORMAT, SharedDigest, SnapshotFacts, Voucher, is_shared};
 
 /// The state of a node after a committed block, without its worker. Cheap to create.
 pub struct Snapshot {
@@ -72,6 +75,9 @@ pub enum SnapshotRefused {
     /// The node had another key when it wrote the snapshot, or the header is damaged.
     #[error("the node had another key when it wrote the snapshot, or its header is damaged")]
     OtherKey,
+    /// Another key has written it, and it differs from what the ledger or the co-signers say.
+    #[error("another key has written the snapshot, and neither the ledger nor the co-signers confirm it")]
+    Unconfirmed,
     /// It was sealed with session keys that this node does not have.
     #[error("the session keys of the snapshot are unknown")]
     KeysUnknown,
@@ -146,10 +152,10 @@ impl Snapshot {
         write: impl FnMut(Bytes) -> Result<(), E>,
     ) -> Result<Checkpoint, E> {
         assert!(worker.seqno == self.position.tip.seqno, "both parts of a snapshot are of one block");
-        self.seal_from(&mut worker, events, write)
+        self.seal_from(&mut worker, events, write).map(|(checkpoint, _)| checkpoint)
     }
 
-    /// Like [`Self::seal`], with the maps of a worker in another process.
+    /// Like [`Self::seal`], with the maps of a worker in another process. Also returns the manifest.
     ///
     /// # Errors
     /// The first error of `maps` or `write`.
@@ -158,21 +164,29 @@ impl Snapshot {
         maps: &mut dyn MapsSource<E>,
         events: Vec<u8>,
         mut write: impl FnMut(Bytes) -> Result<(), E>,
-    ) -> Result<Checkpoint, E> {
+    ) -> Result<(Checkpoint, Zeroizing<Vec<u8>>), E> {
         let Position { tip, tables, .. } = &self.position;
-        let state = self.state(maps.payers());
+        let mut state = self.state(maps.payers());
+        let digest = SharedDigest::of(&state).ok().filter(|_| maps.has_agreed_history());
+        state.is_shared = digest.is_some();
         let mut size = 0;
         let write = |part: Bytes| {
             size += part.len() as u64;
             write(part)
         };
         let mut parts = parts::Writer::begin(&state, &self.keys, self.position.sealer.node_key(), self.salt, write)?;
+        parts.digest = digest;
         parts.write(events)?;
         parts.requests(&self.requests)?;
         let maps = parts.entries(tables, maps)?;
+        let (format, digest) = match parts.digest.take() {
+            Some(digest) => {
+                (SHARED_FORMAT, digest.finish(agreed_part(&maps.manifest).expect("the source has checked this")))
+            }
+            None => (FORMAT, state_digest(&state, &self.requests, tables, maps.digest)),
+        };
         parts.finish(&maps.manifest)?;
-        let digest = state_digest(&state, &self.requests, tables, maps.digest);
-        Ok(Checkpoint { index: tip.index, format: FORMAT, digest, size })
+        Ok((Checkpoint { index: tip.index, format, digest, size }, maps.manifest.into()))
     }
 
     fn state(&self, payers: &[ActorId]) -> NodeState {
@@ -194,6 +208,7 @@ impl Snapshot {
             announced: *announced,
             grown: self.grown,
             is_copy: false,
+            is_shared: false,
             certificates: self.position.certification.records().clone(),
         }
     }
@@ -222,11 +237,14 @@ pub(crate) struct NodeState {
     pub grown: u64,
     /// Whether another node has sent the state, and the ledger must confirm it.
     pub is_copy: bool,
+    /// Whether to write a [`shared`] snapshot. Its header stores this.
+    pub is_shared: bool,
     /// Stored only if there are any, so that other networks keep their format.
     pub certificates: Records,
 }
 
-/// Changes with every change of a type in a snapshot. Nodes ignore snapshots of other formats, and digests of such states.
+/// The version of the first part, and of the digest of a snapshot that is not shared. Later releases must read this version too: an old
+/// network cannot afford to apply its ledger again. Nodes compare only digests of the same version.
 pub const FORMAT: u8 = 4;
 
 impl Encode for NodeState {
@@ -292,6 +310,7 @@ impl Decode for NodeState {
             announced: Option::decode(input)?,
             grown: u64::decode(input)?,
             is_copy: bool::decode(input)?,
+            is_shared: false,
             certificates: if input.rest().is_empty() { Records::default() } else { Records::decode(input)? },
         };
         let (LogPrefix { last, next_seqno, .. }, tip) = (&state.prefix, &state.tip);
@@ -322,11 +341,15 @@ mod tests {
 
     use super::*;
 
+    fn session_keys() -> SessionKeys {
+        let (application, admin) = (ApplicationKey::new([3; 32]), AdminKey::new([4; 32]));
+        SessionKeys { epoch: Epoch(1), application, admin, nodes: None }
+    }
+
     /// The state after a genesis block, with each list filled.
     fn state() -> NodeState {
         let (service, node) = (ServiceKey::from_seed(&[1; 32]), NodeKey::from_seed(&[2; 32]));
-        let (application, admin) = (ApplicationKey::new([3; 32]), AdminKey::new([4; 32]));
-        let keys = SessionKeys { epoch: Epoch(1), application, admin, nodes: None };
+        let keys = session_keys();
         let content = Content { setup: Some(Bytes::new()), ..Content::default() };
         let parts = GenesisParts { content: &content, admin: &AdminRecord::default(), admin_is_public: false };
         let nodes = [(NodeId(1), node.verifying_key().clone())].into();
@@ -357,16 +380,40 @@ mod tests {
             announced: Some(Checkpoint { index: LogIndex(1), format: 11, digest: Digest([12; 32]), size: 13 }),
             grown: 14,
             is_copy: true,
+            is_shared: false,
             tip,
         }
     }
 
-    /// If this fails, a type in snapshots has changed: increase [`FORMAT`], so that nodes ignore older snapshots.
+    /// If this fails, a type in snapshots has changed: add a version after [`SHARED_FORMAT`], and keep the reader of this one.
     #[test]
     fn the_format_is_unchanged() {
         let bytes = state().to_bytes();
         assert_eq!(sha256(&[&bytes]).to_hex(), "9985b261febad62fa254d0cc9858b6c6bb5cadc8fb2b05738a17b3d4a48e2a22");
         assert_eq!(NodeState::from_bytes(&bytes).unwrap().to_bytes(), bytes);
         assert!((0..bytes.len()).all(|end| NodeState::from_bytes(&bytes[..end]).is_err()));
+    }
+
+    /// Later releases must open these parts, and compute this digest.
+    #[test]
+    fn shared_snapshots_match_their_vector() {
+        let state = ReceivedState(NodeState { is_shared: true, ..state() });
+        let keys = synod_crypto::NetworkKeys { service: ServiceKey::from_seed(&[1; 32]), session: session_keys() };
+        let mut sealed = Vec::new();
+        let write = |part: Bytes| {
+            sealed.push(part);
+            Ok::<_, std::convert::Infallible>(())
+        };
+        let Ok(mut copy) = SnapshotCopy::begin(&state, &keys, &NodeKey::from_seed(&[2; 32]), [3; 32], write);
+        let Ok(()) = copy.write(b"events".to_vec());
+        let Ok(()) = copy.finish(b"manifest");
+        assert_eq!(
+            sha256(&[&sealed.concat()]).to_hex(),
+            "c07b3295b1df503d66a20e44649bacfa01917d3630ac0d101ca30e241a9af257"
+        );
+        assert_eq!(
+            SharedDigest::begin(&state).unwrap().finish(b"description").to_hex(),
+            "73d888f23c1b061209aa4c11671fa4993e308681f67ae56d6842ab4e85f6b239"
+        );
     }
 }

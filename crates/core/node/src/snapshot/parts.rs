@@ -9,20 +9,21 @@
 //! last      the manifest of the files with older entries
 //! ```
 //! The key is derived from the digest of part 0, so each snapshot has another one. The number of a part is its nonce, and the
-//! associated data says whether it is the last one. So parts cannot be exchanged, and none can be missing.
+//! associated data says whether it is the last one. So parts cannot be exchanged, and none can be missing. In a [shared](super::shared)
+//! snapshot, each sealed part is followed by the node's tag over it.
 
 use std::iter::Peekable;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_crypto::{NetworkKeys, NodeKey, SALT_SIZE, SealingKey, sha256};
+use synod_crypto::{NetworkKeys, NodeKey, SALT_SIZE, SEAL_OVERHEAD, SealingKey, sha256};
 use synod_kv::{Entry, State, StateBuilder};
 use synod_types::codec::DecodeReason;
 use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder, Untrusted};
 use zeroize::Zeroizing;
 
 use super::header::{Header, PublicState};
-use super::{MapsEnd, MapsSink, MapsSource, NodeState, SnapshotRefused};
+use super::{MapsEnd, MapsSink, MapsSource, NodeState, SharedDigest, SnapshotRefused};
 use crate::requests::table::{ExecutedRequests, Known, RequestKey, RequestTable};
 
 /// The size at which a part is sealed: small enough to take little memory, and large enough for fast writes.
@@ -36,9 +37,51 @@ const GOVERNANCE: &str = "gov.";
 
 /// Seals and writes parts.
 pub struct Writer<W> {
-    key: SealingKey,
+    keys: PartKeys,
     number: u32,
     write: W,
+    /// Gets all parts after the state, except for the last one.
+    pub(super) digest: Option<SharedDigest>,
+}
+
+/// The keys of one snapshot.
+enum PartKeys {
+    Private(SealingKey),
+    Shared {
+        key: SealingKey,
+        /// The key of the tags; `None` if another node key has made them.
+        own: Option<SealingKey>,
+    },
+}
+
+impl PartKeys {
+    /// For a snapshot with this encoded `header`. `own` is the key that has written it, if the node has that.
+    fn new(header: &[u8], is_shared: bool, keys: &NetworkKeys, network: Digest, own: Option<&NodeKey>) -> Option<Self> {
+        let header = sha256(&[header]);
+        let own = own.map(|own| SealingKey::snapshot(keys, own, network, header));
+        match is_shared {
+            true => Some(Self::Shared { key: SealingKey::shared_snapshot(keys, network, header), own }),
+            false => own.map(Self::Private),
+        }
+    }
+
+    fn seal(&self, number: u32, is_last: bool, part: Vec<u8>) -> Vec<u8> {
+        let (Self::Private(key) | Self::Shared { key, .. }) = self;
+        let mut sealed = key.seal(0, number, &[u8::from(is_last)], part);
+        if let Self::Shared { own: Some(own), .. } = self {
+            sealed.extend(own.seal(0, number, &sealed, Vec::new()));
+        }
+        sealed
+    }
+
+    fn open(&self, number: u32, is_last: bool, mut sealed: &[u8]) -> Option<Vec<u8>> {
+        if let Self::Shared { own, .. } = self {
+            let tag = sealed.split_off(sealed.len().checked_sub(SEAL_OVERHEAD)?..)?;
+            own.iter().try_for_each(|own| own.open(0, number, sealed, tag).map(drop)).ok()?;
+        }
+        let (Self::Private(key) | Self::Shared { key, .. }) = self;
+        key.open(0, number, &[u8::from(is_last)], sealed).ok()
+    }
 }
 
 impl<E, W: FnMut(Bytes) -> Result<(), E>> Writer<W> {
@@ -57,21 +100,26 @@ impl<E, W: FnMut(Bytes) -> Result<(), E>> Writer<W> {
             key_history: key_history.clone(),
             records: key_records.clone(),
         };
-        let header = Header::new(tip.network, keys.session.check_value(), salt, &public, own).to_bytes();
-        let key = SealingKey::snapshot(keys, own, tip.network, sha256(&[&header]));
+        let mut header = Header::new(tip.network, keys.session.check_value(), salt, &public, own);
+        header.is_shared = state.is_shared;
+        let header = header.to_bytes();
+        let keys = PartKeys::new(&header, state.is_shared, keys, tip.network, Some(own)).expect("the node has its key");
         write(header.into())?;
-        let mut parts = Self { key, number: 1, write };
+        let mut parts = Self { keys, number: 1, write, digest: None };
         parts.write(state.to_bytes())?;
         Ok(parts)
     }
 
     /// Writes a part, which is not the last one.
     pub fn write(&mut self, part: Vec<u8>) -> Result<(), E> {
+        if let Some(digest) = &mut self.digest {
+            digest.add_part(&part).expect("this node has encoded the part, and has checked the payers");
+        }
         self.seal(part, false)
     }
 
     fn seal(&mut self, part: Vec<u8>, is_last: bool) -> Result<(), E> {
-        let sealed = self.key.seal(0, self.number, &[u8::from(is_last)], part);
+        let sealed = self.keys.seal(self.number, is_last, part);
         self.number += 1;
         (self.write)(sealed.into())
     }
@@ -172,7 +220,7 @@ pub fn micros(age: Duration) -> u64 {
 /// Reads and opens parts.
 pub struct Reader<I: Iterator> {
     parts: Peekable<I>,
-    key: SealingKey,
+    keys: PartKeys,
     number: u32,
     size: u64,
 }
@@ -182,8 +230,8 @@ where
     E: std::error::Error + Send + Sync + 'static,
     I: Iterator<Item = Result<Untrusted<Bytes>, E>>,
 {
-    /// Checks that the node with the key `own` has written the header. `keys` finds the network's keys by the check value
-    /// of the session keys.
+    /// Checks that the node with the key `own` has written the header, or that the snapshot is shared. `keys` finds the network's keys by
+    /// the check value of the session keys.
     pub fn begin(
         parts: impl IntoIterator<Item = Result<Untrusted<Bytes>, E>, IntoIter = I>,
         network: Digest,
@@ -192,14 +240,30 @@ where
     ) -> Result<Self, SnapshotRefused> {
         let mut parts = parts.into_iter().peekable();
         let header = parts.next().ok_or(SnapshotRefused::Damaged { number: 0 })?.map_err(unreadable)?;
-        let header = header.danger_unchecked("the node's key authenticates the header below");
-        let (digest, size) = (sha256(&[&header]), header.len() as u64);
-        let header = Header::from_bytes(&header)?;
-        if header.open(network, std::iter::once(own)).is_none() {
+        let encoded = header.danger_unchecked("the node's key or the key of the parts authenticates the header below");
+        let header = Header::from_bytes(&encoded)?;
+        let own = header.open(network, std::iter::once(own)).map(|_| own);
+        if own.is_none() && !header.is_shared {
             return Err(SnapshotRefused::OtherKey);
         }
         let keys = keys(header.check).ok_or(SnapshotRefused::KeysUnknown)?;
-        Ok(Self { parts, key: SealingKey::snapshot(&keys, own, network, digest), number: 1, size })
+        let keys = PartKeys::new(&encoded, header.is_shared, &keys, network, own).ok_or(SnapshotRefused::OtherKey)?;
+        Ok(Self { parts, keys, number: 1, size: encoded.len() as u64 })
+    }
+
+    /// Whether the snapshot is [shared](super::shared).
+    pub const fn is_shared(&self) -> bool {
+        matches!(self.keys, PartKeys::Shared { .. })
+    }
+
+    /// Whether it is shared, and another key has written it. Its parts may then be forged.
+    pub const fn is_foreign(&self) -> bool {
+        matches!(self.keys, PartKeys::Shared { own: None, .. })
+    }
+
+    /// Whether the next part has the events.
+    pub const fn awaits_events(&self) -> bool {
+        self.number == 2
     }
 
     /// Passes the next part to `read`, and whether it is the last one; `None` after that.
@@ -212,7 +276,7 @@ where
         let damaged = self.damaged();
         let opened = part.map_err(unreadable)?.check(|sealed| {
             self.size += sealed.len() as u64;
-            self.key.open(0, self.number, &[u8::from(is_last)], &sealed).map_err(|_| damaged)
+            self.keys.open(self.number, is_last, &sealed).ok_or(damaged)
         })?;
         // The first one contains the keys of the service.
         let opened = Zeroizing::new(opened);

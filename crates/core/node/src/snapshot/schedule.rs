@@ -21,6 +21,8 @@ pub struct Schedule {
     own: Option<Checkpoint>,
     /// The entry of the last compared state, and whether it was equal.
     compared: Option<(LogIndex, bool)>,
+    /// Whether that state equals one whose announcement this node may trust.
+    is_confirmed: bool,
 }
 
 /// A start applies some 10 MB of the smallest blocks a second. With this growth, it needs a fortieth of a lease for them.
@@ -93,17 +95,22 @@ impl Schedule {
     }
 
     /// Whether the state in the last snapshot equals the announced one, and its entry. `None` if they are of different entries, or were
-    /// compared before.
-    pub fn compare(&mut self, announced: Option<Checkpoint>) -> Option<(LogIndex, bool)> {
+    /// compared before. Only an announcement that `is_trusted` confirms the state.
+    pub fn compare(&mut self, announced: Option<Checkpoint>, is_trusted: bool) -> Option<(LogIndex, bool)> {
         let (own, announced) = (self.own?, announced?);
         let is_comparable = (own.index, own.format) == (announced.index, announced.format);
         let is_new = is_comparable && self.compared.is_none_or(|(index, _)| index != own.index);
-        is_new.then(|| *self.compared.insert((own.index, own.digest == announced.digest)))
+        if !is_new {
+            return None;
+        }
+        let is_equal = own.digest == announced.digest;
+        self.is_confirmed = is_equal && is_trusted;
+        Some(*self.compared.insert((own.index, is_equal)))
     }
 
-    /// Whether the last state that was compared equals the announced one.
-    pub fn is_confirmed(&self) -> bool {
-        self.compared.is_some_and(|(_, is_equal)| is_equal)
+    /// Whether an announcement has confirmed the last state that was compared.
+    pub const fn is_confirmed(&self) -> bool {
+        self.is_confirmed
     }
 }
 
@@ -149,18 +156,21 @@ mod tests {
     #[test]
     fn states_are_compared_once() {
         let mut schedule = Schedule::default();
-        assert_eq!(schedule.compare(checkpoint(7, 1, 0)), None);
+        assert_eq!(schedule.compare(checkpoint(7, 1, 0), true), None);
         schedule.ended(checkpoint(7, 1, 0));
-        assert_eq!([None, checkpoint(6, 2, 0)].map(|announced| schedule.compare(announced)), [None, None]);
+        assert_eq!([None, checkpoint(6, 2, 0)].map(|announced| schedule.compare(announced, true)), [None, None]);
         let other_format = checkpoint(7, 2, 0).map(|checkpoint| Checkpoint { format: 2, ..checkpoint });
-        assert_eq!(schedule.compare(other_format), None);
+        assert_eq!(schedule.compare(other_format, true), None);
         assert!(!schedule.is_confirmed());
-        assert_eq!(schedule.compare(checkpoint(7, 1, 9)), Some((LogIndex(7), true)));
+        assert_eq!(schedule.compare(checkpoint(7, 1, 9), true), Some((LogIndex(7), true)));
         assert!(schedule.is_confirmed());
-        assert_eq!(schedule.compare(checkpoint(7, 1, 9)), None);
+        assert_eq!(schedule.compare(checkpoint(7, 1, 9), true), None);
         schedule.ended(checkpoint(8, 1, 0));
-        assert_eq!(schedule.compare(checkpoint(8, 2, 0)), Some((LogIndex(8), false)));
+        assert_eq!(schedule.compare(checkpoint(8, 2, 0), true), Some((LogIndex(8), false)));
         assert!(!schedule.is_confirmed());
+        schedule.ended(checkpoint(9, 1, 0));
+        assert_eq!(schedule.compare(checkpoint(9, 1, 0), false), Some((LogIndex(9), true)));
+        assert!(!schedule.is_confirmed(), "a leader of co-signers may lie");
     }
 
     #[test]

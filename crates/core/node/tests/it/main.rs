@@ -40,6 +40,7 @@ mod rotation;
 mod salts;
 mod session_validity;
 mod settings;
+mod shared_snapshots;
 mod signed_batches;
 mod snapshots;
 mod trials;

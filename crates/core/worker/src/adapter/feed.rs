@@ -1,6 +1,6 @@
 //! The change feed: all that an actor may read, in the order of the ledger.
 //!
-//! The feed stores nothing. Each adapter [derives its changes](crate::Frontend::changes) from the committed state, with the checks
+//! The feed stores nothing on disk. Each adapter [derives its changes](crate::Frontend::changes) from the committed state, with the checks
 //! of its other reads. So the feed covers data of any age, and shows nothing that has been overwritten or withdrawn.
 
 use std::collections::BTreeMap;

@@ -14,7 +14,8 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use synod_enclave::{Answer, EnclavePort, LockedNode, StoredLedger, StoredSnapshots};
+use synod_crypto::LedgerKeys;
+use synod_enclave::{Answer, EnclavePort, LockedNode, StoredLedger, StoredSnapshots, Vouchers, Vouching};
 use synod_host::Host;
 use synod_tee::Platform;
 use synod_types::{LogIndex, NodeId};
@@ -25,7 +26,7 @@ use tokio::time::sleep;
 
 use super::claims::{Acceptances, Witnesses};
 use super::renewal::PendingRenewal;
-use super::requests::ask;
+use super::requests::{ask, ask_for_confirmations};
 use super::slot_key::SlotKey;
 use crate::failure::{Failure, Hint};
 use crate::host_failure::THREADS;
@@ -58,7 +59,34 @@ impl AcceptedKey {
         &self.keys[self.key_index]
     }
 
-    /// The snapshots that only the old key opens, if the node may still return to that key.
+    /// The vouchers for the snapshots that earlier keys have written. With co-signatures, this asks the peers. `None` if `stop`
+    /// ends first.
+    ///
+    /// # Errors
+    /// If the node's directory is not usable.
+    pub fn vouchers(
+        &self,
+        keys: &LedgerKeys,
+        ledger: &StoredLedger,
+        stop: impl Future<Output = ()>,
+    ) -> Result<Option<Vouchers>, Failure> {
+        let config = self.dir.config().hint("correct node.toml")?;
+        let accepted = std::slice::from_ref(self.key());
+        let nodes = SlotKey::lock_all(accepted, config.network, &self.platform, &StoredLedger::of(std::iter::empty))?;
+        let others: Vec<_> =
+            config.peers.iter().filter(|(peer, _)| **peer != self.slot).map(|(_, address)| address).collect();
+        let ask_cosigners = |snapshot: LogIndex| ask_for_confirmations(&nodes[0], &others, snapshot);
+        let vouching = Vouching { slot: self.slot, keys, ledger, ask_cosigners: &ask_cosigners };
+        let find = async {
+            tokio::select! {
+                vouchers = nodes[0].vouchers(&vouching) => Some(vouchers),
+                () = stop => None,
+            }
+        };
+        Ok(Builder::new_current_thread().enable_all().build().hint(THREADS)?.block_on(find))
+    }
+
+    /// The snapshots of the old key, if the node may still return to that key.
     pub fn snapshots_of_old_key(&self, host: &Host) -> Result<BTreeSet<LogIndex>, Failure> {
         let Some(old) = self.keys.get(self.key_index + 1).filter(|_| self.recheck_with.is_some()) else {
             return Ok(BTreeSet::new());

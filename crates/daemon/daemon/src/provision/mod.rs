@@ -6,6 +6,7 @@
 mod accepted_key;
 pub mod approvals;
 mod claims;
+mod history;
 mod older_records;
 mod renewal;
 mod repair;
@@ -39,6 +40,7 @@ use crate::node_dir::{NEXT_SLOT_KEY_FILE, NodeDir, SERVICE_CERTIFICATE, SLOT_CER
 use crate::{ledger_files, log, platform, stall, vm};
 
 pub use self::accepted_key::AcceptedKey;
+pub use self::history::HistoryFetcher;
 pub use self::older_records::{Fetcher, is_caused_by_gap};
 pub use self::repair::Repairer;
 pub use self::scan::Scanner;

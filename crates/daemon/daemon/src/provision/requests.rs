@@ -450,7 +450,11 @@ pub(super) fn hint(error: &ProvisionError, dir: &NodeDir) -> Option<&'static str
 }
 
 /// Asks the peers at these addresses for the digest of their `snapshot`.
-fn ask_for_confirmations(node: &Arc<LockedNode>, addresses: &[&String], snapshot: LogIndex) -> Confirmations {
+pub(super) fn ask_for_confirmations(
+    node: &Arc<LockedNode>,
+    addresses: &[&String],
+    snapshot: LogIndex,
+) -> Confirmations {
     let mut confirmations = Confirmations::new();
     for &address in addresses {
         let node = Arc::clone(node);

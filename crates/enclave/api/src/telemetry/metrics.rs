@@ -183,6 +183,7 @@ metrics! {
     Gauge state_differs "synod_state_differs" "1 once the state of this node has differed from that of the leader, else 0.";
     Gauge state_confirmed "synod_state_confirmed_entry" "The log entry of the last snapshot whose digest equals the one in the ledger, or 0.";
     Gauge records_missing "synod_ledger_missing_records" "Older records that a node has still to fetch after it has joined from a snapshot.";
+    Gauge history_missing "synod_history_missing_files" "Files with history that a node has still to fetch, after a join or because they were damaged.";
     Gauge files_damaged "synod_ledger_damaged_files" "Files of the ledger with damage that the node has not repaired yet.";
     Gauge vault_age "synod_bitcoin_vault_age_seconds" "The time since the vault of bitcoin last moved, or 0. After a week, the council can spend it.";
     Gauge bitcoin_alerts "synod_bitcoin_alerts" "The number of alerts in `synod bitcoin status`.";

@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use synod_crypto::Certificate;
 use synod_enclave::{
-    CopyTarget, LockedNode, OlderRecords, Provision, ProvisionError, Setup, SnapshotSettings, StoredLedger,
-    StoredSnapshots,
+    CopyTarget, HistoryFiles, LockedNode, OlderRecords, Provision, ProvisionError, Setup, SnapshotSettings,
+    StoredLedger, StoredSnapshots,
 };
 use synod_governance::protocol::{PROTOCOL_5, PROTOCOL_6};
 use synod_governance::{Action, RemoveNode, RotateServiceIdentity, SetCosigning};
@@ -153,7 +153,12 @@ fn start_two(network: &Network, served: &Arc<Mutex<Vec<LogRecord>>>) -> (Arc<Mem
     let start = |id, ledger| {
         let mut setup = Setup { ledger, ..network.setup(id) };
         setup.ledger.snapshots = StoredSnapshots::new(Arc::<Files>::default());
-        setup.snapshots = Some(SnapshotSettings { interval: 10_000, kept: 2, history: Arc::<Files>::default() });
+        setup.snapshots = Some(SnapshotSettings {
+            interval: 10_000,
+            kept: 2,
+            history: HistoryFiles::new(Arc::<Files>::default()),
+            has_peers: true,
+        });
         network.try_start(id, setup).unwrap()
     };
     (start(1, outlined(served)), start(2, network.setup(2).ledger))
@@ -215,7 +220,12 @@ async fn repairs_without_archive(actions: Vec<Action>) -> [io::Result<bool>; 2] 
     let files = Arc::<Files>::default();
     let mut setup = network.setup(1);
     setup.ledger.snapshots = StoredSnapshots::new(files.clone());
-    setup.snapshots = Some(SnapshotSettings { interval: 10_000, kept: 2, history: Arc::<Files>::default() });
+    setup.snapshots = Some(SnapshotSettings {
+        interval: 10_000,
+        kept: 2,
+        history: HistoryFiles::new(Arc::<Files>::default()),
+        has_peers: true,
+    });
     let host = network.try_start(1, setup).unwrap();
     let _other = network.start(2);
     if !actions.is_empty() {

@@ -120,6 +120,7 @@ impl Network {
             ledger: stored(vec![self.genesis.clone()]),
             snapshots: None,
             snapshots_set_aside: Default::default(),
+            vouchers: Default::default(),
             payloads: None,
             vote: None,
             sessions: SessionLimits { total_max: 4_096, per_origin_max: 4_096 },

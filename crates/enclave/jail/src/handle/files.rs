@@ -132,7 +132,10 @@ impl CheckedFiles {
 impl Drop for CheckedFiles {
     fn drop(&mut self) {
         let leftovers = self.leftovers.lock();
-        leftovers.incomplete.keys().chain(&leftovers.discarded).for_each(|number| self.files.remove(*number));
+        // A peer may have replaced a discarded file.
+        let complete = if leftovers.discarded.is_empty() { Vec::new() } else { self.list().unwrap_or_default() };
+        let discarded = leftovers.discarded.iter().filter(|number| !complete.contains(number));
+        leftovers.incomplete.keys().chain(discarded).for_each(|number| self.files.remove(*number));
     }
 }
 

@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::{Arc, OnceLock};
 
-use synod_kv::Entry;
+use synod_kv::{Entry, agreed_part};
 use synod_lsm::CopyPart;
 use synod_node::{BlockExecutor, MapsEnd, MapsSource, Reexecuted, Reexecution};
 use synod_transport::Lock;
@@ -57,9 +57,11 @@ impl PendingSnapshot {
         let SideChannels { process, snapshots, .. } = self.0.wait().as_deref().ok_or_else(lost)?;
         let mut channel = snapshots.lock();
         let worker = channel.as_mut().ok_or_else(lost)?;
-        let SnapshotHead { payers, counts } = process.guard(worker.receive())?;
+        let head: Option<SnapshotHead> = process.guard(worker.receive())?;
+        let SnapshotHead { payers, counts, has_agreed_history } =
+            head.ok_or_else(|| io::Error::other("the history before it is not on disk"))?;
         let check = EntryCheck::new(payers.len(), counts);
-        let mut maps = ReceivedMaps { process, worker, payers, check: Some(check) };
+        let mut maps = ReceivedMaps { process, worker, payers, has_agreed_history, check: Some(check) };
         let written = write(&mut maps);
         // If the worker ends now, the snapshot is still what `written` says.
         if maps.skip_rest().is_ok() {
@@ -73,6 +75,7 @@ struct ReceivedMaps<'a> {
     process: &'a Process,
     worker: &'a mut Channel,
     payers: Vec<ActorId>,
+    has_agreed_history: bool,
     /// `None` after the last part.
     check: Option<EntryCheck>,
 }
@@ -90,9 +93,13 @@ impl MapsSource<io::Error> for ReceivedMaps<'_> {
         &self.payers
     }
 
+    fn has_agreed_history(&self) -> bool {
+        self.has_agreed_history
+    }
+
     fn for_each(&mut self, write: &mut dyn FnMut(Entry<'_>) -> io::Result<()>) -> io::Result<MapsEnd> {
         let check = self.check.as_mut().expect("a snapshot is written once");
-        let manifest = loop {
+        let manifest: Vec<u8> = loop {
             match self.process.step(|| self.worker.receive())? {
                 SnapshotPart::Entries(batch) => Entry::decode_all(&batch).try_for_each(|entry| {
                     write(self.process.guard(entry.map_err(violation).and_then(|entry| check.add(entry)))?)
@@ -101,6 +108,9 @@ impl MapsSource<io::Error> for ReceivedMaps<'_> {
             }
         };
         let digest = self.check.take().expect("borrowed above").finish();
+        if agreed_part(&manifest).is_some() != self.has_agreed_history {
+            return self.process.guard(Err(violation("the manifest of a snapshot is not of the announced kind")));
+        }
         Ok(MapsEnd { digest: self.process.guard(digest)?, manifest })
     }
 }

@@ -28,7 +28,9 @@ pub struct HistorySettings {
     pub files: Arc<dyn SealedFiles>,
     /// The number of snapshots that the node keeps. Each needs its files.
     pub snapshots_kept: usize,
-    /// The size at which entries leave memory, in bytes.
+    /// Whether the node fetches missing files from its peers.
+    pub may_lack_files: bool,
+    /// The size at which entries leave memory before protocol 7, in bytes.
     pub memtable_bytes: u64,
 }
 
@@ -149,6 +151,7 @@ impl MapsSink for Loader {
             snapshots_kept: settings.snapshots_kept as u64,
             snapshots_older: self.snapshots_older as u64,
             snapshots_set_aside: self.snapshots_set_aside as u64,
+            may_lack_files: settings.may_lack_files,
             memtable_bytes: settings.memtable_bytes,
             seed: synod_crypto::random_bytes(),
         });

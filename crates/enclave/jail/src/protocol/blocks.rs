@@ -44,6 +44,7 @@ pub struct History {
     pub snapshots_kept: u64,
     pub snapshots_older: u64,
     pub snapshots_set_aside: u64,
+    pub may_lack_files: bool,
     pub memtable_bytes: u64,
     /// For the keys of new files.
     pub seed: [u8; 32],
@@ -100,7 +101,7 @@ pub enum Reexecute {
 
 encode_fields! {
     Hello { adapters: ListOf(ANY, Text(ANY)), confinement }
-    History { manifest: BYTES, snapshots_kept, snapshots_older, snapshots_set_aside, memtable_bytes, seed }
+    History { manifest: BYTES, snapshots_kept, snapshots_older, snapshots_set_aside, may_lack_files, memtable_bytes, seed }
     Completed as "completed" { 0: List(BLOCK_TRANSACTIONS_MAX) }
     Outcomes as "outcomes" { 0: List(BLOCK_TRANSACTIONS_MAX) }
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! snapshots  after each Command::Snapshot, the worker sends SnapshotHead, SnapshotPart::Entries*, SnapshotPart::End;
-//!            the manager says whether the snapshot is on disk
+//!            the manager says whether the snapshot is on disk. A worker that cannot write its history sends only `None`
 //! copies     the manager sends `true` to begin and for each next CopyBatch, and `false` to end
 //! files      the worker sends a FileRequest, and gets a FileResponse
 //! ```
@@ -19,6 +19,8 @@ pub struct SnapshotHead {
     pub payers: Vec<ActorId>,
     /// The number of entries in each map that is not append-only. The digest has it before them.
     pub counts: Vec<u64>,
+    /// See [`synod_node::MapsSource::has_agreed_history`].
+    pub has_agreed_history: bool,
 }
 
 pub enum SnapshotPart {
@@ -75,7 +77,7 @@ pub const BATCH_BYTES: usize = 256 << 10;
 /// A sentence about a failure.
 pub(super) const REASON: Text = Text(64 << 10);
 
-encode_fields! { SnapshotHead as "head of a snapshot" { payers: List(ANY), counts: List(ANY) } }
+encode_fields! { SnapshotHead as "head of a snapshot" { payers: List(ANY), counts: List(ANY), has_agreed_history } }
 
 encode_variants! {
     SnapshotPart as "part of a snapshot" {

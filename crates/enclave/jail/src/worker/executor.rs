@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::mpsc::Sender;
 
 use synod_kv::{Entry, StateBuilder};
+use synod_lsm::PendingState;
 use synod_types::{Encode, Seqno};
 use synod_worker::{Executed, ToWorker, Worker, WorkerSnapshot};
 
@@ -75,7 +76,7 @@ pub struct Executor {
     pub threads: Arc<BlockThreads>,
     pub flusher: Option<Flusher>,
     pub commits: Arc<AnswerPipe>,
-    pub to_snapshots: Sender<WorkerSnapshot>,
+    pub to_snapshots: Sender<(WorkerSnapshot, Option<PendingState>)>,
     pub to_reexecution: Sender<Option<WorkerSnapshot>>,
 }
 
@@ -99,7 +100,11 @@ impl Executor {
         }
         // If another thread has ended, so does the process.
         match command {
-            Command::Snapshot => drop(self.to_snapshots.send(self.worker.snapshot())),
+            Command::Snapshot => {
+                let snapshot = self.worker.snapshot();
+                let pending = self.flusher.as_ref().map(|flusher| flusher.keep_for(&snapshot.state));
+                drop(self.to_snapshots.send((snapshot, pending)));
+            }
             Command::Reexecute(base) => drop(self.to_reexecution.send(self.worker.snapshot_at(base))),
             Command::Commit(upto) => self.commit(upto),
             command => return change_state(&mut self.worker, command),

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender};
 
 use bytes::Bytes;
-use synod_kv::HistoryError;
-use synod_lsm::{CopyPart, Latest};
+use synod_kv::{HistoryError, RUN_BYTES, agreed_part};
+use synod_lsm::{CopyPart, Latest, PendingState};
 use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_worker::{Outcome, Reexecutor, WorkerSnapshot};
 
-use super::history::ToHistory;
+use super::history::{ToHistory, settle};
 use crate::pipes::Channel;
 use crate::protocol::blocks::{Outcomes, Reexecute};
 use crate::protocol::storage::{BATCH_BYTES, CopyBatch, EntryBatch, SnapshotHead, SnapshotPart};
@@ -18,17 +18,27 @@ use crate::protocol::storage::{BATCH_BYTES, CopyBatch, EntryBatch, SnapshotHead,
 /// Sends each of the `states` to the manager, which seals it.
 pub fn send_snapshots(
     mut manager: Channel,
-    states: Receiver<WorkerSnapshot>,
+    states: Receiver<(WorkerSnapshot, Option<PendingState>)>,
     history: &Sender<ToHistory>,
 ) -> io::Result<()> {
-    for WorkerSnapshot { state, payers, .. } in states {
-        manager.send(&SnapshotHead { payers, counts: state.maps().map(|map| state.len(map) as u64).collect() })?;
+    for (WorkerSnapshot { state, payers, .. }, pending) in states {
+        let settled = match pending {
+            Some(pending) => settle(&pending, history),
+            // Without files, the state has no runs. A start from it would cut them at other blocks than all peers.
+            None => Some(state).filter(|state| !matches!(RUN_BYTES.get(state, &()), Ok(Some(_)))),
+        };
+        let Some(state) = settled else {
+            manager.send(&None::<SnapshotHead>)?;
+            continue;
+        };
+        let (counts, manifest) = (state.maps().map(|map| state.len(map) as u64).collect(), state.manifest());
+        manager.send(&Some(SnapshotHead { payers, counts, has_agreed_history: agreed_part(&manifest).is_some() }))?;
         let mut batch = EntryBatch::default();
         for full in state.entries().filter_map(|entry| batch.push(entry)) {
             manager.send(&SnapshotPart::Entries(full))?;
         }
         manager.send(&SnapshotPart::Entries(batch.take()))?;
-        let is_written = manager.ask(&SnapshotPart::End { manifest: state.manifest().into() })?;
+        let is_written = manager.ask(&SnapshotPart::End { manifest: manifest.into() })?;
         if let Some(files) = state.disk_maps().filter(|_| is_written) {
             // That thread ends only after this one.
             let _ = history.send(ToHistory::SnapshotCompleted(Arc::clone(files)));

@@ -4,10 +4,12 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender};
+use std::sync::mpsc::{Receiver, Sender, TryRecvError};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use synod_kv::{DiskMaps, State};
-use synod_lsm::{Latest, ManifestRefused, Snapshots, Store};
+use synod_lsm::{Latest, ManifestRefused, PendingState, Snapshots, Store};
 use synod_types::Seqno;
 use synod_types::boundary::SealedFiles;
 use synod_worker::{Reader, Worker};
@@ -18,6 +20,8 @@ use crate::protocol::blocks::History;
 pub enum ToHistory {
     /// The committed state has another full memtable.
     Full,
+    /// A snapshot waits for files.
+    Wanted,
     /// The node has completed a snapshot, which uses these files.
     SnapshotCompleted(Arc<dyn DiskMaps>),
 }
@@ -36,6 +40,7 @@ impl HistoryStore {
             kept: history.snapshots_kept as usize,
             older: history.snapshots_older as usize,
             set_aside: history.snapshots_set_aside as usize,
+            may_lack_files: history.may_lack_files,
         };
         let store = Store::open(files, &history.manifest, snapshots, history.seed)?;
         Ok(Self { store, memtable_bytes: history.memtable_bytes as usize })
@@ -58,18 +63,42 @@ impl HistoryStore {
     pub fn run(mut self, inbox: &Receiver<ToHistory>, reader: &Reader) -> io::Result<()> {
         // The start may have left merges.
         self.flush(reader, Store::flush);
-        while let Ok(message) = inbox.recv() {
+        loop {
+            let message = match inbox.try_recv() {
+                // After a failure, the next message leads to another attempt.
+                Err(TryRecvError::Empty) if self.store.is_converting() && self.convert(reader) => continue,
+                Err(TryRecvError::Empty) => inbox.recv().ok(),
+                received => received.ok(),
+            };
             match message {
-                ToHistory::Full => self.flush(reader, Store::flush),
-                ToHistory::SnapshotCompleted(files) => self.store.snapshot_completed(&*files),
+                Some(ToHistory::Full) => self.flush(reader, Store::flush),
+                Some(ToHistory::Wanted) => {
+                    self.store.forget_failures();
+                    self.flush(reader, Store::flush);
+                }
+                Some(ToHistory::SnapshotCompleted(files)) => self.store.snapshot_completed(&*files),
+                None => return Ok(()),
             }
         }
-        Ok(())
+    }
+
+    /// Converts one segment. Returns whether that has succeeded.
+    fn convert(&mut self, reader: &Reader) -> bool {
+        let converted = self.store.convert(&|| reader.latest().state.clone());
+        match &converted {
+            Ok(()) if self.store.is_converting() => {}
+            Ok(()) => tracing::info!(target: LOG_TARGET, "all history is in segments"),
+            Err(error) => {
+                let hint = "the conversion needs as much free space as the history takes";
+                tracing::warn!(target: LOG_TARGET, %error, hint, "cannot convert the history to segments");
+            }
+        }
+        converted.is_ok()
     }
 
     fn flush(&mut self, reader: &Reader, flush: Flush) {
         if let Err(error) = flush(&mut self.store, &|| reader.latest().state.clone()) {
-            tracing::warn!(target: "synod_enclave::history", %error, "history stays in memory, because it cannot be written");
+            tracing::warn!(target: LOG_TARGET, %error, "history stays in memory, because it cannot be written");
         }
     }
 }
@@ -89,6 +118,11 @@ impl Flusher {
         worker.set_disk_maps(self.latest.get(), self.memtable_bytes);
     }
 
+    /// Keeps the files for a snapshot of `committed`.
+    pub fn keep_for(&self, committed: &State) -> PendingState {
+        self.latest.keep_for(committed.clone())
+    }
+
     /// If `committed` has another full memtable, returns what tells the thread. Call it once that state is published.
     pub fn announcement(&mut self, committed: &State) -> Option<impl FnOnce() + Send + use<>> {
         self.announced = committed.full_memtables().last().filter(|full| full.upto() > self.announced)?.upto();
@@ -97,3 +131,23 @@ impl Flusher {
         Some(move || drop(thread.send(ToHistory::Full)))
     }
 }
+
+/// Waits until the `thread` with the files has written and merged those of `pending`. `None` if it cannot write them.
+pub fn settle(pending: &PendingState, thread: &Sender<ToHistory>) -> Option<State> {
+    let begun = Instant::now();
+    if !pending.is_final() {
+        thread.send(ToHistory::Wanted).ok()?;
+    }
+    while !pending.is_final() && begun.elapsed() < SETTLE_TIME_MAX {
+        thread::sleep(LOOK_INTERVAL);
+    }
+    pending.settle()
+}
+
+/// How long a snapshot waits for files. A node that is asked to stop waits for the snapshot.
+const SETTLE_TIME_MAX: Duration = Duration::from_secs(10);
+
+const LOOK_INTERVAL: Duration = Duration::from_millis(5);
+
+/// The name by which operators filter these messages.
+const LOG_TARGET: &str = "synod_enclave::history";

@@ -1,8 +1,8 @@
 //! The receiver's part of a [certified snapshot](synod_node::CopyDigest): hashes the copy, and compares that with the co-signers.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use synod_crypto::random_bytes;
 use synod_ledger::Cosigners;
@@ -66,24 +66,40 @@ impl CertifiedCopy {
     /// Waits until enough `cosigners` have confirmed the copy, and returns its unfinished history.
     /// `sender` is the digest of the sender's key.
     pub(super) async fn confirm(self, cosigners: &Cosigners, sender: Digest) -> Result<SequenceWriter, ProvisionError> {
-        // Co-signers read as much as the sender, and a liar could claim progress for ever.
-        let patience = self.begun.elapsed() + SILENCE_MAX;
-        let own = Confirmation { key: sender, digest: self.digest.finish() };
-        if timeout(patience, are_enough(cosigners, own, self.confirmations)).await != Ok(true) {
-            return Err(ProvisionError::Uncertified);
-        }
+        // Co-signers read as much as the sender.
+        let first = Confirmation { key: sender, digest: self.digest.finish() };
+        confirm(cosigners, first, self.confirmations, &BTreeMap::new(), self.begun.elapsed()).await?;
         Ok(self.history)
     }
 }
 
+/// Waits until enough `cosigners` agree with the `first` confirmation. `earlier_keys` maps the digests of renewed keys to those that
+/// `cosigners` has. A liar could claim progress for ever, so the others get only the time for their `work` and some more.
+pub(super) async fn confirm(
+    cosigners: &Cosigners,
+    first: Confirmation,
+    others: Confirmations,
+    earlier_keys: &BTreeMap<Digest, Digest>,
+    work: Duration,
+) -> Result<(), ProvisionError> {
+    let is_confirmed =
+        timeout(work + SILENCE_MAX, are_enough(cosigners, first, others, earlier_keys)).await == Ok(true);
+    if is_confirmed { Ok(()) } else { Err(ProvisionError::Uncertified) }
+}
+
 /// Whether the `first` confirmation and those of the `others` with the same digest are as many as a certificate needs.
-async fn are_enough(cosigners: &Cosigners, first: Confirmation, mut others: Confirmations) -> bool {
+async fn are_enough(
+    cosigners: &Cosigners,
+    first: Confirmation,
+    mut others: Confirmations,
+    earlier_keys: &BTreeMap<Digest, Digest>,
+) -> bool {
     let mut keys = BTreeSet::from([first.key]);
     while !cosigners.suffice(|node: NodeId| cosigners.key(node).is_some_and(|key| keys.contains(&key.digest()))) {
         let Some(result) = others.join_next().await else { return false };
         match result {
             Ok(Ok(other)) if other.digest == first.digest => {
-                keys.insert(other.key);
+                keys.insert(earlier_keys.get(&other.key).copied().unwrap_or(other.key));
             }
             Ok(Ok(other)) => {
                 tracing::warn!(target: LOG_TARGET, key = %other.key, "a peer's snapshot differs from the copy");
@@ -113,10 +129,17 @@ mod tests {
             ([(2, 0), (3, 0), (4, 0)], false),
             ([(1, 7), (2, 7), (2, 7)], false),
             ([(2, 7), (5, 7), (6, 7)], false),
+            ([(2, 7), (7, 7), (4, 0)], true),
+            ([(3, 7), (7, 7), (4, 0)], false),
         ];
+        let earlier_keys = [(key(7).digest(), key(3).digest())].into();
         for (answers, expected) in rows {
             let others = answers.iter().map(|(slot, digest)| std::future::ready(Ok(confirmation(*slot, *digest))));
-            assert_eq!(are_enough(&cosigners, confirmation(1, 7), others.collect()).await, expected, "{answers:?}");
+            assert_eq!(
+                are_enough(&cosigners, confirmation(1, 7), others.collect(), &earlier_keys).await,
+                expected,
+                "{answers:?}"
+            );
         }
     }
 }

@@ -14,13 +14,15 @@ use std::time::{Duration, Instant};
 use bytes::{Bytes, BytesMut};
 use synod_crypto::{NetworkKeys, SealingKey, SessionKeys, VerifyingKey, random_bytes};
 use synod_governance::Tables;
+use synod_governance::protocol::Feature;
+use synod_kv::State;
 use synod_lsm::{CopyPart, FilesCopy};
 use synod_node::{ReceivedState, SnapshotCopy, TrustAnchor, check_peer, follower_vote};
 use synod_transport::{exporter, key_id};
 use synod_types::boundary::{Append, LogRecord, SealedFiles};
 use synod_types::chunk::read_record;
 use synod_types::codec::DecodeReason;
-use synod_types::{Decode, Decoder, Digest, Encode, LogIndex, Time, View};
+use synod_types::{Decode, Decoder, Digest, Encode, LogIndex, NodeId, Time, View};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
@@ -28,14 +30,15 @@ use zeroize::Zeroizing;
 
 use crate::attestation::{binding, exchange, prepare};
 use crate::copy::{
-    Asked, BUSY, CERTIFIED, DIGEST, END, FRAME_BYTES, FRAME_BYTES_MAX, HISTORY, KEYS, OUTLINE, RECORDS, SILENCE_MAX,
-    STATE, invalid,
+    Asked, BUSY, CERTIFIED, DIGEST, END, FILE, FRAME_BYTES, FRAME_BYTES_MAX, HISTORY, KEYS, OUTLINE, RECORDS, SHARED,
+    SILENCE_MAX, STATE, invalid,
 };
 use crate::frame::{read_frame, read_frame_into, write_frame};
 use crate::idle::IdleTimeout;
 use crate::locked::LockedNode;
 use crate::locked::certified_copy::{CertifiedCopy, Confirmation, Confirmations};
 use crate::locked::checked_ledger::CheckedLedger;
+use crate::locked::shared_copy::SharedCopy;
 use crate::provisioning::{PROVISION_TIME_MAX, Provision, ProvisionError};
 use crate::stored::StoredSnapshots;
 
@@ -50,7 +53,7 @@ pub struct CopyTarget<'h> {
     /// Whether the ledger is on a raw device.
     pub is_device: bool,
     /// Writes to the ledger, which has only the genesis block. The last call has the only vote record, which accepts the
-    /// copy: all records must be on disk before it. No snapshot or history file is complete before that call.
+    /// copy: all records must be on disk before it. No snapshot is complete before that call.
     pub append: &'h mut (dyn FnMut(Append) -> io::Result<()> + Send),
     /// Begins to [ask](LockedNode::request_confirmation) the other peers for the digest of their snapshot of an entry.
     pub ask_cosigners: &'h (dyn Fn(LogIndex) -> Confirmations + Sync),
@@ -108,10 +111,16 @@ impl LockedNode {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        timeout(PROVISION_TIME_MAX, self.send_request(io, asked)).await.map_err(io::Error::from)?
+        let request = async {
+            let (mut tls, sending) = self.meet_sender(io).await?;
+            write_frame(&mut tls, &asked.to_bytes()).await?;
+            Ok((tls, sending))
+        };
+        timeout(PROVISION_TIME_MAX, request).await.map_err(io::Error::from)?
     }
 
-    async fn send_request<S>(&self, io: S, asked: Asked) -> Result<(TlsStream<S>, Sending), ProvisionError>
+    /// Connects, and exchanges evidence. That of the other end is not [checked](Sending::check) yet.
+    pub(super) async fn meet_sender<S>(&self, io: S) -> Result<(TlsStream<S>, Sending), ProvisionError>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
@@ -129,7 +138,6 @@ impl LockedNode {
             ready(Ok(Ok(())))
         };
         exchange(&mut tls, &own, keep).await?;
-        write_frame(&mut tls, &asked.to_bytes()).await?;
         Ok((tls, Sending { exporter, key, evidence, began }))
     }
 }
@@ -138,10 +146,20 @@ impl LockedNode {
 pub(super) struct Sending {
     exporter: [u8; 32],
     /// The digest of the node's key.
-    key: Digest,
+    pub key: Digest,
     evidence: Vec<u8>,
     /// When the evidence must be valid. A copy can outlast a shared report.
     began: Time,
+}
+
+impl Sending {
+    /// Checks that the sender runs what the governance `tables` allow. `slot` is the one under which they list its key.
+    pub fn check(&self, network: Digest, slot: Option<NodeId>, tables: &State) -> Result<(), ProvisionError> {
+        let slot = slot.ok_or_else(|| invalid("the sender is not a node of the network"))?;
+        let binding = binding(self.exporter, network, self.key);
+        check_peer(tables, slot, &self.evidence, &binding, self.began).map_err(invalid)?.map_err(invalid)?;
+        Ok(())
+    }
 }
 
 /// A copy that arrives.
@@ -173,7 +191,9 @@ struct Receiving<'c> {
     ask_cosigners: &'c (dyn Fn(LogIndex) -> Confirmations + Sync),
     /// Whether the sender has announced a copy that co-signers certify.
     needs_cosigners: bool,
-    /// That copy, from the first part of its state to its end.
+    /// The files and the digest of a shared snapshot, until its end.
+    shared: Option<SharedCopy>,
+    /// A certified copy that is not shared, from the first part of its state to its end.
     certified: Option<CertifiedCopy>,
     /// Whether the sender was checked with the complete ledger, or co-signers have confirmed it.
     is_sender_checked: bool,
@@ -206,6 +226,7 @@ impl<'c> Receiving<'c> {
             history_files: history,
             ask_cosigners,
             needs_cosigners: false,
+            shared: None,
             certified: None,
             sealing: None,
             is_sender_checked: false,
@@ -254,7 +275,23 @@ impl<'c> Receiving<'c> {
         if let Some(sealing) = self.sealing.take() {
             self.history = Some(join(sealing)?);
         }
+        if let Some(shared) = &mut self.shared {
+            match kind {
+                FILE => return shared.begin_file(&content),
+                HISTORY => return shared.add_leaves(&content),
+                _ => shared.end_file()?,
+            }
+        }
         match kind {
+            SHARED
+                if self.ledger.is_some()
+                    && self.shared.is_none()
+                    && self.snapshot.is_none()
+                    && !self.is_sender_checked =>
+            {
+                self.shared = Some(SharedCopy::begin(content, Arc::clone(&self.history_files))?);
+                Ok(())
+            }
             CERTIFIED if self.ledger.is_none() => {
                 self.needs_cosigners = true;
                 Ok(())
@@ -288,9 +325,10 @@ impl<'c> Receiving<'c> {
 
     fn state(&mut self, part: &[u8]) -> Result<(), ProvisionError> {
         if let Some(snapshot) = &mut self.snapshot {
-            let part = match &mut self.certified {
-                Some(certified) => certified.add_part(part)?,
-                None => part.to_vec(),
+            let part = match (&mut self.shared, &mut self.certified) {
+                (Some(shared), _) => shared.add_part(part)?,
+                (None, Some(certified)) => certified.add_part(part)?,
+                (None, None) => part.to_vec(),
             };
             return Ok(snapshot.write(part)?);
         }
@@ -300,7 +338,15 @@ impl<'c> Receiving<'c> {
             state.expect_certification();
             // Now, because newer snapshots soon replace that of the co-signers.
             let confirmations = (self.ask_cosigners)(state.index());
-            self.certified = Some(CertifiedCopy::begin(&state, Arc::clone(&self.history_files), confirmations)?);
+            match &mut self.shared {
+                Some(shared) => shared.certify(&state, confirmations)?,
+                None => {
+                    self.certified = Some(CertifiedCopy::begin(&state, Arc::clone(&self.history_files), confirmations)?)
+                }
+            }
+        }
+        if self.shared.is_some() {
+            state.share();
         }
         let session = state.session_keys(&self.session).ok_or_else(|| invalid("the snapshot has other keys"))?;
         let keys = NetworkKeys { service: self.provision.keys.service.clone(), session: session.clone() };
@@ -371,7 +417,7 @@ impl<'c> Receiving<'c> {
             return self.certified.as_mut().ok_or_else(out_of_order)?.add_history(&content);
         }
         if !self.is_sender_checked {
-            self.check_sender()?;
+            self.check_sender(false)?;
             self.accept_ledger()?;
         }
         let mut history = self.history.take().ok_or_else(out_of_order)?;
@@ -386,7 +432,9 @@ impl<'c> Receiving<'c> {
     }
 
     async fn end(&mut self) -> Result<(), ProvisionError> {
-        let manifest = if self.needs_cosigners {
+        let manifest = if let Some(shared) = self.shared.take() {
+            self.end_shared(shared).await?
+        } else if self.needs_cosigners {
             self.end_certified().await?
         } else {
             self.history.take_if(|_| self.is_sender_checked).ok_or_else(out_of_order)?.finish()?
@@ -394,6 +442,21 @@ impl<'c> Receiving<'c> {
         // Last, because an error must leave it where `drop` finds it.
         self.ended = Some((self.snapshot.take().ok_or_else(out_of_order)?, manifest));
         Ok(())
+    }
+
+    /// Accepts the ledger once the sender is checked, or the co-signers have confirmed the snapshot. Returns the manifest of the history.
+    async fn end_shared(&mut self, mut shared: SharedCopy) -> Result<Vec<u8>, ProvisionError> {
+        // The outline may end at the snapshot.
+        self.end_outline()?;
+        if self.needs_cosigners {
+            let derived = &self.ledger.as_ref().ok_or_else(out_of_order)?.derived;
+            let cosigners = derived.cosigners.as_ref().ok_or_else(|| invalid("the ledger ends before the snapshot"))?;
+            shared.confirm(cosigners, self.sending.key).await?;
+        } else {
+            self.check_sender(true)?;
+        }
+        self.accept_ledger()?;
+        Ok(shared.finish())
     }
 
     /// Accepts the ledger once the co-signers have confirmed the copy. Returns the manifest of the history.
@@ -410,8 +473,8 @@ impl<'c> Receiving<'c> {
         Ok(history.finish(upto)?)
     }
 
-    /// Checks the sender with the node list and the rules at the end of the ledger, which is complete.
-    fn check_sender(&self) -> Result<(), ProvisionError> {
+    /// Checks the sender with the node list and the rules at the end of the ledger, which is complete. Its snapshot `is_shared` or not.
+    fn check_sender(&self, is_shared: bool) -> Result<(), ProvisionError> {
         assert!(self.verifying.is_empty(), "all records are verified before a frame of another kind");
         let ledger = self.ledger.as_ref().ok_or_else(out_of_order)?;
         if ledger.derived.expected.is_some() {
@@ -420,20 +483,19 @@ impl<'c> Receiving<'c> {
         if ledger.derived.tip.chain != ledger.chain {
             return Err(invalid("the disk of the other node contains another ledger"));
         }
-        if !Tables::new(ledger.derived.audit.tables()).mode().map_err(invalid)?.trusts_announced_snapshots() {
+        let mode = Tables::new(ledger.derived.audit.tables()).mode().map_err(invalid)?;
+        if !mode.trusts_announced_snapshots() {
             return Err(invalid("the network requires co-signatures, and a copy has none"));
         }
-        let Sending { exporter, key: sender, evidence, began } = &self.sending;
+        if mode.has(Feature::Segments) && !is_shared {
+            return Err(invalid("the network has segments, and no digest covers the history of this copy"));
+        }
         let nodes = &ledger.derived.tip.signers.keys().nodes;
         if !nodes.values().any(|key| key == self.node.key.verifying_key()) {
             return Err(invalid("the ledger ends before this node was added to the network"));
         }
-        let slot = nodes.iter().find(|(_, key): &(_, &VerifyingKey)| key.digest() == *sender);
-        let (slot, _) = slot.ok_or_else(|| invalid("the sender is not a node of the network"))?;
-        let binding = binding(*exporter, self.node.network, *sender);
-        let checked = check_peer(ledger.derived.audit.tables(), *slot, evidence, &binding, *began);
-        checked.map_err(invalid)?.map_err(invalid)?;
-        Ok(())
+        let slot = nodes.iter().find(|(_, key): &(_, &VerifyingKey)| key.digest() == self.sending.key);
+        self.sending.check(self.node.network, slot.map(|(slot, _)| *slot), ledger.derived.audit.tables())
     }
 }
 

@@ -9,6 +9,8 @@ pub mod copy_target;
 mod lost_records;
 pub mod older_records;
 pub mod recover;
+mod shared_copy;
+pub mod vouchers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
@@ -44,7 +46,7 @@ use crate::provisioning::{
     Answer, KEYS_BYTES_MAX, ONLY_LISTED, PROVISION_TIME_MAX, Provision, ProvisionError, check_recipient,
     is_later_record,
 };
-use crate::stored::{RecordSource, StoredLedger};
+use crate::stored::{RecordSource, Stored, StoredLedger};
 use crate::tls::{KEYS_PROTOCOLS, applicant_tls, dial_name, has_chosen, peer_tls};
 
 /// A node that waits for the network's keys.
@@ -352,13 +354,13 @@ impl PublicLedger {
         credentials: &Credentials,
         calendar: &Calendar,
     ) -> Result<Option<Self>, LockedError> {
-        let records = |from| {
-            (ledger.records)(from).map(|record| match record {
+        let unchecked = |records: Stored<LogRecord>| {
+            records.map(|record| match record {
                 Ok(record) => Ok(record.danger_unchecked("each block that is used below is verified first")),
                 Err(error) => Err(LockedError::Unreadable(error)),
             })
         };
-        let Some(genesis) = records(LogIndex(1)).next().transpose()? else { return Ok(None) };
+        let Some(genesis) = unchecked((ledger.records)(LogIndex(1))).next().transpose()? else { return Ok(None) };
         let malformed = |_| LockedError::Ledger;
         let first = SealedBlock::from_shared(&genesis.payload).map_err(malformed)?;
         let (public, tip) = check_genesis(&first).map_err(|_| LockedError::Ledger)?;
@@ -366,16 +368,19 @@ impl PublicLedger {
             return Err(LockedError::Ledger);
         }
         let nodes = Arc::new(NodeKeys::new(public.keys.service.clone()));
-        let (mut index, mut keys, mut key_records) = (genesis.index, public.keys, KeyRecords::default());
+        let (mut keys, mut key_records) = (public.keys, KeyRecords::default());
         let mut history = KeyHistory::new(&keys);
         key_records.note(&first).map_err(malformed)?;
         let snapshots = ledger.snapshots.list().map_err(LockedError::Unreadable)?;
         let public = |index| ledger.snapshots.public_part(index, network, own);
-        if let Some(state) = snapshots.into_iter().find_map(public) {
-            (index, keys) = (state.index, state.signers.keys().clone());
+        let records = if let Some(state) = snapshots.into_iter().find_map(public) {
+            keys = state.signers.keys().clone();
             (history, key_records) = (state.key_history, state.records);
-        }
-        for record in records(index.next()) {
+            (ledger.records)(state.index.next())
+        } else {
+            ledger.outline_and_rest(LogIndex(u64::MAX))
+        };
+        for record in unchecked(records) {
             let record = record?;
             if record.kind != EntryKind::Block {
                 continue;

@@ -1,6 +1,7 @@
 //! The sender of a copy: reads the keys, the snapshot, the ledger and the history, and sends them as frames.
 
 mod certified;
+mod shared;
 
 use std::io::{self, ErrorKind};
 use std::sync::{Arc, OnceLock};
@@ -9,21 +10,22 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use synod_crypto::{NetworkKeys, SealingKey, SessionKeys};
 use synod_governance::Mode;
+use synod_governance::protocol::Feature;
 use synod_jail::WorkerHandle;
 use synod_node::{Refusal, open_snapshot};
 use synod_transport::Lock;
-use synod_types::boundary::SealedFiles;
 use synod_types::chunk::append_record;
-use synod_types::{Digest, Encode, Encoder, LogIndex};
+use synod_types::{Digest, Encode, LogIndex};
 use tokio::io::AsyncWrite;
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc::Sender;
 use zeroize::Zeroizing;
 
 use crate::copy::{
-    Asked, BUSY, END, FRAME_BYTES, Frame, HISTORY, KEYS, OUTLINE, STATE, send_frame, send_records, stream,
+    Asked, BUSY, END, FRAME_BYTES, Frame, HISTORY, KEYS, OUTLINE, STATE, begin_frame, send_frame, send_records, stream,
 };
 use crate::frame::write_frame;
+use crate::history::{HistoryFiles, ListingSnapshot};
 use crate::provider::KeyProvider;
 use crate::stored::StoredLedger;
 
@@ -32,7 +34,7 @@ pub struct CopySource {
     ledger: StoredLedger,
     history: OnceLock<WorkerHandle>,
     /// The files that snapshots list; `None` on a node that takes none.
-    history_files: Option<Arc<dyn SealedFiles>>,
+    history_files: Option<HistoryFiles>,
     /// The entry of a snapshot whose digest is in the committed ledger.
     confirmed: Lock<Option<LogIndex>>,
     /// The same while the network has co-signatures.
@@ -47,7 +49,7 @@ pub struct CopySource {
 
 impl CopySource {
     /// The ledger and the snapshots of this node.
-    pub fn new(ledger: StoredLedger, history_files: Option<Arc<dyn SealedFiles>>) -> Self {
+    pub fn new(ledger: StoredLedger, history_files: Option<HistoryFiles>) -> Self {
         let (history, confirmed) = (OnceLock::new(), Lock::new(None));
         Self {
             ledger,
@@ -79,10 +81,16 @@ impl CopySource {
 
     /// The snapshot that a new node would accept in this mode.
     fn offer(&self, mode: Mode) -> Option<LogIndex> {
-        if mode.trusts_announced_snapshots() {
-            return *self.confirmed.lock();
-        }
-        self.cosigned.lock().filter(|_| mode.certifies_snapshots())
+        let confirmed = match mode.trusts_announced_snapshots() {
+            true => *self.confirmed.lock(),
+            false => self.cosigned.lock().filter(|_| mode.certifies_snapshots()),
+        };
+        confirmed.filter(|index| !mode.has(Feature::Segments) || self.shared(*index).is_some())
+    }
+
+    /// The snapshot of the entry `index`, if it is shared.
+    fn shared(&self, index: LogIndex) -> Option<Arc<ListingSnapshot>> {
+        self.history_files.as_ref()?.shared(index)
     }
 
     /// This block is committed, with this chain over all entries up to it.
@@ -118,20 +126,32 @@ impl KeyProvider {
             let send =
                 move |sender: &_| send_records(provider.network, (provider.copy.ledger.records)(from), to, sender);
             stream(send, tls, drop).await?;
+        } else if let Asked::History { file } = asked {
+            let Ok(_turn) = self.copy.slow_turns.try_acquire() else { return write_frame(tls, &[BUSY]).await };
+            if let Some(history) = self.copy.history_files.clone() {
+                stream(move |sender: &_| history.send_by_digest(file, sender), tls, drop).await?;
+            }
         } else if let Asked::Digest { snapshot } = asked {
             if !mode.certifies_snapshots() {
                 return write_frame(tls, &[]).await;
             }
             let Ok(_turn) = self.copy.slow_turns.try_acquire() else { return write_frame(tls, &[BUSY]).await };
-            let session = self.session.all().await.ok_or_else(|| io::Error::other(Refusal::KeysUnavailable))?;
-            stream(move |sender: &_| provider.send_digest(snapshot, session, sender), tls, drop).await?;
+            if let Some(shared) = self.copy.shared(snapshot) {
+                stream(move |sender: &_| provider.send_shared_digest(&shared, sender), tls, drop).await?;
+            } else {
+                let session = self.session.all().await.ok_or_else(|| io::Error::other(Refusal::KeysUnavailable))?;
+                stream(move |sender: &_| provider.send_digest(snapshot, session, sender), tls, drop).await?;
+            }
         } else if let Some(snapshot) = offered {
             let Ok(turn) = self.copy.turn.try_acquire() else { return write_frame(tls, &[BUSY]).await };
             let session = self.session.all().await.ok_or_else(|| io::Error::other(Refusal::KeysUnavailable))?;
             check_receiver()?;
             tracing::info!(target: LOG_TARGET, "a joining node copies the ledger and the state");
             let send = move |sender: &_| {
-                if mode.trusts_announced_snapshots() {
+                if let Some(shared) = provider.copy.shared(snapshot) {
+                    let committed = mode.trusts_announced_snapshots().then_some(committed);
+                    provider.send_shared(asked, &shared, committed, session, &exporter, sender)
+                } else if mode.trusts_announced_snapshots() {
                     provider.send_copy(asked, snapshot, committed, session, &exporter, sender)
                 } else {
                     provider.send_certified(asked, snapshot, session, &exporter, sender)
@@ -152,7 +172,7 @@ impl KeyProvider {
         write_frame(tls, &[]).await
     }
 
-    /// Reads the copy and sends it frame by frame.
+    /// Reads a copy of a snapshot that is not shared, and sends it frame by frame.
     fn send_copy(
         &self,
         asked: Asked,
@@ -236,12 +256,6 @@ impl KeyProvider {
         }
         Ok(last)
     }
-}
-
-fn begin_frame(kind: u8) -> Encoder {
-    let mut frame = Encoder::with_capacity(2 * FRAME_BYTES);
-    frame.raw(&[kind]);
-    frame
 }
 
 /// Below this rate, a copy hardly loads the disk and the processor.

@@ -60,6 +60,7 @@ mod refused;
 mod repair;
 mod rotation;
 mod secrets;
+mod segments;
 mod settlement;
 mod share_keys;
 mod shared_work;

@@ -103,7 +103,7 @@ fn old_files_of_the_ledger_move_to_an_archive() {
 /// The first node keeps everything in memory. The others move history to disk, and must give the same answers.
 #[test]
 fn ethereum_history_is_the_same_on_disk_and_in_memory() {
-    let stopped = Sandbox::start().stop();
+    let stopped = with_small_segments(Sandbox::start()).stop();
     for (node, interval) in stopped.nodes.iter().zip([0, 1, 1]) {
         node.configure([("snapshot_interval_mib", interval.into())]);
     }
@@ -119,20 +119,12 @@ fn ethereum_history_is_the_same_on_disk_and_in_memory() {
         assert!(log(&sandbox.nodes[1].dir).contains("starting from a snapshot"), "{}", log(&sandbox.nodes[1].dir));
         compare_history(all_clients(&sandbox));
     }
-
-    let stopped = sandbox.stop();
-    let dir = stopped.nodes[1].dir.clone();
-    sealed(&dir, "history").iter().for_each(|file| fs::remove_file(file).expect("a file is removable"));
-    let sandbox = restart(stopped);
-    let said = log(&dir);
-    assert!(said.contains("with history is missing") && said.contains("applying the whole ledger"), "{said}");
-    compare_history(all_clients(&sandbox));
 }
 
 /// A new node copies ledger and state, and then gives the same answers as the others.
 #[test]
 fn new_nodes_copy_the_state() {
-    let stopped = Sandbox::start().stop();
+    let stopped = with_small_segments(Sandbox::start()).stop();
     stopped.nodes.iter().for_each(|node| node.configure([("snapshot_interval_mib", 1.into())]));
     let sandbox = stopped.resume();
     write_until("nodes have history on disk", || {
@@ -183,7 +175,13 @@ fn a_failed_copy_is_repeated_with_another_node() {
     assert!(said.contains("copied the ledger and the state") && !said.contains("the whole ledger"), "{said}");
 }
 
-/// Adds about two files of history to a node with the smallest interval between snapshots.
+/// Lets each block of [`transfer_tokens`] complete a run, and two such calls a segment.
+fn with_small_segments(sandbox: Sandbox) -> Sandbox {
+    sandbox.decide("action = 'set_segment_size'\nbytes = 1048576");
+    sandbox
+}
+
+/// Adds about two megabytes of history.
 fn transfer_tokens(sandbox: &Sandbox) {
     sandbox.synod(&["bench", "erc20", "--transactions", "3000", "--batch", "50", "--depth", "20"]).succeeded();
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use synod_node::{Action, StopReason};
-use synod_types::{LogIndex, NodeId};
+use synod_types::NodeId;
 
 use crate::check::{Checked, violated};
 use crate::disk::Ending;
@@ -118,8 +118,7 @@ impl World {
         let machine = self.machine(node);
         if let Some(key) = machine.next_key.take_if(|key| key.verifying_key().to_spki_der() == entry.public_key[..]) {
             machine.key = key;
-            // They are sealed to the old key.
-            machine.disk.remove_snapshots(LogIndex(0));
+            self.vouch_for_snapshots(node);
         }
     }
 

@@ -55,7 +55,7 @@ impl World {
         }
         let first_new = self.truth.recovered(ledger, tables);
         self.record(|recording| recording.note_recovery(ledger, first_new.index));
-        self.states.split_off(&first_new.index);
+        self.states.split_off(&(first_new.index, 0));
         self.history.forget_from(first_new.first_seqno);
         self.questions = Questions::default();
         self.sent_keys = SentKeys::default();

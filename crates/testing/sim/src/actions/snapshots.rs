@@ -1,14 +1,19 @@
 //! Seals and stores the snapshots of nodes, and checks those from which nodes start.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use synod_crypto::DecryptionKey;
 use synod_kv::State;
-use synod_ledger::Checkpoint;
-use synod_node::{Event, RestoredHistory, Snapshot};
-use synod_types::NodeId;
+use synod_ledger::{Checkpoint, Verifier};
+use synod_node::{Event, RestoredHistory, SHARED_FORMAT, Snapshot, Voucher, is_shared};
+use synod_types::boundary::LogRecord;
+use synod_types::{LogIndex, NodeId};
 
 use crate::check::{Checked, secrecy, violated};
 use crate::consortium::Keys;
+use crate::governor::READABLE;
+use crate::machine::blocks;
 use crate::swarm::Delay;
 use crate::world::{Local, World};
 
@@ -16,13 +21,24 @@ impl World {
     pub(super) fn seal_snapshot(&mut self, node: NodeId, snapshot: &Snapshot) {
         let Some(process) = self.process(node) else { return };
         let mut parts = Vec::new();
-        let worker = process.worker.snapshot();
+        let mut worker = process.worker.snapshot();
+        if worker.state.runs().is_some() {
+            // As in the worker, the snapshot waits for its files. A conversion advances by one segment for each.
+            let (pending, committed) = (process.store.latest().keep_for(worker.state.clone()), || worker.state.clone());
+            process.store.forget_failures();
+            process
+                .store
+                .flush(&committed)
+                .and_then(|()| process.store.convert(&committed))
+                .expect("this disk has space");
+            worker.state = pending.settle().expect("all runs were written");
+        }
         let Ok(checkpoint) = snapshot.seal(&worker, Vec::new(), |part| {
             parts.push(part);
             Ok::<_, std::convert::Infallible>(())
         });
         let takes = SNAPSHOT_TAKES.draw(&mut self.chance);
-        self.plan(takes, node, Local::SnapshotStored(checkpoint, parts, worker.state));
+        self.plan(takes, node, Local::SnapshotStored(checkpoint, parts, Box::new(worker.state)));
     }
 
     /// Counts a step of a snapshot like one of the ledger, and crashes the node if the run has chosen this step.
@@ -52,7 +68,7 @@ impl World {
         }
         self.trace.note(self.now, node, "has a snapshot", &[("index", checkpoint.index.0)]);
         self.probes.snapshots += 1;
-        match self.states.insert(checkpoint.index, checkpoint.digest) {
+        match self.states.insert((checkpoint.index, checkpoint.format), checkpoint.digest) {
             Some(before) if before != checkpoint.digest && !self.truth.is_forked(checkpoint.index) => {
                 let seen = format!("node {node} has another state after entry {}", checkpoint.index);
                 return violated("all nodes have the same state", seen);
@@ -62,7 +78,7 @@ impl World {
         if self.crashes_at_step(node, "crashes before its snapshot is complete") {
             return Ok(());
         }
-        self.machine(node).disk.store_snapshot(checkpoint.index, parts);
+        self.machine(node).store_snapshot(checkpoint.index, parts, state.manifest());
         if self.crashes_at_step(node, "crashes before it removes older history") {
             return Ok(());
         }
@@ -71,6 +87,30 @@ impl World {
         }
         // Without a size, the next one does not wait for the log to grow by as much.
         self.event(node, Event::SnapshotEnded(Some(Checkpoint { size: 0, ..checkpoint })))
+    }
+
+    /// Lets a machine with a new key keep its shared snapshots, with the vouchers that its enclave would find.
+    pub(super) fn vouch_for_snapshots(&mut self, node: NodeId) {
+        let is_cosigned = self.tables().mode().expect(READABLE).is_cosigned();
+        let disk = &self.machines[&node].disk;
+        let voucher = |index: LogIndex| {
+            disk.snapshot(index).filter(|parts| is_shared(&parts[0]) && !self.truth.is_forked(index))?;
+            if is_cosigned {
+                return Some(Voucher::Digest(*self.states.get(&(index, SHARED_FORMAT))?));
+            }
+            let mut verifier = Verifier::new();
+            let is_outlined = |record: &&LogRecord| blocks([*record]).any(|block| block.header.kind.is_in_outline());
+            for record in disk.readable().take_while(|record| record.index < index).filter(is_outlined) {
+                verifier.skip_to(record).ok()?;
+            }
+            let (_, tip) = verifier.skip_to(disk.readable().find(|record| record.index == index)?).ok()?;
+            Some(Voucher::Ledger(Box::new(tip.clone())))
+        };
+        let vouched = |index: &LogIndex| Some((*index, voucher(*index)?));
+        let vouchers: BTreeMap<_, _> = self.machines[&node].manifests.keys().filter_map(vouched).collect();
+        self.probes.snapshots_of_earlier_keys += vouchers.len() as u64;
+        self.machine(node).disk.retain_snapshots(|index| vouchers.contains_key(&index));
+        self.machine(node).vouchers = vouchers;
     }
 
     /// Checks what a snapshot says about earlier transactions.

@@ -10,6 +10,7 @@ use synod_ledger::{
     BlockKind, Content, Opened, Receipt, RequestRecord, SealedBlock, VerifiedEntry, Verifier, adapter_claims,
     governance_claims, open,
 };
+use synod_node::worker_writes;
 use synod_node::{Answer, TxStatus};
 use synod_types::{ActorId, AdapterId, Decode, Digest, Encode, NodeId, RequestId, Seqno, Time, TxId};
 use synod_worker::{ActorFacts, Apply, Method, Plan, Reader, Reply, Request, ToWorker, Worker};
@@ -193,7 +194,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Executes a governance transaction again. The worker gets an empty write set.
+    /// Executes a governance transaction again.
     fn governance(&mut self, block: &SealedBlock) -> Checked {
         let header = &block.header;
         let seen = |what: String| format!("the governance transaction at seqno {}: {what}", header.first_seqno);
@@ -237,7 +238,8 @@ impl<'a> Replay<'a> {
             return violated("a request is executed at most once", seen("a second time".into()));
         }
         self.claims.insert(header.first_seqno, Some(governance_claims(&block.public)));
-        self.apply(block, [(ActorId::default(), &synod_kv::WriteSet::default().to_bytes().into())])?;
+        let writes = worker_writes(&before, self.governance.tables());
+        self.apply(block, [(ActorId::default(), &writes.to_bytes().into())])?;
         self.check_state(header.last_seqno())
     }
 
@@ -278,7 +280,11 @@ impl<'a> Replay<'a> {
         let opened = self.open(block)?;
         let content = opened.content.expect("blocks of the simulation have an application part");
         match &content.setup {
-            Some(setup) => self.apply(block, [(ActorId::default(), setup)])?,
+            Some(setup) => {
+                let mut writes = synod_kv::WriteSet::from_bytes(setup).expect("nodes have started from this block");
+                writes.merge(worker_writes(&synod_kv::State::default(), self.governance.tables()));
+                self.apply(block, [(ActorId::default(), &writes.to_bytes().into())])?;
+            }
             None => self.apply(block, content.requests.iter().flat_map(write_sets))?,
         }
         self.requests(block, &content)?;

@@ -97,6 +97,17 @@ fn members_operate_beside_liars_and_replace_them() {
     assert!(probes.lies_beside_certificates > 0 && probes.messages_replayed > 0, "{probes:?}");
 }
 
+/// These seeds take snapshots, without and with co-signatures. The first operations fill the ledger.
+#[test]
+fn nodes_with_new_keys_start_from_their_snapshots() {
+    let filling = "add-member,add-member,rotate-service,add-member,add-member,remove-member,rotate-service";
+    for seed in [1, 16] {
+        let probes =
+            run(&with_operations(seed, &format!("{filling},renew-node-key,renew-node-key:1,renew-node-key:2")));
+        assert!(probes.snapshots_of_earlier_keys > 0 && probes.starts_from_snapshots > 0, "seed {seed}: {probes:?}");
+    }
+}
+
 #[test]
 fn a_suspension_leaves_the_share_with_its_owner() {
     assert_eq!(run(&with_operations(PLAIN, "toggle-leases,maintenance")).suspensions, 1);

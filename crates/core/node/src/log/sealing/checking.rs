@@ -12,6 +12,7 @@ use synod_ledger::{
 };
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{ConfigurationChange, ConfigurationStep, Decode, DecodeError, Digest, Encode, Epoch};
+use synod_worker::Apply;
 
 use super::Seals;
 use crate::governance::audit::{AuditRefused, reexecute};
@@ -266,13 +267,16 @@ impl Seals {
             }
             (None, None) => return Err(CheckRefused::WithoutContent),
         };
-        let readable = Readable::new(block.header.first_seqno, content).map_err(CheckRefused::WriteSet)?;
+        let mut readable = Readable::new(block.header.first_seqno, content).map_err(CheckRefused::WriteSet)?;
         if readable.apply.write_sets.len() != block.header.count as usize {
             return Err(CheckRefused::WithoutContent);
         }
         // Nodes of earlier releases would store the notes.
         if !readable.content.is_packed && readable.apply.is_abridged() {
             return Err(CheckRefused::FormatNotDecided);
+        }
+        if let Some(Governance { tables, .. }) = &governance {
+            readable.apply = Apply::one(block.header.first_seqno, &governance::worker_writes(&parent.tables, tables));
         }
         let position = position.with_content(&readable.content);
         let position = Position { content: Some(Arc::new(readable)), ..position };

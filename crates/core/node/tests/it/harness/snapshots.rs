@@ -37,6 +37,11 @@ impl Cluster {
         self.machines[&node].snapshot.clone().unwrap()
     }
 
+    /// The key of `node`.
+    pub fn key(&self, node: NodeId) -> &synod_crypto::NodeKey {
+        &self.keys[&node]
+    }
+
     /// The public state in the first part of a snapshot, for a node with the key of `reader`.
     pub fn public_state(&self, node: NodeId, reader: NodeId, header: &[u8]) -> Option<PublicState> {
         let network = SealedBlock::from_bytes(&self.log(node)[0].payload).unwrap().header.network;

@@ -25,7 +25,7 @@ fn snapshot_channels() -> (FutureChannels, Channel) {
 fn send_snapshot(worker: &mut Channel, map: &str, payer: u32) {
     let mut batch = EntryBatch::default();
     batch.push(Entry { map, key: b"k", version: Seqno(1), payer: Payer(payer), value: b"v" });
-    worker.send(&SnapshotHead { payers: vec![ACTOR.id], counts: vec![1] }).unwrap();
+    worker.send(&Some(SnapshotHead { payers: vec![ACTOR.id], counts: vec![1], has_agreed_history: false })).unwrap();
     worker.send(&SnapshotPart::Entries(batch.take())).unwrap();
     worker.send(&SnapshotPart::End { manifest: "".into() }).unwrap();
 }

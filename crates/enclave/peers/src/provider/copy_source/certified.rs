@@ -12,8 +12,9 @@ use synod_types::{Digest, LogIndex};
 use tokio::sync::mpsc::Sender;
 use zeroize::Zeroizing;
 
-use super::begin_frame;
-use crate::copy::{Asked, CERTIFIED, DIGEST, END, FRAME_BYTES, Frame, HISTORY, KEYS, STATE, send_frame, send_records};
+use crate::copy::{
+    Asked, CERTIFIED, DIGEST, END, FRAME_BYTES, Frame, HISTORY, KEYS, STATE, begin_frame, send_frame, send_records,
+};
 use crate::provider::KeyProvider;
 use crate::stored::Parts;
 
@@ -90,11 +91,15 @@ impl KeyProvider {
     }
 
     fn history_files(&self) -> io::Result<Arc<dyn SealedFiles>> {
-        self.copy.history_files.clone().ok_or_else(|| io::Error::other("this node takes no snapshots"))
+        self.copy
+            .history_files
+            .as_ref()
+            .map(|history| Arc::clone(&history.files))
+            .ok_or_else(|| io::Error::other("this node takes no snapshots"))
     }
 }
 
 /// The content may be secret.
-fn send(sender: &Sender<Frame>, kind: u8, content: &[u8]) -> io::Result<()> {
+pub(super) fn send(sender: &Sender<Frame>, kind: u8, content: &[u8]) -> io::Result<()> {
     send_frame(sender, Bytes::from_owner(Zeroizing::new([&[kind], content].concat())))
 }

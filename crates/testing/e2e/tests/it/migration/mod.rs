@@ -63,7 +63,7 @@ fn the_network_of_663bfb9e_continues() {
     access_rules::check(&mut sandbox, 70);
     let Custody { mut sandbox, chain } = vault::check(sandbox);
 
-    sandbox.decide("action = 'set_protocol'\nnumber = 7");
+    history::upgrade(&sandbox);
     network::change_ethereum_settings(&sandbox, |settings| settings["revision"] = 4.into());
     network::log_out(&mut sandbox);
     answers::check_lasting(&sandbox, &release);

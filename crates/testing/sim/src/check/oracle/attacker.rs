@@ -242,10 +242,13 @@ impl<'t> Attacker<'t> {
     /// A snapshot has the whole state, so the attacker also searches it for keys.
     fn open_snapshot(&mut self, Snapshot { node, index, parts }: &Snapshot, keys: &NetworkKeys) {
         let (targets, (header, parts)) = (self.targets, parts.split_first().expect("a snapshot has a header"));
-        let key =
-            SealingKey::snapshot(&self.guess_keys(keys), &self.guess_key(node), targets.network, sha256(&[header]));
+        let (guess, digest) = (self.guess_keys(keys), sha256(&[header]));
+        let (key, tag_size) = match synod_node::is_shared(header) {
+            true => (SealingKey::shared_snapshot(&guess, targets.network, digest), synod_crypto::SEAL_OVERHEAD),
+            false => (SealingKey::snapshot(&guess, &self.guess_key(node), targets.network, digest), 0),
+        };
         let open = |(number, part): (u32, &bytes::Bytes)| {
-            key.open(0, number, &[u8::from(number as usize == parts.len())], part).ok()
+            key.open(0, number, &[u8::from(number as usize == parts.len())], &part[..part.len() - tag_size]).ok()
         };
         if let Some(opened) = (1..).zip(parts).map(open).collect::<Option<Vec<_>>>() {
             self.findings.last_snapshot = self.findings.last_snapshot.max(Some(*index));

@@ -66,9 +66,10 @@ impl<'r> Targets<'r> {
             let opened = record.keys.open_sent(record.scope(network), *holder, shares, &PrivateKey::from(node));
             assert!(opened.is_ok(), "an approval opens with the key of its node");
         }
-        // A header begins with the check value of the session keys.
-        let with_keys =
-            |snapshot: &'r Snapshot| (snapshot, by_check[&snapshot.parts[0][..size_of::<Digest>()]].clone());
+        let with_keys = |snapshot: &'r Snapshot| {
+            let keys = snapshot.parts[0].windows(size_of::<Digest>()).find_map(|check| by_check.get(check));
+            (snapshot, keys.expect("a header has the check value of its session keys").clone())
+        };
         let snapshots = recording.snapshots.iter().map(with_keys).collect();
         let epochs = by_check.into_values().collect();
 

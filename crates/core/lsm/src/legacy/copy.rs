@@ -8,17 +8,16 @@
 use std::io;
 use std::sync::Arc;
 
-use rand_chacha::ChaCha20Rng;
-use rand_chacha::rand_core::SeedableRng;
-use synod_kv::{DiskMaps, HistoryError, Table};
+use synod_kv::{HistoryError, Table};
 use synod_types::boundary::SealedFiles;
 use synod_types::codec::DecodeReason;
 use synod_types::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, Seqno};
 
 use crate::SortedFiles;
-use crate::file::{PAGE_BYTES, Writer};
-use crate::files::Pages;
+use crate::file::{PAGE_BYTES, Span};
+use crate::manifest::Manifest;
+use crate::writer::{Locations, Writer};
 
 /// A part of a copy.
 pub enum CopyPart {
@@ -61,19 +60,21 @@ impl Decode for CopyPart {
 }
 
 impl SortedFiles {
-    /// The parts of all files, oldest first.
+    /// The parts of all files, oldest first. Fails once the first run has begun.
     pub fn copy_parts(&self) -> impl Iterator<Item = Result<CopyPart, HistoryError>> {
-        self.files.iter().flat_map(|file| {
-            let end = CopyPart::FileEnd { level: file.level, upto: file.upto };
+        let refusal = self.listed.runs.map(|_| Err(HistoryError::Unreadable));
+        refusal.into_iter().chain(self.listed.own.iter().flat_map(|file| {
+            let end = CopyPart::FileEnd { level: file.span.level, upto: file.span.upto };
             file.leaves(&self.pages).map(|leaf| leaf.map(CopyPart::Leaf)).chain([Ok(end)])
-        })
+        }))
     }
 }
 
 /// Writes the parts of another node to new files. If it does not finish, [`Store::open`](crate::Store::open) removes them.
 pub struct FilesCopy {
-    rng: ChaCha20Rng,
-    complete: SortedFiles,
+    host: Arc<dyn SealedFiles>,
+    locations: Locations,
+    complete: Manifest,
     /// `None` between files.
     writer: Option<Writer>,
 }
@@ -81,8 +82,7 @@ pub struct FilesCopy {
 impl FilesCopy {
     /// Begins a copy on a node without other files. `seed` must be random.
     pub fn begin(files: Arc<dyn SealedFiles>, seed: [u8; 32]) -> Self {
-        let complete = SortedFiles { pages: Arc::new(Pages::new(files)), files: Vec::new() };
-        Self { rng: ChaCha20Rng::from_seed(seed), complete, writer: None }
+        Self { host: files, locations: Locations::new(1, seed), complete: Manifest::default(), writer: None }
     }
 
     /// Adds the next part.
@@ -90,10 +90,10 @@ impl FilesCopy {
     /// # Errors
     /// If no [`Store`](crate::Store) has parts in this order, or the host cannot write.
     pub fn add(&mut self, part: CopyPart) -> io::Result<()> {
-        let SortedFiles { pages, files } = &mut self.complete;
+        let files = &mut self.complete.own;
         match part {
             CopyPart::Leaf(leaf) => {
-                let begin = || Writer::begin(Arc::clone(&pages.files), files.len() as u64 + 1, &mut self.rng);
+                let begin = || Writer::without_digests(Arc::clone(&self.host), self.locations.next());
                 let writer = self.writer.get_or_insert_with(begin);
                 if writer.last_key().is_some_and(|last| *leaf.key(0) <= *last) {
                     return Err(invalid("the entries are not in order"));
@@ -103,24 +103,24 @@ impl FilesCopy {
             CopyPart::FileEnd { level, upto } => {
                 let writer = self.writer.take().ok_or_else(|| invalid("a file is empty"))?;
                 // Merges rely on this order.
-                if files.last().is_some_and(|last| last.level < level || last.upto >= upto) {
+                if files.last().is_some_and(|last| last.span.level < level || last.span.upto >= upto) {
                     return Err(invalid("the files are not in order"));
                 }
                 if files.len() == FILES_MAX {
                     return Err(invalid("there are too many files"));
                 }
-                files.push(Arc::new(writer.finish(level, upto)?));
+                files.push(Arc::new(writer.finish(Span { level, upto, last_run: 0 })?));
                 Ok(())
             }
         }
     }
 
-    /// Ends the copy, and returns the [manifest](DiskMaps::manifest) for [`Store::open`](crate::Store::open).
+    /// Ends the copy, and returns the [manifest](synod_kv::DiskMaps::manifest) for [`Store::open`](crate::Store::open).
     ///
     /// # Errors
     /// If the last file has no end.
     pub fn finish(self) -> io::Result<Vec<u8>> {
-        if self.writer.is_some() { Err(invalid("the last file has no end")) } else { Ok(self.complete.manifest()) }
+        if self.writer.is_some() { Err(invalid("the last file has no end")) } else { Ok(self.complete.encode()) }
     }
 }
 

@@ -2,8 +2,11 @@
 
 #![allow(clippy::unwrap_used, reason = "a failing helper is a failing test")]
 
+mod segments;
+
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
@@ -24,6 +27,7 @@ struct Disk {
     files: Mutex<BTreeMap<u64, Vec<u8>>>,
     /// The remaining number of writes that succeed.
     writes: Mutex<Option<usize>>,
+    reads: AtomicUsize,
 }
 
 impl Disk {
@@ -61,8 +65,10 @@ impl SealedFiles for Disk {
     }
 
     fn read(&self, number: u64, offset: u64, size: usize) -> io::Result<Untrusted<Bytes>> {
+        self.reads.fetch_add(1, Ordering::Relaxed);
         let files = self.files.lock().unwrap();
-        let part = files.get(&number).and_then(|file| file.get(offset as usize..)?.get(..size));
+        let part =
+            files.get(&number).ok_or(ErrorKind::NotFound)?.get(offset as usize..).and_then(|rest| rest.get(..size));
         part.map(|part| Untrusted::new(Bytes::copy_from_slice(part))).ok_or(ErrorKind::UnexpectedEof.into())
     }
 
@@ -94,7 +100,7 @@ struct Node {
 }
 
 const MEMTABLE_BYTES: usize = 2_000;
-const SNAPSHOTS: Snapshots = Snapshots { kept: 1, older: 0, set_aside: 0 };
+const SNAPSHOTS: Snapshots = Snapshots { kept: 1, older: 0, set_aside: 0, may_lack_files: false };
 
 impl Node {
     fn new() -> Self {
@@ -129,7 +135,7 @@ impl Node {
     }
 
     fn take_snapshot(&mut self) {
-        let state = self.layers.committed();
+        let state = &self.store.latest().keep_for(self.layers.committed().clone()).settle().unwrap();
         let mut copy = State::default();
         for Entry { map, key, version, payer, value } in state.entries() {
             copy.insert(&MapName::new(map).unwrap(), key.into(), Stored { version, payer, value: value.into() });
@@ -267,7 +273,7 @@ fn a_restart_does_not_wait_for_merges() {
 fn a_snapshot_that_is_set_aside_keeps_its_files_until_it_is_replaced() {
     let node = large();
     let files = node.disk.numbers();
-    let snapshots = Snapshots { kept: 2, older: 0, set_aside: 1 };
+    let snapshots = Snapshots { kept: 2, set_aside: 1, ..SNAPSHOTS };
     let mut store = Store::open(node.disk.clone(), &[], snapshots, [8; 32]).unwrap();
     for _ in 0..snapshots.kept {
         assert_eq!(node.disk.numbers(), files);
@@ -358,7 +364,7 @@ fn reads_end_with_their_budget() {
     assert!(read(100).unwrap().is_some(), "pages in memory cost less");
 }
 
-/// If this fails, increase `FORMAT`, so that nodes write the files again.
+/// Released nodes have written this format.
 #[test]
 fn the_format_is_stable() {
     let node = large();

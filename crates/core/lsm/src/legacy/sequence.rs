@@ -4,16 +4,15 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use rand_chacha::ChaCha20Rng;
-use rand_chacha::rand_core::SeedableRng;
-use synod_kv::{DiskMaps, HistoryError, Merged};
+use synod_kv::{HistoryError, Merged};
 use synod_types::Seqno;
 use synod_types::boundary::SealedFiles;
 use synod_types::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
-use crate::file::Writer;
-use crate::files::{Pages, SortedFiles};
-use crate::store::{LEVELS_MAX, read};
+use crate::file::{Pages, Span};
+use crate::manifest::Manifest;
+use crate::store::OWN_LEVEL_MAX;
+use crate::writer::{Locations, Writer};
 
 type Source<'s> = Box<dyn Iterator<Item = Result<(Vec<u8>, Vec<u8>), HistoryError>> + 's>;
 
@@ -28,10 +27,13 @@ pub fn read_sequence(
     mut visit: impl FnMut(&[u8], &[u8]) -> io::Result<()>,
 ) -> io::Result<()> {
     let pages = Pages::new(files);
-    let listed = read(manifest).map_err(io::Error::other)?;
+    let listed = Manifest::decode(manifest).map_err(io::Error::other)?;
+    if listed.runs.is_some() {
+        return Err(io::Error::other("the history is being converted to segments"));
+    }
     let mut sources: Vec<Source<'_>> = Vec::new();
-    for file in &listed {
-        sources.push(Box::new(file.entries(&pages)));
+    for file in &listed.own {
+        sources.push(Box::new(file.entries(&pages, &[])));
     }
     sources.push(Box::new(recent.into_iter().map(Ok)));
     for entry in Merged::new(sources) {
@@ -44,7 +46,7 @@ pub fn read_sequence(
 /// Writes the sequence of another node to one file. If it does not finish, the file is removed.
 pub struct SequenceWriter {
     files: Arc<dyn SealedFiles>,
-    rng: ChaCha20Rng,
+    locations: Locations,
     /// `None` before the first entry.
     writer: Option<Writer>,
 }
@@ -52,7 +54,7 @@ pub struct SequenceWriter {
 impl SequenceWriter {
     /// Begins on a node without other files. `seed` must be random.
     pub fn begin(files: Arc<dyn SealedFiles>, seed: [u8; 32]) -> Self {
-        Self { files, rng: ChaCha20Rng::from_seed(seed), writer: None }
+        Self { files, locations: Locations::new(1, seed), writer: None }
     }
 
     /// Adds the next entry.
@@ -64,7 +66,8 @@ impl SequenceWriter {
         if key.len() > 2 * KEY_BYTES_MAX || value.len() > VALUE_BYTES_MAX {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "an entry is too large"));
         }
-        let writer = self.writer.get_or_insert_with(|| Writer::begin(Arc::clone(&self.files), 1, &mut self.rng));
+        let writer =
+            self.writer.get_or_insert_with(|| Writer::without_digests(Arc::clone(&self.files), self.locations.next()));
         if writer.last_key().is_some_and(|last| key <= last) {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the entries are not in order"));
         }
@@ -82,9 +85,9 @@ impl SequenceWriter {
         let mut files = Vec::new();
         if let Some(writer) = self.writer {
             // It may have any size, so it is never merged.
-            files.push(Arc::new(writer.finish(LEVELS_MAX, upto)?));
+            files.push(Arc::new(writer.finish(Span { level: OWN_LEVEL_MAX, upto, last_run: 0 })?));
         }
-        Ok(SortedFiles { pages: Arc::new(Pages::new(self.files)), files }.manifest())
+        Ok(Manifest { own: files, ..Manifest::default() }.encode())
     }
 }
 

@@ -1,0 +1,169 @@
+//! All files of a store, and which of them belong to the state after a run.
+//!
+//! A node merges as soon as it can, but a merged file replaces its parts only at a fixed later run. So all nodes list the same files
+//! after the same run, although their merges take different times.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use synod_kv::{Runs, State};
+
+use crate::file::{FILES_PER_LEVEL, SEGMENT_LEVEL, SortedFile, Span, runs_at};
+use crate::files::SortedFiles;
+use crate::manifest::{LEVEL_MAX, Manifest};
+use crate::segments::Segments;
+
+/// All files of a store. `merging` also has files that have not replaced their parts yet, and parts that a snapshot may still need.
+#[derive(Clone)]
+pub struct Inventory(pub Manifest);
+
+/// The run from which on a file of this span replaces its parts. Until then, the history grows by a quarter of the file.
+const fn first_use(span: Span) -> u64 {
+    span.last_run + runs_at(span.level) / FILES_PER_LEVEL as u64
+}
+
+/// The span that results from the merge of `span` with its neighbours, without its last transaction.
+fn merged_span(span: Span) -> Span {
+    let level = span.level + 1;
+    Span { level, last_run: span.last_run.next_multiple_of(runs_at(level)), ..Span::default() }
+}
+
+impl Inventory {
+    /// The files for a state with these `runs`; `None` if some were not written yet.
+    pub fn select(&self, runs: Runs) -> Option<Manifest> {
+        let all = &self.0;
+        let usable = || all.merging.iter().filter(|file| first_use(file.span) <= runs.complete);
+        let mut merging: Vec<_> =
+            usable().filter(|file| !usable().any(|other| other.span.replaces(file.span))).cloned().collect();
+        merging.sort_by_key(|file| file.span.last_run);
+        if all.runs.is_none() || merging.iter().map(|file| runs_at(file.span.level)).sum::<u64>() != runs.complete {
+            return None;
+        }
+        let is_used = |file: &&Arc<SortedFile>| file.span.last_run == 0 || first_use(file.span) <= runs.complete;
+        let segments = match all.segments.files().last() {
+            Some(last) if !is_used(&last) => {
+                Arc::new(Segments::new(all.segments.files().iter().filter(is_used).cloned().collect()))
+            }
+            _ => Arc::clone(&all.segments),
+        };
+        let is_merged = merging.iter().all(|file| first_use(merged_span(file.span)) > runs.complete);
+        let is_agreed = is_merged && all.own.is_empty();
+        Some(Manifest { segments, merging, runs: Some(runs), is_agreed, ..all.clone() })
+    }
+
+    /// The files after the last written run.
+    pub fn current(&self) -> Manifest {
+        self.0.runs.map_or_else(|| self.0.clone(), |runs| self.select(runs).expect("all these runs were written"))
+    }
+
+    /// The oldest files of `level` that can be merged, oldest first.
+    pub fn due_merge(&self, level: u8) -> Option<Vec<Arc<SortedFile>>> {
+        let merging = &self.0.merging;
+        let is_due = |file: &&Arc<SortedFile>| {
+            file.span.level == level && level < LEVEL_MAX && !merging.iter().any(|other| other.span.replaces(file.span))
+        };
+        let mut files: Vec<_> = merging.iter().filter(is_due).cloned().collect();
+        files.sort_by_key(|file| file.span.last_run);
+        files.truncate(FILES_PER_LEVEL);
+        (files.len() == FILES_PER_LEVEL).then_some(files)
+    }
+
+    /// The greatest key of each map in all files from before the open segment.
+    pub fn closed_keys(&self) -> impl Iterator<Item = &[u8]> {
+        let indexes = self.0.merging.iter().filter(|file| file.span.level >= SEGMENT_LEVEL);
+        let closed = self.0.segments.files().iter().chain(&self.0.own).chain(indexes);
+        closed.flat_map(|file| &file.tree.ranges).map(|range| &range.last[..])
+    }
+
+    pub fn add_segment(&mut self, segment: SortedFile) {
+        if segment.number().is_some() {
+            let files = self.0.segments.files().iter().cloned().chain([Arc::new(segment)]);
+            self.0.segments = Arc::new(Segments::new(files.collect()));
+        }
+    }
+
+    /// Removes the files that no state with at least `complete` runs has.
+    fn take_replaced(&mut self, complete: u64) -> Vec<Arc<SortedFile>> {
+        let used: Vec<_> =
+            self.0.merging.iter().map(|file| file.span).filter(|span| first_use(*span) <= complete).collect();
+        self.0.merging.extract_if(.., |file| used.iter().any(|span| span.replaces(file.span))).collect()
+    }
+}
+
+/// The latest files, for other threads.
+#[derive(Clone)]
+pub struct Latest(Arc<Mutex<Published>>);
+
+struct Published {
+    current: Arc<SortedFiles>,
+    inventory: Inventory,
+    /// The complete runs of the states that wait for their files.
+    pending: Vec<Weak<u64>>,
+}
+
+impl Latest {
+    pub(crate) fn new(current: SortedFiles) -> Self {
+        let inventory = Inventory(current.listed.clone());
+        Self(Arc::new(Mutex::new(Published { current: Arc::new(current), inventory, pending: Vec::new() })))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Published> {
+        // A panic cannot leave the fields inconsistent.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The latest files.
+    pub fn get(&self) -> Arc<SortedFiles> {
+        Arc::clone(&self.lock().current)
+    }
+
+    /// Keeps the files for a snapshot of the committed `state`. Call it before the store gets a later state.
+    pub fn keep_for(&self, state: State) -> PendingState {
+        let runs = Arc::new(state.complete_runs().unwrap_or(0));
+        self.lock().pending.push(Arc::downgrade(&runs));
+        PendingState { latest: self.clone(), state, _runs: runs }
+    }
+
+    /// Publishes `inventory`, after it has taken out the files that are no longer needed. Returns these.
+    pub(crate) fn publish(&self, inventory: &mut Inventory) -> Vec<Arc<SortedFile>> {
+        // Outside the lock, for which each block waits.
+        let listed = inventory.current();
+        let mut published = self.lock();
+        published.pending.retain(|runs| runs.strong_count() > 0);
+        let pending = published.pending.iter().filter_map(Weak::upgrade).map(|runs| *runs);
+        let replaced = inventory.take_replaced(pending.fold(listed.runs.unwrap_or_default().complete, u64::min));
+        published.current = Arc::new(SortedFiles { pages: Arc::clone(&published.current.pages), listed });
+        published.inventory = inventory.clone();
+        replaced
+    }
+}
+
+/// A state that waits for its files, so that a snapshot can list them.
+pub struct PendingState {
+    latest: Latest,
+    state: State,
+    _runs: Arc<u64>,
+}
+
+impl PendingState {
+    /// Whether it would be useless to wait for further writes and merges. A conversion does not count, because it may take hours.
+    pub fn is_final(&self) -> bool {
+        self.state.runs().is_none()
+            || self.files().is_some_and(|files| files.listed.is_agreed || !files.listed.own.is_empty())
+    }
+
+    /// The state with the files that the store has now; `None` while one of its complete runs is only in memory.
+    pub fn settle(&self) -> Option<State> {
+        if self.state.runs().is_none() {
+            return Some(self.state.clone());
+        }
+        Some(self.state.clone().settled_on(Arc::new(self.files()?)))
+    }
+
+    fn files(&self) -> Option<SortedFiles> {
+        let (inventory, pages) = {
+            let published = self.latest.lock();
+            (published.inventory.clone(), Arc::clone(&published.current.pages))
+        };
+        Some(SortedFiles { pages, listed: inventory.select(self.state.runs()?)? })
+    }
+}

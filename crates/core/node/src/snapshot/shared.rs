@@ -1,0 +1,135 @@
+//! Shared snapshots, which belong to the network. From protocol 7 on, a snapshot is shared if its files with history are those that all
+//! nodes have for its state.
+//!
+//! The network's keys alone seal such a snapshot, so it outlives the key of its node. The node adds a tag to each part with its own key,
+//! and trusts what has these tags. Any other shared snapshot is *foreign*. Former nodes know the keys with which to forge one, so a node
+//! needs a [`Voucher`] to start from it, and one [digest](SharedDigest) covers all that the node uses of it.
+
+use bytes::Bytes;
+use synod_crypto::{Hasher, NetworkKeys, NodeKey, sha256};
+use synod_kv::{Entry, agreed_part};
+use synod_ledger::Tip;
+use synod_types::{Decode, DecodeError, Digest, LogIndex, Untrusted};
+use zeroize::Zeroizing;
+
+use super::header::Header;
+use super::{CopyDigest, NodeState, ReceivedState, SnapshotRefused, parts};
+
+/// The [format](synod_ledger::Checkpoint::format) of a [`SharedDigest`] in the ledger.
+pub const SHARED_FORMAT: u8 = 5;
+
+/// Whether the snapshot with this first part claims to be shared.
+pub fn is_shared(header: &[u8]) -> bool {
+    Header::from_bytes(header).is_ok_and(|header| header.is_shared)
+}
+
+/// Why a node may start from a foreign snapshot.
+#[derive(Clone, Debug)]
+pub enum Voucher {
+    /// Signed blocks lead to this tip. If the snapshot has it too, the committed blocks after it can confirm its digest.
+    Ledger(Box<Tip>),
+    /// Co-signers have confirmed this digest, or this process has confirmed it before.
+    Digest(Digest),
+}
+
+/// What a node must remember of a snapshot to serve its peers.
+#[derive(Clone)]
+pub struct SnapshotFacts {
+    /// Its entry.
+    pub index: LogIndex,
+    /// Its digest, if it is shared.
+    pub digest: Option<Digest>,
+    /// Whether only a leader's announcement confirms it. A co-signer must not add its word to that.
+    pub is_copy: bool,
+    /// The list of its files.
+    pub manifest: Zeroizing<Vec<u8>>,
+}
+
+/// The digest of a shared snapshot. It leaves out the events, which a node reconstructs, and the growth since the snapshot was due.
+pub struct SharedDigest {
+    state: CopyDigest,
+    recent_history: Hasher,
+}
+
+impl SharedDigest {
+    /// Begins with the first part of a snapshot.
+    ///
+    /// # Errors
+    /// As [`CopyDigest::begin`].
+    pub fn begin(ReceivedState(state): &ReceivedState) -> Result<Self, DecodeError> {
+        Self::of(state)
+    }
+
+    pub(crate) fn of(state: &NodeState) -> Result<Self, DecodeError> {
+        Ok(Self { state: CopyDigest::of(state, 0)?, recent_history: Hasher::default() })
+    }
+
+    /// Adds the next part, and returns as much of it as the digest covers.
+    ///
+    /// # Errors
+    /// If the part is malformed.
+    pub fn add_part<'p>(&mut self, part: &'p [u8]) -> Result<&'p [u8], DecodeError> {
+        let add_history = |entry: Entry<'_>| {
+            for field in [entry.map.as_bytes(), entry.key, entry.value] {
+                self.recent_history.update(&(field.len() as u64).to_le_bytes());
+                self.recent_history.update(field);
+            }
+        };
+        let is_covered = !self.state.add_part(part, add_history)?.is_empty();
+        Ok(if is_covered { part } else { &[] })
+    }
+
+    /// The digest, with this [description](agreed_part) of the files.
+    pub fn finish(self, description: &[u8]) -> Digest {
+        sha256(&[b"synod shared snapshot v1", &self.state.finish().0, &self.recent_history.finish().0, description])
+    }
+}
+
+/// A foreign snapshot on this node's disk. Nothing in it is confirmed yet.
+pub struct ForeignSnapshot<I: Iterator> {
+    parts: parts::Reader<I>,
+    digest: SharedDigest,
+}
+
+impl<E, I> ForeignSnapshot<I>
+where
+    E: std::error::Error + Send + Sync + 'static,
+    I: Iterator<Item = Result<Untrusted<Bytes>, E>>,
+{
+    /// Takes the arguments of [`super::open_snapshot`], and also returns the first part. `None` if `own` has written the snapshot.
+    ///
+    /// # Errors
+    /// If the snapshot is not readable, or not shared.
+    pub fn open(
+        parts: I,
+        network: Digest,
+        own: &NodeKey,
+        keys: impl FnOnce(Digest) -> Option<NetworkKeys>,
+    ) -> Result<Option<(Self, ReceivedState)>, SnapshotRefused> {
+        let mut parts = parts::Reader::begin(parts, network, own, keys)?;
+        if !parts.is_foreign() {
+            return Ok(None);
+        }
+        let state = parts.next(|part, _| Ok(NodeState::from_bytes(part)?))?.ok_or(parts.damaged())?;
+        Ok(Some((Self { parts, digest: SharedDigest::of(&state)? }, ReceivedState(state))))
+    }
+
+    /// Reads the other parts.
+    ///
+    /// # Errors
+    /// If one is damaged.
+    pub fn digest(self) -> Result<Digest, SnapshotRefused> {
+        let Self { mut parts, mut digest } = self;
+        let mut description = None;
+        let mut read = |part: &[u8], is_last: bool| {
+            if is_last {
+                description = agreed_part(part).map(<[u8]>::to_vec);
+            } else {
+                digest.add_part(part)?;
+            }
+            Ok(())
+        };
+        while parts.next(&mut read)?.is_some() {}
+        Ok(digest.finish(&description.ok_or(parts.damaged())?))
+    }
+}
