@@ -47,6 +47,7 @@ struct View {
     lease: Option<Duration>,
     election_timeout: Option<Duration>,
     turn_length: Duration,
+    block_interval: Duration,
     is_rotation_due: bool,
 }
 
@@ -206,6 +207,11 @@ impl GovernanceTables {
         self.committed.turn_length
     }
 
+    /// The least time between blocks of applications that are not full.
+    pub const fn block_interval(&self) -> Duration {
+        self.committed.block_interval
+    }
+
     /// Whether a convicted node knows the service key, at the tip.
     pub fn is_rotation_due(&self) -> bool {
         self.tip().is_rotation_due
@@ -282,6 +288,7 @@ impl View {
             lease,
             election_timeout,
             turn_length,
+            block_interval: Duration::from_millis(tables.block_interval_ms()?.unwrap_or(0).into()),
             is_rotation_due,
             state,
         })

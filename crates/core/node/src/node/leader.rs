@@ -2,7 +2,7 @@
 //!
 //! A block closes when no other block is in progress, when it is full, or after a delay ([`Rules`]). An idle leader
 //! executes a request at once. Under load, requests accumulate while earlier blocks are being replicated, so the block
-//! size adapts to the load. [`Pacing`] adapts it to the links.
+//! size adapts to the load. [`Pacing`] adapts it to the links. Members can also set a least time between blocks that are not full.
 //!
 //! Two blocks can be in progress: the worker executes one while another thread [seals](sealing) the one before.
 //!
@@ -91,6 +91,8 @@ struct Leadership {
     alone: usize,
     /// The time of the last block with a request that a follower has forwarded.
     forwarded_at: Time,
+    /// When the last block took all waiting requests of applications; `None` if it left some.
+    emptied_at: Option<Time>,
     pacing: Pacing,
     tree: Tree,
 }
@@ -178,11 +180,17 @@ impl Node {
         if self.is_governance_next() {
             return Some(self.cx.knows_who_responds_at(self.leader.term.as_ref()?.began));
         }
-        if self.leader.layers.count() == 0 || is_full {
+        if is_full {
             return Some(Time(0));
         }
-        let paced = self.leader.term.as_ref()?.pacing.next_block_at(rules.blocks_uncommitted_max);
-        Some(arrived.after(rules.block_delay()).max(paced))
+        let term = self.leader.term.as_ref()?;
+        let interval = self.cx.governance().block_interval();
+        let earliest = term.emptied_at.filter(|_| !interval.is_zero()).map_or(Time(0), |at| at.after(interval));
+        if self.leader.layers.count() == 0 {
+            return Some(earliest);
+        }
+        let paced = term.pacing.next_block_at(rules.blocks_uncommitted_max);
+        Some(arrived.after(rules.block_delay()).max(paced).max(earliest))
     }
 
     /// Whether the uncommitted blocks are few and small enough for another one.
@@ -260,6 +268,7 @@ impl Node {
             unsealed: None,
             alone: 0,
             forwarded_at: Time(0),
+            emptied_at: None,
             pacing: Pacing::new(),
             tree: Tree::default(),
         });
@@ -297,6 +306,9 @@ impl Node {
     }
 
     fn put_back(&mut self, requests: Vec<Batched>) {
+        if let Some(term) = self.leader.term.as_mut().filter(|_| !requests.is_empty()) {
+            term.emptied_at = None;
+        }
         let waiting = |batched: Batched| std::iter::once(batched.waiting).chain(batched.retries);
         let waiting: Vec<_> = requests.into_iter().flat_map(waiting).collect();
         self.requests.inbox.put_back(waiting.into_iter());
@@ -390,7 +402,9 @@ impl Node {
         let packed = is_packed.then_some(Speculations(speculations));
         let provenance = provenance(&self.cx, &executing.requests);
         self.cx.emit(Action::Worker(ToWorker::ExecuteChecked(execute, packed, provenance)));
-        self.leader.term.as_mut().expect("only a leader executes").executing = Some(executing);
+        let term = self.leader.term.as_mut().expect("only a leader executes");
+        term.executing = Some(executing);
+        term.emptied_at = (self.requests.inbox.queued_calls() == 0).then_some(now);
     }
 
     /// Executes the next governance request.

@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "a test stops at what it does not expect")]
 
 mod added_adapters;
+mod block_interval;
 mod certified_snapshots;
 mod clocks;
 mod cosigning;
