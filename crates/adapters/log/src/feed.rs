@@ -10,19 +10,21 @@ use crate::{MESSAGES, NAME, private};
 
 /// Adds the messages that `reader` may read, each at its latest write.
 pub fn add_messages(state: &State, reader: ActorId, page: &mut Page) {
-    for (seqno, key) in MESSAGES.written_in(state, page.range()) {
-        if page.covers(seqno)
-            && let Ok(Some(message)) = MESSAGES.get(state, &key)
-        {
+    for (seqno, key) in MESSAGES.writes_in(state, page.range()) {
+        if !page.covers(seqno) {
+            break;
+        }
+        if let Ok(Some(message)) = MESSAGES.get(state, &key) {
             page.add(seqno, NAME, &change(None, key, message.as_slice()));
         }
     }
-    let written = private::MESSAGES.written_in(state, page.range());
+    let written = private::MESSAGES.writes_in(state, page.range());
     let add_private = || {
         for (seqno, (author, key)) in written {
-            if page.covers(seqno)
-                && let Some(message) = private::get(state, reader, author, key)
-            {
+            if !page.covers(seqno) {
+                break;
+            }
+            if let Some(message) = private::get(state, reader, author, key) {
                 page.add(seqno, NAME, &change(Some(author), key, &message));
             }
         }

@@ -39,12 +39,13 @@ impl Frontend for PayloadFrontend {
 
     fn changes(&self, state: &State, subscriber: &Subscriber, page: &mut Page) -> Result<(), Reply> {
         subscriber.refuse_parts(NAME)?;
-        let written = RECORDS.written_in(state, page.range());
+        let written = RECORDS.writes_in(state, page.range());
         let add_records = || {
             for (seqno, id) in written {
-                if page.covers(seqno)
-                    && let Ok(record) = record_for(state, subscriber.actor.id, id)
-                {
+                if !page.covers(seqno) {
+                    break;
+                }
+                if let Ok(record) = record_for(state, subscriber.actor.id, id) {
                     page.add(seqno, NAME, &record.json(id).to_string());
                 }
             }
