@@ -240,6 +240,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-types",
             "synod-crypto",
             "synod-kv",
+            "synod-lsm",
             "synod-ledger",
             "synod-misbehaviour",
             "synod-worker",

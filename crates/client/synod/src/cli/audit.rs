@@ -31,6 +31,12 @@ pub struct AuditDecryptArgs {
     /// The output of `synod audit share`. Repeat the option for each organisation.
     #[arg(long = "share", value_name = "FILE")]
     pub shares: Vec<PathBuf>,
+    /// Decrypt only this epoch [default: all that the auditor may read].
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
+    pub epoch: Option<u32>,
+    /// Verify only what the ledger has gained since an earlier audit, and note the new end in this file. The first call creates it.
+    #[arg(long, value_name = "FILE")]
+    pub checkpoint: Option<PathBuf>,
 }
 
 /// The share for an auditor.

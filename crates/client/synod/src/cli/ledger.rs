@@ -11,7 +11,7 @@ use super::ReplayArgs;
 pub enum LedgerCommand {
     /// Verify every byte of the ledger: framing, chain, roots, signatures. Exit status 1, with the position, if one is wrong.
     ///
-    /// Does not read snapshots and history: only their node can decrypt them.
+    /// Does not read snapshots and history: only nodes can decrypt them.
     ///
     /// An incomplete last write is no error, because a crash leaves one. So does a truncated copy: check the last signed and
     /// the last known committed transaction, which the command prints.
@@ -66,6 +66,9 @@ pub struct AuditArgs {
     /// votes of members in plaintext.
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
+    /// Verify only what the ledger has gained since an earlier audit, and note the new end in this file. The first call creates it.
+    #[arg(long, value_name = "FILE")]
+    pub checkpoint: Option<PathBuf>,
 }
 
 /// The ledger to copy.

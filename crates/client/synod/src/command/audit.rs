@@ -16,7 +16,7 @@ use synod_node::{Audit, AuditRefused, Audited};
 use synod_types::{ActorId, Epoch, Seqno, TxId, View};
 
 use super::decrypt::{Granted, epochs};
-use super::ledger::walk_blocks;
+use super::outline::Outline;
 use crate::cli::AuditArgs;
 use crate::failure::{Failure, Hint, SAME_VERSION};
 use crate::output;
@@ -26,42 +26,60 @@ use crate::output;
 /// # Errors
 /// If the files are damaged, the administrative parts do not open, or the results differ.
 pub fn audit(args: &AuditArgs, json: bool) -> Result<(), Failure> {
-    let mut report = Report::new(args, json)?;
-    let ledger = walk_blocks(&args.dir, |block| report.block(block))?;
-    report.finish(&ledger, args.html.as_deref())
+    // Before the ledger, which may take hours.
+    let key = args.key.as_deref().map(UserKey::read).transpose()?;
+    let outline = Outline::verify(&args.dir, args.checkpoint.as_deref())?;
+    let keys = match key {
+        None => AuditorKeys::default(),
+        Some(UserKey::Exported(keys)) => keys,
+        Some(UserKey::Private(key)) => Granted::find(&outline, &key, &[])?.into_admin_keys(),
+    };
+    if let Some(upto) = args.at.filter(|upto| !outline.contains(*upto)) {
+        let hint = "`synod ledger show` prints the ids: view, dot, seqno";
+        return Err(Failure::new(format!("the ledger has no transaction {upto}"), hint));
+    }
+    let mut report = Report::new(keys, args.at, json);
+    outline.blocks().try_for_each(|block| report.block(block))?;
+    report.finish(&outline.report, args.html.as_deref())
 }
 
-/// Reads the auditor's keys, which open the administrative parts of their epochs. With the private key of an auditor, the ledger
-/// in `dir` itself contains them.
+/// The auditor's keys in `file`, which open the administrative parts of their epochs. With the private key of an auditor, the `outline` of
+/// the ledger contains them.
 ///
 /// # Errors
 /// If the file is unreadable or contains no such keys.
-pub fn keys(file: Option<&Path>, dir: &Path) -> Result<AuditorKeys, Failure> {
-    let Some(file) = file else { return Ok(AuditorKeys::default()) };
-    match exported_keys(file)? {
-        Some(keys) => Ok(keys),
-        None => Ok(Granted::find(dir, &private_key(file)?, &[])?.into_admin_keys()),
+pub fn keys(file: Option<&Path>, outline: impl FnOnce() -> Result<Outline, Failure>) -> Result<AuditorKeys, Failure> {
+    match file.map(UserKey::read).transpose()? {
+        None => Ok(AuditorKeys::default()),
+        Some(UserKey::Exported(keys)) => Ok(keys),
+        Some(UserKey::Private(key)) => Ok(Granted::find(&outline()?, &key, &[])?.into_admin_keys()),
     }
 }
 
-/// The keys in a file from `synod node auditor-key`; `None` for another file.
-///
-/// # Errors
-/// If the file is unusable.
-pub fn exported_keys(file: &Path) -> Result<Option<AuditorKeys>, Failure> {
-    Ok(AuditorKeys::from_pem(&synod_files::pem_text(file).hint("set the file with --key")?).ok())
+/// What the option `--key` names.
+pub enum UserKey {
+    /// The keys from `synod node auditor-key`.
+    Exported(AuditorKeys),
+    /// The private key of an auditor.
+    Private(Box<NodeKey>),
 }
 
-/// The private key of an auditor.
-///
-/// # Errors
-/// If the file contains none.
-pub fn private_key(file: &Path) -> Result<NodeKey, Failure> {
-    let hint = "use the auditor's private key, or export the keys with synod node auditor-key --dir NODE --out FILE";
-    synod_files::p256_key(file).map_err(|error| match error {
-        synod_files::FileError::Encrypted { .. } => error.into(),
-        _ => Failure::new(format!("there are no auditor's keys in {error}"), hint),
-    })
+impl UserKey {
+    /// Reads the file.
+    ///
+    /// # Errors
+    /// If it is unusable, or contains neither.
+    pub fn read(file: &Path) -> Result<Self, Failure> {
+        if let Ok(keys) = AuditorKeys::from_pem(&synod_files::pem_text(file).hint("set the file with --key")?) {
+            return Ok(Self::Exported(keys));
+        }
+        let hint =
+            "use the auditor's private key, or export the keys with synod node auditor-key --dir NODE --out FILE";
+        synod_files::p256_key(file).map(|key| Self::Private(Box::new(key))).map_err(|error| match error {
+            synod_files::FileError::Encrypted { .. } => error.into(),
+            _ => Failure::new(format!("there are no auditor's keys in {error}"), hint),
+        })
+    }
 }
 
 /// Executes the governance transactions of a ledger again, block by block.
@@ -142,7 +160,6 @@ struct Report {
     json: bool,
     /// The last transaction to audit.
     upto: Option<TxId>,
-    is_there: bool,
     transactions: Vec<Value>,
     /// The same in words.
     described: Vec<AuditedTransaction>,
@@ -151,26 +168,15 @@ struct Report {
 }
 
 impl Report {
-    fn new(args: &AuditArgs, json: bool) -> Result<Self, Failure> {
-        Ok(Self {
-            governance: Governance::new(keys(args.key.as_deref(), &args.dir)?),
-            json,
-            upto: args.at,
-            is_there: false,
-            transactions: Vec::new(),
-            described: Vec::new(),
-            names: BTreeMap::new(),
-        })
+    fn new(keys: AuditorKeys, upto: Option<TxId>, json: bool) -> Self {
+        let (transactions, described, names) = Default::default();
+        Self { governance: Governance::new(keys), json, upto, transactions, described, names }
     }
 
     fn block(&mut self, block: &SealedBlock) -> Result<(), Failure> {
         let header = &block.header;
         if self.upto.is_some_and(|upto| upto.seqno < header.first_seqno) {
             return Ok(());
-        }
-        if let Some(upto) = self.upto {
-            self.is_there |=
-                header.view == upto.view && (header.first_seqno..=header.last_seqno()).contains(&upto.seqno);
         }
         let governed = self.governance.block(block).map_err(|why| self.governance.failure(block, &why))?;
         let Some(governed) = governed else { return Ok(()) };
@@ -238,12 +244,6 @@ impl Report {
     }
 
     fn finish(self, ledger: &synod_ledger::Report, html: Option<&Path>) -> Result<(), Failure> {
-        if let Some(upto) = self.upto
-            && !self.is_there
-        {
-            let hint = "`synod ledger show` prints the ids: view, dot, seqno";
-            return Err(Failure::new(format!("the ledger has no transaction {upto}"), hint));
-        }
         let audit = &self.governance.audit;
         let constitution = audit.constitution().hint(SAME_VERSION)?.as_ref().map(to_toml).unwrap_or_default();
         let (count, last) = (self.described.len(), self.described.last().map(|transaction| transaction.txid));

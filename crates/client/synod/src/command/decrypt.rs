@@ -20,8 +20,9 @@ use synod_threshold::{PrivateKey, Recipient, SealedSessionShares};
 use synod_types::{ActorId, Decode, Digest, Encode, Epoch, TxId};
 use synod_worker::{AdapterKit, Apply, Reply};
 
-use super::audit::request_name;
-use super::ledger::{walk, walk_blocks};
+use super::audit::{UserKey, request_name};
+use super::ledger::walk_blocks;
+use super::outline::Outline;
 use super::recover::{not_sealed, own_key};
 use super::share::NO_DECRYPTION_KEY;
 use crate::cli::{AuditCommand, AuditDecryptArgs, AuditShareArgs, LedgerKeyArgs};
@@ -58,13 +59,13 @@ impl Granted {
     /// Finds the keys for the auditor with this private key in a verified ledger.
     ///
     /// # Errors
-    /// If the ledger is damaged.
-    pub fn find(dir: &Path, key: &NodeKey, shares: &[PathBuf]) -> Result<Self, Failure> {
+    /// If a share is unusable.
+    pub fn find(outline: &Outline, key: &NodeKey, shares: &[PathBuf]) -> Result<Self, Failure> {
         let shares = shares.iter().map(|file| read_share(file)).collect::<Result<Vec<_>, _>>()?;
         let (mut granted, private) = (Self::default(), PrivateKey::from(key));
         let mut opened = BTreeSet::new();
         let mut has_unreadable_grants = false;
-        walk_blocks(dir, |block| {
+        outline.blocks().try_for_each(|block| -> Result<(), Failure> {
             let Some(recovery) = RecoveryRecord::of_block(block).hint(SAME_VERSION)? else { return Ok(()) };
             let network = block.header.network;
             has_unreadable_grants |= recovery.keys.is_hybrid() && key.decryption_key().is_none();
@@ -103,8 +104,9 @@ impl Granted {
     /// If a file is unusable, or the ledger is damaged.
     pub fn of_user(dir: &Path, args: &LedgerKeyArgs) -> Result<Self, Failure> {
         let Some(file) = &args.key else { return Self::of_operator(dir) };
-        let Some(keys) = super::audit::exported_keys(file)? else {
-            return Self::find(dir, &super::audit::private_key(file)?, &args.shares);
+        let keys = match UserKey::read(file)? {
+            UserKey::Exported(keys) => keys,
+            UserKey::Private(key) => return Self::find(&Outline::verify(dir, None)?, &key, &args.shares),
         };
         let admin_only = |epoch| (epoch, GrantedKeys { epoch, application: None, admin: keys.of(epoch).cloned() });
         Ok(Self(keys.epochs().map(admin_only).collect()))
@@ -200,29 +202,39 @@ fn share(args: &AuditShareArgs) -> Result<(), Failure> {
 }
 
 fn decrypt(args: &AuditDecryptArgs, kits: &[AdapterKit], json: bool) -> Result<(), Failure> {
-    let key = synod_files::p256_key(&args.key);
-    let granted = Granted::find(&args.dir, &key.hint(AUDITOR_KEY)?, &args.shares)?;
-    let (mut count, mut sealed) = (0_u64, BTreeSet::new());
-    walk(&args.dir, |entry| {
-        let Some(block) = entry.block.filter(|block| block.header.count > 0) else { return Ok(()) };
-        let Some(keys) = granted.0.get(&block.header.epoch) else {
-            sealed.insert(block.header.epoch);
-            return Ok(());
-        };
-        for transaction in transactions(block, keys, kits)? {
-            count += 1;
-            match json {
-                true => output::json(&transaction.as_json(block))?,
-                false => output::text(&transaction.as_text(block))?,
-            }
-        }
-        Ok(())
-    })?;
+    let key = synod_files::p256_key(&args.key).hint(AUDITOR_KEY)?;
+    args.shares.iter().try_for_each(|file| read_share(file).map(drop))?;
+    let outline = Outline::verify(&args.dir, args.checkpoint.as_deref())?;
+    let mut granted = Granted::find(&outline, &key, &args.shares)?;
+    let grant = "let members accept a proposal with the action grant_auditor, and copy the ledger again";
     if granted.0.is_empty() {
-        let hint = "let members accept a proposal with the action grant_auditor, and copy the ledger again";
-        return Err(Failure::new("this ledger contains no keys for this auditor", hint));
+        return Err(Failure::new("this ledger contains no keys for this auditor", grant));
     }
-    eprintln!("decrypted {count} transactions of {}", epochs(granted.0.keys().copied()));
+    if let Some(wanted) = args.epoch.map(Epoch) {
+        let all = epochs(granted.0.keys().copied());
+        granted.0.retain(|epoch, _| *epoch == wanted);
+        if granted.0.is_empty() {
+            return Err(Failure::new(format!("this auditor has no keys for epoch {wanted}, only for {all}"), grant));
+        }
+    }
+    let mut count = 0_u64;
+    let readable = Vec::from_iter(granted.0.keys().copied());
+    for run in readable.chunk_by(|epoch, next| epoch.next() == *next) {
+        outline.read_epochs(&args.dir, run[0]..=run[run.len() - 1], |block| {
+            let keys = granted.of(block.header.epoch).filter(|_| block.header.count > 0);
+            for transaction in keys.map(|keys| transactions(block, keys, kits)).transpose()?.unwrap_or_default() {
+                count += 1;
+                match json {
+                    true => output::json(&transaction.as_json(block))?,
+                    false => output::text(&transaction.as_text(block))?,
+                }
+            }
+            Ok(())
+        })?;
+    }
+    eprintln!("decrypted {count} transactions of {}", epochs(readable.into_iter()));
+    let mut sealed = outline.used_epochs();
+    sealed.retain(|epoch| args.epoch.is_none() && granted.of(*epoch).is_none());
     if !sealed.is_empty() {
         eprintln!("not granted: {}", epochs(sealed.into_iter()));
     }

@@ -16,6 +16,7 @@ use synod_types::{Digest, LogIndex};
 use synod_worker::AdapterKit;
 
 use super::audit::{self, Governance};
+use super::outline::Outline;
 use crate::cli::{LedgerArgs, LedgerCommand, ShowArgs};
 use crate::failure::{Failure, Hint, cannot_read, unreadable};
 use crate::output;
@@ -79,7 +80,7 @@ fn show(args: &ShowArgs, json: bool) -> Result<(), Failure> {
     if !json {
         output::text("index  view  kind         transactions        signer  committed  bytes  file:offset\n")?;
     }
-    let keys = audit::keys(args.key.as_deref(), &args.dir)?;
+    let keys = audit::keys(args.key.as_deref(), || Outline::verify(&args.dir, None))?;
     let is_keyless = keys.is_empty();
     let mut governance = Some(Governance::new(keys));
     walk(&args.dir, |entry| {
@@ -152,15 +153,29 @@ pub fn genesis(dir: &Path) -> Result<(SealedBlock, Digest), Failure> {
 pub fn walk_with(
     verifier: &mut Verifier,
     dir: &Path,
+    on_entry: impl FnMut(&VerifiedEntry<'_>) -> Result<(), Failure>,
+) -> Result<Result<(), synod_ledger::Failure>, Failure> {
+    walk_until(verifier, dir, LogIndex(u64::MAX), on_entry)
+}
+
+/// Like [`walk_with`], but ends after the file with the record `last`.
+///
+/// # Errors
+/// As [`walk_with`].
+pub fn walk_until(
+    verifier: &mut Verifier,
+    dir: &Path,
+    last: LogIndex,
     mut on_entry: impl FnMut(&VerifiedEntry<'_>) -> Result<(), Failure>,
 ) -> Result<Result<(), synod_ledger::Failure>, Failure> {
     let mut files = files(dir)?;
-    // The last file that begins with a verified record, or with the next one.
-    let begins_before = |path: &Path| {
+    let begins_by = |path: &Path, index: LogIndex| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        parse_file_name(&name).is_some_and(|first_index| first_index <= verifier.next_index())
+        parse_file_name(&name).is_some_and(|first_index| first_index <= index)
     };
-    files.drain(..files.partition_point(|(path, _)| begins_before(path)).saturating_sub(1));
+    files.truncate(files.partition_point(|(path, _)| begins_by(path, last)));
+    // The last file that begins with a verified record, or with the next one.
+    files.drain(..files.partition_point(|(path, _)| begins_by(path, verifier.next_index())).saturating_sub(1));
     let progress = output::progress("verifying", files.iter().map(|(_, size)| size).sum());
     for (path, size) in files {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();

@@ -1,13 +1,17 @@
 //! Copies of a ledger: which is the newest, and what the others lack.
 
+use std::collections::BTreeMap;
+use std::fs;
 use std::path::{Path, PathBuf};
 
-use synod_ledger::{TornTail, Verifier};
+use synod_daemon::ledger_files::files;
+use synod_ledger::{SealedBlock, TornTail, Verifier};
 use synod_node::{KeyRecords, RecoveryRecord};
-use synod_types::{Digest, Epoch, LogIndex, Seqno, Time, TxId, View};
+use synod_types::chunk::Scan;
+use synod_types::{Decode, Digest, Epoch, LogIndex, Seqno, Time, TxId, View};
 
 use super::ledger::{walk_with, wrong};
-use crate::failure::{Failure, Hint, SAME_VERSION};
+use crate::failure::{Failure, Hint, SAME_VERSION, unreadable};
 
 /// A verified copy of a ledger.
 pub struct LedgerCopy {
@@ -27,8 +31,10 @@ pub struct LedgerCopy {
     /// ever committed in the other (Raft, section 5.4.1). Raft compares entries, but those after the last block have no signature. So one
     /// case is missed: a new leader has committed earlier blocks, and all nodes stopped before it wrote its first one.
     end: (View, LogIndex),
-    /// The last transaction of each block, and the root after it.
-    roots: Vec<(Seqno, Digest)>,
+    /// The root over all transactions.
+    root: Digest,
+    /// The files with blocks, each with its last transaction. The roots of all blocks would not fit into memory.
+    files: Vec<(PathBuf, Seqno)>,
     records: KeyRecords,
 }
 
@@ -38,13 +44,13 @@ impl LedgerCopy {
     /// # Errors
     /// If it is damaged.
     pub fn read(dir: &Path) -> Result<Self, Failure> {
-        let (mut records, mut roots) = (KeyRecords::default(), Vec::new());
+        let (mut records, mut ends) = (KeyRecords::default(), BTreeMap::new());
         let (mut end, mut epoch, mut time) = Default::default();
         let mut verifier = Verifier::for_recovery();
         let verified = walk_with(&mut verifier, dir, |entry| {
             let Some(block) = entry.block else { return Ok(()) };
             records.note(block).hint(SAME_VERSION)?;
-            roots.push((block.header.last_seqno(), block.header.root));
+            ends.insert(entry.file.to_owned(), block.header.last_seqno());
             (end, epoch, time) = ((entry.record.view, entry.record.index), block.header.epoch, block.header.time);
             Ok(())
         })?;
@@ -54,9 +60,12 @@ impl LedgerCopy {
             let file = dir.join(file);
             eprintln!("warning: {}: ignoring an incomplete or unsigned last record at byte {offset}", file.display());
         }
-        let (dir, network, last) = (dir.to_owned(), report.network, report.last_signed);
+        let with_end =
+            |(path, _): (PathBuf, u64)| ends.get(path.file_name()?.to_str()?).map(|end| (path.clone(), *end));
+        let files = files(dir)?.into_iter().filter_map(with_end).collect();
+        let (dir, network, last, root) = (dir.to_owned(), report.network, report.last_signed, report.root);
         let committed = report.last_known_committed.map(|txid| txid.seqno).unwrap_or_default();
-        Ok(Self { dir, network, epoch, last, committed, time, end, roots, records })
+        Ok(Self { dir, network, epoch, last, committed, time, end, root, files, records })
     }
 
     /// The newest of these copies, and the others.
@@ -72,7 +81,7 @@ impl LedgerCopy {
             if other.network != newest.network {
                 return Err(Failure::new(format!("{both} belong to different networks"), "use copies of one network"));
             }
-            let common = newest.common(other);
+            let common = newest.common(other)?;
             if other.committed > common {
                 return Err(Failure::new(
                     format!("{both} continue the same ledger in different ways after transaction number {common}"),
@@ -92,25 +101,62 @@ impl LedgerCopy {
     }
 
     /// The root over all transactions.
-    pub fn root(&self) -> Digest {
-        self.roots.last().expect("a ledger contains at least the genesis block").1
+    pub const fn root(&self) -> Digest {
+        self.root
     }
 
     /// The root over all transactions up to `seqno`, if a block ends there.
-    pub fn root_at(&self, seqno: Seqno) -> Option<Digest> {
-        let at = self.roots.partition_point(|(last, _)| *last <= seqno).checked_sub(1)?;
-        Some(self.roots[at]).filter(|(last, _)| *last == seqno).map(|(_, root)| root)
+    ///
+    /// # Errors
+    /// If its file is no longer readable.
+    pub fn root_at(&self, seqno: Seqno) -> Result<Option<Digest>, Failure> {
+        Ok(self.roots_in(self.files.partition_point(|(_, last)| *last < seqno))?.remove(&seqno))
+    }
+
+    /// The roots after the blocks of one file, by their last transactions; none after the last file.
+    fn roots_in(&self, place: usize) -> Result<BTreeMap<Seqno, Digest>, Failure> {
+        let Some((path, last)) = self.files.get(place) else { return Ok(BTreeMap::new()) };
+        let scan = Scan::new(fs::read(path).map_err(unreadable(path))?.into()).hint(UNCHANGED)?;
+        let blocks =
+            scan.map_while(Result::ok).filter_map(|placed| SealedBlock::from_shared(&placed.record.payload).ok());
+        let roots: BTreeMap<_, _> = blocks
+            .map(|block| (block.header.last_seqno(), block.header.root))
+            .take_while(|(seqno, _)| seqno <= last)
+            .collect();
+        if !roots.contains_key(last) {
+            return Err(Failure::new(format!("{} has changed since it was verified", path.display()), UNCHANGED));
+        }
+        Ok(roots)
     }
 
     /// The last transaction that both have, as far as blocks end with the same one.
-    fn common(&self, other: &Self) -> Seqno {
-        let is_common = |(last, root): &&(Seqno, Digest)| self.root_at(*last) == Some(*root);
-        other.roots.iter().rev().find(is_common).map_or(Seqno(0), |(last, _)| *last)
+    fn common(&self, other: &Self) -> Result<Seqno, Failure> {
+        // Copies differ only at their ends, unless they are of two histories.
+        let mut own = (usize::MAX, BTreeMap::new());
+        for place in (0..other.files.len()).rev() {
+            for (seqno, root) in other.roots_in(place)?.into_iter().rev() {
+                let own_place = self.files.partition_point(|(_, last)| *last < seqno);
+                if own.0 != own_place {
+                    own = (own_place, self.roots_in(own_place)?);
+                }
+                if own.1.get(&seqno) == Some(&root) {
+                    return Ok(seqno);
+                }
+            }
+        }
+        Ok(Seqno(0))
     }
 
     /// How `other` differs from this copy, which is newer.
-    pub fn compare(&self, other: &Self) -> String {
-        let (dir, common) = (other.dir.display(), self.common(other).0);
+    ///
+    /// # Errors
+    /// If a file is no longer readable.
+    pub fn compare(&self, other: &Self) -> Result<String, Failure> {
+        Ok(self.describe(other, self.common(other)?))
+    }
+
+    fn describe(&self, other: &Self, Seqno(common): Seqno) -> String {
+        let dir = other.dir.display();
         match (other.last.seqno.0 - common, self.last.seqno.0 - common) {
             (0, 0) => format!("{dir} ends with the same transaction as the newest copy"),
             (0, missing) => {
@@ -123,40 +169,41 @@ impl LedgerCopy {
     }
 }
 
+const UNCHANGED: &str = "use a copy that no running node changes";
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// A copy that ends in `view`. Its blocks end with these transactions, and the root after each is as given.
-    fn copy(dir: &str, view: u64, blocks: &[(u64, u8)]) -> LedgerCopy {
-        let last = Seqno(blocks.last().unwrap().0);
+    /// A copy that ends with the transaction `last` of `view`.
+    fn copy(dir: &str, view: u64, last: u64) -> LedgerCopy {
         LedgerCopy {
             dir: dir.into(),
             network: Digest::default(),
             epoch: Epoch(1),
-            last: TxId::new(View(view), last),
+            last: TxId::new(View(view), Seqno(last)),
             committed: Seqno(1),
             time: Time(0),
-            end: (View(view), LogIndex(last.0)),
-            roots: blocks.iter().map(|(last, root)| (Seqno(*last), Digest([*root; 32]))).collect(),
+            end: (View(view), LogIndex(last)),
+            root: Digest::default(),
+            files: Vec::new(),
             records: KeyRecords::default(),
         }
     }
 
     #[test]
     fn copies_are_compared_with_the_newest() {
-        let newest = copy("new", 3, &[(1, 1), (5, 5), (8, 8)]);
         let rows = [
-            (copy("same", 3, &[(1, 1), (5, 5), (8, 8)]), "same ends with the same transaction as the newest copy"),
-            (copy("old", 2, &[(1, 1), (5, 5)]), "old is older: it ends with transaction 2.5, 3 before the newest"),
+            (copy("same", 3, 8), 8, "same ends with the same transaction as the newest copy"),
+            (copy("old", 2, 5), 5, "old is older: it ends with transaction 2.5, 3 before the newest"),
             (
-                copy("longer", 2, &[(1, 1), (5, 5), (9, 9)]),
+                copy("longer", 2, 9),
+                5,
                 "longer differs after transaction number 5: 4 of its transactions are not in the newest copy",
             ),
         ];
-        for (other, expected) in rows {
-            assert!(other.end <= newest.end);
-            assert_eq!(newest.compare(&other), expected);
+        for (other, common, expected) in rows {
+            assert_eq!(copy("new", 3, 8).describe(&other, Seqno(common)), expected);
         }
     }
 }

@@ -28,6 +28,7 @@ pub mod migrate;
 pub mod network;
 pub mod node;
 pub mod onboarding;
+mod outline;
 mod owner;
 pub mod payload;
 pub mod proof;

@@ -133,7 +133,7 @@ impl Plan {
             eprintln!("warning: {dir} ends before the plan, which may lack some of its transactions. {BOTH_COPIES}");
             return Ok(false);
         }
-        if own.root_at(last) == Some(self.body.root) {
+        if own.root_at(last)? == Some(self.body.root) {
             let lacks = format!("the plan lacks the last {} transactions of {dir}", own.last.seqno.0 - last.0);
             return Err(Failure::new(lacks, "plan the recovery again with this copy: synod recover plan"));
         }
@@ -232,7 +232,9 @@ fn plan(args: &RecoverPlanArgs, json: bool) -> Result<(), Failure> {
             "needed": needed, "holders": holders,
         }));
     }
-    others.iter().for_each(|copy| eprintln!("{}", newest.compare(copy)));
+    for copy in &others {
+        eprintln!("{}", newest.compare(copy)?);
+    }
     let (dir, last, time) = (newest.dir.display(), newest.last, events::time(newest.time));
     output::text(&format!("{dir} is the newest copy: it ends with transaction {last} of {time}\n"))?;
     eprintln!("transactions after it are lost; a client with a receipt for one can name it");

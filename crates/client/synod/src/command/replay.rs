@@ -1,17 +1,21 @@
 //! `synod ledger replay`: executes every transaction again.
 
+use std::fmt::Display;
 use std::process::ExitCode;
 
 use serde::Serialize;
+use synod_crypto::random_bytes;
 use synod_ledger::SealedBlock;
+use synod_lsm::{Snapshots, Store};
 use synod_node::{AuditRefused, Replay, ReplayError, ReplayKeys, Replayed};
 use synod_types::TxId;
 use synod_worker::AdapterKit;
+use tempfile::TempDir;
 
 use super::decrypt::Granted;
 use super::ledger::walk;
 use crate::cli::ReplayArgs;
-use crate::failure::{Failure, SAME_VERSION};
+use crate::failure::{Failure, Hint, SAME_VERSION};
 use crate::output;
 
 /// The result. Programs rely on the field names.
@@ -90,12 +94,13 @@ pub struct Replayer<'k> {
     keys: &'k Granted,
     kits: &'k [AdapterKit],
     replay: Option<Replay>,
+    history: Option<TemporaryHistory>,
 }
 
 impl<'k> Replayer<'k> {
     /// Before the genesis block.
     pub const fn new(keys: &'k Granted, kits: &'k [AdapterKit]) -> Self {
-        Self { keys, kits, replay: None }
+        Self { keys, kits, replay: None, history: None }
     }
 
     /// As [`Replay::check`].
@@ -108,6 +113,7 @@ impl<'k> Replayer<'k> {
             Some(replay) => replay.check(block, keys).map_err(ReplayError::from),
             None => Replay::new(self.kits, block, keys).map(|(_, replayed)| replayed),
         };
+        self.history.iter().try_for_each(TemporaryHistory::check)?;
         replayed.map_err(|error| unusable(block, &error))
     }
 
@@ -121,7 +127,12 @@ impl<'k> Replayer<'k> {
             Some(replay) => replay.apply(block, keys).map_err(ReplayError::from),
             None => Replay::new(self.kits, block, keys).map(|(replay, _)| self.replay = Some(replay)),
         };
-        applied.map_err(|error| unusable(block, &error))
+        applied.map_err(|error| unusable(block, &error))?;
+        let history = match &mut self.history {
+            Some(history) => history,
+            none => none.insert(TemporaryHistory::new()?),
+        };
+        self.replay.iter_mut().try_for_each(|replay| history.take_from(replay))
     }
 
     fn keys_for(&self, block: &SealedBlock) -> Result<ReplayKeys<'k>, Failure> {
@@ -129,6 +140,47 @@ impl<'k> Replayer<'k> {
         let keys = self.keys.of(epoch).and_then(|keys| Some((keys.application.as_ref()?, keys.admin.as_ref())));
         let missing = || Failure::new(format!("the key for the application data of epoch {epoch} is missing"), KEYS);
         keys.map(|(application, admin)| ReplayKeys { application, admin }).ok_or_else(missing)
+    }
+}
+
+/// The older entries of a replay, in a temporary directory. The keys of its files are only in memory.
+struct TemporaryHistory {
+    store: Store,
+    directory: TempDir,
+}
+
+/// The size at which entries leave memory, in bytes.
+const MEMTABLE_BYTES: usize = 4 << 20;
+
+const TEMPORARY_SPACE: &str = "set TMPDIR to a directory with as much free space as the ledger takes";
+
+impl TemporaryHistory {
+    fn new() -> Result<Self, Failure> {
+        let directory = tempfile::Builder::new().prefix("synod-replay-").tempdir().hint(TEMPORARY_SPACE)?;
+        let snapshots = Snapshots { kept: 0, older: 0, set_aside: 0, may_lack_files: false };
+        let store = Store::open(synod_host::temporary_history(directory.path()), &[], snapshots, random_bytes());
+        Ok(Self { store: store.hint(TEMPORARY_SPACE)?, directory })
+    }
+
+    /// Moves the full memtables of `replay` to disk.
+    fn take_from(&mut self, replay: &mut Replay) -> Result<(), Failure> {
+        if !replay.state().full_memtables().is_empty() {
+            self.store.flush(&|| replay.state().clone()).map_err(|error| self.failure(error))?;
+        }
+        replay.set_disk_maps(self.store.latest().get(), MEMTABLE_BYTES);
+        Ok(())
+    }
+
+    /// A failed read must not pass for a call that cannot be repeated.
+    fn check(&self) -> Result<(), Failure> {
+        if self.store.latest().get().is_damaged() { Err(self.failure("a file is unreadable")) } else { Ok(()) }
+    }
+
+    fn failure(&self, cause: impl Display) -> Failure {
+        Failure::new(
+            format!("cannot keep the history in {}: {cause}", self.directory.path().display()),
+            TEMPORARY_SPACE,
+        )
     }
 }
 

@@ -63,3 +63,41 @@ fn auditors_read_only_their_epochs() {
     );
     assert_eq!(decrypted(&sandbox, "eve", &["--share", &shares[0], "--share", &shares[1]]).status, 1, "not for her");
 }
+
+#[test]
+fn an_audit_from_a_checkpoint_reads_only_the_files_that_it_needs() {
+    let sandbox = Sandbox::with_arguments(&["--nodes=1"]);
+    let path = |name: &str| sandbox.dir.join(name).display().to_string();
+    sandbox.synod(&["identity", "new", "--name", "eve", "--out", &path("eve")]).succeeded();
+    let mut client = sandbox.client(0);
+    // The first epoch fills the first two files.
+    (0..1_100).for_each(|_| assert_eq!(client.put("/app/log/1", "x".repeat(32_000)).unwrap().status, 200));
+    for epoch in 2..=3 {
+        proposal(&sandbox, "begin.toml", "action = 'begin_epoch'\n");
+        sandbox.put(1, &format!("written in epoch {epoch}"));
+    }
+    let grant = "action = 'grant_auditor'\nname = 'Eve'\ncertificate_file = 'eve.crt'\npart = 'both'\n\
+                 first_epoch = 1\nlast_epoch = 3\n";
+    proposal(&sandbox, "grant.toml", grant);
+    let (ledger, key, checkpoint) = (path("node-1"), path("eve.key"), path("checkpoint"));
+    let stopped = sandbox.stop();
+    let audit = |more: &[&str]| run([&["ledger", "audit", &ledger, "--key", &key, "--json"], more].concat());
+    let decrypt =
+        |epoch| run(["audit", "decrypt", &ledger, "--key", &key, "--checkpoint", &checkpoint, "--epoch", epoch]);
+    let whole = audit(&["--checkpoint", &checkpoint]).succeeded().stdout;
+
+    let first = stopped.nodes[0].dir.join("ledger").join(synod_types::chunk::file_name(synod_types::LogIndex(1)));
+    fs::write(first, "unreadable").unwrap();
+    assert_eq!(audit(&[]).status, 1);
+    assert_eq!(audit(&["--checkpoint", &checkpoint]).succeeded().stdout, whole);
+    let read = decrypt("2").succeeded().stdout;
+    assert!(read.contains("written in epoch 2") && !read.contains("written in epoch 3"), "{read}");
+    assert_eq!(decrypt("1").status, 1);
+    assert!(decrypt("4").stderr.contains("no keys for epoch 4, only for epochs 1, 2, 3"));
+
+    let mut bytes = fs::read(&checkpoint).unwrap();
+    bytes[100] ^= 1;
+    fs::write(&checkpoint, &bytes).unwrap();
+    assert!(decrypt("2").stderr.contains("is not a checkpoint of an audit, or is damaged"));
+    assert_eq!(fs::read(&checkpoint).unwrap(), bytes);
+}
