@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Prints the bytes that a transaction takes in a ledger with full blocks, and what they are for: bytes.py SYNOD
 
+The last two lines are for a moderate load on three nodes, without and with a least time between blocks.
+
 The parts have the sizes that an auditor sees. The rest is leaves, claims, request IDs and sizes, less what is
 stored only once or derived.
 """
@@ -43,9 +45,21 @@ def account(program: str, workload: str) -> None:
         print(f"{own:10.0f}  {part}")
 
 
+def account_moderate_load(program: str, interval_ms: int) -> None:
+    with Sandbox(program, "--policy", "confidential") as network:
+        decide(network, f'action = "set_block_interval"\nmilliseconds = {interval_ms}')
+        before = network.ledger_bytes()
+        workload = "erc20 --rate 100 --transactions 3000 --duration 60"
+        count = synod(network, "bench", *workload.split())["transactions"]
+        total = network.ledger_bytes() - before
+    print(f"100 transfers a second, block_interval_ms = {interval_ms}: {total / count:.0f} bytes")
+
+
 if len(sys.argv) != 2:
     sys.exit(__doc__)
 account(sys.argv[1], "erc20 --transactions 20000 --depth 2000")
 account(sys.argv[1], "erc20 --transactions 20000 --depth 20 --batch 100")
 account(sys.argv[1], "log --transactions 50000 --depth 2000 --size 100")
 account(sys.argv[1], "log --transactions 500 --depth 100 --size 65536")
+account_moderate_load(sys.argv[1], 0)
+account_moderate_load(sys.argv[1], 100)
