@@ -107,6 +107,8 @@ fn ethereum_history_is_the_same_on_disk_and_in_memory() {
     for (node, interval) in stopped.nodes.iter().zip([0, 1, 1]) {
         node.configure([("snapshot_interval_mib", interval.into())]);
     }
+    // The first node may have written some before it got its setting.
+    sealed(&stopped.nodes[0].dir, "history").iter().for_each(|file| fs::remove_file(file).expect("it is listed"));
     let mut sandbox = stopped.resume();
     for _ in 0..2 {
         write_until("the other nodes have merged files", || {
