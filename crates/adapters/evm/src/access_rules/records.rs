@@ -8,6 +8,7 @@
 //! e                         the ID of the table for EntryPoints (ERC-4337) that have no other table
 //! m  address                Management
 //! n  address, principal     until when the account has named that reader, in seconds since 1970
+//! N  principal, address     the same by the reader, from revision 4 on
 //! l  address                how often the account has ended its logins
 //! g  actor                  Scope of a regulator
 //! d  table ID               the document
@@ -16,6 +17,8 @@
 //! ```
 //! A table's ID is the SHA-256 of its document. Like code, a table is shared and never changes. A call frame reads only the rule of its
 //! function, so the size of a table does not slow it down.
+
+use std::ops::Bound;
 
 use alloy_primitives::{Address, B256};
 use synod_kv::{Lookup, MapName, State, Tx, Value};
@@ -93,6 +96,7 @@ pub(super) enum Key {
     EntryPointTable,
     Management(Address),
     NamedReader(Address, Principal),
+    NamingAccount(Principal, Address),
     EndedLogins(Address),
     Scope(ActorId),
     Document(Digest),
@@ -203,6 +207,13 @@ impl Management {
     }
 }
 
+/// Whether any account has named `reader` under revision 4 or a later one, and has not removed it since. `map` has the records.
+pub(crate) fn is_named_reader(state: &State, map: &MapName, reader: Principal) -> bool {
+    let key = |byte| Key::NamingAccount(reader, Address::repeat_byte(byte)).with_bytes(<[u8]>::to_vec);
+    let [first, last] = [0, u8::MAX].map(key);
+    state.range(map, (Bound::Included(&first[..]), Bound::Included(&last[..]))).next().is_some()
+}
+
 /// Changes the records of an instance. Its callers decide who may.
 pub(crate) struct Editor<'a, 't> {
     pub(crate) tx: &'a mut Tx<'t>,
@@ -241,8 +252,11 @@ impl Editor<'_, '_> {
     }
 
     /// Lets `reader` stand in for `account` until that time. Zero removes the reader.
-    pub(crate) fn name_reader(&mut self, account: Address, reader: Principal, until: u64) {
+    pub(crate) fn name_reader(&mut self, account: Address, reader: Principal, until: u64, revision: Revision) {
         self.set(Key::NamedReader(account, reader), (until != 0).then_some(&until));
+        if revision >= Revision::Fourth {
+            self.set(Key::NamingAccount(reader, account), (until != 0).then_some(&until));
+        }
     }
 
     /// Ends the present logins of `account`. The count changes the record, so that [its version](logins_ended_at) is this transaction.
@@ -269,7 +283,7 @@ impl Editor<'_, '_> {
     /// The code hashes that have a table.
     pub(super) fn code_hashes(&self) -> Vec<B256> {
         let [first, last] = [0, u8::MAX].map(|byte| Key::CodeTable(B256::repeat_byte(byte)).with_bytes(<[u8]>::to_vec));
-        let bounds = (std::ops::Bound::Included(&first[..]), std::ops::Bound::Included(&last[..]));
+        let bounds = (Bound::Included(&first[..]), Bound::Included(&last[..]));
         self.tx.range(self.map, bounds).map(|(key, _)| B256::from_slice(&key[1..])).collect()
     }
 
@@ -298,6 +312,7 @@ impl Key {
             Self::EntryPointTable => [b"e", &[], &[], &[]],
             Self::Management(contract) => [b"m", contract.as_slice(), &[], &[]],
             Self::NamedReader(account, reader) => [b"n", account.as_slice(), &reader.0, &[]],
+            Self::NamingAccount(reader, account) => [b"N", &reader.0, account.as_slice(), &[]],
             Self::EndedLogins(account) => [b"l", account.as_slice(), &[], &[]],
             Self::Scope(actor) => [b"g", &actor.0, &[], &[]],
             Self::Document(table) => [b"d", &table.0, &[], &[]],
@@ -435,6 +450,7 @@ mod tests {
             (Key::EntryPointTable, "e".to_owned()),
             (Key::Management(account), format!("m{address}")),
             (Key::NamedReader(account, Principal([b'W'; 32])), format!("n{address}{word}")),
+            (Key::NamingAccount(Principal([b'W'; 32]), account), format!("N{word}{address}")),
             (Key::EndedLogins(account), format!("l{address}")),
             (Key::Scope(ActorId([b'W'; 32])), format!("g{word}")),
             (Key::Document(table), format!("d{id}")),

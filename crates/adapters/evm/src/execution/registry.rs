@@ -222,7 +222,9 @@ pub(crate) fn apply(editor: &mut Editor<'_, '_>, logs: &[Log], revision: Revisio
                 editor.set_table(target, compile(rules, revision).map_err(|_| DAMAGED)?.as_ref());
             }
             (_, Change::Manager(target, manager)) => editor.set_manager(target, Principal(manager.0))?,
-            (account, Change::Reader(reader, until)) => editor.name_reader(account, Principal(reader.0), until),
+            (account, Change::Reader(reader, until)) => {
+                editor.name_reader(account, Principal(reader.0), until, revision)
+            }
             (account, Change::EndOfLogins) => editor.end_logins(account)?,
         }
     }

@@ -17,8 +17,9 @@ use super::reader::Reader;
 use super::rule_calls::{account, call, check_gas, event_arguments, returns, word};
 use super::viewer::Viewer;
 use crate::access_rules::caller::Caller;
+use crate::access_rules::records::is_named_reader;
 use crate::access_rules::revision::Revision;
-use crate::access_rules::table::{Place, Subject, Words};
+use crate::access_rules::table::{Place, Principal, Subject, Words};
 use crate::error::StateError;
 use crate::execution::guarded::{CAN_READ_EVENT, CAN_READ_TX};
 use crate::formats::parties::Parties;
@@ -141,10 +142,7 @@ fn is_log_allowed(
     // From revision 4 on, the contract is asked even if a table has refused. Otherwise, the cost would count the logs that the table
     // opens and the contract hides, such as those that name the viewer.
     let has_consent = can_read_event(reader, viewer, log, emission)?;
-    if !is_admitted {
-        return Ok(false);
-    }
-    if has_consent {
+    if is_admitted && has_consent {
         return Ok(true);
     }
     // A contract that has lost its rule admits no holder either. A call for each holder would count the hidden logs that name it.
@@ -154,12 +152,21 @@ fn is_log_allowed(
     {
         return Ok(false);
     }
-    // A named reader stands in for the account in a topic.
+    // A named reader stands in for the account in a topic. It pays for a call at each place, or else the cost would count the hidden
+    // logs that name its clients.
+    let mut principals = viewer.account.map(Principal::from).into_iter().chain([viewer.actor.into()]);
+    let is_named = principals.any(|principal| is_named_reader(reader.store.view, &reader.store.maps.access, principal));
     let words = Words { topics: log.topics(), data: &[] };
-    for holder in (1..=3).filter_map(|index| words.account(Place::Topic(index))) {
-        let as_holder = Viewer { account: Some(holder), ..viewer };
-        if caller.reads_for(records, holder)? && can_read_event(reader, as_holder, log, emission)? {
-            return Ok(true);
+    for place in 1..=3 {
+        let holder = words.account(Place::Topic(place));
+        if let Some(holder) = holder.filter(|_| is_admitted)
+            && caller.reads_for(records, holder)?
+        {
+            if can_read_event(reader, Viewer { account: Some(holder), ..viewer }, log, emission)? {
+                return Ok(true);
+            }
+        } else if is_named {
+            can_read_event(reader, viewer, log, emission)?;
         }
     }
     Ok(false)

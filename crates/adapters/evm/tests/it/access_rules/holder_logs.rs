@@ -324,6 +324,26 @@ fn a_submitter_finds_the_unlisted_events_of_a_reader() {
     assert_eq!(clients.map(|client| world.check_against_scan(&client, &[emitter], &topics)), [2, 1, 1, 3, 3]);
 }
 
+/// Two networks differ in the recipient of 300 transfers, which the table opens to that recipient, and `canReadEvent` hides from all.
+#[test]
+fn hidden_logs_cost_a_named_reader_the_same_for_all() {
+    let [named, unnamed] = [address(HOLDER), invented(1)].map(|account| {
+        let mut world = new_world();
+        let diamond = world.install(DIAMOND);
+        world.protect(diamond, &emitter_rules(json!(["to"])));
+        world.transact(HOLDER, REGISTRY, set_reader(org_word(CUSTODIAN), u64::MAX));
+        world.call_as_bank(diamond, world.notes.into_word().into());
+        for _ in 0..300 {
+            world.call_as_bank(diamond, emit(transfer_topic(), invented(0), account));
+        }
+        let filter = received_by(diamond, address(HOLDER));
+        assert_eq!(world.search(&org(CUSTODIAN), &filter).0.len(), 0);
+        world.searches_per_batch(&org(CUSTODIAN), &filter)
+    });
+    assert_eq!(named, unnamed);
+    assert!((1..40).contains(&named), "the batch must reach a limit");
+}
+
 /// Two networks differ in the recipient of 600 transfers from a time when a facet had `canReadEvent`: the holder, or another account.
 /// The diamond has then replaced that facet, or removed it.
 #[test]
