@@ -23,6 +23,9 @@ pub struct Witnesses {
 
 impl Witnesses {
     /// Notes the `claim` of `peer`. Returns whether to believe it: a third of the co-signers have made it, or there are none.
+    ///
+    /// A node that is still joining needs the word of all. Its log may end at a time with three co-signers, of whom one would be a
+    /// third, while the network has more by now, and tolerates a liar.
     pub fn confirm_claim(&mut self, cx: &Context, peer: NodeId, claim: Claim) -> bool {
         let Some(cosigners) = cx.log().chain.committed().certification.cosigners() else { return true };
         // Every node has the service's key, so one liar could issue certificates for the slots of all co-signers.
@@ -32,6 +35,12 @@ impl Witnesses {
         self.claims.insert((peer, claim));
         self.claims.retain(|(witness, _)| cosigners.key(*witness).is_some());
         let witnesses = self.claims.iter().filter(|(_, other)| *other == claim).count();
+        let id = cx.id();
+        let awaits_promotion =
+            cx.log().is_listed(id) && cosigners.key(id).is_none() && !cx.governance().learners().contains(&id);
+        if !cx.log().seals.key_history.had_slot(id) || awaits_promotion && claim == Claim::Removed {
+            return witnesses == cosigners.nodes().len();
+        }
         Threshold::Witnesses.is_met(witnesses, cosigners.nodes().len())
     }
 }

@@ -463,3 +463,22 @@ fn an_election_is_in_force_again_once_its_leader_is_drawn() {
     // The agreement replaces its leader as soon as it verifies the next election. A leader on trial would stay.
     next_election.prove(&mut cluster);
 }
+
+/// The log of a new node may show fewer co-signers than the network has, so a third of them could be one liar.
+#[test]
+fn a_new_node_believes_its_removal_only_from_all_cosigners() {
+    const REMOVED: u8 = 6;
+    let mut cluster = founded_under(PROTOCOL_6);
+    let leader = cluster.run_until_leader();
+    let admission = new_node(&mut cluster, 5);
+    decided(&mut cluster, leader, 1, vec![admission]);
+    let new = NodeId(5);
+    cluster.hides_consensus_from = Some(new);
+    cluster.start(new);
+    cluster.run_for(Duration::from_secs(3));
+    for witness in 1..=4 {
+        assert_ne!(cluster.status(new).role, Role::Removed);
+        cluster.deliver_message(new, NodeId(witness), vec![REMOVED]);
+    }
+    assert_eq!(cluster.status(new).role, Role::Removed);
+}
