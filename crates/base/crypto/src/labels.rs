@@ -19,6 +19,8 @@ pub const HISTORY_SEED: &str = "synod history seed v1";
 pub const SEAL_SNAPSHOT: &str = "synod seal snapshot v1";
 /// The key that seals a snapshot which outlives its node's key. Context: the network, and the digest of the snapshot's header.
 pub const SEAL_SHARED_SNAPSHOT: &str = "synod seal shared snapshot v1";
+/// The secret in the digest of such a snapshot. Context: the network.
+pub const SNAPSHOT_SALT: &str = "synod salt of shared snapshot v1";
 /// The key that seals the header of a snapshot. Context: the network, and a salt.
 pub const SEAL_SNAPSHOT_HEADER: &str = "synod seal header of snapshot v1";
 /// The key that seals a node's vote record. Context: the node.
@@ -90,6 +92,8 @@ pub const FROST_SHARE: &str = "synod frost share v1";
 pub const SIGN_COSIGNATURE: &str = "synod co-signature v1";
 /// The prefix of a co-signature that also names its round.
 pub const SIGN_COSIGNATURE_IN_ROUND: &str = "synod co-signature v2";
+/// The prefix of the digest of a snapshot, which a co-signer confirms.
+pub const SIGN_SNAPSHOT: &str = "synod digest of snapshot v1";
 /// The prefix of the statement with which a voter prepares an entry for a certificate.
 pub const SIGN_PREPARE: &str = "synod prepare v1";
 /// The prefix of a co-signer's vote for a leader.

@@ -277,6 +277,11 @@ impl NetworkKeys {
         Zeroizing::new(derive(&self.expose_all(), labels::SPLIT_KEYS, &[&network.0, &chain.0, &holders.0]))
     }
 
+    /// The salt in the digest of a snapshot. Hosts see signatures of that digest, with which they must not test guesses of the state.
+    pub fn snapshot_salt(&self, network: Digest) -> Zeroizing<[u8; 32]> {
+        Zeroizing::new(derive(&self.expose_all(), labels::SNAPSHOT_SALT, &[&network.0]))
+    }
+
     /// Encrypts the keys of the previous epoch. Decryption needs all of these keys, and the link key of the previous epoch.
     pub fn seal_previous(&self, network: Digest, link: &LinkKey, previous: &PreviousKeys) -> Vec<u8> {
         let history: &[u8] = previous.history.as_ref().map_or(&[], |key| &key.0);

@@ -31,6 +31,11 @@ pub struct Record {
 }
 
 impl Record {
+    /// The last final entry that the node knows.
+    pub const fn base(&self) -> &Base {
+        &self.base
+    }
+
     pub(crate) const fn round(&self) -> Round {
         Round { view: self.view, base: self.base.entry.index }
     }

@@ -8,7 +8,7 @@
 //! location    = number u64, key                                       one for each file of the description
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
@@ -84,6 +84,19 @@ impl Manifest {
         Self::described(description, || Ok(locations.next())).map_err(io::Error::other)
     }
 
+    /// Lets a manifest [for a copy](Self::for_copy) list the `own` files that have the same content, except for the open segment.
+    pub fn reuse(&mut self, own: impl IntoIterator<Item = AgreedFile>) {
+        let closed = own.into_iter().filter(|file| !file.is_open());
+        let mut own: BTreeMap<_, _> = closed.map(|file| (file.digest(), file)).collect();
+        let mut reuse = |file: &Arc<SortedFile>| {
+            let digest = file.tree.root.and_then(|root| root.digest).filter(|_| file.span.level >= SEGMENT_LEVEL);
+            let Some(AgreedFile(same)) = digest.and_then(|digest| own.remove(&digest)) else { return Arc::clone(file) };
+            Arc::new(SortedFile::new(same.location.clone(), file.span, file.tree.clone()))
+        };
+        self.segments = Arc::new(Segments::new(self.segments.files().iter().map(&mut reuse).collect()));
+        self.merging = self.merging.iter().map(reuse).collect();
+    }
+
     fn described(
         description: &[u8],
         mut locate: impl FnMut() -> Result<Location, DecodeError>,
@@ -149,6 +162,13 @@ impl Manifest {
         // An index comes before its segment, because peers keep it only until they have merged it.
         files.sort_by_key(|file| (self.merging.iter().any(|other| Arc::ptr_eq(file, other)), file.span.last_run));
         files.into_iter().rev().map(AgreedFile)
+    }
+
+    /// The number of the first agreed file whose root `files` cannot read. The root is written last, so this finds missing, truncated
+    /// and exchanged files.
+    pub fn first_without_root(&self, files: Arc<dyn SealedFiles>) -> Option<u64> {
+        let pages = Pages::new(files);
+        self.agreed_files().find(|file| pages.read(&file.0, file.root()).is_err()).map(|file| file.number())
     }
 
     fn described_files(&self) -> impl Iterator<Item = &Arc<SortedFile>> {

@@ -5,15 +5,17 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_crypto::VerifyingKey;
-use synod_enclave::StoredLedger;
+use synod_enclave::{Outline, OutlineSource, Stored, StoredLedger, StoredSignatures, StoredSnapshots};
+use synod_host::{RecordReader, SealedKind, files_in};
 use synod_ledger::{GovernancePublic, SealedBlock};
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::chunk::{Scan, file_name, parse_file_name};
 use synod_types::limits::BLOCK_BYTES_MAX;
-use synod_types::{Decode, LogIndex, NodeId};
+use synod_types::{Decode, LogIndex, NodeId, Untrusted};
 
 use crate::failure::{Failure, Hint, cannot_read};
 use crate::ledger_origin;
@@ -159,7 +161,56 @@ pub fn records(ledger: &Path) -> Result<impl Iterator<Item = io::Result<LogRecor
 /// If the directory is unreadable.
 pub(crate) fn stored(ledger: &Path) -> Result<StoredLedger, Failure> {
     let files = files(ledger)?;
-    Ok(StoredLedger::of(move || records_in(files.clone())))
+    let records = move |from: LogIndex| {
+        let begins_by = |path: &Path| first_index(path).is_some_and(|first| first <= from);
+        let first = files.partition_point(|(path, _)| begins_by(path)).saturating_sub(1);
+        let records = records_in(files[first..].to_vec());
+        let records = records.skip_while(move |record| record.as_ref().is_ok_and(|record| record.index < from));
+        Box::new(records.map(|record| record.map(Untrusted::new))) as Stored<LogRecord>
+    };
+    let directory = locate(ledger)?.directory;
+    Ok(StoredLedger {
+        records: Arc::new(records),
+        snapshots: StoredSnapshots::new(files_in(&directory, SealedKind::Snapshot)),
+        signatures: StoredSignatures::new(files_in(&directory, SealedKind::Signatures)),
+        outline: Some(outline_source(RecordReader::Directory(directory))),
+    })
+}
+
+/// The index of the first record in the chunk file at `path`; `None` for any other file.
+pub fn first_index(path: &Path) -> Option<LogIndex> {
+    parse_file_name(path.file_name()?.to_str()?)
+}
+
+pub(crate) fn outline_source(reader: RecordReader) -> OutlineSource {
+    Arc::new(move |before, bytes_min| {
+        let parts = reader.outline(before, bytes_min).map_err(io::Error::other)?;
+        Ok(parts.map(|parts| Box::new(parts.map(|part| part.map_err(io::Error::other))) as Outline))
+    })
+}
+
+/// The unverified blocks of the outline in all full files of the ledger in `directory`, after the genesis block. It stores the index of
+/// each file that has none yet, so that the next call is quick.
+///
+/// # Errors
+/// If a file without an index is damaged or unreadable.
+pub fn outline(directory: &Path) -> io::Result<Vec<LogRecord>> {
+    outline_up_to(&RecordReader::Directory(directory.into()), LogIndex(u64::MAX))
+}
+
+/// Like [`outline`], up to the block with which the file of the record `last` begins.
+pub(crate) fn outline_up_to(reader: &RecordReader, last: LogIndex) -> io::Result<Vec<LogRecord>> {
+    let parts = reader.outline(last, 0).map_err(io::Error::other)?;
+    let parts: Vec<_> = parts.into_iter().flatten().collect::<Result<_, _>>().map_err(io::Error::other)?;
+    Ok(parts.into_iter().flatten().map(|record| record.danger_unchecked("the caller verifies it")).collect())
+}
+
+/// The entries of the shared snapshots in `directory`, newest first. A recovery can use no others.
+///
+/// # Errors
+/// If the directory is unreadable.
+pub fn shared_snapshots(directory: &Path) -> io::Result<Vec<LogIndex>> {
+    StoredSnapshots::new(files_in(directory, SealedKind::Snapshot)).shared()
 }
 
 fn records_in(files: Vec<(PathBuf, u64)>) -> impl Iterator<Item = io::Result<LogRecord>> {

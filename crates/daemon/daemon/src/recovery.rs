@@ -1,16 +1,18 @@
 //! Continues a copy of a lost network's ledger in the directory of a new node: the last step of `synod recover`.
 
 use std::fs::{self, File};
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use synod_enclave::{ContinueError, LockedNode};
+use synod_enclave::{Continuation, ContinueError, LockedNode};
 use synod_governance::{AddNode, Refused};
-use synod_host::{HostError, follow_archive, is_vacant, write_ledger};
+use synod_host::{HostError, SealedKind, files_in, follow_archive, is_vacant, write_ledger};
 use synod_ledger::{GovernancePublic, SealedBlock};
 use synod_node::{RecoverError, Recovered};
-use synod_types::{Decode, Digest, NodeId, TxId};
+use synod_types::boundary::LogRecord;
+use synod_types::{Decode, Digest, LogIndex, NodeId, TxId};
 
 use crate::failure::{Failure, Hint, already_exists};
 use crate::ledger_files::{self, Location, locate};
@@ -51,21 +53,28 @@ impl Recovery<'_> {
         }
         let stored = ledger_files::stored(copy)?;
         let locked = LockedNode::new(network, own.certificate, own.key, &[], platform, &stored);
-        let recovered = approvals.continue_ledger(&locked.hint("synod ledger verify checks the copy")?, &stored)?;
+        let locked = locked.hint("synod ledger verify checks the copy")?;
+        let Location { directory: source, archive, .. } = locate(copy)?;
+        let continuation = approvals.continue_ledger(&locked, &stored, &files_in(&source, SealedKind::History))?;
 
         dir.set_network(network)?;
         // Beside the ledger, because a rename cannot cross file systems.
         let draft = ledger.with_added_extension("draft");
-        let Location { directory: source, archive, .. } = locate(copy)?;
         if let Some(archive) = archive {
             follow_archive(&source, &archive).hint("use a writable copy of the ledger")?;
         }
-        let continued = Continued::of(&recovered);
-        let first = recovered.records[0].index;
-        let copied = ledger_files::records(copy)?
-            .take_while(|record| record.as_ref().map_or(true, |record| record.index < first));
-        let all = copied.chain(recovered.records.iter().cloned().map(Ok));
-        write_ledger(&source, (&draft, &ledger), network, all, recovered.vote).map_err(|error| {
+        let continued = Continued::of(&continuation);
+        let Continuation { recovered: Recovered { records: new, vote }, snapshot, .. } = continuation;
+        // The links to an archive may have changed.
+        let (stored, first_new) = (ledger_files::stored(copy)?, new[0].index);
+        let records = |from: LogIndex| {
+            let copied =
+                (stored.records)(from).map(|record| Ok(record?.danger_unchecked("the node checks it when it starts")));
+            let is_kept =
+                move |record: &io::Result<LogRecord>| !record.as_ref().is_ok_and(|record| record.index >= first_new);
+            copied.take_while(is_kept).chain(new.into_iter().map(Ok))
+        };
+        write_ledger((&source, snapshot), (&draft, &ledger), network, records, vote).map_err(|error| {
             let hint = continue_hint(&error);
             Failure::new(error, hint)
         })?;
@@ -100,10 +109,25 @@ pub struct Continued {
     pub transaction: String,
     /// The digest of the new service key.
     pub service_digest: Digest,
+    /// The entry of the snapshot from which the node continues; `None` if it applies the whole ledger.
+    #[serde(default)]
+    pub snapshot: Option<u64>,
+    /// The newer snapshots that the node cannot use.
+    #[serde(default)]
+    pub unusable_snapshots: Vec<UnusableSnapshot>,
+}
+
+/// A snapshot that a recovery has passed over. Programs rely on the field names.
+#[derive(Serialize, Deserialize)]
+pub struct UnusableSnapshot {
+    /// Its entry.
+    pub entry: u64,
+    /// Why, for people.
+    pub reason: String,
 }
 
 impl Continued {
-    pub(crate) fn of(recovered: &Recovered) -> Self {
+    pub(crate) fn of(Continuation { recovered, snapshot, unusable }: &Continuation) -> Self {
         let block = recovered.records.iter().find_map(|record| SealedBlock::from_bytes(&record.payload).ok());
         let block = block.expect("a recovery adds a block");
         let public = GovernancePublic::from_bytes(&block.public).expect("it was sealed just now");
@@ -111,6 +135,11 @@ impl Continued {
             slot: block.header.signer,
             transaction: TxId::new(block.header.view, block.header.first_seqno).to_string(),
             service_digest: public.service.expect("a recovery replaces the service key").digest(),
+            snapshot: snapshot.map(|index| index.0),
+            unusable_snapshots: unusable
+                .iter()
+                .map(|(index, reason)| UnusableSnapshot { entry: index.0, reason: reason.clone() })
+                .collect(),
         }
     }
 }

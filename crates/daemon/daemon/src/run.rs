@@ -27,7 +27,9 @@ use crate::file::{Access, write};
 use crate::host_failure::{THREADS, WORKER, host_failure};
 use crate::ledger_presence::Presence;
 use crate::node_dir::{ADOPTED_COLLATERAL, DISK, NEXT_SLOT_KEY_FILE, NodeDir, OPERATOR_KEY, SLOT_KEY_FILE};
-use crate::provision::{self, Fetcher, HistoryFetcher, NEXT_KEY, Repairer, Scanner, SlotKey, is_caused_by_gap};
+use crate::provision::{
+    self, Fetcher, HistoryFetcher, NEXT_KEY, Repairer, Scanner, SignatureCollector, SlotKey, is_caused_by_gap,
+};
 use crate::setup::{Orders, Routes};
 use crate::{decryptor, ledger_origin, log, platform, stall, vm};
 
@@ -133,6 +135,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     snapshots_set_aside.extend(unconfirmed);
     let history = HistoryFiles::new(host.history());
     let history_fetcher = HistoryFetcher::new(dir, &platform, history.clone(), ledger.snapshots.clone());
+    let signature_collector = SignatureCollector::new(dir, &platform, history.clone(), ledger.clone());
     let setup = Setup {
         platform: Arc::clone(&platform),
         slot_certificate: accepted.certificate.to_pem(),
@@ -199,6 +202,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         thread::Builder::new().name("older records".into()).spawn(fetch).hint(THREADS)?;
     }
     history_fetcher.start(enclave.port()).hint(THREADS)?;
+    signature_collector.start(enclave.port()).hint(THREADS)?;
     let scanner = Scanner::new(Repairer::new(dir, &platform, host.ledger_files()));
     let port = enclave.port();
     repaired.into_iter().for_each(|file| port.report_damaged_file(file, true));

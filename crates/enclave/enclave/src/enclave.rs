@@ -166,6 +166,11 @@ pub struct EnclavePort {
 redacted_debug! { EnclavePort {} }
 
 impl EnclavePort {
+    /// Offers the snapshot of the entry `index` to new nodes, which ask the co-signers to confirm it.
+    pub fn offer_snapshot(&self, index: LogIndex) {
+        self.sessions.network.copy_source().confirm_cosigned(index);
+    }
+
     /// Tells operators and the node how many older records the node has still to fetch.
     pub fn report_missing_records(&self, count: u64) {
         self.sessions.service.telemetry.metrics.records_missing.set(count);
@@ -561,7 +566,7 @@ fn resume(
         ledger: setup.ledger,
         snapshots: setup.snapshots,
         set_aside: Lock::new(setup.snapshots_set_aside),
-        vouchers: snapshot.iter().filter_map(|facts| Some((facts.index, Voucher::Digest(facts.digest?)))).collect(),
+        vouchers: snapshot.iter().filter_map(|facts| Some((facts.index, Voucher::Earlier(facts.digest?)))).collect(),
     };
     Ok(Resumed { own, node, worker, supervisor, credentials, publisher, snapshot, disputed_snapshot })
 }

@@ -72,10 +72,10 @@ pub use synod_jail::{
     Confinement, Launcher, Loader, confine_child, is_worker_process, own_program, run_worker_process, spawn_confined,
 };
 pub use synod_peers::{
-    AgreedFile, Answer, Confirmations, ContinueError, CopyTarget, HistoryFiles, LockedError, LockedNode, MissingShares,
-    OlderRecords, Outline, PeerAddresses, Provision, ProvisionError, RENEWAL_PAUSE, RecordSource, RenewalAnswer,
-    SealSharesError, SlotUnknown, Stored, StoredLedger, StoredSnapshots, Vouchers, Vouching, request_renewal,
-    seal_shares,
+    Absence, AgreedFile, Answer, Confirmation, Confirmations, Continuation, ContinueError, CopyTarget, HistoryFiles,
+    LockedError, LockedNode, MissingShares, OlderRecords, Outline, OutlineSource, PeerAddresses, Provision,
+    ProvisionError, RENEWAL_PAUSE, RecordSource, RenewalAnswer, SealSharesError, SlotUnknown, Stored, StoredLedger,
+    StoredSignatures, StoredSnapshots, Vouchers, Vouching, request_renewal, seal_shares,
 };
 pub use synod_transport::TlsSetupError;
 

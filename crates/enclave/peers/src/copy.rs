@@ -1,4 +1,4 @@
-//! Copies the ledger and a snapshot to a node that joins, so that it need not execute the whole ledger.
+//! Copies the ledger and a snapshot to a node that joins or [was absent](crate::locked::absence), so that it need not execute the whole ledger.
 //!
 //! ```text
 //!  new node  ── TLS as for the keys, then [`Asked`]  ──▶  any node
@@ -10,6 +10,7 @@
 //!  OUTLINE   records, each after its size: older blocks without applications and certificates, then the first block that the new node stores
 //!  RECORDS   a chunk file with the next records of the ledger, after the genesis block or the outline; the last one is a block
 //!  END       without content
+//!  SKIPPED   without content, in place of a frame that has arrived over an earlier connection
 //!  BUSY      instead of all others: another node copies
 //! ```
 //! **What the new node relies on:** it verifies all signatures of the ledger, and executes the governance requests in it again. The committed
@@ -19,7 +20,8 @@
 //!
 //! **With co-signatures**, the digest in the ledger is only the leader's word. Below protocol 6, no node then sends or accepts a copy. From then
 //! on, the co-signers certify it: see [`synod_node::CopyDigest`]. Such a copy begins with the frame `CERTIFIED`, and its ledger ends at the
-//! snapshot. A co-signer answers [`Asked::Digest`] with frames `DIGEST`, which are empty until it has the result.
+//! snapshot. A co-signer answers [`Asked::Digest`] with frames `DIGEST`, which are empty until it has the result. From protocol 7 on, its
+//! [signature](crate::signatures) follows the digest.
 //!
 //! **Before protocol 7**, a copy has neither `SHARED` nor `FILE`, and all history follows the records, in frames `HISTORY`. Without co-signatures,
 //! these have [parts of files](synod_lsm::CopyPart), which no digest covers. With them, they have keys and values.
@@ -32,12 +34,14 @@
 //! its enclave. A former node, with its key and the service's, can omit its removal. It could do that in a whole ledger too, by signing another
 //! end, because ballots name no root.
 //!
-//! **After a failure or a crash**, the host discards a copy that has no vote record yet. Otherwise, the records stay even without the snapshot.
+//! **After a broken connection**, the node [asks for the rest](Asked::Continued) of a shared snapshot.
+//!
+//! **After any other failure or a crash**, the host discards a copy that has no vote record yet. Otherwise, the records stay even without the snapshot.
 //! The node applies them when it starts, and gets the rest from the leader.
 
 use std::error::Error;
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_governance::protocol::Feature;
@@ -86,6 +90,22 @@ pub enum Asked {
         /// The digest of its root.
         file: Digest,
     },
+    /// A shared snapshot with an outline, if the node has missed many records. Otherwise, nothing.
+    Missed {
+        /// The last record that the node has.
+        after: LogIndex,
+        /// It prefers to apply records up to this size.
+        bytes_min: u64,
+    },
+    /// The rest of a copy of a shared snapshot. The frame `KEYS` comes again.
+    Continued {
+        /// The entry of the snapshot.
+        snapshot: LogIndex,
+        /// The number of other frames that have arrived.
+        frames: u64,
+        /// The [size](Self::whole_bytes) of the first request.
+        whole_bytes: u64,
+    },
 }
 
 impl Asked {
@@ -104,7 +124,10 @@ impl Asked {
     /// The size up to which the ledger, and likewise the history, comes whole.
     pub const fn whole_bytes(self) -> u64 {
         match self {
-            Self::Outlined { whole_bytes } => whole_bytes,
+            Self::Outlined { whole_bytes }
+            | Self::OutlinedForDevice { whole_bytes }
+            | Self::Continued { whole_bytes, .. } => whole_bytes,
+            Self::Missed { .. } => 0,
             _ => u64::MAX,
         }
     }
@@ -118,6 +141,8 @@ encode_variants! {
         4 => Digest { snapshot },
         5 => OutlinedForDevice { whole_bytes },
         6 => History { file },
+        7 => Missed { after, bytes_min },
+        8 => Continued { snapshot, frames, whole_bytes },
     }
 }
 
@@ -132,6 +157,12 @@ pub const CERTIFIED: u8 = 7;
 pub const DIGEST: u8 = 8;
 pub const SHARED: u8 = 9;
 pub const FILE: u8 = 10;
+pub const SKIPPED: u8 = 11;
+
+/// Whether a peer that has sent this many `bytes` of history or older records since it has `begun` is below the lowest speed.
+pub fn is_too_slow(bytes: u64, begun: Instant) -> bool {
+    bytes < begun.elapsed().saturating_sub(SILENCE_MAX).as_secs() * BYTES_PER_SECOND_MIN
+}
 
 /// An empty frame of this kind, with room for a full one.
 pub fn begin_frame(kind: u8) -> Encoder {
@@ -182,6 +213,16 @@ pub type Frame = io::Result<Bytes>;
 pub async fn stream<S: AsyncWrite + Unpin>(
     send: impl FnOnce(&Sender<Frame>) -> io::Result<()> + Send + 'static,
     tls: &mut S,
+    progress: impl FnMut(u64),
+) -> io::Result<()> {
+    stream_after(0, send, tls, progress).await
+}
+
+/// Like [`stream`], for a receiver that has the first `skipped` frames other than `KEYS`.
+pub async fn stream_after<S: AsyncWrite + Unpin>(
+    mut skipped: u64,
+    send: impl FnOnce(&Sender<Frame>) -> io::Result<()> + Send + 'static,
+    tls: &mut S,
     mut progress: impl FnMut(u64),
 ) -> io::Result<()> {
     let (sender, mut frames) = channel(FRAMES_AHEAD);
@@ -193,7 +234,12 @@ pub async fn stream<S: AsyncWrite + Unpin>(
     });
     let (mut tls, mut bytes) = (IdleTimeout::new(tls, SILENCE_MAX), 0);
     while let Some(frame) = frames.recv().await {
-        let frame = frame?;
+        let mut frame = frame?;
+        if skipped > 0 && frame.first() != Some(&KEYS) {
+            skipped -= 1;
+            // The receiver gives up on silence.
+            frame = Bytes::from_static(&[SKIPPED]);
+        }
         tls.write_u32_le(u32::try_from(frame.len()).expect("frames are far below 4 GiB")).await?;
         for part in frame.chunks(PART_BYTES) {
             tls.write_all(part).await?;
@@ -244,6 +290,13 @@ pub const FRAME_BYTES: usize = 8 << 20;
 
 /// The largest frame: almost complete, with another block.
 pub const FRAME_BYTES_MAX: usize = FRAME_BYTES + BLOCK_BYTES_MAX + (1 << 20);
+
+/// The lowest average speed at which history or older records may arrive. Otherwise, a liar could keep the node from asking honest peers.
+const BYTES_PER_SECOND_MIN: u64 = 64 << 10;
+
+/// The time in which the largest frame arrives at that speed.
+pub const FRAME_TIME_MAX: Duration =
+    Duration::from_secs(SILENCE_MAX.as_secs() + FRAME_BYTES_MAX as u64 / BYTES_PER_SECOND_MIN);
 
 /// How long a copy may stand still. The other side may write a frame to a slow disk first. There is no minimum speed.
 pub const SILENCE_MAX: Duration = Duration::from_secs(60);

@@ -50,6 +50,12 @@ impl ListingSnapshot {
     pub fn description(&self) -> Option<&[u8]> {
         self.facts.digest.and(agreed_part(&self.facts.manifest))
     }
+
+    /// Its digest, unless that rests on the word of a leader, or the snapshot has left the `stored` ones with a dead branch.
+    pub fn vouched_digest(&self, stored: &StoredSnapshots) -> io::Result<Option<Digest>> {
+        let is_own = !self.facts.is_copy && stored.list()?.contains(&self.facts.index);
+        Ok(self.facts.digest.filter(|_| is_own))
+    }
 }
 
 impl HistoryFiles {
@@ -103,6 +109,12 @@ impl HistoryFiles {
     pub fn lists_lost_file(&self, manifest: &[u8]) -> bool {
         let lost = self.known.lock().lost.clone();
         !lost.is_empty() && listed_in(manifest).iter().any(|file| lost.contains(&file.number()))
+    }
+
+    /// The entries and the digests of the shared snapshots, newest first.
+    pub fn digests(&self) -> Vec<(LogIndex, Digest)> {
+        let snapshots = &self.known.lock().snapshots;
+        snapshots.iter().filter_map(|snapshot| Some((snapshot.facts.index, snapshot.facts.digest?))).collect()
     }
 
     /// The snapshot of the entry `index`, if it is shared.

@@ -6,9 +6,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_crypto::NodeKey;
-use synod_node::{PublicState, public_state};
+use synod_node::{PublicState, is_shared, public_state};
 use synod_types::boundary::{LogRecord, SealedFiles};
 use synod_types::{Digest, LogIndex, Untrusted};
+
+use crate::signatures::StoredSignatures;
 
 /// The ledger on a node's disk, and the snapshots of its state.
 #[derive(Clone)]
@@ -19,6 +21,8 @@ pub struct StoredLedger {
     pub outline: Option<OutlineSource>,
     /// The snapshots.
     pub snapshots: StoredSnapshots,
+    /// The co-signers' signatures of these.
+    pub signatures: StoredSignatures,
 }
 
 /// Reads an outline that ends at or before an index, unless the ledger up to there has at most this many bytes.
@@ -43,7 +47,12 @@ impl StoredLedger {
             let records = read().skip_while(move |record| record.as_ref().is_ok_and(|record| record.index < from));
             Box::new(records.map(|record| record.map(Untrusted::new))) as Stored<LogRecord>
         };
-        Self { records: Arc::new(records), outline: None, snapshots: StoredSnapshots::default() }
+        Self {
+            records: Arc::new(records),
+            outline: None,
+            snapshots: StoredSnapshots::default(),
+            signatures: StoredSignatures::default(),
+        }
     }
 
     /// The records after the genesis block. Of the files before the one with the record `needed`, it reads only the outline, if the host
@@ -102,6 +111,18 @@ impl StoredSnapshots {
         Ok(self.list()?.into_iter().filter(is_of_key).collect())
     }
 
+    /// The entries of the snapshots that claim to be [shared](synod_node::SharedDigest), newest first.
+    ///
+    /// # Errors
+    /// If the disk is unreadable.
+    pub fn shared(&self) -> io::Result<Vec<LogIndex>> {
+        let claims_to_be_shared = |index: &LogIndex| {
+            let header = self.parts(*index).next().and_then(Result::ok);
+            header.is_some_and(|header| is_shared(&header.danger_unchecked("it is authenticated when it is opened")))
+        };
+        Ok(self.list()?.into_iter().filter(claims_to_be_shared).collect())
+    }
+
     /// What everyone can read in the ledger up to a snapshot, if the node has taken it with one of its `own` keys.
     pub(crate) fn public_part(&self, index: LogIndex, network: Digest, own: &[NodeKey]) -> Option<PublicState> {
         let part = self.parts(index).next()?.ok()?;
@@ -111,6 +132,21 @@ impl StoredSnapshots {
     /// The parts of a snapshot, in order.
     pub fn parts(&self, index: LogIndex) -> Parts {
         Parts { files: self.0.clone(), index, offset: 0 }
+    }
+
+    /// The header and the last part of a snapshot, and the number of that part. It reads no others.
+    pub(crate) fn ends(&self, index: LogIndex) -> io::Result<([Untrusted<Bytes>; 2], u32)> {
+        let mut parts = self.parts(index);
+        let header = parts.next().ok_or(io::ErrorKind::UnexpectedEof)??;
+        let (mut last, mut number) = (None, 0_u32);
+        while let size @ 1.. = parts.read_size()? {
+            last = Some((parts.offset, size));
+            parts.offset += u64::from(size);
+            number = number.checked_add(1).ok_or(io::ErrorKind::FileTooLarge)?;
+        }
+        let (offset, size) = last.ok_or(io::ErrorKind::UnexpectedEof)?;
+        parts.offset = offset;
+        Ok(([header, parts.read(size as usize)?], number))
     }
 
     /// Writes a part of a new snapshot.
@@ -154,6 +190,13 @@ pub struct Parts {
 }
 
 impl Parts {
+    fn read_size(&mut self) -> io::Result<u32> {
+        let size = self.read(size_of::<u32>())?;
+        size.check(|size| {
+            size.as_ref().try_into().map(u32::from_le_bytes).map_err(|_| io::ErrorKind::UnexpectedEof.into())
+        })
+    }
+
     fn read(&mut self, size: usize) -> io::Result<Untrusted<Bytes>> {
         let files = self.files.as_ref().ok_or(io::ErrorKind::UnexpectedEof)?;
         let bytes = files.read(self.index.0, self.offset, size)?;
@@ -167,10 +210,7 @@ impl Iterator for Parts {
 
     fn next(&mut self) -> Option<Self::Item> {
         self.files.as_ref()?;
-        let size = self.read(size_of::<u32>()).and_then(|size| {
-            size.check(|size| size.as_ref().try_into().map_err(|_| io::ErrorKind::UnexpectedEof.into()))
-        });
-        let part = match size.map(u32::from_le_bytes) {
+        let part = match self.read_size() {
             Ok(0) => {
                 self.files = None;
                 return None;

@@ -60,7 +60,7 @@ pub struct NodeConfig {
     #[serde(default = "snapshots_kept_default")]
     pub snapshots_kept: usize,
     /// The size of the largest ledger that a new node copies before it starts, in MiB; by default 256. Of a larger one, it fetches the
-    /// records before its snapshot while it runs.
+    /// records before its snapshot while it runs. A node that has missed more than this copies a snapshot too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub whole_copy_mib: Option<u64>,
     /// A directory to which the node moves old files of the ledger. [`NodeConfig::load`] resolves it like `directory`.

@@ -25,7 +25,7 @@ use crate::config::WHOLE_COPY_MIB_DEFAULT;
 use crate::connection::Command;
 use crate::connection_limits::ConnectionLimits;
 use crate::disk::{self, Job};
-use crate::disk_space::SpaceMonitor;
+use crate::disk_space::{SpaceMonitor, has_room};
 use crate::file_watch::FileWatch;
 use crate::last_access::last_access;
 use crate::ledger::device::is_device;
@@ -48,6 +48,7 @@ pub struct Host {
     ledger: Ledger,
     snapshots: Arc<dyn SealedFiles>,
     history: Arc<dyn SealedFiles>,
+    signatures: Arc<dyn SealedFiles>,
     watch: FileWatch,
     /// At least one socket each.
     clients: Vec<TcpListener>,
@@ -119,6 +120,7 @@ impl Host {
         let watch = FileWatch::default();
         let snapshots = watch.around(sealed_files(Kind::Snapshot)?, FileKind::Snapshots, FileKind::Snapshots);
         let history = watch.around(sealed_files(Kind::History)?, FileKind::History, FileKind::Snapshots);
+        let signatures = watch.around(sealed_files(Kind::Signatures)?, FileKind::Snapshots, FileKind::Snapshots);
         let clients = address::listen(&config.client_address)?;
         let peers = address::listen(&config.peer_address)?;
         let recorder = config.record_boundary.as_deref().map(Recorder::create).transpose()?.map(Arc::new);
@@ -135,6 +137,7 @@ impl Host {
             ledger,
             snapshots,
             history,
+            signatures,
             watch,
             clients,
             peers,
@@ -243,12 +246,27 @@ impl Host {
         Ok(self.ledger.may_copy()?)
     }
 
+    /// The first record of the last file, if a node that has run before may take a copy that leaves a [gap](Self::gap) after that file.
+    ///
+    /// # Errors
+    /// If the vote record is unreadable.
+    pub fn file_before_copy(&self) -> Result<Option<LogIndex>, HostError> {
+        let _operation = self.watch.begin(FileKind::Ledger);
+        Ok(self.ledger.file_before_copy()?)
+    }
+
+    /// Whether twice the reserve of disk space is free.
+    pub fn has_room(&self) -> bool {
+        let _operation = self.watch.begin(FileKind::Ledger);
+        self.ledger.space().is_ok_and(|space| has_room(space, self.config.disk_reserve_mib))
+    }
+
     /// Like [`Self::write`] for a copy from another node. Records are on disk when the next call returns, or [`Self::sync`].
     /// The first one may leave a [gap](Self::gap), if [`Self::whole_copy_bytes`] allows it. An append with a vote record ends the
     /// copy. Until then, the copy is unchecked, and a start discards it.
     ///
     /// # Errors
-    /// If the disk fails, the records do not continue the ledger, or the node [may not copy](Self::may_copy).
+    /// If the disk fails, the records do not continue the ledger, or the node may not take such a copy.
     pub fn write_copy(&mut self, append: &Append) -> Result<(), HostError> {
         let _operation = self.watch.begin(FileKind::Ledger);
         Ok(self.ledger.write_copy(append)?)
@@ -272,7 +290,7 @@ impl Host {
         Ok(self.ledger.sync()?)
     }
 
-    /// The records that the ledger lacks, because the node has joined from a snapshot.
+    /// The records that the ledger lacks, because the node has copied a snapshot.
     pub fn gap(&self) -> Option<Gap> {
         self.ledger.gap().cloned()
     }
@@ -291,6 +309,11 @@ impl Host {
     /// The snapshots on disk.
     pub fn snapshots(&self) -> Arc<dyn SealedFiles> {
         Arc::clone(&self.snapshots)
+    }
+
+    /// The co-signers' signatures of the snapshots.
+    pub fn signatures(&self) -> Arc<dyn SealedFiles> {
+        Arc::clone(&self.signatures)
     }
 
     /// The files with older entries of the state. Only for nodes that take snapshots, which list these files.

@@ -72,6 +72,8 @@ pub use ledger::{
     extend_ledger, has_gap, is_locked, is_vacant, move_ledger, write_ledger,
 };
 pub use quarantine::{lift as lift_quarantine, quarantined_since};
+pub use sealed::Kind as SealedKind;
+pub use sealed::copy::{Generation, Transfer, copy_snapshots, files_in};
 pub use sealed::directory::temporary_history;
 pub use sealed::payloads::{remove_payload, stored_payloads};
 pub use vote::has_vote;

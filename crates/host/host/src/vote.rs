@@ -101,12 +101,17 @@ pub fn sync(directory: &Path, fsync: Fsync) -> Result<(), LedgerError> {
     }
 }
 
-/// Whether the vote file is readable and contains [`UNCHECKED_COPY`].
+/// Whether the vote file is readable and begins with [`UNCHECKED_COPY`].
 pub fn marks_unchecked_copy(directory: &Path) -> bool {
-    matches!(read(directory), Ok(Some(vote)) if vote == UNCHECKED_COPY)
+    matches!(read(directory), Ok(Some(vote)) if from_before_copy(&vote).is_some())
 }
 
-/// Takes the place of the vote record while a new node copies a ledger. Every sealed record is longer.
+/// The vote record from before an unchecked copy, if `vote` marks one. That of a new node is empty.
+pub fn from_before_copy(vote: &[u8]) -> Option<&[u8]> {
+    vote.strip_prefix(UNCHECKED_COPY)
+}
+
+/// Precedes the vote record, if there is one, while a node copies a ledger. No sealed record begins with these bytes.
 pub const UNCHECKED_COPY: &[u8] = b"unchecked copy\n";
 
 const NAME: &str = "vote";

@@ -3,6 +3,7 @@
 //! The steps and their order are those of the enclave (`locked/copy_target.rs`), with the same code for snapshots, history and vote records. The
 //! connection is not simulated. The new node may lose power before each step of its disk, and the sender may fail between two frames.
 
+mod absence;
 mod certified;
 mod forged;
 mod shared;
@@ -45,7 +46,7 @@ impl World {
     /// Lets a node copy, if it has never started and a peer has something to offer. Returns whether the node still has power.
     pub(crate) fn copy_to(&mut self, node: NodeId) -> Checked<bool> {
         if self.machines[&node].disk.readable().count() > 1 || self.machines[&node].incarnation > 0 {
-            return Ok(true);
+            return self.copy_after_absence(node).map(|()| true);
         }
         let before = self.machines[&node].disk.image();
         let mut senders = self.machines.keys().filter_map(|sender| self.offer_to(node, *sender));
@@ -132,6 +133,9 @@ impl World {
 
     /// Writes the records in frames that end with a block, and then the vote record. Returns whether all arrived.
     fn copy_records(&mut self, node: NodeId, keys: &LedgerKeys, records: &[LogRecord]) -> Result<bool, PowerLoss> {
+        if self.machines[&node].incarnation > 0 {
+            return Ok(self.replace_log(node, keys, records));
+        }
         let blocks_per_frame = self.chance.between(1, records.len() as u64) as usize;
         let blocks: Vec<_> = records[1..].split_inclusive(|record| record.kind == EntryKind::Block).collect();
         for records in blocks.chunks(blocks_per_frame).map(<[_]>::concat) {
@@ -157,6 +161,10 @@ impl World {
 
     /// Counts a step of the disk, before which the node may lose power.
     fn copy_step(&mut self, node: NodeId) -> Result<(), PowerLoss> {
+        // The host's own tests interrupt the copy of a node that has run before.
+        if self.machines[&node].incarnation > 0 {
+            return Ok(());
+        }
         self.probes.copy_steps += 1;
         let is_chosen = self.swarm.crash_at_copy_step == Some(self.probes.copy_steps);
         if is_chosen || self.machine(node).disk.draws_crash() { Err(PowerLoss) } else { Ok(()) }
@@ -211,7 +219,7 @@ impl World {
 }
 
 /// The network's keys in the epoch with this check value.
-fn keys_with(keys: &LedgerKeys, check: Digest) -> Option<NetworkKeys> {
+pub(crate) fn keys_with(keys: &LedgerKeys, check: Digest) -> Option<NetworkKeys> {
     let session = keys.session.iter().find(|session| session.check_value() == check)?.clone();
     Some(NetworkKeys { service: keys.service.clone(), session })
 }

@@ -35,6 +35,7 @@ mod copy;
 mod corrupt;
 pub mod disk;
 mod faults;
+mod forged_snapshots;
 mod fragile;
 pub mod governor;
 pub mod history;
@@ -65,8 +66,8 @@ pub mod wrong_clocks;
 pub use probes::Probes;
 pub use recovery::RECOVERY_MAX;
 pub use report::{
-    Failure, Report, simulate, simulate_cosigned, simulate_hybrid, simulate_liar, simulate_members, simulate_product,
-    simulate_quorums, simulate_relays, simulate_swarm, simulate_tampering, simulate_upgrade,
+    Failure, Report, simulate, simulate_absences, simulate_cosigned, simulate_hybrid, simulate_liar, simulate_members,
+    simulate_product, simulate_quorums, simulate_relays, simulate_swarm, simulate_tampering, simulate_upgrade,
 };
 pub use swarm::Swarm;
 pub use world::World;

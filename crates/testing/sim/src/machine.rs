@@ -59,6 +59,10 @@ pub struct Machine {
     pub manifests: BTreeMap<LogIndex, Vec<u8>>,
     /// For the snapshots that its earlier keys have written.
     pub vouchers: BTreeMap<LogIndex, Voucher>,
+    /// Whether its next start is the first one with its key.
+    pub has_new_key: bool,
+    /// How often it has refused a forged snapshot of an earlier key, until the world counts that.
+    pub forgeries_refused: u64,
     last_shown: Time,
 }
 
@@ -255,6 +259,8 @@ impl Machine {
             has_forged_copy: false,
             manifests: BTreeMap::new(),
             vouchers: BTreeMap::new(),
+            has_new_key: false,
+            forgeries_refused: 0,
             last_shown: Time(0),
         }
     }
@@ -301,6 +307,11 @@ impl Machine {
         self.last_shown = self.clock.shows(now);
         let keys = consortium.ledger_keys(&blocks(self.disk.readable()).collect::<Vec<_>>(), node_keys);
         let keys = keys.expect("the share holders can restore the keys");
+        if std::mem::take(&mut self.has_new_key) {
+            let config = Config { id, node_key: self.key.clone(), keys: keys.clone(), seed: facts.seed, times: None };
+            self.forgeries_refused +=
+                u64::from(caught(id, || self.refuses_forged_snapshot(consortium.network, config))??);
+        }
         let started = loop {
             match caught(id, || self.start_process(now, consortium, keys.clone(), facts))? {
                 // As in the enclave, the node continues with an older snapshot.

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use synod_sim::lifetimes::{Coverage, Lifetime, Operation, coverage_table};
 use synod_sim::{
-    Failure, Probes, Report, simulate, simulate_cosigned, simulate_hybrid, simulate_liar, simulate_members,
-    simulate_product, simulate_quorums, simulate_relays, simulate_tampering, simulate_upgrade,
+    Failure, Probes, Report, simulate, simulate_absences, simulate_cosigned, simulate_hybrid, simulate_liar,
+    simulate_members, simulate_product, simulate_quorums, simulate_relays, simulate_tampering, simulate_upgrade,
 };
 
 #[global_allocator]
@@ -37,7 +37,7 @@ struct Options {
 type Simulate = fn(u64, bool) -> Result<Report, Failure>;
 
 const USAGE: &str = "\
-usage: synod-sim [--seed N] [--count N] [--log] [--liars | --cosigned | --tampering | --members | --quorums | --relays | --upgrade | --product | --hybrid]
+usage: synod-sim [--seed N] [--count N] [--log] [--liars | --cosigned | --tampering | --members | --quorums | --relays | --upgrade | --product | --hybrid | --absences]
        synod-sim [--seed N] [--count N] [--log] --lifetimes [--operations NAME[:PICK],...] [--no-shrink] [--vault] [--switch]
 
 --seed N      the first seed; 0 by default
@@ -154,6 +154,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
             "--upgrade" => kinds.push(Some(simulate_upgrade)),
             "--product" => kinds.push(Some(simulate_product)),
             "--hybrid" => kinds.push(Some(simulate_hybrid)),
+            "--absences" => kinds.push(Some(simulate_absences)),
             "--lifetimes" => kinds.push(None),
             "--operations" => {
                 options.operations = Some(value()?.split_terminator(',').map(str::parse).collect::<Result<_, _>>()?);

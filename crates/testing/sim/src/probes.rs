@@ -123,6 +123,10 @@ probes! {
     starts_from_snapshots,
     /// Files with history that a lying sender has changed or cut, and that the new node has refused.
     forged_files_refused,
+    /// Copies that a node has taken after an absence.
+    absences_skipped,
+    /// Those that have replaced the end of its log.
+    absences_with_replaced_entries,
     /// Nodes that copied the ledger and the state of another one.
     copies,
     /// Copies that ended early, because the sender failed or the new node lost power.
@@ -243,6 +247,8 @@ probes! {
     suspensions,
     /// Snapshots that a node has kept when its key was replaced.
     snapshots_of_earlier_keys,
+    /// Changed, truncated or old forms of these that the node has refused.
+    forged_snapshots_refused,
     /// Disaster recoveries.
     recoveries,
     /// Copies that the co-signers have confirmed. A few seeds with all adapters have them too.

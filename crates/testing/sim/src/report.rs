@@ -120,6 +120,14 @@ pub fn simulate_upgrade(seed: u64, prints: bool) -> Result<Report, Failure> {
     simulate_swarm(seed, Swarm::draw_with_upgrade(seed), prints).map_err(|it| Failure { option: " --upgrade", ..it })
 }
 
+/// Like [`simulate`] or [`simulate_cosigned`], with nodes that skip the blocks which they have missed.
+///
+/// # Errors
+/// The first violation.
+pub fn simulate_absences(seed: u64, prints: bool) -> Result<Report, Failure> {
+    simulate_swarm(seed, Swarm::draw_with_absences(seed), prints).map_err(|it| Failure { option: " --absences", ..it })
+}
+
 /// Like [`simulate`], with hybrid keys. The [oracle](crate::check::oracle) attacks what hosts have seen.
 ///
 /// # Errors

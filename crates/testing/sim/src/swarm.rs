@@ -3,6 +3,7 @@
 //! A run with all faults at once explores little, because nothing makes progress. So each seed enables only some kinds
 //! (swarm testing: Groce et al., ISSTA 2012).
 
+mod absences;
 mod clocks;
 mod cosigned;
 mod decisions;
@@ -149,6 +150,8 @@ pub struct Swarm {
     pub do_removed_nodes_ask: bool,
     /// How many copies in a million come from a sender that lies about its state.
     pub forged_copies_ppm: u32,
+    /// Whether a node that has run before copies a later snapshot when it starts.
+    pub copies_after_absences: bool,
     /// How many requests in a million to lock an entry are lost.
     pub locks_lost_ppm: u32,
     /// After how many responses in a million all nodes are asked for a linearizable read.
@@ -388,6 +391,7 @@ impl Swarm {
             has_assembly: false,
             do_removed_nodes_ask: false,
             forged_copies_ppm: 0,
+            copies_after_absences: false,
             locks_lost_ppm: 0,
             rereads_ppm: 0,
             counts_ppm: 0,

@@ -92,6 +92,8 @@ pub struct World {
     pub(crate) woken: Option<usize>,
     /// The digests of the states in snapshots, by their entries and formats.
     pub(crate) states: BTreeMap<(LogIndex, u8), Digest>,
+    /// The digest of the governance tables in the snapshots of each entry.
+    pub(crate) tables_of_snapshots: BTreeMap<LogIndex, Digest>,
     pub(crate) probes: Probes,
     pub(crate) chance: Prng,
     /// The randomness of companions and their drivers.
@@ -263,6 +265,7 @@ impl World {
             responses: BTreeMap::new(),
             woken: None,
             states: BTreeMap::new(),
+            tables_of_snapshots: BTreeMap::new(),
             probes: Probes::default(),
             chance: Prng::new(seed, "chance"),
             companion_chance: Prng::new(seed, "companions"),

@@ -79,9 +79,12 @@ pub struct BackupArgs {
     /// The directory of the node [default: the first node in the network file that is on this machine].
     #[arg(long, value_name = "DIR")]
     pub node: Option<PathBuf>,
-    /// The client address of that node, if it is in a virtual machine. It may be running or waiting.
+    /// The client address of that node, if it is in a virtual machine. It may be running or waiting. Such a copy has no snapshot.
     #[arg(long, value_name = "HOST:PORT", requires = "node")]
     pub vm: Option<String>,
+    /// Copy no snapshot and no history. That saves up to half of the space, but a recovery then applies the whole ledger.
+    #[arg(long)]
+    pub ledger_only: bool,
     /// The network file.
     #[arg(long = "nodes", env = "SYNOD_NODES", value_name = "FILE")]
     pub network: Option<PathBuf>,

@@ -1,12 +1,18 @@
 //! Copies of a ledger: which is the newest, and what the others lack.
+//!
+//! From protocol 7 on, only the last epochs of a copy are verified in full, and only the outline before them. The owner of the copy
+//! could leave a governance block out of that outline. But each epoch begins with the complete rules and shares, and none can be missing.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use synod_daemon::ledger_files::files;
-use synod_ledger::{SealedBlock, TornTail, Verifier};
+use synod_daemon::ledger_files::{files, first_record, locate, outline};
+use synod_governance::Tables;
+use synod_governance::protocol::Feature;
+use synod_ledger::{BlockHeader, BlockKind, SealedBlock, TornTail, Verifier};
 use synod_node::{KeyRecords, RecoveryRecord};
+use synod_types::boundary::LogRecord;
 use synod_types::chunk::Scan;
 use synod_types::{Decode, Digest, Epoch, LogIndex, Seqno, Time, TxId, View};
 
@@ -25,6 +31,8 @@ pub struct LedgerCopy {
     pub last: TxId,
     /// The last transaction that a signed block calls committed.
     committed: Seqno,
+    /// The first transaction from which on all blocks are verified.
+    pub verified_from: Seqno,
     /// The time of the last block.
     pub time: Time,
     /// The view and index of the last block. If the logs of two nodes differ, the one with the higher end contains everything that was
@@ -44,9 +52,20 @@ impl LedgerCopy {
     /// # Errors
     /// If it is damaged.
     pub fn read(dir: &Path) -> Result<Self, Failure> {
-        let (mut records, mut ends) = (KeyRecords::default(), BTreeMap::new());
-        let (mut end, mut epoch, mut time) = Default::default();
-        let mut verifier = Verifier::for_recovery();
+        Self::read_from(dir, Seqno(u64::MAX))
+    }
+
+    /// Verifies at least all blocks from the transaction `needed` on.
+    fn read_from(dir: &Path, needed: Seqno) -> Result<Self, Failure> {
+        // Whatever is wrong with the outline, the whole ledger shows it with the name of the file.
+        let (mut verifier, mut records, first) = match skip_to_epoch(dir, needed) {
+            Some((verifier, records, first)) => (verifier, records, Some(first)),
+            None => (Verifier::for_recovery(), KeyRecords::default(), None),
+        };
+        let verified_from = first.as_ref().map_or(Seqno(1), |first| first.first_seqno);
+        let (mut end, mut epoch, mut time) =
+            first.map(|first| ((first.view, first.index), first.epoch, first.time)).unwrap_or_default();
+        let mut ends = BTreeMap::new();
         let verified = walk_with(&mut verifier, dir, |entry| {
             let Some(block) = entry.block else { return Ok(()) };
             records.note(block).hint(SAME_VERSION)?;
@@ -65,7 +84,7 @@ impl LedgerCopy {
         let files = files(dir)?.into_iter().filter_map(with_end).collect();
         let (dir, network, last, root) = (dir.to_owned(), report.network, report.last_signed, report.root);
         let committed = report.last_known_committed.map(|txid| txid.seqno).unwrap_or_default();
-        Ok(Self { dir, network, epoch, last, committed, time, end, root, files, records })
+        Ok(Self { dir, network, epoch, last, committed, verified_from, time, end, root, files, records })
     }
 
     /// The newest of these copies, and the others.
@@ -74,6 +93,11 @@ impl LedgerCopy {
     /// If one is damaged, or they belong to different networks, or to two continuations of one.
     pub fn newest(dirs: &[PathBuf]) -> Result<(Self, Vec<Self>), Failure> {
         let mut copies = dirs.iter().map(|dir| Self::read(dir)).collect::<Result<Vec<_>, _>>()?;
+        // Copies that continue one history agree up to here.
+        let committed = copies.iter().map(|copy| copy.committed).min().unwrap_or_default();
+        for copy in copies.iter_mut().filter(|copy| dirs.len() > 1 && copy.verified_from > committed.max(Seqno(1))) {
+            *copy = Self::read_from(&copy.dir, committed)?;
+        }
         copies.sort_by_key(|copy| copy.end);
         let newest = copies.pop().ok_or("there is no copy").hint("set --ledger")?;
         for other in &copies {
@@ -90,6 +114,16 @@ impl LedgerCopy {
             }
         }
         Ok((newest, copies))
+    }
+
+    /// Tells the user if only the outline of the older part was verified.
+    pub fn mention_unverified_part(&self) {
+        if self.verified_from > Seqno(1) {
+            let first = self.verified_from;
+            eprintln!(
+                "before transaction number {first}, only governance was verified; synod ledger verify checks the rest"
+            );
+        }
     }
 
     /// What restores the keys of the last epoch.
@@ -169,6 +203,30 @@ impl LedgerCopy {
     }
 }
 
+/// Verifies the outline of the ledger in `dir`, up to the last epoch that begins in a full file and by the transaction `needed`. Also
+/// returns the header of that epoch's first block. `None` if all blocks must be verified.
+fn skip_to_epoch(dir: &Path, needed: Seqno) -> Option<(Verifier, KeyRecords, BlockHeader)> {
+    let directory = locate(dir).ok()?.directory;
+    let mut outline = outline(&directory).ok()?;
+    let begins_epoch = |record: &LogRecord| {
+        SealedBlock::from_shared(&record.payload).is_ok_and(|block| block.header.kind == BlockKind::EpochStart)
+    };
+    let last = outline.iter().rposition(|record| record.first_seqno <= needed && begins_epoch(record))?;
+    outline.truncate(last + 1);
+
+    let (mut verifier, mut records, mut header) = (Verifier::for_recovery(), KeyRecords::default(), None);
+    for record in [first_record(&directory).ok()?].iter().chain(&outline) {
+        let (block, _) = verifier.skip_to(record).ok()?;
+        records.note(&block).ok()?;
+        header = Some(block.header.clone());
+    }
+    if !Tables::new(&records.recovery().ok()?.tables().ok()?).has(Feature::Segments).ok()? {
+        return None;
+    }
+    verifier.allow_overlap();
+    Some((verifier, records, header?))
+}
+
 const UNCHANGED: &str = "use a copy that no running node changes";
 
 #[cfg(test)]
@@ -183,6 +241,7 @@ mod tests {
             epoch: Epoch(1),
             last: TxId::new(View(view), Seqno(last)),
             committed: Seqno(1),
+            verified_from: Seqno(1),
             time: Time(0),
             end: (View(view), LogIndex(last)),
             root: Digest::default(),

@@ -20,7 +20,7 @@ use synod_crypto::{Certificate, VerifyingKey, sha256};
 use synod_daemon::file::{Access, write, write_new};
 use synod_daemon::node_dir::{APPROVALS, NodeDir};
 use synod_daemon::recovery::{
-    Approvals, Continued, MORE_SHARES, Recovery, SealSharesError, refused_statement, seal_shares,
+    Approvals, Continued, MORE_SHARES, Recovery, SealSharesError, UnusableSnapshot, refused_statement, seal_shares,
 };
 use synod_daemon::setup::path;
 use synod_daemon::{disclosure, ledger_files, vm};
@@ -133,7 +133,7 @@ impl Plan {
             eprintln!("warning: {dir} ends before the plan, which may lack some of its transactions. {BOTH_COPIES}");
             return Ok(false);
         }
-        if own.root_at(last)? == Some(self.body.root) {
+        if last < own.verified_from || own.root_at(last)? == Some(self.body.root) {
             let lacks = format!("the plan lacks the last {} transactions of {dir}", own.last.seqno.0 - last.0);
             return Err(Failure::new(lacks, "plan the recovery again with this copy: synod recover plan"));
         }
@@ -229,7 +229,7 @@ fn plan(args: &RecoverPlanArgs, json: bool) -> Result<(), Failure> {
     if json {
         return output::json(&json!({
             "network": file.network, "ledger": newest.dir, "last": newest.last.to_string(), "time": newest.time.0,
-            "needed": needed, "holders": holders,
+            "needed": needed, "holders": holders, "verified_from": newest.verified_from.0,
         }));
     }
     for copy in &others {
@@ -237,6 +237,7 @@ fn plan(args: &RecoverPlanArgs, json: bool) -> Result<(), Failure> {
     }
     let (dir, last, time) = (newest.dir.display(), newest.last, events::time(newest.time));
     output::text(&format!("{dir} is the newest copy: it ends with transaction {last} of {time}\n"))?;
+    newest.mention_unverified_part();
     eprintln!("transactions after it are lost; a client with a receipt for one can name it");
     eprintln!(
         "hint: let members approve {}: synod recover approve; {needed} of {holders} organisations must add their shares",
@@ -314,6 +315,7 @@ fn approve(args: &RecoverApproveArgs, kits: &[AdapterKit]) -> Result<(), Failure
     let mut rules = vec![plan.record.tables().hint(SAME_VERSION)?];
     if let Some(own) = &own {
         eprintln!("your copy  ends with transaction {} of {}", own.last, events::time(own.time));
+        own.mention_unverified_part();
         rules.push(own.recovery()?.tables().hint(SAME_VERSION)?);
     }
     plan.check_node(&known, &rules)?;
@@ -497,7 +499,13 @@ fn pass_to_machine(plan: &Plan, approvals: &Approvals, dir: &Path, json: bool) -
     } else {
         eprintln!("wrote {}\nhint: add it to the disk of the node with synod image disk", file.display());
     }
-    if json { output::json(&json!({"slot": null, "transaction": null, "service_digest": null})) } else { Ok(()) }
+    if json {
+        output::json(
+            &json!({"slot": null, "transaction": null, "service_digest": null, "snapshot": null, "unusable_snapshots": []}),
+        )
+    } else {
+        Ok(())
+    }
 }
 
 /// Continues `copy` in the directory of the new node.
@@ -523,7 +531,17 @@ fn report(continued: &Continued, start: &str, json: bool) -> Result<(), Failure>
     if json {
         return output::json(continued);
     }
-    let Continued { slot: NodeId(slot), transaction, service_digest } = continued;
+    let Continued { slot: NodeId(slot), transaction, service_digest, snapshot, unusable_snapshots } = continued;
+    for UnusableSnapshot { entry, reason } in unusable_snapshots {
+        eprintln!("warning: the node cannot use the snapshot of entry {entry}: {reason}");
+    }
+    match snapshot {
+        Some(index) => eprintln!(
+            "the node starts from the snapshot of entry {index}, and has not read the blocks before it; \
+             keep all other copies until synod ledger verify has checked its ledger"
+        ),
+        None => eprintln!("the node has no usable snapshot, so it applies the whole ledger when it starts"),
+    }
     output::text(&format!(
         "node {slot} continues the ledger with transaction {transaction}\nservice identity    {service_digest}\n"
     ))?;

@@ -103,6 +103,11 @@ impl Audit {
         Self { keys, tables: State::default() }
     }
 
+    /// Replaces the keys, for example with those of more epochs.
+    pub fn set_keys(&mut self, keys: AuditorKeys) {
+        self.keys = keys;
+    }
+
     /// The tables after the last block.
     pub const fn tables(&self) -> &State {
         &self.tables

@@ -21,7 +21,7 @@ use bytes::Bytes;
 use synod_agreement::Record;
 use synod_consensus::{Promise, Vote};
 use synod_crypto::{SealingKey, ServiceKey};
-use synod_ledger::Cosigned;
+use synod_ledger::{Cosigned, Cosigners};
 use synod_misbehaviour::{EntryRef, Proof};
 use synod_types::boundary::{EntryKind, LogRecord, VOTE_IN_PLACE};
 use synod_types::codec::DecodeReason;
@@ -346,6 +346,39 @@ pub fn follower_vote(service: &ServiceKey, node: NodeId, network: Digest, last: 
     let (_, view) = last;
     let record = VoteRecord::first(Vote { view, voted_for: None }, last, &[]);
     record.seal(&SealingKey::vote(service, node), network)
+}
+
+/// The last co-signers in the `sealed` vote record of `node`; `None` if it names none, or is not that node's.
+pub fn cosigners_in_vote(service: &ServiceKey, node: NodeId, network: Digest, sealed: &[u8]) -> Option<Cosigners> {
+    VoteRecord::open(sealed, &SealingKey::vote(service, node), network)?.agreement?.base().cosigners.clone()
+}
+
+/// The `sealed` vote record of a node that was absent, for a log that it has copied up to the committed block `last`. The node keeps its
+/// promises, and is as if it had received these entries from their leaders.
+///
+/// `None` if the record is not that of `node`, or if it shows an entry that `last` does not supersede. The node could then deny an
+/// acknowledgement.
+pub fn vote_after_copy(
+    service: &ServiceKey,
+    node: NodeId,
+    network: Digest,
+    sealed: &[u8],
+    last: (LogIndex, View),
+) -> Option<Bytes> {
+    let (key, (index, view)) = (SealingKey::vote(service, node), last);
+    let mut record = VoteRecord::open(sealed, &key, network)?;
+    let known = [record.synced, (record.lock.index, record.lock.view)];
+    let unsigned = record.engine_entries.iter().map(|entry| (entry.index, entry.view));
+    if known.into_iter().chain(unsigned).any(|(own_index, own_view)| own_index >= index || own_view > view) {
+        return None;
+    }
+    if record.vote.view < view {
+        record.vote = Vote { view, voted_for: None };
+    }
+    record.synced = last;
+    record.committed = index;
+    record.engine_entries.clear();
+    Some(record.seal(&key, network))
 }
 
 /// Seals the vote record of a new node for the slot `to`, after a peer has given it the wrong slot `from`. The content stays, so the

@@ -1,6 +1,8 @@
 //! What leaders and followers do when the engine appends, truncates or commits entries.
 
 use synod_consensus::Append;
+use synod_governance::protocol::Feature;
+use synod_ledger::BlockKind;
 use synod_types::boundary::{EntryKind, LogRecord, Ticket};
 use synod_types::{ConfigurationChange, Decode, LogIndex, Time};
 use synod_worker::ToWorker;
@@ -94,8 +96,8 @@ impl Node {
             if position.events.is_some() && self.cx.lacks_adapter(self.cx.governance().adapters()) {
                 self.stop(StopReason::AdapterUnknown);
             }
-            self.take_snapshot_if_due();
         }
+        self.take_snapshot_if_due();
         self.reads.answer_read_indexes(&mut self.cx, &mut self.requests);
     }
 
@@ -118,6 +120,12 @@ impl Node {
         }
         self.cx.commit_transactions(position);
         self.snapshots.note_block(position.record.payload.len(), position.announced, self.cx.governance().lease());
+        if position.block.as_ref().is_some_and(|block| block.header.kind == BlockKind::Recovery)
+            && position.mode.has(Feature::Segments)
+        {
+            // The lost co-signers cannot confirm an earlier snapshot to the nodes that join now.
+            self.snapshots.make_due();
+        }
         self.compare_state(position);
         self.requests.table.forget(position.age);
         self.cx.emit(Action::Worker(ToWorker::Commit { upto: upto.seqno }));

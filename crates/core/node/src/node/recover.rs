@@ -57,7 +57,11 @@ impl Start {
     ///
     /// # Errors
     /// If the approvals are not sufficient.
+    ///
+    /// # Panics
+    /// If the node has begun with a snapshot that is not [confirmed](Self::check_snapshot_confirmed).
     pub fn recover(mut self, now: Time, approvals: List<Statement, APPROVALS_MAX>) -> Result<Recovered, RecoverError> {
+        self.check_snapshot_confirmed().expect("the caller has checked this");
         let id = Tables::new(&self.node.cx.log().chain.last().tables).next_slot().map_err(Refused::from)?;
         self.node.cx.seal_for_slot(id);
         // All entries of the copy continue, whether they were committed or not.

@@ -88,14 +88,14 @@ impl Start {
         let voucher = parts.is_foreign().then(|| self.vouchers.get(&state.tip.index).ok_or(SnapshotRefused::OtherKey));
         let voucher = voucher.transpose()?;
         let is_copy = match voucher {
-            Some(Voucher::Ledger(tip)) if **tip != state.tip => return Err(SnapshotRefused::Unconfirmed),
-            Some(voucher) => matches!(voucher, Voucher::Ledger(_)),
+            Some(Voucher::Ledger { tip, .. }) if **tip != state.tip => return Err(SnapshotRefused::Unconfirmed),
+            Some(voucher) => matches!(voucher, Voucher::Ledger { .. }),
             None => state.is_copy,
         };
         if is_copy || voucher.is_some() {
             on_copy();
         }
-        let mut shared_digest = parts.is_shared().then(|| SharedDigest::of(&state)).transpose()?;
+        let mut shared_digest = parts.is_shared().then(|| SharedDigest::of(&state, &parts.network_keys)).transpose()?;
         let read_events = |part: &[u8], _| {
             let covered = shared_digest.as_mut().map(|digest| digest.add_part(part)).transpose()?;
             Ok(Bytes::copy_from_slice(covered.filter(|_| voucher.is_some()).unwrap_or(part)))
@@ -123,10 +123,10 @@ impl Start {
         let finish =
             |digest: SharedDigest| agreed_part(&manifest).map(|files| digest.finish(files)).ok_or(parts.damaged());
         let shared_digest = shared_digest.map(finish).transpose()?;
-        if matches!(voucher, Some(Voucher::Digest(confirmed)) if Some(*confirmed) != shared_digest) {
+        let tables = tables.finish();
+        if voucher.is_some_and(|voucher| !shared_digest.is_some_and(|digest| voucher.admits(digest, &tables))) {
             return Err(SnapshotRefused::Unconfirmed);
         }
-        let tables = tables.finish();
         let governance = GovernanceTables::of(tables.clone())?;
         // A copy from another node is confirmed only later, so governance may not have written these tables. `Certification` relies on
         // the keys of all voters, also of those that begin to co-sign later.

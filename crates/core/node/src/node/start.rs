@@ -15,7 +15,7 @@ use rand_chacha::rand_core::Rng;
 use synod_consensus::{ConfigError, RestoreError, Restored};
 use synod_crypto::{LedgerKeys, NodeKey};
 use synod_kv::{State, WriteSet};
-use synod_ledger::BlockRefused;
+use synod_ledger::{BlockKind, BlockRefused};
 use synod_types::boundary::{EntryKind, LogRecord, Restart};
 use synod_types::{Decode, Encode, LogIndex, NodeId, Time, TxId, Untrusted, View};
 use synod_worker::{Apply, ToWorker};
@@ -174,6 +174,8 @@ pub struct Start {
     pub(super) copy: Option<LogIndex>,
     /// For the snapshots that another key has written, by their entries.
     pub(super) vouchers: BTreeMap<LogIndex, Voucher>,
+    /// See [`Self::check_shares_of_epochs`].
+    checks_epochs: bool,
     pub(super) snapshot_facts: Option<SnapshotFacts>,
     /// The last record, if a signature is wrong. That is an error unless it ends the ledger: see [`super::write_ahead`].
     left_out: Option<LeftOut>,
@@ -276,6 +278,7 @@ impl Start {
             snapshot: None,
             copy: None,
             vouchers,
+            checks_epochs: false,
             snapshot_facts,
             left_out: None,
             consensus,
@@ -297,6 +300,9 @@ impl Start {
         }
         let (chain, seals) = (&self.node.cx.log().chain, &self.node.cx.log().seals);
         let position = seals.check(&record, chain.last()).and_then(|position| {
+            if self.checks_epochs && position.kind() == Some(BlockKind::EpochStart) {
+                seals.check_shares(&position, chain.last())?;
+            }
             let is_own = chain.has_recorded_entry(&position, chain.last().tip.index, &[]);
             if is_own { Ok(position) } else { Err(Uncertified::Invalid.into()) }
         });
@@ -380,6 +386,14 @@ impl Start {
         self.copy
     }
 
+    /// Lets [`Self::push`] check the shares with which each epoch begins, for a ledger that this node has not written.
+    ///
+    /// A former node could otherwise sign the true shares of later epochs again, after tables from its own time. Those shares would
+    /// unlock the node, which would then deal the keys to the holders of that time.
+    pub const fn check_shares_of_epochs(&mut self) {
+        self.checks_epochs = true;
+    }
+
     /// Lets [`Self::restore`] use these snapshots, although another key has written them.
     pub fn accept_snapshots(&mut self, vouchers: BTreeMap<LogIndex, Voucher>) {
         self.vouchers = vouchers;
@@ -411,10 +425,7 @@ impl Start {
     /// If this node did not seal the vote record or write the last entries of the log, or is not a node of the network.
     pub fn finish(mut self, now: Time, vote: Option<Untrusted<Bytes>>) -> Result<Node, StartError> {
         let id = self.node.cx.id();
-        if let Some(last) = self.snapshot {
-            let index = self.node.cx.log().chain.committed().record.index;
-            return Err(StartError::LogRolledBack { node: id, index, view: last.view });
-        }
+        self.check_snapshot_reached()?;
         self.check_credential()?;
         let kept = vote.map(|vote| {
             vote.check(|sealed| self.node.cx.log().seals.open_vote(&sealed).ok_or(StartError::Vote { node: id }))
@@ -429,9 +440,7 @@ impl Start {
         let (_, limit) = commit_limit(log.chain.positions(), LogIndex(0));
         self.restored.committed_through(limit.map_or(claimed, |limit| claimed.min(limit)));
         self.commit_known();
-        if let Some(index) = self.copy.filter(|_| !self.node.snapshots.is_confirmed()) {
-            return Err(StartError::CopyUnconfirmed { index });
-        }
+        self.check_snapshot_confirmed()?;
         self.disk.vote = self.restored.vote();
         self.node.cx.restore_synced_end(self.disk.last());
 
@@ -459,6 +468,24 @@ impl Start {
         }
         self.node.begin(now);
         Ok(self.node)
+    }
+
+    /// Checks that the records so far belong to the snapshot, and confirm it if it is [copied](Self::copied).
+    ///
+    /// # Errors
+    /// If they end too early, or have another digest for it.
+    pub fn check_snapshot_confirmed(&self) -> Result<(), StartError> {
+        self.check_snapshot_reached()?;
+        match self.copy {
+            Some(index) if !self.node.snapshots.is_confirmed() => Err(StartError::CopyUnconfirmed { index }),
+            _ => Ok(()),
+        }
+    }
+
+    fn check_snapshot_reached(&self) -> Result<(), StartError> {
+        let Some(last) = self.snapshot else { return Ok(()) };
+        let index = self.node.cx.log().chain.committed().record.index;
+        Err(StartError::LogRolledBack { node: self.node.cx.id(), index, view: last.view })
     }
 
     /// Checks the credential against the node list at the end of the log. An unlisted slot is valid: the node may be

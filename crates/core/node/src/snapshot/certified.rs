@@ -227,6 +227,8 @@ where
 pub struct TrustAnchor {
     founding_voters: BTreeSet<NodeId>,
     cosigners: Option<Cosigners>,
+    /// Whether the node knows these from its own past, and not from the blocks.
+    is_known: bool,
 }
 
 /// Why no co-signers can certify a snapshot.
@@ -244,6 +246,11 @@ pub enum NoCosigners {
 }
 
 impl TrustAnchor {
+    /// For a node that has followed the network up to these `cosigners`. Earlier ones can no longer deceive it.
+    pub fn known(cosigners: Cosigners) -> Self {
+        Self { cosigners: Some(cosigners), is_known: true, ..Self::default() }
+    }
+
     /// Notes the next block of a ledger, with the audited `tables` after it.
     ///
     /// # Errors
@@ -254,7 +261,7 @@ impl TrustAnchor {
                 let voters = tables.nodes()?.into_iter().filter(|(_, node)| node.role.is_voter());
                 self.founding_voters = voters.map(|(slot, _)| slot).collect();
             }
-            BlockKind::Recovery => self.cosigners = None,
+            BlockKind::Recovery if !self.is_known => self.cosigners = None,
             BlockKind::Governance => {}
             _ => return Ok(()),
         }

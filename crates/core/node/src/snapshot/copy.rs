@@ -1,5 +1,7 @@
 //! Passes a snapshot on to a node that joins. Each node seals its snapshots with its own key, so the parts travel decrypted, inside TLS.
 
+use std::convert::Infallible;
+
 use bytes::Bytes;
 use synod_crypto::{NetworkKeys, NodeKey, SALT_SIZE, SessionKeys};
 use synod_ledger::{KeyHistory, Tip};
@@ -34,6 +36,23 @@ where
         };
         parts.next(read).map(Option::flatten).transpose()
     }))
+}
+
+/// Decrypts the list of a snapshot's files, from its header and its last part, which has this `number`. The other arguments are those of
+/// [`open_snapshot`]. Nothing confirms the list of a [foreign](super::shared) snapshot.
+///
+/// # Errors
+/// If the snapshot is not readable.
+pub fn open_manifest(
+    header_and_last: [Untrusted<Bytes>; 2],
+    number: u32,
+    network: Digest,
+    own: &NodeKey,
+    keys: impl FnOnce(Digest) -> Option<NetworkKeys>,
+) -> Result<Zeroizing<Vec<u8>>, SnapshotRefused> {
+    let mut parts = parts::Reader::begin(header_and_last.map(Ok::<_, Infallible>), network, own, keys)?;
+    parts.skip_to(number);
+    parts.next(|part, _| Ok(Zeroizing::new(part.to_vec())))?.ok_or(parts.damaged())
 }
 
 /// Seals a snapshot that another node has sent.

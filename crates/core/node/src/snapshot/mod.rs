@@ -45,7 +45,7 @@ use crate::log::{Log, NewService};
 use crate::requests::table::ExecutedRequests;
 
 pub use certified::{CopyDigest, Export, NoCosigners, TrustAnchor};
-pub use copy::{ReceivedState, SnapshotCopy, open_snapshot};
+pub use copy::{ReceivedState, SnapshotCopy, open_manifest, open_snapshot};
 pub use header::PublicState;
 pub use maps::{MapsEnd, MapsSink, MapsSource};
 pub use schedule::Schedule;
@@ -131,6 +131,11 @@ impl Snapshot {
         self.position.tip.index
     }
 
+    /// The governance tables after it.
+    pub const fn tables(&self) -> &synod_kv::State {
+        &self.position.tables
+    }
+
     /// The last transaction in it.
     pub const fn txid(&self) -> TxId {
         self.position.txid()
@@ -167,7 +172,7 @@ impl Snapshot {
     ) -> Result<(Checkpoint, Zeroizing<Vec<u8>>), E> {
         let Position { tip, tables, .. } = &self.position;
         let mut state = self.state(maps.payers());
-        let digest = SharedDigest::of(&state).ok().filter(|_| maps.has_agreed_history());
+        let digest = SharedDigest::of(&state, &self.keys).ok().filter(|_| maps.has_agreed_history());
         state.is_shared = digest.is_some();
         let mut size = 0;
         let write = |part: Bytes| {
@@ -412,8 +417,8 @@ mod tests {
             "c07b3295b1df503d66a20e44649bacfa01917d3630ac0d101ca30e241a9af257"
         );
         assert_eq!(
-            SharedDigest::begin(&state).unwrap().finish(b"description").to_hex(),
-            "73d888f23c1b061209aa4c11671fa4993e308681f67ae56d6842ab4e85f6b239"
+            SharedDigest::begin(&state, &keys).unwrap().finish(b"description").to_hex(),
+            "4bd1254ff4a74eb082a8bea613e94391ca628dbaf286dbe9e99597261515137c"
         );
     }
 }

@@ -220,6 +220,8 @@ pub fn micros(age: Duration) -> u64 {
 /// Reads and opens parts.
 pub struct Reader<I: Iterator> {
     parts: Peekable<I>,
+    /// Those with which the snapshot is sealed.
+    pub(crate) network_keys: NetworkKeys,
     keys: PartKeys,
     number: u32,
     size: u64,
@@ -246,9 +248,10 @@ where
         if own.is_none() && !header.is_shared {
             return Err(SnapshotRefused::OtherKey);
         }
-        let keys = keys(header.check).ok_or(SnapshotRefused::KeysUnknown)?;
-        let keys = PartKeys::new(&encoded, header.is_shared, &keys, network, own).ok_or(SnapshotRefused::OtherKey)?;
-        Ok(Self { parts, keys, number: 1, size: encoded.len() as u64 })
+        let network_keys = keys(header.check).ok_or(SnapshotRefused::KeysUnknown)?;
+        let keys = PartKeys::new(&encoded, header.is_shared, &network_keys, network, own);
+        let keys = keys.ok_or(SnapshotRefused::OtherKey)?;
+        Ok(Self { parts, network_keys, keys, number: 1, size: encoded.len() as u64 })
     }
 
     /// Whether the snapshot is [shared](super::shared).
@@ -259,6 +262,11 @@ where
     /// Whether it is shared, and another key has written it. Its parts may then be forged.
     pub const fn is_foreign(&self) -> bool {
         matches!(self.keys, PartKeys::Shared { own: None, .. })
+    }
+
+    /// Takes the next part for the one with this `number`.
+    pub const fn skip_to(&mut self, number: u32) {
+        self.number = number;
     }
 
     /// Whether the next part has the events.

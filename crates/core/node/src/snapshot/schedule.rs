@@ -47,10 +47,15 @@ impl Schedule {
             lease.map_or(interval, |lease| interval.min(lease.as_secs().saturating_mul(BYTES_PER_SECOND_OF_LEASE)));
         self.grown = self.grown.saturating_add(size as u64);
         if self.grown >= interval.max(announced.map_or(0, |checkpoint| checkpoint.size)) {
-            self.grown = 0;
-            // If the last one takes that long, other nodes take this one.
-            self.is_due = !self.is_writing;
+            self.make_due();
         }
+    }
+
+    /// Makes a snapshot due, unless this node takes none. The next interval begins here.
+    pub const fn make_due(&mut self) {
+        self.grown = 0;
+        // If the last one takes that long, other nodes take this one.
+        self.is_due = self.interval.is_some() && !self.is_writing;
     }
 
     /// Begins a snapshot if one is due. Returns whether it is.

@@ -7,7 +7,7 @@
 
 use bytes::Bytes;
 use synod_crypto::{Hasher, NetworkKeys, NodeKey, sha256};
-use synod_kv::{Entry, agreed_part};
+use synod_kv::{Entry, State, agreed_part};
 use synod_ledger::Tip;
 use synod_types::{Decode, DecodeError, Digest, LogIndex, Untrusted};
 use zeroize::Zeroizing;
@@ -24,12 +24,38 @@ pub fn is_shared(header: &[u8]) -> bool {
 }
 
 /// Why a node may start from a foreign snapshot.
+///
+/// A former node can sign another ledger from the time when it was listed. The governance tables decide who gets the keys, so they must
+/// be those that the members' own decisions lead to, whatever else confirms the snapshot.
 #[derive(Clone, Debug)]
 pub enum Voucher {
-    /// Signed blocks lead to this tip. If the snapshot has it too, the committed blocks after it can confirm its digest.
-    Ledger(Box<Tip>),
-    /// Co-signers have confirmed this digest, or this process has confirmed it before.
-    Digest(Digest),
+    /// Signed blocks lead to the snapshot. The committed blocks after it must still confirm its digest.
+    Ledger {
+        /// The tip after these blocks.
+        tip: Box<Tip>,
+        /// The digest of the tables after their governance requests.
+        tables: Digest,
+    },
+    /// Co-signers have confirmed the snapshot.
+    Cosigners {
+        /// Its digest.
+        digest: Digest,
+        /// The digest of the tables after the governance requests before it.
+        tables: Digest,
+    },
+    /// This process has confirmed the snapshot with this digest before.
+    Earlier(Digest),
+}
+
+impl Voucher {
+    /// Whether it admits a snapshot with this `digest` and these governance `tables`.
+    pub(crate) fn admits(&self, digest: Digest, tables: &State) -> bool {
+        match self {
+            Self::Ledger { tables: audited, .. } => tables.digest() == *audited,
+            Self::Cosigners { digest: signed, tables: audited } => digest == *signed && tables.digest() == *audited,
+            Self::Earlier(confirmed) => digest == *confirmed,
+        }
+    }
 }
 
 /// What a node must remember of a snapshot to serve its peers.
@@ -49,19 +75,21 @@ pub struct SnapshotFacts {
 pub struct SharedDigest {
     state: CopyDigest,
     recent_history: Hasher,
+    salt: Zeroizing<[u8; 32]>,
 }
 
 impl SharedDigest {
-    /// Begins with the first part of a snapshot.
+    /// Begins with the first part of a snapshot, and the network's `keys` in it.
     ///
     /// # Errors
     /// As [`CopyDigest::begin`].
-    pub fn begin(ReceivedState(state): &ReceivedState) -> Result<Self, DecodeError> {
-        Self::of(state)
+    pub fn begin(ReceivedState(state): &ReceivedState, keys: &NetworkKeys) -> Result<Self, DecodeError> {
+        Self::of(state, keys)
     }
 
-    pub(crate) fn of(state: &NodeState) -> Result<Self, DecodeError> {
-        Ok(Self { state: CopyDigest::of(state, 0)?, recent_history: Hasher::default() })
+    pub(crate) fn of(state: &NodeState, keys: &NetworkKeys) -> Result<Self, DecodeError> {
+        let salt = keys.snapshot_salt(state.tip.network);
+        Ok(Self { state: CopyDigest::of(state, 0)?, recent_history: Hasher::default(), salt })
     }
 
     /// Adds the next part, and returns as much of it as the digest covers.
@@ -81,7 +109,8 @@ impl SharedDigest {
 
     /// The digest, with this [description](agreed_part) of the files.
     pub fn finish(self, description: &[u8]) -> Digest {
-        sha256(&[b"synod shared snapshot v1", &self.state.finish().0, &self.recent_history.finish().0, description])
+        let state = self.state.finish();
+        sha256(&[b"synod shared snapshot v1", &*self.salt, &state.0, &self.recent_history.finish().0, description])
     }
 }
 
@@ -111,7 +140,8 @@ where
             return Ok(None);
         }
         let state = parts.next(|part, _| Ok(NodeState::from_bytes(part)?))?.ok_or(parts.damaged())?;
-        Ok(Some((Self { parts, digest: SharedDigest::of(&state)? }, ReceivedState(state))))
+        let digest = SharedDigest::of(&state, &parts.network_keys)?;
+        Ok(Some((Self { parts, digest }, ReceivedState(state))))
     }
 
     /// Reads the other parts.

@@ -84,7 +84,7 @@ impl World {
         let tips = self.cluster.log(OWN)[..index.0 as usize]
             .iter()
             .filter_map(|record| Some(verifier.skip_to(record).ok()?.1.clone()));
-        Voucher::Ledger(Box::new(tips.last().unwrap()))
+        Voucher::Ledger { tip: Box::new(tips.last().unwrap()), tables: self.cluster.tables(OWN).digest() }
     }
 }
 
@@ -94,7 +94,8 @@ fn a_foreign_snapshot_needs_the_confirmed_digest() {
     let honest = world.snapshot(OTHER, b"forty tons", b"files");
     let opened =
         ForeignSnapshot::open(read(&honest.1), world.network, world.cluster.key(OWN), |_| Some(world.keys.clone()));
-    let voucher = Some(Voucher::Digest(opened.unwrap().unwrap().0.digest().unwrap()));
+    let digest = opened.unwrap().unwrap().0.digest().unwrap();
+    let voucher = Some(Voucher::Cosigners { digest, tables: world.cluster.tables(OWN).digest() });
 
     assert!(matches!(world.restore(&honest, None), Err(SnapshotRefused::OtherKey)));
     assert_eq!(world.restore(&honest, voucher.clone()).unwrap().copied(), None);
@@ -118,6 +119,20 @@ fn a_foreign_snapshot_needs_the_tip_and_then_the_digest_of_the_ledger() {
     let (_, _, vote) = world.cluster.disks().remove(0);
     let refused = start.finish(world.cluster.now(), vote.map(Untrusted::new)).map(drop);
     assert_eq!(refused, Err(StartError::CopyUnconfirmed { index: forged.0 }));
+}
+
+/// A former node can sign blocks that announce any digest, or may have been the only co-signer.
+#[test]
+fn a_foreign_snapshot_needs_the_audited_tables() {
+    let world = World::new();
+    let snapshot = world.snapshot(OTHER, b"forty tons", b"files");
+    let opened =
+        ForeignSnapshot::open(read(&snapshot.1), world.network, world.cluster.key(OWN), |_| Some(world.keys.clone()));
+    let Voucher::Ledger { tip, .. } = world.tip_voucher(snapshot.0) else { unreachable!("it has a tip") };
+    let (digest, tables) = (opened.unwrap().unwrap().0.digest().unwrap(), Digest([1; 32]));
+    for voucher in [Voucher::Ledger { tip, tables }, Voucher::Cosigners { digest, tables }] {
+        assert!(matches!(world.restore(&snapshot, Some(voucher)), Err(SnapshotRefused::Unconfirmed)));
+    }
 }
 
 #[test]

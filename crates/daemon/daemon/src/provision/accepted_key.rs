@@ -25,8 +25,9 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::claims::{Acceptances, Witnesses};
+use super::copies::ask_for_confirmations;
 use super::renewal::PendingRenewal;
-use super::requests::{ask, ask_for_confirmations};
+use super::requests::ask;
 use super::slot_key::SlotKey;
 use crate::failure::{Failure, Hint};
 use crate::host_failure::THREADS;

@@ -5,25 +5,26 @@
 
 use std::fs;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use synod_enclave::{ContinueError, LockedNode, StoredLedger};
+use synod_enclave::{Continuation, ContinueError, LockedNode, StoredLedger};
 use synod_governance::Statement;
 use synod_governance::bounded::List;
 use synod_governance::limits::APPROVALS_MAX;
 use synod_host::Host;
 use synod_node::{RecoverError, Recovered};
 use synod_threshold::SealedKeyShares;
-use synod_types::boundary::Append;
+use synod_types::boundary::{Append, SealedFiles};
 use synod_types::limits::NODES_MAX;
-use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder, LogIndex};
+use synod_types::{ActorId, Decode, DecodeError, Decoder, Encode, Encoder};
 
 use super::stored_ledger;
 use crate::failure::{Failure, Hint};
 use crate::log;
 use crate::node_dir::APPROVALS;
 
-/// After how long the same approvals are tried again, in case the disk had failed. Each attempt reads the whole ledger.
+/// After how long the same approvals are tried again, in case the disk had failed. An attempt may read the whole ledger.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 
 /// What organisations give a new node.
@@ -36,18 +37,21 @@ pub struct Approvals {
 }
 
 impl Approvals {
-    /// Lets `node` continue `ledger`, the copy with which it was created.
+    /// Lets `node` continue `ledger`, the copy with which it was created. `history` has the files that its snapshots list.
     ///
     /// # Errors
     /// If a share is wrong, the shares or the statements are too few, or the ledger is invalid.
-    pub(crate) fn continue_ledger(&self, node: &LockedNode, ledger: &StoredLedger) -> Result<Recovered, Failure> {
+    pub(crate) fn continue_ledger(
+        &self,
+        node: &LockedNode,
+        ledger: &StoredLedger,
+        history: &Arc<dyn SealedFiles>,
+    ) -> Result<Continuation, Failure> {
         for (holder, shares) in &self.shares {
             node.add_shares(*holder, shares).hint("let this organisation approve the plan again")?;
         }
         let statements = List::new(self.statements.clone()).hint("use the approvals of fewer members")?;
-        let records =
-            (ledger.records)(LogIndex(1)).map(|record| Ok(record?.danger_unchecked("continue_ledger verifies it")));
-        node.continue_ledger(records, statements).map_err(|error| {
+        node.continue_ledger(ledger, history, statements).map_err(|error| {
             let hint = match &error {
                 ContinueError::Locked(_) => MORE_SHARES,
                 ContinueError::Refused(RecoverError::Refused(refused)) => refused.hint(),
@@ -101,8 +105,8 @@ impl AwaitedApprovals {
             return Ok(false);
         }
         let approvals = Approvals::from_bytes(&content).hint("run synod recover finish again");
-        match approvals.and_then(|approvals| approvals.continue_ledger(node, &stored_ledger(host))) {
-            Ok(recovered) => append(recovered, host).map(|()| true),
+        match approvals.and_then(|approvals| approvals.continue_ledger(node, &stored_ledger(host), &host.history())) {
+            Ok(continuation) => append(continuation, host).map(|()| true),
             Err(failure) => {
                 tracing::warn!(target: log::APPROVALS, %failure, "the approvals do not continue this ledger; waiting for others");
                 Ok(false)
@@ -115,7 +119,11 @@ impl AwaitedApprovals {
 ///
 /// # Errors
 /// If the ledger is not writable.
-pub fn append(Recovered { records, vote }: Recovered, host: &mut Host) -> Result<(), Failure> {
+pub fn append(continuation: Continuation, host: &mut Host) -> Result<(), Failure> {
+    let Continuation { recovered: Recovered { records, vote }, unusable, .. } = continuation;
+    for (snapshot, reason) in unusable {
+        tracing::warn!(target: log::APPROVALS, %snapshot, reason, "the recovery cannot use a snapshot");
+    }
     // The copy may end with entries that no signature covers.
     let truncate_from = records.first().map(|record| record.index);
     let append = Append { truncate_from, records, vote: Some(vote), ..Append::default() };

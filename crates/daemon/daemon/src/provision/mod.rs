@@ -6,6 +6,7 @@
 mod accepted_key;
 pub mod approvals;
 mod claims;
+mod copies;
 mod history;
 mod older_records;
 mod renewal;
@@ -13,6 +14,7 @@ mod repair;
 mod reported_peers;
 mod requests;
 mod scan;
+mod signatures;
 mod slot_key;
 
 use std::io;
@@ -23,7 +25,9 @@ use synod_crypto::rotated::reissued;
 use synod_crypto::slot::issued_slot;
 use synod_crypto::x509::{Validity, service_certificate};
 use synod_crypto::{Certificate, LedgerKeys};
-use synod_enclave::{Answer, Outline, Provision, ProvisionError, RecordSource, Stored, StoredLedger, StoredSnapshots};
+use synod_enclave::{
+    Answer, Provision, ProvisionError, RecordSource, Stored, StoredLedger, StoredSignatures, StoredSnapshots,
+};
 use synod_host::{Host, RecordReader};
 use synod_node::move_vote;
 use synod_tee::Platform;
@@ -44,6 +48,7 @@ pub use self::history::HistoryFetcher;
 pub use self::older_records::{Fetcher, is_caused_by_gap};
 pub use self::repair::Repairer;
 pub use self::scan::Scanner;
+pub use self::signatures::SignatureCollector;
 pub use self::slot_key::SlotKey;
 
 /// Gets the keys of the network for the node in this directory. Waits until members accept the node, and until enough other
@@ -112,16 +117,14 @@ pub fn unlock(
 
 /// What the node finds on its disk when it starts.
 pub fn stored_ledger(host: &Host) -> StoredLedger {
-    ledger_of(host.record_reader(), StoredSnapshots::new(host.snapshots()))
+    let signatures = StoredSignatures::new(host.signatures());
+    StoredLedger { signatures, ..ledger_of(host.record_reader(), StoredSnapshots::new(host.snapshots())) }
 }
 
 fn ledger_of(reader: RecordReader, snapshots: StoredSnapshots) -> StoredLedger {
     let records = record_source(reader.clone());
-    let outline = move |before, bytes_min| {
-        let parts = reader.outline(before, bytes_min).map_err(io::Error::other)?;
-        Ok(parts.map(|parts| Box::new(parts.map(|part| part.map_err(io::Error::other))) as Outline))
-    };
-    StoredLedger { records, outline: Some(Arc::new(outline)), snapshots }
+    let outline = Some(ledger_files::outline_source(reader));
+    StoredLedger { records, outline, snapshots, signatures: StoredSignatures::default() }
 }
 
 fn record_source(reader: RecordReader) -> RecordSource {

@@ -1,4 +1,4 @@
-//! Fills the gap in the ledger of a node that has joined from a snapshot. It asks one peer after the other until all records are there.
+//! Fills the gap in the ledger of a node that has copied a snapshot. It asks one peer after the other until all records are there.
 
 use std::error::Error;
 use std::io;
@@ -13,12 +13,12 @@ use synod_types::boundary::{Append, LogRecord};
 use tokio::runtime::Builder;
 use tokio::time::sleep;
 
+use super::copies::hint;
 use super::renewal::PendingRenewal;
-use super::requests::hint;
 use super::{SlotKey, VERIFY, record_source};
 use crate::failure::{Failure, Hint};
 use crate::node_dir::NodeDir;
-use crate::{log, stall};
+use crate::{ledger_files, log, stall};
 
 /// Fetches the records that a ledger lacks.
 pub struct Fetcher {
@@ -47,7 +47,7 @@ impl Fetcher {
 
     /// The number of records in the gap.
     pub fn size(&self) -> u64 {
-        self.gap.end().0 - 2
+        self.gap.end().0 - self.gap.start().next().0
     }
 
     /// Runs until the ledger is whole, or `stop` completes. `report` gets the number of missing records.
@@ -83,11 +83,13 @@ impl Fetcher {
         let reserve_mib = self.config()?.disk_reserve_mib;
         let mut writer = stall::watched(|| self.gap.writer(reserve_mib)).hint(DISK)?;
         let stored = record_source(writer.reader());
-        if stored(LogIndex(1)).next().is_none() {
-            stall::watched(|| writer.write(&Append { records: vec![genesis.clone()], ..Append::default() }))
-                .hint(DISK)?;
+        let start = self.gap.start();
+        let outline = ledger_files::outline_up_to(&self.ledger, start).hint(ARCHIVE)?;
+        if stored(start).next().is_none() {
+            let records = vec![outline.last().unwrap_or(&genesis).clone()];
+            stall::watched(|| writer.write(&Append { records, ..Append::default() })).hint(DISK)?;
         }
-        let mut older = OlderRecords::new(&genesis, stored(LogIndex(2)), end).hint(VERIFY)?;
+        let mut older = OlderRecords::new(&genesis, &outline, stored(start.next()), end).hint(VERIFY)?;
         let mut delay = RETRY_DELAY_MIN;
         loop {
             // Operators may correct the settings, and members may accept the next key.
@@ -149,6 +151,8 @@ pub fn is_caused_by_gap(error: &(dyn Error + 'static)) -> bool {
         matches!(inner.and_then(|inner| inner.downcast_ref()), Some(LedgerError::OlderRecordsMissing { .. }))
     })
 }
+
+const ARCHIVE: &str = "make the ledger and its archive readable";
 
 const DISK: &str = "check the ledger's disk, and that it has space for the whole ledger";
 

@@ -1,23 +1,20 @@
 //! The requests of a starting node for the network's keys.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_enclave::{
-    Answer, Confirmations, CopyTarget, LockedNode, MissingShares, Provision, ProvisionError, StoredSnapshots,
-};
+use synod_enclave::{Answer, LockedNode, MissingShares, Provision, ProvisionError};
 use synod_host::{Acceptor, Host, NodeConfig, Permit, dial};
 use synod_tee::Platform;
-use synod_types::boundary::Append;
-use synod_types::{LogIndex, NodeId, Threshold};
+use synod_types::NodeId;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep_until};
 
 use super::approvals::AwaitedApprovals;
 use super::claims::{Acceptances, Witnesses, confirm_removal};
+use super::copies::{Copier, hint};
 use super::slot_key::{SlotKey, certified_slot};
 use super::{key_replaced_hint, reported_peers, stored_ledger};
 use crate::failure::{Failure, Hint, REMOVED};
@@ -137,12 +134,7 @@ impl<'a> KeyRequests<'a> {
                             continue;
                         }
                         host.begin(&provision.genesis).hint("check the ledger's directory")?;
-                        let may_copy = host.may_copy().hint("check the ledger's directory")?;
-                        if !may_copy || self.slots[slot].names_other_slot(provision.slot) {
-                            return Ok(self.granted(slot, *provision));
-                        }
-                        before_copy(&self.slots[slot], &provision, host)?;
-                        if !self.copy(peer, slot, &provision, host).await? {
+                        if !self.copy(peer, slot, &provision, host, &before_copy).await? {
                             return Ok(self.granted(slot, *provision));
                         }
                         // The keys of later epochs are still missing. Answers to earlier requests do not contain them.
@@ -163,84 +155,28 @@ impl<'a> KeyRequests<'a> {
         }
     }
 
-    /// Copies the ledger and the state to a new node: from `first`, or else from another peer in its settings. If all fail, the node gets the rest of the
-    /// ledger from the leader, and executes it. Returns whether the ledger has more than the genesis block now.
-    ///
-    /// # Errors
-    /// If the ledger is not writable.
-    async fn copy(&self, first: NodeId, slot: usize, provision: &Provision, host: &mut Host) -> Result<bool, Failure> {
-        if host.snapshot_interval().is_none() {
+    /// Copies a snapshot if the node is new, or was absent for long. The peer `first` has sent `provision` for the key at `key_index`.
+    /// Returns whether the ledger has grown.
+    async fn copy(
+        &self,
+        first: NodeId,
+        key_index: usize,
+        provision: &Provision,
+        host: &mut Host,
+        before_copy: impl Fn(&SlotKey, &Provision, &mut Host) -> Result<(), Failure>,
+    ) -> Result<bool, Failure> {
+        if self.slots[key_index].names_other_slot(provision.slot) {
             return Ok(false);
         }
         // Only peers that the operator has configured: a removed node could send a ledger with a false end.
-        let mut peers = self.configured_peers.clone();
-        let peers: Vec<_> = peers.remove_entry(&first).into_iter().chain(peers).collect();
-        // Nodes of release 3541c2ab send only whole ledgers, and so do those of 46d60007 to a device.
-        let limits = [Some(host.whole_copy_bytes()), None].into_iter();
-        let attempts = limits.flat_map(|limit| peers.iter().map(move |peer| (limit, peer)));
-        let mut uncertified = BTreeSet::new();
-        for (whole_bytes, (peer, address)) in attempts {
-            if uncertified.contains(peer) {
-                continue;
-            }
-            match self.copy_from(address, whole_bytes, slot, provision, host).await? {
-                Ok(()) => return Ok(!host.is_new()),
-                Err(error @ (ProvisionError::Uncertified | ProvisionError::NoCosigners(_))) => {
-                    let hint = hint(&error, self.dir);
-                    tracing::warn!(target: log::KEY_REQUESTS, %peer, %error, hint, "cannot use the state of this node");
-                    // Each attempt takes as long as a copy. Once an honest sender has failed, the others would too.
-                    uncertified.insert(*peer);
-                    if Threshold::Witnesses.is_met(uncertified.len(), peers.len()) {
-                        break;
-                    }
-                }
-                Err(error) => {
-                    tracing::warn!(target: log::KEY_REQUESTS, %peer, %error, "cannot copy the state of this node")
-                }
-            }
-            // A copy that fails after its ledger was verified leaves that ledger.
-            if !host.is_new() {
-                break;
-            }
+        let mut senders = self.configured_peers.clone();
+        let senders = senders.remove_entry(&first).into_iter().chain(senders).collect();
+        let copier = Copier { dir: self.dir, config: &self.config, node: &self.nodes[key_index], provision, senders };
+        if !host.may_copy().hint("check the ledger's directory")? {
+            return copier.after_absence(host).await;
         }
-        tracing::warn!(target: log::KEY_REQUESTS, "no copy of the state has arrived; applying the whole ledger instead");
-        Ok(!host.is_new())
-    }
-
-    /// Copies from one peer. The outer error is that of the ledger's disk, after which nothing else may be written.
-    async fn copy_from(
-        &self,
-        address: &str,
-        whole_bytes: Option<u64>,
-        slot: usize,
-        provision: &Provision,
-        host: &mut Host,
-    ) -> Result<Result<(), ProvisionError>, Failure> {
-        let (snapshots, history) = (StoredSnapshots::new(host.snapshots()), host.history_for_copy());
-        let is_device = host.is_on_device();
-        let mut written = Ok(());
-        let mut append = |append: Append| {
-            written = host.write_copy(&append);
-            written.as_ref().map_err(|error| io::Error::other(error.to_string())).copied()
-        };
-        let others: Vec<_> = self.config.peers.values().filter(|other| *other != address).collect();
-        let node = &self.nodes[slot];
-        let ask_cosigners = |snapshot: LogIndex| ask_for_confirmations(node, &others, snapshot);
-        let target = CopyTarget {
-            snapshots,
-            history,
-            whole_bytes,
-            is_device,
-            append: &mut append,
-            ask_cosigners: &ask_cosigners,
-        };
-        let copying = async {
-            let io = dial(address).await?;
-            node.copy(io, provision, target).await
-        };
-        let copied = copying.await;
-        written.and_then(|()| host.discard_unchecked_copy()).hint("check the ledger's directory")?;
-        Ok(copied)
+        before_copy(&self.slots[key_index], provision, host)?;
+        copier.for_new_node(host).await
     }
 
     /// Whether the node waits for the approvals of a recovery: its key is new, and it has a ledger but no peer to ask.
@@ -419,49 +355,6 @@ impl<'a> KeyRequests<'a> {
             }
         });
     }
-}
-
-/// What the operator of the node in `dir` can do if a peer hands over no keys. Connections fail as long as the peer is off.
-pub(super) fn hint(error: &ProvisionError, dir: &NodeDir) -> Option<&'static str> {
-    match error {
-        ProvisionError::NotListed => Some("submit the node's proposal, and let members accept it"),
-        ProvisionError::Removed => Some(key_replaced_hint(dir)),
-        ProvisionError::Refused(_) => Some(
-            "run code that the members approve, on the machine on which they admitted the node, with the ID of their network in node.toml; \
-             if no organisation vouches for the machine: synod node vouch --dir DIR --issuer PATH",
-        ),
-        ProvisionError::OtherVersion => {
-            Some("run the version that the other nodes run; CHANGELOG.md lists incompatible ones")
-        }
-        ProvisionError::OtherNetwork { .. } => {
-            Some("correct `network` or the peers in node.toml, and restart the node")
-        }
-        ProvisionError::Uncertified => {
-            Some("list all voters under [peers], and give them the same snapshot_interval_mib")
-        }
-        ProvisionError::Malformed(_)
-        | ProvisionError::NoCosigners(_)
-        | ProvisionError::Share(_)
-        | ProvisionError::OtherSlot
-        | ProvisionError::Busy
-        | ProvisionError::Copy(_)
-        | ProvisionError::Connection(_) => None,
-    }
-}
-
-/// Asks the peers at these addresses for the digest of their `snapshot`.
-pub(super) fn ask_for_confirmations(
-    node: &Arc<LockedNode>,
-    addresses: &[&String],
-    snapshot: LogIndex,
-) -> Confirmations {
-    let mut confirmations = Confirmations::new();
-    for &address in addresses {
-        let node = Arc::clone(node);
-        let address = address.clone();
-        confirmations.spawn(async move { node.request_confirmation(dial(&address).await?, snapshot).await });
-    }
-    confirmations
 }
 
 fn load(dir: &NodeDir) -> Result<NodeConfig, Failure> {

@@ -248,12 +248,12 @@ impl<'a> Orders<'a> {
         platform::refuse_inherited_key(self.dir, self.platform, file)?;
         let ledger = stored_ledger(host);
         let node = SlotKey::lock_all(&[newest], network, self.platform, &ledger)?.remove(0);
-        let recovered = approvals.continue_ledger(&node, &ledger).map_err(|failure| {
+        let continuation = approvals.continue_ledger(&node, &ledger, &host.history()).map_err(|failure| {
             let hint = "the plan must name the ledger of this node, and its key since its last start; if it does";
             Failure::new(failure.message(), format!("{hint}: {}", failure.hint()))
         })?;
-        let continued = Continued::of(&recovered);
-        approvals::append(recovered, host).map_err(Failed::Disk)?;
+        let continued = Continued::of(&continuation);
+        approvals::append(continuation, host).map_err(Failed::Disk)?;
         self.has_upload = false;
         Ok(json!(continued))
     }

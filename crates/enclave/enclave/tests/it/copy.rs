@@ -109,10 +109,13 @@ async fn ask_for(
         history: Arc::<Files>::default(),
         whole_bytes,
         is_device: false,
+        absence: None,
         append: &mut append,
         ask_cosigners: &|_| Default::default(),
     };
-    let copied = timeout(SOON, node.copy(near, &provision, target)).await.unwrap();
+    let mut near = Some(near);
+    let connect = || std::future::ready(near.take().ok_or(io::ErrorKind::ConnectionRefused.into()));
+    let copied = timeout(SOON, node.copy(connect, &provision, target)).await.unwrap().map(drop);
     if matches!(copied, Err(ProvisionError::Busy)) {
         // The sender has not yet noticed that the last copy failed.
         return Box::pin(ask_for(network, host, slot.0, writes_max, whole_bytes)).await;
@@ -449,7 +452,7 @@ async fn new_nodes_verify_the_outline_and_the_older_records() {
 
     let fetch = async |ledger: Vec<LogRecord>, end: LogRecord| {
         *served.lock().unwrap() = ledger;
-        let mut older = OlderRecords::new(&network.genesis, Box::new(std::iter::empty()), end).unwrap();
+        let mut older = OlderRecords::new(&network.genesis, &[], Box::new(std::iter::empty()), end).unwrap();
         let ((near, far), mut stored) = (duplex(1 << 20), Vec::new());
         host.accept_at(Listener::Peer, far);
         let append = |append: Append, _| {

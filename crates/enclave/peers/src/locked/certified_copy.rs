@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use synod_crypto::random_bytes;
+use synod_crypto::{Signature, random_bytes};
 use synod_ledger::Cosigners;
 use synod_lsm::SequenceWriter;
 use synod_node::{CopyDigest, ReceivedState};
 use synod_types::boundary::SealedFiles;
-use synod_types::{Decoder, Digest, NodeId};
+use synod_types::{Decode, DecodeError, Decoder, Digest, NodeId};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -20,8 +20,24 @@ use crate::provisioning::ProvisionError;
 /// The digest that a peer has computed from its own snapshot.
 pub struct Confirmation {
     /// The digest of the key with which the peer has authenticated.
-    pub(super) key: Digest,
-    pub(super) digest: Digest,
+    pub(crate) key: Digest,
+    pub(crate) digest: Digest,
+    /// The peer's [signature](crate::signatures) of the digest, if the snapshot is shared.
+    pub(crate) signature: Option<Signature>,
+}
+
+impl Confirmation {
+    pub(super) const fn unsigned(key: Digest, digest: Digest) -> Self {
+        Self { key, digest, signature: None }
+    }
+
+    /// From the content of a frame `DIGEST`, which the peer with this `key` has sent.
+    pub(super) fn read(key: Digest, content: &[u8]) -> Result<Self, DecodeError> {
+        let mut input = Decoder::new(content);
+        let digest = Digest::decode(&mut input)?;
+        let signature = (!input.rest().is_empty()).then(|| Signature::from_bytes(input.rest())).transpose()?;
+        Ok(Self { key, digest, signature })
+    }
 }
 
 /// The running requests for [`Confirmation`]s.
@@ -67,7 +83,7 @@ impl CertifiedCopy {
     /// `sender` is the digest of the sender's key.
     pub(super) async fn confirm(self, cosigners: &Cosigners, sender: Digest) -> Result<SequenceWriter, ProvisionError> {
         // Co-signers read as much as the sender.
-        let first = Confirmation { key: sender, digest: self.digest.finish() };
+        let first = Confirmation::unsigned(sender, self.digest.finish());
         confirm(cosigners, first, self.confirmations, &BTreeMap::new(), self.begun.elapsed()).await?;
         Ok(self.history)
     }
@@ -122,7 +138,7 @@ mod tests {
         let key = |slot: u8| NodeKey::from_seed(&[slot; 32]).verifying_key().clone();
         let voters = (1..=4).map(|slot| (NodeId(slot.into()), (slot, key(slot)))).collect();
         let cosigners = Cosigners::new(Digest::default(), &voters).unwrap();
-        let confirmation = |slot, digest| Confirmation { key: key(slot).digest(), digest: Digest([digest; 32]) };
+        let confirmation = |slot, digest| Confirmation::unsigned(key(slot).digest(), Digest([digest; 32]));
         let rows = [
             ([(2, 7), (3, 0), (4, 7)], true),
             ([(2, 7), (3, 0), (4, 0)], false),

@@ -27,6 +27,8 @@ pub(super) struct Derived {
     pub(super) tip: Tip,
     key_history: KeyHistory,
     key_records: KeyRecords,
+    /// A recovery record of the receiver's own ledger, until the entries have had it too.
+    pub(super) awaited_record: Option<Bytes>,
     /// The state that the sender claims for a later entry.
     pub(super) expected: Option<ReceivedState>,
     /// `None` unless co-signers are to certify that state.
@@ -41,6 +43,7 @@ impl CheckedLedger {
         session: &[SessionKeys],
         chain: Digest,
         anchor: Option<TrustAnchor>,
+        awaited_record: Option<Bytes>,
     ) -> Result<Self, ProvisionError> {
         let (public, tip) = check_genesis(&SealedBlock::from_shared(&genesis.payload)?).map_err(invalid)?;
         let derived = Derived {
@@ -48,6 +51,7 @@ impl CheckedLedger {
             tip,
             key_history: KeyHistory::new(&public.keys),
             key_records: KeyRecords::default(),
+            awaited_record,
             expected: None,
             anchor,
             cosigners: None,
@@ -93,6 +97,7 @@ impl Derived {
             // Both ignore application blocks, which may not be verified yet.
             self.audit.block(block).map_err(invalid)?;
             self.key_records.note(block)?;
+            self.awaited_record.take_if(|awaited| *awaited == self.key_records.recovery_bytes());
             if let Some(anchor) = &mut self.anchor {
                 anchor.note(&block.header, Tables::new(self.audit.tables())).map_err(invalid)?;
             }

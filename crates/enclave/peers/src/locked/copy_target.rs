@@ -1,10 +1,9 @@
-//! The receiver of a copy: requests it, checks the frames and their sender, and stores the content.
+//! The receiver of a copy: checks the frames and their sender, and stores the content.
 //!
 //! Other threads verify the records of several frames at once, or seal the history of a frame. Meanwhile, this one writes the verified records
 //! in order, and reads the next frame.
 
 use std::collections::VecDeque;
-use std::future::ready;
 use std::io;
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -12,37 +11,35 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
-use synod_crypto::{NetworkKeys, SealingKey, SessionKeys, VerifyingKey, random_bytes};
+use synod_crypto::{AuditorKeys, NetworkKeys, SealingKey, SessionKeys, VerifyingKey, random_bytes};
 use synod_governance::Tables;
 use synod_governance::protocol::Feature;
 use synod_kv::State;
 use synod_lsm::{CopyPart, FilesCopy};
-use synod_node::{ReceivedState, SnapshotCopy, TrustAnchor, check_peer, follower_vote};
-use synod_transport::{exporter, key_id};
+use synod_node::{ReceivedState, SnapshotCopy, TrustAnchor, check_peer, follower_vote, vote_after_copy};
 use synod_types::boundary::{Append, LogRecord, SealedFiles};
 use synod_types::chunk::read_record;
 use synod_types::codec::DecodeReason;
-use synod_types::{Decode, Decoder, Digest, Encode, LogIndex, NodeId, Time, View};
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::time::timeout;
-use tokio_rustls::client::TlsStream;
+use synod_types::{Decode, Decoder, Digest, LogIndex, NodeId, Time, View};
+use tokio::io::AsyncRead;
 use zeroize::Zeroizing;
 
-use crate::attestation::{binding, exchange, prepare};
+use crate::attestation::binding;
 use crate::copy::{
-    Asked, BUSY, CERTIFIED, DIGEST, END, FILE, FRAME_BYTES, FRAME_BYTES_MAX, HISTORY, KEYS, OUTLINE, RECORDS, SHARED,
-    SILENCE_MAX, STATE, invalid,
+    BUSY, CERTIFIED, END, FILE, FRAME_BYTES, FRAME_BYTES_MAX, HISTORY, KEYS, OUTLINE, RECORDS, SHARED, SILENCE_MAX,
+    SKIPPED, STATE, invalid,
 };
-use crate::frame::{read_frame, read_frame_into, write_frame};
+use crate::frame::{read_frame, read_frame_into};
 use crate::idle::IdleTimeout;
 use crate::locked::LockedNode;
-use crate::locked::certified_copy::{CertifiedCopy, Confirmation, Confirmations};
+use crate::locked::absence::Absence;
+use crate::locked::certified_copy::{CertifiedCopy, Confirmations};
 use crate::locked::checked_ledger::CheckedLedger;
 use crate::locked::shared_copy::SharedCopy;
-use crate::provisioning::{PROVISION_TIME_MAX, Provision, ProvisionError};
+use crate::provisioning::{Provision, ProvisionError};
 use crate::stored::StoredSnapshots;
 
-/// Where a new node stores a copy.
+/// Where a node stores a copy.
 pub struct CopyTarget<'h> {
     /// The snapshots.
     pub snapshots: StoredSnapshots,
@@ -52,104 +49,23 @@ pub struct CopyTarget<'h> {
     pub whole_bytes: Option<u64>,
     /// Whether the ledger is on a raw device.
     pub is_device: bool,
-    /// Writes to the ledger, which has only the genesis block. The last call has the only vote record, which accepts the
+    /// What the node has already, unless it is new. It then takes a copy only if it has missed more than `whole_bytes`.
+    pub absence: Option<&'h Absence>,
+    /// Writes to the ledger. The last call has the only vote record, which accepts the
     /// copy: all records must be on disk before it. No snapshot is complete before that call.
     pub append: &'h mut (dyn FnMut(Append) -> io::Result<()> + Send),
     /// Begins to [ask](LockedNode::request_confirmation) the other peers for the digest of their snapshot of an entry.
     pub ask_cosigners: &'h (dyn Fn(LogIndex) -> Confirmations + Sync),
 }
 
-impl LockedNode {
-    /// Copies the ledger and the state of a running node, which has sent `provision`. Without a snapshot, it sends nothing. After a failure, a
-    /// cancellation or a crash, the host must discard the records unless a vote record has followed them.
-    ///
-    /// # Errors
-    /// If the other node sends something invalid, the connection fails, or the disk is full.
-    pub async fn copy<'c, S>(
-        &'c self,
-        io: S,
-        provision: &'c Provision,
-        target: CopyTarget<'c>,
-    ) -> Result<(), ProvisionError>
-    where
-        S: AsyncRead + AsyncWrite + Unpin,
-    {
-        let asked = match target.whole_bytes {
-            Some(whole_bytes) if target.is_device => Asked::OutlinedForDevice { whole_bytes },
-            Some(whole_bytes) => Asked::Outlined { whole_bytes },
-            None => Asked::Whole,
-        };
-        let (mut tls, sending) = self.request_copy(io, asked).await?;
-        let mut receiving = Receiving::new(self, provision, target, sending);
-        receiving.run(&mut IdleTimeout::new(&mut tls, SILENCE_MAX)).await
-    }
-
-    /// Asks a running node for the digest of a certified copy of its `snapshot`.
-    ///
-    /// # Errors
-    /// If it has no such snapshot, or the connection fails.
-    pub async fn request_confirmation<S>(&self, io: S, snapshot: LogIndex) -> Result<Confirmation, ProvisionError>
-    where
-        S: AsyncRead + AsyncWrite + Unpin,
-    {
-        let (mut tls, peer) = self.request_copy(io, Asked::Digest { snapshot }).await?;
-        let mut tls = IdleTimeout::new(&mut tls, SILENCE_MAX);
-        loop {
-            match &read_frame(&mut tls, 1 + size_of::<Digest>()).await?[..] {
-                [DIGEST] => {}
-                [DIGEST, digest @ ..] => {
-                    return Ok(Confirmation { key: peer.key, digest: Digest::from_bytes(digest)? });
-                }
-                [BUSY] => return Err(ProvisionError::Busy),
-                _ => return Err(invalid("the other node has no snapshot of that entry")),
-            }
-        }
-    }
-
-    /// Proves what this node runs, and asks for a copy.
-    pub(super) async fn request_copy<S>(&self, io: S, asked: Asked) -> Result<(TlsStream<S>, Sending), ProvisionError>
-    where
-        S: AsyncRead + AsyncWrite + Unpin,
-    {
-        let request = async {
-            let (mut tls, sending) = self.meet_sender(io).await?;
-            write_frame(&mut tls, &asked.to_bytes()).await?;
-            Ok((tls, sending))
-        };
-        timeout(PROVISION_TIME_MAX, request).await.map_err(io::Error::from)?
-    }
-
-    /// Connects, and exchanges evidence. That of the other end is not [checked](Sending::check) yet.
-    pub(super) async fn meet_sender<S>(&self, io: S) -> Result<(TlsStream<S>, Sending), ProvisionError>
-    where
-        S: AsyncRead + AsyncWrite + Unpin,
-    {
-        let mut tls = self.connect(io, &self.certificate).await?;
-        let connection = tls.get_ref().1;
-        let exporter = exporter(connection)?;
-        let sender = connection.peer_certificates().and_then(|certificates| certificates.first());
-        let sender = key_id(sender.ok_or_else(|| io::Error::other("the node sent no certificate"))?);
-        let key = Digest(sender.map_err(io::Error::other)?.0);
-        let began = self.calendar.now();
-        let own = prepare(began, &mut tls, exporter, &self.attester).await?;
-        let mut evidence = Vec::new();
-        let keep = |theirs| {
-            evidence = theirs;
-            ready(Ok(Ok(())))
-        };
-        exchange(&mut tls, &own, keep).await?;
-        Ok((tls, Sending { exporter, key, evidence, began }))
-    }
-}
-
 /// The connection on which a copy arrives, and the node that sends it.
 pub(super) struct Sending {
-    exporter: [u8; 32],
+    pub exporter: [u8; 32],
     /// The digest of the node's key.
     pub key: Digest,
-    evidence: Vec<u8>,
+    pub evidence: Vec<u8>,
     /// When the evidence must be valid. A copy can outlast a shared report.
-    began: Time,
+    pub began: Time,
 }
 
 impl Sending {
@@ -163,12 +79,20 @@ impl Sending {
 }
 
 /// A copy that arrives.
-struct Receiving<'c> {
+pub(super) struct Receiving<'c> {
     node: &'c LockedNode,
     provision: &'c Provision,
     sending: Sending,
+    /// The connections before that one.
+    earlier: Vec<Sending>,
     snapshots: StoredSnapshots,
     append: &'c mut (dyn FnMut(Append) -> io::Result<()> + Send),
+    absence: Option<&'c Absence>,
+    begun: Instant,
+    /// The size of the frames so far, in bytes.
+    bytes: usize,
+    /// Their number, without `KEYS`.
+    frames: u64,
     /// Whether an outline may still come.
     awaits_outline: bool,
     /// Its last block so far, with which the stored records begin.
@@ -201,20 +125,36 @@ struct Receiving<'c> {
     ended: Option<(Parts, Vec<u8>)>,
 }
 
+/// Why no further frame arrives on a connection.
+pub(super) enum Frames {
+    Ended,
+    Broken(io::Error),
+}
+
 type Verified = Result<Vec<LogRecord>, ProvisionError>;
 
 type Parts = SnapshotCopy<Box<dyn FnMut(Bytes) -> io::Result<()>>>;
 
 impl<'c> Receiving<'c> {
-    fn new(node: &'c LockedNode, provision: &'c Provision, target: CopyTarget<'c>, sending: Sending) -> Self {
-        let CopyTarget { snapshots, history, append, whole_bytes, ask_cosigners, .. } = target;
+    pub(super) fn new(
+        node: &'c LockedNode,
+        provision: &'c Provision,
+        target: CopyTarget<'c>,
+        sending: Sending,
+    ) -> Self {
+        let CopyTarget { snapshots, history, append, whole_bytes, absence, ask_cosigners, .. } = target;
         Self {
             node,
             provision,
             sending,
+            earlier: Vec::new(),
             snapshots,
             append,
-            awaits_outline: whole_bytes.is_some(),
+            absence,
+            begun: Instant::now(),
+            bytes: 0,
+            frames: 0,
+            awaits_outline: whole_bytes.is_some() || absence.is_some(),
             outlined: None,
             session: Vec::new(),
             written: None,
@@ -234,38 +174,81 @@ impl<'c> Receiving<'c> {
         }
     }
 
-    /// Reads all frames.
-    async fn run(&mut self, tls: &mut (impl AsyncRead + Unpin)) -> Result<(), ProvisionError> {
-        let (begun, mut logged, mut bytes) = (Instant::now(), Instant::now(), 0);
+    /// Reads frames up to the last one, or until the connection breaks.
+    pub(super) async fn read_frames(&mut self, mut tls: impl AsyncRead + Unpin) -> Result<Frames, ProvisionError> {
+        let (mut tls, mut logged, mut skipped) = (IdleTimeout::new(&mut tls, SILENCE_MAX), Instant::now(), self.frames);
+        let mut has_keys = false;
         // Other threads still use the buffers of the frames before.
         let mut buffers = [(); FRAMES_VERIFYING_MAX + 1].map(|()| BytesMut::with_capacity(2 * FRAME_BYTES));
         loop {
             buffers.rotate_left(1);
             let frame = match self.snapshot {
                 // The first part of the state contains the service's keys.
-                None => Bytes::from_owner(read_frame(tls, FRAME_BYTES_MAX).await?),
-                Some(_) => read_frame_into(tls, FRAME_BYTES_MAX, &mut buffers[0]).await?,
+                None => read_frame(&mut tls, FRAME_BYTES_MAX).await.map(Bytes::from_owner),
+                Some(_) => read_frame_into(&mut tls, FRAME_BYTES_MAX, &mut buffers[0]).await,
             };
-            let Some(kind) = frame.first() else { break };
-            if bytes == 0 {
+            let frame = match frame {
+                Ok(frame) => frame,
+                Err(error) => return Ok(Frames::Broken(error)),
+            };
+            let is_refused = || skipped > 0 && !has_keys;
+            let Some(kind) = frame.first() else {
+                return if is_refused() {
+                    Err(invalid("the other node no longer has the snapshot"))
+                } else {
+                    Ok(Frames::Ended)
+                };
+            };
+            match *kind {
+                BUSY => return Err(ProvisionError::Busy),
+                KEYS if !std::mem::replace(&mut has_keys, true) => self.keys(&frame[1..])?,
+                SKIPPED if skipped > 0 => skipped -= 1,
+                _ if skipped > 0 => return Err(out_of_order()),
+                kind => {
+                    self.frame(kind, frame.slice(1..)).await?;
+                    self.frames += 1;
+                }
+            }
+            if self.bytes == 0 {
                 tracing::info!(target: LOG_TARGET, "copying the ledger and the state of another node");
             }
-            bytes += frame.len();
-            self.frame(*kind, frame.slice(1..)).await?;
+            self.bytes += frame.len();
+            // The ledger is accepted now. Nothing that the sender does may keep the node from completing its snapshot.
+            if self.ended.is_some() {
+                return Ok(Frames::Ended);
+            }
             if logged.elapsed() >= PROGRESS_EVERY {
-                tracing::info!(target: LOG_TARGET, mib = bytes >> 20, "copying the ledger and the state of another node");
+                tracing::info!(target: LOG_TARGET, mib = self.bytes >> 20, "copying the ledger and the state of another node");
                 logged = Instant::now();
             }
         }
+    }
+
+    /// The entry of the snapshot and the number of frames, if the sender can continue the copy.
+    pub(super) fn progress(&self) -> Option<(LogIndex, u64)> {
+        (self.shared.is_some() && self.snapshot.is_some()).then_some((self.index, self.frames))
+    }
+
+    /// Expects the next frames on another connection.
+    pub(super) fn continue_with(&mut self, sending: Sending) -> Result<(), ProvisionError> {
+        if sending.key != self.sending.key {
+            return Err(invalid("the sender has another key now"));
+        }
+        self.earlier.push(std::mem::replace(&mut self.sending, sending));
+        Ok(())
+    }
+
+    /// Completes the snapshot after the last frame. Returns whether there is one.
+    pub(super) fn finish(mut self) -> Result<bool, ProvisionError> {
         let Some((snapshot, manifest)) = self.ended.take() else {
-            return if bytes == 0 { Ok(()) } else { Err(out_of_order()) };
+            return if self.bytes == 0 { Ok(false) } else { Err(out_of_order()) };
         };
         let completed = snapshot.finish(&manifest).and_then(|()| self.snapshots.complete(self.index, usize::MAX));
         // The node then applies the ledger, and needs the space.
         completed.inspect_err(|_| self.snapshots.remove(self.index))?;
-        let seconds = begun.elapsed().as_secs();
-        tracing::info!(target: LOG_TARGET, mib = bytes >> 20, seconds, "copied the ledger and the state of another node");
-        Ok(())
+        let seconds = self.begun.elapsed().as_secs();
+        tracing::info!(target: LOG_TARGET, mib = self.bytes >> 20, seconds, "copied the ledger and the state of another node");
+        Ok(true)
     }
 
     async fn frame(&mut self, kind: u8, content: Bytes) -> Result<(), ProvisionError> {
@@ -289,28 +272,25 @@ impl<'c> Receiving<'c> {
                     && self.snapshot.is_none()
                     && !self.is_sender_checked =>
             {
-                self.shared = Some(SharedCopy::begin(content, Arc::clone(&self.history_files))?);
+                let own = self.absence.map_or(&[][..], |absence| &absence.files);
+                self.shared = Some(SharedCopy::begin(content, Arc::clone(&self.history_files), own)?);
                 Ok(())
             }
-            CERTIFIED if self.ledger.is_none() => {
+            CERTIFIED if self.ledger.is_none() && !self.needs_cosigners => {
                 self.needs_cosigners = true;
                 Ok(())
             }
-            KEYS => self.keys(&content),
             STATE => self.state(&content),
             OUTLINE => self.outline(&content),
             RECORDS => self.records(content),
             HISTORY => self.history(content),
             END => self.end().await,
-            BUSY => Err(ProvisionError::Busy),
             _ => Err(Decoder::new(&content).reading("kind of frame").error(DecodeReason::ValueNotAllowed).into()),
         }
     }
 
+    /// Each connection has such a frame. A later one may lead to a later block.
     fn keys(&mut self, content: &[u8]) -> Result<(), ProvisionError> {
-        if self.ledger.is_some() {
-            return Err(out_of_order());
-        }
         let key = SealingKey::copy(&self.provision.keys.service, &self.sending.exporter);
         let opened =
             key.open(0, 0, &[], content).map_err(|_| invalid("the sender does not have the network's keys"))?;
@@ -318,8 +298,21 @@ impl<'c> Receiving<'c> {
         let (chain, mut rest) = opened.split_first_chunk().ok_or_else(out_of_order)?;
         let session = std::iter::from_fn(|| (!rest.is_empty()).then(|| SessionKeys::take(&mut rest)));
         self.session = session.collect::<Result<_, _>>().map_err(invalid)?;
-        let anchor = self.needs_cosigners.then(TrustAnchor::default);
-        self.ledger = Some(CheckedLedger::begin(&self.provision.genesis, &self.session, Digest(*chain), anchor)?);
+        if let Some(ledger) = &mut self.ledger {
+            ledger.chain = Digest(*chain);
+            ledger.derived.audit.set_keys(AuditorKeys::new(&self.session));
+            return Ok(());
+        }
+        let anchor = match self.absence.and_then(|absence| absence.cosigners.clone()) {
+            Some(_) if !self.needs_cosigners => {
+                return Err(invalid("this node knows co-signers, and the copy has none"));
+            }
+            Some(cosigners) => Some(TrustAnchor::known(cosigners)),
+            None => self.needs_cosigners.then(TrustAnchor::default),
+        };
+        let own_record = self.absence.map(|absence| absence.recovery.clone());
+        let genesis = &self.provision.genesis;
+        self.ledger = Some(CheckedLedger::begin(genesis, &self.session, Digest(*chain), anchor, own_record)?);
         Ok(())
     }
 
@@ -334,12 +327,18 @@ impl<'c> Receiving<'c> {
         }
         let ledger = self.ledger.as_mut().filter(|_| !self.is_sender_checked).ok_or_else(out_of_order)?;
         let mut state = ReceivedState::new(part)?;
+        // The copy would otherwise replace a snapshot of the node's own.
+        if self.absence.is_some_and(|absence| self.shared.is_none() || state.index() <= absence.last) {
+            return Err(invalid("the snapshot is not shared, or not newer than the ledger of this node"));
+        }
+        let session = state.session_keys(&self.session).ok_or_else(|| invalid("the snapshot has other keys"))?;
+        let keys = NetworkKeys { service: self.provision.keys.service.clone(), session: session.clone() };
         if self.needs_cosigners {
             state.expect_certification();
             // Now, because newer snapshots soon replace that of the co-signers.
             let confirmations = (self.ask_cosigners)(state.index());
             match &mut self.shared {
-                Some(shared) => shared.certify(&state, confirmations)?,
+                Some(shared) => shared.certify(&state, &keys, confirmations)?,
                 None => {
                     self.certified = Some(CertifiedCopy::begin(&state, Arc::clone(&self.history_files), confirmations)?)
                 }
@@ -348,8 +347,6 @@ impl<'c> Receiving<'c> {
         if self.shared.is_some() {
             state.share();
         }
-        let session = state.session_keys(&self.session).ok_or_else(|| invalid("the snapshot has other keys"))?;
-        let keys = NetworkKeys { service: self.provision.keys.service.clone(), session: session.clone() };
         let (snapshots, index) = (self.snapshots.clone(), state.index());
         // A failed attempt may have left one.
         snapshots.remove(index);
@@ -397,6 +394,12 @@ impl<'c> Receiving<'c> {
     }
 
     fn write(&mut self, records: Vec<LogRecord>) -> Result<(), ProvisionError> {
+        if self.written.is_none()
+            && let Some((absence, first)) = self.absence.zip(records.first())
+            && first.index <= absence.last.next()
+        {
+            return Err(invalid("its records overlap the ledger of this node"));
+        }
         self.written = records.last().map(|last| (last.index, last.view));
         Ok((self.append)(Append { records, ..Append::default() })?)
     }
@@ -404,8 +407,15 @@ impl<'c> Receiving<'c> {
     /// Makes the checked ledger permanent, with a vote record according to which all its entries are committed.
     fn accept_ledger(&mut self) -> Result<(), ProvisionError> {
         let Provision { keys, slot, .. } = self.provision;
-        let (index, view) = self.written.ok_or_else(out_of_order)?;
-        let vote = follower_vote(&keys.service, *slot, self.node.network, (index, view));
+        let last = self.written.ok_or_else(out_of_order)?;
+        if self.ledger.as_ref().is_none_or(|ledger| ledger.derived.awaited_record.is_some()) {
+            return Err(invalid("it lacks the last change of the nodes or the keys that this node knows"));
+        }
+        let vote = match self.absence {
+            None => follower_vote(&keys.service, *slot, self.node.network, last),
+            Some(absence) => vote_after_copy(&keys.service, *slot, self.node.network, &absence.vote, last)
+                .ok_or_else(|| invalid("it does not supersede what the vote record of this node promises"))?,
+        };
         (self.append)(Append { vote: Some(vote), ..Append::default() })?;
         self.is_sender_checked = true;
         Ok(())
@@ -495,7 +505,11 @@ impl<'c> Receiving<'c> {
             return Err(invalid("the ledger ends before this node was added to the network"));
         }
         let slot = nodes.iter().find(|(_, key): &(_, &VerifyingKey)| key.digest() == self.sending.key);
-        self.sending.check(self.node.network, slot.map(|(slot, _)| *slot), ledger.derived.audit.tables())
+        let (slot, tables) = (slot.map(|(slot, _)| *slot), ledger.derived.audit.tables());
+        self.earlier
+            .iter()
+            .chain([&self.sending])
+            .try_for_each(|sending| sending.check(self.node.network, slot, tables))
     }
 }
 

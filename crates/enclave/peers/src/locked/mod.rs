@@ -3,13 +3,16 @@
 //! If no node runs, the nodes of M actors restore the keys together: see [`RecoveryRecord`]. Each sends its actor's
 //! shares to the others. It checks them with the node list and the rules in the public part of its ledger.
 
+pub mod absence;
 pub mod certified_copy;
 mod checked_ledger;
+mod copy_request;
 pub mod copy_target;
 mod lost_records;
 pub mod older_records;
 pub mod recover;
 mod shared_copy;
+mod signed_snapshots;
 pub mod vouchers;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +24,7 @@ use rustls::ServerConfig;
 use synod_crypto::rotated::validity_of;
 use synod_crypto::slot::slot_of;
 use synod_crypto::x509::applicant_certificate;
-use synod_crypto::{Certificate, LedgerKeys, NodeKey, VerifyingKey};
+use synod_crypto::{Certificate, LedgerKeys, NetworkKeys, NodeKey, VerifyingKey};
 use synod_governance::Tables;
 use synod_kv::State;
 use synod_ledger::{BlockKind, GovernancePublic, KeyHistory, SealedBlock, check_alone, check_genesis};
@@ -344,6 +347,12 @@ impl LockedNode {
         let nodes = Tables::new(tables).nodes().expect("these tables were read before");
         nodes.into_iter().find(|(_, node)| node.public_key[..] == own[..]).map(|(slot, _)| slot)
     }
+}
+
+/// The network's keys in the epoch with this check value.
+fn keys_with(keys: &LedgerKeys, check: Digest) -> Option<NetworkKeys> {
+    let session = keys.session.iter().find(|session| session.check_value() == check)?.clone();
+    Some(NetworkKeys { service: keys.service.clone(), session })
 }
 
 impl PublicLedger {

@@ -1,23 +1,28 @@
 //! Fetches the records that a [copy](crate::copy) has left out.
 
 use std::io;
+use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 use synod_ledger::{SealedBlock, Verifier};
 use synod_types::Decode;
 use synod_types::boundary::{Append, EntryKind, LogRecord};
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::timeout;
 
-use crate::copy::{Asked, BUSY, FRAME_BYTES_MAX, RECORDS, RecordFrames, SILENCE_MAX, genesis_file, invalid};
+use crate::copy::{
+    Asked, BUSY, FRAME_BYTES_MAX, FRAME_TIME_MAX, RECORDS, RecordFrames, SILENCE_MAX, genesis_file, invalid,
+    is_too_slow,
+};
 use crate::frame::read_frame_into;
 use crate::idle::IdleTimeout;
 use crate::locked::LockedNode;
 use crate::provisioning::ProvisionError;
 use crate::stored::Stored;
 
-/// The verified records from the genesis block on, which must lead to a block that the node has.
+/// The verified records from the start of a gap on, which must lead to a block that the node has.
 pub struct OlderRecords {
-    /// After the genesis block.
+    /// After the block at that start.
     first: Verifier,
     verifier: Verifier,
     end: LogRecord,
@@ -26,14 +31,21 @@ pub struct OlderRecords {
 }
 
 impl OlderRecords {
-    /// Continues after the valid ones of the `stored` records, which follow `genesis`. `end` is the first block after the gap.
+    /// Continues after the valid ones of the `stored` records, which follow `genesis` and the node's own `outline` up to the gap. `end` is
+    /// the first block after the gap.
     ///
     /// # Errors
-    /// If `genesis` is no genesis block.
-    pub fn new(genesis: &LogRecord, stored: Stored<LogRecord>, end: LogRecord) -> Result<Self, ProvisionError> {
+    /// If `genesis` is no genesis block, or the outline does not follow it.
+    pub fn new(
+        genesis: &LogRecord,
+        outline: &[LogRecord],
+        stored: Stored<LogRecord>,
+        end: LogRecord,
+    ) -> Result<Self, ProvisionError> {
         let (network, file) = genesis_file(genesis)?;
         let (mut first, mut frames) = (Verifier::new(), RecordFrames::new(network));
         first.file(NAME, file, |_| ()).map_err(invalid)?;
+        outline.iter().try_for_each(|record| first.skip_to(record).map(drop)).map_err(invalid)?;
         let mut older = Self { verifier: first.clone(), first, end, refused: 0 };
         let stored = stored.map_while(|record| Some(record.ok()?.danger_unchecked("verified below")));
         let _ = stored
@@ -83,8 +95,14 @@ impl LockedNode {
         let asked = Asked::Records { from: older.verifier.next_index(), to: older.end.index };
         let (mut tls, _) = self.request_copy(io, asked).await?;
         let (mut tls, mut buffer) = (IdleTimeout::new(&mut tls, SILENCE_MAX), BytesMut::new());
+        let (begun, mut bytes) = (Instant::now(), 0);
         while !older.is_complete() {
-            let frame = read_frame_into(&mut tls, FRAME_BYTES_MAX, &mut buffer).await?;
+            if is_too_slow(bytes, begun) {
+                return Err(invalid("the other node sends the older records too slowly"));
+            }
+            let frame = timeout(FRAME_TIME_MAX, read_frame_into(&mut tls, FRAME_BYTES_MAX, &mut buffer));
+            let frame = frame.await.map_err(io::Error::from)??;
+            bytes += frame.len() as u64;
             let from = older.verifier.next_index();
             let records = match frame.first() {
                 Some(&RECORDS) => older.verify(frame.slice(1..))?,

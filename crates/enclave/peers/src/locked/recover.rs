@@ -1,19 +1,25 @@
 //! Disaster recovery: a locked node gets its shares as files, and continues its copy of the ledger alone.
 
+use std::error::Error;
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng;
-use synod_crypto::{SecretRefused, random_bytes};
+use synod_crypto::{LedgerKeys, SecretRefused, random_bytes};
 use synod_governance::Statement;
 use synod_governance::bounded::List;
 use synod_governance::limits::APPROVALS_MAX;
-use synod_node::{Config, RecoverError, Recovered, RecoveryRecord, Start, StartError};
+use synod_kv::Entry;
+use synod_lsm::Manifest;
+use synod_node::{Config, MapsSink, RecoverError, Recovered, RecoveryRecord, Start, StartError};
 use synod_threshold::{EncryptionKeyMissing, KeyAgreement, KeyUnavailable, Recipient, RestoreRefused, SealedShares};
-use synod_types::boundary::{EntryKind, LogRecord};
-use synod_types::{ActorId, Digest, NodeId, Untrusted};
+use synod_types::boundary::{EntryKind, SealedFiles};
+use synod_types::{ActorId, Digest, LogIndex, NodeId, Seqno, Untrusted};
 
 use crate::locked::LockedNode;
+use crate::stored::StoredLedger;
 
 /// Why a node cannot continue a ledger.
 #[derive(Debug, thiserror::Error)]
@@ -71,35 +77,108 @@ pub enum SealSharesError {
     Recipient(#[from] EncryptionKeyMissing),
 }
 
+/// A continued ledger.
+pub struct Continuation {
+    /// What the node adds to the ledger.
+    pub recovered: Recovered,
+    /// The entry of the snapshot from which the node has continued; `None` if it has read the whole ledger.
+    pub snapshot: Option<LogIndex>,
+    /// The newer snapshots, each with the reason why it is not usable.
+    pub unusable: Vec<(LogIndex, String)>,
+}
+
 impl LockedNode {
-    /// Continues the ledger with this node alone, after its last block. `records` are the same as in [`Self::new`].
+    /// Continues `ledger` with this node alone, after its last block. It is the same as in [`Self::new`]. The node begins with the newest
+    /// snapshot that has a voucher, and whose files are all in `history`.
     ///
     /// # Errors
     /// If there are too few shares or approvals, or the ledger is invalid.
     pub fn continue_ledger(
         &self,
-        records: impl IntoIterator<Item = io::Result<LogRecord>>,
+        ledger: &StoredLedger,
+        history: &Arc<dyn SealedFiles>,
         approvals: List<Statement, APPROVALS_MAX>,
-    ) -> Result<Recovered, ContinueError> {
+    ) -> Result<Continuation, ContinueError> {
         let keys = self.restore_keys()?;
+        let mut unusable = Vec::new();
+        let mut restored = None;
+        for index in ledger.snapshots.shared()? {
+            // A forged state may violate an assertion before the ledger refutes it.
+            match catch_unwind(AssertUnwindSafe(|| self.read_from_snapshot(index, &keys, ledger, history))) {
+                Ok(Ok(start)) => {
+                    restored = Some((start, Some(index)));
+                    break;
+                }
+                Ok(Err(error)) => unusable.push((index, with_causes(&*error))),
+                Err(_) => unusable.push((index, "its state is invalid".into())),
+            }
+        }
+        let (start, snapshot) = match restored {
+            Some(restored) => restored,
+            None => (read_records(self.begin(keys, ledger)?, ledger)?, None),
+        };
+        Ok(Continuation { recovered: start.recover(self.calendar.now(), approvals)?, snapshot, unusable })
+    }
+
+    fn begin(&self, keys: LedgerKeys, ledger: &StoredLedger) -> Result<Start, ContinueError> {
         // Its tables determine the slot.
         let config =
             Config { id: NodeId::default(), node_key: self.key.clone(), keys, seed: random_bytes(), times: None };
-        let mut records = records.into_iter();
-        let genesis = records.next().ok_or(ContinueError::Empty)??;
-        let mut start = Start::new(config, Untrusted::new(genesis))?;
-        let mut unsigned = Vec::new();
-        for record in records {
-            let record = record?;
-            let is_signed = record.kind == EntryKind::Block;
-            unsigned.push(record);
-            // The signature of a block covers the entries before it. Those after the last block may be forged.
-            for record in unsigned.drain(..if is_signed { unsigned.len() } else { 0 }) {
-                start.push(Untrusted::new(record))?;
-                // No worker needs them.
-                while start.poll_action().is_some() {}
-            }
-        }
-        Ok(start.recover(self.calendar.now(), approvals)?)
+        let mut start = Start::new(config, (ledger.records)(LogIndex(1)).next().ok_or(ContinueError::Empty)??)?;
+        start.check_shares_of_epochs();
+        Ok(start)
     }
+
+    /// Reads the snapshot of the entry `index`, and the records after it.
+    fn read_from_snapshot(
+        &self,
+        index: LogIndex,
+        keys: &LedgerKeys,
+        ledger: &StoredLedger,
+        history: &Arc<dyn SealedFiles>,
+    ) -> Result<Start, Box<dyn Error>> {
+        let mut start = self.begin(keys.clone(), ledger)?;
+        let voucher = self.stored_voucher(index, keys, ledger)?;
+        start.accept_snapshots(voucher.map(|voucher| (index, voucher)).into_iter().collect());
+        start.restore_into(ledger.snapshots.parts(index), &mut FilesCheck(history), || ())?;
+        let start = read_records(start, ledger)?;
+        start.check_snapshot_confirmed()?;
+        Ok(start)
+    }
+}
+
+/// Reads the records that `start` needs, up to the last block.
+fn read_records(mut start: Start, ledger: &StoredLedger) -> Result<Start, ContinueError> {
+    let mut unsigned = Vec::new();
+    for record in (ledger.records)(start.next_index()) {
+        let record = record?.danger_unchecked("only its kind is read before the start checks it");
+        let is_signed = record.kind == EntryKind::Block;
+        unsigned.push(record);
+        // The signature of a block covers the entries before it. Those after the last block may be forged.
+        for record in unsigned.drain(..if is_signed { unsigned.len() } else { 0 }) {
+            start.push(Untrusted::new(record))?;
+            // No worker needs them.
+            while start.poll_action().is_some() {}
+        }
+    }
+    Ok(start)
+}
+
+/// Ignores the worker's state, and checks that these are the files of its history. No peer could replace one.
+struct FilesCheck<'f>(&'f Arc<dyn SealedFiles>);
+
+impl MapsSink for FilesCheck<'_> {
+    fn insert(&mut self, _: Entry<'_>) {}
+
+    /// The digest of a shared snapshot does not depend on the result.
+    fn finish(&mut self, _: Seqno, _: &[ActorId], manifest: &[u8]) -> Result<Digest, Box<dyn Error + Send + Sync>> {
+        match Manifest::decode(manifest)?.first_without_root(Arc::clone(self.0)) {
+            Some(number) => Err(format!("file number {number} of its history is missing or damaged").into()),
+            None => Ok(Digest::default()),
+        }
+    }
+}
+
+fn with_causes(error: &dyn Error) -> String {
+    error.source().map_or_else(|| error.to_string(), |cause| format!("{error}: {}", with_causes(cause)))
 }

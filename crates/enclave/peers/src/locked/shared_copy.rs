@@ -1,12 +1,12 @@
 //! The receiver's part of a [shared snapshot](synod_node::SharedDigest): its files with history, and its digest for the co-signers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
-use synod_crypto::random_bytes;
+use synod_crypto::{NetworkKeys, random_bytes};
 use synod_ledger::Cosigners;
 use synod_lsm::{AgreedFile, FileCopy, Manifest};
 use synod_node::{ReceivedState, SharedDigest};
@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use super::LockedNode;
 use super::certified_copy::{Confirmation, Confirmations, confirm};
-use crate::copy::{Asked, BUSY, FRAME_BYTES_MAX, HISTORY, SILENCE_MAX, invalid};
+use crate::copy::{Asked, BUSY, FRAME_BYTES_MAX, FRAME_TIME_MAX, HISTORY, SILENCE_MAX, invalid, is_too_slow};
 use crate::frame::{read_frame_into, write_frame};
 use crate::history::{HistoryFiles, add_leaves};
 use crate::idle::IdleTimeout;
@@ -38,20 +38,29 @@ pub(super) struct SharedCopy {
 }
 
 impl SharedCopy {
-    /// Begins with the content of the frame `SHARED`.
-    pub(super) fn begin(description: Bytes, host: Arc<dyn SealedFiles>) -> Result<Self, ProvisionError> {
-        let manifest = Manifest::for_copy(&description, &*host, random_bytes())?;
-        let awaited = Vec::from_iter(manifest.agreed_files()).into_iter();
+    /// Begins with the content of the frame `SHARED`. The node keeps those of its `own` files that the snapshot lists too.
+    pub(super) fn begin(
+        description: Bytes,
+        host: Arc<dyn SealedFiles>,
+        own: &[AgreedFile],
+    ) -> Result<Self, ProvisionError> {
+        let present =
+            BTreeSet::from_iter(host.list()?.danger_unchecked("a false list only causes or prevents a fetch"));
+        let mut manifest = Manifest::for_copy(&description, &*host, random_bytes())?;
+        manifest.reuse(own.iter().filter(|file| present.contains(&file.number())).cloned());
+        let awaited = manifest.agreed_files().filter(|file| !present.contains(&file.number()));
+        let awaited = Vec::from_iter(awaited).into_iter();
         Ok(Self { description, manifest, host, awaited, begun: Vec::new(), file: None, certification: None })
     }
 
-    /// Lets the co-signers, who send these `confirmations`, certify the snapshot with this first part.
+    /// Lets the co-signers, who send these `confirmations`, certify the snapshot with this first part and these `keys`.
     pub(super) fn certify(
         &mut self,
         state: &ReceivedState,
+        keys: &NetworkKeys,
         confirmations: Confirmations,
     ) -> Result<(), ProvisionError> {
-        self.certification = Some((SharedDigest::begin(state)?, confirmations));
+        self.certification = Some((SharedDigest::begin(state, keys)?, confirmations));
         Ok(())
     }
 
@@ -87,7 +96,7 @@ impl SharedCopy {
     /// Waits until enough `cosigners` have confirmed the snapshot. `sender` is the digest of the sender's key.
     pub(super) async fn confirm(&mut self, cosigners: &Cosigners, sender: Digest) -> Result<(), ProvisionError> {
         let (digest, others) = self.certification.take().ok_or(ProvisionError::Uncertified)?;
-        let first = Confirmation { key: sender, digest: digest.finish(&self.description) };
+        let first = Confirmation::unsigned(sender, digest.finish(&self.description));
         confirm(cosigners, first, others, &BTreeMap::new(), Duration::ZERO).await
     }
 
@@ -138,7 +147,7 @@ impl LockedNode {
                 [HISTORY, leaves @ ..] => {
                     let copy = copy.get_or_insert_with(|| file.replace(Arc::clone(&history.files)));
                     add_leaves(copy, leaves)?;
-                    if copy.size() < begun.elapsed().saturating_sub(SILENCE_MAX).as_secs() * BYTES_PER_SECOND_MIN {
+                    if is_too_slow(copy.size(), begun) {
                         return Err(invalid("the other node sends the history too slowly"));
                     }
                 }
@@ -149,10 +158,3 @@ impl LockedNode {
         }
     }
 }
-
-/// The lowest average speed at which a file may arrive. Otherwise, a liar could keep the node from asking honest peers.
-const BYTES_PER_SECOND_MIN: u64 = 64 << 10;
-
-/// The time in which the largest frame arrives at that speed.
-const FRAME_TIME_MAX: Duration =
-    Duration::from_secs(SILENCE_MAX.as_secs() + FRAME_BYTES_MAX as u64 / BYTES_PER_SECOND_MIN);

@@ -2,23 +2,25 @@
 //!
 //! That key may have been broken, and former nodes know the network's keys of their time. So the node treats its own disk like the sender
 //! of a copy. It verifies the outline of its ledger, and executes the governance requests in it again. Without co-signatures, the blocks
-//! after the snapshot must then confirm its digest during the start. With them, the co-signers must confirm it now.
+//! after the snapshot must then confirm its digest during the start. With them, the node needs the co-signers' stored
+//! [signatures](crate::signatures), or else asks them now.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::time::{Duration, Instant};
 
-use synod_crypto::{AuditorKeys, LedgerKeys, NetworkKeys};
+use synod_crypto::{AuditorKeys, LedgerKeys};
 use synod_governance::Tables;
+use synod_governance::protocol::Feature;
 use synod_ledger::{Cosigners, SealedBlock, Tip, Verifier};
-use synod_node::{Audit, ForeignSnapshot, ReceivedState, TrustAnchor, Voucher};
+use synod_node::{Audit, ForeignSnapshot, ReceivedState, SnapshotRefused, TrustAnchor, Voucher};
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{Decode, Digest, LogIndex, NodeId, Seqno};
 use tokio::time::sleep;
 
-use super::LockedNode;
 use super::certified_copy::{Confirmation, Confirmations, confirm};
 use super::copy_target::LOG_TARGET;
+use super::{LockedNode, keys_with};
 use crate::copy::invalid;
 use crate::provisioning::ProvisionError;
 use crate::stored::{Parts, StoredLedger};
@@ -44,17 +46,27 @@ pub struct Vouchers {
     pub unconfirmed: BTreeSet<LogIndex>,
 }
 
+/// A foreign snapshot, and its first part.
+type Opened = (ForeignSnapshot<Parts>, ReceivedState);
+
+/// What a node's own disk says about a foreign snapshot.
+enum Examined {
+    Vouched(Voucher),
+    /// Too few signatures of these co-signers are stored for its digest.
+    Unsigned {
+        outline: Box<CheckedOutline>,
+        cosigners: Cosigners,
+        digest: Digest,
+    },
+}
+
 impl LockedNode {
     /// The vouchers for the snapshots that other keys have written, as far as these are newer than all that this key has written.
     pub async fn vouchers(&self, vouching: &Vouching<'_>) -> Vouchers {
         let Vouching { keys, ledger, .. } = *vouching;
-        let find = |check: Digest| {
-            let session = keys.session.iter().find(|session| session.check_value() == check)?.clone();
-            Some(NetworkKeys { service: keys.service.clone(), session })
-        };
         let (mut vouchers, begun) = (Vouchers::default(), Instant::now());
         for index in ledger.snapshots.list().unwrap_or_default() {
-            let opened = match ForeignSnapshot::open(ledger.snapshots.parts(index), self.network, &self.key, find) {
+            let opened = match self.open_foreign(index, keys, ledger) {
                 Ok(Some(opened)) => opened,
                 Ok(None) => break,
                 Err(error) => {
@@ -63,7 +75,7 @@ impl LockedNode {
                 }
             };
             // The co-signers may have removed older ones, and the node would wait in vain.
-            let is_needed = !vouchers.found.values().any(|voucher| matches!(voucher, Voucher::Digest(_)));
+            let is_needed = !vouchers.found.values().any(|voucher| matches!(voucher, Voucher::Cosigners { .. }));
             let voucher = if is_needed { Some(self.voucher(index, opened, vouching, begun).await) } else { None };
             if let Some(Ok(voucher)) = voucher.map(|voucher| voucher.inspect_err(|error| report_unusable(index, error)))
             {
@@ -75,33 +87,84 @@ impl LockedNode {
         vouchers
     }
 
-    /// For the `snapshot` of the entry `index`, whose first part is `state`. The search for all vouchers has `begun` at that time.
+    /// The voucher for the snapshot of the entry `index`, from the disk alone. `None` if this node's key has written it.
+    pub(super) fn stored_voucher(
+        &self,
+        index: LogIndex,
+        keys: &LedgerKeys,
+        ledger: &StoredLedger,
+    ) -> Result<Option<Voucher>, ProvisionError> {
+        let Some(opened) = self.open_foreign(index, keys, ledger).map_err(invalid)? else { return Ok(None) };
+        match self.examine(index, opened, keys, ledger)? {
+            Examined::Vouched(voucher) => Ok(Some(voucher)),
+            Examined::Unsigned { .. } => Err(invalid("the signatures of too few co-signers are stored beside it")),
+        }
+    }
+
+    fn open_foreign(
+        &self,
+        index: LogIndex,
+        keys: &LedgerKeys,
+        ledger: &StoredLedger,
+    ) -> Result<Option<Opened>, SnapshotRefused> {
+        ForeignSnapshot::open(ledger.snapshots.parts(index), self.network, &self.key, |check| keys_with(keys, check))
+    }
+
+    /// Finds what the disk says about the snapshot of the entry `index`.
+    fn examine(
+        &self,
+        index: LogIndex,
+        (snapshot, state): Opened,
+        keys: &LedgerKeys,
+        ledger: &StoredLedger,
+    ) -> Result<Examined, ProvisionError> {
+        let outline = CheckedOutline::new(self.network, keys, ledger, index)?;
+        let (mode, tables) =
+            (Tables::new(outline.audit.tables()).mode().map_err(invalid)?, outline.audit.tables().digest());
+        if !mode.has(Feature::Segments) {
+            return Err(invalid("the network had no shared snapshots at that entry"));
+        }
+        if mode.trusts_announced_snapshots() {
+            return Ok(Examined::Vouched(Voucher::Ledger { tip: Box::new(outline.tip), tables }));
+        }
+        let cosigners = outline.cosigners_of(&state)?;
+        // A stored signature may be from a key that has been stolen since.
+        let has_sole_signer = cosigners.nodes().any(|sole| cosigners.suffice(|node| node == sole));
+        let digest = snapshot.digest().map_err(invalid)?;
+        if !has_sole_signer && ledger.signatures.confirm(index, digest, &cosigners) {
+            return Ok(Examined::Vouched(Voucher::Cosigners { digest, tables }));
+        }
+        Ok(Examined::Unsigned { outline: Box::new(outline), cosigners, digest })
+    }
+
+    /// For the snapshot of the entry `index`. The search for all vouchers has `begun` at that time.
     async fn voucher(
         &self,
         index: LogIndex,
-        (snapshot, state): (ForeignSnapshot<Parts>, ReceivedState),
+        opened: Opened,
         vouching: &Vouching<'_>,
         begun: Instant,
     ) -> Result<Voucher, ProvisionError> {
         let Vouching { slot, keys, ledger, ask_cosigners } = *vouching;
-        let mut outline = CheckedOutline::new(self.network, keys, ledger, index)?;
-        if Tables::new(outline.audit.tables()).mode().map_err(invalid)?.trusts_announced_snapshots() {
-            return Ok(Voucher::Ledger(Box::new(outline.tip)));
-        }
-
-        let cosigners = outline.cosigners_of(&state)?;
+        let (mut outline, cosigners, digest) = match self.examine(index, opened, keys, ledger)? {
+            Examined::Vouched(voucher) => return Ok(voucher),
+            Examined::Unsigned { outline, cosigners, digest } => (outline, cosigners, digest),
+        };
         if cosigners.suffice(|node| node == slot) {
             return Err(invalid("no other co-signer would have to confirm it"));
         }
+        let tables = outline.audit.tables().digest();
         let earlier_keys = outline.earlier_keys(ledger, &cosigners);
-        let digest = snapshot.digest().map_err(invalid)?;
         let own_key = cosigners.key(slot).map(|key| key.digest()).unwrap_or_default();
+        // An older snapshot that has its signatures costs less than the wait.
+        let is_oldest = ledger.snapshots.shared()?.last() == Some(&index);
+        let patience = if is_oldest { patience_after(outline.tip.seqno) } else { PATIENCE_MIN };
         loop {
-            let own = Confirmation { key: own_key, digest };
+            let own = Confirmation::unsigned(own_key, digest);
             if confirm(&cosigners, own, ask_cosigners(index), &earlier_keys, Duration::ZERO).await.is_ok() {
-                return Ok(Voucher::Digest(digest));
+                return Ok(Voucher::Cosigners { digest, tables });
             }
-            if begun.elapsed() >= patience_after(outline.tip.seqno) {
+            if begun.elapsed() >= patience {
                 return Err(ProvisionError::Uncertified);
             }
             tracing::info!(target: LOG_TARGET, snapshot = %index, "waiting until enough co-signers confirm a snapshot of an earlier key");

@@ -31,7 +31,7 @@ use crate::network::clones::{End, ShortChannels};
 use crate::network::dial::{dial_all, probe_isolated_peers};
 use crate::network::protection::{PROTECTION_RETRY_DELAY, ProtectedConnections};
 use crate::nodes::{NodeKeys, Peer, PeerStatus};
-use crate::provider::KeyProvider;
+use crate::provider::{CopySource, KeyProvider};
 use crate::renewal::RENEWAL_TIME_MAX;
 use crate::slot::log_join_status;
 use crate::tls::{
@@ -116,6 +116,11 @@ impl AcceptedPeer {
 }
 
 impl PeerNetwork {
+    /// What this node copies to others.
+    pub fn copy_source(&self) -> &CopySource {
+        &self.keys.copy
+    }
+
     /// Starts dialling peers, on the thread `channels`.
     ///
     /// # Errors

@@ -23,6 +23,7 @@ use zeroize::Zeroizing;
 
 use crate::copy::{
     Asked, BUSY, END, FRAME_BYTES, Frame, HISTORY, KEYS, OUTLINE, STATE, begin_frame, send_frame, send_records, stream,
+    stream_after,
 };
 use crate::frame::write_frame;
 use crate::history::{HistoryFiles, ListingSnapshot};
@@ -76,7 +77,8 @@ impl CopySource {
 
     /// Like [`Self::confirm`], with co-signatures. The other co-signers probably have a snapshot of that entry too.
     pub fn confirm_cosigned(&self, index: LogIndex) {
-        *self.cosigned.lock() = Some(index);
+        let mut cosigned = self.cosigned.lock();
+        *cosigned = cosigned.max(Some(index));
     }
 
     /// The snapshot that a new node would accept in this mode.
@@ -117,7 +119,7 @@ impl KeyProvider {
         S: AsyncWrite + Unpin,
     {
         let asked = asked.under(mode.protocol());
-        let offered = self.copy.offer(mode);
+        let offered = self.choose_snapshot(asked, mode).await?;
         let provider = Arc::clone(self);
         // Before the keys, so that these include all epochs up to that block.
         let committed = *self.copy.committed.lock();
@@ -135,15 +137,19 @@ impl KeyProvider {
             if !mode.certifies_snapshots() {
                 return write_frame(tls, &[]).await;
             }
-            let Ok(_turn) = self.copy.slow_turns.try_acquire() else { return write_frame(tls, &[BUSY]).await };
             if let Some(shared) = self.copy.shared(snapshot) {
                 stream(move |sender: &_| provider.send_shared_digest(&shared, sender), tls, drop).await?;
-            } else {
+            } else if !mode.has(Feature::Segments) || self.copy.ledger.snapshots.list()?.contains(&snapshot) {
+                let Ok(_turn) = self.copy.slow_turns.try_acquire() else { return write_frame(tls, &[BUSY]).await };
                 let session = self.session.all().await.ok_or_else(|| io::Error::other(Refusal::KeysUnavailable))?;
                 stream(move |sender: &_| provider.send_digest(snapshot, session, sender), tls, drop).await?;
             }
         } else if let Some(snapshot) = offered {
-            let Ok(turn) = self.copy.turn.try_acquire() else { return write_frame(tls, &[BUSY]).await };
+            let skipped = if let Asked::Continued { frames, .. } = asked { frames } else { 0 };
+            // The broken connection of a continued copy may still have the turn.
+            let turn = self.copy.turn.try_acquire().ok();
+            let turn = turn.or_else(|| (skipped > 0).then(|| self.copy.slow_turns.try_acquire().ok())?);
+            let Some(turn) = turn else { return write_frame(tls, &[BUSY]).await };
             let session = self.session.all().await.ok_or_else(|| io::Error::other(Refusal::KeysUnavailable))?;
             check_receiver()?;
             tracing::info!(target: LOG_TARGET, "a joining node copies the ledger and the state");
@@ -167,7 +173,7 @@ impl KeyProvider {
                     (fast_turn, _slow_turn) = (None, Some(turn));
                 }
             };
-            stream(send, tls, change_turn_if_slow).await?;
+            stream_after(skipped, send, tls, change_turn_if_slow).await?;
         }
         write_frame(tls, &[]).await
     }
@@ -236,8 +242,8 @@ impl KeyProvider {
     /// Sends the outline, if the receiver has asked for it and the host has it. Returns the last block that the receiver has then.
     fn send_outline(&self, asked: Asked, snapshot: LogIndex, sender: &Sender<Frame>) -> io::Result<LogIndex> {
         let parts = match (asked, &self.copy.ledger.outline) {
-            (Asked::Outlined { whole_bytes }, Some(outline)) => outline(snapshot, whole_bytes)?,
-            _ => None,
+            (Asked::Whole, _) | (_, None) => None,
+            (_, Some(outline)) => outline(snapshot, asked.whole_bytes())?,
         };
         let mut last = LogIndex(1);
         // Also an empty part is a frame: the host may have to index many files, and the receiver gives up on silence.

@@ -203,7 +203,9 @@ impl ChunkFile {
     pub fn push(&mut self, record: &LogRecord) {
         let entries = self.entries.get_mut().expect("only the last file grows, and it was read");
         let is_in_outline = is_in_outline(record);
-        if is_in_outline || entries.last().is_none_or(|entry| self.size - entry.offset >= ENTRY_BYTES) {
+        // A block of the outline is a region of its own, so that reading the outline reads nothing else.
+        let ends_region = |entry: &Entry| entry.is_in_outline || self.size - entry.offset >= ENTRY_BYTES;
+        if is_in_outline || entries.last().is_none_or(ends_region) {
             entries.push(Entry {
                 index: record.index,
                 first_seqno: record.first_seqno,

@@ -1,17 +1,22 @@
-//! The records between the genesis block and the snapshot of a node that has joined without them.
+//! The records that a node has skipped, because it has copied a snapshot: all before it, or those since the node was last running.
 //!
 //! ```text
-//! ledger_<1>.chunk       only the genesis block
+//! ledger_<start>.chunk   the node's last file before the copy. That of a new node has only the genesis block
 //! ledger_<end>.chunk     the first file that the snapshot needs, and later ones
+//! gap                    `end` in decimal digits. A new node has no such mark, because its first file shows the gap
 //! older.new/             empty. An earlier release has left an unchecked copy, so a start removes it
-//! older/                 a ledger of its own, which grows from the genesis block up to the end of the gap
+//! older/                 a ledger of its own, which grows from `start` up to `end`
 //! older.done/            that ledger is complete, and its files are moving into the gap
 //! ```
-//! The directory has one of these three names at a time. A raw device has [slots](super::older_slots) instead.
+//! The directory has one of the last three names at a time. A raw device has [slots](super::older_slots) instead.
+//!
+//! The fetched files replace the one at `start`, whose last records may never have been committed. Until then, the ledger serves only
+//! the genesis block and the records from `end` on.
 
+use std::fs::{self, File};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
-use std::{fs, io};
 
 use synod_types::boundary::{Append, LedgerRange};
 use synod_types::chunk::{Scan, Tail};
@@ -26,16 +31,17 @@ use crate::disk_space::has_room;
 use crate::sync::{self, Fsync};
 use crate::vote;
 
-/// The missing records of a ledger. They begin after the genesis block.
+/// The missing records of a ledger.
 #[derive(Clone, Debug)]
 pub struct Gap {
     directory: PathBuf,
     network: Digest,
     fsync: Fsync,
+    start: LogIndex,
     end: LogIndex,
     /// `None` in a directory.
     slots: Option<Arc<Slots>>,
-    /// The files before `end`, once they are in place.
+    /// The files from `start` to `end`, once they are in place.
     files: Arc<OnceLock<Vec<Arc<ChunkFile>>>>,
 }
 
@@ -54,6 +60,11 @@ enum Older {
 }
 
 impl Gap {
+    /// The first record of the file before the gap. It is a committed block.
+    pub const fn start(&self) -> LogIndex {
+        self.start
+    }
+
     /// The first record after the gap.
     pub const fn end(&self) -> LogIndex {
         self.end
@@ -65,7 +76,7 @@ impl Gap {
     /// If the directory is not writable, or the disk is almost full.
     pub fn writer(&self, reserve_mib: Option<u64>) -> Result<GapWriter, LedgerError> {
         if let Some(slots) = &self.slots {
-            let older = OlderSlots::open(Arc::clone(slots), self.network, self.end, reserve_mib)?;
+            let older = OlderSlots::open(Arc::clone(slots), self.network, self.start..self.end, reserve_mib)?;
             return Ok(GapWriter { gap: self.clone(), older: Older::Device(older), reserve_mib });
         }
         let (path, complete) = (self.directory.join(OLDER), self.directory.join(COMPLETE));
@@ -94,7 +105,7 @@ impl GapWriter {
         }
     }
 
-    /// Adds records. The first one of all is the genesis block.
+    /// Adds records. The first one of all is that at [`Gap::start`].
     ///
     /// # Errors
     /// If the disk fails or is almost full. This writer must not be used again.
@@ -154,7 +165,27 @@ impl Ledger {
         }
     }
 
-    /// Continues a ledger that has only the genesis block at `end`.
+    /// Stores that a gap will end at `end`. The mark counts only once a file begins there.
+    pub(super) fn mark_gap(&self, end: LogIndex) -> Result<(), LedgerError> {
+        if let Some(slots) = self.slots() {
+            return slots.mark_gap(end).map_err(doing("write to", &self.directory));
+        }
+        let path = self.directory.join(MARK);
+        let mut file = File::create(&path).map_err(doing("create", &path))?;
+        write!(file, "{}", end.0).map_err(doing("write", &path))?;
+        sync::file(&file, &path, self.fsync)?;
+        sync::directory(&self.directory, self.fsync)
+    }
+
+    /// Removes that mark, if there is one.
+    pub(super) fn unmark_gap(&self) -> Result<(), LedgerError> {
+        match self.slots() {
+            Some(slots) => slots.unmark_gap().map_err(doing("write to", &self.directory)),
+            None => remove_mark(&self.directory, self.fsync),
+        }
+    }
+
+    /// Continues the ledger at `end`.
     pub(super) fn begin_gap(&mut self, end: LogIndex) -> Result<(), LedgerError> {
         if self.slots().is_none() {
             let older = self.directory.join(OLDER);
@@ -167,20 +198,27 @@ impl Ledger {
 
     /// Forgets the gap, once the records after it are removed.
     pub(super) fn abandon_gap(&mut self) -> Result<(), LedgerError> {
-        if self.gap.take().is_none_or(|gap| gap.slots.is_some()) {
+        let Some(gap) = self.gap.take() else { return Ok(()) };
+        if let Some(slots) = gap.slots {
+            slots.close_gap();
             return Ok(());
         }
         let older = self.directory.join(OLDER);
         fs::remove_dir_all(&older).map_err(doing("remove", &older))
     }
 
+    /// The ledger must have its files up to `end`.
     pub(super) fn note_gap(&mut self, end: LogIndex) {
+        let before = self.files.iter().rfind(|file| file.first_index < end);
+        let start = before.expect("a gap follows a file").first_index;
         let slots = self.slots();
+        slots.iter().for_each(|slots| slots.open_gap(start));
         let Self { directory, network, fsync, .. } = self;
         self.gap = Some(Gap {
             directory: directory.clone(),
             network: *network,
             fsync: *fsync,
+            start,
             end,
             slots,
             files: Arc::default(),
@@ -189,17 +227,20 @@ impl Ledger {
 
     /// Adopts the files of the gap, if they are in place.
     pub fn close_gap(&mut self) {
-        if let Some(older) = self.gap.as_ref().and_then(|gap| gap.files.get()) {
+        if let Some(gap) = &self.gap
+            && let Some(older) = gap.files.get()
+        {
             self.withdraw_files();
-            self.files.splice(..1, older.iter().cloned());
+            let replaced = self.files.partition_point(|file| file.first_index < gap.start);
+            self.files.splice(replaced..=replaced, older.iter().cloned());
             self.gap = None;
         }
     }
 
-    /// The last transaction in the gap, if the read begins there.
+    /// The last transaction in the gap, if the read begins before its end.
     pub fn in_gap(&self, range: LedgerRange) -> Option<Seqno> {
         let end = self.gap.as_ref()?.end;
-        let after = self.files.get(1)?.first_seqno().ok()?;
+        let after = self.files.get(self.files.partition_point(|file| file.first_index < end))?.first_seqno().ok()?;
         let is_in_gap = match range {
             LedgerRange::Indexes { from, .. } => (START..end).contains(&from),
             LedgerRange::Covering(seqno) => Seqno(1) < seqno && seqno < after,
@@ -219,15 +260,14 @@ pub(super) fn recover(directory: &Path, fsync: Fsync) -> Result<Option<LogIndex>
     if directory.join(COMPLETE).is_dir() {
         move_complete(directory, fsync)?;
     }
+    let (unchecked, marked_end) = (directory.join(UNCHECKED), marked_end(directory));
     let mut paths = chunk_paths(directory)?;
-    let unchecked = directory.join(UNCHECKED);
-    if unchecked.is_dir() || vote::marks_unchecked_copy(directory) {
-        // The node has promised nothing. These files are removed unread, because a crash may have left any subset of them.
-        for (_, path) in paths.iter().skip(1) {
+    // The node has promised nothing about these files. They are removed unread, because a crash may have left any subset of them.
+    if let Some(first) = first_unchecked(directory) {
+        while let Some((_, path)) = paths.pop_if(|(first_index, _)| *first_index >= first) {
             let _ = fs::remove_file(path.with_extension(index_file::EXTENSION));
-            fs::remove_file(path).map_err(doing("remove", path))?;
+            fs::remove_file(&path).map_err(doing("remove", &path))?;
         }
-        paths.truncate(1);
     }
     if unchecked.is_dir() {
         vote::remove(directory)?;
@@ -237,6 +277,9 @@ pub(super) fn recover(directory: &Path, fsync: Fsync) -> Result<Option<LogIndex>
     }
     // The files decide, because an operator may have copied only these, or those of the gap.
     let older = directory.join(OLDER);
+    if let Some(end) = marked_end.filter(|end| paths.iter().skip(1).any(|(first_index, _)| first_index == end)) {
+        return fs::create_dir_all(&older).map_err(doing("make", &older)).map(|()| Some(end));
+    }
     match paths[..] {
         [(LogIndex(1), ref first), (end, _), ..] if end > START && has_one_record(first) => {
             fs::create_dir_all(&older).map_err(doing("make", &older)).map(|()| Some(end))
@@ -244,6 +287,31 @@ pub(super) fn recover(directory: &Path, fsync: Fsync) -> Result<Option<LogIndex>
         _ if older.is_dir() => fs::remove_dir_all(&older).map_err(doing("remove", &older)).map(|()| None),
         _ => Ok(None),
     }
+}
+
+/// The record from which on the files belong to an unchecked copy.
+fn first_unchecked(directory: &Path) -> Option<LogIndex> {
+    if directory.join(UNCHECKED).is_dir() {
+        return Some(START);
+    }
+    let is_new_node = vote::from_before_copy(&vote::read(directory).ok()??)?.is_empty();
+    if is_new_node { Some(START) } else { marked_end(directory) }
+}
+
+/// The end of the gap according to its mark.
+pub(super) fn marked_end(directory: &Path) -> Option<LogIndex> {
+    fs::read_to_string(directory.join(MARK)).ok()?.parse().ok().map(LogIndex)
+}
+
+fn remove_mark(directory: &Path, fsync: Fsync) -> Result<(), LedgerError> {
+    let path = directory.join(MARK);
+    if !path.exists() {
+        return Ok(());
+    }
+    // The mark must outlast the changes of the files that it explains.
+    sync::directory(directory, fsync)?;
+    fs::remove_file(&path).map_err(doing("remove", &path))?;
+    sync::directory(directory, fsync)
 }
 
 fn check_room(directory: &Path, reserve_mib: Option<u64>) -> Result<(), LedgerError> {
@@ -260,7 +328,7 @@ fn has_one_record(path: &Path) -> bool {
     matches!((scan.next(), scan.next()), (Some(Ok(_)), None)) && matches!(scan.tail(), Tail::Whole)
 }
 
-/// Moves the newest file first and the one with the genesis block last, so that a reader finds the one gap or none.
+/// Moves the newest file first and the one that replaces a file last, so that a reader finds the one gap or none.
 fn move_complete(directory: &Path, fsync: Fsync) -> Result<(), LedgerError> {
     let complete = directory.join(COMPLETE);
     for (_, path) in chunk_paths(&complete)?.into_iter().rev() {
@@ -270,6 +338,7 @@ fn move_complete(directory: &Path, fsync: Fsync) -> Result<(), LedgerError> {
         fs::rename(&path, &target).map_err(doing("move", &path))?;
     }
     sync::directory(directory, fsync)?;
+    remove_mark(directory, fsync)?;
     fs::remove_dir_all(&complete).map_err(doing("remove", &complete))
 }
 
@@ -279,9 +348,10 @@ fn rename(directory: &Path, from: &str, to: &str, fsync: Fsync) -> Result<(), Le
     sync::directory(directory, fsync)
 }
 
-/// The first record of a gap.
+/// The first record that a ledger with a gap does not serve.
 pub(super) const START: LogIndex = LogIndex(2);
 
+const MARK: &str = "gap";
 const UNCHECKED: &str = "older.new";
 const OLDER: &str = "older";
 const COMPLETE: &str = "older.done";

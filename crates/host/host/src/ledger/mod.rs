@@ -7,7 +7,7 @@
 //! ledger_<first index>.chunk ...    the records, see synod_types::chunk
 //! ledger_<first index>.index ...    for each full chunk file, see index_file
 //! ```
-//! On a raw device, each chunk file has a slot: see [`device`]. A node that has just joined may have one [`gap`].
+//! On a raw device, each chunk file has a slot: see [`device`]. A node that has just copied a snapshot may have one [`gap`].
 //!
 //! Only a sparse index is in memory: one entry per [`chunk_file::ENTRY_BYTES`] of a file, for a [limited](Ledger::limit_indexes) number of files.
 

@@ -1,9 +1,11 @@
 //! A [gap](super::gap) on a device.
 //!
-//! The older files begin with the genesis block again. Each is collected in memory, and written to a slot as a whole. The last one
-//! is written only once the enclave has verified all records. So the gap is closed exactly if the files reach its end.
+//! The older files begin with the same record as the file before the gap, and hide that file once they are complete. Each is collected
+//! in memory, and written to a slot as a whole. The last one is written only once the enclave has verified all records. So the gap of a
+//! new node is closed exactly if the files reach its end. That of any other node is closed once its mark is removed.
 
 use std::io::ErrorKind;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -33,15 +35,15 @@ pub struct OlderSlots {
 }
 
 impl OlderSlots {
-    /// Continues after the files that have arrived before, towards `end`.
+    /// Continues after the files of the `gap` that have arrived before.
     pub fn open(
         slots: Arc<Slots>,
         network: Digest,
-        end: LogIndex,
+        gap: Range<LogIndex>,
         reserve_mib: Option<u64>,
     ) -> Result<Self, LedgerError> {
         let path = slots.place(0).path;
-        let mut next_index = LogIndex(1);
+        let Range { start: mut next_index, end } = gap;
         for (first_index, place) in slots.older_chunks() {
             match records_in(&place).last().filter(|_| first_index == next_index) {
                 Some(last) => next_index = last.index.next(),
@@ -88,6 +90,7 @@ impl OlderSlots {
             next_index = first_index;
         }
         files.reverse();
+        self.slots.unmark_gap().map_err(doing("write to", &self.path))?;
         self.slots.close_gap();
         Ok(files)
     }
@@ -124,19 +127,31 @@ impl OlderSlots {
     }
 }
 
-/// The end of the gap on a device that has just been opened. Closes a gap whose files are complete. Writes nothing.
+/// The end of the gap on a device that has just been opened. Tells the `slots` which of their older files are complete. Writes nothing.
 pub(super) fn find_gap(slots: &Slots) -> Option<LogIndex> {
+    // So far, the slots hide all older files.
+    let written: Vec<_> = slots.chunks().map(|(first_index, _)| first_index).collect();
+    let marked = written.windows(2).find(|pair| Some(pair[1]) == slots.marked_gap_end());
+    let gap = marked.map(|pair| pair[0]..pair[1]).or_else(|| find_gap_of_new_node(slots));
+    match &gap {
+        Some(gap) => slots.open_gap(gap.start),
+        None => slots.close_gap(),
+    }
+    gap.map(|gap| gap.end)
+}
+
+fn find_gap_of_new_node(slots: &Slots) -> Option<Range<LogIndex>> {
     let (end, _) = slots.chunks().find(|(first_index, _)| *first_index > LogIndex(1))?;
     let next_index = |place: &Place| records_in(place).last().map(|last| last.index.next());
-    let older = slots.older_chunks();
+    let mut older = slots.older_chunks();
+    older.retain(|(first_index, _)| *first_index < end);
     if let Some(((LogIndex(1), _), (_, last))) = older.first().zip(older.last())
         && next_index(last) == Some(end)
     {
-        slots.close_gap();
         return None;
     }
     let (_, first) = slots.chunks().next()?;
-    (end > START && next_index(&first) == Some(START)).then_some(end)
+    (end > START && next_index(&first) == Some(START)).then_some(LogIndex(1)..end)
 }
 
 /// The records of a file; none if it is damaged or unreadable. That must not stop a start, because other nodes have them.

@@ -122,7 +122,6 @@ impl Ledger {
         let mut ledger = Self::empty(path, network, fsync, Storage::Device(device));
         // Listing the snapshots removes incomplete ones.
         let needed_from = if access == Access::Write { ledger.newest_snapshot()? } else { LogIndex(0) };
-        gap_end.into_iter().for_each(|end| ledger.note_gap(end));
         let Storage::Device(device) = &mut ledger.storage else { unreachable!("set above") };
         let files = &mut ledger.files;
         let next_indexes: Vec<_> = chunks.iter().skip(1).map(|(first_index, _)| *first_index).collect();
@@ -157,6 +156,7 @@ impl Ledger {
             device.sync()?;
             device.note_synced(&file.place, file.size);
         }
+        gap_end.into_iter().for_each(|end| ledger.note_gap(end));
         Ok(ledger)
     }
 

@@ -30,7 +30,7 @@ impl RecordReader {
             let Some((first_index, ..)) = places.pop().filter(|(first_index, ..)| *first_index > START) else {
                 return Ok(None);
             };
-            let first = self.starting_at(first_index)?.next().ok_or(LedgerError::NoSuchRecord(first_index))??;
+            let first = self.stored_from(first_index)?.next().ok_or(LedgerError::NoSuchRecord(first_index))??;
             let first = first.danger_unchecked("the host reads its own file");
             if first.kind == EntryKind::Block {
                 break first;
@@ -45,6 +45,17 @@ impl RecordReader {
         }
         let parts = files.into_iter().map(|file| file.outline()).chain([Ok(vec![last])]);
         Ok(Some(parts.map(|part| Ok(part?.into_iter().map(Untrusted::new).collect()))))
+    }
+
+    /// Stores the index of each full file that has none yet. An outline then needs no scan.
+    ///
+    /// # Errors
+    /// If such a file is damaged or unreadable.
+    pub fn store_indexes(&self) -> Result<(), LedgerError> {
+        self.files()?.windows(2).try_for_each(|pair| {
+            let ((first_index, place, size), (next_index, ..)) = (&pair[0], &pair[1]);
+            ChunkFile::later(place.clone(), *size, *first_index, *next_index).load_index()
+        })
     }
 }
 

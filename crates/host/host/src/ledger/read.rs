@@ -39,7 +39,14 @@ impl Ledger {
 
     /// All records, oldest first. One file at a time is in memory.
     pub fn records(&self) -> Records {
-        Records { files: self.files.iter().cloned().collect(), from: LogIndex(0), current: None, buffer: Bytes::new() }
+        let gap_end = self.gap.as_ref().map(gap::Gap::end);
+        Records {
+            files: self.files.iter().cloned().collect(),
+            from: LogIndex(0),
+            gap_end,
+            current: None,
+            buffer: Bytes::new(),
+        }
     }
 
     fn read_indexes(&self, from: LogIndex, to: LogIndex, bytes_max: usize) -> Result<Vec<LogRecord>, LedgerError> {
@@ -215,8 +222,24 @@ impl RecordReader {
     /// The records from `index` on. An incomplete write ends them.
     ///
     /// # Errors
-    /// If the directory is unreadable.
+    /// If the directory is unreadable, or the records are before the end of a [gap](super::gap).
     pub fn starting_at(&self, index: LogIndex) -> Result<Records, LedgerError> {
+        match self.marked_gap_end() {
+            Some(end) if (gap::START..end).contains(&index) => Err(LedgerError::OlderRecordsMissing { end }),
+            _ => self.stored_from(index),
+        }
+    }
+
+    fn marked_gap_end(&self) -> Option<LogIndex> {
+        match self {
+            Self::Directory(directory) => gap::marked_end(directory),
+            Self::Device(slots) => slots.marked_gap_end(),
+            Self::OlderSlots(_) => None,
+        }
+    }
+
+    /// Like [`Self::starting_at`], also before a gap.
+    pub(super) fn stored_from(&self, index: LogIndex) -> Result<Records, LedgerError> {
         let files = self.files()?;
         let next_indexes = files.iter().skip(1).map(|(first_index, ..)| *first_index).chain([LogIndex(u64::MAX)]);
         let next_indexes: Vec<_> = next_indexes.collect();
@@ -224,7 +247,13 @@ impl RecordReader {
         let files = files.map(|((first_index, place, size), next_index)| {
             Arc::new(ChunkFile::later(place, size, first_index, next_index))
         });
-        Ok(Records { files: files.collect(), from: index, current: None, buffer: Bytes::new() })
+        Ok(Records {
+            files: files.collect(),
+            from: index,
+            gap_end: self.marked_gap_end(),
+            current: None,
+            buffer: Bytes::new(),
+        })
     }
 }
 
@@ -233,6 +262,8 @@ impl RecordReader {
 pub struct Records {
     files: VecDeque<Arc<ChunkFile>>,
     from: LogIndex,
+    /// Where a gap ends, if that is known before its files are read.
+    gap_end: Option<LogIndex>,
     current: Option<(PathBuf, Scan)>,
     /// The content of the current file.
     buffer: Bytes,
@@ -241,8 +272,9 @@ pub struct Records {
 impl Records {
     fn open_next(&mut self) -> Option<Result<(), LedgerError>> {
         let file = self.files.pop_front()?;
-        if self.current.take().is_some_and(|(_, scan)| scan.next_index() == gap::START) && file.first_index > gap::START
-        {
+        let is_gap_after =
+            |next: LogIndex| next < file.first_index && (next == gap::START || self.gap_end == Some(file.first_index));
+        if self.current.take().is_some_and(|(_, scan)| is_gap_after(scan.next_index())) {
             self.files.clear();
             return Some(Err(LedgerError::OlderRecordsMissing { end: file.first_index }));
         }

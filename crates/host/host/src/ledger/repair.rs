@@ -26,7 +26,7 @@ use synod_types::{Digest, LogIndex};
 use super::chunk_file::Place;
 use super::listing::{ListedFile, Listing};
 use super::open::{chunk_paths, lock};
-use super::{CHUNK_BYTES_MAX, Ledger, LedgerError, RecordReader, TEMPORARY_EXTENSION, doing};
+use super::{CHUNK_BYTES_MAX, Ledger, LedgerError, RecordReader, TEMPORARY_EXTENSION, doing, gap};
 use crate::lock::Lock;
 use crate::sync::{self, Fsync};
 
@@ -89,12 +89,16 @@ impl LedgerFiles {
     ) -> Result<Self, LedgerError> {
         let lock = lock(directory)?;
         let paths = chunk_paths(directory)?;
+        let gap_end = gap::marked_end(directory);
         let mut listing = Listing::default();
         for (number, (first_index, path)) in paths.iter().enumerate() {
             listing.files.push(ListedFile {
                 place: Place::file(path.clone()),
                 first_index: *first_index,
-                next_index: paths.get(number + 1).map(|(next_index, _)| *next_index),
+                next_index: paths
+                    .get(number + 1)
+                    .map(|(next_index, _)| *next_index)
+                    .filter(|next| Some(*next) != gap_end),
                 size_max: CHUNK_BYTES_MAX as u64,
                 is_suspect: Arc::default(),
             });

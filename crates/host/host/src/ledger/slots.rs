@@ -11,12 +11,13 @@
 //! The ledger continues in the next free slot after its last one, so its chunk files are in order. Sealed files take the last free slot.
 //! So do the [files that fill a gap](super::older_slots), which are recognised by following a file with later records.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, ErrorKind, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use synod_types::chunk::{FILE_HEADER_SIZE, Scan};
 use synod_types::{Decode, Decoder, Encode, Encoder, LogIndex, encode_fields};
@@ -38,8 +39,8 @@ pub struct Slots {
     contents: Lock<Vec<Content>>,
     indexes: Arc<IndexSlots>,
     taking_for_indexes: Lock<()>,
-    /// Whether the older files are complete, and take the place of the file with only the genesis block.
-    is_gap_closed: AtomicBool,
+    /// The first record of the file before the open gap, or `u64::MAX`. The older files from there on are incomplete.
+    gap_start: AtomicU64,
     /// Held during a sync. The system reports a failed write to only one of the threads that share the file.
     has_sync_failed: Lock<bool>,
 }
@@ -119,7 +120,7 @@ impl Slots {
             file,
             fsync,
             contents: Lock::new(Vec::new()),
-            is_gap_closed: AtomicBool::new(false),
+            gap_start: AtomicU64::new(1),
             has_sync_failed: Lock::new(false),
         };
         let mut latest = LogIndex(0);
@@ -165,20 +166,29 @@ impl Slots {
 
     /// The chunk files of the ledger, with the first index of each.
     pub fn chunks(&self) -> impl Iterator<Item = (LogIndex, Place)> {
-        let is_gap_closed = self.is_gap_closed.load(Ordering::Acquire);
-        let older = if is_gap_closed { self.older_chunks() } else { Vec::new() };
-        let written = self.contents().into_iter().enumerate().filter_map(move |(slot, content)| match content {
-            Content::Ledger(LogIndex(1)) if is_gap_closed => None,
-            Content::Ledger(first_index) => Some((first_index, self.place(slot))),
-            _ => None,
-        });
-        older.into_iter().chain(written)
+        let gap_start = self.gap_start();
+        let mut files = Vec::new();
+        let mut complete_older = BTreeMap::new();
+        for (slot, content) in self.contents().into_iter().enumerate() {
+            match content {
+                Content::Ledger(first_index) => files.push((first_index, slot)),
+                Content::Older(first_index) if first_index < gap_start => {
+                    complete_older.insert(first_index, slot);
+                }
+                _ => {}
+            }
+        }
+        files.retain(|(first_index, _)| !complete_older.contains_key(first_index));
+        files.extend(complete_older);
+        files.sort_unstable();
+        files.into_iter().map(|(first_index, slot)| (first_index, self.place(slot)))
     }
 
-    /// The files that fill a gap, in order.
+    /// The files that fill the open gap, in order.
     pub fn older_chunks(&self) -> Vec<(LogIndex, Place)> {
+        let gap_start = self.gap_start();
         let files = self.contents().into_iter().enumerate().filter_map(|(slot, content)| match content {
-            Content::Older(first_index) => Some((first_index, self.place(slot))),
+            Content::Older(first_index) if first_index >= gap_start => Some((first_index, self.place(slot))),
             _ => None,
         });
         let mut files = Vec::from_iter(files);
@@ -186,9 +196,43 @@ impl Slots {
         files
     }
 
-    /// Makes these files a part of [`Self::chunks`].
+    fn gap_start(&self) -> LogIndex {
+        LogIndex(self.gap_start.load(Ordering::Acquire))
+    }
+
+    /// Keeps the older files from the record `start` on out of [`Self::chunks`].
+    pub fn open_gap(&self, start: LogIndex) {
+        self.gap_start.store(start.0, Ordering::Release);
+    }
+
+    /// Makes all older files a part of [`Self::chunks`].
     pub fn close_gap(&self) {
-        self.is_gap_closed.store(true, Ordering::Release);
+        self.gap_start.store(u64::MAX, Ordering::Release);
+    }
+
+    /// Stores that a gap ends at `end`.
+    pub fn mark_gap(&self, end: LogIndex) -> io::Result<()> {
+        self.take_for_part(Part { kind: Kind::Gap, number: end.0, part: 0, size: 0 })?;
+        self.sync()
+    }
+
+    /// The end of the gap according to its mark.
+    pub fn marked_gap_end(&self) -> Option<LogIndex> {
+        self.gap_mark().map(|(_, end)| end)
+    }
+
+    /// Removes that mark, if there is one.
+    pub fn unmark_gap(&self) -> io::Result<()> {
+        let Some((slot, _)) = self.gap_mark() else { return Ok(()) };
+        self.replace(slot, Content::Remains)?;
+        self.sync()
+    }
+
+    fn gap_mark(&self) -> Option<(usize, LogIndex)> {
+        self.contents.lock().iter().enumerate().find_map(|(slot, content)| match content {
+            Content::Part(Part { kind: Kind::Gap, number, .. }) => Some((slot, LogIndex(*number))),
+            _ => None,
+        })
     }
 
     /// Stores a whole file for the gap. A crash leaves all of it, or a free slot.

@@ -1,13 +1,14 @@
-//! Stores the records that a new node copies from a peer, and discards them unless the enclave accepts the whole copy.
+//! Stores the records that a node copies from a peer, and discards them unless the enclave accepts the whole copy.
 //!
-//! Before the first record, the mark [`UNCHECKED_COPY`] takes the place of the vote record. The enclave accepts the copy by sealing
-//! the node's first vote record, which replaces the mark atomically. So a ledger never has both a mark and a vote, and discarding
-//! a marked ledger breaks no promise. Earlier releases refuse the mark as an invalid vote record.
+//! Before the first record, the vote record gets the prefix [`UNCHECKED_COPY`]. The enclave accepts the copy by sealing a new vote record,
+//! which replaces that one atomically. Until then, the copy has changed none of the node's own records, so discarding it breaks no
+//! promise. Earlier releases refuse the prefix as an invalid vote record.
 
 use bytes::Bytes;
+use synod_types::LogIndex;
 use synod_types::boundary::Append;
 
-use super::gap::START;
+use super::gap::{Gap, START};
 use super::{Ledger, LedgerError, Storage};
 use crate::sync;
 use crate::vote::{self, UNCHECKED_COPY};
@@ -22,8 +23,18 @@ impl Ledger {
         Ok(self.next_index() == Some(START) && self.vote()?.is_none())
     }
 
-    /// Like [`Self::write_behind`] for a copy from another node. Its first record may leave a gap after the genesis block. An append
-    /// with a vote record ends the copy, and makes it permanent.
+    /// The first record of the last file, if a copy may follow that file after a gap: the node has run before, and has no gap yet.
+    ///
+    /// # Errors
+    /// If the vote record is unreadable.
+    pub fn file_before_copy(&self) -> Result<Option<LogIndex>, LedgerError> {
+        let may_skip = self.gap.is_none() && self.vote()?.is_some_and(|vote| !vote.is_empty());
+        let last = self.files.last().filter(|last| may_skip && last.next_index > last.first_index);
+        Ok(last.map(|last| last.first_index))
+    }
+
+    /// Like [`Self::write_behind`] for a copy from another node. Its first record may leave a gap, and must do so unless the node is new.
+    /// An append with a vote record ends the copy, and makes it permanent.
     ///
     /// # Errors
     /// As [`Self::write`], or if the ledger [may not take a copy](Self::may_copy).
@@ -33,13 +44,7 @@ impl Ledger {
     pub fn write_copy(&mut self, append: &Append) -> Result<(), LedgerError> {
         assert!(append.truncate_from.is_none(), "a copy only grows, or is discarded as a whole");
         if !self.has_unchecked_copy()? {
-            if !self.may_copy()? {
-                return Err(LedgerError::NotEmpty { path: self.directory.clone() });
-            }
-            self.replace_vote(&Bytes::from_static(UNCHECKED_COPY))?;
-            if let Some(first) = append.records.first().filter(|first| first.index > START) {
-                self.begin_gap(first.index)?;
-            }
+            self.begin_copy(append.records.first().map(|first| first.index))?;
         }
         self.write_behind(&Append { records: append.records.clone(), ..Append::default() })?;
         if let Some(vote) = &append.vote {
@@ -49,19 +54,38 @@ impl Ledger {
         Ok(())
     }
 
-    /// Leaves only the genesis block if a copy has begun and was not accepted. Has no effect on any other ledger.
+    fn begin_copy(&mut self, first: Option<LogIndex>) -> Result<(), LedgerError> {
+        let gap_end = first.filter(|first| self.next_index().is_some_and(|next| *first > next));
+        match gap_end {
+            _ if self.may_copy()? => {}
+            Some(end) if self.file_before_copy()?.is_some() => self.mark_gap(end)?,
+            _ => return Err(LedgerError::NotEmpty { path: self.directory.clone() }),
+        }
+        self.replace_vote(&[UNCHECKED_COPY, &self.vote()?.unwrap_or_default()].concat().into())?;
+        gap_end.map_or(Ok(()), |end| self.begin_gap(end))
+    }
+
+    /// Returns to the ledger from before a copy that has begun and was not accepted. Has no effect on the records of any other ledger.
     ///
     /// # Errors
     /// As [`Self::write`].
     pub fn discard_unchecked_copy(&mut self) -> Result<(), LedgerError> {
-        if !self.has_unchecked_copy()? {
-            return Ok(());
+        if let Some(kept) = self.vote()?.as_deref().and_then(vote::from_before_copy).map(Bytes::copy_from_slice) {
+            tracing::info!("discarding an unchecked copy of another node's ledger");
+            let first_copied = if kept.is_empty() { Some(START) } else { self.gap.as_ref().map(Gap::end) };
+            first_copied.map_or(Ok(()), |first| self.truncate(first))?;
+            self.abandon_gap()?;
+            // Only now, so that the next start continues after a crash.
+            self.restore_vote(kept)?;
         }
-        tracing::info!("discarding an unchecked copy of another node's ledger");
-        self.truncate(START)?;
-        self.abandon_gap()?;
-        // The mark goes last, so that the next start continues after a crash.
+        // Otherwise, the mark of a gap could meet a later file of the node's own.
+        if self.gap.is_none() { self.unmark_gap() } else { Ok(()) }
+    }
+
+    /// A new node has an empty `vote`.
+    fn restore_vote(&mut self, vote: Bytes) -> Result<(), LedgerError> {
         match &mut self.storage {
+            _ if !vote.is_empty() => self.replace_vote(&vote),
             Storage::Directory { .. } => {
                 vote::remove(&self.directory)?;
                 sync::directory(&self.directory, self.fsync)
@@ -71,7 +95,7 @@ impl Ledger {
     }
 
     pub(super) fn has_unchecked_copy(&self) -> Result<bool, LedgerError> {
-        Ok(self.vote()?.is_some_and(|vote| vote == UNCHECKED_COPY))
+        Ok(self.vote()?.is_some_and(|vote| vote::from_before_copy(&vote).is_some()))
     }
 }
 
@@ -81,8 +105,8 @@ mod tests {
     use std::ops::Range;
     use std::path::Path;
 
-    use synod_types::boundary::{EntryKind, LogRecord};
-    use synod_types::{Digest, LogIndex, Seqno, View};
+    use synod_types::boundary::{EntryKind, LedgerRange, LogRecord};
+    use synod_types::{Digest, Seqno, View};
 
     use super::*;
     use crate::ledger::CHUNK_BYTES_MAX;
@@ -122,7 +146,7 @@ mod tests {
     fn on_each_storage(test: impl Fn(&Path)) {
         let folder = tempfile::tempdir().unwrap();
         let device = folder.path().join("disk");
-        File::create(&device).unwrap().set_len(SLOTS + 3 * CHUNK_BYTES_MAX as u64).unwrap();
+        File::create(&device).unwrap().set_len(SLOTS + 24 * CHUNK_BYTES_MAX as u64).unwrap();
         for path in [folder.path().join("ledger"), device] {
             open(&path).write(&[records(1..2)]).unwrap();
             test(&path);
@@ -163,6 +187,104 @@ mod tests {
             }
             drop(ledger);
             assert_eq!(content(&open(path)), (5, vote().vote));
+        });
+    }
+
+    fn later_vote() -> Append {
+        Append { vote: Some(Bytes::from_static(b"later vote")), ..Append::default() }
+    }
+
+    /// A node that has run, with the records up to `last`. That one was never committed.
+    fn open_after_absence(path: &Path, last: u64) -> Ledger {
+        let mut ledger = open(path);
+        let mut uncommitted = records(last..last + 1);
+        uncommitted.records[0].payload = vec![9; 100].into();
+        ledger.write(&[vote(), records(ledger.next_index().unwrap().0..last), uncommitted]).unwrap();
+        ledger
+    }
+
+    /// Fetches the gap from its first missing record up to `end`, and closes it if that is its end.
+    fn fill(ledger: &mut Ledger, end: u64) {
+        let gap = ledger.gap().unwrap().clone();
+        let mut writer = gap.writer(Some(0)).unwrap();
+        let first = gap.start().0 + writer.reader().starting_at(gap.start()).unwrap().count() as u64;
+        writer.write(&records(first..end)).unwrap();
+        if end == gap.end().0 {
+            writer.finish().unwrap();
+            ledger.close_gap();
+        }
+    }
+
+    fn assert_whole(ledger: &Ledger, end: u64) {
+        let unchecked =
+            |record: Result<synod_types::Untrusted<LogRecord>, _>| record.unwrap().danger_unchecked("a test");
+        assert_eq!(Vec::from_iter(ledger.records().map(unchecked)), records(1..end).records);
+        let read = ledger.reader().starting_at(LogIndex(2)).unwrap().map(unchecked);
+        assert_eq!(Vec::from_iter(read), records(2..end).records);
+        assert!(ledger.gap().is_none());
+    }
+
+    #[test]
+    fn a_discarded_copy_leaves_the_records_and_the_vote_of_a_node() {
+        on_each_storage(|path| {
+            drop(open_after_absence(path, 9));
+            let before = content(&open(path));
+            for end in [21, 30] {
+                open(path).write_copy(&records(20..end)).unwrap();
+                let mut ledger = open(path);
+                assert_eq!(content(&ledger), before);
+                ledger.write_copy(&records(20..end)).unwrap();
+                ledger.discard_unchecked_copy().unwrap();
+                assert_eq!(content(&ledger), before);
+            }
+
+            // A crash has left only the mark of a gap, at which a later file begins.
+            open(path).mark_gap(LogIndex(13)).unwrap();
+            open(path).write(&[records(10..20)]).unwrap();
+            assert!(open(path).gap().is_none());
+        });
+    }
+
+    #[test]
+    fn a_node_skips_records_after_each_absence() {
+        on_each_storage(|path| {
+            // The first gap replaces the first file.
+            for (last, end) in [(4, 12), (22, 34)] {
+                let mut ledger = open_after_absence(path, last);
+                ledger.write_copy(&records(end..end + 2)).unwrap();
+                ledger.write_copy(&later_vote()).unwrap();
+                drop(ledger);
+
+                let mut ledger = open(path);
+                assert_eq!((ledger.vote().unwrap(), ledger.file_before_copy().unwrap()), (later_vote().vote, None));
+                assert_eq!(ledger.in_gap(LedgerRange::Covering(Seqno(last))), Some(Seqno(end - 1)));
+                let refused = ledger.reader().starting_at(LogIndex(last));
+                assert!(matches!(refused, Err(LedgerError::OlderRecordsMissing { .. })));
+                fill(&mut ledger, end - 3);
+                drop(ledger);
+
+                let mut ledger = open(path);
+                fill(&mut ledger, end);
+                assert_whole(&ledger, end + 2);
+                drop(ledger);
+                assert_whole(&open(path), end + 2);
+            }
+        });
+    }
+
+    #[test]
+    fn a_node_that_has_joined_with_a_gap_skips_records_later() {
+        on_each_storage(|path| {
+            let mut ledger = open(path);
+            ledger.write_copy(&records(10..12)).unwrap();
+            ledger.write_copy(&vote()).unwrap();
+            assert!(matches!(ledger.write_copy(&records(30..32)), Err(LedgerError::NotEmpty { .. })));
+            fill(&mut ledger, 10);
+            ledger.write_copy(&records(30..32)).unwrap();
+            ledger.write_copy(&later_vote()).unwrap();
+            drop(ledger);
+            fill(&mut open(path), 30);
+            assert_whole(&open(path), 32);
         });
     }
 

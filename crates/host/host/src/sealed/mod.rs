@@ -6,6 +6,7 @@
 //! ```
 //! On a device, they are in [slots](crate::ledger::slots). A node can do without these files, so a failure does not stop it.
 
+pub mod copy;
 pub mod device;
 pub mod directory;
 pub mod payload_slots;
@@ -31,13 +32,17 @@ pub enum Kind {
     Payloads = 3,
     /// The indexes of chunk files, only on a device. They are the host's own, and not sealed.
     Indexes = 4,
+    /// The co-signers' signatures of the snapshot with the same number.
+    Signatures = 5,
+    /// The mark of a gap that ends at the record with its number, only on a device. It has no content.
+    Gap = 6,
 }
 
-encode_variants! { Kind { Snapshot, History, Payloads, Indexes } }
+encode_variants! { Kind { Snapshot, History, Payloads, Indexes, Signatures, Gap } }
 
 impl Kind {
     /// The kinds in a ledger's directory.
-    pub const ALL: [Self; 2] = [Self::Snapshot, Self::History];
+    pub const ALL: [Self; 3] = [Self::Snapshot, Self::History, Self::Signatures];
 
     const fn name(self) -> &'static str {
         match self {
@@ -45,6 +50,8 @@ impl Kind {
             Self::History => "history",
             Self::Payloads => "payloads",
             Self::Indexes => "indexes",
+            Self::Signatures => "signatures",
+            Self::Gap => "gap",
         }
     }
 
@@ -54,6 +61,8 @@ impl Kind {
             Self::History => "history",
             Self::Payloads => "payloads",
             Self::Indexes => "indexes",
+            Self::Signatures => "signatures",
+            Self::Gap => "gap",
         }
     }
 
@@ -96,6 +105,7 @@ impl Reports {
                 Kind::History => {
                     "from protocol 7 on, the node fetches it from a peer; otherwise, restart the node to write it again"
                 }
+                Kind::Signatures => "the node asks the co-signers again",
                 _ => {
                     "restart the node: if the file is damaged or missing, it applies the ledger and writes the file again"
                 }

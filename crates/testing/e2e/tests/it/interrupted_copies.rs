@@ -1,13 +1,16 @@
-//! A new node keeps nothing of a copy that the co-signers have not confirmed.
+//! A copy continues after a broken connection. But a new node keeps nothing of one that the co-signers have not confirmed.
 
 use std::fs;
-use std::net::TcpListener;
+use std::io::{self, Read};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::path::Path;
+use std::thread;
 
 use synod_e2e::{RunningNode, Sandbox, decide, join_node, status, wait_until};
 use synod_types::LogIndex;
 use synod_types::chunk::file_name;
 
+use crate::segments::{confirm_next_snapshot, wait_for, with_history};
 use crate::snapshots::write_until_copies_are_offered;
 
 #[test]
@@ -44,6 +47,54 @@ fn a_node_joins_after_a_stop_and_a_kill_during_its_copy() {
     for line in ["discarding an unchecked copy", "copied the ledger and the state", "starting from a snapshot"] {
         assert!(said.contains(line), "{line}: {said}");
     }
+}
+
+/// No connection carries the whole copy.
+#[test]
+fn a_copy_continues_after_its_connection_has_broken() {
+    let sandbox = with_history(&[]);
+    for key in 10..50 {
+        sandbox.put(key, &"x".repeat(60_000));
+    }
+    confirm_next_snapshot(&sandbox);
+    let (dir, proposal) = join_node(&sandbox, 4, "node-4.example.org:7000");
+    decide(&sandbox.dir, &proposal);
+    let ledger_size = fs::metadata(sandbox.nodes[0].dir.join("ledger").join(file_name(LogIndex(1)))).unwrap().len();
+    let file = dir.join("node.toml");
+    let mut settings: toml::Table = fs::read_to_string(&file).unwrap().parse().unwrap();
+    for (_, address) in settings["peers"].as_table_mut().unwrap().iter_mut() {
+        // The state has 2.4 MB.
+        *address = break_after(ledger_size + (1 << 20), address.as_str().unwrap().to_owned()).into();
+    }
+    fs::write(&file, settings.to_string()).unwrap();
+
+    let node = RunningNode::start(&dir);
+    wait_for(&node, "the node is running");
+    let said = node.said();
+    for line in ["asking for the rest of the copy", "copied the ledger and the state", "starting from a snapshot"] {
+        assert!(said.contains(line), "{line}: {said}");
+    }
+    assert!(!said.contains("cannot copy"), "{said}");
+}
+
+/// The address of a proxy that closes each connection after this many `bytes` from `target`.
+fn break_after(bytes: u64, target: String) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let forward = |from: TcpStream, mut to: TcpStream, bytes: u64| {
+        thread::spawn(move || {
+            let _ = io::copy(&mut from.take(bytes), &mut to);
+            let _ = to.shutdown(Shutdown::Both);
+        })
+    };
+    thread::spawn(move || {
+        for client in listener.incoming().flatten() {
+            let Ok(server) = TcpStream::connect(&target) else { continue };
+            forward(client.try_clone().unwrap(), server.try_clone().unwrap(), u64::MAX);
+            forward(server, client, bytes);
+        }
+    });
+    address
 }
 
 fn begin_copy(dir: &Path) -> RunningNode {

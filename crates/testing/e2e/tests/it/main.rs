@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
+mod absences;
 mod accountability;
 mod added_adapters;
 mod attestation;
@@ -56,6 +57,7 @@ mod proxy;
 mod readers;
 mod receipts;
 mod recovery;
+mod recovery_snapshots;
 mod refused;
 mod repair;
 mod rotation;

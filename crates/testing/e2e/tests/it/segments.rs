@@ -8,7 +8,7 @@ use synod_e2e::{Client, RunningNode, Sandbox, Stopped, decide, join_node, run, w
 use crate::snapshots::{compare_history, sealed};
 
 /// A network with closed segments, whose nodes have a confirmed snapshot.
-fn with_history(arguments: &[&str]) -> Sandbox {
+pub fn with_history(arguments: &[&str]) -> Sandbox {
     let sandbox = Sandbox::with_arguments(&[arguments, &["--policy", "transparent"]].concat());
     sandbox.decide("action = 'set_segment_size'\nbytes = 16384");
     let stopped = sandbox.stop();
@@ -19,22 +19,41 @@ fn with_history(arguments: &[&str]) -> Sandbox {
         .for_each(|node| node.configure([("snapshot_interval_mib", 1.into()), ("snapshots_kept", 4.into())]));
     let sandbox = stopped.resume();
     sandbox.synod(&["bench", "erc20", "--transactions", "400", "--connections", "1", "--depth", "1"]).succeeded();
-    let earlier = sealed(&sandbox.nodes[0].dir, "snapshot").pop();
+    confirm_next_snapshot(&sandbox);
+    sandbox
+}
+
+/// Writes until all nodes have a new snapshot, and the ledger has its digest.
+pub fn confirm_next_snapshot(sandbox: &Sandbox) {
+    let dirs: Vec<_> = sandbox.nodes.iter().map(|node| node.dir.as_path()).collect();
+    confirm_next_snapshot_of(&dirs, &sandbox.identity, |message| drop(sandbox.put(2, message)));
+}
+
+/// The same for the running nodes in `dirs`, to whose network `write` sends a message.
+pub fn confirm_next_snapshot_of(dirs: &[&Path], identity: &synod_e2e::Identity, mut write: impl FnMut(&str)) {
+    let earlier = sealed(dirs[0], "snapshot").pop();
     write_until("a snapshot lists the history", || {
-        sandbox.put(2, &"x".repeat(60_000));
-        (sealed(&sandbox.nodes[0].dir, "snapshot").pop() != earlier).then_some(())
+        write(&"x".repeat(60_000));
+        (sealed(dirs[0], "snapshot").pop() != earlier).then_some(())
     });
-    let newest = sealed(&sandbox.nodes[0].dir, "snapshot").pop().unwrap();
-    let newest = newest.file_stem().unwrap().to_str().unwrap().trim_start_matches("snapshot_").trim_start_matches('0');
-    write_until("all nodes have compared that snapshot", || {
-        sandbox.put(2, "small");
-        (0..sandbox.nodes.len())
-            .all(|node| metric(&mut sandbox.client(node), "synod_state_confirmed_entry") == newest)
+    write_until("all nodes have compared the newest snapshot", || {
+        write("small");
+        let newest = sealed(dirs[0], "snapshot").pop()?;
+        let newest = newest.file_stem()?.to_str()?.trim_start_matches("snapshot_").trim_start_matches('0');
+        dirs.iter()
+            .all(|dir| metric(&mut client_of(dir, identity), "synod_state_confirmed_entry") == newest)
             .then_some(())
     });
     // The next block marks the one with the digest as committed.
-    sandbox.put(2, "last");
-    sandbox
+    write("last");
+}
+
+/// Waits until the node in `dir` has the signatures of four co-signers for its newest snapshot.
+pub fn wait_for_signatures(dir: &Path) {
+    wait_until("the node has all signatures", || {
+        let name = sealed(dir, "snapshot").pop()?.file_name()?.to_str()?.replace("snapshot", "signatures");
+        (fs::metadata(dir.join("ledger").join(name)).ok()?.len() > 4 * 96).then_some(())
+    });
 }
 
 fn metric(client: &mut Client, name: &str) -> String {
@@ -42,7 +61,7 @@ fn metric(client: &mut Client, name: &str) -> String {
     metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).unwrap().to_owned()
 }
 
-fn client_of(dir: &Path, identity: &synod_e2e::Identity) -> Client {
+pub fn client_of(dir: &Path, identity: &synod_e2e::Identity) -> Client {
     let settings: toml::Table = fs::read_to_string(dir.join("node.toml")).unwrap().parse().unwrap();
     wait_until("the node serves", || {
         let mut client = Client::connect(settings["client_address"].as_str().unwrap(), identity).ok()?;
@@ -50,12 +69,19 @@ fn client_of(dir: &Path, identity: &synod_e2e::Identity) -> Client {
     })
 }
 
-fn wait_for(node: &RunningNode, line: &str) {
+/// The first blocks of [`with_history`], and the answer for an unknown hash.
+pub fn first_blocks(client: &mut Client) -> String {
+    let call = |number: u32| serde_json::json!({"jsonrpc": "2.0", "id": number, "method": "eth_getBlockByNumber", "params": [format!("{number:#x}"), true]});
+    let calls = (0..400).map(call).chain([serde_json::json!({"jsonrpc": "2.0", "id": 400, "method": "eth_getTransactionByHash", "params": [format!("0x{}", "80".repeat(32))]})]);
+    client.post("/app/evm/main", serde_json::Value::from_iter(calls).to_string()).unwrap().text()
+}
+
+pub fn wait_for(node: &RunningNode, line: &str) {
     wait_until(line, || node.said().contains(line).then_some(()));
 }
 
 /// Gives two nodes new keys, one after the other. With co-signatures, the second one needs the word of the first.
-fn renew_two_keys(sandbox: Sandbox) {
+fn renew_two_keys(sandbox: Sandbox, before_start: fn(&Path)) {
     let identity = sandbox.identity.clone();
     let stopped: Stopped = sandbox.stop();
     let mut running: Vec<_> = stopped.nodes.iter().map(|node| RunningNode::start(&node.dir)).collect();
@@ -66,6 +92,7 @@ fn renew_two_keys(sandbox: Sandbox) {
         fs::write(&proposal, run(["node", "renew", "--dir", dir.to_str().unwrap()]).succeeded().stdout).unwrap();
         running[place].stop();
         decide(&stopped.dir, &proposal);
+        before_start(dir);
         running[place] = RunningNode::start(dir);
         compare_history(vec![client_of(&stopped.nodes[0].dir, &identity), client_of(dir, &identity)]);
         let said = running[place].said();
@@ -83,12 +110,39 @@ fn renew_two_keys(sandbox: Sandbox) {
 
 #[test]
 fn the_ledger_confirms_the_snapshot_of_an_earlier_key() {
-    renew_two_keys(with_history(&[]));
+    renew_two_keys(with_history(&[]), |_| ());
 }
 
 #[test]
 fn cosigners_confirm_the_snapshot_of_an_earlier_key() {
-    renew_two_keys(with_history(&["--cosigned"]));
+    let remove_signatures =
+        |dir: &Path| sealed(dir, "signatures").iter().for_each(|file| fs::remove_file(file).unwrap());
+    renew_two_keys(with_history(&["--cosigned"]), remove_signatures);
+}
+
+/// The peers have lost their snapshots, so they could confirm nothing.
+#[test]
+fn stored_signatures_confirm_the_snapshot_of_an_earlier_key() {
+    let sandbox = with_history(&["--cosigned"]);
+    let (identity, dir) = (sandbox.identity.clone(), sandbox.nodes[0].dir.clone());
+    wait_for_signatures(&dir);
+    let stopped = sandbox.stop();
+    let start_without_snapshots = |dir: &Path| {
+        sealed(dir, "snapshot").iter().for_each(|file| fs::remove_file(file).unwrap());
+        RunningNode::start(dir)
+    };
+    let _peers: Vec<_> = stopped.nodes[1..].iter().map(|node| start_without_snapshots(&node.dir)).collect();
+    let peer = client_of(&stopped.nodes[1].dir, &identity);
+    let proposal = stopped.dir.join("renewal.toml");
+    fs::write(&proposal, run(["node", "renew", "--dir", dir.to_str().unwrap()]).succeeded().stdout).unwrap();
+    decide(&stopped.dir, &proposal);
+    let node = RunningNode::start(&dir);
+    compare_history(vec![peer, client_of(&dir, &identity)]);
+    assert!(
+        node.said().contains("starting from a snapshot") && !node.said().contains("whole ledger"),
+        "{}",
+        node.said()
+    );
 }
 
 #[test]
@@ -102,14 +156,11 @@ fn peers_replace_damaged_and_missing_files() {
         if place % 2 == 0 { fs::write(file, bytes).unwrap() } else { fs::remove_file(file).unwrap() }
     }
     let sandbox = stopped.resume();
-    let blocks = |client: &mut Client| {
-        let call = |number: u32| serde_json::json!({"jsonrpc": "2.0", "id": number, "method": "eth_getBlockByNumber", "params": [format!("{number:#x}"), true]});
-        let calls = (0..400).map(call).chain([serde_json::json!({"jsonrpc": "2.0", "id": 400, "method": "eth_getTransactionByHash", "params": [format!("0x{}", "80".repeat(32))]})]);
-        client.post("/app/evm/main", serde_json::Value::from_iter(calls).to_string()).unwrap().text()
-    };
-    let expected = blocks(&mut sandbox.client(0));
+    let expected = first_blocks(&mut sandbox.client(0));
     assert!(!expected.contains("\"error\""), "{expected}");
-    wait_until("the node has the same blocks again", || (blocks(&mut sandbox.client(1)) == expected).then_some(()));
+    wait_until("the node has the same blocks again", || {
+        (first_blocks(&mut sandbox.client(1)) == expected).then_some(())
+    });
     let log = sandbox.nodes[1].log();
     assert!(log.contains("fetching files with history") && !log.contains("whole ledger"), "{log}");
 }

@@ -74,6 +74,7 @@ impl World {
             machine.clock = clock;
         }
         let started = machine.start(now, (&consortium, &self.node_keys), facts);
+        self.probes.forged_snapshots_refused += std::mem::take(&mut machine.forgeries_refused);
         if matches!(machine.fate, Fate::Forged) {
             return self.forged(node, &started);
         }
@@ -118,6 +119,7 @@ impl World {
         let machine = self.machine(node);
         if let Some(key) = machine.next_key.take_if(|key| key.verifying_key().to_spki_der() == entry.public_key[..]) {
             machine.key = key;
+            machine.has_new_key = true;
             self.vouch_for_snapshots(node);
         }
     }

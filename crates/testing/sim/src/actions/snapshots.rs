@@ -37,6 +37,7 @@ impl World {
             parts.push(part);
             Ok::<_, std::convert::Infallible>(())
         });
+        self.tables_of_snapshots.insert(snapshot.index(), snapshot.tables().digest());
         let takes = SNAPSHOT_TAKES.draw(&mut self.chance);
         self.plan(takes, node, Local::SnapshotStored(checkpoint, parts, Box::new(worker.state)));
     }
@@ -95,8 +96,9 @@ impl World {
         let disk = &self.machines[&node].disk;
         let voucher = |index: LogIndex| {
             disk.snapshot(index).filter(|parts| is_shared(&parts[0]) && !self.truth.is_forked(index))?;
+            let tables = *self.tables_of_snapshots.get(&index)?;
             if is_cosigned {
-                return Some(Voucher::Digest(*self.states.get(&(index, SHARED_FORMAT))?));
+                return Some(Voucher::Cosigners { digest: *self.states.get(&(index, SHARED_FORMAT))?, tables });
             }
             let mut verifier = Verifier::new();
             let is_outlined = |record: &&LogRecord| blocks([*record]).any(|block| block.header.kind.is_in_outline());
@@ -104,7 +106,7 @@ impl World {
                 verifier.skip_to(record).ok()?;
             }
             let (_, tip) = verifier.skip_to(disk.readable().find(|record| record.index == index)?).ok()?;
-            Some(Voucher::Ledger(Box::new(tip.clone())))
+            Some(Voucher::Ledger { tip: Box::new(tip.clone()), tables })
         };
         let vouched = |index: &LogIndex| Some((*index, voucher(*index)?));
         let vouchers: BTreeMap<_, _> = self.machines[&node].manifests.keys().filter_map(vouched).collect();

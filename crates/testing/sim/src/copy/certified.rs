@@ -23,7 +23,7 @@ use crate::world::World;
 
 /// A copy that enough co-signers have confirmed.
 pub(super) struct CertifiedCopy {
-    records: Vec<LogRecord>,
+    pub(super) records: Vec<LogRecord>,
     keys: LedgerKeys,
     snapshot: Exported,
 }
@@ -46,7 +46,9 @@ impl World {
     /// The copy of the first node that offers one, if it is certified.
     pub(super) fn certified_copy(&self) -> Checked<Option<CertifiedCopy>> {
         // The seeds with only the log explore new nodes that follow the whole ledger.
-        if self.swarm.adapters == Adapters::Log || !self.tables().mode().expect(READABLE).certifies_snapshots() {
+        if self.swarm.adapters == Adapters::Log && !self.swarm.copies_after_absences
+            || !self.tables().mode().expect(READABLE).certifies_snapshots()
+        {
             return Ok(None);
         }
         let offer = |node: NodeId| Some((node, self.machines[&node].process.as_ref()?.offer.cosigned?));
@@ -115,7 +117,8 @@ impl World {
             let opened = open_snapshot(sealed, self.consortium.network, &machine.key, |check| keys_with(keys, check));
             let mut opened = opened.ok()?.map(|part| part.expect("no part is damaged"));
             let state = ReceivedState::new(&opened.next()?).expect("this version wrote it");
-            let mut digest = SharedDigest::begin(&state).expect("this version wrote it");
+            let keys = keys_with(keys, state.session_keys(&keys.session)?.check_value())?;
+            let mut digest = SharedDigest::begin(&state, &keys).expect("this version wrote it");
             let parts = opened.map(|part| digest.add_part(&part).expect("this version wrote it").to_vec()).collect();
             let digest = digest.finish(agreed_part(manifest)?);
             return Some(Exported { state, parts, history: History::Files(node, manifest.to_vec()), digest });

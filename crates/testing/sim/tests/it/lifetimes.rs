@@ -105,6 +105,7 @@ fn nodes_with_new_keys_start_from_their_snapshots() {
         let probes =
             run(&with_operations(seed, &format!("{filling},renew-node-key,renew-node-key:1,renew-node-key:2")));
         assert!(probes.snapshots_of_earlier_keys > 0 && probes.starts_from_snapshots > 0, "seed {seed}: {probes:?}");
+        assert!(probes.forged_snapshots_refused > 0, "seed {seed}: {probes:?}");
     }
 }
 

@@ -8,8 +8,9 @@ use synod_node::{Lie, Times};
 use synod_sim::adapters::Adapters;
 use synod_sim::swarm::{Decision, Delay, DiskFaults, Fault, RuleSet, Target, Workload};
 use synod_sim::{
-    Failure, Probes, Report, Swarm, simulate, simulate_cosigned, simulate_hybrid, simulate_liar, simulate_members,
-    simulate_product, simulate_quorums, simulate_relays, simulate_swarm, simulate_tampering, simulate_upgrade,
+    Failure, Probes, Report, Swarm, simulate, simulate_absences, simulate_cosigned, simulate_hybrid, simulate_liar,
+    simulate_members, simulate_product, simulate_quorums, simulate_relays, simulate_swarm, simulate_tampering,
+    simulate_upgrade,
 };
 
 type Simulate = fn(u64, bool) -> Result<Report, Failure>;
@@ -53,7 +54,7 @@ fn run(seeds: std::ops::Range<u64>, simulate: Simulate) -> Result<Probes, Failur
 
 #[test]
 fn a_thousand_seeds_pass_and_reach_every_fault() {
-    let kinds: [(&str, Simulate); 8] = [
+    let kinds: [(&str, Simulate); 9] = [
         ("ordinary", simulate),
         ("liars", simulate_liar),
         ("cosigned", simulate_cosigned),
@@ -62,6 +63,7 @@ fn a_thousand_seeds_pass_and_reach_every_fault() {
         ("quorums", simulate_quorums),
         ("relays", simulate_relays),
         ("upgrade", simulate_upgrade),
+        ("absences", simulate_absences),
     ];
     let mut total = Probes::default();
     for (kind, simulate) in kinds {

@@ -133,6 +133,14 @@ impl Copy {
         })
     }
 
+    /// Also counts what an `earlier` update in the same command has done.
+    pub fn after(mut self, earlier: Self) -> Self {
+        self.files_written += earlier.files_written;
+        self.bytes_written += earlier.bytes_written;
+        self.replaced = self.replaced.or(earlier.replaced);
+        self
+    }
+
     /// The network, unless the copy is new.
     pub fn network(&self) -> Option<Digest> {
         self.end.first().map(|chunk| chunk.header.network)

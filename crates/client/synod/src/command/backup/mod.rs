@@ -1,10 +1,11 @@
-//! `synod backup`: copies the ledger of a node, which may be running.
+//! `synod backup`: copies the ledger of a node and its [snapshots]. The node may be running.
 //!
 //! A later backup into the same directory adds only what is new. It changes nothing unless the node continues the [copy].
 
 mod copy;
 mod download;
 mod gaps;
+mod snapshots;
 mod stale;
 
 use std::fs::{self, File};
@@ -13,12 +14,12 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use synod_client::Network;
-use synod_daemon::ledger_files::{Location, files, is_same_directory, locate};
+use synod_daemon::ledger_files::{Location, files, first_index, is_same_directory, locate};
 use synod_daemon::node_dir::{DISK, NodeDir};
-use synod_types::chunk::parse_file_name;
 use synod_types::{LogIndex, View};
 
 use self::copy::{Chunk, Copy, Refused, Unusable};
+use self::snapshots::CopiedSnapshots;
 use crate::cli::BackupArgs;
 use crate::failure::{Failure, Hint, cannot_read, unreadable, unwritable};
 use crate::output;
@@ -39,18 +40,28 @@ pub fn backup(args: &BackupArgs, json: bool) -> Result<(), Failure> {
         (None, Some(network)) => local_node(network)?,
         (None, None) => return Err(Failure::new("no node was named", "set --node to a node's directory")),
     };
-    let Copy { files_written: files, bytes_written: bytes, last, replaced, .. } = match &args.vm {
-        Some(address) => wait_for(copy_from_vm(address, &node, &args.dir))?,
-        None => copy_from_directory(&node, &args.dir, args.network.as_deref())?,
+    let (copy, snapshots) = match &args.vm {
+        Some(address) => (wait_for(copy_from_vm(address, &node, &args.dir))?, CopiedSnapshots::default()),
+        None => copy_from_directory(&node, args)?,
     };
+    let Copy { files_written: files, bytes_written: bytes, last, replaced, .. } = copy;
     if let Some(replaced) = replaced {
         eprintln!("a new leader has replaced records at the end of the copy; they are kept in {}", replaced.display());
     }
     if json {
-        return output::json(&json!({"files": files, "bytes": bytes, "last": last.to_string()}));
+        return output::json(&json!({
+            "files": files, "bytes": bytes, "last": last.to_string(),
+            "snapshot": snapshots.newest.map(|index| index.0), "snapshot_bytes": snapshots.bytes_written,
+        }));
     }
     let size = bytes.div_ceil(1024);
     output::text(&format!("copied {files} file(s), {size} KiB; the copy ends with transaction {last}\n"))?;
+    if let Some(index) = snapshots.newest {
+        let size = snapshots.bytes_written.div_ceil(1024);
+        output::text(&format!(
+            "copied {size} KiB of snapshots and history; the newest snapshot is of entry {index}\n"
+        ))?;
+    }
     let dir = args.dir.display();
     eprintln!(
         "hint: synod ledger verify {dir} checks the copy; synod recover continues the network from it after a disaster"
@@ -58,7 +69,8 @@ pub fn backup(args: &BackupArgs, json: bool) -> Result<(), Failure> {
     Ok(())
 }
 
-fn copy_from_directory(node: &Path, dir: &Path, network_file: Option<&Path>) -> Result<Copy, Failure> {
+fn copy_from_directory(node: &Path, args: &BackupArgs) -> Result<(Copy, CopiedSnapshots), Failure> {
+    let dir = &args.dir;
     if node.join(DISK).exists() {
         let hint = "stop the VM, and export the ledger: synod image export --disk DIR/disk --out COPY";
         return Err(Failure::new("this node runs in a VM, which has its ledger", hint));
@@ -68,9 +80,23 @@ fn copy_from_directory(node: &Path, dir: &Path, network_file: Option<&Path>) -> 
     if [Some(&source.directory), source.archive.as_ref()].into_iter().flatten().any(|own| is_same_directory(own, dir)) {
         return Err(not_a_copy(dir));
     }
-    stale::check(node, &source, network_file)?;
+    stale::check(node, &source, args.network.as_deref())?;
     let _locks = lock(dir)?;
-    update_with_retries(node, dir)
+    let mut copy = update_with_retries(node, dir)?;
+    let mut snapshots = CopiedSnapshots::default();
+    if args.ledger_only {
+        return Ok((copy, snapshots));
+    }
+    // The first copy of a long history takes so long that the node replaces its snapshots. The next attempt adds only what is new.
+    for _ in 0..ATTEMPTS_MAX {
+        if snapshots.update(&source.directory, dir, copy.next_index())? {
+            return Ok((copy, snapshots));
+        }
+        copy = update_with_retries(node, dir)?.after(copy);
+    }
+    eprintln!("warning: the node has replaced its snapshots during each attempt, so the copy has no current one");
+    eprintln!("hint: run the command again, or raise snapshots_kept in node.toml");
+    Ok((copy, snapshots))
 }
 
 async fn copy_from_vm(address: &str, node: &Path, dir: &Path) -> Result<Copy, Failure> {
@@ -243,10 +269,6 @@ fn refusal(refused: Refused) -> Failure {
         }
     };
     Failure::new(what, format!("the copy is unchanged; check --node, or {NEW_DIRECTORY}"))
-}
-
-fn first_index(path: &Path) -> Option<LogIndex> {
-    parse_file_name(path.file_name()?.to_str()?)
 }
 
 /// Changes when the file does.

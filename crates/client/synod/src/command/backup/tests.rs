@@ -53,7 +53,7 @@ fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 fn run(copy: &Path, node: &Path) -> Result<(), String> {
-    let args = BackupArgs { dir: copy.into(), node: Some(node.into()), vm: None, network: None };
+    let args = BackupArgs { dir: copy.into(), node: Some(node.into()), vm: None, ledger_only: false, network: None };
     backup(&args, true).map_err(|failure| failure.to_string())
 }
 

@@ -205,7 +205,11 @@ impl Seals {
         Ok(position)
     }
 
-    fn check_shares(&self, position: &Position, parent: &Position) -> Result<(), CheckRefused> {
+    /// The part of [`Self::check_new`] for the shares.
+    ///
+    /// # Errors
+    /// If they are not those that the tables and the keys lead to.
+    pub fn check_shares(&self, position: &Position, parent: &Position) -> Result<(), CheckRefused> {
         let Some(block) = &position.block else { return Ok(()) };
         let is_right = match block.header.kind {
             BlockKind::EpochStart => {

@@ -3,17 +3,40 @@
 use std::io;
 
 use synod_crypto::SessionKeys;
+use synod_governance::Mode;
 use synod_lsm::AgreedFile;
 use synod_node::open_snapshot;
-use synod_types::{Digest, LogIndex};
+use synod_types::limits::BLOCK_BYTES_MAX;
+use synod_types::{Digest, Encode, LogIndex};
 use tokio::sync::mpsc::Sender;
+use tokio::task::spawn_blocking;
 
 use super::certified::send;
 use crate::copy::{Asked, CERTIFIED, DIGEST, END, FILE, Frame, KEYS, SHARED, STATE, send_records};
 use crate::history::ListingSnapshot;
 use crate::provider::KeyProvider;
+use crate::signatures;
+use crate::stored::StoredLedger;
 
 impl KeyProvider {
+    /// The entry of the snapshot to send, if there is one for this request.
+    pub(super) async fn choose_snapshot(&self, asked: Asked, mode: Mode) -> io::Result<Option<LogIndex>> {
+        let offered = self.copy.offer(mode);
+        let is_shared = |index: &LogIndex| self.copy.shared(*index).is_some();
+        match asked {
+            Asked::Continued { snapshot, .. } => {
+                Ok(Some(snapshot).filter(|own| Some(*own) <= offered).filter(is_shared))
+            }
+            Asked::Missed { after, bytes_min } => {
+                let Some(snapshot) = offered.filter(is_shared) else { return Ok(None) };
+                let ledger = self.copy.ledger.clone();
+                let is_far = spawn_blocking(move || is_far_behind(&ledger, after, snapshot, bytes_min)).await??;
+                Ok(is_far.then_some(snapshot))
+            }
+            _ => Ok(offered),
+        }
+    }
+
     /// Sends `snapshot` with its open segment, and the ledger up to the `committed` block, which has this chain. Without such a block,
     /// the co-signers are to certify the snapshot, and the ledger ends there.
     pub(super) fn send_shared(
@@ -63,9 +86,32 @@ impl KeyProvider {
         send(sender, END, &[])
     }
 
-    /// Sends the digest of `snapshot`; nothing if it rests on the word of a leader, or was removed with a dead branch.
+    /// Sends the signed digest of `snapshot`; nothing if it rests on the word of a leader, or was removed with a dead branch.
     pub(super) fn send_shared_digest(&self, snapshot: &ListingSnapshot, sender: &Sender<Frame>) -> io::Result<()> {
-        let is_own = !snapshot.facts.is_copy && self.copy.ledger.snapshots.list()?.contains(&snapshot.facts.index);
-        snapshot.facts.digest.filter(|_| is_own).map_or(Ok(()), |digest| send(sender, DIGEST, &digest.0))
+        let Some(digest) = snapshot.vouched_digest(&self.copy.ledger.snapshots)? else { return Ok(()) };
+        send(sender, DIGEST, &(digest, signatures::sign(&self.own, digest)).to_bytes())
     }
 }
+
+/// Whether a node whose ledger ends at `last` should copy `snapshot`, instead of applying more than `bytes_min` bytes before it.
+fn is_far_behind(ledger: &StoredLedger, last: LogIndex, snapshot: LogIndex, bytes_min: u64) -> io::Result<bool> {
+    // Between two snapshots, the ledger grows by at least the size of one. Fewer records cost less than the state.
+    if ledger.snapshots.list()?.iter().take(2).any(|index| *index <= last) {
+        return Ok(false);
+    }
+    let mut bytes = 0;
+    for record in (ledger.records)(LogIndex(last.0.saturating_add(1))) {
+        let record = record?.danger_unchecked("a false size only causes or prevents a copy");
+        if record.index >= snapshot {
+            break;
+        }
+        bytes += record.payload.len() as u64;
+        if bytes > bytes_min.max(MISSED_BYTES_MIN) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// More than a file of the ledger. A copy begins with the file of its snapshot, which must not overlap the node's own records.
+const MISSED_BYTES_MIN: u64 = BLOCK_BYTES_MAX as u64 + (2 << 20);

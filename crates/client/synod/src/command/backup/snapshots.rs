@@ -1,0 +1,52 @@
+//! Adds what a quick recovery needs to the copy of a ledger: the node's shared snapshots with their history, and the indexes of the files.
+
+use std::path::Path;
+
+use synod_daemon::ledger_files::shared_snapshots;
+use synod_host::{RecordReader, Transfer, copy_snapshots};
+use synod_types::LogIndex;
+
+use crate::failure::{Failure, unreadable};
+use crate::output;
+
+/// The snapshots that a backup has copied.
+#[derive(Default)]
+pub(super) struct CopiedSnapshots {
+    /// The entry of the newest one.
+    pub newest: Option<LogIndex>,
+    /// The size of the files that were new, in bytes.
+    pub bytes_written: u64,
+}
+
+impl CopiedSnapshots {
+    /// Copies the snapshots in the ledger's directory `source` to `dir`, whose records end before `end`. Returns false if the node has
+    /// replaced them with later ones meanwhile.
+    pub fn update(&mut self, source: &Path, dir: &Path, end: LogIndex) -> Result<bool, Failure> {
+        let mut snapshots = shared_snapshots(source).map_err(unreadable(source))?;
+        if snapshots.is_empty() {
+            return Ok(true);
+        }
+        snapshots.retain(|index| *index < end);
+        let spinner = output::spinner("copying the snapshots and the history");
+        let progress = |bytes| {
+            self.bytes_written += bytes;
+            spinner.set_message(format!("copied {} MiB of snapshots and history", self.bytes_written >> 20));
+        };
+        let copied = copy_snapshots(source, dir, &snapshots, Transfer::Copy, progress).and_then(|generation| {
+            let newest = generation.snapshots.last().copied();
+            generation.remove_older(dir).map(|()| newest)
+        });
+        self.newest = copied.map_err(|error| {
+            let what = format!("cannot copy the snapshots from {} to {}: {error}", source.display(), dir.display());
+            Failure::new(
+                what,
+                "the ledger in the copy is current; free some space and run the command again, or add --ledger-only",
+            )
+        })?;
+        // Without them, a recovery reads each file once.
+        if let Err(error) = RecordReader::Directory(dir.into()).store_indexes() {
+            eprintln!("warning: cannot index the copy: {error}");
+        }
+        Ok(self.newest.is_some())
+    }
+}

@@ -1,0 +1,214 @@
+//! Copies a snapshot from one of the peers, for a node that is new or was absent for long.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use synod_enclave::{Absence, Confirmations, CopyTarget, LockedNode, Provision, ProvisionError, StoredSnapshots};
+use synod_host::{Host, NodeConfig, dial};
+use synod_types::boundary::Append;
+use synod_types::{LogIndex, NodeId, Threshold};
+use tokio::time::timeout;
+
+use super::{key_replaced_hint, stored_ledger};
+use crate::failure::{Failure, Hint};
+use crate::log;
+use crate::node_dir::NodeDir;
+
+/// A node that has got the network's keys, before it starts.
+pub(super) struct Copier<'c> {
+    pub dir: &'c NodeDir,
+    pub config: &'c NodeConfig,
+    pub node: &'c Arc<LockedNode>,
+    pub provision: &'c Provision,
+    /// The peers to ask, in order, with their addresses.
+    pub senders: Vec<(NodeId, String)>,
+}
+
+impl Copier<'_> {
+    /// Copies the ledger and the state. If all senders fail, the node gets the rest of the ledger from the leader, and executes it.
+    /// Returns whether the ledger has more than the genesis block now.
+    ///
+    /// # Errors
+    /// If the ledger is not writable.
+    pub async fn for_new_node(&self, host: &mut Host) -> Result<bool, Failure> {
+        if host.snapshot_interval().is_none() {
+            return Ok(false);
+        }
+        // Nodes of release 3541c2ab send only whole ledgers, and so do those of 46d60007 to a device.
+        let limits = [Some(host.whole_copy_bytes()), None].into_iter();
+        let attempts = limits.flat_map(|limit| self.senders.iter().map(move |sender| (limit, sender)));
+        let mut uncertified = BTreeSet::new();
+        for (whole_bytes, (peer, address)) in attempts {
+            if uncertified.contains(peer) {
+                continue;
+            }
+            match self.copy_from(address, whole_bytes, None, host).await? {
+                Ok(true) => return Ok(true),
+                Ok(false) => {
+                    tracing::info!(target: log::KEY_REQUESTS, %peer, "this node has no confirmed snapshot to copy");
+                    return Ok(false);
+                }
+                Err(error @ (ProvisionError::Uncertified | ProvisionError::NoCosigners(_))) => {
+                    let hint = hint(&error, self.dir);
+                    tracing::warn!(target: log::KEY_REQUESTS, %peer, %error, hint, "cannot use the state of this node");
+                    // Each attempt takes as long as a copy. Once an honest sender has failed, the others would too.
+                    uncertified.insert(*peer);
+                    if Threshold::Witnesses.is_met(uncertified.len(), self.senders.len()) {
+                        break;
+                    }
+                }
+                Err(error) => {
+                    tracing::warn!(target: log::KEY_REQUESTS, %peer, %error, "cannot copy the state of this node");
+                }
+            }
+            // A copy that fails after its ledger was verified leaves that ledger.
+            if !host.is_new() {
+                break;
+            }
+        }
+        tracing::warn!(target: log::KEY_REQUESTS, "no copy of the state has arrived; applying the whole ledger instead");
+        Ok(!host.is_new())
+    }
+
+    /// Copies a snapshot if the node has missed many blocks. Otherwise, or if all senders fail, it gets these from the leader. Returns
+    /// whether the ledger has grown.
+    ///
+    /// # Errors
+    /// If the ledger is not writable.
+    pub async fn after_absence(&self, host: &mut Host) -> Result<bool, Failure> {
+        let Some(absence) = self.absence(host)? else { return Ok(false) };
+        let bytes_min = host.whole_copy_bytes();
+        if absence.duration.as_secs().saturating_mul(LEDGER_BYTES_PER_SECOND_MAX) < bytes_min {
+            return Ok(false);
+        }
+        // A lying peer could otherwise keep a voter from starting.
+        let time_max = (COPY_TIME_MIN + absence.duration / ABSENCE_PER_COPY_TIME).min(COPY_TIME_MAX);
+        let others: Vec<_> = self.senders.iter().filter(|(peer, _)| *peer != self.provision.slot).collect();
+        let mut too_slow = 0;
+        for (peer, address) in &others {
+            let copied = timeout(time_max, self.copy_from(address, Some(bytes_min), Some(&absence), host)).await;
+            host.discard_unchecked_copy().hint(DIRECTORY)?;
+            match copied {
+                Ok(copied) => match copied? {
+                    Ok(_) => break,
+                    Err(error) => {
+                        tracing::info!(target: log::KEY_REQUESTS, %peer, %error, "cannot copy the state of this node")
+                    }
+                },
+                Err(_) => {
+                    tracing::warn!(target: log::KEY_REQUESTS, %peer, "the copy of this node's state takes too long");
+                    too_slow += 1;
+                }
+            }
+            // Once an honest sender is too slow, the others would be too.
+            if host.gap().is_some() || too_slow > 0 && Threshold::Witnesses.is_met(too_slow, others.len() + 1) {
+                break;
+            }
+        }
+        Ok(host.gap().is_some())
+    }
+
+    fn absence(&self, host: &Host) -> Result<Option<Absence>, Failure> {
+        let last_file = host.file_before_copy().hint(DIRECTORY)?.filter(|_| host.snapshot_interval().is_some());
+        let Some((last_file, vote)) = last_file.zip(host.vote().hint(DIRECTORY)?) else { return Ok(None) };
+        Ok(self.node.absence(&stored_ledger(host), last_file, vote, self.provision))
+    }
+
+    /// Copies from one peer, and returns whether it has sent a snapshot. The outer error is that of the ledger's disk, after which
+    /// nothing else may be written.
+    async fn copy_from(
+        &self,
+        address: &str,
+        whole_bytes: Option<u64>,
+        absence: Option<&Absence>,
+        host: &mut Host,
+    ) -> Result<Result<bool, ProvisionError>, Failure> {
+        let (snapshots, history) = (StoredSnapshots::new(host.snapshots()), host.history_for_copy());
+        let is_device = host.is_on_device();
+        let mut written = Ok(());
+        let mut append = |append: Append| {
+            // Such a node can do without the copy, and a liar may send blocks without end.
+            if absence.is_some() && !host.has_room() {
+                return Err(io::ErrorKind::StorageFull.into());
+            }
+            written = host.write_copy(&append);
+            written.as_ref().map_err(|error| io::Error::other(error.to_string())).copied()
+        };
+        // This node answers no request while it copies.
+        let others =
+            self.config.peers.iter().filter(|(peer, other)| **peer != self.provision.slot && *other != address);
+        let others: Vec<_> = others.map(|(_, other)| other).collect();
+        let ask_cosigners = |snapshot: LogIndex| ask_for_confirmations(self.node, &others, snapshot);
+        let target = CopyTarget {
+            snapshots,
+            history,
+            whole_bytes,
+            is_device,
+            absence,
+            append: &mut append,
+            ask_cosigners: &ask_cosigners,
+        };
+        let copied = self.node.copy(|| dial(address), self.provision, target).await;
+        written.and_then(|()| host.discard_unchecked_copy()).hint(DIRECTORY)?;
+        Ok(copied)
+    }
+}
+
+/// What the operator of the node in `dir` can do if a peer hands over no keys. Connections fail as long as the peer is off.
+pub(super) fn hint(error: &ProvisionError, dir: &NodeDir) -> Option<&'static str> {
+    match error {
+        ProvisionError::NotListed => Some("submit the node's proposal, and let members accept it"),
+        ProvisionError::Removed => Some(key_replaced_hint(dir)),
+        ProvisionError::Refused(_) => Some(
+            "run code that the members approve, on the machine on which they admitted the node, with the ID of their network in node.toml; \
+             if no organisation vouches for the machine: synod node vouch --dir DIR --issuer PATH",
+        ),
+        ProvisionError::OtherVersion => {
+            Some("run the version that the other nodes run; CHANGELOG.md lists incompatible ones")
+        }
+        ProvisionError::OtherNetwork { .. } => {
+            Some("correct `network` or the peers in node.toml, and restart the node")
+        }
+        ProvisionError::Uncertified => {
+            Some("list all voters under [peers], and give them the same snapshot_interval_mib")
+        }
+        ProvisionError::Malformed(_)
+        | ProvisionError::NoCosigners(_)
+        | ProvisionError::Share(_)
+        | ProvisionError::OtherSlot
+        | ProvisionError::Busy
+        | ProvisionError::Copy(_)
+        | ProvisionError::Connection(_) => None,
+    }
+}
+
+/// Asks the peers at these addresses for the digest of their `snapshot`.
+pub(super) fn ask_for_confirmations(
+    node: &Arc<LockedNode>,
+    addresses: &[&String],
+    snapshot: LogIndex,
+) -> Confirmations {
+    let mut confirmations = Confirmations::new();
+    for &address in addresses {
+        let node = Arc::clone(node);
+        let address = address.clone();
+        confirmations.spawn(async move { node.request_confirmation(dial(&address).await?, snapshot).await });
+    }
+    confirmations
+}
+
+const DIRECTORY: &str = "check the ledger's directory";
+
+/// No network writes its ledger faster. After a shorter absence than the smallest copy needs at this rate, a node does not ask.
+const LEDGER_BYTES_PER_SECOND_MAX: u64 = 64 << 20;
+
+/// The time that a node gives each peer for a copy after the shortest absence.
+const COPY_TIME_MIN: Duration = Duration::from_secs(10);
+
+/// The time after the longest absence. It suffices for a state of 30 GB at 10 MB a second.
+const COPY_TIME_MAX: Duration = Duration::from_secs(3_600);
+
+/// A peer gets one more second for this many seconds of absence. A copy that takes longer gains little over applying the blocks.
+const ABSENCE_PER_COPY_TIME: u32 = 4;

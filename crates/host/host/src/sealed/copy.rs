@@ -1,0 +1,278 @@
+//! Snapshots in a copy of a ledger: a backup, or the ledger of a recovered node.
+//!
+//! Only the enclave knows which files with history a snapshot lists. But a node keeps those files for as long as the snapshot. So a copy
+//! takes all history first, and then the snapshots that are still there.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use synod_types::boundary::SealedFiles;
+use synod_types::{LogIndex, Untrusted};
+
+use super::directory::SealedDirectory;
+use super::{INCOMPLETE, Kind, is_incomplete};
+use crate::sync::Fsync;
+
+/// How a file that never changes gets into another directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Transfer {
+    /// As an independent copy.
+    Copy,
+    /// As a hard link, which takes neither time nor space. Across file systems, it is a copy.
+    Link,
+}
+
+impl Transfer {
+    /// Creates the file `to`, and syncs its content.
+    pub(crate) fn create(self, from: &Path, to: &Path) -> io::Result<()> {
+        // An archived file is a symbolic link.
+        if self == Self::Copy || fs::hard_link(from.canonicalize()?, to).is_err() {
+            io::copy(&mut File::open(from)?, &mut File::create(to)?)?;
+        }
+        File::open(to)?.sync_all()
+    }
+}
+
+/// The files of some snapshots: these, their signatures, and all history of their time.
+#[derive(Debug, Default)]
+pub struct Generation {
+    /// The entries of the snapshots, oldest first.
+    pub snapshots: Vec<LogIndex>,
+    /// The names of all files.
+    names: BTreeSet<String>,
+}
+
+/// Copies these `snapshots` with their files, as far as a running node has not replaced them meanwhile. It transfers only new files, and
+/// passes the size of each to `progress`.
+///
+/// # Errors
+/// If a file is unreadable, or `to` is not writable. Its earlier snapshots stay usable, unless they are from another node.
+pub fn copy_snapshots(
+    from: &Path,
+    to: &Path,
+    snapshots: &[LogIndex],
+    transfer: Transfer,
+    mut progress: impl FnMut(u64),
+) -> io::Result<Generation> {
+    for entry in fs::read_dir(to)? {
+        let path = entry?.path();
+        if is_incomplete(&path) {
+            fs::remove_file(path)?;
+        }
+    }
+    let mut names = BTreeSet::new();
+    let mut update_all = |kind: Kind, numbers: BTreeSet<u64>| {
+        let mut present = BTreeSet::new();
+        for number in numbers {
+            match update(&kind.path(from, number), &kind.path(to, number), transfer) {
+                Ok(bytes) => progress(bytes),
+                Err(error) if error.kind() == ErrorKind::NotFound => continue,
+                Err(error) => return Err(error),
+            }
+            present.insert(number);
+            names.insert(name(kind, number));
+        }
+        File::open(to)?.sync_all().map(|()| present)
+    };
+    update_all(Kind::History, list(from, Kind::History)?)?;
+    let snapshots = update_all(Kind::Snapshot, snapshots.iter().map(|index| index.0).collect())?;
+    update_all(Kind::Signatures, snapshots.clone())?;
+    Ok(Generation { snapshots: snapshots.into_iter().map(LogIndex).collect(), names })
+}
+
+impl Generation {
+    /// Removes the files from the backup in `directory` that belong neither to this generation nor to the one before. That one is a
+    /// reserve: the newest snapshots may not be confirmed yet, or their node may have lost a file.
+    ///
+    /// # Errors
+    /// If the directory is not writable.
+    pub fn remove_older(mut self, directory: &Path) -> io::Result<()> {
+        let path = directory.join(GENERATIONS);
+        let noted = fs::read_to_string(&path).unwrap_or_default();
+        let mut lines = noted.lines().map(|line| line.split_whitespace().map(str::to_owned).collect::<BTreeSet<_>>());
+        let (last, before_last) = (lines.next().unwrap_or_default(), lines.next().unwrap_or_default());
+        let is_repeated = self.snapshots.iter().all(|index| last.contains(&name(Kind::Snapshot, index.0)));
+        let previous = if is_repeated {
+            self.names.extend(last);
+            before_last
+        } else {
+            last
+        };
+
+        let line = |names: &BTreeSet<String>| Vec::from_iter(names.iter().cloned()).join(" ") + "\n";
+        let draft = path.with_added_extension(INCOMPLETE);
+        fs::write(&draft, line(&self.names) + &line(&previous))?;
+        File::open(&draft)?.sync_all()?;
+        fs::rename(draft, path)?;
+        // Snapshots come first, so that none outlasts its files.
+        for kind in Kind::ALL {
+            for number in list(directory, kind)? {
+                let name = name(kind, number);
+                if !self.names.contains(&name) && !previous.contains(&name) {
+                    fs::remove_file(directory.join(name))?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The file in a backup that names the files of the last two generations, each on one line.
+const GENERATIONS: &str = "generations.txt";
+
+fn name(kind: Kind, number: u64) -> String {
+    kind.path(Path::new(""), number).display().to_string()
+}
+
+fn list(directory: &Path, kind: Kind) -> io::Result<BTreeSet<u64>> {
+    let numbers = files_in(directory, kind).list()?;
+    Ok(numbers.danger_unchecked("the host has listed the files itself").into_iter().collect())
+}
+
+/// Returns the size of the file, or 0 if `to` had it already.
+fn update(from: &Path, to: &Path, transfer: Transfer) -> io::Result<u64> {
+    let (size, end) = size_and_end(from)?;
+    if size_and_end(to).is_ok_and(|own| own == (size, end)) {
+        return Ok(0);
+    }
+    let draft = to.with_added_extension(INCOMPLETE);
+    let created = transfer.create(from, &draft).and_then(|()| fs::rename(&draft, to));
+    // The disk may be full.
+    created.map(|()| size).inspect_err(|_| super::directory::remove(&draft))
+}
+
+/// What tells files of one name apart. Another node uses the same numbers, but each file ends with a tag under a key of its own, or with
+/// its newest signature.
+fn size_and_end(path: &Path) -> io::Result<(u64, [u8; 32])> {
+    let file = File::open(path)?;
+    let (size, mut end) = (file.metadata()?.len(), [0; 32]);
+    let count = size.min(end.len() as u64);
+    file.read_exact_at(&mut end[..count as usize], size - count)?;
+    Ok((size, end))
+}
+
+/// The files of a `kind` in a copy of a ledger, or beside a running node. They can only be read.
+pub fn files_in(directory: &Path, kind: Kind) -> Arc<dyn SealedFiles> {
+    Arc::new(ReadOnly { directory: directory.into(), kind })
+}
+
+/// It keeps no file open, because a check reads a little of each.
+#[derive(Debug)]
+struct ReadOnly {
+    directory: PathBuf,
+    kind: Kind,
+}
+
+impl ReadOnly {
+    fn open(&self) -> SealedDirectory {
+        SealedDirectory::new(&self.directory, self.kind, Fsync::Never, None)
+    }
+}
+
+impl SealedFiles for ReadOnly {
+    fn list(&self) -> io::Result<Untrusted<Vec<u64>>> {
+        self.open().list()
+    }
+
+    fn read(&self, number: u64, offset: u64, size: usize) -> io::Result<Untrusted<Bytes>> {
+        self.open().read(number, offset, size)
+    }
+
+    fn append(&self, _: u64, _: &[u8]) -> io::Result<()> {
+        Err(ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn complete(&self, _: u64) -> io::Result<()> {
+        Err(ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn remove(&self, _: u64) {}
+
+    fn discard(&self, _: u64) {}
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::MetadataExt;
+
+    use super::*;
+
+    fn directory(files: &[(Kind, u64, &str)]) -> tempfile::TempDir {
+        let directory = tempfile::tempdir().unwrap();
+        files.iter().for_each(|(kind, number, text)| fs::write(kind.path(directory.path(), *number), text).unwrap());
+        directory
+    }
+
+    /// The texts of all files, by their names.
+    fn texts(directory: &Path) -> Vec<String> {
+        let paths: BTreeSet<_> = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).collect();
+        paths
+            .into_iter()
+            .filter(|path| !path.ends_with(GENERATIONS))
+            .map(|path| fs::read_to_string(path).unwrap())
+            .collect()
+    }
+
+    /// Returns the copied snapshots, and the number of bytes.
+    fn copy(from: &Path, to: &Path, snapshots: &[u64], transfer: Transfer) -> (Vec<u64>, u64) {
+        let (snapshots, mut bytes) = (Vec::from_iter(snapshots.iter().copied().map(LogIndex)), 0);
+        let generation = copy_snapshots(from, to, &snapshots, transfer, |size| bytes += size).unwrap();
+        let copied = generation.snapshots.iter().map(|index| index.0).collect();
+        generation.remove_older(to).unwrap();
+        (copied, bytes)
+    }
+
+    #[test]
+    fn a_copy_gets_only_new_files() {
+        let from = directory(&[
+            (Kind::History, 1, "same"),
+            (Kind::History, 2, "new"),
+            (Kind::Signatures, 20, "s"),
+            (Kind::Snapshot, 20, "20"),
+            (Kind::Snapshot, 30, "not wanted"),
+        ]);
+        let to = directory(&[(Kind::History, 1, "same"), (Kind::History, 2, "old")]);
+        fs::write(Kind::History.path(to.path(), 9).with_added_extension(INCOMPLETE), "interrupted").unwrap();
+        assert_eq!(copy(from.path(), to.path(), &[15, 20], Transfer::Copy), (vec![20], 6));
+        assert_eq!(texts(to.path()), ["same", "new", "s", "20"]);
+        assert_eq!(copy(from.path(), to.path(), &[20], Transfer::Copy), (vec![20], 0));
+    }
+
+    #[test]
+    fn a_copy_keeps_two_generations() {
+        let to = directory(&[]);
+        let rows: [(&[_], &[_]); 5] = [
+            (&[(Kind::History, 1, "a"), (Kind::Snapshot, 10, "10")], &["a", "10"]),
+            // The node has lost a file, and then replaces its snapshot during the backup.
+            (&[(Kind::Snapshot, 10, "10")], &["a", "10"]),
+            (&[(Kind::History, 2, "b")], &["a", "b", "10"]),
+            (&[(Kind::History, 3, "c"), (Kind::Snapshot, 20, "20")], &["a", "b", "c", "10", "20"]),
+            (&[(Kind::History, 4, "d"), (Kind::Snapshot, 30, "30")], &["c", "d", "20", "30"]),
+        ];
+        for (files, expected) in rows {
+            copy(directory(files).path(), to.path(), &[10, 20, 30], Transfer::Copy);
+            assert_eq!(texts(to.path()), expected);
+        }
+    }
+
+    #[test]
+    fn only_links_share_their_content() {
+        for (transfer, links) in [(Transfer::Copy, 1), (Transfer::Link, 2)] {
+            let (from, to) = (directory(&[(Kind::Snapshot, 10, "10")]), directory(&[]));
+            copy(from.path(), to.path(), &[10], transfer);
+            assert_eq!(fs::metadata(Kind::Snapshot.path(to.path(), 10)).unwrap().nlink(), links);
+        }
+    }
+
+    #[test]
+    fn a_reader_removes_no_damaged_file() {
+        let copy = directory(&[(Kind::History, 1, "damaged")]);
+        files_in(copy.path(), Kind::History).discard(1);
+        assert_eq!(texts(copy.path()), ["damaged"]);
+    }
+}
