@@ -2,7 +2,8 @@
 """Shows what age costs: fills a network, and then to ten times the history under the same state.
 
 Each block has one transfer. Costs are CPU time, peak memory and bytes, which a busy machine disturbs less than durations.
-The exit status is 1 if a cost grows by more than half. Needs Linux, and `synod` in the path.
+A new epoch begins before the audit and the recovery, as it does each day. The exit status is 1 if a cost grows by more
+than half, or the pages of a lookup more than a logarithm can. Needs Linux, and `synod` in the path.
 """
 
 import argparse
@@ -11,22 +12,76 @@ import pathlib
 import shutil
 import sys
 from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import partial
 
 from nodes import Network, Node, run, wait_until
 from processes import free_ports
 
 RATIO_MAX = 1.5
 
+# A lookup visits one to three files on each level of the index, and ten times the history has at most two more levels.
+PAGES_RATIO_MAX = 3
+PAGES = "KiB of pages"
+
 # The default history then has ten segments at first. Snapshots of a small state follow each other quickly.
 SEGMENT_BYTES = 2 << 20
 SETTINGS = "snapshot_interval_mib = 4\nsnapshots_kept = 3\nunsafe_no_fsync = true"
+
+# An account whose statement stays the same, as an argument of a call.
+HOLDER = "00" * 12 + "ab" * 20
+HOLDER_EVENTS = 10
+
+COSIGNERS = 4
+SIGNATURE_BYTES = 96
 
 Costs = Iterator[tuple[str, float]]
 
 
 def transfer(network: Network, count: int) -> None:
     workload = f"erc20 --connections 1 --depth 1 --transactions {count} --duration 9000"
-    run("bench", *workload.split(), "--json", "--nodes", network.file)
+    run("bench", *workload.split(), "--json", "--nodes", network.file, "--identity", network.members[0])
+
+
+@dataclass(frozen=True)
+class Token:
+    address: str
+    first_block: int
+    transfer_topic: str
+
+
+def transfer_new_token(network: Network, count: int) -> Token:
+    node = network.nodes[0]
+    block = int(node.rpc("eth_blockNumber"), 16)
+    transfer(network, count)
+    while not (receipts := node.rpc("eth_getBlockReceipts", hex(block := block + 1))):
+        pass
+    address = receipts[0]["contractAddress"]
+    options = ["--preset", "erc20", "--reader", network.members[0].name, "--identity", network.members[0]]
+    run("contract", "protect", address, *options, "--nodes", network.file)
+    chain_id = int(node.rpc("eth_chainId"), 16)
+    for number in range(HOLDER_EVENTS):
+        assert node.rpc("eth_sendRawTransaction", empty_transfer(chain_id, address, gas=100_000 + number))
+    return Token(address, block, receipts[0]["logs"][0]["topics"][0])
+
+
+def empty_transfer(chain_id: int, token: str, gas: int) -> str:
+    """A transfer of nothing to the holder. Any signature is valid for some account, and that one needs no funds for it."""
+
+    def with_size(offset: int, content: bytes) -> bytes:
+        size = len(content)
+        return (bytes([offset + size]) if size < 56 else bytes([offset + 56, size])) + content
+
+    def string(content: bytes) -> bytes:
+        return content if len(content) == 1 and content[0] < 0x80 else with_size(0x80, content)
+
+    def number(value: int) -> bytes:
+        return string(value.to_bytes((value.bit_length() + 7) // 8))
+
+    call = [string(bytes.fromhex(token[2:])), number(0), string(bytes.fromhex(f"a9059cbb{HOLDER}{0:064x}"))]
+    # The number 1 is the first coordinate of a point on the curve.
+    fields = [number(0), number(0), number(gas), *call, number(35 + 2 * chain_id), number(1), number(1)]
+    return "0x" + with_size(0xC0, b"".join(fields)).hex()
 
 
 def write(network: Network, size: int) -> None:
@@ -50,9 +105,17 @@ def confirm_next_snapshot(network: Network) -> None:
     while not all(line in (node.request("GET", "/node/metrics") or b"") for node in network.nodes):
         write(network, 1)
     write(network, 1)
+    if len(network.nodes) == COSIGNERS:
+        for node in network.nodes:
+            signatures = node.folder / "ledger" / newest[0].name.replace("snapshot", "signatures")
+            wait_until("a node has all signatures", partial(has_all_signatures, signatures))
 
 
-def start_with_new_key(network: Network) -> Costs:
+def has_all_signatures(file: pathlib.Path) -> bool:
+    return file.exists() and file.stat().st_size > COSIGNERS * SIGNATURE_BYTES
+
+
+def start_with_new_key(network: Network, token: Token) -> Costs:
     node = network.nodes[-1]
     proposal = run("node", "renew", "--dir", node.folder).output
     node.stop()
@@ -60,6 +123,15 @@ def start_with_new_key(network: Network) -> Costs:
     node.start()
     node.wait_until_serving()
     yield "a start with a new node key, CPU s", node.cpu_seconds()
+
+    # The node has no pages in memory yet, and its background scans have not begun.
+    before = node.bytes_read()
+    assert node.rpc("eth_getTransactionReceipt", f"0x{'80' * 32}") is None
+    yield f"an unknown hash, {PAGES}", (node.bytes_read() - before) / 1024
+    before = node.bytes_read()
+    balance = {"to": token.address, "data": f"0x70a08231{HOLDER}"}
+    assert node.rpc("eth_call", balance, hex(token.first_block + 100))
+    yield f"a call on an old state, {PAGES}", (node.bytes_read() - before) / 1024
 
 
 def start_after_damage(network: Network) -> Costs:
@@ -100,6 +172,7 @@ def recovery(network: Network) -> Costs:
     folder = network.folder / "recovery"
     folder.mkdir()
     copy, plan, node = folder / "copy", folder / "plan.json", Node(folder / "node", network.tls)
+    confirm_next_snapshot(network)
     run("backup", copy, "--node", network.nodes[0].folder)
     clients, peers = (f"127.0.0.1:{port}" for port in free_ports(2))
     run("node", "vouch", "--dir", node.folder, "--issuer", network.members[0])
@@ -109,12 +182,14 @@ def recovery(network: Network) -> Costs:
     steps = [run("recover", "plan", "--ledger", copy, "--node", folder / "node.toml", "--out", plan)]
     approvals = [folder / f"{member.name}.json" for member in network.members]
     for member, approval in zip(network.members, approvals, strict=True):
-        run("recover", "approve", plan, "--identity", member, "--share-key", f"{member}.share", "--out", approval)
+        keys = ["--identity", member, "--share-key", f"{member}.share"]
+        steps.append(run("recover", "approve", plan, "--ledger", copy, *keys, "--out", approval, "--yes"))
     steps.append(run("recover", "finish", plan, "--ledger", copy, "--dir", node.folder, *approvals))
     node.start()
     try:
         node.wait_for_log("the node is running")
-        yield "a recovery until the node runs, CPU s", node.cpu_seconds() + sum(step.cpu_seconds for step in steps)
+        wait_until("the first write succeeds", lambda: node.request("PUT", "/app/log/1", b"x") is not None)
+        yield "a recovery, from `plan` to the first write, CPU s", node.cpu_seconds() + sum(step.cpu_seconds for step in steps)
     finally:
         node.stop()
     yield "`recover plan`, peak MB", steps[0].peak_mb
@@ -141,7 +216,7 @@ def audit(network: Network) -> Costs:
     yield "an audit of one epoch from a checkpoint, CPU s", run(*decrypt).cpu_seconds
 
 
-def reads(network: Network) -> Costs:
+def reads(network: Network, token: Token) -> Costs:
     node = network.nodes[0]
     cursor = json.loads(node.request("GET", "/node/changes?after=now") or "")["next"]
     write(network, 1)
@@ -150,15 +225,21 @@ def reads(network: Network) -> Costs:
         assert node.request("GET", f"/node/changes?only=log&after={cursor}")
     yield "a page of the feed, CPU ms", (node.cpu_seconds() - before) / count * 1e3
 
+    before, received = node.cpu_seconds(), [token.transfer_topic, None, f"0x{HOLDER}"]
+    for _ in range(count):
+        logs = node.rpc("eth_getLogs", {"fromBlock": "0x0", "address": token.address, "topics": received})
+        assert len(logs) == HOLDER_EVENTS
+    yield "one holder's events, CPU ms", (node.cpu_seconds() - before) / count * 1e3
 
-def measure(network: Network, slot: int) -> Costs:
+
+def measure(network: Network, slot: int, token: Token) -> Costs:
     end_file(network)
     confirm_next_snapshot(network)
     yield from start_after_damage(network)
-    yield from start_with_new_key(network)
+    yield from start_with_new_key(network, token)
     yield from join(network, slot)
     yield from audit(network)
-    yield from reads(network)
+    yield from reads(network, token)
     yield from recovery(network)
     yield "`ledger replay`, peak MB", run("ledger", "replay", network.nodes[0].folder).peak_mb
 
@@ -170,7 +251,7 @@ def main() -> int:
     parser.add_argument("--cosigned", action="store_true", help="use four co-signers instead of three nodes")
     options = parser.parse_args()
 
-    network = Network(options.folder.resolve(), "--policy", "transparent", *["--cosigned"] * options.cosigned)
+    network = Network(options.folder.resolve(), "--policy", "confidential", *["--cosigned"] * options.cosigned)
     costs: dict[str, list[float]] = {}
     try:
         for node in network.nodes:
@@ -178,8 +259,7 @@ def main() -> int:
         network.start()
         network.decide(f"action = 'set_segment_size'\nbytes = {SEGMENT_BYTES}")
         for slot, count in enumerate([options.transfers, 9 * options.transfers], len(network.nodes) + 1):
-            transfer(network, count)
-            for name, cost in measure(network, slot):
+            for name, cost in measure(network, slot, transfer_new_token(network, count)):
                 print(f"{name}: {cost:.2f}", file=sys.stderr, flush=True)
                 costs.setdefault(name, []).append(cost)
     finally:
@@ -188,7 +268,8 @@ def main() -> int:
     print(f"| operation | {options.transfers:,} transfers | {10 * options.transfers:,} | ratio |\n|---|---|---|---|")
     for name, (young, old) in costs.items():
         print(f"| {name} | {young:.2f} | {old:.2f} | {old / young:.1f} |")
-    return int(any(old > RATIO_MAX * young for young, old in costs.values()))
+    limits = {name: PAGES_RATIO_MAX if PAGES in name else RATIO_MAX for name in costs}
+    return int(any(old > limits[name] * young for name, (young, old) in costs.items()))
 
 
 if __name__ == "__main__":

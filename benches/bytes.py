@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Prints the bytes that a transaction takes in a ledger with full blocks, and what they are for: bytes.py SYNOD
 
-The last two lines are for a moderate load on three nodes, without and with a least time between blocks.
+The last lines are for a moderate load on three nodes, without and with a least time between blocks.
 
 The parts have the sizes that an auditor sees. The rest is leaves, claims, request IDs and sizes, less what is
 stored only once or derived.
@@ -45,14 +45,19 @@ def account(program: str, workload: str) -> None:
         print(f"{own:10.0f}  {part}")
 
 
-def account_moderate_load(program: str, interval_ms: int) -> None:
-    with Sandbox(program, "--policy", "confidential") as network:
+def account_moderate_load(program: str, policy: str, interval_ms: int) -> None:
+    """Each run first deploys a token and mints it. The difference between two runs leaves that out."""
+    with Sandbox(program, "--policy", policy) as network:
         decide(network, f'action = "set_block_interval"\nmilliseconds = {interval_ms}')
-        before = network.ledger_bytes()
-        workload = "erc20 --rate 100 --transactions 3000 --duration 60"
-        count = synod(network, "bench", *workload.split())["transactions"]
-        total = network.ledger_bytes() - before
-    print(f"100 transfers a second, block_interval_ms = {interval_ms}: {total / count:.0f} bytes")
+
+        def ledger_bytes_of(count: int) -> int:
+            before = network.ledger_bytes()
+            workload = f"erc20 --rate 100 --transactions {count} --duration 60"
+            assert synod(network, "bench", *workload.split())["transactions"] == count
+            return network.ledger_bytes() - before
+
+        size = (ledger_bytes_of(3_000) - ledger_bytes_of(1_000)) / 2_000
+    print(f"100 transfers a second, {policy}, block_interval_ms = {interval_ms}: {size:.0f} bytes")
 
 
 if len(sys.argv) != 2:
@@ -61,5 +66,6 @@ account(sys.argv[1], "erc20 --transactions 20000 --depth 2000")
 account(sys.argv[1], "erc20 --transactions 20000 --depth 20 --batch 100")
 account(sys.argv[1], "log --transactions 50000 --depth 2000 --size 100")
 account(sys.argv[1], "log --transactions 500 --depth 100 --size 65536")
-account_moderate_load(sys.argv[1], 0)
-account_moderate_load(sys.argv[1], 100)
+for interval_ms in (0, 100, 500):
+    for policy in ("transparent", "confidential"):
+        account_moderate_load(sys.argv[1], policy, interval_ms)

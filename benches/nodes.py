@@ -57,9 +57,10 @@ class Node:
         self.connection: http.client.HTTPSConnection | None = None
 
     def configure(self, settings: str) -> None:
-        """Adds lines to the beginning of node.toml."""
-        file = self.folder / "node.toml"
-        file.write_text(f"{settings}\n{file.read_text()}")
+        """Puts these lines at the beginning of node.toml, in place of those with the same keys."""
+        file, keys = self.folder / "node.toml", tuple(f"{key} =" for key in tomllib.loads(settings))
+        kept = [line for line in file.read_text().splitlines() if not line.startswith(keys)]
+        file.write_text("\n".join([settings, *kept, ""]))
 
     def start(self) -> None:
         with (self.folder / "log").open("w") as log:
@@ -91,6 +92,12 @@ class Node:
         """The CPU time of the node and its worker. The clocks are those of clock_getcpuclockid(3) on Linux."""
         assert self.process
         return sum(time.clock_gettime(~pid << 3 | 2) for pid in processes_of(self.process.pid))
+
+    def bytes_read(self) -> int:
+        """What the node's own process has read from files and pipes."""
+        assert self.process
+        counters = pathlib.Path(f"/proc/{self.process.pid}/io").read_text()
+        return int(counters.split("rchar:")[1].split()[0])
 
     def request(self, method: str, path: str, body: bytes | None = None) -> bytes | None:
         """The body of a successful response."""
