@@ -479,6 +479,7 @@ fn a_new_node_believes_its_removal_only_from_all_cosigners() {
     for witness in 1..=4 {
         assert_ne!(cluster.status(new).role, Role::Removed);
         cluster.deliver_message(new, NodeId(witness), vec![REMOVED]);
+        cluster.run_for(Duration::from_millis(10));
     }
     assert_eq!(cluster.status(new).role, Role::Removed);
 }

@@ -40,8 +40,8 @@ fn backups_of_running_nodes_add_only_what_is_new() {
     assert!(second["bytes"].as_u64() < first["bytes"].as_u64(), "{first} {second}");
     verify(&copy);
     let after = files(&copy);
-    let oldest = before.first_key_value().expect("there are files");
-    assert_eq!(after.first_key_value(), Some(oldest), "a file without new records is not written again");
+    let oldest = before.keys().find(|name| name.starts_with("ledger_")).expect("there are files");
+    assert_eq!(after[oldest], before[oldest], "a file without new records is not written again");
     sandbox.stop();
 }
 

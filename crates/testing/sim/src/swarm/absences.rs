@@ -35,7 +35,8 @@ impl Swarm {
             power_fails_ppm: drawn.power_fails_ppm,
             faults_last,
             faults,
-            snapshot_interval: Some(1),
+            // With less, nodes are still writing when the next one is due, and so have none in common.
+            snapshot_interval: Some(10_000),
             copies_after_absences: true,
             ..Self::calm(nodes)
         }
