@@ -95,8 +95,8 @@ pub use requests::signatures::method_name;
 pub use requests::table::WINDOW as REQUEST_ID_WINDOW;
 pub use snapshot::{
     CopyDigest, Export, ForeignSnapshot, MapsEnd, MapsSink, MapsSource, NoCosigners, PublicState, ReceivedState,
-    SHARED_FORMAT, SharedDigest, Snapshot, SnapshotCopy, SnapshotFacts, SnapshotRefused, TrustAnchor, Voucher,
-    is_shared, open_manifest, open_snapshot, public_state,
+    ReceivedTables, SHARED_FORMAT, SharedDigest, Snapshot, SnapshotCopy, SnapshotFacts, SnapshotRefused, TrustAnchor,
+    Voucher, is_shared, open_manifest, open_snapshot, public_state,
 };
 pub use synod_types::tolerances::BLOCK_TIME_AHEAD_MAX;
 #[cfg(feature = "adversary")]

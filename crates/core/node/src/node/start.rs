@@ -174,8 +174,6 @@ pub struct Start {
     pub(super) copy: Option<LogIndex>,
     /// For the snapshots that another key has written, by their entries.
     pub(super) vouchers: BTreeMap<LogIndex, Voucher>,
-    /// See [`Self::check_shares_of_epochs`].
-    checks_epochs: bool,
     pub(super) snapshot_facts: Option<SnapshotFacts>,
     /// The last record, if a signature is wrong. That is an error unless it ends the ledger: see [`super::write_ahead`].
     left_out: Option<LeftOut>,
@@ -278,7 +276,6 @@ impl Start {
             snapshot: None,
             copy: None,
             vouchers,
-            checks_epochs: false,
             snapshot_facts,
             left_out: None,
             consensus,
@@ -300,7 +297,9 @@ impl Start {
         }
         let (chain, seals) = (&self.node.cx.log().chain, &self.node.cx.log().seals);
         let position = seals.check(&record, chain.last()).and_then(|position| {
-            if self.checks_epochs && position.kind() == Some(BlockKind::EpochStart) {
+            // A former node could sign the true shares of later epochs again, after tables from its own time. Those shares would
+            // unlock this node, which would then give the keys to the nodes of that time.
+            if position.kind() == Some(BlockKind::EpochStart) {
                 seals.check_shares(&position, chain.last())?;
             }
             let is_own = chain.has_recorded_entry(&position, chain.last().tip.index, &[]);
@@ -384,14 +383,6 @@ impl Start {
     /// error, start again without that snapshot.
     pub const fn copied(&self) -> Option<LogIndex> {
         self.copy
-    }
-
-    /// Lets [`Self::push`] check the shares with which each epoch begins, for a ledger that this node has not written.
-    ///
-    /// A former node could otherwise sign the true shares of later epochs again, after tables from its own time. Those shares would
-    /// unlock the node, which would then deal the keys to the holders of that time.
-    pub const fn check_shares_of_epochs(&mut self) {
-        self.checks_epochs = true;
     }
 
     /// Lets [`Self::restore`] use these snapshots, although another key has written them.

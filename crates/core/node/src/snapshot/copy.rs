@@ -4,6 +4,7 @@ use std::convert::Infallible;
 
 use bytes::Bytes;
 use synod_crypto::{NetworkKeys, NodeKey, SALT_SIZE, SessionKeys};
+use synod_kv::{Entry, StateBuilder};
 use synod_ledger::{KeyHistory, Tip};
 use synod_types::{Decode, DecodeError, Digest, LogIndex, Untrusted};
 use zeroize::Zeroizing;
@@ -129,5 +130,69 @@ impl ReceivedState {
     /// The entry after which the snapshot was taken.
     pub const fn index(&self) -> LogIndex {
         self.0.tip.index
+    }
+}
+
+/// The governance tables in a snapshot that another node sends. The receiver has audited the ledger, and so knows what they must be.
+#[derive(Default)]
+pub struct ReceivedTables {
+    tables: StateBuilder,
+    has_events: bool,
+}
+
+impl ReceivedTables {
+    /// Adds the next part after the first.
+    ///
+    /// # Errors
+    /// If it is malformed.
+    pub fn add_part(&mut self, part: &[u8]) -> Result<(), DecodeError> {
+        // The events come first, and have no tag.
+        let (true, [parts::ENTRIES, entries @ ..]) = (std::mem::replace(&mut self.has_events, true), part) else {
+            return Ok(());
+        };
+        for entry in Entry::decode_all(entries) {
+            let entry = entry?;
+            if entry.map.starts_with(parts::GOVERNANCE) {
+                self.tables.insert(entry);
+            }
+        }
+        Ok(())
+    }
+
+    /// Their [digest](synod_kv::State::digest).
+    pub fn digest(self) -> Digest {
+        self.tables.finish().digest()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_kv::Payer;
+    use synod_types::{Encoder, Seqno};
+
+    use super::*;
+
+    #[test]
+    fn only_governance_changes_the_digest_of_received_tables() {
+        let part = |map, value| {
+            let mut out = Encoder::default();
+            out.raw(&[parts::ENTRIES]);
+            Entry { map, key: b"key", version: Seqno(1), payer: Payer::default(), value }
+                .encode(&mut String::new(), &mut out);
+            out.finish()
+        };
+        let digest = |parts: &[Vec<u8>]| {
+            let mut tables = ReceivedTables::default();
+            parts.iter().for_each(|part| tables.add_part(part).unwrap());
+            tables.digest()
+        };
+        let honest = digest(&[Vec::new(), part("gov.actors", b"bank")]);
+        let events_that_look_like_entries = part("gov.nodes", b"event");
+        assert_eq!(
+            digest(&[events_that_look_like_entries, part("gov.actors", b"bank"), part("log.messages", b"x")]),
+            honest
+        );
+        assert_ne!(digest(&[Vec::new(), part("gov.actors", b"liar")]), honest);
+        assert_ne!(digest(&[Vec::new(), part("gov.actors", b"bank"), part("gov.nodes", b"liar")]), honest);
     }
 }

@@ -45,7 +45,7 @@ use crate::log::{Log, NewService};
 use crate::requests::table::ExecutedRequests;
 
 pub use certified::{CopyDigest, Export, NoCosigners, TrustAnchor};
-pub use copy::{ReceivedState, SnapshotCopy, open_manifest, open_snapshot};
+pub use copy::{ReceivedState, ReceivedTables, SnapshotCopy, open_manifest, open_snapshot};
 pub use header::PublicState;
 pub use maps::{MapsEnd, MapsSink, MapsSource};
 pub use schedule::Schedule;

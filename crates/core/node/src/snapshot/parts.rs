@@ -33,7 +33,7 @@ pub(super) const REQUESTS: u8 = 0;
 pub(super) const ENTRIES: u8 = 1;
 
 /// The maps of governance. All others belong to the worker.
-const GOVERNANCE: &str = "gov.";
+pub(super) const GOVERNANCE: &str = "gov.";
 
 /// Seals and writes parts.
 pub struct Writer<W> {

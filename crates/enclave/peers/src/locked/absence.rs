@@ -3,7 +3,8 @@
 //! It differs from a new node in three ways. It keeps its promises, so its vote record [follows the copy](synod_node::vote_after_copy).
 //! It has most of the history. And it knows the network at the time when it stopped: a copy must have the last change of nodes and keys
 //! from then, and with co-signatures, the co-signers from then or their successors must confirm it. Without co-signatures, a node that
-//! was listed at that time can still send a false branch, as it could lead this node onto one.
+//! was listed at that time can still send a false branch, as it could lead this node onto one. But that branch has no epoch whose keys the
+//! sender lacks, and only such governance as members have signed.
 
 use std::time::Duration;
 

@@ -1,9 +1,14 @@
 //! Verifies the ledger of a copy while its records arrive.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use synod_crypto::{AuditorKeys, SessionKeys};
 use synod_governance::Tables;
-use synod_ledger::{Cosigners, DeferredChecks, KeyHistory, SealedBlock, Tip, VerifiedEntry, Verifier, check_genesis};
+use synod_ledger::{
+    BlockKind, Cosigners, DeferredChecks, EpochPublic, KeyHistory, SealedBlock, Tip, VerifiedEntry, Verifier,
+    check_genesis,
+};
 use synod_node::{Audit, KeyRecords, ReceivedState, TrustAnchor};
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{Decode, Digest};
@@ -27,10 +32,14 @@ pub(super) struct Derived {
     pub(super) tip: Tip,
     key_history: KeyHistory,
     key_records: KeyRecords,
+    /// The check values of the session keys of all epochs after the first.
+    epochs: Vec<Digest>,
     /// A recovery record of the receiver's own ledger, until the entries have had it too.
     pub(super) awaited_record: Option<Bytes>,
     /// The state that the sender claims for a later entry.
     pub(super) expected: Option<ReceivedState>,
+    /// The digest of the governance tables, once the ledger has reached that state.
+    pub(super) expected_tables: Option<Digest>,
     /// `None` unless co-signers are to certify that state.
     anchor: Option<TrustAnchor>,
     /// Those co-signers, once the ledger has reached the state.
@@ -51,8 +60,10 @@ impl CheckedLedger {
             tip,
             key_history: KeyHistory::new(&public.keys),
             key_records: KeyRecords::default(),
+            epochs: Vec::new(),
             awaited_record,
             expected: None,
+            expected_tables: None,
             anchor,
             cosigners: None,
         };
@@ -89,6 +100,12 @@ impl CheckedLedger {
 }
 
 impl Derived {
+    /// Whether `session` has the keys of all epochs. A former node can repeat the public parts of later epochs, but lacks their keys.
+    pub(super) fn has_keys_in(&self, session: &[SessionKeys]) -> bool {
+        let known: BTreeSet<_> = session.iter().map(SessionKeys::check_value).collect();
+        self.epochs.iter().all(|check| known.contains(check))
+    }
+
     fn add(&mut self, block: Option<&SealedBlock>, tip: &Tip) -> Result<(), ProvisionError> {
         if self.cosigners.is_some() {
             return Err(invalid("the ledger goes beyond the certified snapshot"));
@@ -97,6 +114,9 @@ impl Derived {
             // Both ignore application blocks, which may not be verified yet.
             self.audit.block(block).map_err(invalid)?;
             self.key_records.note(block)?;
+            if block.header.kind == BlockKind::EpochStart {
+                self.epochs.push(EpochPublic::from_bytes(&block.public)?.check);
+            }
             self.awaited_record.take_if(|awaited| *awaited == self.key_records.recovery_bytes());
             if let Some(anchor) = &mut self.anchor {
                 anchor.note(&block.header, Tables::new(self.audit.tables())).map_err(invalid)?;
@@ -108,6 +128,7 @@ impl Derived {
         if !state.is_after(tip, &self.key_history, &self.key_records) {
             return Err(invalid("the snapshot does not belong to the ledger"));
         }
+        self.expected_tables = Some(self.audit.tables().digest());
         let tables = Tables::new(self.audit.tables());
         let mode = tables.mode().map_err(invalid)?;
         if let Some(anchor) = &self.anchor {

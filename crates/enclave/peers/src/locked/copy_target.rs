@@ -16,7 +16,9 @@ use synod_governance::Tables;
 use synod_governance::protocol::Feature;
 use synod_kv::State;
 use synod_lsm::{CopyPart, FilesCopy};
-use synod_node::{ReceivedState, SnapshotCopy, TrustAnchor, check_peer, follower_vote, vote_after_copy};
+use synod_node::{
+    ReceivedState, ReceivedTables, SnapshotCopy, TrustAnchor, check_peer, follower_vote, vote_after_copy,
+};
 use synod_types::boundary::{Append, LogRecord, SealedFiles};
 use synod_types::chunk::read_record;
 use synod_types::codec::DecodeReason;
@@ -108,6 +110,8 @@ pub(super) struct Receiving<'c> {
     /// The entry of the snapshot.
     index: LogIndex,
     snapshot: Option<Parts>,
+    /// Those of a shared snapshot that no co-signers certify.
+    tables: ReceivedTables,
     /// `None` after the end, and while `sealing` has it.
     history: Option<FilesCopy>,
     sealing: Option<JoinHandle<Result<FilesCopy, ProvisionError>>>,
@@ -162,6 +166,7 @@ impl<'c> Receiving<'c> {
             verifying: VecDeque::new(),
             index: LogIndex(0),
             snapshot: None,
+            tables: ReceivedTables::default(),
             history: Some(FilesCopy::begin(Arc::clone(&history), random_bytes())),
             history_files: history,
             ask_cosigners,
@@ -318,6 +323,9 @@ impl<'c> Receiving<'c> {
 
     fn state(&mut self, part: &[u8]) -> Result<(), ProvisionError> {
         if let Some(snapshot) = &mut self.snapshot {
+            if self.shared.is_some() && !self.needs_cosigners {
+                self.tables.add_part(part)?;
+            }
             let part = match (&mut self.shared, &mut self.certified) {
                 (Some(shared), _) => shared.add_part(part)?,
                 (None, Some(certified)) => certified.add_part(part)?,
@@ -408,8 +416,12 @@ impl<'c> Receiving<'c> {
     fn accept_ledger(&mut self) -> Result<(), ProvisionError> {
         let Provision { keys, slot, .. } = self.provision;
         let last = self.written.ok_or_else(out_of_order)?;
-        if self.ledger.as_ref().is_none_or(|ledger| ledger.derived.awaited_record.is_some()) {
+        let derived = &self.ledger.as_ref().ok_or_else(out_of_order)?.derived;
+        if derived.awaited_record.is_some() {
             return Err(invalid("it lacks the last change of the nodes or the keys that this node knows"));
+        }
+        if !derived.has_keys_in(&self.session) {
+            return Err(invalid("the sender lacks the keys of an epoch in it"));
         }
         let vote = match self.absence {
             None => follower_vote(&keys.service, *slot, self.node.network, last),
@@ -464,6 +476,10 @@ impl<'c> Receiving<'c> {
             shared.confirm(cosigners, self.sending.key).await?;
         } else {
             self.check_sender(true)?;
+            let audited = self.ledger.as_ref().and_then(|ledger| ledger.derived.expected_tables);
+            if audited != Some(std::mem::take(&mut self.tables).digest()) {
+                return Err(invalid("the governance tables in the snapshot are not those of the ledger"));
+            }
         }
         self.accept_ledger()?;
         Ok(shared.finish())

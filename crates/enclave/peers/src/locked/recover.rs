@@ -124,9 +124,7 @@ impl LockedNode {
         // Its tables determine the slot.
         let config =
             Config { id: NodeId::default(), node_key: self.key.clone(), keys, seed: random_bytes(), times: None };
-        let mut start = Start::new(config, (ledger.records)(LogIndex(1)).next().ok_or(ContinueError::Empty)??)?;
-        start.check_shares_of_epochs();
-        Ok(start)
+        Ok(Start::new(config, (ledger.records)(LogIndex(1)).next().ok_or(ContinueError::Empty)??)?)
     }
 
     /// Reads the snapshot of the entry `index`, and the records after it.

@@ -13,7 +13,10 @@ use synod_governance::{
 };
 use synod_kv::State;
 use synod_ledger::{AdminRecord, EpochPublic, Moment, PublicChange, RequestRecord};
-use synod_types::{ActorId, AdapterId, Decode, Encode, Epoch, NodeId, RequestId, Seqno, Time, View};
+use synod_types::boundary::{EntryKind, LogRecord};
+use synod_types::{
+    ActorId, AdapterId, Decode, Encode, Epoch, LogIndex, NodeId, RequestId, Seqno, Time, Untrusted, View,
+};
 use synod_worker::{ActorFacts, ActorKind};
 
 use crate::governance::audit::AuditRefused;
@@ -22,11 +25,13 @@ use crate::governance::{Governance, answer, carry_out, nothing, record, refusal}
 use crate::log::chain::Position;
 use crate::log::sealing::{CheckRefused, Seals};
 use crate::types::{ClientRequest, SessionValidity};
+use crate::{Config, Start, StartError};
 
 const NOW: Time = Time(1_800_000_000_000_000);
 
 /// A network with one node and one member, an open view and a proposal of the member.
 struct World {
+    genesis: LogRecord,
     seals: Seals,
     parent: Position,
     member: ActorId,
@@ -77,9 +82,9 @@ impl World {
         let proposal = Request::Propose(Blob::new(unsigned.assemble(&signature.0)).unwrap()).to_bytes().into();
 
         let elected = first.tip.after_engine_entry(first.tip.index.next(), View(2)).unwrap();
-        let elected = Position::after(&first, elected, record, None);
+        let elected = Position::after(&first, elected, record.clone(), None);
         let parent = seals.seal_view_start(&elected, moment(), [7; 32]);
-        Self { seals, parent, member, founder: (key, founder), proposal }
+        Self { genesis: record, seals, parent, member, founder: (key, founder), proposal }
     }
 
     /// After the proposal. The next request is the deciding ballot.
@@ -263,11 +268,28 @@ fn epochs_with_wrong_shares_are_refused() {
     let mut seals = world.seals.clone();
     seals.ring.add(keys.clone());
     assert_eq!(checked(&seals, &right), Ok(()));
+    // A former node may have signed the stored block.
+    let started = |public: &EpochPublic| {
+        let session = vec![world.parent.sealer.keys().clone(), keys.clone()];
+        let ledger_keys = LedgerKeys { service: ServiceKey::from_seed(&[1; 32]), session };
+        let node_key = NodeKey::from_seed(&[2; 32]);
+        let config = Config { id: NodeId(1), node_key, keys: ledger_keys, seed: [0; 32], times: None };
+        let mut start = Start::new(config, Untrusted::new(world.genesis.clone())).unwrap();
+        let view_start = world.parent.record.clone();
+        let election =
+            LogRecord { index: LogIndex(2), kind: EntryKind::Engine, payload: Bytes::new(), ..view_start.clone() };
+        let sealed = world.parent.sealer.with_keys(keys.clone()).epoch_start(&world.parent.tip, moment(), public);
+        [election, view_start, sealed.block.to_record()]
+            .into_iter()
+            .try_for_each(|record| start.push(Untrusted::new(record)))
+    };
+    started(&right).unwrap();
     let other = |part: &Bytes| Bytes::from([&part[..part.len() - 1], &[part[part.len() - 1] ^ 1]].concat());
     for wrong in [
         EpochPublic { recovery: other(&right.recovery), ..right.clone() },
         EpochPublic { previous: other(&right.previous), ..right.clone() },
     ] {
         assert_eq!(checked(&seals, &wrong), Err(CheckRefused::SharesDiffer));
+        assert!(matches!(started(&wrong), Err(StartError::Record { source: CheckRefused::SharesDiffer, .. })));
     }
 }

@@ -97,7 +97,6 @@ fn plan(world: &World, subject: Subject, copy: &[LogRecord], node: NodeId, owner
 fn read_ledger(config: Config, ledger: &[LogRecord]) -> Result<Start, Box<dyn std::error::Error>> {
     let mut records = ledger.iter().cloned().map(Untrusted::new);
     let mut start = Start::new(config, records.next().expect("a ledger has the genesis block"))?;
-    start.check_shares_of_epochs();
     for record in records {
         start.push(record)?;
         while start.poll_action().is_some() {}
