@@ -236,6 +236,11 @@ impl Verifier {
         Ok(Self { state: Some(state.clone()), committed: Some(state), overlaps: true, ..Self::default() })
     }
 
+    /// Whether the last file ends with a torn tail, so that no other file can follow.
+    pub const fn is_torn(&self) -> bool {
+        self.torn.is_some()
+    }
+
     /// The index of the next record to verify.
     pub fn next_index(&self) -> LogIndex {
         self.state.as_ref().map_or(LogIndex(1), |state| state.tip.index.next())

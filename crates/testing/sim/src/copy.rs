@@ -88,8 +88,11 @@ impl World {
         }
         let records: Vec<_> = machine.disk.readable().take_while(|record| record.index <= last).cloned().collect();
         let governance = blocks(&records).filter(|block| block.header.kind.is_governance());
-        let nodes = governance.filter_map(|block| GovernancePublic::from_bytes(&block.public).ok()?.nodes).last()?;
-        (nodes.contains_key(&node) && nodes.contains_key(&sender)).then_some((sender, snapshot, records))
+        let nodes = governance.filter_map(|block| GovernancePublic::from_bytes(&block.public).ok()?.nodes).last();
+        // Until members change the list, only founders have run.
+        let is_founder = self.machines[&node].incarnation > 0;
+        let are_listed = nodes.map_or(is_founder, |nodes| nodes.contains_key(&node) && nodes.contains_key(&sender));
+        are_listed.then_some((sender, snapshot, records))
     }
 
     fn copy(

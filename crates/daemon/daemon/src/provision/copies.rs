@@ -86,24 +86,33 @@ impl Copier<'_> {
         // A lying peer could otherwise keep a voter from starting.
         let time_max = (COPY_TIME_MIN + absence.duration / ABSENCE_PER_COPY_TIME).min(COPY_TIME_MAX);
         let others: Vec<_> = self.senders.iter().filter(|(peer, _)| *peer != self.provision.slot).collect();
-        let mut too_slow = 0;
+        let mut costly_failures = 0;
         for (peer, address) in &others {
             let copied = timeout(time_max, self.copy_from(address, Some(bytes_min), Some(&absence), host)).await;
             host.discard_unchecked_copy().hint(DIRECTORY)?;
             match copied {
                 Ok(copied) => match copied? {
-                    Ok(_) => break,
+                    Ok(true) => break,
+                    Ok(false) => {
+                        tracing::info!(target: log::KEY_REQUESTS, %peer, "this node offers no snapshot that is worth a copy");
+                        break;
+                    }
                     Err(error) => {
-                        tracing::info!(target: log::KEY_REQUESTS, %peer, %error, "cannot copy the state of this node")
+                        tracing::info!(target: log::KEY_REQUESTS, %peer, %error, "cannot copy the state of this node");
+                        // The co-signers may lack their quorum until this node runs.
+                        costly_failures +=
+                            usize::from(matches!(error, ProvisionError::Uncertified | ProvisionError::NoCosigners(_)));
                     }
                 },
                 Err(_) => {
                     tracing::warn!(target: log::KEY_REQUESTS, %peer, "the copy of this node's state takes too long");
-                    too_slow += 1;
+                    costly_failures += 1;
                 }
             }
-            // Once an honest sender is too slow, the others would be too.
-            if host.gap().is_some() || too_slow > 0 && Threshold::Witnesses.is_met(too_slow, others.len() + 1) {
+            // Once an honest sender has failed like that, the others would too.
+            if host.gap().is_some()
+                || costly_failures > 0 && Threshold::Witnesses.is_met(costly_failures, others.len() + 1)
+            {
                 break;
             }
         }

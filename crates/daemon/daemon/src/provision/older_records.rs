@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use synod_crypto::random_bytes;
 use synod_enclave::{LockedNode, OlderRecords, StoredLedger};
 use synod_host::{Gap, GapWriter, Host, LedgerError, NodeConfig, RecordReader, dial};
 use synod_tee::Platform;
@@ -96,7 +97,11 @@ impl Fetcher {
             let (config, empty) = (self.config()?, StoredLedger::of(std::iter::empty));
             let slots = SlotKey::read_all(&self.dir, &self.platform)?;
             for node in SlotKey::lock_all(&slots, config.network, &self.platform, &empty)? {
-                for (peer, address) in config.peers.iter().filter(|(_, address)| **address != config.peer_address) {
+                let mut peers =
+                    Vec::from_iter(config.peers.iter().filter(|(_, address)| **address != config.peer_address));
+                // In a fixed order, a liar could always be the first after the fetch has begun again.
+                peers.sort_by_cached_key(|_| random_bytes::<8>());
+                for (peer, address) in peers {
                     let Err(error) = ask(&node, address, &mut older, &mut writer, report).await? else {
                         return stall::watched(|| writer.finish()).hint(DISK);
                     };

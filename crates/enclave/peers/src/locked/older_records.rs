@@ -26,8 +26,8 @@ pub struct OlderRecords {
     first: Verifier,
     verifier: Verifier,
     end: LogRecord,
-    /// The frames that were refused since the last valid one.
-    refused: u32,
+    /// The frames that were refused. A valid one does not reset this count, because it may continue a false branch.
+    refused: u64,
 }
 
 impl OlderRecords {
@@ -64,14 +64,18 @@ impl OlderRecords {
         let (before, mut records) = (self.verifier.clone(), Vec::new());
         let verified = self.verifier.file(NAME, file, |entry| records.push(entry.record.clone())).map_err(invalid);
         let checked = verified.and_then(|()| match records.last() {
+            _ if self.verifier.is_torn() => Err(invalid("a frame ends within a record")),
             Some(last) if last.index >= self.end.index && !is_same_block(last, &self.end) => {
                 Err(invalid("the older records do not lead to the ledger of this node"))
             }
             Some(last) if last.kind == EntryKind::Block => Ok(()),
             _ => Err(invalid("no signature covers the last records")),
         });
-        self.refused = if checked.is_ok() { 0 } else { (self.refused + 1) % REFUSED_MAX };
-        checked.inspect_err(|_| self.verifier = if self.refused == 0 { self.first.clone() } else { before })?;
+        if let Err(error) = checked {
+            self.refused += 1;
+            self.verifier = if begins_again(self.refused) { self.first.clone() } else { before };
+            return Err(error);
+        }
         records.retain(|record| record.index < self.end.index);
         Ok(records)
     }
@@ -124,25 +128,61 @@ fn is_same_block(first: &LogRecord, second: &LogRecord) -> bool {
 /// What errors call a frame.
 const NAME: &str = "older records";
 
-/// After this many refused frames in a row, the fetch of older records begins again. The earlier ones may be the wrong ones: a disk may hold
-/// blocks that were signed, but never committed.
-const REFUSED_MAX: u32 = 8;
+/// Whether the fetch begins again after this many `refused` frames. The earlier ones may be the wrong ones: a liar may send a false branch,
+/// and a disk may hold blocks that were signed, but never committed. It happens ever more rarely, so that invalid frames cannot
+/// prevent all progress.
+const fn begins_again(refused: u64) -> bool {
+    refused >= 8 && refused.is_power_of_two()
+}
 
 #[cfg(test)]
 mod tests {
-    use synod_crypto::{ServiceKey, SessionKeys};
-    use synod_ledger::{AdminRecord, Content, GenesisParts, seal_genesis};
-    use synod_types::{Epoch, NodeId, Time};
+    use synod_crypto::{NodeKey, ServiceKey, SessionKeys};
+    use synod_ledger::{AdminRecord, Content, GenesisParts, Moment, Sealed, Sealer, seal_genesis};
+    use synod_types::{Epoch, NodeId, Time, View};
 
     use super::*;
 
     fn block() -> SealedBlock {
-        let service = ServiceKey::generate();
+        founding().0.block
+    }
+
+    fn founding() -> (Sealed, Sealer) {
+        let (service, node) = (ServiceKey::generate(), NodeKey::from_seed(&[1; 32]));
         let content = Content { setup: Some(Default::default()), ..Content::default() };
         let parts = GenesisParts { content: &content, admin: &AdminRecord::default(), admin_is_public: false };
-        let nodes = [(NodeId(1), service.verifying_key().clone())].into();
+        let nodes = [(NodeId(1), node.verifying_key().clone())].into();
         let session = SessionKeys::generate(Epoch(1));
-        seal_genesis(&service, nodes, &session, [0; 32], Time(0), parts, |_| Default::default()).unwrap().block
+        let genesis = seal_genesis(&service, nodes, &session, [0; 32], Time(0), parts, |_| Default::default()).unwrap();
+        (genesis, Sealer::new(NodeId(1), node, service, session))
+    }
+
+    #[test]
+    fn no_frame_of_a_liar_keeps_out_those_of_honest_nodes() {
+        let (genesis, sealer) = founding();
+        let opening = |view, salt| {
+            let moment = Moment { view: View(view), time: Time(1), committed: genesis.tip.seqno };
+            sealer.view_start(&genesis.tip, moment, [salt; 32])
+        };
+        let frame = |sealed: &Sealed| {
+            let mut frames = RecordFrames::new(genesis.tip.network);
+            frames.push(&sealed.block.to_record());
+            frames.finish().unwrap().slice(1..)
+        };
+        let first = opening(2, 1);
+        let second =
+            sealer.view_start(&first.tip, Moment { view: View(3), time: Time(2), committed: first.tip.seqno }, [2; 32]);
+        let (stored, end) = (Box::new(std::iter::empty()), second.block.to_record());
+        let mut older = OlderRecords::new(&genesis.block.to_record(), &[], stored, end).unwrap();
+
+        assert!(older.verify([&frame(&first)[..], b"SYNR"].concat().into()).is_err(), "a torn tail");
+        older.verify(frame(&opening(2, 9))).expect("a false branch is valid at first");
+        while older.missing() == 0 {
+            assert!(older.verify(frame(&second)).is_err() && older.refused <= 8);
+        }
+        older.verify(frame(&first)).unwrap();
+        older.verify(frame(&second)).unwrap();
+        assert!(older.is_complete());
     }
 
     #[test]
