@@ -140,7 +140,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The node {{ $labels.instance }} cannot read some of its history."
-          description: "Check its disk and its log. Then restart it while all other nodes run. If it has removed a damaged file, it writes its history again."
+          description: "Check its disk and its log. The node fetches damaged files from its peers, but only a restart ends this alert. Restart it while all other nodes run."
 
       - alert: SynodLedgerDamaged
         expr: synod_ledger_damaged_files > 0

@@ -99,8 +99,8 @@ pub enum ProvisionError {
     /// Another new node copies from this one.
     #[error("the other node is busy with another copy")]
     Busy,
-    /// The other node sent an invalid copy of the ledger or the state.
-    #[error("the other node sent an invalid copy: {0}")]
+    /// A copy of the ledger or the state is invalid: that of the other node, or a stored one.
+    #[error("the copy is invalid: {0}")]
     Copy(Box<dyn std::error::Error + Send + Sync>),
     /// The connection failed.
     #[error("the connection failed: {0}")]

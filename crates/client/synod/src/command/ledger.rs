@@ -43,8 +43,8 @@ fn verify(args: &LedgerArgs, json: bool) -> Result<(), Failure> {
         eprintln!("everything before entry {} was verified earlier", verifier.next_index());
     }
     let verified = walk_with(&mut verifier, &args.dir, |_| Ok(()))?;
-    if let (Ok(()), Some(path), Some(committed)) = (&verified, &args.verified, verifier.committed()) {
-        write(path, &committed, Access::Public)?;
+    if let (Ok(()), Some(path)) = (&verified, &args.verified) {
+        note_verified(path, verifier.committed())?;
     }
     let report = verified.and_then(|()| verifier.finish());
     if json && let Err(failure) = &report {
@@ -108,6 +108,19 @@ fn show(args: &ShowArgs, json: bool) -> Result<(), Failure> {
 pub fn wrong(failure: &synod_ledger::Failure) -> Failure {
     let hint = "everything before that position is intact; compare with the files of another node";
     Failure::new(failure.to_string(), hint)
+}
+
+/// Writes the file from which a later call continues, or says why there is no `content` for it.
+///
+/// # Errors
+/// If it is not writable.
+pub fn note_verified(path: &Path, content: Option<Vec<u8>>) -> Result<(), Failure> {
+    match content {
+        Some(content) => write(path, &content, Access::Public)?,
+        None if path.exists() => {}
+        None => eprintln!("{} is not created yet: it notes only closed files, and the ledger has none", path.display()),
+    }
+    Ok(())
 }
 
 /// Verifies the files of a ledger in order; `on_entry` receives each entry.

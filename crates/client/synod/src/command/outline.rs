@@ -12,13 +12,12 @@ use std::path::Path;
 
 use bytes::Bytes;
 use synod_crypto::sha256;
-use synod_daemon::file::{Access, write};
 use synod_ledger::{BlockKind, Report, SealedBlock, Verifier};
 use synod_types::boundary::LogRecord;
 use synod_types::chunk::{append_record, read_record};
 use synod_types::{Decode, Decoder, Encoder, Epoch, LogIndex, TxId};
 
-use super::ledger::{walk_until, walk_with, wrong};
+use super::ledger::{note_verified, walk_until, walk_with, wrong};
 use crate::failure::{Failure, Hint, SAME_VERSION, unreadable};
 
 const MAGIC: &[u8] = b"synod audit checkpoint v1\n";
@@ -38,7 +37,8 @@ impl Outline {
     /// If the ledger is damaged or differs from the checkpoint, or that is unusable.
     pub fn verify(dir: &Path, checkpoint: Option<&Path>) -> Result<Self, Failure> {
         let (mut verifier, mut entries) = (Verifier::new(), Vec::new());
-        if let Some(path) = checkpoint.filter(|path| path.exists()) {
+        let earlier = checkpoint.filter(|path| path.exists());
+        if let Some(path) = earlier {
             let hint = "give --checkpoint a file that it has written, or a new name to verify the whole ledger";
             let decoded = decode(&fs::read(path).map_err(unreadable(path))?.into());
             (verifier, entries) = decoded
@@ -55,9 +55,18 @@ impl Outline {
             }
             Ok(())
         })?;
-        verified.map_err(|failure| wrong(&failure))?;
-        if let (Some(path), Some(committed)) = (checkpoint, verifier.committed()) {
-            write(path, &encode(&committed, &entries), Access::Public)?;
+        verified.map_err(|failure| match earlier {
+            None => wrong(&failure),
+            Some(path) => {
+                let checkpoint = path.display();
+                let hint = format!(
+                    "check that {checkpoint} is from this network, and not newer than this copy; then compare with the files of another node"
+                );
+                Failure::new(failure.to_string(), hint)
+            }
+        })?;
+        if let Some(path) = checkpoint {
+            note_verified(path, verifier.committed().map(|committed| encode(&committed, &entries)))?;
         }
         Ok(Self { entries, report: verifier.finish().map_err(|failure| wrong(&failure))? })
     }
@@ -113,7 +122,11 @@ impl Outline {
         verified.map_err(|failure| wrong(&failure))?;
         if !is_same_end {
             let what = format!("the ledger differs from the verified one at record {last}, or ends before it");
-            return Err(Failure::new(what, "do not rely on the output; compare with the files of another node"));
+            let hint = format!(
+                "do not rely on the output; the copy needs the files with the records {} to {last}, and each is named after its first one",
+                first.index
+            );
+            return Err(Failure::new(what, hint));
         }
         Ok(())
     }

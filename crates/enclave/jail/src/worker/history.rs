@@ -98,7 +98,7 @@ impl HistoryStore {
 
     fn flush(&mut self, reader: &Reader, flush: Flush) {
         if let Err(error) = flush(&mut self.store, &|| reader.latest().state.clone()) {
-            tracing::warn!(target: LOG_TARGET, %error, "history stays in memory, because it cannot be written");
+            tracing::warn!(target: LOG_TARGET, %error, "history stays in memory, because its files cannot be read or written");
         }
     }
 }

@@ -51,7 +51,8 @@ pub struct Generation {
 /// passes the size of each to `progress`.
 ///
 /// # Errors
-/// If a file is unreadable, or `to` is not writable. Its earlier snapshots stay usable, unless they are from another node.
+/// If a file is unreadable, or `to` is not writable. Of the kind `AlreadyExists`, if `to` has another file of the same name: one of the two
+/// is damaged, or they are from different nodes. The earlier snapshots in `to` stay usable.
 pub fn copy_snapshots(
     from: &Path,
     to: &Path,
@@ -64,6 +65,10 @@ pub fn copy_snapshots(
         if is_incomplete(&path) {
             fs::remove_file(path)?;
         }
+    }
+    let (history, snapshots) = (list(from, Kind::History)?, BTreeSet::from_iter(snapshots.iter().map(|index| index.0)));
+    for (kind, numbers) in [(Kind::History, &history), (Kind::Snapshot, &snapshots)] {
+        numbers.iter().try_for_each(|number| check_replaceable(&kind.path(from, *number), &kind.path(to, *number)))?;
     }
     let mut names = BTreeSet::new();
     let mut update_all = |kind: Kind, numbers: BTreeSet<u64>| {
@@ -79,8 +84,8 @@ pub fn copy_snapshots(
         }
         File::open(to)?.sync_all().map(|()| present)
     };
-    update_all(Kind::History, list(from, Kind::History)?)?;
-    let snapshots = update_all(Kind::Snapshot, snapshots.iter().map(|index| index.0).collect())?;
+    update_all(Kind::History, history)?;
+    let snapshots = update_all(Kind::Snapshot, snapshots)?;
     update_all(Kind::Signatures, snapshots.clone())?;
     Ok(Generation { snapshots: snapshots.into_iter().map(LogIndex).collect(), names })
 }
@@ -134,6 +139,17 @@ fn list(directory: &Path, kind: Kind) -> io::Result<BTreeSet<u64>> {
     Ok(numbers.danger_unchecked("the host has listed the files itself").into_iter().collect())
 }
 
+/// Checks that nothing is lost if `from` replaces `to`: that file is missing, the same, or truncated.
+fn check_replaceable(from: &Path, to: &Path) -> io::Result<()> {
+    let compared = size_and_end(to).and_then(|(size, end)| Ok(end_at(&File::open(from)?, size)? == end));
+    match compared {
+        Ok(true) => Ok(()),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        Err(error) if error.kind() != ErrorKind::UnexpectedEof => Err(error),
+        _ => Err(io::Error::new(ErrorKind::AlreadyExists, format!("{} differs from {}", from.display(), to.display()))),
+    }
+}
+
 /// Returns the size of the file, or 0 if `to` had it already.
 fn update(from: &Path, to: &Path, transfer: Transfer) -> io::Result<u64> {
     let (size, end) = size_and_end(from)?;
@@ -150,10 +166,15 @@ fn update(from: &Path, to: &Path, transfer: Transfer) -> io::Result<u64> {
 /// its newest signature.
 fn size_and_end(path: &Path) -> io::Result<(u64, [u8; 32])> {
     let file = File::open(path)?;
-    let (size, mut end) = (file.metadata()?.len(), [0; 32]);
+    let size = file.metadata()?.len();
+    Ok((size, end_at(&file, size)?))
+}
+
+/// The last of the first `size` bytes.
+fn end_at(file: &File, size: u64) -> io::Result<[u8; 32]> {
+    let mut end = [0; 32];
     let count = size.min(end.len() as u64);
-    file.read_exact_at(&mut end[..count as usize], size - count)?;
-    Ok((size, end))
+    file.read_exact_at(&mut end[..count as usize], size - count).map(|()| end)
 }
 
 /// The files of a `kind` in a copy of a ledger, or beside a running node. They can only be read.
@@ -236,11 +257,21 @@ mod tests {
             (Kind::Snapshot, 20, "20"),
             (Kind::Snapshot, 30, "not wanted"),
         ]);
-        let to = directory(&[(Kind::History, 1, "same"), (Kind::History, 2, "old")]);
+        let to = directory(&[(Kind::History, 1, "same"), (Kind::History, 2, "ne")]);
         fs::write(Kind::History.path(to.path(), 9).with_added_extension(INCOMPLETE), "interrupted").unwrap();
         assert_eq!(copy(from.path(), to.path(), &[15, 20], Transfer::Copy), (vec![20], 6));
         assert_eq!(texts(to.path()), ["same", "new", "s", "20"]);
         assert_eq!(copy(from.path(), to.path(), &[20], Transfer::Copy), (vec![20], 0));
+    }
+
+    #[test]
+    fn no_truncated_or_foreign_file_replaces_a_good_one() {
+        for (kind, other) in [(Kind::History, "goo"), (Kind::History, "of another node"), (Kind::Snapshot, "")] {
+            let (from, to) =
+                (directory(&[(Kind::History, 1, "new"), (kind, 2, other)]), directory(&[(kind, 2, "good")]));
+            let refused = copy_snapshots(from.path(), to.path(), &[LogIndex(2)], Transfer::Copy, drop).unwrap_err();
+            assert_eq!((refused.kind(), texts(to.path())), (ErrorKind::AlreadyExists, vec!["good".to_owned()]));
+        }
     }
 
     #[test]

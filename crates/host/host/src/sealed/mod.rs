@@ -103,7 +103,7 @@ impl Reports {
         if self.reported.lock().insert(number) {
             let hint = match self.kind {
                 Kind::History => {
-                    "from protocol 7 on, the node fetches it from a peer; otherwise, restart the node to write it again"
+                    "the node fetches it from a peer; without peers, or before protocol 7, restart the node to write it again"
                 }
                 Kind::Signatures => "the node asks the co-signers again",
                 _ => {

@@ -59,12 +59,12 @@ pub fn backup(args: &BackupArgs, json: bool) -> Result<(), Failure> {
     if let Some(index) = snapshots.newest {
         let size = snapshots.bytes_written.div_ceil(1024);
         output::text(&format!(
-            "copied {size} KiB of snapshots and history; the newest snapshot is of entry {index}\n"
+            "besides the ledger, copied {size} KiB of snapshots and history; the newest snapshot is of entry {index}\n"
         ))?;
     }
     let dir = args.dir.display();
     eprintln!(
-        "hint: synod ledger verify {dir} checks the copy; synod recover continues the network from it after a disaster"
+        "hint: synod ledger verify {dir} checks the copy's ledger; synod recover continues the network from it after a disaster"
     );
     Ok(())
 }

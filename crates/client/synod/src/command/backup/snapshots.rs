@@ -1,5 +1,6 @@
 //! Adds what a quick recovery needs to the copy of a ledger: the node's shared snapshots with their history, and the indexes of the files.
 
+use std::io::ErrorKind;
 use std::path::Path;
 
 use synod_daemon::ledger_files::shared_snapshots;
@@ -36,6 +37,16 @@ impl CopiedSnapshots {
             let newest = generation.snapshots.last().copied();
             generation.remove_older(dir).map(|()| newest)
         });
+        if let Err(error) = &copied
+            && error.kind() == ErrorKind::AlreadyExists
+        {
+            eprintln!("warning: the copy keeps its earlier snapshots, and gets no new one: {error}");
+            eprintln!(
+                "hint: the copy is from another node, or one of these files is damaged; its ledger is current, but a recovery \
+                 takes longer each day, so back up into a new directory"
+            );
+            return Ok(true);
+        }
         self.newest = copied.map_err(|error| {
             let what = format!("cannot copy the snapshots from {} to {}: {error}", source.display(), dir.display());
             Failure::new(
