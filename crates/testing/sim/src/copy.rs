@@ -40,7 +40,7 @@ pub struct Offer {
 struct PowerLoss;
 
 /// How often the sender fails before a frame.
-const SENDER_FAILS_PPM: u32 = 30_000;
+const SENDER_FAILS_PPM: u32 = 100_000;
 
 impl World {
     /// Lets a node copy, if it has never started and a peer has something to offer. Returns whether the node still has power.
@@ -141,8 +141,10 @@ impl World {
         }
         let blocks_per_frame = self.chance.between(1, records.len() as u64) as usize;
         let blocks: Vec<_> = records[1..].split_inclusive(|record| record.kind == EntryKind::Block).collect();
+        // Most nodes join only after the faults. One without a copy still follows the ledger.
+        let may_fail = self.healed_at.is_none() || !self.swarm.faults.is_empty();
         for records in blocks.chunks(blocks_per_frame).map(<[_]>::concat) {
-            if self.healed_at.is_none() && self.chance.chance(SENDER_FAILS_PPM) {
+            if may_fail && self.chance.chance(SENDER_FAILS_PPM) {
                 self.probes.copies_interrupted += 1;
                 return Ok(false);
             }

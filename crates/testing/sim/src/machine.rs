@@ -406,7 +406,7 @@ impl Machine {
         start.retain(facts.retained_bytes_max);
         start.accept_snapshots(self.vouchers.clone());
         start.take_snapshots(facts.snapshot_interval);
-        let store = restore(&mut start, disk, facts);
+        let store = restore(&mut start, disk, facts, !self.vouchers.is_empty());
         for record in records {
             start.push(record)?;
         }
@@ -462,7 +462,7 @@ pub fn blocks<'r>(records: impl IntoIterator<Item = &'r LogRecord>) -> impl Iter
 }
 
 /// Continues from the newest snapshot that is not damaged.
-fn restore(start: &mut Start, disk: &Disk, facts: StartFacts) -> Store {
+fn restore(start: &mut Start, disk: &Disk, facts: StartFacts, has_vouchers: bool) -> Store {
     let open = |manifest: &[u8], older| {
         let snapshots = Snapshots { kept: SNAPSHOTS_KEPT, older, set_aside: 0, may_lack_files: false };
         // With the node's own seed, the keys of files would equal its session keys.
@@ -474,7 +474,9 @@ fn restore(start: &mut Start, disk: &Disk, facts: StartFacts) -> Store {
         let is_damaged = place == 0 && facts.is_snapshot_damaged;
         let mut parts = parts.to_vec();
         if is_damaged {
-            let (at, bit) = (usize::from(facts.seed[0]) % parts.len(), 1 << (facts.seed[1] % 8));
+            // A voucher replaces the header, which only the earlier key could open.
+            let first = usize::from(has_vouchers);
+            let (at, bit) = (first + usize::from(facts.seed[0]) % (parts.len() - first), 1 << (facts.seed[1] % 8));
             let mut part = parts[at].to_vec();
             let byte = usize::from(u16::from_le_bytes([facts.seed[2], facts.seed[3]])) % part.len();
             part[byte] ^= bit;

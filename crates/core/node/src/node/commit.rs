@@ -164,9 +164,9 @@ impl Node {
     /// Compares this node's state with the one that a leader has announced up to the committed block `position`.
     fn compare_state(&mut self, position: &Position) {
         // Voters co-sign the announcement without comparing it, so it confirms no snapshot that another key has written.
-        let may_be_copied = !position.takes(Precaution::DoubtCheckpoints);
-        if let Some((index, is_equal)) = self.snapshots.compare(position.announced, may_be_copied) {
-            let committed = (position.tip.index, position.tip.chain);
+        let is_trusted = !position.takes(Precaution::DoubtCheckpoints);
+        if let Some((index, is_equal)) = self.snapshots.compare(position.announced, is_trusted) {
+            let (committed, may_be_copied) = ((position.tip.index, position.tip.chain), self.snapshots.is_confirmed());
             self.cx.emit(Action::StateCompared { index, committed, is_equal, may_be_copied });
         }
     }

@@ -23,6 +23,8 @@ pub struct Schedule {
     compared: Option<(LogIndex, bool)>,
     /// Whether that state equals one whose announcement this node may trust.
     is_confirmed: bool,
+    /// The entry of the last state that was announced at a time when this node could not trust that.
+    doubted: Option<LogIndex>,
 }
 
 /// A start applies some 10 MB of the smallest blocks a second. With this growth, it needs a fortieth of a lease for them.
@@ -100,16 +102,21 @@ impl Schedule {
     }
 
     /// Whether the state in the last snapshot equals the announced one, and its entry. `None` if they are of different entries, or were
-    /// compared before. Only an announcement that `is_trusted` confirms the state.
+    /// compared before. Only an announcement that `is_trusted`, and always was, confirms the state. So a node that finishes its snapshot after
+    /// the end of co-signatures judges it like one that starts from a copy.
     pub fn compare(&mut self, announced: Option<Checkpoint>, is_trusted: bool) -> Option<(LogIndex, bool)> {
-        let (own, announced) = (self.own?, announced?);
+        let announced = announced?;
+        if !is_trusted {
+            self.doubted = Some(announced.index);
+        }
+        let own = self.own?;
         let is_comparable = (own.index, own.format) == (announced.index, announced.format);
         let is_new = is_comparable && self.compared.is_none_or(|(index, _)| index != own.index);
         if !is_new {
             return None;
         }
         let is_equal = own.digest == announced.digest;
-        self.is_confirmed = is_equal && is_trusted;
+        self.is_confirmed = is_equal && self.doubted != Some(own.index);
         Some(*self.compared.insert((own.index, is_equal)))
     }
 
@@ -176,6 +183,18 @@ mod tests {
         schedule.ended(checkpoint(9, 1, 0));
         assert_eq!(schedule.compare(checkpoint(9, 1, 0), false), Some((LogIndex(9), true)));
         assert!(!schedule.is_confirmed(), "a leader of co-signers may lie");
+    }
+
+    #[test]
+    fn an_announcement_of_cosigners_stays_doubted_after_their_end() {
+        let mut schedule = Schedule::default();
+        assert_eq!(schedule.compare(checkpoint(7, 1, 0), false), None);
+        schedule.ended(checkpoint(7, 1, 0));
+        assert_eq!(schedule.compare(checkpoint(7, 1, 0), true), Some((LogIndex(7), true)));
+        assert!(!schedule.is_confirmed());
+        schedule.ended(checkpoint(8, 1, 0));
+        assert_eq!(schedule.compare(checkpoint(8, 1, 0), true), Some((LogIndex(8), true)));
+        assert!(schedule.is_confirmed());
     }
 
     #[test]
