@@ -59,8 +59,8 @@ impl Fetcher {
         let renewal = self.renewal.take();
         tracing::info!(target: log::OLDER_RECORDS, missing = self.size(), "fetching the older records of the ledger");
         let fetching = async {
-            let begun = Instant::now();
-            while let Err(failure) = self.fill(&report).await {
+            let (begun, mut refused) = (Instant::now(), 0);
+            while let Err(failure) = self.fill(&report, &mut refused).await {
                 let (error, hint) = (failure.message(), failure.hint());
                 tracing::warn!(target: log::OLDER_RECORDS, error, hint, "cannot store the older records; trying again in a minute");
                 sleep(RETRY_DELAY_MAX).await;
@@ -78,8 +78,8 @@ impl Fetcher {
         Ok(())
     }
 
-    /// Fails only for a cause on this machine.
-    async fn fill(&self, report: &impl Fn(u64)) -> Result<(), Failure> {
+    /// Fails only for a cause on this machine. The count of `refused` frames outlasts that, because a false branch may fill the disk.
+    async fn fill(&self, report: &impl Fn(u64), refused: &mut u64) -> Result<(), Failure> {
         let (genesis, end) = (self.record(LogIndex(1))?, self.record(self.gap.end())?);
         let reserve_mib = self.config()?.disk_reserve_mib;
         let mut writer = stall::watched(|| self.gap.writer(reserve_mib)).hint(DISK)?;
@@ -91,6 +91,7 @@ impl Fetcher {
             stall::watched(|| writer.write(&Append { records, ..Append::default() })).hint(DISK)?;
         }
         let mut older = OlderRecords::new(&genesis, &outline, stored(start.next()), end).hint(VERIFY)?;
+        older.refused = *refused;
         let mut delay = RETRY_DELAY_MIN;
         loop {
             // Operators may correct the settings, and members may accept the next key.
@@ -99,10 +100,17 @@ impl Fetcher {
             for node in SlotKey::lock_all(&slots, config.network, &self.platform, &empty)? {
                 let mut peers =
                     Vec::from_iter(config.peers.iter().filter(|(_, address)| **address != config.peer_address));
-                // In a fixed order, a liar could always be the first after the fetch has begun again.
+                // In a fixed order, a liar could always be the one that lets the fetch begin again.
                 peers.sort_by_cached_key(|_| random_bytes::<8>());
                 for (peer, address) in peers {
-                    let Err(error) = ask(&node, address, &mut older, &mut writer, report).await? else {
+                    let had_records = !older.is_at_start();
+                    let mut fetched = ask(&node, address, &mut older, &mut writer, report).await;
+                    // This peer has contradicted the records so far, so it comes before the one that has sent them.
+                    if matches!(fetched, Ok(Err(_))) && had_records && older.is_at_start() {
+                        fetched = ask(&node, address, &mut older, &mut writer, report).await;
+                    }
+                    *refused = older.refused;
+                    let Err(error) = fetched? else {
                         return stall::watched(|| writer.finish()).hint(DISK);
                     };
                     let hint = hint(&error, &self.dir)

@@ -27,7 +27,7 @@ pub struct OlderRecords {
     verifier: Verifier,
     end: LogRecord,
     /// The frames that were refused. A valid one does not reset this count, because it may continue a false branch.
-    refused: u64,
+    pub refused: u64,
 }
 
 impl OlderRecords {
@@ -57,6 +57,11 @@ impl OlderRecords {
     /// How many records are still missing.
     pub fn missing(&self) -> u64 {
         self.end.index.0.saturating_sub(self.verifier.next_index().0)
+    }
+
+    /// Whether the fetch is at the start of the gap.
+    pub fn is_at_start(&self) -> bool {
+        self.verifier.next_index() == self.first.next_index()
     }
 
     /// Verifies the next records, and returns those in the gap.
@@ -138,7 +143,7 @@ const fn begins_again(refused: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use synod_crypto::{NodeKey, ServiceKey, SessionKeys};
-    use synod_ledger::{AdminRecord, Content, GenesisParts, Moment, Sealed, Sealer, seal_genesis};
+    use synod_ledger::{AdminRecord, Content, GenesisParts, Moment, Sealed, Sealer, Tip, seal_genesis};
     use synod_types::{Epoch, NodeId, Time, View};
 
     use super::*;
@@ -160,28 +165,29 @@ mod tests {
     #[test]
     fn no_frame_of_a_liar_keeps_out_those_of_honest_nodes() {
         let (genesis, sealer) = founding();
-        let opening = |view, salt| {
-            let moment = Moment { view: View(view), time: Time(1), committed: genesis.tip.seqno };
-            sealer.view_start(&genesis.tip, moment, [salt; 32])
+        // A frame with the election of a leader, and its first block.
+        let view_after = |tip: &Tip, salt| {
+            let view = View(tip.open_view.0 + 1);
+            let elected = tip.after_engine_entry(tip.index.next(), view).unwrap();
+            let sealed = sealer.view_start(&elected, Moment { view, time: Time(1), committed: tip.seqno }, [salt; 32]);
+            let record = sealed.block.to_record();
+            let mut frames = RecordFrames::new(tip.network);
+            frames.push(&LogRecord { index: elected.index, kind: EntryKind::Engine, payload: Bytes::new(), ..record });
+            frames.push(&record);
+            (frames.finish().unwrap().slice(1..), sealed)
         };
-        let frame = |sealed: &Sealed| {
-            let mut frames = RecordFrames::new(genesis.tip.network);
-            frames.push(&sealed.block.to_record());
-            frames.finish().unwrap().slice(1..)
-        };
-        let first = opening(2, 1);
-        let second =
-            sealer.view_start(&first.tip, Moment { view: View(3), time: Time(2), committed: first.tip.seqno }, [2; 32]);
-        let (stored, end) = (Box::new(std::iter::empty()), second.block.to_record());
-        let mut older = OlderRecords::new(&genesis.block.to_record(), &[], stored, end).unwrap();
+        let (first, begun) = view_after(&genesis.tip, 1);
+        let (second, end) = view_after(&begun.tip, 2);
+        let stored = Box::new(std::iter::empty());
+        let mut older = OlderRecords::new(&genesis.block.to_record(), &[], stored, end.block.to_record()).unwrap();
 
-        assert!(older.verify([&frame(&first)[..], b"SYNR"].concat().into()).is_err(), "a torn tail");
-        older.verify(frame(&opening(2, 9))).expect("a false branch is valid at first");
-        while older.missing() == 0 {
-            assert!(older.verify(frame(&second)).is_err() && older.refused <= 8);
+        assert!(older.verify([&first[..], b"SYNR"].concat().into()).is_err(), "a torn tail");
+        older.verify(view_after(&genesis.tip, 9).0).expect("a false branch is valid at first");
+        while !older.is_at_start() {
+            assert!(older.verify(second.clone()).is_err() && older.refused <= 8);
         }
-        older.verify(frame(&first)).unwrap();
-        older.verify(frame(&second)).unwrap();
+        older.verify(first).unwrap();
+        older.verify(second).unwrap();
         assert!(older.is_complete());
     }
 

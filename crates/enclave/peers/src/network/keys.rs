@@ -65,7 +65,7 @@ impl PeerNetwork {
         };
         if let Some((mut tls, asked)) = timeout(PROVISION_TIME_MAX, sending).await?? {
             let mode = Tables::new(&self.nodes.tables()).mode().expect("the node has read these tables");
-            keys.provide_copy(asked, mode, exporter, || self.listed_key(peer).map(drop), &mut tls).await?;
+            keys.provide_copy(peer.key, asked, mode, exporter, || self.listed_key(peer).map(drop), &mut tls).await?;
             return tls.shutdown().await;
         }
         tracing::info!(target: LOG_TARGET, peer = %peer.node, "answered a node that needs the network's keys");

@@ -14,8 +14,9 @@ use synod_governance::protocol::Feature;
 use synod_jail::WorkerHandle;
 use synod_node::{Refusal, open_snapshot};
 use synod_transport::Lock;
+use synod_transport::Quota;
 use synod_types::chunk::append_record;
-use synod_types::{Digest, Encode, LogIndex};
+use synod_types::{ActorId, Digest, Encode, LogIndex};
 use tokio::io::AsyncWrite;
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc::Sender;
@@ -43,9 +44,9 @@ pub struct CopySource {
     /// A committed block, and the chain up to it: that with the digest, the last governance transaction, or a later one.
     committed: Lock<(LogIndex, Digest)>,
     /// One fast copy at a time: it takes much of a disk and a core.
-    turn: Semaphore,
-    /// A slow copy gives up that turn, so that it does not keep other nodes from joining. Older records never take it.
-    slow_turns: Semaphore,
+    fast_turn: Semaphore,
+    /// Each copy has one of these. A slow one gives up the fast turn, so that it does not keep other nodes from joining. Older records never take that.
+    turns: Arc<Quota>,
 }
 
 impl CopySource {
@@ -59,8 +60,8 @@ impl CopySource {
             confirmed,
             cosigned: Lock::new(None),
             committed: Lock::new(Default::default()),
-            turn: Semaphore::new(1),
-            slow_turns: Semaphore::new(SLOW_COPIES_MAX),
+            fast_turn: Semaphore::new(1),
+            turns: Quota::new(COPIES_MAX, COPIES_OF_NODE_MAX),
         }
     }
 
@@ -109,6 +110,7 @@ impl KeyProvider {
     /// If the connection fails or stands still, or the files of this node are not readable.
     pub(crate) async fn provide_copy<S>(
         self: &Arc<Self>,
+        receiver: ActorId,
         asked: Asked,
         mode: Mode,
         exporter: [u8; 32],
@@ -120,16 +122,16 @@ impl KeyProvider {
     {
         let asked = asked.under(mode.protocol());
         let offered = self.choose_snapshot(asked, mode).await?;
-        let provider = Arc::clone(self);
+        let (provider, take_turn) = (Arc::clone(self), || self.copy.turns.take(receiver, 1));
         // Before the keys, so that these include all epochs up to that block.
         let committed = *self.copy.committed.lock();
         if let Asked::Records { from, to } = asked {
-            let Ok(_turn) = self.copy.slow_turns.try_acquire() else { return write_frame(tls, &[BUSY]).await };
+            let Some(_turn) = take_turn() else { return write_frame(tls, &[BUSY]).await };
             let send =
                 move |sender: &_| send_records(provider.network, (provider.copy.ledger.records)(from), to, sender);
             stream(send, tls, drop).await?;
         } else if let Asked::History { file } = asked {
-            let Ok(_turn) = self.copy.slow_turns.try_acquire() else { return write_frame(tls, &[BUSY]).await };
+            let Some(_turn) = take_turn() else { return write_frame(tls, &[BUSY]).await };
             if let Some(history) = self.copy.history_files.clone() {
                 stream(move |sender: &_| history.send_by_digest(file, sender), tls, drop).await?;
             }
@@ -140,16 +142,17 @@ impl KeyProvider {
             if let Some(shared) = self.copy.shared(snapshot) {
                 stream(move |sender: &_| provider.send_shared_digest(&shared, sender), tls, drop).await?;
             } else if !mode.has(Feature::Segments) || self.copy.ledger.snapshots.list()?.contains(&snapshot) {
-                let Ok(_turn) = self.copy.slow_turns.try_acquire() else { return write_frame(tls, &[BUSY]).await };
+                let Some(_turn) = take_turn() else { return write_frame(tls, &[BUSY]).await };
                 let session = self.session.all().await.ok_or_else(|| io::Error::other(Refusal::KeysUnavailable))?;
                 stream(move |sender: &_| provider.send_digest(snapshot, session, sender), tls, drop).await?;
             }
         } else if let Some(snapshot) = offered {
             let skipped = if let Asked::Continued { frames, .. } = asked { frames } else { 0 };
             // The broken connection of a continued copy may still have the turn.
-            let turn = self.copy.turn.try_acquire().ok();
-            let turn = turn.or_else(|| (skipped > 0).then(|| self.copy.slow_turns.try_acquire().ok())?);
-            let Some(turn) = turn else { return write_frame(tls, &[BUSY]).await };
+            let (mut fast_turn, turn) = (self.copy.fast_turn.try_acquire().ok(), take_turn());
+            if turn.is_none() || fast_turn.is_none() && skipped == 0 {
+                return write_frame(tls, &[BUSY]).await;
+            }
             let session = self.session.all().await.ok_or_else(|| io::Error::other(Refusal::KeysUnavailable))?;
             check_receiver()?;
             tracing::info!(target: LOG_TARGET, "a joining node copies the ledger and the state");
@@ -163,17 +166,12 @@ impl KeyProvider {
                     provider.send_certified(asked, snapshot, session, &exporter, sender)
                 }
             };
-            let (begun, mut fast_turn, mut _slow_turn) = (Instant::now(), Some(turn), None);
-            let change_turn_if_slow = |bytes| {
+            let begun = Instant::now();
+            let end_fast_turn_if_slow = |bytes| {
                 let is_slow = bytes < begun.elapsed().saturating_sub(SLOW_AFTER).as_secs() * SLOW_BYTES_PER_SECOND;
-                if fast_turn.is_some()
-                    && is_slow
-                    && let Ok(turn) = self.copy.slow_turns.try_acquire()
-                {
-                    (fast_turn, _slow_turn) = (None, Some(turn));
-                }
+                fast_turn.take_if(|_| is_slow);
             };
-            stream_after(skipped, send, tls, change_turn_if_slow).await?;
+            stream_after(skipped, send, tls, end_fast_turn_if_slow).await?;
         }
         write_frame(tls, &[]).await
     }
@@ -270,8 +268,11 @@ const SLOW_BYTES_PER_SECOND: u64 = 2 << 20;
 /// The time that a copy may take to get up to speed.
 const SLOW_AFTER: Duration = Duration::from_secs(10);
 
-/// The slow copies beside the fast one. Each holds a few frames in memory.
-const SLOW_COPIES_MAX: usize = 4;
+/// The copies at a time, with the fast one. Each holds a few frames in memory.
+const COPIES_MAX: usize = 5;
+
+/// How many of those one node may have, so that a liar cannot take all.
+const COPIES_OF_NODE_MAX: usize = 2;
 
 /// The name by which operators filter these messages.
 const LOG_TARGET: &str = "synod_enclave::peer::copy::source";

@@ -114,6 +114,10 @@ impl GapWriter {
             Older::Directory(older) => older,
             Older::Device(older) => return older.write(append),
         };
+        // First, because the replaced records may have filled the disk.
+        if append.truncate_from.zip(older.next_index()).is_some_and(|(from, next)| from < next) {
+            older.write_behind(&Append { truncate_from: append.truncate_from, ..Append::default() })?;
+        }
         check_room(&older.directory, self.reserve_mib)?;
         older.write_behind(append)?;
         older.limit_indexes(0);
