@@ -47,7 +47,7 @@ if [[ " $* " = *" --ignored "* && " $* " != *" --list "* && ! " $*" =~ \ [^-] ]]
 fi
 for program in cargo cc; do
     command -v $program >/dev/null ||
-        { printf 'error: %s is not in PATH\nhint: install Rust 1.95 or later, and a C compiler\n' $program >&2 && exit 2; }
+        { printf 'error: %s is not in PATH\nhint: install Rust 1.100 or later, and a C compiler\n' $program >&2 && exit 2; }
 done
 
 source tests/tools/build.sh

@@ -24,7 +24,7 @@ jobs:
     timeout-minutes: 120
     container:
       # The tests install packages of Debian 12, and mount file systems on loop devices.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
       volumes: ["/dev:/dev"]
     steps:

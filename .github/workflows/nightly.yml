@@ -36,7 +36,7 @@ jobs:
     timeout-minutes: 350
     container:
       # The steps install packages of Debian 12, and create loop devices, network namespaces and containers.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
       volumes: ["/dev:/dev"]
     steps:

@@ -39,8 +39,7 @@ impl ReadBudget {
     /// # Errors
     /// If there are fewer left. Then no more can be taken.
     pub fn spend(&self, steps: u64) -> Result<(), HistoryError> {
-        let spend = |left: u64| Some(left.saturating_sub(steps));
-        let before = self.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, spend).unwrap_or_default();
+        let before = self.left.update(Ordering::Relaxed, Ordering::Relaxed, |left| left.saturating_sub(steps));
         if before >= steps { Ok(()) } else { Err(HistoryError::BudgetExceeded) }
     }
 

@@ -163,7 +163,8 @@ impl Writer {
             // Tables above contain pointers if this is not the only page with this height.
             let is_only = self.pages[height + 1..].iter().all(TableBuilder::is_empty);
             if !self.pages[height].is_empty() {
-                root = Some(self.end_page(height)).filter(|_| is_only);
+                let page = self.end_page(height);
+                root = is_only.then_some(page);
             }
             height += 1;
         }

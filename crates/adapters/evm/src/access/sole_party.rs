@@ -68,8 +68,8 @@ fn named_accounts(arguments: &[u8]) -> Vec<Address> {
     let aligned = &arguments[arguments.len() % size_of::<B256>()..];
     let mut accounts = Vec::new();
     for shift in WORD_SHIFTS {
-        let words = aligned.get(shift..).unwrap_or_default().chunks_exact(size_of::<B256>());
-        let padded = words.filter_map(|word| abi::address(word, 0));
+        let (words, _) = aligned.get(shift..).unwrap_or_default().as_chunks::<{ size_of::<B256>() }>();
+        let padded = words.iter().filter_map(|word| abi::address(word, 0));
         accounts.extend(padded.filter(|value| value.iter().filter(|byte| **byte != 0).count() > NUMBER_BYTES_MAX));
     }
     accounts

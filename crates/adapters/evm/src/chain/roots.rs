@@ -57,9 +57,10 @@ impl Roots {
 
     fn in_pool(items: &[Item<'_>], threads: &dyn Threads) -> Self {
         // The first group is no branch, because the key of index 0 is 0x80.
-        let groups = items[RADIX..].chunks_exact(RADIX);
-        let singles = (0..RADIX).chain(items.len() - groups.remainder().len()..items.len());
-        let owned = groups.map(|group| group.iter().map(|(raw, receipt)| (raw.clone(), (*receipt).clone())).collect());
+        let (groups, rest) = items[RADIX..].as_chunks::<RADIX>();
+        let singles = (0..RADIX).chain(items.len() - rest.len()..items.len());
+        let owned =
+            groups.iter().map(|group| group.iter().map(|(raw, receipt)| (raw.clone(), (*receipt).clone())).collect());
         let hash =
             |group: &Vec<(Bytes, Receipt)>| Self::with_tries(group.iter().map(|(raw, receipt)| (raw, receipt)), branch);
         let branches = map_jobs(owned.collect(), hash, threads);

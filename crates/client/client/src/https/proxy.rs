@@ -19,7 +19,7 @@ pub(super) fn for_url(url: &Uri, variable: impl Fn(&str) -> Option<String>) -> R
     if url.scheme_str() != Some("https") || is_exempt(url, &read(["no_proxy", "NO_PROXY"]).unwrap_or_default()) {
         return Ok(None);
     }
-    let proxy = Matcher::builder().https(escaped(proxy.trim())).build().intercept(url);
+    let proxy = Matcher::builder().https(escaped(proxy.trim())).build_lossy().intercept(url);
     proxy.filter(|proxy| is_usable(proxy.uri())).map(Some).ok_or(NOT_USABLE)
 }
 
@@ -30,7 +30,7 @@ fn is_exempt(url: &Uri, exceptions: &str) -> bool {
     // The matcher does not apply `*` to addresses.
     is_local
         || hosts.contains(&"*")
-        || Matcher::builder().https("any").no(hosts.join(",")).build().intercept(url).is_none()
+        || Matcher::builder().https("any").no(hosts.join(",")).build_lossy().intercept(url).is_none()
 }
 
 /// An exception in the form that the matcher reads. `None` if it is for another port.

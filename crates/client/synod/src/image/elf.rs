@@ -15,15 +15,16 @@ impl Linkage {
         if !file.starts_with(b"\x7fELF\x02\x01") || number(file, 0x12, 2)? != X86_64 {
             return None;
         }
-        let headers = file.get(number(file, 0x28, 8)?..)?.chunks_exact(SECTION_HEADER_SIZE);
-        let headers: Vec<_> = headers.take(number(file, 0x3c, 2)?).collect();
+        let (headers, _) = file.get(number(file, 0x28, 8)?..)?.as_chunks::<SECTION_HEADER_SIZE>();
+        let headers: Vec<_> = headers.iter().map(|header| &header[..]).take(number(file, 0x3c, 2)?).collect();
         let content = |header: &[u8]| file.get(number(header, 0x18, 8)?..)?.get(..number(header, 0x20, 8)?);
         let Some(dynamic) = headers.iter().find(|header| number(header, 4, 4) == Some(DYNAMIC_SECTION)) else {
             return Some(Self::default());
         };
         let strings = content(headers.get(number(dynamic, 0x28, 4)?)?)?;
         let mut needed = Vec::new();
-        for entry in content(dynamic)?.chunks_exact(16).filter(|entry| number(entry, 0, 8) == Some(NEEDED_ENTRY)) {
+        let (entries, _) = content(dynamic)?.as_chunks::<16>();
+        for entry in entries.iter().filter(|entry| number(*entry, 0, 8) == Some(NEEDED_ENTRY)) {
             needed.push(texts(strings.get(number(entry, 8, 8)?..)?).next()?);
         }
         Some(Self { needed, glibc_versions: texts(strings).filter(|text| text.starts_with("GLIBC_2")).collect() })

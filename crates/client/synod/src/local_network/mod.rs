@@ -253,11 +253,11 @@ fn earlier_addresses(nodes: &[LocalNode]) -> Option<(Vec<ListenAddresses>, Vec<R
 /// Addresses with unused ports for `node_count` nodes.
 fn new_addresses(node_count: usize) -> Result<(Vec<ListenAddresses>, Vec<ReservedPort>), Failure> {
     let ports = ports::reserve(2 * node_count)?;
-    let addresses_of = |pair: &[ReservedPort]| ListenAddresses {
+    let addresses_of = |pair: &[ReservedPort; 2]| ListenAddresses {
         client: format!("127.0.0.1:{}", pair[0].number()),
         peer: format!("127.0.0.1:{}", pair[1].number()),
     };
-    Ok((ports.chunks_exact(2).map(addresses_of).collect(), ports))
+    Ok((ports.as_chunks().0.iter().map(addresses_of).collect(), ports))
 }
 
 /// The settings in this `node.toml`, if it exists and is valid. An invalid one is kept beside it.

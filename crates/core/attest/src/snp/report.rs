@@ -100,7 +100,7 @@ impl Report {
 /// Reads R and S: 72 bytes each, little-endian (table 139). The rest is zero, so that a report has one encoding.
 fn read_signature(input: &mut Decoder<'_>) -> Result<[u8; 96], DecodeError> {
     let mut signature = [0; 96];
-    for half in signature.chunks_exact_mut(48) {
+    for half in signature.as_chunks_mut::<48>().0 {
         half.copy_from_slice(input.raw(48)?);
         half.reverse();
         read_zeros(input, 24)?;

@@ -86,7 +86,7 @@ impl Writer<'_> {
             let owner = self.names.get(&node.owner).map_or_else(|| node.owner.to_hex(), ToString::to_string);
             self.key("owner", &owner);
             self.key("address", &node.address);
-            self.key_if("role", Some(&constitution.role_name(slot)).filter(|_| !node.role.is_voter()));
+            self.key_if("role", (!node.role.is_voter()).then_some(&constitution.role_name(slot)));
             if node.is_suspended() {
                 self.comment("Suspended: its lease ended, or it was convicted. To reinstate it, run synod node renew.");
             }

@@ -158,7 +158,7 @@ impl HistoryFetcher {
 fn scan(history: &HistoryFiles) {
     // A node that often restarts must reach all files too.
     let first = u32::from_le_bytes(synod_crypto::random_bytes());
-    for position in first as usize.. {
+    for position in first as usize..usize::MAX {
         thread::sleep(SCAN_INTERVAL);
         let (listed, missing) = (history.listed(), history.missing().unwrap_or_default());
         let Some(file) = position.checked_rem(listed.len()).map(|place| &listed[place]) else { continue };

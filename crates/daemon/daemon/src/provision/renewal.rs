@@ -1,7 +1,6 @@
 //! Asks running nodes to list the new key of a node that cannot read its old one: see [`KeyRenewal`].
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::fs;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -79,8 +78,8 @@ impl PendingRenewal {
     }
 
     /// Repeats the request, if there is one, and logs each change of the result. Drop the future when the node has the keys.
-    pub async fn repeat(pending: Option<Self>, dir: &NodeDir) -> Infallible {
-        let Some(mut pending) = pending.map(Arc::new) else { return std::future::pending().await };
+    pub async fn repeat(pending: Option<Self>, dir: &NodeDir) -> ! {
+        let Some(mut pending) = pending.map(Arc::new) else { std::future::pending().await };
         let (mut requests, mut asked, mut logged) = (JoinSet::new(), BTreeSet::new(), None);
         let mut rounds_without_quorum = 0;
         let mut attested = Instant::now();

@@ -7,7 +7,6 @@ mod keys;
 mod protection;
 mod renewal;
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::io;
 use std::sync::Arc;
@@ -232,12 +231,12 @@ impl PeerNetwork {
     }
 
     /// Protects a channel from eviction as soon as its quota allows, for example once the node list contains `peer`.
-    async fn protect_later(&self, id: ConnectionId, peer: Peer) -> Infallible {
+    async fn protect_later(&self, id: ConnectionId, peer: Peer) -> ! {
         loop {
             sleep(PROTECTION_RETRY_DELAY).await;
             if let Some(_permit) = self.protected.take(peer, &self.nodes) {
                 self.connections.report_authenticated(id);
-                return pending().await;
+                pending::<!>().await;
             }
         }
     }

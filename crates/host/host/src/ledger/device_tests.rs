@@ -135,7 +135,7 @@ fn the_outline_needs_only_the_indexes_and_its_own_records() {
         ledger.set_chunk_bytes_max(7 * SIZE / 2);
         let records = (from..=8).map(|index| block(index, view)).collect();
         ledger
-            .write(&[Append { records, truncate_from: Some(LogIndex(from)).filter(|_| from > 1), ..Append::default() }])
+            .write(&[Append { records, truncate_from: (from > 1).then_some(LogIndex(from)), ..Append::default() }])
             .unwrap();
     };
     let outline = |ledger: &Ledger| {

@@ -128,7 +128,7 @@ fn process_kib(pid: u32) -> u64 {
 fn table(begun: Instant, memory_kib: &[u64], acknowledged: &[Acknowledged]) -> String {
     let cycle = FAULT_INTERVAL * u32::try_from(Fault::ALL.len()).expect("there are few");
     let mut table = String::from("seconds,memory_mib,writes,p50_ms,p99_ms,max_ms\n");
-    for (number, memory) in (1..).zip(memory_kib.chunks_exact(Fault::ALL.len())) {
+    for (number, memory) in (1..).zip(memory_kib.as_chunks::<{ Fault::ALL.len() }>().0) {
         let during = begun + cycle * (number - 1)..begun + cycle * number;
         let writes = acknowledged.iter().filter(|write| during.contains(&write.sent));
         let mut latencies: Vec<_> = writes.map(|write| write.latency.as_secs_f64() * 1e3).collect();

@@ -32,7 +32,7 @@ impl World {
             Decision::RemoveNode { target } => vec![remove(self.one_of(target, &listed))],
             Decision::ReplaceNode { target } => {
                 let gone = self.one_of(target, &listed);
-                let gone = Some(gone).filter(|_| listed.len() > 1).map(remove);
+                let gone = (listed.len() > 1).then(|| remove(gone));
                 self.add_node(0).into_iter().flat_map(|add| gone.clone().into_iter().chain([add])).collect()
             }
             Decision::ReplaceMany => {
