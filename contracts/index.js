@@ -389,17 +389,13 @@ function checkUrl(url) {
 }
 
 /**
- * Whether `fetch` can parse `text`. In a browser, it may be relative to the page. Early versions of Node.js 18 lack `URL.canParse`.
+ * Whether `fetch` can parse `text`. In a browser, it may be relative to the page.
  * @param {string} text
  */
 function isUrl(text) {
   // A browser would send a key to the page's server, as a path. A gateway's token follows a slash.
   if (!/[/:]/.test(text) && KEY_FORMS.some((form) => form.test(text))) return false;
-  try {
-    return Boolean(new URL(text, globalThis.location?.href));
-  } catch {
-    return false;
-  }
+  return URL.canParse(text, globalThis.location?.href);
 }
 
 /** Sends a JSON-RPC request to a URL, or through a provider of ethers, a client of viem or an EIP-1193 wallet. */

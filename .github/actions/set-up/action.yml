@@ -9,6 +9,9 @@ runs:
       shell: bash
     - run: rustup component add clippy rustfmt
       shell: bash
+    - uses: actions/setup-node@v6
+      with:
+        node-version: 26
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none

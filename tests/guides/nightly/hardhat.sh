@@ -4,7 +4,7 @@
 source "$(dirname "$0")/../reader.bash"
 
 echo '{}' >package.json
-# Hardhat 3 needs a newer Node.js than Debian has.
+# token.sh covers Hardhat 3.
 npm install --no-audit --no-fund hardhat@2
 echo 'module.exports = { networks: { dev: { url: process.env.SYNOD_RPC_URL } } };' >hardhat.config.js
 mkdir test

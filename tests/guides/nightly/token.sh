@@ -3,9 +3,6 @@
 # shellcheck source=../reader.bash
 source "$(dirname "$0")/../reader.bash"
 
-# Hardhat 3 needs a newer Node.js than Debian has.
-micromamba create --quiet --yes --root-prefix "$PWD/conda-cache" --prefix "$PWD/conda" --override-channels --channel conda-forge nodejs=22
-PATH=$PWD/conda/bin:$PATH
 export HARDHAT_DISABLE_TELEMETRY=true HARDHAT_IGNITION_CONFIRM_DEPLOYMENT=true
 mkdir -p token/{contracts,scripts,test}
 cd token

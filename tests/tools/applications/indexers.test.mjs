@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { login } from "@synod/contracts";
-import { NODE_22 } from "./hardhat3.mjs";
 import { confirmed, connect, freePort, holder, payee, protectedShare, run, scratch, start, startGateway, until } from "./network.mjs";
 
 const amountsIn = (output) => [...output.matchAll(/^amount (\d+)$/gm)].map(([, amount]) => Number(amount));
@@ -30,7 +29,7 @@ test("Subsquid finds the holder's payments, also with receipts and traces", asyn
 test("Ponder finds the holder's payments", async (t) => {
   const env = { ...(await holderSettings(t, token, payments)), DATABASE: `${scratch}/ponder` };
   const args = ["../node_modules/.bin/ponder", "start", "--schema", "test", "--hostname", "127.0.0.1", "--port", await freePort()];
-  const output = start(t, NODE_22, args, { cwd: "node22/ponder", env });
+  const output = start(t, process.execPath, args, { cwd: "hardhat3/ponder", env });
   await until(() => amountsIn(output()).includes(5));
   assert.deepEqual(amountsIn(output()), [3, 5]);
 });

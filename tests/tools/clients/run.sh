@@ -92,8 +92,6 @@ test_python() {
 test_typescript() {
     local package=$SYNOD_REPOSITORY/clients/typescript
     export PATH=$tools/node_modules/.bin:$PATH PLAYWRIGHT=$tools/node_modules/playwright-core/index.mjs
-    # Debian 12 has Node.js 18, where WebCrypto is global only on request.
-    [[ $(node --version) != v18.* ]] || export NODE_OPTIONS=--experimental-global-webcrypto
     mkdir -p repository/{clients/typescript,docs/src/reference} project
     cp -r "$package"/{src,package.json,tsconfig.json,README.md,LICENSE} repository/clients/typescript
     cp "$SYNOD_REPOSITORY/docs/src/reference/openapi.json" repository/docs/src/reference

@@ -2,8 +2,6 @@
 import { readFileSync } from "node:fs";
 import { pathToFileURL } from "node:url";
 
-// Debian 12 has Node.js 18, where WebCrypto is not global.
-globalThis.crypto ??= (await import("node:crypto")).webcrypto;
 const { Client, Service, SynodError } = await import(pathToFileURL("dist/index.js").href);
 
 /** @param {unknown} error */

@@ -9,7 +9,7 @@ pub struct File {
     pub tool: &'static str,
     /// The name of a program in `PATH`, or an absolute path.
     pub name: &'static str,
-    /// The Debian package that has it.
+    /// The Debian package that has it, or a dash.
     pub package: &'static str,
 }
 
@@ -58,7 +58,9 @@ pub(crate) fn require(program: &str) {
     let paths = env::var_os("PATH").unwrap_or_default();
     if !env::split_paths(&paths).any(|folder| folder.join(program).is_file()) {
         let package = file.map_or(program, |file| file.package);
-        panic!("this test needs {program}, which is not in PATH\nhint: sudo apt-get install {package}");
+        let hint =
+            if package == "-" { "see CONTRIBUTING.md".into() } else { format!("sudo apt-get install {package}") };
+        panic!("this test needs {program}, which is not in PATH\nhint: {hint}");
     }
 }
 
