@@ -310,6 +310,14 @@ pub trait SealedFiles: fmt::Debug + Send + Sync {
     /// If the file has no such part, or is unreadable.
     fn read(&self, number: u64, offset: u64, size: usize) -> io::Result<Untrusted<Bytes>>;
 
+    /// The size of a complete file. Only a backup needs it.
+    ///
+    /// # Errors
+    /// If there is no such file, or these files are not meant for backups.
+    fn size(&self, _number: u64) -> io::Result<Untrusted<u64>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Removes a file. A failure only costs space.
     fn remove(&self, number: u64);
 

@@ -3,6 +3,7 @@
 //! No authority vouches for such a node yet. Its operator recognises it by a signature of `operator.key` on its TLS key. Other
 //! callers accept any server, and rely on the evidence in its responses.
 
+mod files;
 mod tls;
 
 use std::collections::BTreeSet;
@@ -57,7 +58,7 @@ impl WaitingNode {
         if node.status.waits_for == Awaited::Requests { Err(not_waiting(address)) } else { Ok(node) }
     }
 
-    /// Like [`Self::connect_as_operator`]. A running node serves only its ledger, its log and the report of its boot.
+    /// Like [`Self::connect_as_operator`]. A running node serves only its ledger with the snapshots, its log and the report of its boot.
     ///
     /// # Errors
     /// If no node answers, or another one.

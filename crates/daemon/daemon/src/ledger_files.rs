@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use synod_crypto::VerifyingKey;
 use synod_enclave::{Outline, OutlineSource, Stored, StoredLedger, StoredSignatures, StoredSnapshots};
-use synod_host::{RecordReader, SealedKind, files_in};
+use synod_host::{RecordReader, SealedKind, SnapshotSource, files_in};
 use synod_ledger::{GovernancePublic, SealedBlock};
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::chunk::{Scan, file_name, parse_file_name};
@@ -205,12 +205,12 @@ pub(crate) fn outline_up_to(reader: &RecordReader, last: LogIndex) -> io::Result
     Ok(parts.into_iter().flatten().map(|record| record.danger_unchecked("the caller verifies it")).collect())
 }
 
-/// The entries of the shared snapshots in `directory`, newest first. A recovery can use no others.
+/// The entries of the shared snapshots of `source`, newest first. A recovery can use no others.
 ///
 /// # Errors
-/// If the directory is unreadable.
-pub fn shared_snapshots(directory: &Path) -> io::Result<Vec<LogIndex>> {
-    StoredSnapshots::new(files_in(directory, SealedKind::Snapshot)).shared()
+/// If it is unreadable.
+pub fn shared_snapshots(source: SnapshotSource<'_>) -> io::Result<Vec<LogIndex>> {
+    StoredSnapshots::new(source.files(SealedKind::Snapshot)).shared()
 }
 
 fn records_in(files: Vec<(PathBuf, u64)>) -> impl Iterator<Item = io::Result<LogRecord>> {

@@ -122,6 +122,11 @@ impl SealedFiles for WatchedFiles {
         self.files.read(number, offset, size)
     }
 
+    fn size(&self, number: u64) -> io::Result<Untrusted<u64>> {
+        let _operation = self.watch.begin(self.read);
+        self.files.size(number)
+    }
+
     fn remove(&self, number: u64) {
         let _operation = self.watch.begin(self.written);
         self.files.remove(number);

@@ -311,6 +311,16 @@ impl Host {
         Arc::clone(&self.snapshots)
     }
 
+    /// The files of one of the [kinds in a ledger's directory](Kind::ALL).
+    pub fn sealed_files(&self, kind: Kind) -> Option<Arc<dyn SealedFiles>> {
+        match kind {
+            Kind::Snapshot => Some(self.snapshots()),
+            Kind::History => Some(self.history()),
+            Kind::Signatures => Some(self.signatures()),
+            Kind::Payloads | Kind::Indexes | Kind::Gap => None,
+        }
+    }
+
     /// The co-signers' signatures of the snapshots.
     pub fn signatures(&self) -> Arc<dyn SealedFiles> {
         Arc::clone(&self.signatures)

@@ -442,7 +442,7 @@ fn finish(args: &RecoverFinishArgs, json: bool) -> Result<(), Failure> {
     if let Some(address) = &args.vm {
         show_numbers(&signed_files);
         check_share_count(&plan, &approvals)?;
-        let continued = wait_for(continue_in_vm(address, args, &approvals))?;
+        let continued = continue_in_vm(address, args, &approvals)?;
         return report(&continued, "the node starts by itself", json);
     }
     match (&args.ledger, NodeDir::new(&args.dir).creates_keys_at_start()) {
@@ -464,17 +464,20 @@ fn show_numbers(signed_files: &[&Path]) {
 }
 
 /// Sends the approvals to a waiting node, after the copy if there is one. The node checks both.
-async fn continue_in_vm(address: &str, args: &RecoverFinishArgs, approvals: &Approvals) -> Result<Continued, Failure> {
+fn continue_in_vm(address: &str, args: &RecoverFinishArgs, approvals: &Approvals) -> Result<Continued, Failure> {
     let files = args.ledger.as_deref().map(ledger_files::files).transpose()?.unwrap_or_default();
-    let node = WaitingNode::connect_as_operator(address, &args.dir).await?;
+    let node = wait_for(WaitingNode::connect_as_operator(address, &args.dir))?;
     let progress = output::progress("sending the ledger", files.iter().map(|(_, size)| size).sum());
     for (file, size) in files {
-        node.post::<IgnoredAny>(path::LEDGER, std::fs::read(&file).map_err(unreadable(&file))?).await?;
+        wait_for(node.post::<IgnoredAny>(path::LEDGER, std::fs::read(&file).map_err(unreadable(&file))?))?;
         progress.inc(size);
     }
     progress.finish_and_clear();
+    if let Some(copy) = &args.ledger {
+        node.send_snapshots(&ledger_files::locate(copy)?.directory)?;
+    }
     let _spinner = output::spinner("the node verifies its ledger");
-    node.post(path::RECOVERY, approvals.to_bytes()).await
+    wait_for(node.post(path::RECOVERY, approvals.to_bytes()))
 }
 
 fn check_share_count(plan: &Plan, approvals: &Approvals) -> Result<(), Failure> {

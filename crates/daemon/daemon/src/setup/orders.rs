@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde_json::{Value, json};
 use synod_crypto::LedgerKeys;
-use synod_host::Host;
+use synod_host::{FilePart, Host, SealedKind};
 use synod_tee::Platform;
 use synod_types::boundary::{Append, LogRecord};
 use synod_types::chunk::{FileHeader, Scan};
@@ -17,6 +17,7 @@ use synod_worker::AdapterKit;
 use tokio::runtime::Builder;
 use tokio::sync::{mpsc, oneshot, watch};
 
+use super::files::Upload;
 use super::messages::{Awaited, Found, Join, Joined, Status};
 use crate::admission::host_of;
 use crate::failure::{Failure, Hint};
@@ -33,6 +34,8 @@ pub enum Order {
     Join(Join),
     /// A part of the ledger that a new node will continue.
     Store(FileHeader, Vec<LogRecord>),
+    /// A part of a snapshot or of history for that ledger, with the number of its file.
+    StoreFile(SealedKind, u64, FilePart),
     Recover(Approvals),
 }
 
@@ -85,6 +88,7 @@ pub struct Orders<'a> {
     founded: Option<(String, Value)>,
     /// Whether the ledger is an upload, which may be incomplete or invalid.
     has_upload: bool,
+    file_upload: Upload,
     /// Whether the node has started without a network. A network in the operator's settings would count again at the next boot.
     may_choose_network: bool,
 }
@@ -125,6 +129,7 @@ impl<'a> Orders<'a> {
                 status,
                 founded: None,
                 has_upload: false,
+                file_upload: Upload::default(),
                 may_choose_network,
             },
             port,
@@ -197,6 +202,7 @@ impl<'a> Orders<'a> {
                 Ok(json!(joined))
             }
             Order::Store(header, records) => self.store(header, records, host),
+            Order::StoreFile(kind, number, part) => Ok(self.store_file(kind, number, &part, host)?),
             Order::Recover(approvals) => self.recover(&approvals, host),
         }
     }
@@ -236,6 +242,13 @@ impl<'a> Orders<'a> {
         let append = Append { truncate_from: (first < next).then_some(first), records, ..Append::default() };
         host.write(&append).hint(DISK_SPACE).map_err(Failed::Disk)?;
         self.has_upload = host.next_index().is_some();
+        Ok(json!({}))
+    }
+
+    fn store_file(&mut self, kind: SealedKind, number: u64, part: &FilePart, host: &Host) -> Result<Value, Failure> {
+        let files = host.sealed_files(kind).filter(|_| self.has_upload);
+        let files = files.ok_or("the node has no uploaded ledger").hint("send the ledger first")?;
+        self.file_upload.store(&*files, kind, number, part).hint(DISK_SPACE)?;
         Ok(json!({}))
     }
 

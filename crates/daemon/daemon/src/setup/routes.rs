@@ -3,6 +3,7 @@
 //! Public routes answer from memory and read no body. The host's connection limits share the handshakes among addresses, and never
 //! evict the operator.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Once, OnceLock};
 use std::{fs, io};
 
@@ -11,7 +12,8 @@ use serde_json::json;
 use synod_crypto::SIGNATURE_SIZE;
 use synod_enclave::{OperatorRoutes, StartingConnection};
 use synod_governance::bounded::Blob;
-use synod_host::{Host, Permit, RecordReader};
+use synod_host::{FilePart, Host, Permit, RecordReader, SealedKind};
+use synod_types::boundary::SealedFiles;
 use synod_types::chunk::{FILE_HEADER_SIZE, FileHeader, RECORD_OVERHEAD, append_record};
 use synod_types::{ActorId, Decode, LogIndex};
 use synod_worker::{ContentType, Method, Reply};
@@ -19,6 +21,7 @@ use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
+use super::files::{self, FilesPath};
 use super::messages::{Awaited, BODY_BYTES_MAX, Status, path};
 use super::orders::{Order, OrderPort};
 use crate::admission::proposal_as_new_node;
@@ -38,6 +41,7 @@ pub struct Routes {
     boot_report_started: Once,
     boot_report: OnceLock<Bytes>,
     ledger: RecordReader,
+    files: BTreeMap<SealedKind, Arc<dyn SealedFiles>>,
     orders: OrderPort,
     operator_requests: Semaphore,
     /// One turn, which blocking work keeps even after its connection has closed.
@@ -59,6 +63,7 @@ impl Routes {
             boot_report_started: Once::new(),
             boot_report: OnceLock::new(),
             ledger: host.record_reader(),
+            files: SealedKind::ALL.into_iter().filter_map(|kind| Some((kind, host.sealed_files(kind)?))).collect(),
             orders,
             operator_requests: Semaphore::new(OPERATOR_REQUESTS_MAX),
             slow_work: Arc::new(Semaphore::new(1)),
@@ -143,6 +148,12 @@ impl Routes {
             (Method::Post, path::JOIN) => serde_json::from_slice(&body).map(Order::Join).hint(hint),
             (Method::Post, path::LEDGER) => Order::store(body),
             (Method::Post, path::RECOVERY) => Approvals::from_bytes(&body).map(Order::Recover).hint(hint),
+            (Method::Post, _)
+                if let Some(FilesPath { kind, part: Some([number, offset, file_size]) }) =
+                    FilesPath::parse(&target) =>
+            {
+                Ok(Order::StoreFile(kind, number, FilePart { offset, file_size, bytes: body }))
+            }
             _ => return no_such_path(),
         };
         match order {
@@ -162,7 +173,23 @@ impl Routes {
                 // The first attempt may meet a write in progress.
                 self.in_turn(move |routes| routes.chunk_file(index).or_else(|_| routes.chunk_file(index))).await
             }
+            _ if let Some(path) = FilesPath::parse(target) => {
+                self.in_turn(move |routes| routes.sealed_files(path)).await
+            }
             _ => self.public(target).unwrap_or_else(no_such_path),
+        }
+    }
+
+    fn sealed_files(&self, FilesPath { kind, part }: FilesPath) -> Result<Reply, Failure> {
+        let (files, hint) = (&*self.files[&kind], "back up another node, or add --ledger-only");
+        let Some(part) = part else {
+            return Ok(Reply::json(200, json!({"sizes": files::sizes(files).hint(hint)?}).to_string()));
+        };
+        match files::read(files, part) {
+            Err(gone) if gone.kind() == io::ErrorKind::NotFound => {
+                Ok(error(404, "NoSuchPath", "the node has no such file, or it is shorter", "list the files again"))
+            }
+            bytes => Ok(Reply::new(200, ContentType::Binary, bytes.hint(hint)?)),
         }
     }
 

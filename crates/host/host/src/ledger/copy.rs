@@ -11,7 +11,7 @@ use synod_types::{Digest, LogIndex};
 use super::device::{Access, is_device};
 use super::open::chunk_paths;
 use super::{Ledger, LedgerError, Storage, doing, index_file};
-use crate::sealed::copy::{Transfer, copy_snapshots};
+use crate::sealed::copy::{Source, Transfer, copy_snapshots};
 use crate::sealed::payload_slots::PayloadSlots;
 use crate::sealed::payloads::PayloadDirectory;
 use crate::sync::{self, Fsync};
@@ -111,7 +111,7 @@ pub fn write_ledger<R: IntoIterator<Item = io::Result<LogRecord>>>(
 /// Begins a ledger in `to` with the `snapshot` in `from`, its history, and the chunk files that end before it.
 fn link_up_to(snapshot: LogIndex, from: &Path, to: &Path) -> Result<(), LedgerError> {
     fs::create_dir_all(to).map_err(doing("make", to))?;
-    let taken = copy_snapshots(from, to, &[snapshot], Transfer::Link, drop);
+    let taken = copy_snapshots(Source::Directory(from, Transfer::Link), to, &[snapshot], drop);
     let taken = taken.and_then(|taken| taken.snapshots.first().copied().ok_or(io::ErrorKind::NotFound.into()));
     taken.map_err(doing("take the snapshot from", from))?;
     let mut paths = chunk_paths(from)?;

@@ -5,8 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{self, ErrorKind};
-use std::os::unix::fs::FileExt;
+use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -38,6 +37,62 @@ impl Transfer {
     }
 }
 
+/// Where the files of a node are.
+#[derive(Clone, Copy)]
+pub enum Source<'s> {
+    /// In its ledger's directory, or in a copy of that.
+    Directory(&'s Path, Transfer),
+    /// Elsewhere, as in a virtual machine. The function returns those of a kind.
+    Files(&'s dyn Fn(Kind) -> Arc<dyn SealedFiles>),
+}
+
+impl Source<'_> {
+    /// The files of a `kind`.
+    pub fn files(self, kind: Kind) -> Arc<dyn SealedFiles> {
+        match self {
+            Self::Directory(directory, _) => files_in(directory, kind),
+            Self::Files(files) => files(kind),
+        }
+    }
+
+    /// Creates the file `to` with the content of that one, and syncs it.
+    fn copy(self, kind: Kind, number: u64, to: &Path) -> io::Result<()> {
+        if let Self::Directory(directory, transfer) = self {
+            return transfer.create(&kind.path(directory, number), to);
+        }
+        let mut file = File::create(to)?;
+        parts_of(&*self.files(kind), number)?.try_for_each(|part| file.write_all(&part?.bytes))?;
+        file.sync_all()
+    }
+}
+
+/// A part of a file on its way to another machine.
+pub struct FilePart {
+    /// Its position in the file.
+    pub offset: u64,
+    /// The size of the whole file.
+    pub file_size: u64,
+    /// Its content.
+    pub bytes: Bytes,
+}
+
+/// Reads the file with this `number`, in parts of a few MiB.
+///
+/// # Errors
+/// If there is no such file.
+pub fn parts_of(files: &dyn SealedFiles, number: u64) -> io::Result<impl Iterator<Item = io::Result<FilePart>>> {
+    let file_size = files.size(number)?.danger_unchecked(ONLY_COPIED);
+    Ok((0..file_size).step_by(PART_BYTES).map(move |offset| {
+        let size = (file_size - offset).min(PART_BYTES as u64) as usize;
+        Ok(FilePart { offset, file_size, bytes: files.read(number, offset, size)?.danger_unchecked(ONLY_COPIED) })
+    }))
+}
+
+/// The size of a [`FilePart`]. Each needs a connection of its own.
+const PART_BYTES: usize = 16 << 20;
+
+const ONLY_COPIED: &str = "the file is only copied; an enclave authenticates it before any use";
+
 /// The files of some snapshots: these, their signatures, and all history of their time.
 #[derive(Debug, Default)]
 pub struct Generation {
@@ -54,10 +109,9 @@ pub struct Generation {
 /// If a file is unreadable, or `to` is not writable. Of the kind `AlreadyExists`, if `to` has another file of the same name: one of the two
 /// is damaged, or they are from different nodes. The earlier snapshots in `to` stay usable.
 pub fn copy_snapshots(
-    from: &Path,
+    from: Source<'_>,
     to: &Path,
     snapshots: &[LogIndex],
-    transfer: Transfer,
     mut progress: impl FnMut(u64),
 ) -> io::Result<Generation> {
     for entry in fs::read_dir(to)? {
@@ -66,15 +120,16 @@ pub fn copy_snapshots(
             fs::remove_file(path)?;
         }
     }
-    let (history, snapshots) = (list(from, Kind::History)?, BTreeSet::from_iter(snapshots.iter().map(|index| index.0)));
+    let (history, snapshots) =
+        (list(&*from.files(Kind::History))?, BTreeSet::from_iter(snapshots.iter().map(|index| index.0)));
     for (kind, numbers) in [(Kind::History, &history), (Kind::Snapshot, &snapshots)] {
-        numbers.iter().try_for_each(|number| check_replaceable(&kind.path(from, *number), &kind.path(to, *number)))?;
+        numbers.iter().try_for_each(|number| check_replaceable(from, to, kind, *number))?;
     }
     let mut names = BTreeSet::new();
     let mut update_all = |kind: Kind, numbers: BTreeSet<u64>| {
         let mut present = BTreeSet::new();
         for number in numbers {
-            match update(&kind.path(from, number), &kind.path(to, number), transfer) {
+            match update(from, to, kind, number) {
                 Ok(bytes) => progress(bytes),
                 Err(error) if error.kind() == ErrorKind::NotFound => continue,
                 Err(error) => return Err(error),
@@ -116,7 +171,7 @@ impl Generation {
         fs::rename(draft, path)?;
         // Snapshots come first, so that none outlasts its files.
         for kind in Kind::ALL {
-            for number in list(directory, kind)? {
+            for number in list(&*files_in(directory, kind))? {
                 let name = name(kind, number);
                 if !self.names.contains(&name) && !previous.contains(&name) {
                     fs::remove_file(directory.join(name))?;
@@ -134,47 +189,55 @@ fn name(kind: Kind, number: u64) -> String {
     kind.path(Path::new(""), number).display().to_string()
 }
 
-fn list(directory: &Path, kind: Kind) -> io::Result<BTreeSet<u64>> {
-    let numbers = files_in(directory, kind).list()?;
-    Ok(numbers.danger_unchecked("the host has listed the files itself").into_iter().collect())
+fn list(files: &dyn SealedFiles) -> io::Result<BTreeSet<u64>> {
+    Ok(files.list()?.danger_unchecked(ONLY_COPIED).into_iter().collect())
 }
 
-/// Checks that nothing is lost if `from` replaces `to`: that file is missing, the same, or truncated.
-fn check_replaceable(from: &Path, to: &Path) -> io::Result<()> {
-    let compared = size_and_end(to).and_then(|(size, end)| Ok(end_at(&File::open(from)?, size)? == end));
-    match compared {
-        Ok(true) => Ok(()),
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        Err(error) if error.kind() != ErrorKind::UnexpectedEof => Err(error),
-        _ => Err(io::Error::new(ErrorKind::AlreadyExists, format!("{} differs from {}", from.display(), to.display()))),
+/// Checks that nothing is lost if the file of `from` replaces that in `to`, which must be missing, the same, or truncated.
+fn check_replaceable(from: Source<'_>, to: &Path, kind: Kind, number: u64) -> io::Result<()> {
+    let (from, own) = (from.files(kind), files_in(to, kind));
+    let is_start = || {
+        let size = size_of(&*own, number)?;
+        io::Result::Ok(
+            size <= size_of(&*from, number)? && end_at(&*from, number, size)? == end_at(&*own, number, size)?,
+        )
+    };
+    match is_start() {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+        Ok(false) => {
+            let what = format!("the node's file of that name differs from {}", kind.path(to, number).display());
+            Err(io::Error::new(ErrorKind::AlreadyExists, what))
+        }
+        _ => Ok(()),
     }
 }
 
 /// Returns the size of the file, or 0 if `to` had it already.
-fn update(from: &Path, to: &Path, transfer: Transfer) -> io::Result<u64> {
-    let (size, end) = size_and_end(from)?;
-    if size_and_end(to).is_ok_and(|own| own == (size, end)) {
+fn update(from: Source<'_>, to: &Path, kind: Kind, number: u64) -> io::Result<u64> {
+    let (size, own) = (size_of(&*from.files(kind), number)?, files_in(to, kind));
+    // Only the signatures of a snapshot change. Other files were compared before.
+    let is_changed = || {
+        kind == Kind::Signatures && end_at(&*own, number, size).ok() != end_at(&*from.files(kind), number, size).ok()
+    };
+    if size_of(&*own, number).is_ok_and(|own| own == size) && !is_changed() {
         return Ok(0);
     }
-    let draft = to.with_added_extension(INCOMPLETE);
-    let created = transfer.create(from, &draft).and_then(|()| fs::rename(&draft, to));
+    let path = kind.path(to, number);
+    let draft = path.with_added_extension(INCOMPLETE);
+    let created = from.copy(kind, number, &draft).and_then(|()| fs::rename(&draft, path));
     // The disk may be full.
     created.map(|()| size).inspect_err(|_| super::directory::remove(&draft))
 }
 
-/// What tells files of one name apart. Another node uses the same numbers, but each file ends with a tag under a key of its own, or with
-/// its newest signature.
-fn size_and_end(path: &Path) -> io::Result<(u64, [u8; 32])> {
-    let file = File::open(path)?;
-    let size = file.metadata()?.len();
-    Ok((size, end_at(&file, size)?))
+fn size_of(files: &dyn SealedFiles, number: u64) -> io::Result<u64> {
+    Ok(files.size(number)?.danger_unchecked(ONLY_COPIED))
 }
 
-/// The last of the first `size` bytes.
-fn end_at(file: &File, size: u64) -> io::Result<[u8; 32]> {
-    let mut end = [0; 32];
-    let count = size.min(end.len() as u64);
-    file.read_exact_at(&mut end[..count as usize], size - count).map(|()| end)
+/// The last of the first `size` bytes of a file. That tells files of one name apart: another node uses the same numbers, but each file ends
+/// with a tag under a key of its own.
+fn end_at(files: &dyn SealedFiles, number: u64, size: u64) -> io::Result<Bytes> {
+    let count = size.min(32);
+    Ok(files.read(number, size - count, count as usize)?.danger_unchecked(ONLY_COPIED))
 }
 
 /// The files of a `kind` in a copy of a ledger, or beside a running node. They can only be read.
@@ -202,6 +265,10 @@ impl SealedFiles for ReadOnly {
 
     fn read(&self, number: u64, offset: u64, size: usize) -> io::Result<Untrusted<Bytes>> {
         self.open().read(number, offset, size)
+    }
+
+    fn size(&self, number: u64) -> io::Result<Untrusted<u64>> {
+        self.open().size(number)
     }
 
     fn append(&self, _: u64, _: &[u8]) -> io::Result<()> {
@@ -242,7 +309,8 @@ mod tests {
     /// Returns the copied snapshots, and the number of bytes.
     fn copy(from: &Path, to: &Path, snapshots: &[u64], transfer: Transfer) -> (Vec<u64>, u64) {
         let (snapshots, mut bytes) = (Vec::from_iter(snapshots.iter().copied().map(LogIndex)), 0);
-        let generation = copy_snapshots(from, to, &snapshots, transfer, |size| bytes += size).unwrap();
+        let generation =
+            copy_snapshots(Source::Directory(from, transfer), to, &snapshots, |size| bytes += size).unwrap();
         let copied = generation.snapshots.iter().map(|index| index.0).collect();
         generation.remove_older(to).unwrap();
         (copied, bytes)
@@ -269,7 +337,9 @@ mod tests {
         for (kind, other) in [(Kind::History, "goo"), (Kind::History, "of another node"), (Kind::Snapshot, "")] {
             let (from, to) =
                 (directory(&[(Kind::History, 1, "new"), (kind, 2, other)]), directory(&[(kind, 2, "good")]));
-            let refused = copy_snapshots(from.path(), to.path(), &[LogIndex(2)], Transfer::Copy, drop).unwrap_err();
+            let refused =
+                copy_snapshots(Source::Files(&|kind| files_in(from.path(), kind)), to.path(), &[LogIndex(2)], drop)
+                    .unwrap_err();
             assert_eq!((refused.kind(), texts(to.path())), (ErrorKind::AlreadyExists, vec!["good".to_owned()]));
         }
     }

@@ -140,6 +140,11 @@ impl SealedFiles for SealedSlots {
         self.read_part(number, offset, size).inspect_err(|error| self.reports.report(number, error))
     }
 
+    fn size(&self, number: u64) -> io::Result<Untrusted<u64>> {
+        let size = self.files.lock().get(&number).filter(|file| file.state == State::Complete).map(|file| file.size);
+        Ok(Untrusted::new(size.ok_or(ErrorKind::NotFound)?))
+    }
+
     fn remove(&self, number: u64) {
         let Some(file) = self.files.lock().remove(&number) else { return };
         for slot in file.slots {

@@ -110,6 +110,10 @@ impl SealedFiles for SealedDirectory {
         read.inspect_err(|error| self.reports.report(number, error))
     }
 
+    fn size(&self, number: u64) -> io::Result<Untrusted<u64>> {
+        Ok(Untrusted::new(fs::metadata(self.path(number))?.len()))
+    }
+
     fn remove(&self, number: u64) {
         self.open.lock().remove(&number);
         remove(&self.path(number));

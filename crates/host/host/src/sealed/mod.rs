@@ -44,7 +44,8 @@ impl Kind {
     /// The kinds in a ledger's directory.
     pub const ALL: [Self; 3] = [Self::Snapshot, Self::History, Self::Signatures];
 
-    const fn name(self) -> &'static str {
+    /// The start of the files' names.
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Snapshot => "snapshot",
             Self::History => "history",

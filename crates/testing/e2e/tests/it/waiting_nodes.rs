@@ -27,8 +27,10 @@ fn operators_found_and_recover_without_a_shell() {
     bad_bodies_change_nothing(&world, north);
     let network = found(&world, &vms);
     world.run("synod log put --key 1 --message kept");
+    confirm_snapshot(&world, &vms);
     world.refused(&format!("synod image proposal {}", north.options()), "is not a waiting node");
     world.run(&format!("synod backup live --node north/node --vm {} && synod ledger verify live", north.client));
+    world.run("ls live/snapshot_*.sealed live/history_*.sealed");
     world.refused(&format!("synod image log --dir south/node --vm {}", north.client), "is not a waiting node");
     let log = world.run(&format!("synod image log {} --level debug", north.options())).stdout;
     assert!(log.contains("the node is running") && log.contains("level=DEBUG"), "{log}");
@@ -42,7 +44,9 @@ fn operators_found_and_recover_without_a_shell() {
         |vm: &Vm| world.run(&format!("synod backup copy-{0} --node {0}/node --vm {1} --json", vm.name, vm.client));
     let end = |vm: &&Vm| backup(vm).json()["last"].as_str().unwrap().split_once('.').unwrap().1.parse::<u64>().unwrap();
     let newest = vms.iter().max_by_key(end).unwrap();
-    assert_eq!(backup(newest).json()["files"], 0, "a second backup adds nothing");
+    let second = backup(newest).json();
+    assert_eq!([&second["files"], &second["snapshot_bytes"]], [0, 0], "a second backup adds nothing");
+    assert!(second["snapshot"].is_u64(), "{second}");
     assert_eq!(status(newest)["waits_for"], "renewal");
     let other = format!("synod network join {} --network {} --peer 1={}", south.options(), "5f".repeat(32), north.peer);
     world.refused(&other, "the node belongs to the network");
@@ -54,7 +58,8 @@ fn operators_found_and_recover_without_a_shell() {
     world.refused(&format!("{finish} {}", spare.options()), "the plan must name the ledger of this node");
     world.refused(&format!("{finish} {} --ledger {copy}", newest.options()), "the ledger on its own disk");
     nodes.iter_mut().zip(&vms).filter(|(_, vm)| vm.name != newest.name).for_each(|(node, _)| node.stop());
-    assert_eq!(world.run(&format!("{finish} {} --json", newest.options())).json()["slot"], 4);
+    let finished = world.run(&format!("{finish} {} --json", newest.options())).json();
+    assert_eq!([&finished["slot"], &finished["snapshot"]], [&json!(4), &second["snapshot"]]);
     world.uses_node(4, newest);
 
     // Another one returns as a new node.
@@ -67,12 +72,33 @@ fn operators_found_and_recover_without_a_shell() {
 
     // All disks are lost too.
     drop((nodes, joined));
-    let _rescue = world.boot_blank(north);
+    let rescue = world.boot_blank(north);
     let finish = format!("{} {}", world.approve_recovery(north, &copy, "uploaded"), north.options());
     world.refused(&finish, "the node has no ledger");
     world.refused(&format!("{} --ledger {copy}", finish.replace("uploaded", "own")), "the plan must name");
-    world.run(&format!("{finish} --ledger {copy}"));
+    assert_eq!(world.run(&format!("{finish} --ledger {copy} --json")).json()["snapshot"], second["snapshot"]);
     world.uses_node(4, north);
+    assert!(rescue.said().contains("starting from a snapshot"), "{}", rescue.said());
+}
+
+/// Writes until all nodes have a snapshot whose digest is in the committed ledger.
+fn confirm_snapshot(world: &World, vms: &[Vm]) {
+    let member = Identity::load(&world.path("north.crt"), &world.path("north.key"));
+    let mut clients = Vec::from_iter(vms.iter().map(|vm| Client::connect(&vm.client, &member).unwrap()));
+    let is_confirmed = |client: &mut Client| {
+        let metrics = client.get("/node/metrics").unwrap().text();
+        metrics.lines().filter_map(|line| line.strip_prefix("synod_state_confirmed_entry ")).any(|entry| entry != "0")
+    };
+    for _ in 0..20 {
+        wait_until("a write succeeds", || {
+            (clients[0].put("/app/log/3", "x".repeat(60_000)).unwrap().status == 200).then_some(())
+        });
+    }
+    wait_until("a snapshot is confirmed", || {
+        clients[0].put("/app/log/3", "x").unwrap();
+        clients.iter_mut().all(is_confirmed).then_some(())
+    });
+    world.run("synod log put --key 3 --message committed");
 }
 
 #[test]
@@ -117,7 +143,7 @@ fn only_the_operator_gives_orders(world: &World, vm: &Vm) {
     for path in ["/setup/found", "/setup/join", "/setup/ledger", "/setup/recovery"] {
         assert_eq!(client().post(path, "").unwrap().error_code(), "OperatorOnly");
     }
-    for path in ["/setup/ledger/1", "/setup/recovery"] {
+    for path in ["/setup/ledger/1", "/setup/ledger/history", "/setup/recovery"] {
         assert_eq!(client().get(path).unwrap().error_code(), "OperatorOnly");
     }
     assert_eq!(client().get("/readiness").unwrap().status, 503);
@@ -144,6 +170,8 @@ fn bad_bodies_change_nothing(world: &World, vm: &Vm) {
     ] {
         assert_eq!(client().post(path, body.to_string()).unwrap().error_code(), "SetupRefused", "{body}");
     }
+    assert_eq!(client().post("/setup/ledger/history/1/0/1", "x").unwrap().error_code(), "SetupRefused");
+    assert_eq!(client().get("/setup/ledger/history/1/0/1").unwrap().error_code(), "NoSuchPath");
     assert_eq!(client().get("/setup/ledger/0").unwrap().error_code(), "NoSuchPath");
     let mut large = client();
     large.send_raw(b"POST /setup/ledger HTTP/1.1\r\nhost: node\r\ncontent-length: 99999999\r\n\r\n").unwrap();
@@ -257,7 +285,8 @@ impl World {
             "synod identity new --ca --name {name} --out {name}
              synod node vouch --dir {name}/node --issuer {name}
              synod node init --keys-at-start --dir {name}/node --name {name} --owner {name}.crt --address {client} \
-                 --client-address {client} --peer-address {peer}"
+                 --client-address {client} --peer-address {peer}
+             sed --in-place 's/^snapshot_interval_mib = .*/snapshot_interval_mib = 1/' {name}/node/node.toml"
         ));
         Vm { name, client, peer }
     }

@@ -11,11 +11,13 @@ mod stale;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use serde_json::json;
 use synod_client::Network;
 use synod_daemon::ledger_files::{Location, files, first_index, is_same_directory, locate};
 use synod_daemon::node_dir::{DISK, NodeDir};
+use synod_host::{SnapshotSource, Transfer};
 use synod_types::{LogIndex, View};
 
 use self::copy::{Chunk, Copy, Refused, Unusable};
@@ -41,7 +43,7 @@ pub fn backup(args: &BackupArgs, json: bool) -> Result<(), Failure> {
         (None, None) => return Err(Failure::new("no node was named", "set --node to a node's directory")),
     };
     let (copy, snapshots) = match &args.vm {
-        Some(address) => (wait_for(copy_from_vm(address, &node, &args.dir))?, CopiedSnapshots::default()),
+        Some(address) => copy_from_vm(address, &node, args)?,
         None => copy_from_directory(&node, args)?,
     };
     let Copy { files_written: files, bytes_written: bytes, last, replaced, .. } = copy;
@@ -82,27 +84,40 @@ fn copy_from_directory(node: &Path, args: &BackupArgs) -> Result<(Copy, CopiedSn
     }
     stale::check(node, &source, args.network.as_deref())?;
     let _locks = lock(dir)?;
-    let mut copy = update_with_retries(node, dir)?;
-    let mut snapshots = CopiedSnapshots::default();
+    let source = SnapshotSource::Directory(&source.directory, Transfer::Copy);
+    copy_all(args, || update_with_retries(node, dir), |snapshots, end| snapshots.update(source, dir, end))
+}
+
+fn copy_from_vm(address: &str, node: &Path, args: &BackupArgs) -> Result<(Copy, CopiedSnapshots), Failure> {
+    let (node, dir) = (Arc::new(wait_for(WaitingNode::connect_even_if_running(address, node))?), &args.dir);
+    let _locks = lock(dir)?;
+    let copy_snapshots = |snapshots: &mut CopiedSnapshots, end| {
+        let files = node.sealed_files()?;
+        snapshots.update(SnapshotSource::Files(&|kind| Arc::clone(&files[&kind])), dir, end)
+    };
+    copy_all(args, || wait_for(download::update(open(dir)?, &node)), copy_snapshots)
+}
+
+/// Copies the ledger, and then the snapshots from before its end.
+fn copy_all(
+    args: &BackupArgs,
+    copy_ledger: impl Fn() -> Result<Copy, Failure>,
+    copy_snapshots: impl Fn(&mut CopiedSnapshots, LogIndex) -> Result<bool, Failure>,
+) -> Result<(Copy, CopiedSnapshots), Failure> {
+    let (mut copy, mut snapshots) = (copy_ledger()?, CopiedSnapshots::default());
     if args.ledger_only {
         return Ok((copy, snapshots));
     }
     // The first copy of a long history takes so long that the node replaces its snapshots. The next attempt adds only what is new.
     for _ in 0..ATTEMPTS_MAX {
-        if snapshots.update(&source.directory, dir, copy.next_index())? {
+        if copy_snapshots(&mut snapshots, copy.next_index())? {
             return Ok((copy, snapshots));
         }
-        copy = update_with_retries(node, dir)?.after(copy);
+        copy = copy_ledger()?.after(copy);
     }
     eprintln!("warning: the node has replaced its snapshots during each attempt, so the copy has no current one");
     eprintln!("hint: run the command again, or raise snapshots_kept in node.toml");
     Ok((copy, snapshots))
-}
-
-async fn copy_from_vm(address: &str, node: &Path, dir: &Path) -> Result<Copy, Failure> {
-    let node = WaitingNode::connect_even_if_running(address, node).await?;
-    let _locks = lock(dir)?;
-    download::update(open(dir)?, &node).await
 }
 
 /// The directory of the first node in the network file that is on this machine.

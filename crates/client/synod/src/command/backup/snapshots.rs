@@ -4,10 +4,10 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use synod_daemon::ledger_files::shared_snapshots;
-use synod_host::{RecordReader, Transfer, copy_snapshots};
+use synod_host::{RecordReader, SnapshotSource, copy_snapshots};
 use synod_types::LogIndex;
 
-use crate::failure::{Failure, unreadable};
+use crate::failure::{Failure, Hint};
 use crate::output;
 
 /// The snapshots that a backup has copied.
@@ -20,10 +20,10 @@ pub(super) struct CopiedSnapshots {
 }
 
 impl CopiedSnapshots {
-    /// Copies the snapshots in the ledger's directory `source` to `dir`, whose records end before `end`. Returns false if the node has
+    /// Copies the snapshots of `source` to `dir`, whose records end before `end`. Returns false if the node has
     /// replaced them with later ones meanwhile.
-    pub fn update(&mut self, source: &Path, dir: &Path, end: LogIndex) -> Result<bool, Failure> {
-        let mut snapshots = shared_snapshots(source).map_err(unreadable(source))?;
+    pub fn update(&mut self, source: SnapshotSource<'_>, dir: &Path, end: LogIndex) -> Result<bool, Failure> {
+        let mut snapshots = shared_snapshots(source).hint("make the node's files readable, or add --ledger-only")?;
         if snapshots.is_empty() {
             return Ok(true);
         }
@@ -33,7 +33,7 @@ impl CopiedSnapshots {
             self.bytes_written += bytes;
             spinner.set_message(format!("copied {} MiB of snapshots and history", self.bytes_written >> 20));
         };
-        let copied = copy_snapshots(source, dir, &snapshots, Transfer::Copy, progress).and_then(|generation| {
+        let copied = copy_snapshots(source, dir, &snapshots, progress).and_then(|generation| {
             let newest = generation.snapshots.last().copied();
             generation.remove_older(dir).map(|()| newest)
         });
@@ -48,7 +48,7 @@ impl CopiedSnapshots {
             return Ok(true);
         }
         self.newest = copied.map_err(|error| {
-            let what = format!("cannot copy the snapshots from {} to {}: {error}", source.display(), dir.display());
+            let what = format!("cannot copy the snapshots to {}: {error}", dir.display());
             Failure::new(
                 what,
                 "the ledger in the copy is current; free some space and run the command again, or add --ledger-only",
