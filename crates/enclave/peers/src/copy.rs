@@ -209,13 +209,12 @@ impl RecordFrames {
 /// A frame on its way from the thread that reads it to the connection.
 pub type Frame = io::Result<Bytes>;
 
-/// Writes the frames that `send` reads on another thread. `progress` gets the bytes so far.
+/// Writes the frames that `send` reads on another thread.
 pub async fn stream<S: AsyncWrite + Unpin>(
     send: impl FnOnce(&Sender<Frame>) -> io::Result<()> + Send + 'static,
     tls: &mut S,
-    progress: impl FnMut(u64),
 ) -> io::Result<()> {
-    stream_after(0, send, tls, progress).await
+    stream_after(0, send, tls).await
 }
 
 /// Like [`stream`], for a receiver that has the first `skipped` frames other than `KEYS`.
@@ -223,7 +222,6 @@ pub async fn stream_after<S: AsyncWrite + Unpin>(
     mut skipped: u64,
     send: impl FnOnce(&Sender<Frame>) -> io::Result<()> + Send + 'static,
     tls: &mut S,
-    mut progress: impl FnMut(u64),
 ) -> io::Result<()> {
     let (sender, mut frames) = channel(FRAMES_AHEAD);
     spawn_blocking(move || {
@@ -232,7 +230,7 @@ pub async fn stream_after<S: AsyncWrite + Unpin>(
             let _ = sender.blocking_send(Err(error));
         }
     });
-    let (mut tls, mut bytes) = (IdleTimeout::new(tls, SILENCE_MAX), 0);
+    let mut tls = IdleTimeout::new(tls, SILENCE_MAX);
     while let Some(frame) = frames.recv().await {
         let mut frame = frame?;
         if skipped > 0 && frame.first() != Some(&KEYS) {
@@ -241,11 +239,7 @@ pub async fn stream_after<S: AsyncWrite + Unpin>(
             frame = Bytes::from_static(&[SKIPPED]);
         }
         tls.write_u32_le(u32::try_from(frame.len()).expect("frames are far below 4 GiB")).await?;
-        for part in frame.chunks(PART_BYTES) {
-            tls.write_all(part).await?;
-            bytes += part.len() as u64;
-            progress(bytes);
-        }
+        tls.write_all(&frame).await?;
         tls.flush().await?;
     }
     Ok(())
@@ -300,9 +294,6 @@ pub const FRAME_TIME_MAX: Duration =
 
 /// How long a copy may stand still. The other side may write a frame to a slow disk first. There is no minimum speed.
 pub const SILENCE_MAX: Duration = Duration::from_secs(60);
-
-/// The bytes between two looks at the speed of a copy.
-const PART_BYTES: usize = 64 << 10;
 
 /// How many frames are read from disk before they are sent.
 const FRAMES_AHEAD: usize = 2;

@@ -96,7 +96,7 @@ pub enum ProvisionError {
     /// The other node sent a wrong share of the keys.
     #[error("the other node sent a wrong share of the keys")]
     Share(#[from] ShareRefused),
-    /// Another new node copies from this one.
+    /// Too many nodes copy from the other one.
     #[error("the other node is busy with another copy")]
     Busy,
     /// A copy of the ledger or the state is invalid: that of the other node, or a stored one.

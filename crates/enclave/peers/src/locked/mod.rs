@@ -287,7 +287,7 @@ impl LockedNode {
         // A node without a usable snapshot needs them before it can open its share, and this one may wait for that share.
         if let Some(Asked::Records { from, to }) = asked {
             let (network, stored) = (self.network, Arc::clone(&ledger.stored));
-            stream(move |sender| send_records(network, stored(from), to, sender), &mut tls, drop).await?;
+            stream(move |sender| send_records(network, stored(from), to, sender), &mut tls).await?;
         }
         timeout(PROVISION_TIME_MAX, tls.shutdown()).await?
     }

@@ -5,7 +5,6 @@ mod shared;
 
 use std::io::{self, ErrorKind};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_crypto::{NetworkKeys, SealingKey, SessionKeys};
@@ -13,12 +12,10 @@ use synod_governance::Mode;
 use synod_governance::protocol::Feature;
 use synod_jail::WorkerHandle;
 use synod_node::{Refusal, open_snapshot};
-use synod_transport::Lock;
-use synod_transport::Quota;
+use synod_transport::{Lock, Quota};
 use synod_types::chunk::append_record;
 use synod_types::{ActorId, Digest, Encode, LogIndex};
 use tokio::io::AsyncWrite;
-use tokio::sync::Semaphore;
 use tokio::sync::mpsc::Sender;
 use zeroize::Zeroizing;
 
@@ -43,9 +40,7 @@ pub struct CopySource {
     cosigned: Lock<Option<LogIndex>>,
     /// A committed block, and the chain up to it: that with the digest, the last governance transaction, or a later one.
     committed: Lock<(LogIndex, Digest)>,
-    /// One fast copy at a time: it takes much of a disk and a core.
-    fast_turn: Semaphore,
-    /// Each copy has one of these. A slow one gives up the fast turn, so that it does not keep other nodes from joining. Older records never take that.
+    /// Each copy has one, because it takes much of a disk and a core.
     turns: Arc<Quota>,
 }
 
@@ -60,7 +55,6 @@ impl CopySource {
             confirmed,
             cosigned: Lock::new(None),
             committed: Lock::new(Default::default()),
-            fast_turn: Semaphore::new(1),
             turns: Quota::new(COPIES_MAX, COPIES_OF_NODE_MAX),
         }
     }
@@ -129,30 +123,26 @@ impl KeyProvider {
             let Some(_turn) = take_turn() else { return write_frame(tls, &[BUSY]).await };
             let send =
                 move |sender: &_| send_records(provider.network, (provider.copy.ledger.records)(from), to, sender);
-            stream(send, tls, drop).await?;
+            stream(send, tls).await?;
         } else if let Asked::History { file } = asked {
             let Some(_turn) = take_turn() else { return write_frame(tls, &[BUSY]).await };
             if let Some(history) = self.copy.history_files.clone() {
-                stream(move |sender: &_| history.send_by_digest(file, sender), tls, drop).await?;
+                stream(move |sender: &_| history.send_by_digest(file, sender), tls).await?;
             }
         } else if let Asked::Digest { snapshot } = asked {
             if !mode.certifies_snapshots() {
                 return write_frame(tls, &[]).await;
             }
             if let Some(shared) = self.copy.shared(snapshot) {
-                stream(move |sender: &_| provider.send_shared_digest(&shared, sender), tls, drop).await?;
+                stream(move |sender: &_| provider.send_shared_digest(&shared, sender), tls).await?;
             } else if !mode.has(Feature::Segments) || self.copy.ledger.snapshots.list()?.contains(&snapshot) {
                 let Some(_turn) = take_turn() else { return write_frame(tls, &[BUSY]).await };
                 let session = self.session.all().await.ok_or_else(|| io::Error::other(Refusal::KeysUnavailable))?;
-                stream(move |sender: &_| provider.send_digest(snapshot, session, sender), tls, drop).await?;
+                stream(move |sender: &_| provider.send_digest(snapshot, session, sender), tls).await?;
             }
         } else if let Some(snapshot) = offered {
             let skipped = if let Asked::Continued { frames, .. } = asked { frames } else { 0 };
-            // The broken connection of a continued copy may still have the turn.
-            let (mut fast_turn, turn) = (self.copy.fast_turn.try_acquire().ok(), take_turn());
-            if turn.is_none() || fast_turn.is_none() && skipped == 0 {
-                return write_frame(tls, &[BUSY]).await;
-            }
+            let Some(_turn) = take_turn() else { return write_frame(tls, &[BUSY]).await };
             let session = self.session.all().await.ok_or_else(|| io::Error::other(Refusal::KeysUnavailable))?;
             check_receiver()?;
             tracing::info!(target: LOG_TARGET, "a joining node copies the ledger and the state");
@@ -166,12 +156,7 @@ impl KeyProvider {
                     provider.send_certified(asked, snapshot, session, &exporter, sender)
                 }
             };
-            let begun = Instant::now();
-            let end_fast_turn_if_slow = |bytes| {
-                let is_slow = bytes < begun.elapsed().saturating_sub(SLOW_AFTER).as_secs() * SLOW_BYTES_PER_SECOND;
-                fast_turn.take_if(|_| is_slow);
-            };
-            stream_after(skipped, send, tls, end_fast_turn_if_slow).await?;
+            stream_after(skipped, send, tls).await?;
         }
         write_frame(tls, &[]).await
     }
@@ -262,16 +247,10 @@ impl KeyProvider {
     }
 }
 
-/// Below this rate, a copy hardly loads the disk and the processor.
-const SLOW_BYTES_PER_SECOND: u64 = 2 << 20;
+/// The copies at a time. Each holds a few frames in memory.
+const COPIES_MAX: usize = 4;
 
-/// The time that a copy may take to get up to speed.
-const SLOW_AFTER: Duration = Duration::from_secs(10);
-
-/// The copies at a time, with the fast one. Each holds a few frames in memory.
-const COPIES_MAX: usize = 5;
-
-/// How many of those one node may have, so that a liar cannot take all.
+/// How many of those one node may have, so that a liar cannot take all. The broken connection of a continued copy may still have one.
 const COPIES_OF_NODE_MAX: usize = 2;
 
 /// The name by which operators filter these messages.

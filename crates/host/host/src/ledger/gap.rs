@@ -85,7 +85,6 @@ impl Gap {
                 "the next start of the node moves these files",
             )));
         }
-        check_room(&self.directory, reserve_mib)?;
         let open = || Ledger::open(&path, self.network, self.fsync);
         let older = open().or_else(|error| match error {
             LedgerError::DirectoryInUse { .. } | LedgerError::SyncFailed { .. } => Err(error),

@@ -135,8 +135,11 @@ fn an_unchecked_copy_of_an_earlier_release_leaves_nothing() {
 fn older_records_leave_the_reserve_free_and_damaged_ones_are_dropped() {
     let directory = TempDir::new().unwrap();
     let ledger = joined(&directory);
-    assert!(ledger.gap().unwrap().writer(Some(u64::MAX)).is_err());
     writer(&ledger).write(&append(1..30)).unwrap();
+    let on_full_disk = || ledger.gap().unwrap().writer(Some(u64::MAX)).unwrap();
+    assert!(on_full_disk().write(&append(30..31)).is_err());
+    assert!(on_full_disk().write(&Append { truncate_from: Some(LogIndex(5)), ..append(5..6) }).is_err());
+    assert_eq!(writer(&ledger).older().next_index(), Some(LogIndex(5)), "a false branch gives its space back");
     fs::write(directory.path().join(OLDER).join(file_name(LogIndex(1))), [7; 500]).unwrap();
     assert_eq!(writer(&ledger).older().next_index(), None);
 }
