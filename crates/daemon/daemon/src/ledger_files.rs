@@ -210,7 +210,23 @@ pub(crate) fn outline_up_to(reader: &RecordReader, last: LogIndex) -> io::Result
 /// # Errors
 /// If it is unreadable.
 pub fn shared_snapshots(source: SnapshotSource<'_>) -> io::Result<Vec<LogIndex>> {
-    StoredSnapshots::new(source.files(SealedKind::Snapshot)).shared()
+    let (snapshots, mut shared) = (StoredSnapshots::new(source.files(SealedKind::Snapshot)), Vec::new());
+    for index in snapshots.list()? {
+        match snapshots.parts(index).next().transpose() {
+            Ok(header) => {
+                let header = header.map(|header| header.danger_unchecked("it is authenticated when it is opened"));
+                shared.extend(header.is_some_and(|header| synod_node::is_shared(&header)).then_some(index));
+            }
+            // The node has removed it meanwhile, or it is damaged.
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof | io::ErrorKind::InvalidData
+                ) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(shared)
 }
 
 fn records_in(files: Vec<(PathBuf, u64)>) -> impl Iterator<Item = io::Result<LogRecord>> {

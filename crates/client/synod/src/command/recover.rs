@@ -473,8 +473,12 @@ fn continue_in_vm(address: &str, args: &RecoverFinishArgs, approvals: &Approvals
         progress.inc(size);
     }
     progress.finish_and_clear();
-    if let Some(copy) = &args.ledger {
-        node.send_snapshots(&ledger_files::locate(copy)?.directory)?;
+    if let Some(copy) = &args.ledger
+        && let Err(failure) = node.send_snapshots(&ledger_files::locate(copy)?.directory)
+    {
+        // With the whole ledger, the recovery may take weeks. So the operator chooses.
+        let hint = "correct that, and run the command again; or leave out --ledger now, and the node applies the whole ledger that it has received";
+        return Err(Failure::new(format!("cannot send the snapshots: {}", failure.message()), hint));
     }
     let _spinner = output::spinner("the node verifies its ledger");
     wait_for(node.post(path::RECOVERY, approvals.to_bytes()))

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use hyper::{Method, StatusCode};
@@ -14,29 +14,16 @@ use synod_host::{FilePart, SealedKind, SnapshotSource, Transfer, parts_of};
 use synod_types::Untrusted;
 use synod_types::boundary::SealedFiles;
 
-use super::{SAME_VERSION, WaitingNode};
-use crate::failure::{Failure, Hint, unreadable};
+use super::WaitingNode;
+use crate::failure::{Failure, unreadable};
 use crate::output;
 use crate::runtime::wait_for;
 
 impl WaitingNode {
-    /// The node's files of each kind, as they are now. Call it and read them outside of a runtime.
-    ///
-    /// # Errors
-    /// If the connection fails, or the node refuses.
-    pub fn sealed_files(self: &Arc<Self>) -> Result<BTreeMap<SealedKind, Arc<dyn SealedFiles>>, Failure> {
-        #[derive(Default, Deserialize)]
-        struct List {
-            sizes: BTreeMap<u64, u64>,
-        }
-        // Snapshots come first, so the list of the history has all their files.
-        let list = |kind| {
-            let list = self.send_if_known(Method::GET, FilesPath { kind, part: None }, Bytes::new())?;
-            let List { sizes } =
-                list.map(|list| serde_json::from_slice(&list)).transpose().hint(SAME_VERSION)?.unwrap_or_default();
-            Ok((kind, Arc::new(RemoteFiles { node: Arc::clone(self), kind, sizes }) as _))
-        };
-        SealedKind::ALL.into_iter().map(list).collect()
+    /// The node's files of each kind. Each list is that of its first use. Read them outside of a runtime.
+    pub fn sealed_files(self: &Arc<Self>) -> BTreeMap<SealedKind, Arc<dyn SealedFiles>> {
+        let files = |kind| Arc::new(RemoteFiles { node: Arc::clone(self), kind, sizes: OnceLock::new() }) as _;
+        SealedKind::ALL.into_iter().map(|kind| (kind, files(kind))).collect()
     }
 
     /// Sends the snapshots and the history of the ledger's `copy`, if it has a snapshot that a recovery can use. Call it outside of a runtime.
@@ -77,7 +64,27 @@ impl WaitingNode {
 struct RemoteFiles {
     node: Arc<WaitingNode>,
     kind: SealedKind,
-    sizes: BTreeMap<u64, u64>,
+    sizes: OnceLock<BTreeMap<u64, u64>>,
+}
+
+impl RemoteFiles {
+    fn get(&self, part: Option<[u64; 3]>) -> io::Result<Option<Bytes>> {
+        let response = self.node.send_if_known(Method::GET, FilesPath { kind: self.kind, part }, Bytes::new());
+        response.map_err(|failure| io::Error::other(failure.message()))
+    }
+
+    fn sizes(&self) -> io::Result<&BTreeMap<u64, u64>> {
+        #[derive(Default, Deserialize)]
+        struct List {
+            sizes: BTreeMap<u64, u64>,
+        }
+        if let Some(sizes) = self.sizes.get() {
+            return Ok(sizes);
+        }
+        let list = self.get(None)?.map(|list| serde_json::from_slice(&list)).transpose().map_err(io::Error::other)?;
+        let List { sizes } = list.unwrap_or_default();
+        Ok(self.sizes.get_or_init(|| sizes))
+    }
 }
 
 impl std::fmt::Debug for RemoteFiles {
@@ -88,17 +95,15 @@ impl std::fmt::Debug for RemoteFiles {
 
 impl SealedFiles for RemoteFiles {
     fn list(&self) -> io::Result<Untrusted<Vec<u64>>> {
-        Ok(Untrusted::new(self.sizes.keys().copied().collect()))
+        Ok(Untrusted::new(self.sizes()?.keys().copied().collect()))
     }
 
     fn size(&self, number: u64) -> io::Result<Untrusted<u64>> {
-        Ok(Untrusted::new(*self.sizes.get(&number).ok_or(ErrorKind::NotFound)?))
+        Ok(Untrusted::new(*self.sizes()?.get(&number).ok_or(ErrorKind::NotFound)?))
     }
 
     fn read(&self, number: u64, offset: u64, size: usize) -> io::Result<Untrusted<Bytes>> {
-        let path = FilesPath { kind: self.kind, part: Some([number, offset, size as u64]) };
-        let bytes = self.node.send_if_known(Method::GET, path, Bytes::new());
-        match bytes.map_err(|failure| io::Error::other(failure.message()))? {
+        match self.get(Some([number, offset, size as u64]))? {
             Some(bytes) if bytes.len() == size => Ok(Untrusted::new(bytes)),
             Some(_) => Err(ErrorKind::UnexpectedEof.into()),
             None => Err(ErrorKind::NotFound.into()),

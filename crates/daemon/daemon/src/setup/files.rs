@@ -58,9 +58,13 @@ pub(super) fn read(files: &dyn SealedFiles, [number, offset, size]: [u64; 3]) ->
         _ => Err(io::Error::from(ErrorKind::NotFound)),
     };
     check()?;
-    let bytes = files.read(number, offset, size as usize)?.danger_unchecked(TO_OPERATOR);
+    let mut bytes = Vec::with_capacity(size as usize);
+    for start in (0..size).step_by(READ_BYTES) {
+        let count = READ_BYTES.min((size - start) as usize);
+        bytes.extend_from_slice(&files.read(number, offset + start, count)?.danger_unchecked(TO_OPERATOR));
+    }
     // On a device, another file may have taken its place meanwhile.
-    check().map(|()| bytes)
+    check().map(|()| bytes.into())
 }
 
 /// The file that an operator is sending.
@@ -91,6 +95,9 @@ impl Upload {
         Ok(())
     }
 }
+
+/// The size of one read. A node takes its disk for hung if a read lasts for seconds.
+const READ_BYTES: usize = 1 << 20;
 
 const TO_OPERATOR: &str = "it returns to the operator, whose disk it is from";
 

@@ -92,7 +92,7 @@ fn copy_from_vm(address: &str, node: &Path, args: &BackupArgs) -> Result<(Copy, 
     let (node, dir) = (Arc::new(wait_for(WaitingNode::connect_even_if_running(address, node))?), &args.dir);
     let _locks = lock(dir)?;
     let copy_snapshots = |snapshots: &mut CopiedSnapshots, end| {
-        let files = node.sealed_files()?;
+        let files = node.sealed_files();
         snapshots.update(SnapshotSource::Files(&|kind| Arc::clone(&files[&kind])), dir, end)
     };
     copy_all(args, || wait_for(download::update(open(dir)?, &node)), copy_snapshots)

@@ -23,7 +23,8 @@ impl CopiedSnapshots {
     /// Copies the snapshots of `source` to `dir`, whose records end before `end`. Returns false if the node has
     /// replaced them with later ones meanwhile.
     pub fn update(&mut self, source: SnapshotSource<'_>, dir: &Path, end: LogIndex) -> Result<bool, Failure> {
-        let mut snapshots = shared_snapshots(source).hint("make the node's files readable, or add --ledger-only")?;
+        let mut snapshots = shared_snapshots(source)
+            .hint("the ledger in the copy is current; run the command again, or add --ledger-only")?;
         if snapshots.is_empty() {
             return Ok(true);
         }
