@@ -81,8 +81,9 @@ fn operators_found_and_recover_without_a_shell() {
     assert!(rescue.said().contains("starting from a snapshot"), "{}", rescue.said());
 }
 
-/// Writes until all nodes have a snapshot whose digest is in the committed ledger.
+/// Writes until all nodes have a snapshot with history, whose digest is in the committed ledger.
 fn confirm_snapshot(world: &World, vms: &[Vm]) {
+    world.run("synod bench erc20 --transactions 50 --connections 1 --depth 1");
     let member = Identity::load(&world.path("north.crt"), &world.path("north.key"));
     let mut clients = Vec::from_iter(vms.iter().map(|vm| Client::connect(&vm.client, &member).unwrap()));
     let is_confirmed = |client: &mut Client| {
@@ -183,6 +184,9 @@ fn bad_bodies_change_nothing(world: &World, vm: &Vm) {
 /// Returns the ID of the network.
 fn found(world: &World, vms: &[Vm; 3]) -> String {
     let mut constitution = "[network]\nname = 'harbour'\n[[adapter]]\nname = 'log'\nsettings = ''\n".to_owned();
+    constitution +=
+        "[[adapter]]\nname = 'evm'\nsettings = '{\"instances\": [{\"name\": \"main\", \"chain_id\": 1337}]}'\n";
+    constitution += "[settings]\nsegment_bytes = 16384\n";
     let mut share_keys = "[share_keys]\n".to_owned();
     for name in MEMBERS {
         constitution += &format!("[[member]]\nname = '{name}'\ncertificate_file = '{name}.crt'\n");
