@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Shows what age costs: fills a network, and then to ten times the history under the same state.
 
-Each block has one transfer. Costs are CPU time, peak memory and bytes, which a busy machine disturbs less than durations.
-A new epoch begins before the audit and the recovery, as it does each day. The exit status is 1 if a cost grows by more
-than half, or the pages of a lookup more than a logarithm can. Needs Linux, and `synod` in the path.
+Each block has one transfer. Costs are CPU time, peak memory and bytes, which a busy machine disturbs less than
+durations. A new epoch begins before the audit and the recovery, as it does each day. The exit status is 1 if a cost
+grows by more than half, or the pages of a lookup more than a logarithm can. Needs Linux, and `synod` in the path.
 """
 
 import argparse
@@ -11,7 +11,7 @@ import json
 import pathlib
 import shutil
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
 
@@ -66,7 +66,7 @@ def transfer_new_token(network: Network, count: int) -> Token:
 
 
 def empty_transfer(chain_id: int, token: str, gas: int) -> str:
-    """A transfer of nothing to the holder. Any signature is valid for some account, and that one needs no funds for it."""
+    """A transfer of nothing to the holder. Any signature is valid for some account, which needs no funds for it."""
 
     def with_size(offset: int, content: bytes) -> bytes:
         size = len(content)
@@ -189,7 +189,8 @@ def recovery(network: Network) -> Costs:
     try:
         node.wait_for_log("the node is running")
         wait_until("the first write succeeds", lambda: node.request("PUT", "/app/log/1", b"x") is not None)
-        yield "a recovery, from `plan` to the first write, CPU s", node.cpu_seconds() + sum(step.cpu_seconds for step in steps)
+        seconds = node.cpu_seconds() + sum(step.cpu_seconds for step in steps)
+        yield "a recovery, from `plan` to the first write, CPU s", seconds
     finally:
         node.stop()
     yield "`recover plan`, peak MB", steps[0].peak_mb
@@ -220,16 +221,21 @@ def reads(network: Network, token: Token) -> Costs:
     node = network.nodes[0]
     cursor = json.loads(node.request("GET", "/node/changes?after=now") or "")["next"]
     write(network, 1)
-    count, before = 500, node.cpu_seconds()
-    for _ in range(count):
-        assert node.request("GET", f"/node/changes?only=log&after={cursor}")
-    yield "a page of the feed, CPU ms", (node.cpu_seconds() - before) / count * 1e3
+    received = [token.transfer_topic, None, f"0x{HOLDER}"]
+    statement = {"fromBlock": "0x0", "address": token.address, "topics": received}
+    page = f"/node/changes?only=log&after={cursor}"
+    yield "a page of the feed, CPU ms", cpu_ms(node, partial(node.request, "GET", page))
+    yield "one holder's events, CPU ms", cpu_ms(node, lambda: len(node.rpc("eth_getLogs", statement)) == HOLDER_EVENTS)
 
-    before, received = node.cpu_seconds(), [token.transfer_topic, None, f"0x{HOLDER}"]
-    for _ in range(count):
-        logs = node.rpc("eth_getLogs", {"fromBlock": "0x0", "address": token.address, "topics": received})
-        assert len(logs) == HOLDER_EVENTS
-    yield "one holder's events, CPU ms", (node.cpu_seconds() - before) / count * 1e3
+
+def cpu_ms(node: Node, request: Callable[[], object]) -> float:
+    """The cost of a request in the cheapest of several rounds, so that the node's background work does not count."""
+    rounds, count = [], 200
+    for _ in range(5):
+        before = node.cpu_seconds()
+        assert all(request() for _ in range(count))
+        rounds.append((node.cpu_seconds() - before) / count * 1e3)
+    return min(rounds)
 
 
 def measure(network: Network, slot: int, token: Token) -> Costs:

@@ -54,7 +54,7 @@ def account_moderate_load(program: str, policy: str, interval_ms: int) -> None:
             before = network.ledger_bytes()
             workload = f"erc20 --rate 100 --transactions {count} --duration 60"
             assert synod(network, "bench", *workload.split())["transactions"] == count
-            return network.ledger_bytes() - before
+            return int(network.ledger_bytes() - before)
 
         size = (ledger_bytes_of(3_000) - ledger_bytes_of(1_000)) / 2_000
     print(f"100 transfers a second, {policy}, block_interval_ms = {interval_ms}: {size:.0f} bytes")
