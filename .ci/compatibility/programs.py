@@ -114,6 +114,8 @@ def _libraries(build: Path) -> tuple[dict[str, str], list[str]]:
                 # A build script can have its own copy of a library, without optimisation.
                 found = (message["profile"]["opt_level"] != "0", file)
                 files[message["target"]["name"]] = max(found, files.get(message["target"]["name"], found))
+            # Each library and each macro has a folder of its own.
+            if file.endswith((".rlib", ".so")):
                 search.add(f"-Ldependency={Path(file).parent}")
     return {name: file for name, (_, file) in files.items()}, sorted(search)
 

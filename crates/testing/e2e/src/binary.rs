@@ -22,7 +22,7 @@ pub fn synod() -> &'static Path {
 /// brings the binary with it. The whole workspace is selected as by `cargo test --workspace`: then dependencies
 /// have the same features, and nothing is built twice.
 fn build() -> PathBuf {
-    let folder = profile_folder();
+    let folder = synod_tools::profile_folder();
     let mut command = Command::new(env!("CARGO"));
     command.args(["test", "--locked", "--quiet", "--workspace", "--no-run", "--test", TEST_OF_THE_BINARY]);
     let profile = folder.file_name().expect("a profile's folder has a name");
@@ -41,12 +41,6 @@ fn build() -> PathBuf {
 
 /// The integration test of the package `synod`, the only one in the workspace of this name.
 const TEST_OF_THE_BINARY: &str = "binary";
-
-/// `target/debug` or `target/release`: where the running test lies, two levels up.
-fn profile_folder() -> PathBuf {
-    let test = env::current_exe().expect("a running test has a path");
-    test.ancestors().nth(2).expect("tests lie in target/<profile>/deps").to_path_buf()
-}
 
 /// Writes another build of `synod` to `path`: the same program with one more byte at its end.
 ///

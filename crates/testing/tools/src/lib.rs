@@ -249,10 +249,16 @@ fn install(name: &str, programs: &[&str], inputs: &[&str], commands: impl FnOnce
     folder
 }
 
-/// Cargo's target folder: tests lie in `target/<profile>/deps`.
-fn target() -> PathBuf {
+/// The folder of the running test's profile: `target/debug` or `target/release`.
+pub fn profile_folder() -> PathBuf {
     let test = env::current_exe().expect("a running test has a path");
-    test.ancestors().nth(3).expect("tests lie in target/<profile>/deps").to_path_buf()
+    let build = test.ancestors().find(|folder| folder.ends_with("build"));
+    build.and_then(Path::parent).expect("tests lie below target/<profile>/build").to_path_buf()
+}
+
+/// Cargo's target folder.
+fn target() -> PathBuf {
+    profile_folder().parent().expect("the parent of a profile's folder is the target folder").to_path_buf()
 }
 
 fn read(path: &Path) -> String {
