@@ -60,7 +60,8 @@ impl Node {
     pub(super) fn on_relayed(&mut self, now: Time, relay: NodeId, relayed: Relayed) {
         let Relayed { origin, lane, ref hops, ref message } = relayed;
         let Some((own, below)) = hops.split_first().filter(|(own, _)| own.node == self.cx.id()) else { return };
-        if self.cx.is_unlisted(relay) || self.accountability.ignores(&self.cx, relay) {
+        // No message returns to its origin. The next node would take it for this node's own, and charge its budget.
+        if origin == self.cx.id() || self.cx.is_unlisted(relay) || self.accountability.ignores(&self.cx, relay) {
             return;
         }
         if self.cx.admits_relay(now, relay, &relayed) {

@@ -68,6 +68,15 @@ fn a_follower_cannot_fill_the_links_between_other_voters() {
     }
 }
 
+#[test]
+fn a_leader_cannot_make_a_relay_speak_in_its_own_name() {
+    let mut cluster = founded_under(PROTOCOL_6);
+    let (leader, followers) = settled(&mut cluster);
+    let path = [(followers[0], 1), (followers[1], 0)];
+    assert!(mebibytes_relayed(&mut cluster, leader, leader, &path) > 0);
+    assert_eq!(mebibytes_relayed(&mut cluster, followers[0], leader, &path), 0);
+}
+
 /// A network with two levels of relays, its leader, and six followers that will not lead next.
 fn deep_network() -> (Cluster, NodeId, Vec<NodeId>) {
     let mut cluster = Cluster::with_constitution(22, |constitution| {
