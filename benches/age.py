@@ -26,6 +26,7 @@ PAGES = "KiB of pages"
 
 # The default history then has ten segments at first. Snapshots of a small state follow each other quickly.
 SEGMENT_BYTES = 2 << 20
+FILE_BYTES = 32 << 20
 SETTINGS = "snapshot_interval_mib = 4\nsnapshots_kept = 3\nunsafe_no_fsync = true"
 
 # An account whose statement stays the same, as an argument of a call.
@@ -95,6 +96,12 @@ def end_file(network: Network) -> None:
         write(network, 60_000)
 
 
+def fill_half_file(network: Network) -> None:
+    """A join copies the file that has its snapshot. Both sizes get the average case, or chance would decide."""
+    while network.nodes[0].files("*.chunk")[-1].stat().st_size < FILE_BYTES // 2:
+        write(network, 60_000)
+
+
 def confirm_next_snapshot(network: Network) -> None:
     """Writes until the ledger has the digest of a new snapshot, so that each start applies only a few blocks."""
     last = network.nodes[-1]
@@ -124,14 +131,23 @@ def start_with_new_key(network: Network, token: Token) -> Costs:
     node.wait_until_serving()
     yield "a start with a new node key, CPU s", node.cpu_seconds()
 
-    # The node has no pages in memory yet, and its background scans have not begun.
+    # A merge or the background scan may read at the same moment, which only adds bytes.
+    unknown, old = zip(*(pages_after_restart(node, token) for _ in range(3)), strict=True)
+    yield f"an unknown hash, {PAGES}", min(unknown) / 1024
+    yield f"a call on an old state, {PAGES}", min(old) / 1024
+
+
+def pages_after_restart(node: Node, token: Token) -> tuple[int, int]:
+    """The bytes that a node without pages in memory reads for an unknown hash, and then for a call on an old state."""
+    node.stop()
+    node.start()
+    node.wait_until_serving()
     before = node.bytes_read()
     assert node.rpc("eth_getTransactionReceipt", f"0x{'80' * 32}") is None
-    yield f"an unknown hash, {PAGES}", (node.bytes_read() - before) / 1024
-    before = node.bytes_read()
+    between = node.bytes_read()
     balance = {"to": token.address, "data": f"0x70a08231{HOLDER}"}
     assert node.rpc("eth_call", balance, hex(token.first_block + 100))
-    yield f"a call on an old state, {PAGES}", (node.bytes_read() - before) / 1024
+    return between - before, node.bytes_read() - between
 
 
 def start_after_damage(network: Network) -> Costs:
@@ -162,6 +178,8 @@ def join(network: Network, slot: int) -> Costs:
         yield "a join until the node runs, CPU s", node.cpu_seconds()
         copied = node.wait_for_log(r"copied the ledger and the state of another node.* mib=(\d+)")
         yield "a join until the node runs, MiB", float(copied[1])
+        last_file_mib = node.files("*.chunk")[-1].stat().st_size / 2**20
+        print(f"of these, the ledger's last file has {last_file_mib:.1f} MiB", file=sys.stderr)
         network.decide(f"action = 'remove_node'\nnode = {slot}")
     finally:
         node.stop()
@@ -243,6 +261,8 @@ def measure(network: Network, slot: int, token: Token) -> Costs:
     confirm_next_snapshot(network)
     yield from start_after_damage(network)
     yield from start_with_new_key(network, token)
+    fill_half_file(network)
+    confirm_next_snapshot(network)
     yield from join(network, slot)
     yield from audit(network)
     yield from reads(network, token)
