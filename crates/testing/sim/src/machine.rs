@@ -474,11 +474,11 @@ fn restore(start: &mut Start, disk: &Disk, facts: StartFacts, has_vouchers: bool
         let is_damaged = place == 0 && facts.is_snapshot_damaged;
         let mut parts = parts.to_vec();
         if is_damaged {
-            // A voucher replaces the header, which only the earlier key could open.
-            let first = usize::from(has_vouchers);
-            let (at, bit) = (first + usize::from(facts.seed[0]) % (parts.len() - first), 1 << (facts.seed[1] % 8));
+            let (at, bit) = (usize::from(facts.seed[0]) % parts.len(), 1 << (facts.seed[1] % 8));
             let mut part = parts[at].to_vec();
-            let byte = usize::from(u16::from_le_bytes([facts.seed[2], facts.seed[3]])) % part.len();
+            // Each later part ends with a tag under the key of its writer. With another key, a node ignores it, and needs a voucher.
+            let ignored = if has_vouchers && at > 0 { synod_crypto::SEAL_OVERHEAD } else { 0 };
+            let byte = usize::from(u16::from_le_bytes([facts.seed[2], facts.seed[3]])) % (part.len() - ignored).max(1);
             part[byte] ^= bit;
             parts[at] = part.into();
         }
