@@ -59,11 +59,12 @@ impl Fetcher {
         let renewal = self.renewal.take();
         tracing::info!(target: log::OLDER_RECORDS, missing = self.size(), "fetching the older records of the ledger");
         let fetching = async {
-            let (begun, mut refused) = (Instant::now(), 0);
+            let (begun, mut refused, mut pause) = (Instant::now(), 0, RETRY_DELAY_MAX);
             while let Err(failure) = self.fill(&report, &mut refused).await {
                 let (error, hint) = (failure.message(), failure.hint());
-                tracing::warn!(target: log::OLDER_RECORDS, error, hint, "cannot store the older records; trying again in a minute");
-                sleep(RETRY_DELAY_MAX).await;
+                tracing::warn!(target: log::OLDER_RECORDS, error, hint, pause_seconds = pause.as_secs(), "cannot store the older records; trying again later");
+                sleep(pause).await;
+                pause = (pause * 2).min(DISK_PAUSE_MAX);
             }
             report(0);
             tracing::info!(target: log::OLDER_RECORDS, seconds = begun.elapsed().as_secs(), "the ledger is complete");
@@ -174,6 +175,9 @@ const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
 
 /// The longest delay between two attempts to fetch older records.
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
+
+/// The longest pause after a failure of the disk. Each attempt first verifies all older records that have arrived.
+const DISK_PAUSE_MAX: Duration = Duration::from_secs(3_600);
 
 /// How often the log reports progress.
 const PROGRESS_EVERY: Duration = Duration::from_secs(10);

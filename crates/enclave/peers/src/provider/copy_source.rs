@@ -40,8 +40,12 @@ pub struct CopySource {
     cosigned: Lock<Option<LogIndex>>,
     /// A committed block, and the chain up to it: that with the digest, the last governance transaction, or a later one.
     committed: Lock<(LogIndex, Digest)>,
-    /// Each copy has one, because it takes much of a disk and a core.
-    turns: Arc<Quota>,
+    /// The copies of shared snapshots. Each takes much of a disk and a core.
+    copies: Arc<Quota>,
+    /// The one copy of another snapshot, for which the worker reads the history.
+    unshared_copy: Arc<Quota>,
+    /// Older records, files with history and digests. Fetching those can take days, and must not keep a node from joining.
+    fetches: Arc<Quota>,
 }
 
 impl CopySource {
@@ -55,7 +59,9 @@ impl CopySource {
             confirmed,
             cosigned: Lock::new(None),
             committed: Lock::new(Default::default()),
-            turns: Quota::new(COPIES_MAX, COPIES_OF_NODE_MAX),
+            copies: Quota::new(COPIES_MAX, COPIES_OF_NODE_MAX),
+            unshared_copy: Quota::new(1, 1),
+            fetches: Quota::new(COPIES_MAX, COPIES_OF_NODE_MAX),
         }
     }
 
@@ -116,7 +122,7 @@ impl KeyProvider {
     {
         let asked = asked.under(mode.protocol());
         let offered = self.choose_snapshot(asked, mode).await?;
-        let (provider, take_turn) = (Arc::clone(self), || self.copy.turns.take(receiver, 1));
+        let (provider, take_turn) = (Arc::clone(self), || self.copy.fetches.take(receiver, 1));
         // Before the keys, so that these include all epochs up to that block.
         let committed = *self.copy.committed.lock();
         if let Asked::Records { from, to } = asked {
@@ -142,7 +148,8 @@ impl KeyProvider {
             }
         } else if let Some(snapshot) = offered {
             let skipped = if let Asked::Continued { frames, .. } = asked { frames } else { 0 };
-            let Some(_turn) = take_turn() else { return write_frame(tls, &[BUSY]).await };
+            let quota = if self.copy.shared(snapshot).is_some() { &self.copy.copies } else { &self.copy.unshared_copy };
+            let Some(_turn) = quota.take(receiver, 1) else { return write_frame(tls, &[BUSY]).await };
             let session = self.session.all().await.ok_or_else(|| io::Error::other(Refusal::KeysUnavailable))?;
             check_receiver()?;
             tracing::info!(target: LOG_TARGET, "a joining node copies the ledger and the state");
@@ -247,7 +254,7 @@ impl KeyProvider {
     }
 }
 
-/// The copies at a time. Each holds a few frames in memory.
+/// The copies of snapshots at a time, and as many fetches. Each holds a few frames in memory.
 const COPIES_MAX: usize = 4;
 
 /// How many of those one node may have, so that a liar cannot take all. The broken connection of a continued copy may still have one.

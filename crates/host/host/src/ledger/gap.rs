@@ -73,7 +73,7 @@ impl Gap {
     /// Continues with the records that have arrived before. They leave twice `reserve_mib` free.
     ///
     /// # Errors
-    /// If the directory is not writable, or the disk is almost full.
+    /// If the directory is not writable.
     pub fn writer(&self, reserve_mib: Option<u64>) -> Result<GapWriter, LedgerError> {
         if let Some(slots) = &self.slots {
             let older = OlderSlots::open(Arc::clone(slots), self.network, self.start..self.end, reserve_mib)?;
