@@ -9,7 +9,7 @@ use bytes::Bytes;
 use hyper::{Method, StatusCode};
 use serde::Deserialize;
 use synod_daemon::ledger_files::shared_snapshots;
-use synod_daemon::setup::FilesPath;
+use synod_daemon::setup::{BODY_BYTES_MAX, FilesPath};
 use synod_host::{FilePart, SealedKind, SnapshotSource, Transfer, parts_of};
 use synod_types::Untrusted;
 use synod_types::boundary::SealedFiles;
@@ -103,6 +103,11 @@ impl SealedFiles for RemoteFiles {
     }
 
     fn read(&self, number: u64, offset: u64, size: usize) -> io::Result<Untrusted<Bytes>> {
+        // The size may come from a damaged file.
+        let rest = self.sizes()?.get(&number).ok_or(ErrorKind::NotFound)?.saturating_sub(offset);
+        if size as u64 > rest || size > BODY_BYTES_MAX {
+            return Err(ErrorKind::UnexpectedEof.into());
+        }
         match self.get(Some([number, offset, size as u64]))? {
             Some(bytes) if bytes.len() == size => Ok(Untrusted::new(bytes)),
             Some(_) => Err(ErrorKind::UnexpectedEof.into()),

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_host::{FilePart, SealedKind};
@@ -69,30 +70,47 @@ pub(super) fn read(files: &dyn SealedFiles, [number, offset, size]: [u64; 3]) ->
 
 /// The file that an operator is sending.
 #[derive(Default)]
-pub(super) struct Upload {
-    /// Its kind and number, and the offset of its next part.
-    next: Option<(SealedKind, u64, u64)>,
+pub(super) struct Upload(Option<Incomplete>);
+
+/// A file with its number, and the offset of its next part.
+struct Incomplete {
+    files: Arc<dyn SealedFiles>,
+    next: (SealedKind, u64, u64),
 }
 
 impl Upload {
     /// Stores a `part` in the `files` of this `kind`. The first part replaces an earlier file, so an upload can be repeated.
-    pub fn store(&mut self, files: &dyn SealedFiles, kind: SealedKind, number: u64, part: &FilePart) -> io::Result<()> {
+    pub fn store(
+        &mut self,
+        files: Arc<dyn SealedFiles>,
+        kind: SealedKind,
+        number: u64,
+        part: &FilePart,
+    ) -> io::Result<()> {
+        let is_next = self.0.as_ref().is_some_and(|file| file.next == (kind, number, part.offset));
         let end =
             part.offset.checked_add(part.bytes.len() as u64).filter(|end| part.offset < *end && *end <= part.file_size);
-        let is_next = self.next.take() == Some((kind, number, part.offset));
         let Some(end) = end.filter(|_| part.offset == 0 || is_next) else {
             return Err(io::Error::other("this is not the next part of the file"));
         };
         if part.offset == 0 {
+            self.abandon();
             files.remove(number);
         }
-        files.append(number, &part.bytes).inspect_err(|_| files.remove(number))?;
-        self.next = Some((kind, number, end));
+        self.0 = Some(Incomplete { files: Arc::clone(&files), next: (kind, number, end) });
+        files.append(number, &part.bytes).inspect_err(|_| self.abandon())?;
         if end == part.file_size {
-            self.next = None;
-            files.complete(number)?;
+            files.complete(number).inspect_err(|_| self.abandon())?;
+            self.0 = None;
         }
         Ok(())
+    }
+
+    /// Removes an incomplete file. The node would otherwise append its own file of that number to it.
+    pub fn abandon(&mut self) {
+        if let Some(Incomplete { files, next: (_, number, _) }) = self.0.take() {
+            files.remove(number);
+        }
     }
 }
 
@@ -124,9 +142,9 @@ mod tests {
         let (files, mut upload) = (temporary_history(directory.path()), Upload::default());
         let mut store = |offset, bytes| {
             let part = FilePart { offset, file_size: 6, bytes: Bytes::from_static(bytes) };
-            upload.store(&*files, SealedKind::History, 4, &part).is_ok()
+            upload.store(Arc::clone(&files), SealedKind::History, 4, &part).is_ok()
         };
-        assert!(store(0, b"old") && !store(4, b"ef") && !store(3, b"def") && !store(0, b"too long") && !store(0, b""));
+        assert!(store(0, b"old") && !store(4, b"ef") && !store(0, b"too long") && !store(0, b""));
         assert!(sizes(&*files).unwrap().is_empty());
         assert!(store(0, b"abc") && store(3, b"def"));
         assert_eq!(sizes(&*files).unwrap(), [(4, 6)].into());
@@ -134,5 +152,10 @@ mod tests {
         for beyond in [[4, 2, 5], [4, u64::MAX, 1], [5, 0, 1]] {
             assert_eq!(read(&*files, beyond).unwrap_err().kind(), ErrorKind::NotFound);
         }
+
+        assert!(store(0, b"cut"));
+        upload.abandon();
+        files.append(4, b"own").and_then(|()| files.complete(4)).unwrap();
+        assert_eq!(sizes(&*files).unwrap(), [(4, 3)].into());
     }
 }

@@ -248,13 +248,14 @@ impl<'a> Orders<'a> {
     fn store_file(&mut self, kind: SealedKind, number: u64, part: &FilePart, host: &Host) -> Result<Value, Failure> {
         let files = host.sealed_files(kind).filter(|_| self.has_upload);
         let files = files.ok_or("the node has no uploaded ledger").hint("send the ledger first")?;
-        self.file_upload.store(&*files, kind, number, part).hint(DISK_SPACE)?;
+        self.file_upload.store(files, kind, number, part).hint(DISK_SPACE)?;
         Ok(json!({}))
     }
 
     fn recover(&mut self, approvals: &Approvals, host: &mut Host) -> Result<Value, Failed> {
         let network = self.status.borrow().network.filter(|_| host.next_index().is_some());
         let network = network.ok_or("the node has no ledger").hint("set --ledger to the copy that the plan names")?;
+        self.file_upload.abandon();
         // The proposal is for the newest key.
         let newest = SlotKey::read_all(self.dir, self.platform)?.remove(0);
         let file = if newest.is_next { NEXT_SLOT_KEY_FILE } else { SLOT_KEY_FILE };

@@ -74,7 +74,7 @@ pub fn backup(args: &BackupArgs, json: bool) -> Result<(), Failure> {
 fn copy_from_directory(node: &Path, args: &BackupArgs) -> Result<(Copy, CopiedSnapshots), Failure> {
     let dir = &args.dir;
     if node.join(DISK).exists() {
-        let hint = "stop the VM, and export the ledger: synod image export --disk DIR/disk --out COPY";
+        let hint = "add --vm with its client address; for a stopped VM, synod image export --disk DIR/disk --out COPY copies the ledger";
         return Err(Failure::new("this node runs in a VM, which has its ledger", hint));
     }
     files(node)?;
