@@ -44,8 +44,16 @@ impl std::fmt::Display for FilesPath {
 
 /// The size of each file, by its number.
 pub(super) fn sizes(files: &dyn SealedFiles) -> io::Result<BTreeMap<u64, u64>> {
-    let numbers = files.list()?.danger_unchecked(TO_OPERATOR).into_iter();
-    Ok(numbers.filter_map(|number| Some((number, files.size(number).ok()?.danger_unchecked(TO_OPERATOR)))).collect())
+    let mut sizes = BTreeMap::new();
+    for number in files.list()?.danger_unchecked(TO_OPERATOR) {
+        let size = match files.size(number) {
+            // The node has removed it meanwhile.
+            Err(error) if error.kind() == ErrorKind::NotFound => continue,
+            size => size?,
+        };
+        sizes.insert(number, size.danger_unchecked(TO_OPERATOR));
+    }
+    Ok(sizes)
 }
 
 /// A part of a file. The error is of the kind `NotFound` if the node has removed or replaced it.

@@ -214,12 +214,11 @@ fn check_replaceable(from: Source<'_>, to: &Path, kind: Kind, number: u64) -> io
 
 /// Returns the size of the file, or 0 if `to` had it already.
 fn update(from: Source<'_>, to: &Path, kind: Kind, number: u64) -> io::Result<u64> {
-    let (size, own) = (size_of(&*from.files(kind), number)?, files_in(to, kind));
+    let (source, own) = (from.files(kind), files_in(to, kind));
+    let size = size_of(&*source, number)?;
+    let has_same_size = size_of(&*own, number).is_ok_and(|own| own == size);
     // Only the signatures of a snapshot change. Other files were compared before.
-    let is_changed = || {
-        kind == Kind::Signatures && end_at(&*own, number, size).ok() != end_at(&*from.files(kind), number, size).ok()
-    };
-    if size_of(&*own, number).is_ok_and(|own| own == size) && !is_changed() {
+    if has_same_size && (kind != Kind::Signatures || end_at(&*own, number, size)? == end_at(&*source, number, size)?) {
         return Ok(0);
     }
     let path = kind.path(to, number);
