@@ -55,6 +55,36 @@ pub(super) fn call(
     })
 }
 
+/// What a reader pays for one [`call`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Price {
+    /// Its work, in steps of [`RULE_GAS_STEP`].
+    ByWork,
+    /// One such step for any work up to ten steps. Only precompiles and loops of hashes take a rule beyond that, and then it pays for the rest.
+    ///
+    /// Secrecy comes before the exact price here, and a request may do ten times the work that it pays for. The price of the costliest
+    /// rule would leave a reader a tenth of the events for each request, and a few logs would exceed the padding of a lookup.
+    Ordinary,
+}
+
+impl Price {
+    /// Runs `call`, and refunds the gas that it has spent beyond this price.
+    pub(super) fn charge<T>(self, reader: &Reader<'_>, call: impl FnOnce() -> T) -> T {
+        let gas_before = reader.gas_left.get();
+        let outcome = call();
+        if self == Self::Ordinary {
+            reader.gas_left.update(|gas_left| after_refund(gas_before, gas_left));
+        }
+        outcome
+    }
+}
+
+/// The gas that a reader has after a call at the [ordinary](Price::Ordinary) price.
+fn after_refund(gas_before: u64, gas_left: u64) -> u64 {
+    let spent = gas_before - gas_left;
+    gas_left + spent.saturating_sub(RULE_GAS_STEP).min(REFUND_GAS_MAX)
+}
+
 pub(super) fn check_gas(reader: &Reader<'_>) -> Result<(), RpcError> {
     if reader.gas_left.get() > 0 { Ok(()) } else { Err(too_much()) }
 }
@@ -87,5 +117,22 @@ const RULE_GAS_MAX: u64 = 100_000;
 /// the same search, and the exact gas depends on hidden topics.
 const RULE_GAS_STEP: u64 = 20_000;
 
+/// The most work of one rule for which a reader does not pay. Precompiles count twenty times their gas, so [`RULE_GAS_MAX`] alone would
+/// let a request do a hundred times the work that it pays for.
+const REFUND_GAS_MAX: u64 = 9 * RULE_GAS_STEP;
+
 /// What the EVM charges for a signature and for storing a transaction. A rule has neither.
 const INTRINSIC_GAS: u64 = 21_000;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_refund_hides_the_gas_of_a_rule_up_to_a_limit() {
+        let gas = 10_000_000;
+        for (work, price) in [(0, 0), (20_000, 20_000), (200_000, 20_000), (2_000_000, 1_820_000)] {
+            assert_eq!(gas - after_refund(gas, gas - work), price, "{work}");
+        }
+    }
+}

@@ -14,7 +14,7 @@ use synod_types::{Digest, Seqno};
 use super::error::RpcError;
 use super::public_events;
 use super::reader::Reader;
-use super::rule_calls::{account, call, check_gas, event_arguments, returns, word};
+use super::rule_calls::{Price, account, call, check_gas, event_arguments, returns, word};
 use super::viewer::Viewer;
 use crate::access_rules::caller::Caller;
 use crate::access_rules::records::is_named_reader;
@@ -123,7 +123,9 @@ fn is_log_allowed(
 ) -> Result<bool, RpcError> {
     let records = reader.store.records();
     let Some(options) = records.options()? else {
-        return Ok(matches!(relation, Relation::Own { .. }) || can_read_event(reader, viewer, log, emission)?);
+        return Ok(
+            matches!(relation, Relation::Own { .. }) || can_read_event(reader, viewer, log, emission, Price::ByWork)?
+        );
     };
     let mut caller = Caller::new(viewer.account, reader.now.seconds()).of(viewer.actor, &options.regulators);
     if caller.regulates(records, log.address)? {
@@ -139,9 +141,14 @@ fn is_log_allowed(
     if matches!(relation, Relation::Own { .. }) {
         return Ok(is_admitted);
     }
+    let mut principals = viewer.account.map(Principal::from).into_iter().chain([viewer.actor.into()]);
+    let is_named = principals.any(|principal| is_named_reader(reader.store.view, &reader.store.maps.access, principal));
+    // A named reader pays one price for each answer. Otherwise, the gas of a search would count the hidden logs that name its clients.
+    let price = if is_named { Price::Ordinary } else { Price::ByWork };
+    let ask = |viewer| can_read_event(reader, viewer, log, emission, price);
     // From revision 4 on, the contract is asked even if a table has refused. Otherwise, the cost would count the logs that the table
     // opens and the contract hides, such as those that name the viewer.
-    let has_consent = can_read_event(reader, viewer, log, emission)?;
+    let has_consent = ask(viewer)?;
     if is_admitted && has_consent {
         return Ok(true);
     }
@@ -152,21 +159,18 @@ fn is_log_allowed(
     {
         return Ok(false);
     }
-    // A named reader stands in for the account in a topic. It pays for a call at each place, or else the cost would count the hidden
-    // logs that name its clients.
-    let mut principals = viewer.account.map(Principal::from).into_iter().chain([viewer.actor.into()]);
-    let is_named = principals.any(|principal| is_named_reader(reader.store.view, &reader.store.maps.access, principal));
     let words = Words { topics: log.topics(), data: &[] };
     for place in 1..=3 {
+        // A named reader stands in for the account in a topic.
         let holder = words.account(Place::Topic(place));
-        if let Some(holder) = holder.filter(|_| is_admitted)
-            && caller.reads_for(records, holder)?
-        {
-            if can_read_event(reader, Viewer { account: Some(holder), ..viewer }, log, emission)? {
-                return Ok(true);
-            }
-        } else if is_named {
-            can_read_event(reader, viewer, log, emission)?;
+        let is_client = match holder {
+            Some(holder) if is_admitted => caller.reads_for(records, holder)?,
+            _ => false,
+        };
+        // The contract is asked for other accounts too, so that a rule takes the same time for each party of an event.
+        let has_consent = (is_named || is_client) && ask(Viewer { account: holder.or(viewer.account), ..viewer })?;
+        if is_client && has_consent {
+            return Ok(true);
         }
     }
     Ok(false)
@@ -234,7 +238,13 @@ fn is_admitted_by_table(
 }
 
 /// Asks the contract that has emitted `log` whether `viewer` may read it. A contract that neither has nor had this rule allows it.
-fn can_read_event(reader: &Reader<'_>, viewer: Viewer, log: &Log, emission: Emission) -> Result<bool, RpcError> {
+fn can_read_event(
+    reader: &Reader<'_>,
+    viewer: Viewer,
+    log: &Log,
+    emission: Emission,
+    price: Price,
+) -> Result<bool, RpcError> {
     if !emission.is_guarded && public_events::is_public(reader, viewer, log.address, emission.seqno)? {
         return Ok(true);
     }
@@ -242,7 +252,8 @@ fn can_read_event(reader: &Reader<'_>, viewer: Viewer, log: &Log, emission: Emis
         return Ok(false);
     }
     let arguments = event_arguments(viewer, log.topics());
-    let outcome = call(reader, reader.store, viewer, log.address, *CAN_READ_EVENT, &arguments)?;
+    let outcome =
+        price.charge(reader, || call(reader, reader.store, viewer, log.address, *CAN_READ_EVENT, &arguments))?;
     Ok(returns(&outcome, word(*CAN_READ_EVENT)))
 }
 

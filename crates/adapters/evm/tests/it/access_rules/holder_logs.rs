@@ -344,6 +344,34 @@ fn hidden_logs_cost_a_named_reader_the_same_for_all() {
     assert!((1..40).contains(&named), "the batch must reach a limit");
 }
 
+/// Two networks differ in the recipient of 300 hidden transfers. Each rule uses all its gas if two words are equal.
+#[test]
+fn a_costly_rule_shows_no_client_to_a_named_reader() {
+    let (reader, recipient, holder) = ("600435", "60e435", &format!("73{:x}", address(HOLDER)));
+    for words in [[reader, recipient], [reader, holder], [recipient, holder]].map(|words| words.concat()) {
+        // The selector of `canReadEvent`, the comparison, and an endless loop.
+        let loop_start = 11 + words.len() / 2;
+        let selector = &keccak256("canReadEvent(address,bytes32,bytes32[],bytes32)").to_string()[2..10];
+        let rule = format!("63{selector}50{words}1460{loop_start:02x}57005b60{loop_start:02x}56");
+        let [named, unnamed] = [address(HOLDER), invented(1)].map(|account| {
+            let mut world = new_world();
+            let facet = world.install(&rule);
+            let diamond = world.install(DIAMOND);
+            world.protect(diamond, &emitter_rules(json!(["to"])));
+            world.transact(HOLDER, REGISTRY, set_reader(org_word(CUSTODIAN), u64::MAX));
+            world.call_as_bank(diamond, facet.into_word().into());
+            for _ in 0..300 {
+                world.call_as_bank(diamond, emit(transfer_topic(), invented(0), account));
+            }
+            let filter = received_by(diamond, address(HOLDER));
+            assert_eq!(world.search(&org(CUSTODIAN), &filter).0.len(), 0);
+            world.searches_per_batch(&org(CUSTODIAN), &filter)
+        });
+        assert_eq!(named, unnamed, "{words}");
+        assert!((1..40).contains(&named), "the batch must reach a limit");
+    }
+}
+
 /// Two networks differ in the recipient of 600 transfers from a time when a facet had `canReadEvent`: the holder, or another account.
 /// The diamond has then replaced that facet, or removed it.
 #[test]
