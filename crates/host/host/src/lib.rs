@@ -41,6 +41,7 @@ mod ledger_reads;
 mod lock;
 mod memory;
 mod network;
+mod objects;
 mod outbox;
 mod page_cache;
 mod peer_addresses;
@@ -71,6 +72,7 @@ pub use ledger::{
     DamagedPart, Gap, GapWriter, LedgerError, LedgerFiles, RecordReader, Records, begin_ledger, copy_ledger,
     extend_ledger, has_gap, is_locked, is_vacant, move_ledger, write_ledger,
 };
+pub use objects::Objects;
 pub use quarantine::{lift as lift_quarantine, quarantined_since};
 pub use sealed::Kind as SealedKind;
 pub use sealed::copy::{FilePart, Generation, Source as SnapshotSource, Transfer, copy_snapshots, files_in, parts_of};
