@@ -181,6 +181,8 @@ features! {
         Segments,
         /// Members set a least time between blocks.
         BlockInterval,
+        /// Actors delete their messages, and payloads expire.
+        Deletions,
     }
 }
 
