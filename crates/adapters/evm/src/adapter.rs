@@ -3,6 +3,7 @@
 mod flat;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -72,6 +73,11 @@ pub(crate) struct EvmAdapter {
 impl Adapter for EvmAdapter {
     fn genesis(&mut self, tx: &mut Tx<'_>, settings: &[u8]) -> Result<(), SetupError> {
         settings::write_genesis(tx, settings).map_err(|reason| SetupError { adapter: crate::NAME, reason })
+    }
+
+    /// Transactions need only the current state, which has the hashes of the last 256 blocks.
+    fn reads_history(&self, _map: &str, _keys: RangeInclusive<&[u8]>) -> bool {
+        false
     }
 
     fn configure(&mut self, tx: &mut Tx<'_>, old: &[u8], new: &[u8]) -> Result<(), SetupError> {

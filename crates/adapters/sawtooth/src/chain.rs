@@ -132,6 +132,11 @@ pub fn data(stored: &Value) -> Bytes {
     stored.to_bytes().slice(size_of::<Digest>()..)
 }
 
+/// Whether `map` has the ID of a batch or a transaction up to the key `last`. Each new batch looks these up, so that none runs twice.
+pub fn has_executed_ids(map: &str, last: &[u8]) -> bool {
+    map == index().name().as_str() && last.first() != Some(&(Kind::Block as u8))
+}
+
 fn key(kind: Kind, id: Id) -> Vec<u8> {
     [&[kind as u8][..], &id.0].concat()
 }

@@ -65,6 +65,10 @@ impl Adapter for Sawtooth {
         self.configure(tx, b"", settings)
     }
 
+    fn reads_history(&self, map: &str, keys: std::ops::RangeInclusive<&[u8]>) -> bool {
+        chain::has_executed_ids(map, keys.end())
+    }
+
     fn configure(&mut self, tx: &mut Tx<'_>, _old: &[u8], new: &[u8]) -> Result<(), SetupError> {
         settings::store(tx, new).map_err(|reason| SetupError { adapter: NAME, reason })
     }

@@ -324,6 +324,15 @@ pub trait SealedFiles: fmt::Debug + Send + Sync {
     /// Warns the operator that a file is damaged, and removes it, so that the node replaces it at its next start. Its other parts stay
     /// readable until then.
     fn discard(&self, number: u64);
+
+    /// Says whether the host may move a file to its archive, which may be slow or offline. The file need not be complete, or exist yet.
+    /// After a start, the host moves no file until it is told.
+    fn set_archivable(&self, _number: u64, _is_archivable: bool) {}
+
+    /// Whether a part of a file is in the archive. Each read of such a file may cost time and money, so no node reads it without need.
+    fn is_archived(&self, _number: u64) -> bool {
+        false
+    }
 }
 
 /// One entry of the consensus log, as the host stores it.

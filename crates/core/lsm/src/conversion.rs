@@ -31,7 +31,9 @@ impl Store {
         let last_key = last_converted.and_then(|segment| segment.tree.ranges.last());
         let from = last_key.map(|range| [&range.last[..], &[0]].concat()).unwrap_or_default();
 
-        let (mut writer, pages) = (self.begin(), Arc::clone(&self.pages));
+        let remaining = all.own.iter().flat_map(|file| &file.tree.ranges).filter(|range| range.last >= from);
+        let mut writer = self.begin(SEGMENT_LEVEL, remaining);
+        let pages = Arc::clone(&self.pages);
         let mut entries = Merged::new(all.own.iter().map(|file| file.entries(&pages, &from))).peekable();
         while writer.size() < all.converted_bytes
             && let Some(entry) = entries.next()

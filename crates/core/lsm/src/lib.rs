@@ -17,6 +17,7 @@
 //! Each node seals the pages with its own random keys, which are in the manifest of its snapshots. A key that followed from those of the
 //! network would have to reach the worker, and the content alone suffices to compare files.
 
+mod archiving;
 mod conversion;
 mod file;
 mod files;

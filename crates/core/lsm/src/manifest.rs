@@ -165,10 +165,11 @@ impl Manifest {
     }
 
     /// The number of the first agreed file whose root `files` cannot read. The root is written last, so this finds missing, truncated
-    /// and exchanged files.
+    /// and exchanged files. It passes over archived ones.
     pub fn first_without_root(&self, files: Arc<dyn SealedFiles>) -> Option<u64> {
         let pages = Pages::new(files);
-        self.agreed_files().find(|file| pages.read(&file.0, file.root()).is_err()).map(|file| file.number())
+        let mut local = self.agreed_files().filter(|file| !pages.files.is_archived(file.number()));
+        local.find(|file| pages.read(&file.0, file.root()).is_err()).map(|file| file.number())
     }
 
     fn described_files(&self) -> impl Iterator<Item = &Arc<SortedFile>> {

@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use synod_kv::{Cut, DiskMaps, Memtable, Merged, Runs, State, map_name};
 use synod_types::boundary::SealedFiles;
 use synod_types::{DecodeError, Seqno};
 
+use crate::archiving::{HistoryReaders, is_archivable};
 use crate::file::{FILES_PER_LEVEL, KeyRange, Pages, SEGMENT_LEVEL, SortedFile, Span, runs_at};
 use crate::files::SortedFiles;
 use crate::inventory::{Inventory, Latest};
@@ -31,6 +33,8 @@ pub struct Store {
     failed_at: Option<Seqno>,
     /// Whether the store was opened with files.
     is_continued: bool,
+    /// `None` while no file may be archived.
+    readers: Option<HistoryReaders>,
 }
 
 /// The snapshots of a node.
@@ -120,9 +124,28 @@ impl Store {
             failed_levels: BTreeSet::new(),
             failed_at: None,
             is_continued,
+            readers: None,
         };
         store.remove_unused();
         Ok(store)
+    }
+
+    /// Lets the host archive the closed files, now and later, unless `are_read` says that calls read some of their entries.
+    pub fn allow_archiving(&mut self, are_read: impl Fn(&str, RangeInclusive<&[u8]>) -> bool + Send + 'static) {
+        self.readers = Some(Box::new(are_read));
+        let all = &self.inventory.0;
+        for file in all.segments.files().iter().chain(&all.merging) {
+            if let Some(number) = file.number() {
+                self.declare(number, file.span.level, &file.tree.ranges);
+            }
+        }
+    }
+
+    /// Tells the host whether it may archive the file `number`, which has this `level` and keys within these `ranges`.
+    fn declare<'r>(&self, number: u64, level: u8, ranges: impl IntoIterator<Item = &'r KeyRange>) {
+        if let Some(are_read) = &self.readers {
+            self.pages.files.set_archivable(number, is_archivable(are_read, level, ranges));
+        }
     }
 
     /// Where other threads get the latest files.
@@ -182,7 +205,7 @@ impl Store {
 
     fn write(&mut self, memtable: &Memtable) -> io::Result<()> {
         let last_run = if let Cut::Run(number) = memtable.cut() { number } else { 0 };
-        let mut writer = if last_run == 0 { self.begin_own() } else { self.begin() };
+        let mut writer = if last_run == 0 { self.begin_own() } else { self.begin(0, []) };
         for (key, value) in memtable.entries() {
             writer.add(key, value)?;
         }
@@ -222,8 +245,12 @@ impl Store {
         let newest = files[files.len() - 1].span;
         let span = Span { level: newest.level + 1, ..newest };
         let is_own = span.last_run == 0;
-        let mut writer = if is_own { self.begin_own() } else { self.begin() };
-        let mut segment = (!is_own && span.level == SEGMENT_LEVEL).then(|| (self.ascending_maps(files), self.begin()));
+        let segment_maps = (!is_own && span.level == SEGMENT_LEVEL).then(|| self.ascending_maps(files));
+        let is_in_segment = |range: &&KeyRange| segment_maps.iter().any(|maps| maps.contains(map_name(&range.last)));
+        let (segment_ranges, ranges): (Vec<_>, Vec<_>) =
+            files.iter().flat_map(|file| &file.tree.ranges).partition(is_in_segment);
+        let mut writer = if is_own { self.begin_own() } else { self.begin(span.level, ranges) };
+        let mut segment = segment_maps.map(|maps| (maps, self.begin(span.level, segment_ranges)));
         let pages = Arc::clone(&self.pages);
         for entry in Merged::new(files.iter().map(|file| file.entries(&pages, &[]))) {
             let (key, value) = entry.map_err(io::Error::other)?;
@@ -269,12 +296,17 @@ impl Store {
         is_ascending.into_iter().filter(|(_, is_ascending)| *is_ascending).map(|(map, _)| map.to_vec()).collect()
     }
 
-    pub(crate) fn begin(&mut self) -> Writer {
-        Writer::begin(Arc::clone(&self.pages.files), self.locations.next())
+    /// Begins a file of this `level`, whose keys will be within these `ranges`.
+    pub(crate) fn begin<'r>(&mut self, level: u8, ranges: impl IntoIterator<Item = &'r KeyRange>) -> Writer {
+        let location = self.locations.next();
+        self.declare(location.number, level, ranges);
+        Writer::begin(Arc::clone(&self.pages.files), location)
     }
 
     fn begin_own(&mut self) -> Writer {
-        Writer::without_digests(Arc::clone(&self.pages.files), self.locations.next())
+        let location = self.locations.next();
+        self.declare(location.number, 0, []);
+        Writer::without_digests(Arc::clone(&self.pages.files), location)
     }
 
     pub(crate) fn publish(&mut self) {

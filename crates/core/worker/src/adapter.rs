@@ -173,6 +173,14 @@ pub trait Adapter: Send {
     fn is_repeatable(&self, _input: &[u8]) -> bool {
         false
     }
+
+    /// Whether a call may read older entries of the append-only `map` whose keys are in this range. A node keeps those on its own disk. It
+    /// may move all others to an archive, which may be offline, so a wrong `false` lets calls fail.
+    ///
+    /// The earlier values of a map count as such a map too. What only [`Frontend::read`] needs does not count.
+    fn reads_history(&self, _map: &str, _keys: std::ops::RangeInclusive<&[u8]>) -> bool {
+        true
+    }
 }
 
 /// The stateless part of a ledger protocol, shared by all threads that serve clients.

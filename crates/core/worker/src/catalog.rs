@@ -81,6 +81,11 @@ impl Catalog {
         self.founding.iter().chain(&self.others).find(|kit| kit.name == name)
     }
 
+    /// The kits of all adapters that any state may have.
+    pub fn all(&self) -> impl Iterator<Item = &AdapterKit> {
+        self.founding.iter().chain(&self.others)
+    }
+
     /// The kit for an added adapter. A node stops if its program lacks one, so only a lying leader's writes name an unknown kit.
     pub fn other(&self, name: &str) -> &AdapterKit {
         self.others.iter().find(|kit| kit.name == name).unwrap_or(&self.pending)

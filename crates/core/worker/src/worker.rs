@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use synod_kv::{Derivation, DiskMaps, EncodedWriteSet, Layers, State, Tx, WriteSet};
@@ -45,6 +46,15 @@ impl Worker {
     /// Creates a worker with these adapters, numbered in this order, and without state.
     pub fn new(adapters: &[AdapterKit]) -> Self {
         Self::with_program(adapters, &[])
+    }
+
+    /// Asks the owner of a map [whether its calls read](crate::Adapter::reads_history) these older entries, on any thread.
+    pub fn history_readers(&self) -> impl Fn(&str, RangeInclusive<&[u8]>) -> bool + Send + use<> {
+        let adapters: Vec<_> = self.reader.catalog().all().map(|kit| (kit.name, (kit.adapter)())).collect();
+        move |map, keys| {
+            let owner = adapters.iter().find(|(name, _)| crate::slot::is_own_map(name, map));
+            owner.is_none_or(|(_, adapter)| adapter.reads_history(map, keys))
+        }
     }
 
     /// Like [`Self::new`], with the `adapters` of the genesis block. Members may add any other adapter of the `program`.

@@ -136,6 +136,14 @@ impl SealedFiles for WatchedFiles {
         let _operation = self.watch.begin(self.written);
         self.files.discard(number);
     }
+
+    fn set_archivable(&self, number: u64, is_archivable: bool) {
+        self.files.set_archivable(number, is_archivable);
+    }
+
+    fn is_archived(&self, number: u64) -> bool {
+        self.files.is_archived(number)
+    }
 }
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -28,6 +28,7 @@ struct Disk {
     /// The remaining number of writes that succeed.
     writes: Mutex<Option<usize>>,
     reads: AtomicUsize,
+    archivable: Mutex<BTreeMap<u64, bool>>,
 }
 
 impl Disk {
@@ -78,6 +79,10 @@ impl SealedFiles for Disk {
 
     fn discard(&self, number: u64) {
         self.remove(number);
+    }
+
+    fn set_archivable(&self, number: u64, is_archivable: bool) {
+        self.archivable.lock().unwrap().insert(number, is_archivable);
     }
 }
 

@@ -313,3 +313,33 @@ fn the_description_is_stable() {
         "22fa43390db3665bf30dea121d70b471a6350623fea87fa5e5cb01374a26e5ce"
     );
 }
+
+/// Calls read the map from hashes to numbers, which is in the index files. The receipts are in the closed segments.
+#[test]
+fn only_closed_files_that_no_call_reads_are_archivable() {
+    for is_read in [false, true] {
+        let readers = move |map: &str, _: std::ops::RangeInclusive<&[u8]>| is_read && map == MAPS[1];
+        let mut node = Node::new();
+        node.store.allow_archiving(readers);
+        node.begin_runs(1_000);
+        for _ in 0..1_500 {
+            node.sell();
+            node.flush().unwrap();
+        }
+        node.settle();
+        let declared_when_written = std::mem::take(&mut *node.disk.archivable.lock().unwrap());
+        node.store.allow_archiving(readers);
+
+        let has_hashes = |file: &AgreedFile| {
+            let name = MAPS[1].as_bytes();
+            node.leaves(file).iter().any(|leaf| leaf.windows(name.len()).any(|window| window == name))
+        };
+        let files = node.agreed_files();
+        let expected = files.iter().map(|file| !file.is_open() && !(is_read && has_hashes(file))).collect::<Vec<_>>();
+        for declared in [&declared_when_written, &node.disk.archivable.lock().unwrap()] {
+            assert_eq!(files.iter().map(|file| declared[&file.number()]).collect::<Vec<_>>(), expected);
+        }
+        assert!(expected.contains(&true) && expected.contains(&false));
+        assert!(files.iter().any(|file| !file.is_open() && has_hashes(file)));
+    }
+}

@@ -103,13 +103,16 @@ impl CheckedFiles {
                     discarded.insert(number);
                 }
             }
+            FileRequest::SetArchivable { number, is_archivable } => {
+                check_number(number)?;
+                self.files.set_archivable(number, is_archivable);
+            }
         }
         Ok(FileResponse::Done)
     }
 
     fn append(&self, number: u64, bytes: &[u8]) -> io::Result<()> {
-        // The next worker must find a higher number.
-        u32::try_from(number).map_err(|_| violation("the number of the file is too high"))?;
+        check_number(number)?;
         let Leftovers { incomplete, discarded } = &mut *self.leftovers.lock();
         if !incomplete.contains_key(&number)
             && (incomplete.len() == INCOMPLETE_FILES_MAX
@@ -127,6 +130,11 @@ impl CheckedFiles {
     fn list(&self) -> io::Result<Vec<u64>> {
         Ok(self.files.list()?.danger_unchecked("the worker compares the numbers with its manifest"))
     }
+}
+
+/// The next worker must find a higher number.
+fn check_number(number: u64) -> io::Result<()> {
+    u32::try_from(number).map(drop).map_err(|_| violation("the number of the file is too high"))
 }
 
 impl Drop for CheckedFiles {

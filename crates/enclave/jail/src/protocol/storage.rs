@@ -42,6 +42,7 @@ pub enum FileRequest {
     Read { number: u64, offset: u64, size: u32 },
     Remove(u64),
     Discard(u64),
+    SetArchivable { number: u64, is_archivable: bool },
 }
 
 pub enum FileResponse {
@@ -96,6 +97,7 @@ encode_variants! {
         3 => Read { number, offset, size },
         4 => Remove(number),
         5 => Discard(number),
+        6 => SetArchivable { number, is_archivable },
     }
     FileResponse {
         0 => Done,

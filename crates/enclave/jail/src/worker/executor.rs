@@ -61,8 +61,9 @@ pub fn load(manager: &mut Channel, new_worker: impl Fn() -> Worker, files: &Arc<
 }
 
 impl Loaded {
-    fn restore(&mut self, mut snapshot: WorkerSnapshot, history: Option<HistoryStore>) {
-        if let Some(history) = &history {
+    fn restore(&mut self, mut snapshot: WorkerSnapshot, mut history: Option<HistoryStore>) {
+        if let Some(history) = &mut history {
+            history.store.allow_archiving(self.worker.history_readers());
             snapshot.state = snapshot.state.with_disk_maps(history.store.latest().get());
         }
         self.worker.handle(ToWorker::Restore(snapshot));

@@ -67,4 +67,8 @@ impl SealedFiles for ManagerFiles {
     fn discard(&self, number: u64) {
         let _ = self.ask(&FileRequest::Discard(number));
     }
+
+    fn set_archivable(&self, number: u64, is_archivable: bool) {
+        let _ = self.ask(&FileRequest::SetArchivable { number, is_archivable });
+    }
 }
