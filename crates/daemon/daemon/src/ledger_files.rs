@@ -45,8 +45,8 @@ pub fn locate(path: &Path) -> Result<Location, Failure> {
     if node.join(NODE_CONFIG).exists() {
         let config = node.config().hint("correct node.toml, or name the ledger's own directory")?;
         return Ok(Location {
+            archive: config.archive_directory().map(Into::into),
             directory: config.directory,
-            archive: config.archive,
             node: Some(node),
             superseded_by: None,
         });
@@ -59,7 +59,7 @@ pub fn locate(path: &Path) -> Result<Location, Failure> {
         && let Ok(config) = node.config()
     {
         if is_same_directory(&directory, &config.directory) {
-            archive = config.archive;
+            archive = config.archive_directory().map(Into::into);
         } else if is_same_directory(&directory, &node.join(LEDGER)) || synod_host::has_vote(&directory) {
             // Backups have no vote file, and may lie in a node's directory too.
             superseded_by = Some(config.directory);

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use synod_crypto::{ActorKey, Certificate, NodeKey};
 use synod_enclave::SLOT_KEY;
 use synod_governance::limits::EVIDENCE_BYTES_MAX;
-use synod_host::{HostError, NodeConfig, begin_ledger, is_locked};
+use synod_host::{ArchivePlace, HostError, NodeConfig, begin_ledger, is_locked};
 use synod_ledger::SealedBlock;
 use synod_tee::Platform;
 use synod_types::boundary::LogRecord;
@@ -55,7 +55,10 @@ impl NodeDir {
         }
         // The host of a confidential container must not choose which of the container's files the node writes. That also holds on the
         // software platform, which the host can select by removing a file.
-        let archive = config.archive.map(|_| self.join("archive"));
+        let archive = config.archive.map(|place| match place {
+            ArchivePlace::Directory(_) => ArchivePlace::Directory(self.join("archive")),
+            bucket @ ArchivePlace::Bucket(_) => bucket,
+        });
         Ok(NodeConfig { directory: self.join(LEDGER), archive, record_boundary: None, ..config })
     }
 

@@ -273,7 +273,7 @@ fn open_host(dir: &NodeDir, config: &NodeConfig) -> Result<(Host, Vec<LogIndex>)
             return Err(host_failure(&error));
         }
         // The first error tells the operator more than this one would.
-        let Ok(files) = Host::files_of_unopened(config) else { return Err(host_failure(&error)) };
+        let Ok(files) = Host::files_of_unopened(config, None) else { return Err(host_failure(&error)) };
         let platform = Arc::new(platform::of_node(dir)?);
         let more = Repairer::new(dir, &platform, files).repair_cause_of(cause);
         if more.iter().all(|file| repaired.contains(file)) {

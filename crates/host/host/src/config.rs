@@ -63,10 +63,10 @@ pub struct NodeConfig {
     /// records before its snapshot while it runs. A node that has missed more than this copies a snapshot too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub whole_copy_mib: Option<u64>,
-    /// A directory to which the node moves old files of the ledger. [`NodeConfig::load`] resolves it like `directory`.
+    /// Where the node moves old files: the URL of a bucket, or a directory, which [`NodeConfig::load`] resolves like `directory`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub archive: Option<PathBuf>,
-    /// How much of the ledger is not archived, in MiB.
+    pub archive: Option<ArchivePlace>,
+    /// How much stays on the node's disk, in MiB: of the ledger and the history with a bucket, and of the ledger with a directory.
     #[serde(default = "unarchived_mib_default")]
     pub unarchived_mib: u64,
     /// The maximum number of authenticated client connections, which actors share. Some more may wait for their authentication.
@@ -97,6 +97,31 @@ pub struct NodeConfig {
     /// The file that the settings were loaded from.
     #[serde(skip)]
     pub file: Option<PathBuf>,
+}
+
+/// The value of the setting `archive`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub enum ArchivePlace {
+    /// It gets old files of the ledger, which leave symbolic links.
+    Directory(PathBuf),
+    /// A URL such as `s3://bucket/prefix`. It also gets the closed history.
+    Bucket(String),
+}
+
+impl From<String> for ArchivePlace {
+    fn from(text: String) -> Self {
+        if text.contains("://") { Self::Bucket(text) } else { Self::Directory(text.into()) }
+    }
+}
+
+impl From<ArchivePlace> for String {
+    fn from(place: ArchivePlace) -> Self {
+        match place {
+            ArchivePlace::Directory(path) => path.display().to_string(),
+            ArchivePlace::Bucket(url) => url,
+        }
+    }
 }
 
 /// A node replays this in a few seconds.
@@ -182,7 +207,9 @@ impl NodeConfig {
         let mut config = Self::parse(&text).map_err(not_valid)?;
         let base = path.parent().unwrap_or(Path::new(""));
         config.directory = base.join(&config.directory);
-        config.archive = config.archive.map(|archive| base.join(archive));
+        if let Some(ArchivePlace::Directory(archive)) = &mut config.archive {
+            *archive = base.join(&archive);
+        }
         config.record_boundary = config.record_boundary.map(|file| base.join(file));
         config.file = Some(path.into());
         Ok(config)
@@ -211,6 +238,16 @@ impl NodeConfig {
             return Err(format!("source_proxy is not an address: {flaw}"));
         }
         Ok(config)
+    }
+
+    /// The archive, if it is a directory.
+    pub fn archive_directory(&self) -> Option<&Path> {
+        if let Some(ArchivePlace::Directory(path)) = &self.archive { Some(path) } else { None }
+    }
+
+    /// The URL of the archive, if it is a bucket.
+    pub fn bucket(&self) -> Option<&str> {
+        if let Some(ArchivePlace::Bucket(url)) = &self.archive { Some(url) } else { None }
     }
 
     /// Formats the settings as `node.toml`.

@@ -57,7 +57,7 @@ fn numbers(config: &NodeConfig) -> Vec<String> {
 
 fn paths(config: &NodeConfig) -> Vec<String> {
     let is_for_shell = |path: &Path| path.iter().any(|part| part == "~" || part.to_string_lossy().starts_with('$'));
-    let paths = [("directory", Some(config.directory.as_path())), ("archive", config.archive.as_deref())];
+    let paths = [("directory", Some(config.directory.as_path())), ("archive", config.archive_directory())];
     let warning = |(key, path): (&str, Option<&Path>)| {
         let path = path.filter(|path| is_for_shell(path))?;
         Some(format!("{key} is {path:?}: neither ~ nor variables are expanded"))

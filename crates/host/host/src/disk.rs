@@ -39,6 +39,7 @@ pub fn run(
         }
         reads.expire(&mut ledger);
         ledger.close_gap();
+        ledger.remove_released()?;
         ledger.publish_files();
         drop(upkeep);
         let mut next = match jobs.recv_timeout(MEASURE_IDLE_EVERY) {

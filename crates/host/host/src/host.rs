@@ -18,8 +18,8 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::acceptor::Acceptor;
-use crate::archive::Archiver;
 use crate::archive_links::follow_archive_at_start;
+use crate::bucket::Archiver;
 use crate::capacity::Capacity;
 use crate::config::WHOLE_COPY_MIB_DEFAULT;
 use crate::connection::Command;
@@ -33,11 +33,12 @@ use crate::ledger::{Gap, Ledger, LedgerFiles, RecordReader, Records, is_locked};
 use crate::ledger_reads::LedgerReads;
 use crate::lock::Lock;
 use crate::network::{Network, Sink};
+use crate::objects::Objects;
 use crate::outbox::Outboxes;
 use crate::record::Recorder;
 use crate::sealed::Kind;
 use crate::sealed::directory::SealedDirectory;
-use crate::{HostError, NodeConfig, address, config_warnings, quarantine};
+use crate::{HostError, NodeConfig, address, archive, config_warnings, quarantine};
 
 /// A host that has locked its directory and bound its ports. The enclave is not yet running.
 #[derive(Debug)]
@@ -47,7 +48,8 @@ pub struct Host {
     limits: Arc<Lock<ConnectionLimits>>,
     ledger: Ledger,
     snapshots: Arc<dyn SealedFiles>,
-    history: Arc<dyn SealedFiles>,
+    /// Without the parts in a bucket.
+    local_history: Arc<dyn SealedFiles>,
     signatures: Arc<dyn SealedFiles>,
     watch: FileWatch,
     /// At least one socket each.
@@ -100,26 +102,40 @@ impl Host {
     /// If another process has locked the directory, a file in it is damaged, a port is in use, or the directory is
     /// quarantined.
     pub fn open(config: NodeConfig) -> Result<Self, HostError> {
+        Self::open_with_bucket(config, None)
+    }
+
+    /// Like [`Self::open`], with a connection to the [bucket](NodeConfig::bucket) of the settings.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub fn open_with_bucket(config: NodeConfig, bucket: Option<Arc<dyn Objects>>) -> Result<Self, HostError> {
         config_warnings::log(&config);
         let capacity = Capacity::claim(&config);
         quarantine::check(&config.directory)?;
-        if config.archive.is_some() && is_device(&config.directory) {
+        if config.archive_directory().is_some() && is_device(&config.directory) {
             let path = config.file.clone().unwrap_or_default();
-            return Err(HostError::ConfigNotValid { path, reason: "a node in a VM has no archive".into() });
+            return Err(HostError::ConfigNotValid {
+                path,
+                reason: "the archive of a node in a VM must be a bucket".into(),
+            });
         }
         // Before the ledger is opened, which may need archived files. A second process must leave the links alone.
-        if let Some(archive) = &config.archive
+        if let Some(archive) = config.archive_directory()
             && !is_locked(&config.directory)
             && let Err(error) = follow_archive_at_start(&config.directory, archive)
         {
             tracing::warn!(archive = %archive.display(), %error, "cannot look for moved files in the archive");
         }
-        let ledger = Ledger::open(&config.directory, config.network, config.fsync()).map_err(HostError::from);
+        let ledger = Ledger::open_with_bucket(&config.directory, config.network, config.fsync(), bucket);
+        let ledger = ledger.map_err(HostError::from);
         let ledger = ledger.inspect_err(|error| quarantine::quarantine_if_final(&config.directory, error))?;
         let sealed_files = |kind| ledger.sealed_files(kind, config.disk_reserve_mib);
         let watch = FileWatch::default();
         let snapshots = watch.around(sealed_files(Kind::Snapshot)?, FileKind::Snapshots, FileKind::Snapshots);
-        let history = watch.around(sealed_files(Kind::History)?, FileKind::History, FileKind::Snapshots);
+        // A bucket that does not respond is no stalled disk.
+        let local_history = watch.around(sealed_files(Kind::History)?, FileKind::History, FileKind::Snapshots);
+        ledger.archive().remove_incomplete(Arc::clone(&local_history));
         let signatures = watch.around(sealed_files(Kind::Signatures)?, FileKind::Snapshots, FileKind::Snapshots);
         let clients = address::listen(&config.client_address)?;
         let peers = address::listen(&config.peer_address)?;
@@ -136,7 +152,7 @@ impl Host {
             limits,
             ledger,
             snapshots,
-            history,
+            local_history,
             signatures,
             watch,
             clients,
@@ -217,10 +233,20 @@ impl Host {
     ///
     /// # Errors
     /// If another process has locked the directory, or the ledger is on a raw device.
-    pub fn files_of_unopened(config: &NodeConfig) -> Result<LedgerFiles, HostError> {
+    pub fn files_of_unopened(config: &NodeConfig, bucket: Option<Arc<dyn Objects>>) -> Result<LedgerFiles, HostError> {
         let NodeConfig { directory, network, disk_reserve_mib, .. } = config;
         let snapshots = Arc::new(SealedDirectory::new(directory, Kind::Snapshot, config.fsync(), *disk_reserve_mib));
-        Ok(LedgerFiles::of_directory(directory, *network, config.fsync(), snapshots)?)
+        Ok(LedgerFiles::of_directory(directory, *network, config.fsync(), snapshots, bucket)?)
+    }
+
+    /// What moves old files to the bucket; `None` without one. The caller runs it on a thread of its own, once members have chosen a
+    /// protocol with segments.
+    pub fn archiver(&mut self) -> Option<Archiver> {
+        self.config.bucket()?;
+        let budget = self.config.unarchived_mib.saturating_mul(1 << 20);
+        let has_peers = self.config.peers.values().any(|address| *address != self.config.peer_address);
+        let archive = Arc::clone(self.ledger.archive());
+        Some(Archiver::new(archive, self.ledger_files(), Arc::clone(&self.local_history), budget, has_peers))
     }
 
     /// Whether the ledger has only the genesis block.
@@ -317,7 +343,7 @@ impl Host {
             Kind::Snapshot => Some(self.snapshots()),
             Kind::History => Some(self.history()),
             Kind::Signatures => Some(self.signatures()),
-            Kind::Payloads | Kind::Indexes | Kind::Gap => None,
+            Kind::Payloads | Kind::Indexes | Kind::Gap | Kind::Catalog => None,
         }
     }
 
@@ -328,7 +354,7 @@ impl Host {
 
     /// The files with older entries of the state. Only for nodes that take snapshots, which list these files.
     pub fn history(&self) -> Arc<dyn SealedFiles> {
-        Arc::clone(&self.history)
+        self.ledger.archive().history_with(Arc::clone(&self.local_history))
     }
 
     /// Like [`Self::history`], to write a copy from another node before the enclave runs.
@@ -338,7 +364,7 @@ impl Host {
             return self.history();
         }
         let files = SealedDirectory::new(directory, Kind::History, self.config.fsync(), *disk_reserve_mib).for_copy();
-        self.watch.around(Arc::new(files), FileKind::History, FileKind::Snapshots)
+        self.ledger.archive().history_with(self.watch.around(Arc::new(files), FileKind::History, FileKind::Snapshots))
     }
 
     /// Opens the files with payloads. Call this once.
@@ -431,10 +457,10 @@ impl Host {
         let sink = recording(to_enclave, recorder.clone());
 
         let (archiving, stop_archiving) = mpsc::channel();
-        if let Some(archive) = config.archive.clone() {
+        if let Some(archive) = config.archive_directory().map(Into::into) {
             let (ledger, fsync) = (config.directory.clone(), config.fsync());
             let (kept, snapshots) = (config.unarchived_mib.saturating_mul(1 << 20), Arc::clone(&snapshots));
-            let archiver = Archiver { ledger, archive, kept, snapshots, fsync, watch: watch.clone() };
+            let archiver = archive::Archiver { ledger, archive, kept, snapshots, fsync, watch: watch.clone() };
             let thread = thread::Builder::new().name("archive".into()).spawn(move || archiver.run(&stop_archiving));
             thread.map_err(failed("the thread for the archive"))?;
         }

@@ -76,7 +76,7 @@ pub fn open_ledger(config: &NodeConfig, progress: &dyn Fn()) -> Result<Option<Lo
     match Ledger::inspect(directory, config.network, progress) {
         // A start follows the archive first.
         Err(LedgerError::ArchiveOffline { path, .. })
-            if config.archive.as_ref().is_some_and(|archive| moved_file(&path, archive).is_some()) =>
+            if config.archive_directory().is_some_and(|archive| moved_file(&path, archive).is_some()) =>
         {
             Ok(None)
         }
@@ -89,7 +89,7 @@ pub fn open_ledger(config: &NodeConfig, progress: &dyn Fn()) -> Result<Option<Lo
 /// # Errors
 /// If not.
 pub fn open_archive(config: &NodeConfig, progress: &dyn Fn()) -> Result<usize, LedgerError> {
-    if let Some(archive) = &config.archive {
+    if let Some(archive) = config.archive_directory() {
         check_place(&config.directory, archive).map_err(doing("use the archive", archive))?;
     }
     // A ledger that cannot be listed is not the archive's fault.
@@ -98,7 +98,7 @@ pub fn open_archive(config: &NodeConfig, progress: &dyn Fn()) -> Result<usize, L
     links.retain(|entry| entry.file_name().to_str().and_then(synod_types::chunk::parse_file_name).is_some());
     for link in links.iter().map(fs::DirEntry::path) {
         progress();
-        let moved = config.archive.as_ref().and_then(|archive| moved_file(&link, archive));
+        let moved = config.archive_directory().and_then(|archive| moved_file(&link, archive));
         let file: PathBuf = moved.or_else(|| fs::read_link(&link).ok()).unwrap_or(link);
         // The operator may have made the link, with a relative path.
         let file = if file.is_relative() { config.directory.join(file) } else { file };

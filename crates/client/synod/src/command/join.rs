@@ -174,7 +174,7 @@ impl TemplateNode {
         config.directory = LEDGER.into();
         // Nodes that share an archive have only one copy of their old files.
         if config.archive.take().is_some() {
-            eprintln!("hint: set `archive` in the new node.toml to a directory of its own");
+            eprintln!("hint: set `archive` in the new node.toml to a directory or a prefix of its own");
         }
         config.record_boundary = config.record_boundary.map(|_| "boundary".into());
         config.file = None;

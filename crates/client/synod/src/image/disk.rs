@@ -114,8 +114,8 @@ pub fn make(disk: &Path, settings: &Settings, size_gib: u64) -> Result<(), Failu
     let file = create_private(&draft).map_err(unwritable(&draft))?;
     file.set_len(size_gib << 30).map_err(unwritable(&draft))?;
     settings.write(&draft)?;
-    let NodeConfig { directory, archive, network, .. } = &settings.node;
-    if let Some(archive) = archive {
+    let NodeConfig { directory, network, .. } = &settings.node;
+    if let Some(archive) = settings.node.archive_directory() {
         synod_host::follow_archive(directory, archive).map_err(unwritable(directory))?;
     }
     move_ledger(directory, (&draft, disk), *network).map_err(|error| {

@@ -162,7 +162,8 @@ fn scan(history: &HistoryFiles) {
         thread::sleep(SCAN_INTERVAL);
         let (listed, missing) = (history.listed(), history.missing().unwrap_or_default());
         let Some(file) = position.checked_rem(listed.len()).map(|place| &listed[place]) else { continue };
-        if missing.iter().any(|other| other.number() == file.number()) {
+        // A bucket checks its own objects, and each byte from it may cost money.
+        if missing.iter().any(|other| other.number() == file.number()) || history.files.is_archived(file.number()) {
             continue;
         }
         let mut unpaused_bytes = 0;

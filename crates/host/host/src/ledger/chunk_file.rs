@@ -12,13 +12,14 @@ use synod_types::boundary::LogRecord;
 use synod_types::chunk::{Damage, FILE_HEADER_SIZE, FileHeader, Placed, RECORD_OVERHEAD, START_SIZE, Scan, read_start};
 use synod_types::{Digest, LogIndex, Seqno};
 
+use super::archived::InBucket;
 use super::error::{LedgerError, doing};
 use super::index_file::{self, Entry};
 use super::index_slots::IndexSlots;
 use super::outline::is_in_outline;
 use crate::page_cache;
 
-/// The place of a chunk file: a file of its own, or a slot of a device.
+/// The place of a chunk file: a file of its own, a slot of a device, or an object in a bucket.
 #[derive(Clone, Debug)]
 pub struct Place {
     /// The file or device.
@@ -27,12 +28,14 @@ pub struct Place {
     pub start: u64,
     /// Where a device stores the index; `None` for a file of its own.
     pub indexes: Option<Arc<IndexSlots>>,
+    /// `None` unless the file is in a bucket. The path is then the name of its object.
+    pub in_bucket: Option<Arc<InBucket>>,
 }
 
 impl Place {
     /// A file of its own.
     pub const fn file(path: PathBuf) -> Self {
-        Self { path, start: 0, indexes: None }
+        Self { path, start: 0, indexes: None, in_bucket: None }
     }
 
     /// Whether it is a slot of a device.
@@ -42,18 +45,24 @@ impl Place {
 
     /// Whether the file is in an archive. Does not access the archive.
     pub fn is_archived(&self) -> bool {
-        fs::symlink_metadata(&self.path).is_ok_and(|metadata| metadata.is_symlink())
+        self.in_bucket.is_some() || fs::symlink_metadata(&self.path).is_ok_and(|metadata| metadata.is_symlink())
     }
 
     /// Fills `bytes` from `offset` on.
     pub fn read_exact_at(&self, bytes: &mut [u8], offset: u64) -> Result<(), LedgerError> {
+        if let Some(in_bucket) = &self.in_bucket {
+            let offline = |source| LedgerError::ArchiveOffline { path: self.path.clone(), source };
+            return in_bucket.read_exact_at(bytes, offset).map_err(offline);
+        }
         let file = File::open(&self.path).map_err(doing("open", &self.path))?;
         file.read_exact_at(bytes, self.start + offset).map_err(doing("read", &self.path))
     }
 
     /// Evicts the first `size` bytes from the [page cache](page_cache).
     pub fn leave_cache(&self, size: u64) {
-        if let Ok(file) = File::open(&self.path) {
+        if self.in_bucket.is_none()
+            && let Ok(file) = File::open(&self.path)
+        {
             page_cache::evict(&file, self.start, NonZeroU64::new(size));
         }
     }
@@ -161,6 +170,11 @@ impl ChunkFile {
         }
     }
 
+    /// The index in its stored form.
+    pub fn encoded_index(&self) -> Result<Vec<u8>, LedgerError> {
+        Ok(index_file::encode(self, self.size, self.entries()?))
+    }
+
     /// Frees the index of a file that no longer grows.
     pub fn drop_index(&mut self) {
         self.entries.take();
@@ -172,7 +186,7 @@ impl ChunkFile {
             return Ok(entries);
         }
         let size = self.size()?;
-        let entries = match index_file::read(self, size) {
+        let entries = match index_file::read(self, size)? {
             Some(entries) => entries,
             None => {
                 let entries = self.build_index(size).inspect_err(|_| self.suspect())?;
@@ -293,6 +307,7 @@ impl ChunkFile {
         // Zeros at the end of the region look like a torn tail. The reader must not continue after a gap.
         if scan.next_index() != entries.get(region + 1).map_or(self.next_index, |next| next.index) {
             self.suspect();
+            self.report_if_in_bucket();
             let offset = entries[region].offset as usize;
             records.push(Err(LedgerError::RecordsUnreadable { path: self.place.path.clone(), offset }));
         }
@@ -321,7 +336,15 @@ impl ChunkFile {
 
     /// The error for damage in this file.
     pub fn damaged(&self, damage: Damage) -> LedgerError {
+        self.report_if_in_bucket();
         LedgerError::FileDamaged { path: self.place.path.clone(), damage }
+    }
+
+    /// Raises the archive's alert for a file whose bytes are wrong.
+    pub fn report_if_in_bucket(&self) {
+        if let Some(in_bucket) = &self.place.in_bucket {
+            in_bucket.archive.report_damage(self.first_index);
+        }
     }
 }
 

@@ -81,7 +81,8 @@ pub fn write_ledger<R: IntoIterator<Item = io::Result<LogRecord>>>(
     vote: Bytes,
 ) -> Result<(), HostError> {
     // Another process may do the same now.
-    let _lock = Ledger::open(from, network, Fsync::Always)?;
+    let source = Ledger::open(from, network, Fsync::Always)?;
+    source.check_all_local()?;
     quarantine::check(from)?;
     if !is_vacant(to) {
         return Err(LedgerError::NotEmpty { path: to.into() }.into());
@@ -160,9 +161,10 @@ fn move_files(draft: &Path, to: &Path) -> Result<(), HostError> {
 /// If a node uses one of them, the source is damaged, or the target is not empty.
 pub fn copy_ledger(from: &Path, to: &Path, network: Digest) -> Result<(), HostError> {
     let source = match is_device(from) {
-        true => Ledger::open_device(from, network, Fsync::Never, Access::Read)?,
+        true => Ledger::open_device(from, network, Fsync::Never, Access::Read, None)?,
         false => Ledger::open(from, network, Fsync::Always)?,
     };
+    source.check_all_local()?;
     if source.has_unchecked_copy()? {
         return Err(doing("copy", from)(io::Error::other("the node was stopped before it had joined")).into());
     }

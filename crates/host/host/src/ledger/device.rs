@@ -31,7 +31,7 @@ use synod_types::{Digest, LogIndex, Seqno, View};
 
 use super::chunk_file::Place;
 use super::error::{LedgerError, doing};
-use super::slots::Slots;
+use super::slots::{Content, Slots, slot_at};
 use super::{CHUNK_BYTES_MAX, Space};
 use crate::sync::{self, Fsync};
 use crate::vote_slots::VoteSlots;
@@ -123,7 +123,7 @@ impl Device {
 
     /// Whether the byte at `offset` of the chunk file counts as synced.
     pub fn is_synced(&self, place: &Place, offset: u64) -> bool {
-        self.is_state_lost || place.start + offset < self.synced
+        self.is_state_lost || self.slots.is_before(place.start + offset, self.synced)
     }
 
     /// The position up to which everything was synced.
@@ -149,9 +149,21 @@ impl Device {
         self.slots.release_of_ledger(place.start).map_err(doing("write", &self.path))
     }
 
+    /// Frees the slot of a file that is in the bucket.
+    pub fn remove_archived(&mut self, place: &Place) -> Result<(), LedgerError> {
+        // The state on disk lags behind, and must not point into a slot that another file takes.
+        self.write_both_states(self.vote_in_state.clone())?;
+        let free = || {
+            self.slots.begin_reuse()?;
+            self.slots.replace(slot_at(place.start), Content::Remains)?;
+            self.slots.sync()
+        };
+        free().map_err(doing("write", &self.path))
+    }
+
     /// Stores that nothing after `end` is synced, before records are removed from there.
     fn lower_synced(&mut self, end: u64) -> Result<(), LedgerError> {
-        if self.synced > end {
+        if self.slots.is_before(end, self.synced) {
             self.synced = end;
             self.write_both_states(self.vote_in_state.clone())?;
         }

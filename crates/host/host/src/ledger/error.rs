@@ -27,6 +27,20 @@ pub enum LedgerError {
         /// The cause.
         source: io::Error,
     },
+    /// The network has replaced records that were committed so long ago that the node has archived them.
+    #[error(
+        "the network has another history from record {from} on, which this node has archived already; replace the node"
+    )]
+    ArchiveReplaced {
+        /// The first replaced record.
+        from: LogIndex,
+    },
+    /// The operation needs all files of a ledger in one place.
+    #[error("{path} has old files in a bucket; synod backup makes a complete copy of the running node")]
+    PartlyInBucket {
+        /// The directory or device.
+        path: PathBuf,
+    },
     /// A sync failed. It is unknown what reached the disk, and a second sync may succeed without writing anything.
     #[error("cannot sync {path}")]
     SyncFailed {

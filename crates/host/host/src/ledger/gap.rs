@@ -161,7 +161,7 @@ impl Ledger {
     }
 
     /// The slots of a device.
-    fn slots(&self) -> Option<Arc<Slots>> {
+    pub(super) fn slots(&self) -> Option<Arc<Slots>> {
         match &self.storage {
             Storage::Directory { .. } => None,
             Storage::Device(device) => Some(device.slots()),
@@ -237,6 +237,12 @@ impl Ledger {
             let replaced = self.files.partition_point(|file| file.first_index < gap.start);
             self.files.splice(replaced..=replaced, older.iter().cloned());
             self.gap = None;
+            // Only now, because a repair could write to the replaced file until the listing was withdrawn.
+            if let Some(slots) = self.slots().filter(|slots| slots.are_reused())
+                && let Err(error) = slots.begin_reuse().and_then(|()| slots.unmark_gap())
+            {
+                tracing::warn!(%error, "cannot note that the ledger is complete; the next start does that");
+            }
         }
     }
 

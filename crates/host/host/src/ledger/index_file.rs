@@ -6,18 +6,19 @@
 //! entry                        index u64, first seqno u64, offset u64, whether the record is in the outline u8
 //! ```
 //! An index is only a cache, and is never synced. If it is missing, damaged or outdated, the next read scans the chunk file and
-//! writes it again. It stays in the ledger's directory when its chunk file moves to an archive. A device has it in a
+//! writes it again. It stays in the ledger's directory when its chunk file moves to an archive directory, and follows it to a bucket. A device has it in a
 //! [slot for indexes](super::index_slots).
 
 use std::fs;
 use std::path::PathBuf;
 
+use bytes::Bytes;
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::chunk::{FILE_HEADER_SIZE, RECORD_OVERHEAD, append_record, read_record};
 use synod_types::{Decoder, Encode, Encoder, LogIndex, Seqno, View, encode_fields};
 
-use super::CHUNK_BYTES_MAX;
 use super::chunk_file::ChunkFile;
+use super::{CHUNK_BYTES_MAX, LedgerError};
 
 /// The offset of one record.
 #[derive(Clone, Copy, Debug)]
@@ -32,12 +33,27 @@ pub struct Entry {
 encode_fields! { Entry { index, first_seqno, offset, is_in_outline } }
 
 /// The stored index of `file`, which has `size` bytes; `None` unless it is complete and was written for this file.
-pub fn read(file: &ChunkFile, size: u64) -> Option<Vec<Entry>> {
-    let bytes = match &file.place.indexes {
-        Some(slots) => slots.read(file.place.start)?,
-        None => fs::read(path(file)).ok()?,
+///
+/// # Errors
+/// If the file is in a bucket that does not respond. To scan the whole file there would fail too.
+pub fn read(file: &ChunkFile, size: u64) -> Result<Option<Vec<Entry>>, LedgerError> {
+    let bytes = match (&file.place.in_bucket, &file.place.indexes) {
+        (Some(in_bucket), _) => {
+            let offline = |source| LedgerError::ArchiveOffline { path: path(file), source };
+            in_bucket.archive.read_index(file.first_index).map_err(offline)?
+        }
+        (None, Some(slots)) => slots.read(file.place.start).map(Bytes::from),
+        (None, None) => fs::read(path(file)).ok().map(Bytes::from),
     };
-    let record = read_record(&bytes.into()).ok()?;
+    let entries = bytes.and_then(|bytes| decode(file, size, &bytes));
+    if entries.is_none() {
+        file.report_if_in_bucket();
+    }
+    Ok(entries)
+}
+
+fn decode(file: &ChunkFile, size: u64, bytes: &Bytes) -> Option<Vec<Entry>> {
+    let record = read_record(bytes).ok()?;
     let mut input = Decoder::new(record.payload.strip_prefix(&begin(file, size).finish()[..])?);
     let entries: Vec<Entry> = input.list(ENTRIES_MAX).ok()?;
     let (first, last) = (entries.first()?, entries.last()?);
@@ -47,16 +63,23 @@ pub fn read(file: &ChunkFile, size: u64) -> Option<Vec<Entry>> {
 
 /// Stores the index of `file`, which has `size` bytes. A failure only slows a later read.
 pub fn write(file: &ChunkFile, size: u64, entries: &[Entry]) {
+    let bytes = encode(file, size, entries);
+    let _ = match &file.place.indexes {
+        _ if file.place.in_bucket.is_some() => Ok(()),
+        Some(slots) => slots.write(file.place.start, &bytes),
+        None => fs::write(path(file), bytes),
+    };
+}
+
+/// The stored form of that index.
+pub fn encode(file: &ChunkFile, size: u64, entries: &[Entry]) -> Vec<u8> {
     let mut payload = begin(file, size);
     payload.list(entries);
     let (index, payload) = (file.first_index, payload.finish().into());
     let record = LogRecord { index, view: View(0), kind: EntryKind::Block, first_seqno: Seqno(0), count: 0, payload };
     let mut bytes = Vec::new();
     append_record(&record, &mut bytes);
-    let _ = match &file.place.indexes {
-        Some(slots) => slots.write(file.place.start, &bytes),
-        None => fs::write(path(file), bytes),
-    };
+    bytes
 }
 
 /// Removes the index of a file that is about to be truncated or removed.
@@ -97,8 +120,8 @@ mod tests {
     use synod_types::chunk::file_name;
 
     use super::*;
+    use crate::ledger::Ledger;
     use crate::ledger::chunk_file::ENTRY_BYTES;
-    use crate::ledger::{Ledger, LedgerError};
     use crate::sync::Fsync;
 
     /// Three of these fill a file. Each is a region of its own.

@@ -24,6 +24,10 @@ pub struct Listing {
     pub is_withdrawn: bool,
     /// The sizes of repaired files, until the ledger has adopted them. A file may have been cut short before the node started.
     pub repaired_sizes: Vec<(LogIndex, u64)>,
+    /// The files that are in the bucket, until the ledger has removed them.
+    pub released: Vec<LogIndex>,
+    /// Whether the ledger lacks older records.
+    pub has_gap: bool,
 }
 
 /// One chunk file.
@@ -64,6 +68,7 @@ impl Ledger {
             });
         }
         listing.is_withdrawn = false;
+        listing.has_gap = self.gap.is_some();
     }
 
     /// Voids the listing before records are removed or files are replaced. Waits for a repair that is writing.

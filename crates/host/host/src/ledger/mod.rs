@@ -7,10 +7,12 @@
 //! ledger_<first index>.chunk ...    the records, see synod_types::chunk
 //! ledger_<first index>.index ...    for each full chunk file, see index_file
 //! ```
-//! On a raw device, each chunk file has a slot: see [`device`]. A node that has just copied a snapshot may have one [`gap`].
+//! On a raw device, each chunk file has a slot: see [`device`]. A node that has just copied a snapshot may have one [`gap`]. Old files may be
+//! [in a bucket](archived).
 //!
 //! Only a sparse index is in memory: one entry per [`chunk_file::ENTRY_BYTES`] of a file, for a [limited](Ledger::limit_indexes) number of files.
 
+mod archived;
 mod chunk_file;
 mod copy;
 pub mod device;
@@ -24,6 +26,7 @@ mod open;
 mod outline;
 mod read;
 mod repair;
+mod slot_reuse;
 pub mod slots;
 mod unchecked;
 
@@ -40,6 +43,7 @@ use synod_types::chunk::{FILE_HEADER_SIZE, FileHeader, RECORD_OVERHEAD, append_r
 use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_types::{Digest, LogIndex};
 
+use crate::bucket::Archive;
 use crate::lock::Lock;
 use crate::sealed::Kind;
 use crate::sealed::device::SealedSlots;
@@ -49,6 +53,7 @@ use crate::sealed::payloads::PayloadDirectory;
 use crate::sync::Fsync;
 use crate::vote::VoteWriter;
 use crate::{sync, vote};
+pub(crate) use archived::ClosedFile;
 use chunk_file::{ChunkFile, Place};
 pub use copy::{begin_ledger, copy_ledger, extend_ledger, is_vacant, move_ledger, write_ledger};
 use device::Device;
@@ -66,8 +71,9 @@ pub struct Ledger {
     directory: PathBuf,
     network: Digest,
     fsync: Fsync,
-    /// In order of their records. New records go to the last one.
+    /// The local files, in order of their records. New records go to the last one.
     files: Vec<Arc<ChunkFile>>,
+    archive: Arc<Archive>,
     /// The last file, open for appending.
     current: Option<File>,
     /// Bytes that are not yet written to the last file.
@@ -290,6 +296,10 @@ impl Ledger {
 
     /// Removes the record at `from` and all later ones, last file first, so that the rest never has gaps.
     fn truncate(&mut self, from: LogIndex) -> Result<(), LedgerError> {
+        // The file before `from` must be local too, because it may grow again.
+        if self.archive.first_file_after(LogIndex(from.0.saturating_sub(1))).is_some() {
+            return Err(LedgerError::ArchiveReplaced { from });
+        }
         self.withdraw_files();
         let mut removed = false;
         // Keep the first file even without records: its header says where the ledger starts.

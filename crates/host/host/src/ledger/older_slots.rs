@@ -90,7 +90,10 @@ impl OlderSlots {
             next_index = first_index;
         }
         files.reverse();
-        self.slots.unmark_gap().map_err(doing("write to", &self.path))?;
+        // Where slots are reused, the mark tells the replaced file from the fetched one, until the ledger has freed its slot.
+        if !self.slots.are_reused() {
+            self.slots.unmark_gap().map_err(doing("write to", &self.path))?;
+        }
         self.slots.close_gap();
         Ok(files)
     }
@@ -141,6 +144,10 @@ pub(super) fn find_gap(slots: &Slots) -> Option<LogIndex> {
 }
 
 fn find_gap_of_new_node(slots: &Slots) -> Option<Range<LogIndex>> {
+    // A new node begins its archive only after its gap.
+    if slots.are_reused() {
+        return None;
+    }
     let (end, _) = slots.chunks().find(|(first_index, _)| *first_index > LogIndex(1))?;
     let next_index = |place: &Place| records_in(place).last().map(|last| last.index.next());
     let mut older = slots.older_chunks();

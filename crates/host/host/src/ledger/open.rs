@@ -12,7 +12,12 @@ use synod_types::{Digest, LogIndex};
 use super::chunk_file::{ChunkFile, Place};
 use super::device::{self, Access, Device};
 use super::error::{LedgerError, doing};
+use super::slots::Slots;
 use super::{CHUNK_BYTES_MAX, Ledger, Storage, TEMPORARY_EXTENSION, gap};
+use crate::bucket::Archive;
+use crate::objects::Objects;
+use crate::sealed::device::SealedSlots;
+use crate::sealed::directory::SealedDirectory;
 use crate::sealed::{Kind, is_incomplete, newest_snapshot};
 use crate::sync::Fsync;
 use crate::vote::VoteWriter;
@@ -26,21 +31,42 @@ impl Ledger {
     /// # Errors
     /// If another process has locked the directory, or a file is in a state that no crash explains.
     pub fn open(directory: &Path, network: Digest, fsync: Fsync) -> Result<Self, LedgerError> {
+        Self::open_with_bucket(directory, network, fsync, None)
+    }
+
+    /// Like [`Self::open`], for a node whose old files are in `bucket`. It is asked only if the archive's catalog is damaged.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub fn open_with_bucket(
+        directory: &Path,
+        network: Digest,
+        fsync: Fsync,
+        bucket: Option<Arc<dyn Objects>>,
+    ) -> Result<Self, LedgerError> {
         let mut ledger = if device::is_device(directory) {
-            Self::open_device(directory, network, fsync, Access::Write)?
+            Self::open_device(directory, network, fsync, Access::Write, bucket)?
         } else {
-            Self::open_directory(directory, network, fsync)?
+            Self::open_directory(directory, network, fsync, bucket)?
         };
         ledger.discard_unchecked_copy()?;
         Ok(ledger)
     }
 
-    fn open_directory(directory: &Path, network: Digest, fsync: Fsync) -> Result<Self, LedgerError> {
+    fn open_directory(
+        directory: &Path,
+        network: Digest,
+        fsync: Fsync,
+        bucket: Option<Arc<dyn Objects>>,
+    ) -> Result<Self, LedgerError> {
         fs::create_dir_all(directory).map_err(doing("make", directory))?;
         let lock = lock(directory)?;
         let storage = Storage::Directory { _lock: lock, vote_writer: VoteWriter::default() };
-        let mut ledger = Self::empty(directory, network, fsync, storage);
         remove_incomplete(directory)?;
+        let files = |kind| SealedDirectory::new(directory, kind, fsync, CATALOG_RESERVE_MIB);
+        let archive = Archive::open(Arc::new(files(Kind::Catalog)), Some(&files(Kind::History)), bucket);
+        let archive = archive.map_err(doing(READ_CATALOG, directory))?.into();
+        let mut ledger = Self::empty(directory, network, fsync, storage, archive);
         let gap_end = gap::recover(directory, fsync)?;
         ledger.read_files(gap_end, Access::Write, &|| ())?;
         sync_all(directory, &ledger.files, fsync)?;
@@ -56,7 +82,8 @@ impl Ledger {
     pub fn inspect(directory: &Path, network: Digest, progress: &dyn Fn()) -> Result<Option<LogIndex>, LedgerError> {
         let unlocked = File::open(directory).map_err(doing("open", directory))?;
         let storage = Storage::Directory { _lock: unlocked, vote_writer: VoteWriter::default() };
-        let mut ledger = Self::empty(directory, network, Fsync::Never, storage);
+        let archive = Archive::of_directory(directory, None).map_err(doing(READ_CATALOG, directory))?;
+        let mut ledger = Self::empty(directory, network, Fsync::Never, storage, archive);
         ledger.read_files(None, Access::Read, progress)?;
         // The files that a node changes in place.
         let last = ledger.files.last().map(|file| file.place.path.clone());
@@ -77,10 +104,11 @@ impl Ledger {
         let paths = chunk_paths(&self.directory)?;
         let needed_from = self.newest_snapshot()?;
         let last = paths.len().saturating_sub(1);
-        let next_indexes: Vec<_> = paths.iter().skip(1).map(|(first_index, _)| *first_index).collect();
+        let next_indexes = next_indexes(&paths, &self.archive);
         for (number, (first_index, path)) in paths.into_iter().enumerate() {
             progress();
             let expected = self.next_index().filter(|_| Some(first_index) != gap_end);
+            let expected = expected.map(|next_index| self.archive.skip(next_index, first_index));
             let is_unread = |next: &&LogIndex| **next <= needed_from && Some(**next) != gap_end;
             if let Some(next_index) = next_indexes.get(number).filter(is_unread) {
                 let archived = ChunkFile::later(Place::file(path.clone()), 0, first_index, *next_index);
@@ -115,19 +143,27 @@ impl Ledger {
         Ok(())
     }
 
-    pub(super) fn open_device(path: &Path, network: Digest, fsync: Fsync, access: Access) -> Result<Self, LedgerError> {
+    pub(super) fn open_device(
+        path: &Path,
+        network: Digest,
+        fsync: Fsync,
+        access: Access,
+        bucket: Option<Arc<dyn Objects>>,
+    ) -> Result<Self, LedgerError> {
         let device = Device::open(path, network, fsync, access)?;
         let gap_end = super::older_slots::find_gap(&device.slots());
+        let archive = archive_on_device(&device.slots(), access, gap_end, bucket)?;
         let (chunks, synced) = (device.slots().chunks().collect::<Vec<_>>(), device.synced());
-        let mut ledger = Self::empty(path, network, fsync, Storage::Device(device));
+        let mut ledger = Self::empty(path, network, fsync, Storage::Device(device), Arc::clone(&archive));
         // Listing the snapshots removes incomplete ones.
         let needed_from = if access == Access::Write { ledger.newest_snapshot()? } else { LogIndex(0) };
         let Storage::Device(device) = &mut ledger.storage else { unreachable!("set above") };
         let files = &mut ledger.files;
-        let next_indexes: Vec<_> = chunks.iter().skip(1).map(|(first_index, _)| *first_index).collect();
+        let next_indexes = next_indexes(&chunks, &archive);
         let mut is_torn = false;
         for (number, (first_index, place)) in chunks.into_iter().enumerate() {
-            let expected = files.last().map(|file| file.next_index).filter(|_| Some(first_index) != gap_end);
+            let expected = files.last().map(|file| archive.skip(file.next_index, first_index));
+            let expected = expected.filter(|_| Some(first_index) != gap_end);
             if let Some(next_index) =
                 next_indexes.get(number).filter(|next| **next <= needed_from && Some(**next) != gap_end)
             {
@@ -144,7 +180,7 @@ impl Ledger {
             files.push(file.into());
         }
         let end = files.last().map_or(0, |file| file.place.start + file.size);
-        if end < synced {
+        if device.slots().is_before(end, synced) {
             return Err(LedgerError::RecordsMissing { path: path.into(), end, expected: synced });
         }
         if let Some(file) = files.last().filter(|_| access == Access::Write) {
@@ -160,12 +196,13 @@ impl Ledger {
         Ok(ledger)
     }
 
-    fn empty(path: &Path, network: Digest, fsync: Fsync, storage: Storage) -> Self {
+    fn empty(path: &Path, network: Digest, fsync: Fsync, storage: Storage, archive: Arc<Archive>) -> Self {
         Self {
             directory: path.into(),
             network,
             fsync,
             files: Vec::new(),
+            archive,
             current: None,
             buffer: Vec::new(),
             chunk_bytes_max: CHUNK_BYTES_MAX,
@@ -179,6 +216,33 @@ impl Ledger {
     fn newest_snapshot(&self) -> Result<LogIndex, LedgerError> {
         Ok(newest_snapshot(&*self.sealed_files(Kind::Snapshot, None)?))
     }
+}
+
+/// The record after each of these local `files` but the last.
+fn next_indexes<P>(files: &[(LogIndex, P)], archive: &Archive) -> Vec<LogIndex> {
+    files.windows(2).map(|pair| archive.end_of_local(pair[0].0, pair[1].0)).collect()
+}
+
+fn archive_on_device(
+    slots: &Arc<Slots>,
+    access: Access,
+    gap_end: Option<LogIndex>,
+    bucket: Option<Arc<dyn Objects>>,
+) -> Result<Arc<Archive>, LedgerError> {
+    let path = slots.place(0).path;
+    if slots.are_reused() && access == Access::Read {
+        return Err(LedgerError::PartlyInBucket { path });
+    }
+    let open = || {
+        if slots.are_reused() && gap_end.is_none() {
+            slots.begin_reuse()?;
+        }
+        let files = |kind| SealedSlots::open(Arc::clone(slots), kind, CATALOG_RESERVE_MIB);
+        // Listing the history removes incomplete files.
+        let history = if access == Access::Write { Some(files(Kind::History)?) } else { None };
+        Archive::open(Arc::new(files(Kind::Catalog)?), history.as_ref().map(|files| files as _), bucket)
+    };
+    open().map(Arc::new).map_err(doing(READ_CATALOG, &path))
 }
 
 pub(super) fn lock(directory: &Path) -> Result<File, LedgerError> {
@@ -317,3 +381,8 @@ fn sync_all(directory: &Path, files: &[Arc<ChunkFile>], fsync: Fsync) -> Result<
 }
 
 const LOCK: &str = "lock";
+
+pub(super) const READ_CATALOG: &str = "read the catalog of the archive in";
+
+/// The catalog may use the reserve, because it is how a full disk gets space again.
+const CATALOG_RESERVE_MIB: Option<u64> = Some(0);

@@ -1,15 +1,33 @@
 //! The outline of a ledger: all blocks but those of applications and certificates. They change the signers and the governance tables, so a
 //! node verifies them before it starts from a snapshot that it has not written.
 
+use std::collections::BTreeMap;
+
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{LogIndex, Untrusted};
 
-use super::chunk_file::ChunkFile;
+use super::chunk_file::{ChunkFile, Place};
 use super::gap::START;
-use super::{LedgerError, RecordReader};
+use super::{LedgerError, RecordReader, doing};
+use crate::bucket::chunk_name;
 
 /// The outline of one file.
 pub type OutlinePart = Result<Vec<Untrusted<LogRecord>>, LedgerError>;
+
+/// Where a file is, with its [size](ChunkFile::size).
+enum Source {
+    Local(Place, u64),
+    Bucket(u64),
+}
+
+impl Source {
+    fn size(&self) -> Result<u64, LedgerError> {
+        match self {
+            Self::Local(place, size) => ChunkFile::later(place.clone(), *size, LogIndex(0), LogIndex(0)).size(),
+            Self::Bucket(size) => Ok(*size),
+        }
+    }
+}
 
 impl RecordReader {
     /// The outline after the genesis block, followed by the block with which the file of the committed record `needed` begins. So the new node's
@@ -24,10 +42,16 @@ impl RecordReader {
         needed: LogIndex,
         bytes_min: u64,
     ) -> Result<Option<impl Iterator<Item = OutlinePart> + use<>>, LedgerError> {
-        let mut places = self.files()?;
-        places.retain(|(first_index, ..)| *first_index <= needed);
+        // The local files come first, because the archiver may move one meanwhile.
+        let local =
+            self.files()?.into_iter().map(|(first_index, place, size)| (first_index, Source::Local(place, size)));
+        let mut sources: BTreeMap<LogIndex, Source> = local.collect();
+        let archive = self.archive().cloned();
+        let archived = archive.iter().flat_map(|archive| archive.ledger_files());
+        sources.extend(archived.map(|file| (file.first_index, Source::Bucket(file.size))));
+        sources.retain(|first_index, _| *first_index <= needed);
         let last = loop {
-            let Some((first_index, ..)) = places.pop().filter(|(first_index, ..)| *first_index > START) else {
+            let Some((first_index, _)) = sources.pop_last().filter(|(first_index, _)| *first_index > START) else {
                 return Ok(None);
             };
             let first = self.stored_from(first_index)?.next().ok_or(LedgerError::NoSuchRecord(first_index))??;
@@ -36,15 +60,21 @@ impl RecordReader {
                 break first;
             }
         };
-        let next_indexes: Vec<_> =
-            places.iter().skip(1).map(|(first_index, ..)| *first_index).chain([last.index]).collect();
-        let file = |((first_index, place, size), next_index)| ChunkFile::later(place, size, first_index, next_index);
-        let files: Vec<_> = places.into_iter().zip(next_indexes).map(file).collect();
-        if files.iter().map(ChunkFile::size).sum::<Result<u64, _>>()? <= bytes_min {
+        if sources.values().map(Source::size).sum::<Result<u64, _>>()? <= bytes_min {
             return Ok(None);
         }
-        let parts = files.into_iter().map(|file| file.outline()).chain([Ok(vec![last])]);
-        Ok(Some(parts.map(|part| Ok(part?.into_iter().map(Untrusted::new).collect()))))
+        let next_indexes: Vec<_> = sources.keys().skip(1).copied().chain([last.index]).collect();
+        let parts = sources.into_iter().zip(next_indexes).map(move |((first_index, source), next_index)| {
+            let archived = archive.as_ref().and_then(|archive| Some((archive, archive.file_with(first_index)?)));
+            match (archived, source) {
+                (Some((archive, file)), _) => archive
+                    .outline_of(&file)
+                    .map_err(doing("read the catalog's entry for", chunk_name(first_index).as_ref())),
+                (None, Source::Local(place, size)) => ChunkFile::later(place, size, first_index, next_index).outline(),
+                (None, Source::Bucket(_)) => unreachable!("the catalog keeps its files"),
+            }
+        });
+        Ok(Some(parts.chain([Ok(vec![last])]).map(|part| Ok(part?.into_iter().map(Untrusted::new).collect()))))
     }
 
     /// Stores the index of each full file that has none yet. An outline then needs no scan.

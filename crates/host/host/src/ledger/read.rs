@@ -14,6 +14,7 @@ use super::error::LedgerError;
 use super::open::chunk_paths;
 use super::slots::Slots;
 use super::{CHUNK_BYTES_MAX, Ledger, Storage, gap};
+use crate::bucket::Archive;
 
 impl Ledger {
     /// Reads the records in `range`, including all records written before. Stops early if the next file is archived or has
@@ -31,10 +32,11 @@ impl Ledger {
 
     /// Reads the records that are on disk at the time of each call, also while the ledger grows.
     pub fn reader(&self) -> RecordReader {
-        match &self.storage {
+        let local = match &self.storage {
             Storage::Directory { .. } => RecordReader::Directory(self.directory.clone()),
             Storage::Device(device) => RecordReader::Device(device.slots()),
-        }
+        };
+        local.with_archive(Arc::clone(&self.archive))
     }
 
     /// All records, oldest first. One file at a time is in memory.
@@ -42,6 +44,7 @@ impl Ledger {
         let gap_end = self.gap.as_ref().map(gap::Gap::end);
         Records {
             files: self.files.iter().cloned().collect(),
+            archive: Some(Arc::clone(&self.archive)),
             from: LogIndex(0),
             gap_end,
             current: None,
@@ -57,7 +60,8 @@ impl Ledger {
             let start = file.first_index.max(from);
             // The next read begins there, on another thread.
             let is_slow = start > from && (!file.is_indexed() || file.is_archived());
-            if is_slow || start > to || start >= file.next_index || !read.add(file, start)? {
+            let is_after_hole = read.records.last().is_some_and(|last| last.index.next() != start);
+            if is_slow || is_after_hole || start > to || start >= file.next_index || !read.add(file, start)? {
                 break;
             }
         }
@@ -89,6 +93,14 @@ impl Ledger {
 
     /// The read, if its records are in an archive or may be there.
     pub fn in_archive(&self, range: LedgerRange) -> Option<ArchiveRead> {
+        let in_bucket = match range {
+            LedgerRange::Indexes { from, .. } => self.archive.file_with(from),
+            LedgerRange::Covering(seqno) => self.archive.file_covering(seqno),
+        };
+        if let Some(file) = in_bucket {
+            let files = vec![Arc::new(ChunkFile::in_bucket(&self.archive, file))];
+            return Some(ArchiveRead { files, range, upto: self.archive.last_seqno() });
+        }
         // A node never archives the first file.
         let count = 1 + self.files.get(1..)?.partition_point(|file| file.is_archived());
         let next = self.files.get(count).filter(|_| count > 1)?;
@@ -133,7 +145,7 @@ fn read_file(file: &ChunkFile, range: LedgerRange) -> Result<Vec<LogRecord>, Led
 /// A read of records in an archive, which may be slow or offline.
 #[derive(Debug)]
 pub struct ArchiveRead {
-    /// The first file of the ledger, and all archived ones.
+    /// The file in the bucket. For an archive directory, the first file of the ledger and all archived ones.
     files: Vec<Arc<ChunkFile>>,
     range: LedgerRange,
     /// The last archived transaction.
@@ -147,6 +159,7 @@ impl ArchiveRead {
     /// If the archive cannot be read, or a file in it is damaged.
     pub fn read(&self) -> Result<Vec<LogRecord>, LedgerError> {
         match self.range {
+            _ if self.files.len() == 1 => read_file(&self.files[0], self.range),
             LedgerRange::Indexes { from, .. } => {
                 read_file(&self.files[self.files.partition_point(|file| file.next_index <= from)], self.range)
             }
@@ -203,11 +216,23 @@ pub enum RecordReader {
     Device(Arc<Slots>),
     /// Those that fill a gap.
     OlderSlots(Arc<Slots>),
+    /// The local files, and those in a bucket.
+    Archived(Box<Self>, Arc<Archive>),
 }
 
 impl RecordReader {
-    /// The first record, the place and the [size](ChunkFile::size) of each file, in order.
-    pub(super) fn files(&self) -> Result<Vec<(LogIndex, Place, u64)>, LedgerError> {
+    /// Also reads the files that the node has moved to its `archive`.
+    #[must_use]
+    pub fn with_archive(self, archive: Arc<Archive>) -> Self {
+        Self::Archived(Box::new(self), archive)
+    }
+
+    pub(super) const fn archive(&self) -> Option<&Arc<Archive>> {
+        if let Self::Archived(_, archive) = self { Some(archive) } else { None }
+    }
+
+    /// The first record, the place and the [size](ChunkFile::size) of each local file, in order.
+    pub(crate) fn files(&self) -> Result<Vec<(LogIndex, Place, u64)>, LedgerError> {
         let in_slot = |(first_index, place)| (first_index, place, CHUNK_BYTES_MAX as u64);
         Ok(match self {
             Self::Directory(directory) => chunk_paths(directory)?
@@ -216,6 +241,7 @@ impl RecordReader {
                 .collect(),
             Self::Device(slots) => slots.chunks().map(in_slot).collect(),
             Self::OlderSlots(slots) => slots.older_chunks().into_iter().map(in_slot).collect(),
+            Self::Archived(local, _) => local.files()?,
         })
     }
 
@@ -235,6 +261,7 @@ impl RecordReader {
             Self::Directory(directory) => gap::marked_end(directory),
             Self::Device(slots) => slots.marked_gap_end(),
             Self::OlderSlots(_) => None,
+            Self::Archived(local, _) => local.marked_gap_end(),
         }
     }
 
@@ -249,6 +276,7 @@ impl RecordReader {
         });
         Ok(Records {
             files: files.collect(),
+            archive: self.archive().cloned(),
             from: index,
             gap_end: self.marked_gap_end(),
             current: None,
@@ -260,37 +288,70 @@ impl RecordReader {
 /// The iterator of `Ledger::records`.
 #[derive(Debug)]
 pub struct Records {
+    /// The local files that remain.
     files: VecDeque<Arc<ChunkFile>>,
+    archive: Option<Arc<Archive>>,
     from: LogIndex,
     /// Where a gap ends, if that is known before its files are read.
     gap_end: Option<LogIndex>,
-    current: Option<(PathBuf, Scan)>,
+    current: Option<(Arc<ChunkFile>, Scan)>,
     /// The content of the current file.
     buffer: Bytes,
 }
 
 impl Records {
     fn open_next(&mut self) -> Option<Result<(), LedgerError>> {
-        let file = self.files.pop_front()?;
-        let is_gap_after =
-            |next: LogIndex| next < file.first_index && (next == gap::START || self.gap_end == Some(file.first_index));
-        if self.current.take().is_some_and(|(_, scan)| is_gap_after(scan.next_index())) {
-            self.files.clear();
-            return Some(Err(LedgerError::OlderRecordsMissing { end: file.first_index }));
+        let ended = self.current.take().map(|(file, scan)| (file, scan.next_index()));
+        // Zeros from a bucket look like a torn tail.
+        if let Some((file, next_index)) = &ended
+            && file.place.in_bucket.is_some()
+            && *next_index != file.next_index
+        {
+            file.report_if_in_bucket();
+            return Some(self.fail(LedgerError::FileCutShort { path: file.place.path.clone(), offset: 0 }));
         }
+        let next_index = ended.as_ref().map_or(self.from, |(_, next_index)| *next_index);
+        let file = self.take_from_bucket(next_index).or_else(|| self.files.pop_front())?;
+        let is_gap_before = next_index == gap::START || self.gap_end == Some(file.first_index);
+        if ended.is_some() && next_index < file.first_index && is_gap_before {
+            return Some(self.fail(LedgerError::OlderRecordsMissing { end: file.first_index }));
+        }
+        let opened = self.open(Arc::clone(&file));
+        // The archiver may have moved a local file meanwhile, and a device may have given its slot to another one.
+        let moved = file.place.in_bucket.is_none().then(|| self.take_from_bucket(file.first_index)).flatten();
+        Some(moved.map_or(opened, |moved| self.open(moved)).or_else(|error| self.fail(error)))
+    }
+
+    /// The file in the bucket that has the record at `index`. Drops the local files up to it.
+    fn take_from_bucket(&mut self, index: LogIndex) -> Option<Arc<ChunkFile>> {
+        let archive = self.archive.as_ref()?;
+        let file = archive.file_with(index)?;
+        while self.files.pop_front_if(|local| local.first_index <= file.first_index).is_some() {}
+        Some(Arc::new(ChunkFile::in_bucket(archive, file)))
+    }
+
+    /// Ends the records with `error`.
+    fn fail(&mut self, error: LedgerError) -> Result<(), LedgerError> {
+        self.files.clear();
+        self.archive = None;
+        Err(error)
+    }
+
+    fn open(&mut self, file: Arc<ChunkFile>) -> Result<(), LedgerError> {
+        self.current = None;
         // Unless the caller still has records in it. New memory takes longer than reading the file.
         let mut bytes = std::mem::take(&mut self.buffer).try_into_mut().unwrap_or_default();
-        let scan = file.size().and_then(|size| {
-            bytes.resize(size as usize, 0);
-            file.place.read_exact_at(&mut bytes, 0)?;
-            // Followers and clients soon ask for the newest records.
-            if self.files.len() >= 2 {
-                file.place.leave_cache(size);
-            }
-            self.buffer = bytes.freeze();
-            Scan::new(self.buffer.clone()).map_err(|damage| file.damaged(damage))
-        });
-        Some(scan.map(|scan| self.current = Some((file.place.path.clone(), scan))))
+        let size = file.size()?;
+        bytes.resize(size as usize, 0);
+        file.place.read_exact_at(&mut bytes, 0)?;
+        // Followers and clients soon ask for the newest records.
+        if self.files.len() >= 2 {
+            file.place.leave_cache(size);
+        }
+        self.buffer = bytes.freeze();
+        let scan = Scan::new(self.buffer.clone()).map_err(|damage| file.damaged(damage))?;
+        self.current = Some((file, scan));
+        Ok(())
     }
 }
 
@@ -299,13 +360,13 @@ impl Iterator for Records {
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            if let Some((path, scan)) = &mut self.current
+            if let Some((file, scan)) = &mut self.current
                 && let Some(placed) = scan.next()
             {
                 if placed.as_ref().is_ok_and(|placed| placed.record.index < self.from) {
                     continue;
                 }
-                let damaged = |damage| LedgerError::FileDamaged { path: path.clone(), damage };
+                let damaged = |damage| file.damaged(damage);
                 return Some(placed.map(|placed| Untrusted::new(placed.record)).map_err(damaged));
             }
             if let Err(error) = self.open_next()? {

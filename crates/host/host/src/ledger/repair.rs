@@ -25,9 +25,12 @@ use synod_types::{Digest, LogIndex};
 
 use super::chunk_file::Place;
 use super::listing::{ListedFile, Listing};
-use super::open::{chunk_paths, lock};
+use super::open::{READ_CATALOG, chunk_paths, lock};
+use super::slots::Slots;
 use super::{CHUNK_BYTES_MAX, Ledger, LedgerError, RecordReader, TEMPORARY_EXTENSION, doing, gap};
+use crate::bucket::Archive;
 use crate::lock::Lock;
+use crate::objects::Objects;
 use crate::sync::{self, Fsync};
 
 /// The chunk files of a ledger, for a thread that checks and repairs them. The index of its first record identifies a file.
@@ -37,7 +40,9 @@ pub struct LedgerFiles {
     pub reader: RecordReader,
     /// The snapshots beside the ledger.
     pub snapshots: Arc<dyn SealedFiles>,
-    listing: Arc<Lock<Listing>>,
+    pub(super) listing: Arc<Lock<Listing>>,
+    /// `None` in a directory.
+    pub(super) slots: Option<Arc<Slots>>,
     network: Digest,
     fsync: Fsync,
     /// The lock of the directory, if no [`Ledger`] holds it.
@@ -75,7 +80,15 @@ impl Ledger {
     pub fn share_files(&mut self, snapshots: Arc<dyn SealedFiles>) -> LedgerFiles {
         self.publish_files();
         let listing = Arc::clone(&self.listing);
-        LedgerFiles { reader: self.reader(), snapshots, listing, network: self.network, fsync: self.fsync, _lock: None }
+        LedgerFiles {
+            reader: self.reader(),
+            snapshots,
+            listing,
+            slots: self.slots(),
+            network: self.network,
+            fsync: self.fsync,
+            _lock: None,
+        }
     }
 }
 
@@ -86,8 +99,10 @@ impl LedgerFiles {
         network: Digest,
         fsync: Fsync,
         snapshots: Arc<dyn SealedFiles>,
+        bucket: Option<Arc<dyn Objects>>,
     ) -> Result<Self, LedgerError> {
         let lock = lock(directory)?;
+        let archive = Archive::of_directory(directory, bucket).map_err(doing(READ_CATALOG, directory))?;
         let paths = chunk_paths(directory)?;
         let gap_end = gap::marked_end(directory);
         let mut listing = Listing::default();
@@ -97,14 +112,22 @@ impl LedgerFiles {
                 first_index: *first_index,
                 next_index: paths
                     .get(number + 1)
-                    .map(|(next_index, _)| *next_index)
+                    .map(|(next_index, _)| archive.end_of_local(*first_index, *next_index))
                     .filter(|next| Some(*next) != gap_end),
                 size_max: CHUNK_BYTES_MAX as u64,
                 is_suspect: Arc::default(),
             });
         }
-        let reader = RecordReader::Directory(directory.into());
-        Ok(Self { reader, snapshots, listing: Arc::new(Lock::new(listing)), network, fsync, _lock: Some(lock) })
+        let reader = RecordReader::Directory(directory.into()).with_archive(archive);
+        Ok(Self {
+            reader,
+            snapshots,
+            listing: Arc::new(Lock::new(listing)),
+            slots: None,
+            network,
+            fsync,
+            _lock: Some(lock),
+        })
     }
 
     /// The file at `position` modulo the number of files, unless it is archived. Also returns the next position.
@@ -269,15 +292,34 @@ impl LedgerFiles {
     /// The last block of the file before `file`, if that is readable and intact.
     fn last_block_before(&self, file: &ListedFile, version: u64) -> Result<Option<LogIndex>, LedgerError> {
         let is_previous = |other: &ListedFile| other.next_index == Some(file.first_index);
-        let Some(previous) = self.listed(version, is_previous)? else { return Ok(None) };
+        let Some(previous) = self.listed(version, is_previous)? else { return Ok(self.last_block_in_bucket(file)) };
         // It may be in an archive that is offline. The block is needed only if the first lost record is not one.
         let Ok(Some(bytes)) = previous.read() else { return Ok(None) };
         let intact = self.intact_beginning(&previous, &bytes)?;
         Ok(intact.last_block.filter(|_| intact.is_whole))
     }
 
+    /// The same, if that file is in the bucket.
+    fn last_block_in_bucket(&self, file: &ListedFile) -> Option<LogIndex> {
+        let previous = self.reader.archive()?.file_with(LogIndex(file.first_index.0 - 1))?;
+        let records = self.blocks_from(previous.first_index).ok()?.map_while(Result::ok);
+        records.map(|block| block.index).take_while(|index| *index < file.first_index).last()
+    }
+
+    fn blocks_from(
+        &self,
+        index: LogIndex,
+    ) -> Result<impl Iterator<Item = Result<LogRecord, LedgerError>>, LedgerError> {
+        let records = self.reader.stored_from(index)?;
+        let records = records.map(|record| Ok(record?.danger_unchecked("the caller authenticates the repair")));
+        Ok(records.filter(|record| !matches!(record, Ok(LogRecord { kind, .. }) if *kind != EntryKind::Block)))
+    }
+
     /// The first intact block in the files after `file`.
     fn first_block_after(&self, file: &ListedFile, version: u64) -> Result<Option<LogRecord>, LedgerError> {
+        if let Some(archived) = file.next_index.and_then(|next_index| self.reader.archive()?.file_with(next_index)) {
+            return self.blocks_from(archived.first_index)?.next().transpose();
+        }
         let mut after = file.first_index;
         while let Some(next) = self.listed(version, |other| other.first_index > after)? {
             let bytes = next.read()?.unwrap_or_default();

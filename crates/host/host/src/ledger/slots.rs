@@ -9,7 +9,8 @@
 //! with remains of a file. Other free slots are zero.
 //!
 //! The ledger continues in the next free slot after its last one, so its chunk files are in order. Sealed files take the last free slot.
-//! So do the [files that fill a gap](super::older_slots), which are recognised by following a file with later records.
+//! So do the [files that fill a gap](super::older_slots), which are recognised by following a file with later records. A node with a
+//! bucket [reuses slots](super::slot_reuse) instead.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -17,7 +18,7 @@ use std::io::{self, ErrorKind, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use synod_types::chunk::{FILE_HEADER_SIZE, Scan};
 use synod_types::{Decode, Decoder, Encode, Encoder, LogIndex, encode_fields};
@@ -25,7 +26,7 @@ use synod_types::{Decode, Decoder, Encode, Encoder, LogIndex, encode_fields};
 use super::chunk_file::Place;
 use super::device::{SECTOR_SIZE, SLOTS, ZEROS};
 use super::index_slots::IndexSlots;
-use super::{CHUNK_BYTES_MAX, Space};
+use super::{CHUNK_BYTES_MAX, Space, slot_reuse};
 use crate::lock::Lock;
 use crate::sealed::Kind;
 use crate::sync::{self, Fsync};
@@ -34,9 +35,10 @@ use crate::sync::{self, Fsync};
 #[derive(Debug)]
 pub struct Slots {
     path: PathBuf,
-    file: File,
+    pub(super) file: File,
     fsync: Fsync,
-    contents: Lock<Vec<Content>>,
+    pub(super) contents: Lock<Vec<Content>>,
+    pub(super) are_reused: AtomicBool,
     indexes: Arc<IndexSlots>,
     taking_for_indexes: Lock<()>,
     /// The first record of the file before the open gap, or `u64::MAX`. The older files from there on are incomplete.
@@ -52,6 +54,8 @@ pub enum Content {
     Nothing,
     /// The slot is free, but not zero.
     Remains,
+    /// The same, while a thread fills it with zeros.
+    Clearing,
     /// The chunk file that begins with this record.
     Ledger(LogIndex),
     /// The same for a file that was fetched after later ones.
@@ -76,7 +80,15 @@ pub struct Part {
 encode_fields! { Part { kind, number, part, size } }
 
 impl Content {
-    const fn is_free(self) -> bool {
+    /// The first record of a chunk file.
+    pub const fn first_index(self) -> Option<LogIndex> {
+        match self {
+            Self::Ledger(first_index) | Self::Older(first_index) => Some(first_index),
+            _ => None,
+        }
+    }
+
+    pub const fn is_free(self) -> bool {
         matches!(self, Self::Nothing | Self::Remains)
     }
 
@@ -120,6 +132,7 @@ impl Slots {
             file,
             fsync,
             contents: Lock::new(Vec::new()),
+            are_reused: AtomicBool::new(false),
             gap_start: AtomicU64::new(1),
             has_sync_failed: Lock::new(false),
         };
@@ -134,6 +147,7 @@ impl Slots {
             }
             slots.contents.lock().push(content);
         }
+        slots.note_catalog();
         Ok(slots)
     }
 
@@ -212,12 +226,19 @@ impl Slots {
 
     /// Stores that a gap ends at `end`.
     pub fn mark_gap(&self, end: LogIndex) -> io::Result<()> {
-        self.take_for_part(Part { kind: Kind::Gap, number: end.0, part: 0, size: 0 })?;
+        let mark = match self.are_reused() {
+            true => slot_reuse::gap_mark(&self.contents(), end),
+            false => Part { kind: Kind::Gap, number: end.0, part: 0, size: 0 },
+        };
+        self.take_for_part(mark)?;
         self.sync()
     }
 
     /// The end of the gap according to its mark.
     pub fn marked_gap_end(&self) -> Option<LogIndex> {
+        if self.are_reused() {
+            return slot_reuse::open_gap(&self.contents.lock()).map(|(_, gap)| gap.end);
+        }
         self.gap_mark().map(|(_, end)| end)
     }
 
@@ -239,8 +260,9 @@ impl Slots {
     pub fn write_older(&self, first_index: LogIndex, mut file: Vec<u8>) -> io::Result<Place> {
         let slot = {
             let mut contents = self.contents.lock();
-            let last = contents.iter().rposition(|content| content.is_free() || content.is_ledger());
-            let slot = last.filter(|slot| contents[*slot].is_free()).ok_or(ErrorKind::StorageFull)?;
+            let first = self.first_for_ledger(&contents);
+            let slot = first
+                + contents[first..].iter().rposition(|content| content.is_free()).ok_or(ErrorKind::StorageFull)?;
             // On disk, the slot has remains until its first sector is written.
             self.set(&mut contents, slot, Content::Older(first_index))?;
             slot
@@ -271,13 +293,19 @@ impl Slots {
 
     /// The place of a chunk file.
     pub fn place(&self, slot: usize) -> Place {
-        Place { path: self.path.clone(), start: start(slot), indexes: Some(Arc::clone(&self.indexes)) }
+        Place { path: self.path.clone(), start: start(slot), indexes: Some(Arc::clone(&self.indexes)), in_bucket: None }
+    }
+
+    /// The first slot that the next chunk file may take.
+    fn first_for_ledger(&self, contents: &[Content]) -> usize {
+        let last = contents.iter().rposition(|content| content.is_ledger());
+        last.filter(|_| !self.are_reused()).map_or(0, |last| last + 1)
     }
 
     /// The space that the ledger can still take.
     pub fn space(&self) -> Space {
         let contents = self.contents.lock();
-        let after = contents.iter().rposition(|content| content.is_ledger()).map_or(0, |last| last + 1);
+        let after = self.first_for_ledger(&contents);
         let free = contents[after..].iter().filter(|content| content.is_free()).count();
         Space { free: (free * CHUNK_BYTES_MAX) as u64, total: (contents.len() * CHUNK_BYTES_MAX) as u64 }
     }
@@ -285,8 +313,10 @@ impl Slots {
     /// Takes the next slot for a chunk file. It is zero after the first sector.
     pub fn take_for_ledger(&self, first_index: LogIndex) -> io::Result<usize> {
         let mut contents = self.contents.lock();
-        let after = contents.iter().rposition(|content| content.is_ledger()).map_or(0, |last| last + 1);
-        let free = contents[after..].iter().position(|content| content.is_free());
+        let after = self.first_for_ledger(&contents);
+        let first_with = |is_wanted: fn(Content) -> bool| contents[after..].iter().copied().position(is_wanted);
+        let zero = first_with(|content| content == Content::Nothing).filter(|_| self.are_reused());
+        let free = zero.or_else(|| first_with(Content::is_free));
         let slot = after + free.ok_or(ErrorKind::StorageFull)?;
         if contents[slot] == Content::Remains {
             self.clear_rest(start(slot))?;
@@ -332,7 +362,10 @@ impl Slots {
     /// Takes the last free slot for a part, and writes its header.
     pub fn take_for_part(&self, part: Part) -> io::Result<usize> {
         let mut contents = self.contents.lock();
-        let slot = contents.iter().rposition(|content| content.is_free()).ok_or(ErrorKind::StorageFull)?;
+        // The ledger needs the zeros, and a part does not.
+        let used = contents.iter().rposition(|content| *content == Content::Remains).filter(|_| self.are_reused());
+        let slot =
+            used.or_else(|| contents.iter().rposition(|content| content.is_free())).ok_or(ErrorKind::StorageFull)?;
         self.set(&mut contents, slot, Content::Part(part))?;
         Ok(slot)
     }
@@ -398,7 +431,7 @@ pub const PART_BYTES_MAX: u64 = (CHUNK_BYTES_MAX - SECTOR_SIZE) as u64;
 const GROWTH_SLOTS_MAX: usize = 64;
 
 /// A cloud's disk writes this much in some tens of milliseconds.
-const SYNC_BYTES: usize = 4 << 20;
+pub const SYNC_BYTES: usize = 4 << 20;
 
 const MAGIC: &[u8; 8] = b"SYNODPRT";
 

@@ -132,7 +132,7 @@ pub fn temporary_history(directory: &Path) -> Arc<dyn SealedFiles> {
     Arc::new(SealedDirectory::new(directory, Kind::History, Fsync::Never, None))
 }
 
-pub(super) fn remove(path: &Path) {
+pub fn remove(path: &Path) {
     if let Err(error) = fs::remove_file(path)
         && error.kind() != ErrorKind::NotFound
     {

@@ -36,9 +36,11 @@ pub enum Kind {
     Signatures = 5,
     /// The mark of a gap that ends at the record with its number, only on a device. It has no content.
     Gap = 6,
+    /// The pages of the [catalog of an archive](crate::bucket). They are the host's own, not sealed, and a node cannot do without them.
+    Catalog = 7,
 }
 
-encode_variants! { Kind { Snapshot, History, Payloads, Indexes, Signatures, Gap } }
+encode_variants! { Kind { Snapshot, History, Payloads, Indexes, Signatures, Gap, Catalog } }
 
 impl Kind {
     /// The kinds in a ledger's directory.
@@ -53,7 +55,13 @@ impl Kind {
             Self::Indexes => "indexes",
             Self::Signatures => "signatures",
             Self::Gap => "gap",
+            Self::Catalog => "archive",
         }
+    }
+
+    /// The end of the files' names. Operators may delete `*.sealed`.
+    const fn suffix(self) -> &'static str {
+        if matches!(self, Self::Catalog) { ".catalog" } else { SUFFIX }
     }
 
     const fn content(self) -> &'static str {
@@ -64,18 +72,19 @@ impl Kind {
             Self::Indexes => "indexes",
             Self::Signatures => "signatures",
             Self::Gap => "gap",
+            Self::Catalog => "the catalog of the archive",
         }
     }
 
     /// The path of a complete file.
     fn path(self, directory: &Path, number: u64) -> PathBuf {
-        directory.join(format!("{}_{number:020}{SUFFIX}", self.name()))
+        directory.join(format!("{}_{number:020}{}", self.name(), self.suffix()))
     }
 
     /// The number in the name of a complete file, if it is of this kind.
     fn number(self, path: &Path) -> Option<u64> {
         let name = path.file_name()?.to_str()?;
-        let digits = name.strip_prefix(self.name())?.strip_prefix('_')?.strip_suffix(SUFFIX)?;
+        let digits = name.strip_prefix(self.name())?.strip_prefix('_')?.strip_suffix(self.suffix())?;
         let is_number = digits.len() == 20 && digits.bytes().all(|byte| byte.is_ascii_digit());
         is_number.then(|| digits.parse().ok()).flatten()
     }
@@ -85,7 +94,7 @@ impl Kind {
 pub fn is_incomplete(path: &Path) -> bool {
     let complete = path.with_extension("");
     path.extension().is_some_and(|extension| extension == INCOMPLETE)
-        && Kind::ALL.iter().any(|kind| kind.number(&complete).is_some())
+        && Kind::ALL.iter().chain([&Kind::Catalog]).any(|kind| kind.number(&complete).is_some())
 }
 
 /// Names unusable files in the log, each once: clients cause reads, and must not fill the log.
@@ -106,6 +115,7 @@ impl Reports {
                 Kind::History => {
                     "the node fetches it from a peer; without peers, or before protocol 7, restart the node to write it again"
                 }
+                Kind::Catalog => "restart the node, which restores it from the bucket",
                 Kind::Signatures => "the node asks the co-signers again",
                 _ => {
                     "restart the node: if the file is damaged or missing, it applies the ledger and writes the file again"
@@ -120,6 +130,11 @@ impl Reports {
 /// The entry of the newest snapshot; 0 without one. A node needs the ledger only from there on.
 pub fn newest_snapshot(snapshots: &dyn SealedFiles) -> LogIndex {
     LogIndex(numbers(snapshots).last().copied().unwrap_or_default())
+}
+
+/// The entry of the oldest snapshot; 0 without one.
+pub fn oldest_snapshot(snapshots: &dyn SealedFiles) -> LogIndex {
+    LogIndex(numbers(snapshots).first().copied().unwrap_or_default())
 }
 
 /// Removes the oldest snapshot, but not the last one, because that lists the files with older entries. Returns whether it has removed

@@ -30,7 +30,7 @@ pub(super) fn of_owner(dir: &NodeDir, config: &NodeConfig, is_running: bool) -> 
     let last_chunk = needs.iter().map(|(path, _)| path).filter(|path| path.extension() == Some("chunk".as_ref())).max();
     let changed = last_chunk.cloned().into_iter().chain([config.directory.join("lock"), dir.join("pid")]);
     needs.extend(changed.map(|path| (path, WRITE)));
-    needs.extend(config.archive.clone().map(|archive| (archive, READ | WRITE | SEARCH)));
+    needs.extend(config.archive_directory().map(|archive| (archive.into(), READ | WRITE | SEARCH)));
     needs.extend(platform::key_file(dir).into_iter().flat_map(|key| [(key.with_extension("crt"), READ), (key, READ)]));
     let (path, _) =
         needs.iter().find(|(path, need)| fs::metadata(path).is_ok_and(|file| !allows(&file, &user, *need)))?;

@@ -119,16 +119,16 @@ fn disk(config: &NodeConfig, progress: &dyn Fn()) -> Result<Finding, Failure> {
 /// `None` for a node that has never had an archive.
 fn archive(config: &NodeConfig) -> Option<Finding> {
     let own = config.clone();
-    let path = config.archive.as_deref().unwrap_or(Path::new("the archive"));
+    let path = config.archive_directory().unwrap_or(Path::new("the archive"));
     let opened = deadline::run(path, move |progress| {
         let count = rehearsal::open_archive(&own, progress).map_err(trial::failure)?;
-        if let Some(archive) = &own.archive {
+        if let Some(archive) = own.archive_directory() {
             trial::write(archive, progress)?;
         }
         Ok(count)
     });
     match opened.flatten() {
-        Ok(0) if config.archive.is_none() => None,
+        Ok(0) if config.archive_directory().is_none() => None,
         Ok(count) => Some(Finding::ok("archive", format!("{} is usable, and has {count} file(s)", path.display()))),
         Err(failure) => Some(Finding::failed("archive", &failure)),
     }

@@ -160,7 +160,8 @@ fn a_ledger_that_cannot_be_opened_is_repaired() {
     drop(ledger);
     let open = || Ledger::open(directory.path(), Digest::default(), Fsync::Never);
     let error = open().unwrap_err();
-    let files = LedgerFiles::of_directory(directory.path(), Digest::default(), Fsync::Never, files.snapshots).unwrap();
+    let files =
+        LedgerFiles::of_directory(directory.path(), Digest::default(), Fsync::Never, files.snapshots, None).unwrap();
     assert_eq!(files.at_path(error.path().unwrap()), [LogIndex(7)]);
     repair(&files, LogIndex(7));
     drop(files);

@@ -1,0 +1,73 @@
+//! Makes sure that a bucket is this node's own, before the node writes to it or deletes in it.
+//!
+//! Nodes use the same names for different files, so two of them must never share a prefix.
+
+use std::collections::BTreeSet;
+use std::hash::{BuildHasher, RandomState};
+use std::io::{self, ErrorKind};
+use std::time::SystemTime;
+
+use super::catalog::{Catalog, Entry};
+use super::journal::copied_pages;
+use super::link::put_checked;
+use crate::objects::Objects;
+
+/// Checks the owner of the bucket, or claims an unused one. Returns the pages of the catalog that it has.
+///
+/// `has_moved_files` says whether the node depends on objects in it.
+pub fn claim(objects: &dyn Objects, catalog: &Catalog, has_moved_files: bool) -> io::Result<BTreeSet<u64>> {
+    let copied = copied_pages(objects)?;
+    match owner(objects)? {
+        Some(owner) if Some(&owner) == catalog.id().map(marker).as_ref() => {}
+        Some(_) => return Err(io::Error::other(OF_ANOTHER_NODE)),
+        None if has_moved_files => {
+            return Err(io::Error::other(
+                "it lacks this node's earlier files; is this the URL under which the node has archived them?",
+            ));
+        }
+        None if !objects.list("")?.is_empty() => {
+            return Err(io::Error::other("it has other objects; give the archive an empty prefix of its own"));
+        }
+        None => {
+            // The host has no generator of secrets, and needs none for a name.
+            let id = catalog.id().unwrap_or_else(|| RandomState::new().hash_one(SystemTime::now()));
+            if catalog.id().is_none() {
+                catalog.add(&Entry::Begun { id })?;
+            }
+            put_checked(objects, OWNER, &marker(id).into())?;
+        }
+    }
+    // The node writes each page to its disk first.
+    if copied.last() > catalog.journal().numbers().last() {
+        return Err(io::Error::other("its catalog is newer than this node's, whose directory must be an old copy"));
+    }
+    Ok(copied)
+}
+
+/// Checks that the bucket responds, and still belongs to the node with `catalog`.
+pub fn check(objects: &dyn Objects, catalog: &Catalog) -> io::Result<()> {
+    match owner(objects)? {
+        Some(owner) if Some(&owner) == catalog.id().map(marker).as_ref() => Ok(()),
+        Some(_) => Err(io::Error::other(OF_ANOTHER_NODE)),
+        None => Err(io::Error::other(format!("its object {OWNER} has vanished"))),
+    }
+}
+
+fn owner(objects: &dyn Objects) -> io::Result<Option<Vec<u8>>> {
+    match objects.get(OWNER, 0..MARKER_BYTES_MAX) {
+        Ok(marker) => Ok(Some(marker.into())),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+fn marker(id: u64) -> Vec<u8> {
+    format!("The archive of a Synod node, in format 1. Its ID is {id:016x}.\n").into_bytes()
+}
+
+const OWNER: &str = "owner";
+
+const OF_ANOTHER_NODE: &str = "it belongs to another node, or returns wrong bytes; give each node a prefix of its own";
+
+/// More than the object that names the owner of an archive has.
+const MARKER_BYTES_MAX: u64 = 1 << 10;

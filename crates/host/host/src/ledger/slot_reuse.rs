@@ -1,0 +1,134 @@
+//! The [slots](super::slots) of a device whose node has a bucket. Archived files free their slots, and the ledger takes them again.
+//!
+//! The order of the slots then no longer is that of the files, which changes three things:
+//!
+//! - A file's first record says where it belongs, and which of two positions on the device is the later one.
+//! - The mark of a gap names the slot and the first record of the file before the gap. All other files in the gap are the fetched ones.
+//! - A free slot is rarely zero. The archiver clears the next ones, so that no commit waits for that.
+//!
+//! A device follows these rules once it has a page of the archive's catalog. Earlier releases cannot open it.
+
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::sync::atomic::Ordering;
+
+use synod_types::LogIndex;
+
+use super::CHUNK_BYTES_MAX;
+use super::device::{SECTOR_SIZE, SLOTS, ZEROS};
+use super::slots::{Content, Part, SYNC_BYTES, Slots, slot_at, start};
+use crate::sealed::Kind;
+
+impl Slots {
+    /// Whether the ledger takes any free slot.
+    pub fn are_reused(&self) -> bool {
+        self.are_reused.load(Ordering::Acquire)
+    }
+
+    /// Applies the rules of this module to the headers of a device that has just been read, if it has a catalog.
+    pub(super) fn note_catalog(&self) {
+        let contents = &mut self.contents.lock()[..];
+        if !contents.iter().any(|content| matches!(content, Content::Part(Part { kind: Kind::Catalog, size: 1.., .. })))
+        {
+            return;
+        }
+        self.are_reused.store(true, Ordering::Release);
+        let Some((slot_before_gap, gap)) = open_gap(contents) else {
+            // Only a gap that was closed before the first slot was reused leaves two files with one first record. The order of the slots has
+            // told them apart, and the older files may stay marked as such.
+            return;
+        };
+        for (slot, content) in contents.iter_mut().enumerate() {
+            if let Some(first_index) = content.first_index() {
+                let is_fetched = gap.contains(&first_index) && slot != slot_before_gap;
+                *content = if is_fetched { Content::Older(first_index) } else { Content::Ledger(first_index) };
+            }
+        }
+    }
+
+    /// Frees the slot of each file that a closed gap has replaced, and from then on lets the ledger take any slot. No gap may be open.
+    pub(super) fn begin_reuse(&self) -> io::Result<()> {
+        let contents = self.contents();
+        let is_fetched = |first_index| contents.contains(&Content::Older(first_index));
+        for (slot, content) in contents.iter().enumerate() {
+            if matches!(content, Content::Ledger(first_index) if is_fetched(*first_index)) {
+                self.replace(slot, Content::Remains)?;
+                self.sync()?;
+            }
+        }
+        for content in self.contents.lock().iter_mut() {
+            *content = content.first_index().map_or(*content, Content::Ledger);
+        }
+        self.are_reused.store(true, Ordering::Release);
+        Ok(())
+    }
+
+    /// Whether the end of the records at the position `one` comes before that at `other`. A position without a file comes last.
+    pub fn is_before(&self, one: u64, other: u64) -> bool {
+        if !self.are_reused() {
+            return one < other;
+        }
+        let contents = self.contents.lock();
+        let file_at = |position: u64| match position {
+            ..=SLOTS => LogIndex(0),
+            _ => contents
+                .get(slot_at(position - 1))
+                .and_then(|content| content.first_index())
+                .unwrap_or(LogIndex(u64::MAX)),
+        };
+        (file_at(one), one) < (file_at(other), other)
+    }
+
+    /// Fills the first free slots with zeros, unless they are zero.
+    pub fn clear_next(&self) -> io::Result<()> {
+        while self.are_reused()
+            && let Some(slot) = self.take_for_clearing()
+        {
+            let cleared = self.clear_slowly(slot);
+            self.contents.lock()[slot] = if cleared.is_ok() { Content::Nothing } else { Content::Remains };
+            cleared?;
+        }
+        Ok(())
+    }
+
+    fn take_for_clearing(&self) -> Option<usize> {
+        let mut contents = self.contents.lock();
+        let free: Vec<usize> = (0..contents.len()).filter(|slot| contents[*slot].is_free()).collect();
+        // The slot is not free meanwhile, and the ledger may need the last one.
+        let next = free.iter().take(CLEARED_SLOTS).filter(|_| free.len() > CLEARED_SLOTS);
+        let slot = next.copied().find(|slot| contents[*slot] == Content::Remains)?;
+        contents[slot] = Content::Clearing;
+        Some(slot)
+    }
+
+    /// Bit by bit, so that the ledger's next sync does not wait for the whole slot. The header comes last, as for any cleared slot.
+    fn clear_slowly(&self, slot: usize) -> io::Result<()> {
+        for offset in (SECTOR_SIZE..CHUNK_BYTES_MAX).step_by(SYNC_BYTES) {
+            self.clear(start(slot) + offset as u64, (CHUNK_BYTES_MAX - offset).min(SYNC_BYTES) as u64)?;
+            self.sync()?;
+        }
+        self.file.write_all_at(&ZEROS, start(slot))?;
+        self.sync()
+    }
+}
+
+/// The mark of a gap that will end at `end`, and follows the last of the files in `contents`.
+pub(super) fn gap_mark(contents: &[Content], end: LogIndex) -> Part {
+    let files = contents.iter().enumerate().filter_map(|(slot, content)| Some((content.first_index()?, slot)));
+    let (first_index, slot) = files.max().expect("a gap follows a file");
+    Part { kind: Kind::Gap, number: end.0, part: slot as u32, size: first_index.0 }
+}
+
+/// The slot of the file before the marked gap, and the records of the gap. `None` once that file is gone, which closes the gap.
+pub(super) fn open_gap(contents: &[Content]) -> Option<(usize, std::ops::Range<LogIndex>)> {
+    let (slot, gap) = contents.iter().find_map(|content| match *content {
+        Content::Part(Part { kind: Kind::Gap, number, part, size }) => {
+            Some((part as usize, LogIndex(size)..LogIndex(number)))
+        }
+        _ => None,
+    })?;
+    (contents.get(slot)?.first_index() == Some(gap.start)).then_some((slot, gap))
+}
+
+/// The free slots of a device that the archiver keeps zero: as many as the largest group of appends begins.
+const CLEARED_SLOTS: usize = 2;
