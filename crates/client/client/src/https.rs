@@ -26,7 +26,9 @@ use rustls::crypto::aws_lc_rs;
 use rustls::{ClientConfig, RootCertStore};
 
 /// A client of one server, with its own connections.
-pub(crate) enum Client {
+pub struct Client(Route);
+
+enum Route {
     Direct(Box<Over<HttpConnector>>),
     /// With the proxy's URL, which has no credentials.
     Proxied(Box<Over<Tunnel<HttpsConnector<HttpConnector>>>>, Uri),
@@ -36,7 +38,10 @@ type Over<C> = legacy::Client<HttpsConnector<C>, Full<Bytes>>;
 
 impl Client {
     /// A client of the server of `url`.
-    pub(crate) fn of(url: &Uri) -> Result<Self, String> {
+    ///
+    /// # Errors
+    /// If the URL of the proxy is not usable.
+    pub fn of(url: &Uri) -> Result<Self, String> {
         Self::with_config(url, &TLS)
     }
 
@@ -51,26 +56,34 @@ impl Client {
         tcp.set_nodelay(true);
         tcp.set_connect_timeout(Some(HTTPS_CONNECT_TIMEOUT));
         let builder = legacy::Builder::new(TokioExecutor::new());
-        let Some(proxy) = proxy else { return Self::Direct(Box::new(builder.build(with_tls(tcp, server_tls)))) };
+        let Some(proxy) = proxy else { return Self(Route::Direct(Box::new(builder.build(with_tls(tcp, server_tls))))) };
         let headers = HeaderMap::from_iter([(USER_AGENT, HeaderValue::from_static(PRODUCT))]);
         let mut tunnel = Tunnel::new(proxy.uri().clone(), with_tls(tcp, &TLS)).with_headers(headers);
         if let Some(credentials) = proxy.basic_auth() {
             tunnel = tunnel.with_auth(credentials.clone());
         }
-        Self::Proxied(Box::new(builder.build(with_tls(tunnel, server_tls))), proxy.uri().clone())
+        Self(Route::Proxied(Box::new(builder.build(with_tls(tunnel, server_tls))), proxy.uri().clone()))
     }
 
-    /// Sends a request. An error is a sentence with all causes.
-    pub(crate) async fn send(&self, mut request: Request<Full<Bytes>>) -> Result<Response<Incoming>, String> {
+    /// Sends a request.
+    ///
+    /// # Errors
+    /// A sentence with all causes, if no response arrives.
+    pub async fn send(&self, mut request: Request<Full<Bytes>>) -> Result<Response<Incoming>, String> {
         request.headers_mut().insert(USER_AGENT, HeaderValue::from_static(PRODUCT));
-        match self {
-            Self::Direct(client) => client.request(request).await.map_err(|error| with_causes(&error)),
-            Self::Proxied(client, proxy) => {
+        match &self.0 {
+            Route::Direct(client) => client.request(request).await.map_err(|error| with_causes(&error)),
+            Route::Proxied(client, proxy) => {
                 let response = client.request(request).await;
                 response.map_err(|error| format!("through the proxy {proxy}: {}", with_causes(&error)))
             }
         }
     }
+}
+
+/// Reads the trusted certificates now, for a process that is about to lose its access to files.
+pub fn load_roots() {
+    LazyLock::force(&TLS);
 }
 
 fn with_tls<C>(connector: C, tls: &ClientConfig) -> HttpsConnector<C> {
@@ -130,7 +143,7 @@ pub(crate) async fn collect(body: Incoming, bytes_max: usize) -> Result<Bytes, S
 }
 
 /// The messages of an error and its sources. Those of HTTP clients say little by themselves.
-pub(crate) fn with_causes(error: &(dyn Error + 'static)) -> String {
+pub fn with_causes(error: &(dyn Error + 'static)) -> String {
     std::iter::successors(Some(error), |error| (*error).source())
         .map(ToString::to_string)
         .collect::<Vec<_>>()

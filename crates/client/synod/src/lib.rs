@@ -70,6 +70,9 @@ pub fn main(kits: &[AdapterKit]) -> ExitCode {
     if let Some(status) = synod_daemon::run_if_decryptor(synod_keystore::decrypt) {
         return status;
     }
+    if let Some(status) = synod_bucket::run_if_bucket_process() {
+        return status;
+    }
     if let Some(status) = command::doctor::run_if_trial() {
         return status;
     }

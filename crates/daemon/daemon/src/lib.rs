@@ -15,6 +15,8 @@
 //! | [`setup`] | founds, joins and recovers in a node whose operator has no shell |
 //! | [`rehearsal`] | tries the steps of a start, for `synod doctor` |
 //! | [`disclosure`] | hands keys to the commands for audits and recoveries |
+//!
+//! Nodes and commands reach object storage through [`bucket`].
 
 // Only Linux runs in a VM. Other systems leave unused what serves its first process.
 #![cfg_attr(not(target_os = "linux"), allow(dead_code))]
@@ -24,6 +26,7 @@ pub mod log;
 
 pub mod admission;
 pub mod agreed;
+pub mod bucket;
 mod clock;
 mod decryptor;
 pub mod disclosure;

@@ -177,6 +177,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-tls",
         ],
     ),
+    ("synod-bucket", &["synod-types", "synod-tee", "synod-daemon", "synod-client"]),
     (
         "synod-describe",
         &[
@@ -265,6 +266,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-describe",
             "synod-console",
             "synod-gateway",
+            "synod-bucket",
             "synod-development",
             "synod-migrate",
             "synod-bench",
@@ -301,7 +303,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
     ),
     ("synod-explorer", &["synod-types", "synod-crypto"]),
     ("synod-bench", &["synod-types", "synod-crypto", "synod-client"]),
-    ("synod-e2e", &["synod-types", "synod-kv", "synod-worker", "synod", "synod-tools"]),
+    ("synod-e2e", &["synod-types", "synod-kv", "synod-worker", "synod-host", "synod-daemon", "synod", "synod-tools"]),
     ("synod-pki", &["synod-types", "synod-crypto", "synod-attest", "synod-tools"]),
     (
         "synod-regtest",

@@ -172,6 +172,22 @@ pub fn corda() -> Command {
     java
 }
 
+/// The program `weed` of SeaweedFS, an S3 server, from conda-forge.
+///
+/// # Panics
+/// If micromamba is missing or cannot install it.
+pub fn seaweedfs() -> PathBuf {
+    let folder = install("seaweedfs", &["micromamba"], &["packages.txt"], |folder| {
+        // micromamba refuses the remains of an interrupted installation.
+        let _ = fs::remove_dir_all(folder.join("env"));
+        let mut micromamba = command("micromamba");
+        micromamba.args(["create", "--quiet", "--yes", "--override-channels", "--channel", "conda-forge"]);
+        micromamba.args(["--file", "packages.txt", "--prefix"]).arg(folder.join("env")).current_dir(folder);
+        vec![micromamba]
+    });
+    folder.join("env/bin/weed")
+}
+
 /// The script of a proxy that ends TLS, for `node`.
 pub fn proxy() -> PathBuf {
     source("proxy.mjs")

@@ -1,0 +1,116 @@
+//! Why a call has failed, in words that tell a user what to change.
+
+use std::error::Error;
+use std::io::ErrorKind;
+
+use synod_daemon::bucket::{BucketUrl, Provider};
+
+use crate::refusal::Refusal;
+use crate::transport::Unanswered;
+
+/// Why a call has failed.
+#[derive(Debug)]
+pub(crate) enum Fault {
+    /// The variables are incomplete or invalid.
+    Settings(object_store::Error),
+    /// No variable names credentials, and one forbids the machine's identity.
+    NoCredentials,
+    /// The request for credentials has failed, for this cause.
+    Credentials(Box<Self>),
+    Request(object_store::Error),
+    TimedOut,
+    Panic,
+}
+
+impl Fault {
+    pub(crate) fn refusal(&self) -> Option<&Refusal> {
+        match self {
+            Self::Request(error) => find(error),
+            _ => None,
+        }
+    }
+}
+
+/// The kind of the caller's error, and its text. The text may still contain credentials.
+pub(crate) fn diagnose(fault: &Fault, url: &BucketUrl) -> (ErrorKind, String) {
+    let credentials_hint = url.provider.credentials_hint();
+    match fault {
+        Fault::Settings(error) => {
+            (ErrorKind::Other, format!("the variables for {} are not usable: {error}", url.bucket))
+        }
+        Fault::NoCredentials => {
+            (ErrorKind::PermissionDenied, format!("there are no credentials for {}; {credentials_hint}", url.bucket))
+        }
+        Fault::Credentials(cause) => {
+            let cause = match cause.refusal() {
+                Some(refusal) => refusal.to_string(),
+                None => diagnose(cause, url).1,
+            };
+            let remedy = format!("{credentials_hint}, or give this machine an identity with access");
+            (ErrorKind::PermissionDenied, format!("cannot get credentials for {}: {cause}; {remedy}", url.bucket))
+        }
+        Fault::Request(error) => match (find(error), find(error)) {
+            (Some(refusal), _) => diagnose_refusal(refusal, url),
+            (None, Some(unanswered)) => (ErrorKind::Other, diagnose_silence(unanswered, url.provider)),
+            (None, None) => (ErrorKind::Other, format!("the request to {} has failed: {error}", url.bucket)),
+        },
+        Fault::TimedOut => (ErrorKind::TimedOut, "the server did not answer in time".to_owned()),
+        Fault::Panic => {
+            let remedy = "look for unusual characters in the credentials and the endpoint";
+            (ErrorKind::Other, format!("the request to {} could not be made; {remedy}", url.bucket))
+        }
+    }
+}
+
+fn diagnose_refusal(refusal: &Refusal, url: &BucketUrl) -> (ErrorKind, String) {
+    let bucket = &url.bucket;
+    if refusal.is_missing_object() {
+        return (ErrorKind::NotFound, format!("{url} has no such object"));
+    }
+    let is_misdirected = refusal.status.is_redirection() || refusal.code == "AuthorizationHeaderMalformed";
+    if is_misdirected && let Some(region) = &refusal.region {
+        return (ErrorKind::Other, format!("{bucket} is in another region: {refusal}; set AWS_REGION={region}"));
+    }
+    let denied = ErrorKind::PermissionDenied;
+    let (kind, finding, remedy) = match (refusal.code.as_str(), refusal.status.as_u16()) {
+        ("NoSuchBucket" | "ContainerNotFound", _) => {
+            (ErrorKind::Other, "does not exist", "create it, or correct its name")
+        }
+        ("InvalidAccessKeyId", _) => (denied, "does not know the access key", "correct AWS_ACCESS_KEY_ID"),
+        ("SignatureDoesNotMatch" | "AuthenticationFailed", _) => {
+            (denied, "rejects the signature", "correct the secret key")
+        }
+        ("ExpiredToken" | "InvalidToken", _) => (denied, "rejects the token", "renew the credentials"),
+        ("RequestTimeTooSkewed", _) => (denied, "rejects the time of the request", "set the clock of this machine"),
+        ("QuotaExceeded" | "XMinioAdminBucketQuotaExceeded", _) | (_, 507) => {
+            (ErrorKind::StorageFull, "is full", "raise its quota")
+        }
+        (_, 401 | 403) => (denied, "denies the access", "allow these credentials to read, write, list and delete"),
+        (_, 429 | 500..) => (ErrorKind::Other, "is not available", "try again later"),
+        _ => (ErrorKind::Other, "refuses the request", "check the endpoint and the region"),
+    };
+    (kind, format!("{bucket} {finding}: {refusal}; {remedy}"))
+}
+
+fn diagnose_silence(unanswered: &Unanswered, provider: Provider) -> String {
+    match unanswered {
+        Unanswered::PlainHttp { .. } => {
+            let switch = match provider {
+                Provider::S3 => "AWS_ALLOW_HTTP",
+                Provider::Google => "GOOGLE_ALLOW_HTTP",
+                Provider::Azure => "AZURE_ALLOW_HTTP",
+            };
+            format!("{unanswered}; begin the endpoint with https://, or set {switch}=true")
+        }
+        Unanswered::Unreachable { cause, .. } if cause.contains("UnknownIssuer") => {
+            format!("{unanswered}; put its root certificate into the node's archive.crt, or name it in SSL_CERT_FILE")
+        }
+        Unanswered::Unreachable { .. } | Unanswered::Broken { .. } => unanswered.to_string(),
+    }
+}
+
+/// The first cause of this type.
+pub(crate) fn find<T: Error + 'static>(error: &object_store::Error) -> Option<&T> {
+    let error: &(dyn Error + 'static) = error;
+    std::iter::successors(Some(error), |error| (*error).source()).find_map(|cause| cause.downcast_ref())
+}

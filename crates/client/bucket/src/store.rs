@@ -1,0 +1,201 @@
+//! The calls of `synod_host::Objects`, made with `object_store`.
+
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures_util::TryStreamExt;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredentialProvider};
+use object_store::azure::{AzureConfigKey, AzureCredentialProvider, MicrosoftAzureBuilder};
+use object_store::gcp::{GcpCredentialProvider, GoogleCloudStorageBuilder, GoogleConfigKey};
+use object_store::path::Path;
+use object_store::{BackoffConfig, GetOptions, ObjectStore, ObjectStoreExt, RetryConfig};
+use synod_daemon::bucket::protocol::{FRAME_BYTES_MAX, Frame};
+use synod_daemon::bucket::{BucketUrl, Deadline, Provider, Variables};
+
+use crate::diagnosis::Fault;
+use crate::refusal::Refusal;
+use crate::transport::{Connector, is_true};
+
+/// The objects below one prefix of a bucket.
+pub(crate) struct Store {
+    objects: Box<dyn ObjectStore>,
+    /// `None` if the user has asked for requests without a signature.
+    credentials: Option<Credentials>,
+    prefix: Path,
+}
+
+enum Credentials {
+    S3(AwsCredentialProvider),
+    Google(GcpCredentialProvider),
+    Azure(AzureCredentialProvider),
+}
+
+impl Store {
+    /// Reads the variables of this process, and the files with keys that they name. Sends no request.
+    pub(crate) fn open(url: &BucketUrl, variables: &Variables) -> Result<Self, Fault> {
+        if url.provider == Provider::S3 && lacks_amazon_credentials(variables) {
+            return Err(Fault::NoCredentials);
+        }
+        Self::build(url).map_err(Fault::Settings)
+    }
+
+    fn build(url: &BucketUrl) -> object_store::Result<Self> {
+        let prefix = Path::parse(&url.prefix)?;
+        let backoff = BackoffConfig { init_backoff: RETRY_DELAY_MIN, max_backoff: RETRY_DELAY_MAX, base: 2.0 };
+        let retry = RetryConfig { backoff, max_retries: RETRIES_MAX, retry_timeout: Duration::MAX };
+        match url.provider {
+            Provider::S3 => {
+                let builder = AmazonS3Builder::from_env().with_url(&url.bucket);
+                let is_signed = !is_true(builder.get_config_value(&AmazonS3ConfigKey::SkipSignature));
+                let store = builder.with_retry(retry).with_http_connector(Connector).build()?;
+                let credentials = is_signed.then(|| Credentials::S3(store.credentials().clone()));
+                Ok(Self { objects: Box::new(store), credentials, prefix })
+            }
+            Provider::Google => {
+                let builder =
+                    GoogleCloudStorageBuilder::from_env().with_url(&url.bucket).with_disable_bulk_delete(true);
+                let is_signed = !is_true(builder.get_config_value(&GoogleConfigKey::SkipSignature));
+                let store = builder.with_retry(retry).with_http_connector(Connector).build()?;
+                let credentials = is_signed.then(|| Credentials::Google(store.credentials().clone()));
+                Ok(Self { objects: Box::new(store), credentials, prefix })
+            }
+            Provider::Azure => {
+                let builder = MicrosoftAzureBuilder::from_env().with_url(&url.bucket);
+                let is_signed = !is_true(builder.get_config_value(&AzureConfigKey::SkipSignature));
+                let store = builder.with_retry(retry).with_http_connector(Connector).build()?;
+                let credentials = is_signed.then(|| Credentials::Azure(store.credentials().clone()));
+                Ok(Self { objects: Box::new(store), credentials, prefix })
+            }
+        }
+    }
+
+    /// Executes a request. Passes all frames of its answer to `send`, except the last.
+    pub(crate) async fn serve(&self, request: Frame, data: Bytes, send: impl Fn(Frame)) -> Result<(), Fault> {
+        let now = Instant::now();
+        self.fetch_credentials(&Deadline::new(now, 0)).await?;
+        let deadline = Deadline::new(now, data.len());
+        match request {
+            Frame::Put(name) => within(&deadline, self.objects.put(&self.path(&name), data.into())).await.map(drop),
+            Frame::Get(name, range) => self.get(&name, range, deadline, send).await,
+            Frame::Delete(name) => self.delete(&name, &deadline).await,
+            Frame::List(folder) => self.list(&folder, deadline, send).await,
+            Frame::Data(_) | Frame::Entry(..) | Frame::Done | Frame::Failed(..) => {
+                unreachable!("the parent is the same program, and sends only requests")
+            }
+        }
+    }
+
+    /// Fills the cache of credentials in a step of its own, so that an error names the right server.
+    async fn fetch_credentials(&self, deadline: &Deadline) -> Result<(), Fault> {
+        let fetch = async {
+            match &self.credentials {
+                Some(Credentials::S3(provider)) => provider.get_credential().await.map(drop),
+                Some(Credentials::Google(provider)) => provider.get_credential().await.map(drop),
+                Some(Credentials::Azure(provider)) => provider.get_credential().await.map(drop),
+                None => Ok(()),
+            }
+        };
+        within(deadline, fetch).await.map_err(|cause| Fault::Credentials(Box::new(cause)))
+    }
+
+    async fn get(
+        &self,
+        name: &str,
+        range: Range<u64>,
+        mut deadline: Deadline,
+        send: impl Fn(Frame),
+    ) -> Result<(), Fault> {
+        let mut remaining = range.end.saturating_sub(range.start);
+        // HTTP has no empty range, but the caller must still learn whether the object exists.
+        let start = range.start.min(OFFSET_MAX - 1);
+        let end = range.end.clamp(start + 1, OFFSET_MAX);
+        let options = GetOptions { range: Some((start..end).into()), ..GetOptions::default() };
+        let mut parts = match within(&deadline, self.objects.get_opts(&self.path(name), options)).await {
+            Ok(response) => response.into_stream(),
+            Err(fault) if fault.refusal().is_some_and(Refusal::is_beyond_end) => return Ok(()),
+            // For an empty object, some servers ignore the range, which `object_store` rejects.
+            Err(Fault::Request(error)) if self.is_empty(name, &error, &deadline).await => return Ok(()),
+            Err(fault) => return Err(fault),
+        };
+        while remaining > 0
+            && let Some(mut part) = within(&deadline, parts.try_next()).await?
+        {
+            part.truncate(usize::try_from(remaining).unwrap_or(usize::MAX));
+            remaining -= part.len() as u64;
+            deadline.received(Instant::now(), part.len());
+            while !part.is_empty() {
+                send(Frame::Data(part.split_to(part.len().min(FRAME_BYTES_MAX))));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a read has failed with `error` only because the object is empty.
+    async fn is_empty(&self, name: &str, error: &object_store::Error, deadline: &Deadline) -> bool {
+        let has_response = crate::diagnosis::find::<object_store::RetryError>(error).is_none();
+        has_response && within(deadline, self.objects.head(&self.path(name))).await.is_ok_and(|object| object.size == 0)
+    }
+
+    async fn delete(&self, name: &str, deadline: &Deadline) -> Result<(), Fault> {
+        match within(deadline, self.objects.delete(&self.path(name))).await {
+            Err(fault) if fault.refusal().is_some_and(Refusal::is_missing_object) => Ok(()),
+            // Azure reports this inside the successful response to a batch.
+            Err(Fault::Request(object_store::Error::NotFound { .. })) => Ok(()),
+            result => result,
+        }
+    }
+
+    async fn list(&self, folder: &str, mut deadline: Deadline, send: impl Fn(Frame)) -> Result<(), Fault> {
+        let start = if self.prefix.as_ref().is_empty() { String::new() } else { format!("{}/", self.prefix) };
+        let folder = self.path(folder);
+        let mut objects = self.objects.list(Some(&folder));
+        while let Some(object) = within(&deadline, objects.try_next()).await? {
+            let location = object.location.as_ref();
+            // Consoles store an empty object for each folder that a user creates.
+            let is_inside = object.location.prefix_matches(&folder) && object.location != folder;
+            if let Some(name) = location.strip_prefix(&start)
+                && is_inside
+                && name.len() < FRAME_BYTES_MAX / 2
+            {
+                deadline.listed(Instant::now());
+                send(Frame::Entry(name.to_owned(), object.size));
+            }
+        }
+        Ok(())
+    }
+
+    fn path(&self, name: &str) -> Path {
+        Path::from(format!("{}/{name}", self.prefix))
+    }
+}
+
+async fn within<T>(deadline: &Deadline, step: impl Future<Output = object_store::Result<T>>) -> Result<T, Fault> {
+    match tokio::time::timeout_at(deadline.end().into(), step).await {
+        Ok(result) => result.map_err(Fault::Request),
+        Err(_) => Err(Fault::TimedOut),
+    }
+}
+
+/// Whether only the machine's identity is left, and the user has ruled it out. `object_store` ignores Amazon's variable for that.
+fn lacks_amazon_credentials(variables: &Variables) -> bool {
+    let sources =
+        ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "AWS_SKIP_SIGNATURE"];
+    let is_set = |name| variables.expose_secret(name).is_some();
+    let has_role = is_set("AWS_WEB_IDENTITY_TOKEN_FILE") && is_set("AWS_ROLE_ARN");
+    let has_pod = is_set("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") && is_set("AWS_CONTAINER_CREDENTIALS_FULL_URI");
+    let has_source = has_role || has_pod || sources.into_iter().any(is_set);
+    !has_source && is_true(variables.expose_secret("AWS_EC2_METADATA_DISABLED"))
+}
+
+/// How often a failed request to a bucket is repeated. That covers a connection that the server has closed; callers retry later.
+const RETRIES_MAX: usize = 2;
+
+/// The shortest pause before a request to a bucket is repeated. A new connection usually works at once.
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(100);
+
+/// The longest pause before a request to a bucket is repeated. A client may be waiting for the read.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
+
+/// The end of the largest range that is asked of a bucket. Servers parse offsets as signed numbers, and no object is a petabyte long.
+const OFFSET_MAX: u64 = 1 << 50;

@@ -1,0 +1,87 @@
+//! Object storage, through a child process that holds no key.
+//!
+//! ```text
+//! node or command ── frames on two pipes ──▶ child ── HTTPS ──▶ S3, Azure or Google Cloud Storage
+//! ```
+//! The child runs the crate `synod-bucket`. It parses what a hostile server may have sent, so it confines itself first, and this module
+//! checks the size and the form of all its answers. It starts with the first call. A later call starts another one if the child has ended
+//! or hangs, or if a file with credentials has changed.
+//!
+//! | file | content |
+//! |---|---|
+//! | `url` | which URLs name a bucket |
+//! | `variables`, `variables_file` | the child's environment, with the credentials |
+//! | `client` | the calls of [`Objects`] |
+//! | `process` | one child, and the threads at its pipes |
+//! | [`protocol`], `deadline` | what both processes must agree on |
+
+mod client;
+mod deadline;
+mod process;
+pub mod protocol;
+mod url;
+mod variables;
+mod variables_file;
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use synod_host::Objects;
+
+pub use self::deadline::Deadline;
+pub use self::url::{BucketUrl, Provider};
+pub use self::variables::Variables;
+pub use self::variables_file::{ROOTS_FILE, VARIABLES_FILE};
+use crate::failure::Failure;
+pub use synod_enclave::Confinement;
+
+/// The objects below `url`, such as `s3://bucket/prefix`. The credentials come from the variables of this process.
+///
+/// This sends no request, so it succeeds while the storage is down.
+///
+/// # Errors
+/// If the URL does not name a bucket, or contains credentials.
+pub fn connect(url: &str) -> Result<Arc<dyn Objects>, Failure> {
+    connect_with(url, Options::default())
+}
+
+/// Like [`connect`], for the node in the directory `node`. Its [`VARIABLES_FILE`] and its [`ROOTS_FILE`] override the variables of this
+/// process. The next call follows any change of these files.
+///
+/// # Errors
+/// As [`connect`].
+pub fn connect_node(url: &str, node: &Path) -> Result<Arc<dyn Objects>, Failure> {
+    connect_with(url, Options { node: Some(node.to_owned()), ..Options::default() })
+}
+
+/// Like [`connect`], with these options.
+///
+/// # Errors
+/// As [`connect`].
+pub fn connect_with(url: &str, options: Options) -> Result<Arc<dyn Objects>, Failure> {
+    Ok(Arc::new(client::Bucket::new(BucketUrl::parse(url)?, options)))
+}
+
+/// Where the child's program and its variables come from.
+#[derive(Default)]
+pub struct Options {
+    /// The directory of a node, as for [`connect_node`].
+    pub node: Option<PathBuf>,
+    /// Replaces the environment of this process.
+    pub environment: Option<Vec<(String, String)>>,
+    /// Replaces the program of this process, for a caller that is not `synod`.
+    pub program: Option<PathBuf>,
+}
+
+/// The URL that this process must serve, if a node or a command has started it for that.
+pub fn url_to_serve() -> Option<OsString> {
+    let mut arguments = std::env::args_os().skip(1);
+    if arguments.next()? != ARGUMENT {
+        return None;
+    }
+    arguments.next()
+}
+
+/// The child's first argument. The second is the URL.
+const ARGUMENT: &str = "--internal-bucket";

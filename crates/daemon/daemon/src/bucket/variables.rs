@@ -1,0 +1,190 @@
+//! The environment of the bucket's process. It gets the variables of one cloud, and no others, because those may contain passphrases.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use super::url::Provider;
+
+/// The variables that configure the access to one provider.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Variables {
+    provider: Provider,
+    values: BTreeMap<String, String>,
+}
+
+impl Variables {
+    /// The provider's share of the environment of this process.
+    pub fn of_process(provider: Provider) -> Self {
+        let readable =
+            std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        Self::new(provider, readable)
+    }
+
+    /// The provider's share of an environment.
+    pub fn new(provider: Provider, environment: impl IntoIterator<Item = (String, String)>) -> Self {
+        let mut variables = Self { provider, values: BTreeMap::new() };
+        variables.extend(environment);
+        variables
+    }
+
+    /// Adds or replaces variables. An empty value removes one, because templates leave unused variables empty.
+    pub(super) fn extend(&mut self, environment: impl IntoIterator<Item = (String, String)>) {
+        let mut bundle = None;
+        for (name, value) in environment {
+            if !is_for(self.provider, &name) {
+                continue;
+            }
+            // A secret that was stored with `echo` ends with a line break.
+            let value = value.trim().to_owned();
+            if value.is_empty() {
+                self.values.remove(&name);
+            } else if name == "AWS_CA_BUNDLE" {
+                bundle = Some(value);
+            } else {
+                self.values.insert(name, value);
+            }
+        }
+        // Amazon's tools prefer their own name for the root certificates.
+        if let Some(bundle) = bundle {
+            self.values.insert(ROOTS_VARIABLE.to_owned(), bundle);
+        }
+    }
+
+    /// The value of a variable.
+    pub fn expose_secret(&self, name: &str) -> Option<&str> {
+        self.values.get(name).map(String::as_str)
+    }
+
+    pub(super) fn expose_all(&self) -> &BTreeMap<String, String> {
+        &self.values
+    }
+
+    /// The files with tokens, which the child reads again whenever its credentials expire.
+    pub fn token_files(&self) -> Vec<PathBuf> {
+        TOKEN_FILES.iter().filter_map(|name| self.values.get(*name)).map(PathBuf::from).collect()
+    }
+
+    /// All files that these variables name.
+    pub(super) fn files(&self) -> Vec<PathBuf> {
+        self.values.iter().filter(|(name, _)| is_path(name)).map(|(_, path)| PathBuf::from(path)).collect()
+    }
+
+    /// Removes credentials from a message: the values of secret variables, and the users and queries of URLs.
+    pub fn redact(&self, message: &str) -> String {
+        let mut message = message.to_owned();
+        for (name, value) in self.values.iter().filter(|(name, value)| is_secret(name, value)) {
+            message = message.replace(value, &format!("<{name}>"));
+        }
+        let words: Vec<_> = message.split(' ').map(without_credentials).collect();
+        words.join(" ")
+    }
+}
+
+impl fmt::Debug for Variables {
+    /// Shows only the names.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.values.keys()).finish()
+    }
+}
+
+/// Whether the variable concerns this provider.
+pub(super) fn is_for(provider: Provider, name: &str) -> bool {
+    let is_own = match provider {
+        Provider::S3 => name.starts_with("AWS_"),
+        // `gcloud` keeps a user's login below `HOME`.
+        Provider::Google => {
+            name.starts_with("GOOGLE_")
+                || name.starts_with("GCE_METADATA_")
+                || matches!(name, "SERVICE_ACCOUNT" | "HOME")
+        }
+        Provider::Azure => {
+            name.starts_with("AZURE_")
+                || matches!(name, "IDENTITY_ENDPOINT" | "IDENTITY_HEADER" | "AZURITE_BLOB_STORAGE_URL")
+        }
+    };
+    // `object_store` ignores the case, so a name in mixed case would escape the lists below.
+    let is_upper_case = name.bytes().all(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit() || byte == b'_');
+    (is_own && is_upper_case) || COMMON.contains(&name)
+}
+
+/// Whether the variable names a file or a directory.
+pub(super) fn is_path(name: &str) -> bool {
+    TOKEN_FILES.contains(&name) || START_FILES.contains(&name)
+}
+
+fn is_secret(name: &str, value: &str) -> bool {
+    // Users paste a key into the variable for its file.
+    if is_path(name) && Path::new(value).exists() {
+        return false;
+    }
+    let is_switch = matches!(value, "true" | "false" | "1" | "0");
+    !is_switch && SECRET_WORDS.iter().any(|word| name.contains(word))
+}
+
+/// A URL without its user and its query, where Azure has its signatures. Any other word is unchanged.
+fn without_credentials(word: &str) -> String {
+    let Some((scheme, rest)) = word.split_once("://") else { return word.to_owned() };
+    let after_user = rest.rsplit_once('@').map_or(rest, |(_, after)| after);
+    let before_query = after_user.split_once('?').map_or(after_user, |(before, _)| before);
+    format!("{scheme}://{before_query}")
+}
+
+/// The variable that names a file with root certificates.
+pub(super) const ROOTS_VARIABLE: &str = "SSL_CERT_FILE";
+
+const COMMON: [&str; 6] = ["HTTPS_PROXY", "https_proxy", "NO_PROXY", "no_proxy", ROOTS_VARIABLE, "SSL_CERT_DIR"];
+
+const TOKEN_FILES: [&str; 3] =
+    ["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", "AZURE_FEDERATED_TOKEN_FILE"];
+
+/// The variables for files that the child reads once, before it confines itself.
+const START_FILES: [&str; 7] = [
+    ROOTS_VARIABLE,
+    "SSL_CERT_DIR",
+    "AWS_CA_BUNDLE",
+    "GOOGLE_APPLICATION_CREDENTIALS",
+    "GOOGLE_SERVICE_ACCOUNT",
+    "GOOGLE_SERVICE_ACCOUNT_PATH",
+    "SERVICE_ACCOUNT",
+];
+
+const SECRET_WORDS: [&str; 7] = ["KEY", "SECRET", "TOKEN", "PASSWORD", "HEADER", "CREDENTIALS", "SERVICE_ACCOUNT"];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn variables(provider: Provider, environment: &[(&str, &str)]) -> Variables {
+        Variables::new(provider, environment.iter().map(|(name, value)| ((*name).into(), (*value).into())))
+    }
+
+    #[test]
+    fn the_child_gets_the_variables_of_one_cloud() {
+        let environment = [
+            ("AWS_CA_BUNDLE", "/bank.crt"),
+            ("AWS_REGION", "eu-west-1\n"),
+            ("AWS_SESSION_TOKEN", ""),
+            ("AZURE_CLIENT_SECRET", "hunter2"),
+            ("SSL_CERT_FILE", "/system.crt"),
+            ("SYNOD_PASSPHRASE", "hunter2"),
+            ("https_proxy", "proxy:3128"),
+        ];
+        let kept = [("AWS_REGION", "eu-west-1"), ("SSL_CERT_FILE", "/bank.crt"), ("https_proxy", "proxy:3128")];
+        assert_eq!(variables(Provider::S3, &environment), variables(Provider::S3, &kept));
+    }
+
+    #[test]
+    fn messages_lose_their_credentials() {
+        let environment = [("GOOGLE_BEARER_TOKEN", "ya29.x"), ("GOOGLE_SERVICE_ACCOUNT", r#"{"private_key": "k"}"#)];
+        let variables = variables(Provider::Google, &environment);
+        for (message, expected) in [
+            ("bad token ya29.x here", "bad token <GOOGLE_BEARER_TOKEN> here"),
+            (r#"cannot open {"private_key": "k"}"#, "cannot open <GOOGLE_SERVICE_ACCOUNT>"),
+            ("GET https://ann:p@ss@host/a?sig=abc failed", "GET https://host/a failed"),
+        ] {
+            assert_eq!(variables.redact(message), expected);
+        }
+        assert!(!format!("{variables:?}").contains("ya29"));
+    }
+}
