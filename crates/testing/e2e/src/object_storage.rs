@@ -115,7 +115,7 @@ impl ObjectStorage {
     fn create_bucket(&self) -> std::io::Result<()> {
         let mut filer = TcpStream::connect((Ipv4Addr::LOCALHOST, self.ports.filer[0].number()))?;
         write!(filer, "POST /buckets/{}/ HTTP/1.0\r\nContent-Length: 0\r\n\r\n", Self::BUCKET)?;
-        filer.read_to_end(&mut Vec::new()).map(drop)
+        filer.read_exact(&mut [0])
     }
 }
 

@@ -120,7 +120,7 @@ impl Shared {
     }
 
     fn exchange(&self, mode: StorageMode, client: &mut (impl Read + Write)) -> io::Result<()> {
-        let request = Message::read_request(&mut *client)?;
+        let request = Message::read(&mut *client, true)?;
         if mode == StorageMode::Hanging {
             drop(self.changed.wait_while(self.lock(), |state| state.mode == StorageMode::Hanging));
             return Ok(());
@@ -133,7 +133,7 @@ impl Shared {
         self.delay_if_slow(request.body.len());
         let mut server = TcpStream::connect((Ipv4Addr::LOCALHOST, self.server_port))?;
         request.write(&mut server)?;
-        let mut response = Message::read_response(server)?;
+        let mut response = Message::read(server, !request.first_line.starts_with("HEAD "))?;
         self.delay_if_slow(response.body.len());
 
         let has_object = response.first_line.contains(" 206 ") && !response.body.is_empty();
@@ -162,20 +162,21 @@ struct Message {
 }
 
 impl Message {
-    fn read_request(client: impl Read) -> io::Result<Self> {
-        let mut client = BufReader::new(client);
-        let mut request = Self::read_head(&mut client)?;
-        let length = request.header("content-length").map_or(Ok(0), str::parse).map_err(io::Error::other)?;
-        request.body = vec![0; length];
-        client.read_exact(&mut request.body)?;
-        Ok(request)
-    }
-
-    fn read_response(server: impl Read) -> io::Result<Self> {
-        let mut server = BufReader::new(server);
-        let mut response = Self::read_head(&mut server)?;
-        server.read_to_end(&mut response.body)?;
-        Ok(response)
+    /// Reads a message up to the end that its headers announce. SeaweedFS may keep a connection open although it was asked to close it.
+    fn read(input: impl Read, has_body: bool) -> io::Result<Self> {
+        let mut input = BufReader::new(input);
+        let mut message = Self::read_head(&mut input)?;
+        if !has_body {
+            return Ok(message);
+        }
+        if message.header("transfer-encoding").is_some() {
+            message.body = read_chunks(&mut input)?;
+            return Ok(message);
+        }
+        let length = message.header("content-length").map_or(Ok(0), str::parse).map_err(io::Error::other)?;
+        message.body = vec![0; length];
+        input.read_exact(&mut message.body)?;
+        Ok(message)
     }
 
     fn read_head(input: &mut impl BufRead) -> io::Result<Self> {
@@ -213,6 +214,23 @@ impl Message {
         head += "connection: close\r\n\r\n";
         output.write_all(head.as_bytes())?;
         output.write_all(&self.body)
+    }
+}
+
+/// Reads a body in chunks, and keeps that encoding. RFC 9112, section 7.1.
+fn read_chunks(input: &mut impl BufRead) -> io::Result<Vec<u8>> {
+    let mut body = Vec::new();
+    loop {
+        let mut line = String::new();
+        input.read_line(&mut line)?;
+        let size = usize::from_str_radix(line.trim(), 16).map_err(io::Error::other)?;
+        let mut chunk = vec![0; size + "\r\n".len()];
+        input.read_exact(&mut chunk)?;
+        body.extend_from_slice(line.as_bytes());
+        body.extend_from_slice(&chunk);
+        if size == 0 {
+            return Ok(body);
+        }
     }
 }
 
