@@ -52,7 +52,13 @@ pub(crate) fn diagnose(fault: &Fault, url: &BucketUrl) -> (ErrorKind, String) {
         Fault::Request(error) => match (find(error), find(error)) {
             (Some(refusal), _) => diagnose_refusal(refusal, url),
             (None, Some(unanswered)) => (ErrorKind::Other, diagnose_silence(unanswered, url.provider)),
-            (None, None) => (ErrorKind::Other, format!("the request to {} has failed: {error}", url.bucket)),
+            (None, None) => (
+                ErrorKind::Other,
+                format!(
+                    "the request to {} has failed: {error}; check the endpoint, which must be a whole URL",
+                    url.bucket
+                ),
+            ),
         },
         Fault::TimedOut => (ErrorKind::TimedOut, "the server did not answer in time".to_owned()),
         Fault::Panic => {

@@ -2,7 +2,7 @@
 //!
 //! | mechanism | denies |
 //! |---|---|
-//! | the user `nobody` instead of root, and no capability | the files, devices and processes of a node that runs as root, as in a VM |
+//! | the user 65534 instead of root, and no capability | the files, devices and processes of a node that runs as root, as in a VM |
 //! | Landlock | all files except those for name resolution and the tokens that the variables name; ptrace and signals |
 //! | seccomp | writing files, `ioctl` on devices, ptrace, signals, new processes, listening, and all sockets except TCP and UDP |
 //!
@@ -62,22 +62,22 @@ fn drop_privileges(token_files: &[PathBuf]) -> io::Result<()> {
     // The parent has the same capabilities, and must remain able to kill this process. Only their owner may be able to read the tokens.
     if held.contains(CapabilitySet::SETUID | CapabilitySet::SETGID | CapabilitySet::KILL) && token_files.is_empty() {
         // A user namespace may lack that user. The other mechanisms still apply then.
-        let _ = become_nobody();
+        let _ = leave_root();
     }
     let none = CapabilitySet::empty();
     Ok(thread::set_capabilities(None, CapabilitySets { effective: none, permitted: none, inheritable: none })?)
 }
 
-fn become_nobody() -> rustix::io::Result<()> {
-    let group = Gid::from_raw(NOBODY);
-    let user = Uid::from_raw(NOBODY);
+fn leave_root() -> rustix::io::Result<()> {
+    let group = Gid::from_raw(UNPRIVILEGED_ID);
+    let user = Uid::from_raw(UNPRIVILEGED_ID);
     thread::set_thread_groups(&[])?;
     thread::set_thread_res_gid(group, group, group)?;
     thread::set_thread_res_uid(user, user, user)
 }
 
 /// The user and the group that own no file.
-const NOBODY: u32 = 65_534;
+const UNPRIVILEGED_ID: u32 = 65_534;
 
 /// What the C library reads to resolve a name, including the modules that it loads for that.
 const NAME_RESOLUTION: [&str; 10] = [
