@@ -32,6 +32,7 @@ use synod_host::Objects;
 pub use self::deadline::Deadline;
 pub use self::url::{BucketUrl, Provider};
 pub use self::variables::Variables;
+pub(crate) use self::variables_file::variables_for_vm;
 pub use self::variables_file::{ROOTS_FILE, VARIABLES_FILE};
 use crate::failure::Failure;
 pub use synod_enclave::Confinement;

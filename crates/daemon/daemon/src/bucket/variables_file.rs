@@ -10,6 +10,7 @@
 //! ```
 //! Values are literal: nothing is expanded or unescaped. No error quotes the file, because any part of it may be a secret.
 
+use std::io::ErrorKind;
 use std::path::Path;
 
 use synod_files::{FileError, SMALL_FILE_BYTES_MAX};
@@ -17,6 +18,7 @@ use zeroize::Zeroizing;
 
 use super::url::Provider;
 use super::variables::{ROOTS_VARIABLE, is_for, is_path};
+use crate::node_dir::IN_VM;
 
 /// The file in a node's directory with the variables for its bucket.
 pub const VARIABLES_FILE: &str = "archive.env";
@@ -30,18 +32,39 @@ pub(super) fn read(node: &Path) -> Result<Vec<(String, String)>, FileError> {
     if node.join(ROOTS_FILE).exists() {
         variables.push((ROOTS_VARIABLE.to_owned(), ROOTS_FILE.to_owned()));
     }
-    let path = node.join(VARIABLES_FILE);
-    // A broken link is an error, and not a reason to use the machine's identity.
-    if path.symlink_metadata().is_ok() {
-        let text = Zeroizing::new(synod_files::text(&path, SMALL_FILE_BYTES_MAX)?);
-        variables.extend(parse(&text).map_err(|reason| FileError::Invalid { path, reason })?);
-    }
+    variables.extend(if node == Path::new(IN_VM) { variables_for_vm(node)? } else { variables_in(node)? });
     for (name, value) in &mut variables {
         if is_path(name) && !value.is_empty() {
             *value = node.join(&value).to_string_lossy().into_owned();
         }
     }
     Ok(variables)
+}
+
+/// The variables in the [`VARIABLES_FILE`] of a node that runs in a VM. None of them may name a file.
+///
+/// The operator of a confidential VM writes these variables, and must not read the VM's files. An operator could otherwise declare the
+/// sealing key to be a token, and have it sent to their own server.
+pub(crate) fn variables_for_vm(node: &Path) -> Result<Vec<(String, String)>, FileError> {
+    let variables = variables_in(node)?;
+    if let Some((name, _)) = variables.iter().find(|(name, _)| is_path(name) || name == "HOME") {
+        let reason = format!(
+            "{name} names a file, which a VM does not allow; put root certificates into {ROOTS_FILE}, and Google's key itself into \
+             GOOGLE_SERVICE_ACCOUNT_KEY"
+        );
+        return Err(FileError::Invalid { path: node.join(VARIABLES_FILE), reason });
+    }
+    Ok(variables)
+}
+
+fn variables_in(node: &Path) -> Result<Vec<(String, String)>, FileError> {
+    let path = node.join(VARIABLES_FILE);
+    // A broken link is an error, and not a reason to use the machine's identity.
+    if path.symlink_metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound) {
+        return Ok(Vec::new());
+    }
+    let text = Zeroizing::new(synod_files::text(&path, SMALL_FILE_BYTES_MAX)?);
+    parse(&text).map_err(|reason| FileError::Invalid { path, reason })
 }
 
 fn parse(text: &str) -> Result<Vec<(String, String)>, String> {
@@ -119,6 +142,7 @@ mod tests {
         for (text, cause) in [
             ("\nhunter2", "line 2 does not have the form"),
             ("hunter2==", "line 1 sets no variable"),
+            ("GOOGLE_service_account=hunter2", "line 1 sets no variable"),
             ("LD_PRELOAD=hunter2", "line 1 sets no variable"),
             ("AWS_TOKEN hunter2=", "line 1 sets no variable"),
             ("AWS_TOKEN='hunter2\nAWS_REGION=a", "line 1 has no closing quote"),

@@ -162,7 +162,8 @@ fn write_node(dir: &NodeDir, disk: &Path) -> Result<(), Failure> {
     settings.write_files(dir)?;
     write(&dir.with_file_name(ENDORSEMENTS), settings.endorsements.as_bytes(), Access::Public)?;
     // The operator must not choose which files the node writes.
-    dir.write_config(&NodeConfig { directory: disk.into(), archive: None, record_boundary: None, ..settings.node })
+    let archive = super::archive::place(&settings.node);
+    dir.write_config(&NodeConfig { directory: disk.into(), archive, record_boundary: None, ..settings.node })
 }
 
 fn prepare_platform(dir: &NodeDir, machine: &Machine) -> Result<(), Failure> {

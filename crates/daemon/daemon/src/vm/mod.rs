@@ -6,6 +6,7 @@
 //! On an operator's own machine, the settings are on the data disk. In a cloud, the VM gets its address by DHCP and its settings from
 //! the metadata service, and adopts a blank disk. It logs each of these [`steps`].
 
+mod archive;
 #[cfg(target_os = "linux")]
 mod clock;
 mod cloud;

@@ -1,4 +1,4 @@
-//! The settings of a VM. Except for the operator's key, all files here are public or sealed.
+//! The settings of a VM. Except for the operator's key and the credentials for a bucket, all files here are public or sealed.
 
 use std::fmt;
 use std::io::ErrorKind;
@@ -41,7 +41,7 @@ pub struct Settings {
 }
 
 impl fmt::Debug for Settings {
-    /// Omits the files, because one is the operator's key.
+    /// Omits the files, because they contain the operator's key and credentials.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Settings").field("interface", &self.interface).field("node", &self.node).finish_non_exhaustive()
     }
@@ -68,6 +68,7 @@ impl Settings {
     /// # Errors
     /// If the node has no key, or a file is unreadable.
     pub fn of_node(node: &Path, config: NodeConfig, interface: Interface) -> Result<Self, Failure> {
+        super::archive::check(node, &config)?;
         let operator_files = read_decrypted_files(node, &OPERATOR_FILES)?;
         let node_files = read_decrypted_files(node, &NODE_FILES)?;
         if let Some(missing) = OWN_KEY.into_iter().find(|name| !node_files.contains_key(*name))

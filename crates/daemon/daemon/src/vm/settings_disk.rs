@@ -26,17 +26,20 @@ use super::settings::Settings;
 use super::settings_files::{
     Files, NODE_FILES, OPERATOR_FILES, REWRITE, read_decrypted_files, read_files, write_files,
 };
+use crate::bucket::VARIABLES_FILE;
 use crate::failure::{Failure, Hint, unreadable, unwritable};
 use crate::node_dir::{DISK, NO_NETWORK, NodeDir, OPERATOR_KEY, PROPOSAL};
 
 impl Settings {
-    /// Writes the operator's settings to a disk. If they contain the operator's key, first closes the disk to other users.
+    /// Writes the operator's settings to a disk. If they contain the operator's key or credentials, first closes the disk to other users.
     ///
     /// # Errors
     /// If they are too large, or the disk is not writable, or stays open to other users.
     pub fn write(&self, disk: &Path) -> Result<(), Failure> {
-        if self.operator_files.contains_key(OPERATOR_KEY) {
-            restrict_to_owner(disk)?;
+        if let Some(secret) =
+            [OPERATOR_KEY, VARIABLES_FILE].into_iter().find(|name| self.operator_files.contains_key(*name))
+        {
+            restrict_to_owner(disk, secret)?;
         }
         write_part(disk, FROM_OPERATOR, Some(self))
     }
@@ -150,7 +153,7 @@ pub fn proposal(disk: &Path) -> Result<Vec<u8>, Failure> {
 }
 
 /// Removes the permissions of the group and of others from the file of a disk. Earlier versions created it with mode 0644.
-fn restrict_to_owner(disk: &Path) -> Result<(), Failure> {
+fn restrict_to_owner(disk: &Path, secret: &str) -> Result<(), Failure> {
     let metadata = fs::metadata(disk).map_err(unwritable(disk))?;
     // The system manages the permissions of a device, such as the disk inside a VM.
     if !metadata.is_file() {
@@ -162,11 +165,10 @@ fn restrict_to_owner(disk: &Path) -> Result<(), Failure> {
         return Ok(());
     }
     if let Err(error) = fs::set_permissions(disk, Permissions::from_mode(owners_mode)) {
-        let what =
-            format!("cannot close {} to other users, who could read {OPERATOR_KEY} there: {error}", disk.display());
+        let what = format!("cannot close {} to other users, who could read {secret} there: {error}", disk.display());
         return Err(Failure::new(what, "run this command as the owner of the disk"));
     }
-    eprintln!("note: only its owner can now open {}, because it gets {OPERATOR_KEY}", disk.display());
+    eprintln!("note: only its owner can now open {}, because it gets {secret}", disk.display());
     Ok(())
 }
 

@@ -10,6 +10,7 @@ use base64::prelude::BASE64_STANDARD;
 use synod_crypto::ActorKey;
 use zeroize::Zeroizing;
 
+use crate::bucket::{ROOTS_FILE, VARIABLES_FILE};
 use crate::failure::{Failure, Hint, unreadable, unwritable};
 use crate::file::{Access, write};
 use crate::node_dir::{
@@ -24,7 +25,8 @@ pub(super) type Files = BTreeMap<String, String>;
 pub const ENDORSEMENTS: &str = "platform.crt";
 
 /// The files that only the operator changes. So the VM always uses the current ones.
-pub(super) const OPERATOR_FILES: [&str; 5] = [REQUEST, RELEASE, APPROVALS, OPERATOR_KEY, LIFT_QUARANTINE];
+pub(super) const OPERATOR_FILES: [&str; 7] =
+    [REQUEST, RELEASE, APPROVALS, OPERATOR_KEY, LIFT_QUARANTINE, VARIABLES_FILE, ROOTS_FILE];
 
 /// The files that the node changes.
 pub(super) const NODE_FILES: [&str; 8] = [
@@ -71,6 +73,7 @@ pub(super) fn read_decrypted_files(node: &Path, names: &[&str]) -> Result<Files,
             SLOT_CERTIFICATE | NEXT_SLOT_CERTIFICATE if synod_files::is_encrypted(&content) => {
                 synod_files::pem_text(&path)?
             }
+            ROOTS_FILE => super::archive::roots_in_pem(&path)?.into(),
             _ => continue,
         };
         *text = BASE64_STANDARD.encode(pem.as_bytes());

@@ -28,11 +28,12 @@ impl Settings {
         }
         // Damaged files are easier to understand here than in the VM's log.
         Applicant::read(dir)?;
+        super::archive::check(dir, &config)?;
         let node = NodeConfig {
             client_address: on_any_address(&config.client_address)?,
             peer_address: on_any_address(&config.peer_address)?,
             directory: LEDGER.into(),
-            archive: None,
+            archive: super::archive::place(&config),
             record_boundary: None,
             file: None,
             ..config

@@ -1,6 +1,7 @@
 //! Nodes in virtual machines. QEMU emulates the processor, so this works on every machine.
 
 mod acpi_tables;
+mod archive;
 mod operations;
 
 use std::fs::{self, File};
