@@ -173,6 +173,22 @@ groups:
           summary: "{{ $labels.instance }} gets no files with history, so some reads of old data fail there."
           description: "Its log names the cause. It needs disk space, and a running peer with these files."
 
+      - alert: SynodArchiveFailing
+        expr: synod_archive_failing == 1 or increase(synod_archive_failures_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The bucket of {{ $labels.instance }} is down, full, slow, or returns wrong bytes."
+          description: "Its log names the cause. Commits continue and nothing is lost, but its disk fills, and reads of old data fail there."
+
+      - alert: SynodArchiveBehind
+        expr: synod_archive_excess_bytes > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has more ledger and history on its disk than unarchived_mib allows."
+          description: "Its bucket is slower than the ledger grows, or the files that must stay on the disk exceed that budget."
+
       - alert: SynodDiskStalled
         expr: synod_disk_stalled == 1
         for: 1m

@@ -255,6 +255,23 @@ tests:
         exp_samples:
           - { labels: '{alertname="SynodHistoryIncomplete", instance="b"}', value: 1 }
 
+  - name: a bucket fails, fails now and then, fails once, or is slow
+    interval: 1m
+    input_series:
+      - { series: 'synod_role{job="synod", instance="a", role="leader"}', values: '1x40' }
+      - { series: 'synod_archive_failing{job="synod", instance="a"}', values: '1x40' }
+      - { series: 'synod_archive_failures_total{job="synod", instance="b"}', values: '0+1x40' }
+      - { series: 'synod_archive_failures_total{job="synod", instance="c"}', values: '0x30 1x10' }
+      - { series: 'synod_archive_excess_bytes{job="synod", instance="c"}', values: '0x30 1000x10' }
+      - { series: 'synod_archive_excess_bytes{job="synod", instance="d"}', values: '1000x40' }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - { labels: '{alertname="SynodArchiveFailing", instance="a"}', value: 1 }
+          - { labels: '{alertname="SynodArchiveFailing", instance="b"}', value: 1 }
+          - { labels: '{alertname="SynodArchiveBehind", instance="d"}', value: 1 }
+
   - name: clocks differ
     interval: 1m
     input_series:

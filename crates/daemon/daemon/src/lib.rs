@@ -26,6 +26,7 @@ pub mod log;
 
 pub mod admission;
 pub mod agreed;
+mod archiving;
 pub mod bucket;
 mod clock;
 mod decryptor;

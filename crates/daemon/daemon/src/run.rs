@@ -31,7 +31,7 @@ use crate::provision::{
     self, Fetcher, HistoryFetcher, NEXT_KEY, Repairer, Scanner, SignatureCollector, SlotKey, is_caused_by_gap,
 };
 use crate::setup::{Orders, Routes};
-use crate::{decryptor, ledger_origin, log, platform, stall, vm};
+use crate::{archiving, bucket, decryptor, ledger_origin, log, platform, stall, vm};
 
 /// Which node to run, and under what supervisor.
 #[derive(Clone, Debug)]
@@ -203,6 +203,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     }
     history_fetcher.start(enclave.port()).hint(THREADS)?;
     signature_collector.start(enclave.port()).hint(THREADS)?;
+    host.archiver().map_or(Ok(()), |archiver| archiving::start(archiver, enclave.port())).hint(THREADS)?;
     let scanner = Scanner::new(Repairer::new(dir, &platform, host.ledger_files()));
     let port = enclave.port();
     repaired.into_iter().for_each(|file| port.report_damaged_file(file, true));
@@ -260,9 +261,10 @@ fn start_platform(dir: &NodeDir, vm_disk: Option<PathBuf>) -> Result<(), Failure
 /// Opens the host, and repairs the files that it refuses as damaged. Also returns these files.
 fn open_host(dir: &NodeDir, config: &NodeConfig) -> Result<(Host, Vec<LogIndex>), Failure> {
     let mut repaired: Vec<LogIndex> = Vec::new();
+    let bucket = config.bucket().map(|url| bucket::connect_node(url, dir)).transpose()?;
     // Each round repairs another file.
     loop {
-        let error = match Host::open(config.clone()) {
+        let error = match Host::open_with_bucket(config.clone(), bucket.clone()) {
             Ok(host) => return Ok((host, repaired)),
             Err(error) => error,
         };
@@ -273,7 +275,7 @@ fn open_host(dir: &NodeDir, config: &NodeConfig) -> Result<(Host, Vec<LogIndex>)
             return Err(host_failure(&error));
         }
         // The first error tells the operator more than this one would.
-        let Ok(files) = Host::files_of_unopened(config, None) else { return Err(host_failure(&error)) };
+        let Ok(files) = Host::files_of_unopened(config, bucket.clone()) else { return Err(host_failure(&error)) };
         let platform = Arc::new(platform::of_node(dir)?);
         let more = Repairer::new(dir, &platform, files).repair_cause_of(cause);
         if more.iter().all(|file| repaired.contains(file)) {

@@ -156,6 +156,19 @@ pub struct Enclave {
     port: EnclavePort,
 }
 
+/// What the host reports about its archive in a bucket.
+#[derive(Clone, Copy, Debug)]
+pub struct ArchiveStatus {
+    /// Whether the last use of the bucket has failed.
+    pub is_failing: bool,
+    /// The failed uses since the node's start.
+    pub failure_count: u64,
+    /// The size of the ledger and the history in the bucket, in bytes.
+    pub archived_bytes: u64,
+    /// By how many bytes the local ones exceed their budget.
+    pub excess_bytes: u64,
+}
+
 /// Receives the host's messages. Cheap to clone; never blocks.
 #[derive(Clone)]
 pub struct EnclavePort {
@@ -192,6 +205,15 @@ impl EnclavePort {
         let telemetry = &self.sessions.service.telemetry;
         let damaged = telemetry.damaged_files.note(file, is_repaired);
         telemetry.metrics.files_damaged.set(damaged as u64);
+    }
+
+    /// Tells operators about the node's archive in a bucket.
+    pub fn report_archive(&self, status: ArchiveStatus) {
+        let metrics = &self.sessions.service.telemetry.metrics;
+        metrics.archive_failing.set(status.is_failing.into());
+        metrics.archive_failures.add(status.failure_count.saturating_sub(metrics.archive_failures.get()));
+        metrics.archive_bytes.set(status.archived_bytes);
+        metrics.archive_excess.set(status.excess_bytes);
     }
 
     /// The slot under which the committed ledger lists this node's key.

@@ -64,7 +64,7 @@ mod snapshots;
 mod sources;
 mod supervisor;
 
-pub use enclave::{Enclave, EnclaveError, EnclavePort, SLOT_KEY, Setup};
+pub use enclave::{ArchiveStatus, Enclave, EnclaveError, EnclavePort, SLOT_KEY, Setup};
 pub use panics::redact_panics;
 pub use snapshots::SnapshotSettings;
 pub use synod_api::{LogHealth, OperatorRoutes, StartingConnection, StartingNode};
