@@ -28,16 +28,19 @@ pub fn start(mut archiver: Archiver, enclave: EnclavePort) -> io::Result<()> {
     thread::Builder::new().name("archiver".into()).spawn(run).map(drop)
 }
 
-/// Earlier releases cannot read an archive in a bucket, and an operator may return to one until members raise the protocol.
+/// Whether the node may begin an archive in a bucket. Earlier releases cannot read one, and an operator may return to such a release until
+/// members raise the protocol.
+pub fn is_allowed(enclave: &EnclavePort) -> bool {
+    Tables::new(&enclave.nodes().tables()).has(Feature::Segments).unwrap_or(false)
+}
+
 fn wait_for_protocol(enclave: &EnclavePort) {
-    let is_allowed = || Tables::new(&enclave.nodes().tables()).has(Feature::Segments).unwrap_or(false);
-    if is_allowed() {
-        return;
+    if !is_allowed(enclave) {
+        let protocol = Feature::Segments.protocol();
+        let hint = "let members raise the protocol; until then, all files stay on the disk";
+        tracing::warn!(target: log::RUN, protocol, hint, "an archive in a bucket needs a later protocol");
     }
-    let (protocol, hint) =
-        (Feature::Segments.protocol(), "let members raise the protocol; until then, all files stay on the disk");
-    tracing::warn!(target: log::RUN, protocol, hint, "an archive in a bucket needs a later protocol");
-    while !is_allowed() {
+    while !is_allowed(enclave) {
         thread::sleep(LOOK_INTERVAL);
     }
 }

@@ -194,7 +194,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     };
     enclave.port().watch_log(log::health);
     let must_start_again = accepted_key.confirm(enclave.port(), &host)?;
-    if let Some(fetcher) = Fetcher::of(dir, &platform, &host).map(Fetcher::without_renewal) {
+    if let Some(fetcher) = Fetcher::of(dir, &platform, &host).map(|fetcher| fetcher.beside(&enclave.port())) {
         let port = enclave.port();
         port.report_missing_records(fetcher.size());
         // It ends with the process.

@@ -38,7 +38,7 @@ pub fn run(
             sink(ToEnclave::FreeSpace(space));
         }
         reads.expire(&mut ledger);
-        ledger.close_gap();
+        ledger.close_gap()?;
         ledger.remove_released()?;
         ledger.publish_files();
         drop(upkeep);
@@ -70,7 +70,7 @@ pub fn run(
         match other {
             Some(Job::Read(ticket, range)) => {
                 let _read = watch.begin(FileKind::Ledger);
-                ledger.close_gap();
+                ledger.close_gap()?;
                 reads.begin(&ledger, ticket, range);
             }
             Some(Job::Stop) => return Ok(()),

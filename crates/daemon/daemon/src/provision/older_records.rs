@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use synod_crypto::random_bytes;
-use synod_enclave::{LockedNode, OlderRecords, StoredLedger};
+use synod_enclave::{EnclavePort, LockedNode, OlderRecords, StoredLedger};
 use synod_host::{Gap, GapWriter, Host, LedgerError, NodeConfig, RecordReader, dial};
 use synod_tee::Platform;
 use synod_types::LogIndex;
@@ -19,7 +19,7 @@ use super::renewal::PendingRenewal;
 use super::{SlotKey, VERIFY, record_source};
 use crate::failure::{Failure, Hint};
 use crate::node_dir::NodeDir;
-use crate::{ledger_files, log, stall};
+use crate::{archiving, ledger_files, log, stall};
 
 /// Fetches the records that a ledger lacks.
 pub struct Fetcher {
@@ -29,6 +29,8 @@ pub struct Fetcher {
     ledger: RecordReader,
     /// Peers serve only a listed key.
     renewal: Option<PendingRenewal>,
+    /// Whether the records go to the node's bucket, if it has one. They always do once the node has used it.
+    may_begin_archive: bool,
 }
 
 impl Fetcher {
@@ -38,12 +40,20 @@ impl Fetcher {
         // The start has reported unreadable keys before.
         let renewal =
             SlotKey::read_all(dir, platform).and_then(|slots| PendingRenewal::read(dir, &slots, host)).ok().flatten();
-        Some(Self { dir: dir.clone(), platform: Arc::clone(platform), gap, ledger: host.record_reader(), renewal })
+        Some(Self {
+            dir: dir.clone(),
+            platform: Arc::clone(platform),
+            gap,
+            ledger: host.record_reader(),
+            renewal,
+            may_begin_archive: false,
+        })
     }
 
-    /// For a node that runs. Its [`super::AcceptedKey`] renews its key, if that is still needed.
-    pub fn without_renewal(self) -> Self {
-        Self { renewal: None, ..self }
+    /// For a node that runs, and so knows whether its protocol allows an archive in a bucket. Its [`super::AcceptedKey`] renews its key, if
+    /// that is still needed.
+    pub fn beside(self, enclave: &EnclavePort) -> Self {
+        Self { renewal: None, may_begin_archive: archiving::is_allowed(enclave), ..self }
     }
 
     /// The number of records in the gap.
@@ -83,7 +93,8 @@ impl Fetcher {
     async fn fill(&self, report: &impl Fn(u64), refused: &mut u64) -> Result<(), Failure> {
         let (genesis, end) = (self.record(LogIndex(1))?, self.record(self.gap.end())?);
         let reserve_mib = self.config()?.disk_reserve_mib;
-        let mut writer = stall::watched(|| self.gap.writer(reserve_mib)).hint(DISK)?;
+        let open_writer = if self.may_begin_archive { Gap::writer_to_bucket } else { Gap::writer };
+        let mut writer = stall::watched(|| open_writer(&self.gap, reserve_mib)).hint(DISK)?;
         let stored = record_source(writer.reader());
         let start = self.gap.start();
         let outline = ledger_files::outline_up_to(&self.ledger, start).hint(ARCHIVE)?;
@@ -168,7 +179,8 @@ pub fn is_caused_by_gap(error: &(dyn Error + 'static)) -> bool {
 
 const ARCHIVE: &str = "make the ledger and its archive readable";
 
-const DISK: &str = "check the ledger's disk, and that it has space for the whole ledger";
+const DISK: &str =
+    "check the ledger's disk, and that it has space for the whole ledger; or the node's bucket, if it has one";
 
 /// The first delay after all peers have failed.
 const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);

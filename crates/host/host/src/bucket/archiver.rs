@@ -1,21 +1,17 @@
 //! Moves files to the bucket while the local ones exceed their budget. It has a thread of its own, for which no other one waits.
 
-use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
+use synod_types::LogIndex;
 use synod_types::boundary::SealedFiles;
-use synod_types::chunk::append_record;
-use synod_types::{Encoder, LogIndex};
 
 use super::catalog::{Entry, StoredPart};
-use super::history::{self, History, PART_BYTES, TieredHistory, object_name, split_number};
-use super::journal::page_name;
+use super::history::{History, PART_BYTES, TieredHistory, object_name, split_number};
 use super::link::put_checked;
-use super::{Archive, blocks, chunk_name, index_name, ownership};
-use crate::ledger::{CHUNK_BYTES_MAX, ClosedFile, LedgerFiles};
+use super::{Archive, blocks, chunk_name};
+use crate::ledger::{CHUNK_BYTES_MAX, LedgerFiles};
 use crate::objects::Objects;
 use crate::sealed::oldest_snapshot;
 
@@ -29,8 +25,6 @@ pub struct Archiver {
     budget: u64,
     /// Whether a peer could replace a damaged file.
     has_peers: bool,
-    /// The pages of the catalog in the bucket; `None` until the bucket is known to be this node's.
-    copied_pages: Option<BTreeSet<u64>>,
     checked_at: Option<Instant>,
     local_bytes: u64,
 }
@@ -72,7 +66,7 @@ impl Archiver {
         has_peers: bool,
     ) -> Self {
         let history = TieredHistory { archive: Arc::clone(&archive), local: local_history };
-        Self { archive, ledger, history, budget, has_peers, copied_pages: None, checked_at: None, local_bytes: 0 }
+        Self { archive, ledger, history, budget, has_peers, checked_at: None, local_bytes: 0 }
     }
 
     /// Does the next piece of work, which is at most one upload of a file. Returns how long the caller should pause afterwards.
@@ -93,13 +87,10 @@ impl Archiver {
 
     /// The condition of the archive after the last step.
     pub fn status(&self) -> ArchiveStatus {
-        let ledger_bytes: u64 = self.archive.catalog.ledger().iter().map(|file| file.size).sum();
-        let state = self.history.state();
-        let parts = state.files.values().flat_map(|file| file.parts.values()).filter(|part| part.checksum.is_some());
         ArchiveStatus {
             is_failing: self.archive.link.is_failing(),
             failure_count: self.archive.link.failure_count(),
-            archived_bytes: ledger_bytes + parts.map(|part| u64::from(part.size)).sum::<u64>(),
+            archived_bytes: self.archive.archived_bytes(),
             local_bytes: self.local_bytes,
             excess_bytes: self.local_bytes.saturating_sub(self.budget),
         }
@@ -109,8 +100,8 @@ impl Archiver {
         self.ledger.prepare_slots()?;
         let survey = self.survey()?;
         self.local_bytes = survey.local_bytes;
-        // The first page of the catalog changes how a device is read, and the gap began under the other rules.
-        if self.ledger.is_on_device() && self.ledger.has_gap() && !self.archive.is_begun() {
+        // The thread that fills the gap decides whether its files go to the bucket.
+        if self.ledger.gap().is_some() && !self.archive.is_begun() {
             return Ok(Step::Idle);
         }
         // Early, because the files grow while one is uploaded.
@@ -123,16 +114,15 @@ impl Archiver {
         }
 
         let objects = Arc::clone(self.archive.link.objects()?);
-        self.check_owner(&*objects)?;
+        self.archive.check_owner()?;
+        self.checked_at = Some(Instant::now());
         // An earlier step may have ended after its upload.
         if self.complete_moves(&*objects)? {
             return Ok(Step::Moved);
         }
         match (survey.ledger.first(), survey.history.first()) {
             _ if !has_work => return self.check_suspects(&*objects).map(|()| Step::Checked),
-            (Some(oldest), _) if survey.ledger_bytes >= survey.history_bytes => {
-                self.upload_ledger(&*objects, *oldest)?
-            }
+            (Some(oldest), _) if survey.ledger_bytes >= survey.history_bytes => self.upload_ledger(*oldest)?,
             (_, Some(oldest)) => self.upload_history(&*objects, *oldest)?,
             (_, None) => unreachable!("the larger of the two kinds has a file"),
         }
@@ -171,41 +161,10 @@ impl Archiver {
         Ok(survey)
     }
 
-    fn check_owner(&mut self, objects: &dyn Objects) -> io::Result<()> {
-        if self.copied_pages.is_some() {
-            ownership::check(objects, &self.archive.catalog)?;
-        } else {
-            let copied = ownership::claim(objects, &self.archive.catalog, self.status().archived_bytes > 0)?;
-            // A crash may have left objects that the catalog never had, or has forgotten.
-            let listed = objects.list(history::FOLDER)?;
-            self.history.state().obsolete.extend(listed.into_iter().map(|(name, _)| name));
-            self.copied_pages = Some(copied);
-        }
-        self.checked_at = Some(Instant::now());
-        Ok(())
-    }
-
-    fn upload_ledger(&self, objects: &dyn Objects, first_index: LogIndex) -> io::Result<()> {
+    fn upload_ledger(&self, first_index: LogIndex) -> io::Result<()> {
         // If the file is damaged, the node repairs it first.
         let closed = self.ledger.read_closed(first_index).map_err(io::Error::other)?;
-        let ClosedFile { bytes, index, outline, next_index, first_seqno, next_seqno } = closed;
-        put_checked(objects, &index_name(first_index), &index)?;
-        put_checked(objects, &chunk_name(first_index), &bytes)?;
-        let mut encoded = Encoder::default();
-        for record in &outline {
-            let mut stored = Vec::new();
-            append_record(record, &mut stored);
-            encoded.bytes(&stored);
-        }
-        let (size, outline) = (bytes.len() as u64, encoded.finish().into());
-        self.archive.catalog.add(&Entry::LedgerFile {
-            first_index,
-            next_index,
-            first_seqno,
-            next_seqno,
-            size,
-            outline,
-        })?;
+        self.archive.catalog.add(&Entry::LedgerFile(self.archive.upload(closed)?))?;
         tracing::info!(object = chunk_name(first_index), "archived a file of the ledger");
         Ok(())
     }
@@ -232,10 +191,10 @@ impl Archiver {
     }
 
     /// Copies the catalog, and then removes what that copy makes unnecessary. Returns whether it has removed a local file.
-    fn complete_moves(&mut self, objects: &dyn Objects) -> io::Result<bool> {
+    fn complete_moves(&self, objects: &dyn Objects) -> io::Result<bool> {
         // Before the copy, which must show these removals.
         let obsolete = self.history.obsolete_objects();
-        self.copy_catalog(objects)?;
+        self.archive.copy_catalog()?;
         let mut has_removed = self.history.remove_uploaded()?;
         for (first_index, ..) in self.ledger.sizes().map_err(io::Error::other)? {
             if self.archive.file_with(first_index).is_some() {
@@ -248,25 +207,6 @@ impl Archiver {
             self.history.state().obsolete.remove(&name);
         }
         Ok(has_removed)
-    }
-
-    fn copy_catalog(&mut self, objects: &dyn Objects) -> io::Result<()> {
-        let copied = self.copied_pages.as_mut().expect("the owner was checked first");
-        let journal = self.archive.catalog.journal();
-        let current = journal.numbers();
-        let new = current.iter().filter(|number| !copied.contains(number));
-        let new: Vec<(u64, Bytes)> =
-            new.map(|number| Ok((*number, journal.file(*number)?))).collect::<io::Result<_>>()?;
-        drop(journal);
-        for (number, file) in new {
-            put_checked(objects, &page_name(number), &file)?;
-            copied.insert(number);
-        }
-        for number in Vec::from_iter(copied.iter().copied().filter(|number| !current.contains(number))) {
-            objects.delete(&page_name(number))?;
-            copied.remove(&number);
-        }
-        Ok(())
     }
 
     /// Reads the parts again that have failed. The bucket has just returned its owner, so a part that fails again is damaged.

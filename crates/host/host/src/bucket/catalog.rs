@@ -18,25 +18,36 @@ pub struct Catalog {
     journal: Lock<Journal>,
     id: OnceLock<u64>,
     ledger: Lock<Vec<ArchivedFile>>,
+    gap: Lock<Vec<ArchivedFile>>,
 }
 
 /// One change of the bucket.
 pub enum Entry {
     /// The first entry. The random number tells the buckets of different nodes apart.
     Begun { id: u64 },
-    /// A file of the ledger. `outline` has its records that belong to the outline, each after its size.
-    LedgerFile {
-        first_index: LogIndex,
-        next_index: LogIndex,
-        first_seqno: Seqno,
-        next_seqno: Seqno,
-        size: u64,
-        outline: Bytes,
-    },
+    /// A file of the ledger.
+    LedgerFile(FileEntry),
     /// A part of the file with history that has this number.
     HistoryPart { number: u64, part: u32, stored: StoredPart },
     /// The node no longer needs that file.
     HistoryRemoved { number: u64 },
+    /// The next file of an open gap. It may still turn out to be on a false branch.
+    GapFile(FileEntry),
+    /// The files of the gap from this record on are void.
+    GapTruncated { from: LogIndex },
+    /// The files of the gap belong to the ledger now.
+    GapClosed,
+}
+
+/// What the catalog stores about a file of the ledger.
+pub struct FileEntry {
+    pub first_index: LogIndex,
+    pub next_index: LogIndex,
+    pub first_seqno: Seqno,
+    pub next_seqno: Seqno,
+    pub size: u64,
+    /// Its records that belong to the outline, each after its size.
+    pub outline: Bytes,
 }
 
 /// A file of the ledger in the bucket.
@@ -66,21 +77,28 @@ pub struct StoredPart {
 /// The parts in the bucket, by the numbers of their file and their own.
 pub type StoredParts = BTreeMap<u64, BTreeMap<u32, StoredPart>>;
 
-encode_fields! { StoredPart { size, is_last, checksum } }
+encode_fields! {
+    StoredPart { size, is_last, checksum }
+    FileEntry { first_index, next_index, first_seqno, next_seqno, size, outline: Blob(usize::MAX) }
+}
 
 encode_variants! {
     Entry as "entry of the catalog" {
         0 => Begun { id },
-        1 => LedgerFile { first_index, next_index, first_seqno, next_seqno, size, outline: Blob(usize::MAX) },
+        1 => LedgerFile(file),
         2 => HistoryPart { number, part, stored },
         3 => HistoryRemoved { number },
+        4 => GapFile(file),
+        5 => GapTruncated { from },
+        6 => GapClosed,
     }
 }
 
 impl Catalog {
     /// Reads the journal in `pages`. Also returns the parts of the history, which their own module keeps.
     pub fn open(pages: Arc<dyn SealedFiles>) -> io::Result<(Self, StoredParts)> {
-        let (id, mut ledger, mut parts) = (OnceLock::new(), Vec::new(), StoredParts::new());
+        let (id, mut parts) = (OnceLock::new(), StoredParts::new());
+        let (mut ledger, mut gap) = (Vec::new(), Vec::new());
         let journal = Journal::open(pages, |start, page| {
             let mut input = Decoder::new(&page);
             while !input.rest().is_empty() {
@@ -91,12 +109,12 @@ impl Catalog {
                         parts.entry(number).or_default().insert(part, stored);
                     }
                     Entry::HistoryRemoved { number } => drop(parts.remove(&number)),
-                    file => insert(&mut ledger, &file, (start + offset as u64, input.offset() - offset)),
+                    entry => note(&entry, &mut ledger, &mut gap, (start + offset as u64, input.offset() - offset)),
                 }
             }
             Ok(())
         })?;
-        Ok((Self { journal: Lock::new(journal), id, ledger: Lock::new(ledger) }, parts))
+        Ok((Self { journal: Lock::new(journal), id, ledger: Lock::new(ledger), gap: Lock::new(gap) }, parts))
     }
 
     /// The number of [`Entry::Begun`]; `None` while the catalog is empty.
@@ -109,6 +127,16 @@ impl Catalog {
         self.ledger.lock()
     }
 
+    /// The files of an open gap, in order.
+    pub fn gap(&self) -> MutexGuard<'_, Vec<ArchivedFile>> {
+        self.gap.lock()
+    }
+
+    /// The size of both kinds of files.
+    pub fn ledger_bytes(&self) -> u64 {
+        [&self.ledger, &self.gap].into_iter().map(|files| files.lock().iter().map(|file| file.size).sum::<u64>()).sum()
+    }
+
     pub fn journal(&self) -> MutexGuard<'_, Journal> {
         self.journal.lock()
     }
@@ -119,24 +147,38 @@ impl Catalog {
         let position = self.journal().append(&bytes)?;
         match entry {
             Entry::Begun { id } => self.id.set(*id).expect("a catalog begins once"),
-            entry => insert(&mut self.ledger(), entry, (position, bytes.len())),
+            entry => note(entry, &mut self.ledger(), &mut self.gap(), (position, bytes.len())),
         }
         Ok(())
     }
 
-    /// The entry of `file`, unless that has no outline.
-    pub fn entry_of(&self, file: &ArchivedFile) -> io::Result<Option<Entry>> {
-        let Some((position, size)) = file.outline_entry else { return Ok(None) };
-        Entry::from_bytes(&self.journal().read(position, size)?).map(Some).map_err(io::Error::other)
+    /// The [outline](FileEntry::outline) of `file`.
+    pub fn outline_of(&self, file: &ArchivedFile) -> io::Result<Bytes> {
+        let Some((position, size)) = file.outline_entry else { return Ok(Bytes::new()) };
+        match Entry::from_bytes(&self.journal().read(position, size)?) {
+            Ok(Entry::LedgerFile(file) | Entry::GapFile(file)) => Ok(file.outline),
+            _ => Err(io::Error::new(ErrorKind::InvalidData, "the entry is damaged")),
+        }
     }
 }
 
-/// Adds the file of the ledger that `entry` describes, if there is one.
-fn insert(files: &mut Vec<ArchivedFile>, entry: &Entry, place_in_journal: (u64, usize)) {
-    if let Entry::LedgerFile { first_index, next_index, first_seqno, next_seqno, size, ref outline } = *entry {
+/// Applies `entry` to the files of the `ledger` and of the open `gap`.
+fn note(entry: &Entry, ledger: &mut Vec<ArchivedFile>, gap: &mut Vec<ArchivedFile>, place_in_journal: (u64, usize)) {
+    let archived = |&FileEntry { first_index, next_index, first_seqno, next_seqno, size, ref outline }: &FileEntry| {
         let outline_entry = (!outline.is_empty()).then_some(place_in_journal);
-        let place = files.partition_point(|file| file.first_index < first_index);
-        files.insert(place, ArchivedFile { first_index, next_index, size, first_seqno, next_seqno, outline_entry });
+        ArchivedFile { first_index, next_index, size, first_seqno, next_seqno, outline_entry }
+    };
+    match entry {
+        Entry::LedgerFile(file) => {
+            ledger.insert(ledger.partition_point(|other| other.first_index < file.first_index), archived(file));
+        }
+        Entry::GapFile(file) => gap.push(archived(file)),
+        Entry::GapTruncated { from } => gap.retain(|file| file.first_index < *from),
+        Entry::GapClosed => {
+            ledger.append(gap);
+            ledger.sort_by_key(|file| file.first_index);
+        }
+        Entry::Begun { .. } | Entry::HistoryPart { .. } | Entry::HistoryRemoved { .. } => {}
     }
 }
 
@@ -147,7 +189,7 @@ mod tests {
     #[test]
     fn the_stored_forms_are_unchanged() {
         let hex = |entry: Entry| entry.to_bytes().iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-        let file = Entry::LedgerFile {
+        let file = || FileEntry {
             first_index: LogIndex(1),
             next_index: LogIndex(2),
             first_seqno: Seqno(3),
@@ -158,7 +200,7 @@ mod tests {
         let stored = StoredPart { size: 3, is_last: true, checksum: 4 };
         assert_eq!(hex(Entry::Begun { id: 1 }), "000100000000000000");
         assert_eq!(
-            hex(file),
+            hex(Entry::LedgerFile(file())),
             "01010000000000000002000000000000000300000000000000040000000000000005000000000000000100000006"
         );
         assert_eq!(
@@ -166,5 +208,8 @@ mod tests {
             "02010000000000000002000000030000000104000000"
         );
         assert_eq!(hex(Entry::HistoryRemoved { number: 1 }), "030100000000000000");
+        assert_eq!(hex(Entry::GapFile(file())), hex(Entry::LedgerFile(file())).replacen("01", "04", 1));
+        assert_eq!(hex(Entry::GapTruncated { from: LogIndex(1) }), "050100000000000000");
+        assert_eq!(hex(Entry::GapClosed), "06");
     }
 }

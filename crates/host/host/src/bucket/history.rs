@@ -101,6 +101,12 @@ impl SplitFile {
 }
 
 impl State {
+    /// The size of the parts in the bucket.
+    pub fn archived_bytes(&self) -> u64 {
+        let parts = self.files.values().flat_map(|file| file.parts.values());
+        parts.filter(|part| part.checksum.is_some()).map(|part| u64::from(part.size)).sum()
+    }
+
     /// The file with this number, which is new if it had no parts.
     fn file(&mut self, number: u64) -> &mut SplitFile {
         self.files.entry(number).or_insert_with(|| {

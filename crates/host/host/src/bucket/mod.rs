@@ -23,7 +23,9 @@ mod history;
 mod journal;
 mod link;
 mod ownership;
+mod writes;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
@@ -36,9 +38,10 @@ use synod_types::{Decoder, LogIndex, Seqno};
 
 pub use self::archiver::{ArchiveStatus, Archiver};
 pub use self::catalog::ArchivedFile;
-use self::catalog::{Catalog, Entry};
+use self::catalog::Catalog;
 use self::history::{History, TieredHistory};
 use self::link::Link;
+use crate::lock::Lock;
 use crate::objects::Objects;
 use crate::sealed::Kind;
 use crate::sealed::copy::files_in;
@@ -49,6 +52,8 @@ pub struct Archive {
     link: Link,
     catalog: Catalog,
     history: History,
+    /// The pages of the catalog in the bucket; `None` until the bucket is known to be this node's.
+    copied_pages: Lock<Option<BTreeSet<u64>>>,
 }
 
 impl Archive {
@@ -68,7 +73,7 @@ impl Archive {
         });
         let (catalog, parts) = opened?;
         let local = history.map(History::list_local).transpose()?.unwrap_or_default();
-        Ok(Self { link, catalog, history: History::new(parts, local) })
+        Ok(Self { link, catalog, history: History::new(parts, local), copied_pages: Lock::default() })
     }
 
     /// The archive of the node whose ledger is in `directory`, for a command that only reads. The node may be running.
@@ -81,7 +86,12 @@ impl Archive {
             let local = History::list_local(&*files_in(directory, Kind::History))?;
             let (catalog, parts) = Catalog::open(files_in(directory, Kind::Catalog))?;
             let link = Link::new(objects.clone()).without_deadlines();
-            io::Result::Ok(Arc::new(Self { link, catalog, history: History::new(parts, local) }))
+            io::Result::Ok(Arc::new(Self {
+                link,
+                catalog,
+                history: History::new(parts, local),
+                copied_pages: Lock::default(),
+            }))
         };
         // The node may replace a page meanwhile.
         open().or_else(|_| open()).or_else(|_| open())
@@ -134,7 +144,7 @@ impl Archive {
 
     /// The blocks of the outline in `file`. They are on the node's own disk.
     pub(crate) fn outline_of(&self, file: &ArchivedFile) -> io::Result<Vec<LogRecord>> {
-        let Some(Entry::LedgerFile { outline, .. }) = self.catalog.entry_of(file)? else { return Ok(Vec::new()) };
+        let outline = self.catalog.outline_of(file)?;
         let mut input = Decoder::new(&outline);
         let mut records = Vec::new();
         while !input.rest().is_empty() {

@@ -583,38 +583,117 @@ fn a_device_with_reused_slots_notices_a_lost_end() {
     assert!(matches!(world.try_start(0), Err(LedgerError::RecordsMissing { .. })));
 }
 
-/// A node with an archive was absent twice. Each time, it restarts while the gap is open, and once more before it has noted the end.
+fn append(indexes: Range<u64>) -> Append {
+    Append { records: indexes.map(record).collect(), ..Append::default() }
+}
+
+fn vote() -> Option<Bytes> {
+    Some(Bytes::from_static(b"vote"))
+}
+
+impl Node {
+    /// Copies a snapshot, so that the ledger continues at `end`.
+    fn copy(&mut self, end: u64) {
+        self.ledger.write_copy(&Append { vote: vote(), ..append(end..end + 2) }).unwrap();
+        self.grow(end + 20);
+    }
+
+    fn gap_writer(&self) -> crate::GapWriter {
+        let mut writer = self.ledger.gap().unwrap().writer_to_bucket(Some(0)).unwrap();
+        writer.set_file_bytes_max(1_000);
+        writer
+    }
+}
+
+/// The gap is larger than the device. The node restarts while it is open, and a liar sends a false branch.
 #[test]
-fn a_gap_follows_the_archive() {
+fn the_older_records_of_a_new_node_go_to_the_bucket() {
     on_each_storage(|world| {
-        let vote = Some(Bytes::from_static(b"vote"));
-        let append = |indexes: Range<u64>| Append { records: indexes.map(record).collect(), ..Append::default() };
         let mut node = world.start();
-        node.ledger.write(&[Append { vote: vote.clone(), ..Append::default() }]).unwrap();
-        node.grow(40);
+        node.ledger.begin(&record(1)).unwrap();
+        node.copy(151);
+        // The node had no bucket at first.
+        node.ledger.gap().unwrap().writer(Some(0)).unwrap().write(&append(1..5)).unwrap();
+        assert_eq!(node.archive().archived_bytes, 0);
+        let mut writer = node.gap_writer();
+        writer.write(&append(1..60)).unwrap();
+        let forged = (60..90).map(|index| LogRecord { view: View(9), ..record(index) }).collect();
+        writer.write(&Append { records: forged, ..Append::default() }).unwrap();
+        assert!(!node.archive().is_failing && node.local_file_count() == 3, "later files move too");
+        drop((writer, node));
+
+        let mut node = world.start();
+        assert!(matches!(node.records_from(1), Err(LedgerError::OlderRecordsMissing { .. })));
+        let mut writer = node.gap_writer();
+        let stored: Vec<_> = writer.reader().starting_at(LogIndex(2)).unwrap().map(Result::unwrap).collect();
+        assert!((80..88).contains(&stored.len()), "all but the last file");
+        writer.write(&Append { truncate_from: Some(LogIndex(60)), ..append(60..151) }).unwrap();
+        writer.finish().unwrap();
+        node.ledger.close_gap().unwrap();
+        node.check_ledger(171);
         node.archive();
-        for (start, end) in [(37, 61), (67, 91)] {
-            node.ledger.write_copy(&Append { vote: vote.clone(), ..append(end..end + 2) }).unwrap();
-            node.grow(end + 8);
-            for is_last_attempt in [false, true] {
-                drop(node);
-                node = world.start();
-                let Some(gap) = node.ledger.gap().cloned() else { break };
-                assert_eq!((gap.start().0, gap.end().0), (start, end));
-                node.archive();
-                let mut writer = gap.writer(Some(0)).unwrap();
-                writer.write(&Append { truncate_from: Some(gap.start()), ..append(start..end) }).unwrap();
-                writer.finish().unwrap();
-                if is_last_attempt {
-                    node.ledger.close_gap();
-                }
-            }
-            node.check_ledger(end + 8);
-            node.archive();
+        drop(node);
+        let node = world.start();
+        assert!(node.ledger.gap().is_none() && node.local_file_count() == 2);
+        node.check_ledger(171);
+        assert_eq!(
+            node.outline(160),
+            [7, 14, 21, 28, 35, 42, 49, 56, 63, 70, 84, 91, 98, 105, 112, 119, 126, 133, 140, 147, 157]
+        );
+        assert_eq!(world.bucket.names("ledger").len(), 2 * node.ledger.archive().ledger_files().len());
+    });
+}
+
+/// The node stops in its first file and in later ones, each time with a last record that was never committed.
+#[test]
+fn the_missed_records_of_an_absent_node_go_to_the_bucket() {
+    on_each_storage(|world| {
+        let mut node = world.start();
+        node.ledger.write(&[Append { vote: vote(), ..append(1..3) }]).unwrap();
+        for (end, crashes_before_closing) in [(31, true), (81, false), (141, true)] {
+            let last = node.ledger.next_index().unwrap().0;
+            let uncommitted = vec![LogRecord { view: View(9), ..record(last) }];
+            node.ledger.write(&[Append { records: uncommitted, ..Append::default() }]).unwrap();
+            node.copy(end);
             drop(node);
             node = world.start();
-            assert_eq!(node.local_file_count(), 2);
-            node.check_ledger(end + 8);
+            let start = node.ledger.gap().unwrap().start().0;
+            let mut writer = node.gap_writer();
+            writer.write(&append(start..end)).unwrap();
+            node.archive();
+            writer.finish().unwrap();
+            if crashes_before_closing {
+                drop(node);
+                node = world.start();
+            } else {
+                node.ledger.close_gap().unwrap();
+            }
+            node.check_ledger(end + 20);
+            assert!(!node.archive().is_failing && node.local_file_count() == 2);
+            drop(node);
+            node = world.start();
+            node.check_ledger(end + 20);
+        }
+    });
+}
+
+/// On a device, the first file is then in two slots.
+#[test]
+fn a_bucket_follows_a_gap_that_was_filled_on_the_disk() {
+    on_each_storage(|world| {
+        let mut node = world.start();
+        node.ledger.begin(&record(1)).unwrap();
+        node.copy(31);
+        let mut writer = node.ledger.gap().unwrap().writer(Some(0)).unwrap();
+        writer.write(&append(1..31)).unwrap();
+        writer.finish().unwrap();
+        node.ledger.close_gap().unwrap();
+        for last in [60, 100] {
+            node.archive();
+            node.grow(last);
+            drop(node);
+            node = world.start();
+            node.check_ledger(last);
         }
     });
 }

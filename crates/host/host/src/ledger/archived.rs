@@ -4,6 +4,7 @@
 
 use std::fs;
 use std::io::{self, ErrorKind};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -25,6 +26,7 @@ pub struct ClosedFile {
     /// Its [stored index](super::index_file).
     pub index: Bytes,
     pub outline: Vec<LogRecord>,
+    pub first_index: LogIndex,
     pub next_index: LogIndex,
     pub first_seqno: Seqno,
     pub next_seqno: Seqno,
@@ -37,6 +39,35 @@ pub struct InBucket {
     pub file: ArchivedFile,
     /// The bytes of the last read, with their position. A follower that lags reads one region after the other.
     fetched: Lock<(u64, Bytes)>,
+}
+
+impl ClosedFile {
+    /// The file at `path`, with these `bytes`. Zeros may follow its records.
+    pub(super) fn new(path: &Path, first_index: LogIndex, bytes: Bytes) -> Result<Self, LedgerError> {
+        // The index in the bucket is that of a file of its own, also if this one is a slot.
+        let mut file = ChunkFile::new(Place::file(path.into()), first_index);
+        let mut outline = Vec::new();
+        let mut next_seqno = Seqno(0);
+        for placed in Scan::new(bytes.clone()).map_err(|damage| file.damaged(damage))? {
+            let record = placed.map_err(|damage| file.damaged(damage))?.record;
+            file.push(&record);
+            next_seqno = record.first_seqno.plus(record.count.into());
+            if is_in_outline(&record) {
+                outline.push(record);
+            }
+        }
+        let first_seqno = file.known_first_seqno().ok_or(LedgerError::FileCutShort { path: path.into(), offset: 0 })?;
+        let (index, next_index) = (file.encoded_index()?.into(), file.next_index);
+        Ok(Self {
+            first_index,
+            bytes: bytes.slice(..file.size as usize),
+            index,
+            outline,
+            next_index,
+            first_seqno,
+            next_seqno,
+        })
+    }
 }
 
 impl InBucket {
@@ -133,16 +164,16 @@ impl LedgerFiles {
         Ok(sizes)
     }
 
-    /// Whether the node still lacks older records.
-    pub(crate) fn has_gap(&self) -> bool {
-        self.listing.lock().has_gap
+    /// The first records of the files before and after the gap, if the node still lacks older records.
+    pub(crate) fn gap(&self) -> Option<[LogIndex; 2]> {
+        self.listing.lock().gap
     }
 
     /// Whether the file that begins at `first_index` may move, once it is old enough.
     ///
-    /// A node always reads the genesis block. If nothing followed that block in the next local file, it would look like the start of a gap.
+    /// A node always reads the genesis block. The files around a gap show where it is, and a second file that is gone would look like one.
     pub(crate) fn may_archive(&self, first_index: LogIndex) -> bool {
-        first_index > START && !self.has_gap()
+        first_index > START && self.gap().is_none_or(|around| !around.contains(&first_index))
     }
 
     pub(crate) const fn is_on_device(&self) -> bool {
@@ -160,7 +191,7 @@ impl LedgerFiles {
         let listed = listed.ok_or(LedgerError::FilesChanged)?;
         let bytes = listed.read()?.unwrap_or_default();
         listed.place.leave_cache(listed.size_max);
-        let closed = close(&listed.place, first_index, bytes).and_then(|closed| {
+        let closed = ClosedFile::new(&listed.place.path, first_index, bytes).and_then(|closed| {
             if Some(closed.next_index) != listed.next_index {
                 return Err(LedgerError::FileCutShort { path: listed.place.path.clone(), offset: closed.bytes.len() });
             }
@@ -173,26 +204,6 @@ impl LedgerFiles {
     pub(crate) fn release(&self, first_index: LogIndex) {
         self.listing.lock().released.push(first_index);
     }
-}
-
-/// The file with these `bytes`. Zeros may follow its records.
-fn close(place: &Place, first_index: LogIndex, bytes: Bytes) -> Result<ClosedFile, LedgerError> {
-    // The index in the bucket is that of a file of its own, also if this one is a slot.
-    let mut file = ChunkFile::new(Place::file(place.path.clone()), first_index);
-    let mut outline = Vec::new();
-    let mut next_seqno = Seqno(0);
-    for placed in Scan::new(bytes.clone()).map_err(|damage| file.damaged(damage))? {
-        let record = placed.map_err(|damage| file.damaged(damage))?.record;
-        file.push(&record);
-        next_seqno = record.first_seqno.plus(record.count.into());
-        if is_in_outline(&record) {
-            outline.push(record);
-        }
-    }
-    let first_seqno =
-        file.known_first_seqno().ok_or(LedgerError::FileCutShort { path: place.path.clone(), offset: 0 })?;
-    let (index, next_index) = (file.encoded_index()?.into(), file.next_index);
-    Ok(ClosedFile { bytes: bytes.slice(..file.size as usize), index, outline, next_index, first_seqno, next_seqno })
 }
 
 /// The most that a read of an archived file of the ledger fetches in advance.

@@ -438,7 +438,7 @@ fn a_gap_is_filled_across_restarts_and_closes_only_at_the_end() {
     assert_eq!(read(writer.reader()).len(), 3);
     writer.write(&large(2, 5, 1)).unwrap();
     writer.finish().unwrap();
-    ledger.close_gap();
+    ledger.close_gap().unwrap();
     ledger.set_chunk_bytes_max(25_000);
     ledger.write(&[append(8..=9, 1)]).unwrap();
     assert_eq!(all(&ledger), expected(1..=9, 1));

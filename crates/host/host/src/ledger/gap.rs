@@ -8,7 +8,8 @@
 //! older/                 a ledger of its own, which grows from `start` up to `end`
 //! older.done/            that ledger is complete, and its files are moving into the gap
 //! ```
-//! The directory has one of the last three names at a time. A raw device has [slots](super::older_slots) instead.
+//! The directory has one of the last three names at a time. A raw device has [slots](super::older_slots) instead, and a node with a
+//! bucket has [objects](super::older_objects).
 //!
 //! The fetched files replace the one at `start`, whose last records may never have been committed. Until then, the ledger serves only
 //! the genesis block and the records from `end` on.
@@ -23,10 +24,12 @@ use synod_types::chunk::{Scan, Tail};
 use synod_types::{Digest, LogIndex, Seqno};
 
 use super::chunk_file::ChunkFile;
+use super::older_objects::OlderObjects;
 use super::older_slots::OlderSlots;
 use super::open::chunk_paths;
 use super::slots::Slots;
 use super::{Ledger, LedgerError, RecordReader, Storage, doing, file_system_space, index_file};
+use crate::bucket::Archive;
 use crate::disk_space::has_room;
 use crate::sync::{self, Fsync};
 use crate::vote;
@@ -41,7 +44,8 @@ pub struct Gap {
     end: LogIndex,
     /// `None` in a directory.
     slots: Option<Arc<Slots>>,
-    /// The files from `start` to `end`, once they are in place.
+    archive: Arc<Archive>,
+    /// The local files from `start` to `end`, once they are in place.
     files: Arc<OnceLock<Vec<Arc<ChunkFile>>>>,
 }
 
@@ -57,6 +61,7 @@ pub struct GapWriter {
 enum Older {
     Directory(Box<Ledger>),
     Device(OlderSlots),
+    Bucket(OlderObjects),
 }
 
 impl Gap {
@@ -70,11 +75,45 @@ impl Gap {
         self.end
     }
 
-    /// Continues with the records that have arrived before. They leave twice `reserve_mib` free.
+    /// Like [`Self::writer`], but the records go to the node's bucket if it has one. Those that have arrived on its disk are dropped.
+    ///
+    /// # Errors
+    /// If the bucket is not usable, or the directory is not writable.
+    pub fn writer_to_bucket(&self, reserve_mib: Option<u64>) -> Result<GapWriter, LedgerError> {
+        if !self.archive.has_bucket() {
+            return self.writer(reserve_mib);
+        }
+        match &self.slots {
+            Some(slots) => {
+                let mut fetched = slots.older_chunks().into_iter().rev();
+                fetched
+                    .try_for_each(|(_, place)| slots.remove_older(&place))
+                    .map_err(doing("write to", &self.directory))?;
+            }
+            // Its files have begun to move into the gap.
+            None if self.directory.join(COMPLETE).is_dir() => return self.writer(reserve_mib),
+            None => {
+                for (_, path) in chunk_paths(&self.directory.join(OLDER))?.into_iter().rev() {
+                    fs::remove_file(&path).map_err(doing("remove", &path))?;
+                }
+            }
+        }
+        self.writer_of_objects()
+    }
+
+    fn writer_of_objects(&self) -> Result<GapWriter, LedgerError> {
+        let older = OlderObjects::open(Arc::clone(&self.archive), self.network, self.start..self.end)?;
+        Ok(GapWriter { gap: self.clone(), older: Older::Bucket(older), reserve_mib: None })
+    }
+
+    /// Continues with the records that have arrived before. They leave twice `reserve_mib` free. Once a node has used a bucket, they go there.
     ///
     /// # Errors
     /// If the directory is not writable.
     pub fn writer(&self, reserve_mib: Option<u64>) -> Result<GapWriter, LedgerError> {
+        if self.archive.is_begun() {
+            return self.writer_of_objects();
+        }
         if let Some(slots) = &self.slots {
             let older = OlderSlots::open(Arc::clone(slots), self.network, self.start..self.end, reserve_mib)?;
             return Ok(GapWriter { gap: self.clone(), older: Older::Device(older), reserve_mib });
@@ -101,6 +140,7 @@ impl GapWriter {
         match &self.older {
             Older::Directory(older) => older.reader(),
             Older::Device(older) => older.reader(),
+            Older::Bucket(older) => older.reader(),
         }
     }
 
@@ -112,6 +152,7 @@ impl GapWriter {
         let older = match &mut self.older {
             Older::Directory(older) => older,
             Older::Device(older) => return older.write(append),
+            Older::Bucket(older) => return older.write(append),
         };
         // First, because the replaced records may have filled the disk.
         if append.truncate_from.zip(older.next_index()).is_some_and(|(from, next)| from < next) {
@@ -131,10 +172,19 @@ impl GapWriter {
         let files = match self.older {
             Older::Directory(older) => Self::move_into_gap(&self.gap, *older)?,
             Older::Device(older) => older.finish()?,
+            Older::Bucket(older) => return older.finish(),
         };
         // A second writer would have found no records to continue.
         let _ = self.gap.files.set(files);
         Ok(())
+    }
+
+    /// Limits the size of the files in a bucket.
+    #[cfg(test)]
+    pub const fn set_file_bytes_max(&mut self, bytes_max: usize) {
+        if let Older::Bucket(older) = &mut self.older {
+            older.file_bytes_max = bytes_max;
+        }
     }
 
     fn move_into_gap(gap: &Gap, mut older: Ledger) -> Result<Vec<Arc<ChunkFile>>, LedgerError> {
@@ -199,7 +249,7 @@ impl Ledger {
         Ok(())
     }
 
-    /// Forgets the gap, once the records after it are removed.
+    /// Forgets the gap, once the records after it are removed, or the bucket has those in it.
     pub(super) fn abandon_gap(&mut self) -> Result<(), LedgerError> {
         let Some(gap) = self.gap.take() else { return Ok(()) };
         if let Some(slots) = gap.slots {
@@ -224,26 +274,32 @@ impl Ledger {
             start,
             end,
             slots,
+            archive: Arc::clone(&self.archive),
             files: Arc::default(),
         });
     }
 
     /// Adopts the files of the gap, if they are in place.
-    pub fn close_gap(&mut self) {
-        if let Some(gap) = &self.gap
-            && let Some(older) = gap.files.get()
-        {
+    ///
+    /// # Errors
+    /// If they are in the bucket, and the file before the gap is not writable.
+    pub fn close_gap(&mut self) -> Result<(), LedgerError> {
+        let Some(gap) = &self.gap else { return Ok(()) };
+        let start = gap.start;
+        // Also if a crash has come after the catalog's entry.
+        if self.archive.file_with(start.next()).is_some() {
             self.withdraw_files();
-            let replaced = self.files.partition_point(|file| file.first_index < gap.start);
+            self.cut_before_gap(start)?;
+            self.unmark_gap()?;
+            return self.abandon_gap();
+        }
+        if let Some(older) = gap.files.get() {
+            self.withdraw_files();
+            let replaced = self.files.partition_point(|file| file.first_index < start);
             self.files.splice(replaced..=replaced, older.iter().cloned());
             self.gap = None;
-            // Only now, because a repair could write to the replaced file until the listing was withdrawn.
-            if let Some(slots) = self.slots().filter(|slots| slots.are_reused())
-                && let Err(error) = slots.begin_reuse().and_then(|()| slots.unmark_gap())
-            {
-                tracing::warn!(%error, "cannot note that the ledger is complete; the next start does that");
-            }
         }
+        Ok(())
     }
 
     /// The last transaction in the gap, if the read begins before its end.
@@ -265,7 +321,7 @@ pub fn has_gap(directory: &Path) -> bool {
 }
 
 /// Completes or undoes what a crash has interrupted. Returns the end of the gap, if one remains.
-pub(super) fn recover(directory: &Path, fsync: Fsync) -> Result<Option<LogIndex>, LedgerError> {
+pub(super) fn recover(directory: &Path, fsync: Fsync, archive: &Archive) -> Result<Option<LogIndex>, LedgerError> {
     if directory.join(COMPLETE).is_dir() {
         move_complete(directory, fsync)?;
     }
@@ -290,7 +346,9 @@ pub(super) fn recover(directory: &Path, fsync: Fsync) -> Result<Option<LogIndex>
         return fs::create_dir_all(&older).map_err(doing("make", &older)).map(|()| Some(end));
     }
     match paths[..] {
-        [(LogIndex(1), ref first), (end, _), ..] if end > START && has_one_record(first) => {
+        [(LogIndex(1), ref first), (end, _), ..]
+            if end > START && archive.file_with(START).is_none() && has_one_record(first) =>
+        {
             fs::create_dir_all(&older).map_err(doing("make", &older)).map(|()| Some(end))
         }
         _ if older.is_dir() => fs::remove_dir_all(&older).map_err(doing("remove", &older)).map(|()| None),

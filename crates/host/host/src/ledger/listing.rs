@@ -26,8 +26,8 @@ pub struct Listing {
     pub repaired_sizes: Vec<(LogIndex, u64)>,
     /// The files that are in the bucket, until the ledger has removed them.
     pub released: Vec<LogIndex>,
-    /// Whether the ledger lacks older records.
-    pub has_gap: bool,
+    /// The first records of the files before and after the gap, if the ledger has one.
+    pub gap: Option<[LogIndex; 2]>,
 }
 
 /// One chunk file.
@@ -68,7 +68,7 @@ impl Ledger {
             });
         }
         listing.is_withdrawn = false;
-        listing.has_gap = self.gap.is_some();
+        listing.gap = self.gap.as_ref().map(|gap| [gap.start(), gap.end()]);
     }
 
     /// Voids the listing before records are removed or files are replaced. Waits for a repair that is writing.

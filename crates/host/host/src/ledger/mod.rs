@@ -21,6 +21,7 @@ mod gap;
 mod index_file;
 mod index_slots;
 mod listing;
+mod older_objects;
 mod older_slots;
 mod open;
 mod outline;

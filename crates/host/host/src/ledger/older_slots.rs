@@ -18,6 +18,7 @@ use super::device::read_used;
 use super::gap::START;
 use super::slots::Slots;
 use super::{CHUNK_BYTES_MAX, LedgerError, RecordReader, doing};
+use crate::bucket::Archive;
 use crate::disk_space::has_room;
 
 /// Collects the records of a gap.
@@ -90,10 +91,7 @@ impl OlderSlots {
             next_index = first_index;
         }
         files.reverse();
-        // Where slots are reused, the mark tells the replaced file from the fetched one, until the ledger has freed its slot.
-        if !self.slots.are_reused() {
-            self.slots.unmark_gap().map_err(doing("write to", &self.path))?;
-        }
+        self.slots.unmark_gap().map_err(doing("write to", &self.path))?;
         self.slots.close_gap();
         Ok(files)
     }
@@ -131,11 +129,12 @@ impl OlderSlots {
 }
 
 /// The end of the gap on a device that has just been opened. Tells the `slots` which of their older files are complete. Writes nothing.
-pub(super) fn find_gap(slots: &Slots) -> Option<LogIndex> {
+pub(super) fn find_gap(slots: &Slots, archive: &Archive) -> Option<LogIndex> {
     // So far, the slots hide all older files.
     let written: Vec<_> = slots.chunks().map(|(first_index, _)| first_index).collect();
     let marked = written.windows(2).find(|pair| Some(pair[1]) == slots.marked_gap_end());
-    let gap = marked.map(|pair| pair[0]..pair[1]).or_else(|| find_gap_of_new_node(slots));
+    let of_new_node = || find_gap_of_new_node(slots).filter(|_| archive.file_with(START).is_none());
+    let gap = marked.map(|pair| pair[0]..pair[1]).or_else(of_new_node);
     match &gap {
         Some(gap) => slots.open_gap(gap.start),
         None => slots.close_gap(),
@@ -144,10 +143,6 @@ pub(super) fn find_gap(slots: &Slots) -> Option<LogIndex> {
 }
 
 fn find_gap_of_new_node(slots: &Slots) -> Option<Range<LogIndex>> {
-    // A new node begins its archive only after its gap.
-    if slots.are_reused() {
-        return None;
-    }
     let (end, _) = slots.chunks().find(|(first_index, _)| *first_index > LogIndex(1))?;
     let next_index = |place: &Place| records_in(place).last().map(|last| last.index.next());
     let mut older = slots.older_chunks();

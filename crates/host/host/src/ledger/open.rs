@@ -50,6 +50,7 @@ impl Ledger {
             Self::open_directory(directory, network, fsync, bucket)?
         };
         ledger.discard_unchecked_copy()?;
+        ledger.close_gap()?;
         Ok(ledger)
     }
 
@@ -67,7 +68,7 @@ impl Ledger {
         let archive = Archive::open(Arc::new(files(Kind::Catalog)), Some(&files(Kind::History)), bucket);
         let archive = archive.map_err(doing(READ_CATALOG, directory))?.into();
         let mut ledger = Self::empty(directory, network, fsync, storage, archive);
-        let gap_end = gap::recover(directory, fsync)?;
+        let gap_end = gap::recover(directory, fsync, &ledger.archive)?;
         ledger.read_files(gap_end, Access::Write, &|| ())?;
         sync_all(directory, &ledger.files, fsync)?;
         gap_end.into_iter().for_each(|end| ledger.note_gap(end));
@@ -151,8 +152,8 @@ impl Ledger {
         bucket: Option<Arc<dyn Objects>>,
     ) -> Result<Self, LedgerError> {
         let device = Device::open(path, network, fsync, access)?;
-        let gap_end = super::older_slots::find_gap(&device.slots());
-        let archive = archive_on_device(&device.slots(), access, gap_end, bucket)?;
+        let archive = archive_on_device(&device.slots(), access, bucket)?;
+        let gap_end = super::older_slots::find_gap(&device.slots(), &archive);
         let (chunks, synced) = (device.slots().chunks().collect::<Vec<_>>(), device.synced());
         let mut ledger = Self::empty(path, network, fsync, Storage::Device(device), Arc::clone(&archive));
         // Listing the snapshots removes incomplete ones.
@@ -226,15 +227,14 @@ fn next_indexes<P>(files: &[(LogIndex, P)], archive: &Archive) -> Vec<LogIndex> 
 fn archive_on_device(
     slots: &Arc<Slots>,
     access: Access,
-    gap_end: Option<LogIndex>,
     bucket: Option<Arc<dyn Objects>>,
 ) -> Result<Arc<Archive>, LedgerError> {
     let path = slots.place(0).path;
-    if slots.are_reused() && access == Access::Read {
+    if slots.has_catalog() && access == Access::Read {
         return Err(LedgerError::PartlyInBucket { path });
     }
     let open = || {
-        if slots.are_reused() && gap_end.is_none() {
+        if slots.has_catalog() {
             slots.begin_reuse()?;
         }
         let files = |kind| SealedSlots::open(Arc::clone(slots), kind, CATALOG_RESERVE_MIB);

@@ -216,6 +216,8 @@ pub enum RecordReader {
     Device(Arc<Slots>),
     /// Those that fill a gap.
     OlderSlots(Arc<Slots>),
+    /// The objects that fill a gap.
+    OlderObjects(Arc<Archive>),
     /// The local files, and those in a bucket.
     Archived(Box<Self>, Arc<Archive>),
 }
@@ -241,6 +243,7 @@ impl RecordReader {
                 .collect(),
             Self::Device(slots) => slots.chunks().map(in_slot).collect(),
             Self::OlderSlots(slots) => slots.older_chunks().into_iter().map(in_slot).collect(),
+            Self::OlderObjects(_) => Vec::new(),
             Self::Archived(local, _) => local.files()?,
         })
     }
@@ -260,13 +263,26 @@ impl RecordReader {
         match self {
             Self::Directory(directory) => gap::marked_end(directory),
             Self::Device(slots) => slots.marked_gap_end(),
-            Self::OlderSlots(_) => None,
+            Self::OlderSlots(_) | Self::OlderObjects(_) => None,
             Self::Archived(local, _) => local.marked_gap_end(),
         }
     }
 
     /// Like [`Self::starting_at`], also before a gap.
     pub(super) fn stored_from(&self, index: LogIndex) -> Result<Records, LedgerError> {
+        if let Self::OlderObjects(archive) = self {
+            let files =
+                std::iter::successors(archive.gap_file_with(index), |file| archive.gap_file_with(file.next_index));
+            let files = files.map(|file| Arc::new(ChunkFile::in_bucket(archive, file))).collect();
+            return Ok(Records {
+                files,
+                archive: None,
+                from: index,
+                gap_end: None,
+                current: None,
+                buffer: Bytes::new(),
+            });
+        }
         let files = self.files()?;
         let next_indexes = files.iter().skip(1).map(|(first_index, ..)| *first_index).chain([LogIndex(u64::MAX)]);
         let next_indexes: Vec<_> = next_indexes.collect();

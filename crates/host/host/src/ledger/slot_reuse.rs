@@ -3,7 +3,7 @@
 //! The order of the slots then no longer is that of the files, which changes three things:
 //!
 //! - A file's first record says where it belongs, and which of two positions on the device is the later one.
-//! - The mark of a gap names the slot and the first record of the file before the gap. All other files in the gap are the fetched ones.
+//! - The files of a gap take no slots, because nothing would tell them from the others. They [go to the bucket](super::older_objects).
 //! - A free slot is rarely zero. The archiver clears the next ones, so that no commit waits for that.
 //!
 //! A device follows these rules once it has a page of the archive's catalog. Earlier releases cannot open it.
@@ -25,28 +25,16 @@ impl Slots {
         self.are_reused.load(Ordering::Acquire)
     }
 
-    /// Applies the rules of this module to the headers of a device that has just been read, if it has a catalog.
-    pub(super) fn note_catalog(&self) {
-        let contents = &mut self.contents.lock()[..];
-        if !contents.iter().any(|content| matches!(content, Content::Part(Part { kind: Kind::Catalog, size: 1.., .. })))
-        {
-            return;
-        }
-        self.are_reused.store(true, Ordering::Release);
-        let Some((slot_before_gap, gap)) = open_gap(contents) else {
-            // Only a gap that was closed before the first slot was reused leaves two files with one first record. The order of the slots has
-            // told them apart, and the older files may stay marked as such.
-            return;
-        };
-        for (slot, content) in contents.iter_mut().enumerate() {
-            if let Some(first_index) = content.first_index() {
-                let is_fetched = gap.contains(&first_index) && slot != slot_before_gap;
-                *content = if is_fetched { Content::Older(first_index) } else { Content::Ledger(first_index) };
-            }
-        }
+    /// Whether the device has a complete page of a catalog.
+    pub(super) fn has_catalog(&self) -> bool {
+        self.contents
+            .lock()
+            .iter()
+            .any(|content| matches!(content, Content::Part(Part { kind: Kind::Catalog, size: 1.., .. })))
     }
 
-    /// Frees the slot of each file that a closed gap has replaced, and from then on lets the ledger take any slot. No gap may be open.
+    /// Lets the ledger take any slot from now on. First, it frees that of each file which the files of a closed gap have replaced: only
+    /// the order of the slots tells the two apart.
     pub(super) fn begin_reuse(&self) -> io::Result<()> {
         let contents = self.contents();
         let is_fetched = |first_index| contents.contains(&Content::Older(first_index));
@@ -110,24 +98,6 @@ impl Slots {
         self.file.write_all_at(&ZEROS, start(slot))?;
         self.sync()
     }
-}
-
-/// The mark of a gap that will end at `end`, and follows the last of the files in `contents`.
-pub(super) fn gap_mark(contents: &[Content], end: LogIndex) -> Part {
-    let files = contents.iter().enumerate().filter_map(|(slot, content)| Some((content.first_index()?, slot)));
-    let (first_index, slot) = files.max().expect("a gap follows a file");
-    Part { kind: Kind::Gap, number: end.0, part: slot as u32, size: first_index.0 }
-}
-
-/// The slot of the file before the marked gap, and the records of the gap. `None` once that file is gone, which closes the gap.
-pub(super) fn open_gap(contents: &[Content]) -> Option<(usize, std::ops::Range<LogIndex>)> {
-    let (slot, gap) = contents.iter().find_map(|content| match *content {
-        Content::Part(Part { kind: Kind::Gap, number, part, size }) => {
-            Some((part as usize, LogIndex(size)..LogIndex(number)))
-        }
-        _ => None,
-    })?;
-    (contents.get(slot)?.first_index() == Some(gap.start)).then_some((slot, gap))
 }
 
 /// The free slots of a device that the archiver keeps zero: as many as the largest group of appends begins.

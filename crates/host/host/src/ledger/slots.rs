@@ -26,7 +26,7 @@ use synod_types::{Decode, Decoder, Encode, Encoder, LogIndex, encode_fields};
 use super::chunk_file::Place;
 use super::device::{SECTOR_SIZE, SLOTS, ZEROS};
 use super::index_slots::IndexSlots;
-use super::{CHUNK_BYTES_MAX, Space, slot_reuse};
+use super::{CHUNK_BYTES_MAX, Space};
 use crate::lock::Lock;
 use crate::sealed::Kind;
 use crate::sync::{self, Fsync};
@@ -147,7 +147,6 @@ impl Slots {
             }
             slots.contents.lock().push(content);
         }
-        slots.note_catalog();
         Ok(slots)
     }
 
@@ -226,19 +225,12 @@ impl Slots {
 
     /// Stores that a gap ends at `end`.
     pub fn mark_gap(&self, end: LogIndex) -> io::Result<()> {
-        let mark = match self.are_reused() {
-            true => slot_reuse::gap_mark(&self.contents(), end),
-            false => Part { kind: Kind::Gap, number: end.0, part: 0, size: 0 },
-        };
-        self.take_for_part(mark)?;
+        self.take_for_part(Part { kind: Kind::Gap, number: end.0, part: 0, size: 0 })?;
         self.sync()
     }
 
     /// The end of the gap according to its mark.
     pub fn marked_gap_end(&self) -> Option<LogIndex> {
-        if self.are_reused() {
-            return slot_reuse::open_gap(&self.contents.lock()).map(|(_, gap)| gap.end);
-        }
         self.gap_mark().map(|(_, end)| end)
     }
 

@@ -211,7 +211,7 @@ mod tests {
         writer.write(&records(first..end)).unwrap();
         if end == gap.end().0 {
             writer.finish().unwrap();
-            ledger.close_gap();
+            ledger.close_gap().unwrap();
         }
     }
 

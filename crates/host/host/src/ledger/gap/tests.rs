@@ -86,7 +86,7 @@ fn the_gap_closes_while_the_ledger_grows() {
     continued.write(&append(20..40)).unwrap();
     ledger.write(&[append(60..70)]).unwrap();
     continued.finish().unwrap();
-    ledger.close_gap();
+    ledger.close_gap().unwrap();
     assert!(ledger.gap().is_none() && !has_gap(directory.path()));
     assert!((1..70).all(|seqno| ledger.read(LedgerRange::Covering(Seqno(seqno))).unwrap() == [record(seqno)]));
     drop(ledger);
