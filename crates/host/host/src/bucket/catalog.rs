@@ -187,7 +187,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_stored_forms_are_unchanged() {
+    fn the_entries_are_unchanged() {
         let hex = |entry: Entry| entry.to_bytes().iter().map(|byte| format!("{byte:02x}")).collect::<String>();
         let file = || FileEntry {
             first_index: LogIndex(1),

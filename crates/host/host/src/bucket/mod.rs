@@ -169,7 +169,10 @@ impl Archive {
 
     /// Raises the alert, because the bucket has returned a file of the ledger with wrong bytes.
     pub(crate) fn report_damage(&self, first_index: LogIndex) {
-        self.link.note_failure(&io::Error::other(format!("it returns {} with wrong bytes", chunk_name(first_index))));
+        self.link.note_failure(&io::Error::other(format!(
+            "the bucket returns {} with wrong bytes",
+            chunk_name(first_index)
+        )));
     }
 
     /// Removes the parts of the `local` history that were being written when the node stopped. Call it before the enclave writes.

@@ -17,31 +17,36 @@ use crate::objects::Objects;
 /// `has_moved_files` says whether the node depends on objects in it.
 pub fn claim(objects: &dyn Objects, catalog: &Catalog, has_moved_files: bool) -> io::Result<BTreeSet<u64>> {
     let copied = copied_pages(objects)?;
-    match owner(objects)? {
-        Some(owner) if Some(&owner) == catalog.id().map(marker).as_ref() => {}
-        Some(_) => return Err(io::Error::other(OF_ANOTHER_NODE)),
-        None if has_moved_files => {
-            return Err(io::Error::other(
-                "it lacks this node's earlier files; is this the URL under which the node has archived them?",
-            ));
+    if !is_claimed(objects, catalog, has_moved_files)? {
+        // The host has no generator of secrets, and needs none for a name.
+        let id = catalog.id().unwrap_or_else(|| RandomState::new().hash_one(SystemTime::now()));
+        if catalog.id().is_none() {
+            catalog.add(&Entry::Begun { id })?;
         }
-        None if !objects.list("")?.is_empty() => {
-            return Err(io::Error::other("it has other objects; give the archive an empty prefix of its own"));
-        }
-        None => {
-            // The host has no generator of secrets, and needs none for a name.
-            let id = catalog.id().unwrap_or_else(|| RandomState::new().hash_one(SystemTime::now()));
-            if catalog.id().is_none() {
-                catalog.add(&Entry::Begun { id })?;
-            }
-            put_checked(objects, OWNER, &marker(id).into())?;
-        }
+        put_checked(objects, OWNER, &marker(id).into())?;
     }
     // The node writes each page to its disk first.
     if copied.last() > catalog.journal().numbers().last() {
-        return Err(io::Error::other("its catalog is newer than this node's, whose directory must be an old copy"));
+        return Err(io::Error::other(
+            "the catalog in the bucket is newer than that of this node, whose directory must be an old copy",
+        ));
     }
     Ok(copied)
+}
+
+/// Whether the node with `catalog` owns the bucket. Otherwise, it may [`claim`] it.
+pub fn is_claimed(objects: &dyn Objects, catalog: &Catalog, has_moved_files: bool) -> io::Result<bool> {
+    match owner(objects)? {
+        Some(owner) if Some(&owner) == catalog.id().map(marker).as_ref() => Ok(true),
+        Some(_) => Err(io::Error::other(OF_ANOTHER_NODE)),
+        None if has_moved_files => Err(io::Error::other(
+            "the bucket lacks this node's earlier files; has the node archived them under another URL?",
+        )),
+        None if objects.list("")?.is_empty() => Ok(false),
+        None => {
+            Err(io::Error::other("the bucket has other objects there; give the archive an empty prefix of its own"))
+        }
+    }
 }
 
 /// Checks that the bucket responds, and still belongs to the node with `catalog`.
@@ -49,7 +54,7 @@ pub fn check(objects: &dyn Objects, catalog: &Catalog) -> io::Result<()> {
     match owner(objects)? {
         Some(owner) if Some(&owner) == catalog.id().map(marker).as_ref() => Ok(()),
         Some(_) => Err(io::Error::other(OF_ANOTHER_NODE)),
-        None => Err(io::Error::other(format!("its object {OWNER} has vanished"))),
+        None => Err(io::Error::other(format!("the object {OWNER} has vanished from the bucket"))),
     }
 }
 
@@ -67,7 +72,8 @@ fn marker(id: u64) -> Vec<u8> {
 
 const OWNER: &str = "owner";
 
-const OF_ANOTHER_NODE: &str = "it belongs to another node, or returns wrong bytes; give each node a prefix of its own";
+const OF_ANOTHER_NODE: &str =
+    "the prefix belongs to another node, or the bucket returns wrong bytes; give each node a prefix of its own";
 
 /// More than the object that names the owner of an archive has.
 const MARKER_BYTES_MAX: u64 = 1 << 10;

@@ -715,3 +715,30 @@ fn a_command_reads_beside_the_node() {
     let without_bucket = Archive::of_directory(&world.path, None).unwrap();
     assert!(without_bucket.read_ledger(LogIndex(7), 0..1).unwrap_err().to_string().contains("node.toml names none"));
 }
+
+#[test]
+fn the_objects_are_unchanged() {
+    let world = World::in_directory();
+    let mut node = world.start();
+    node.grow(15);
+    node.history.set_archivable(1, true);
+    node.history.append(1, b"123456789").unwrap();
+    node.history.complete(1).unwrap();
+    assert_eq!(numbers(&*node.local_history), [1 << 32 | 1]);
+    let chunk = fs::read(world.path.join(file_name(LogIndex(7)))).unwrap();
+    node.archive();
+    let names = [
+        "catalog/00000000000000000003",
+        // The check value of CRC-32C.
+        "history/0000000001_000000_e3069283",
+        "ledger/ledger_00000000000000000007.chunk",
+        "ledger/ledger_00000000000000000007.index",
+        "owner",
+    ];
+    assert_eq!(world.bucket.names(""), names);
+    let objects = world.bucket.objects.lock();
+    let checksum = crc32c::crc32c(&[names[1].as_bytes(), &[0; 8], b"123456789"].concat());
+    assert_eq!(objects[names[1]], [&b"123456789"[..], &checksum.to_le_bytes()].concat());
+    assert_eq!(objects[names[2]], chunk);
+    assert!(objects[names[4]].starts_with(b"The archive of a Synod node, in format 1. Its ID is "));
+}

@@ -71,6 +71,14 @@ impl Archive {
         Ok(())
     }
 
+    /// Checks that the bucket responds, and is unused or this node's own. Writes nothing.
+    ///
+    /// # Errors
+    /// If not.
+    pub fn probe(&self) -> io::Result<()> {
+        ownership::is_claimed(&**self.link.objects()?, &self.catalog, self.archived_bytes() > 0).map(drop)
+    }
+
     /// Whether `node.toml` names a bucket.
     pub(crate) fn has_bucket(&self) -> bool {
         self.link.objects().is_ok()

@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use synod_daemon::failure::Failure;
+use synod_daemon::failure::{Failure, Hint};
 use synod_daemon::ledger_presence::{self, Presence};
 use synod_daemon::node_dir::{NodeDir, SERVICE_CERTIFICATE};
 use synod_daemon::rehearsal::host_failure;
-use synod_host::{LedgerError, NodeConfig, free_and_reserved_mib, has_vote, is_locked, rehearsal};
+use synod_host::{Archive, LedgerError, NodeConfig, free_and_reserved_mib, has_vote, is_locked, rehearsal};
 use synod_types::LogIndex;
 
 use super::{Finding, Outcome, deadline, permissions, trial};
@@ -38,6 +38,7 @@ pub(super) fn ledger(dir: &NodeDir, config: &NodeConfig) -> (Vec<Finding>, bool)
     match checked {
         Ok((mut findings, is_running)) => {
             findings.extend(archive(config));
+            findings.extend(bucket(dir, config));
             // Only now is it certain that all directories respond.
             if findings.iter().all(|finding| finding.result != Outcome::Failed) {
                 findings.extend(permissions::of_owner(dir, config, is_running));
@@ -132,6 +133,31 @@ fn archive(config: &NodeConfig) -> Option<Finding> {
         Ok(count) => Some(Finding::ok("archive", format!("{} is usable, and has {count} file(s)", path.display()))),
         Err(failure) => Some(Finding::failed("archive", &failure)),
     }
+}
+
+/// `None` for a node that has never had a bucket.
+fn bucket(dir: &NodeDir, config: &NodeConfig) -> Option<Finding> {
+    let Some(url) = config.bucket() else {
+        let has_used_bucket = Archive::of_directory(&config.directory, None).is_ok_and(|archive| archive.is_begun());
+        let failure = Failure::new(
+            "the node has files in a bucket, and node.toml names none",
+            "set `archive` to that bucket's URL",
+        );
+        return has_used_bucket.then(|| Finding::failed("archive", &failure));
+    };
+    let probe = || -> Result<usize, Failure> {
+        let objects = synod_daemon::bucket::connect_node(url, dir)?;
+        // A new node has no ledger yet.
+        let directory: &Path = if config.directory.is_dir() { &config.directory } else { dir };
+        let archive =
+            Archive::of_directory(directory, Some(objects)).hint("start the node, which restores the catalog")?;
+        archive.probe().hint("check `archive` in node.toml, and the credentials in archive.env or the environment")?;
+        Ok(archive.ledger_files().len())
+    };
+    Some(match probe() {
+        Ok(count) => Finding::ok("archive", format!("{url} responds, and has {count} file(s) of the ledger")),
+        Err(failure) => Finding::failed("archive", &failure),
+    })
 }
 
 /// Solid-state disks sync in less, also over a network.
