@@ -67,10 +67,13 @@ impl Fixture {
 
     fn set_up(&self, worker: &mut Worker) {
         let actors = [ACTOR.id.to_hex()];
-        let payloads = json!({"quota_mib": 16}).to_string();
+        let payloads = json!({"quota_mib": 16, "expiry": true}).to_string();
         let sawtooth = json!({"families": {requests::FAMILY: {"namespaces": ["01"], "executors": actors}}}).to_string();
-        let settings =
-            [(id("log"), &b""[..]), (id("payloads"), payloads.as_bytes()), (id("sawtooth"), sawtooth.as_bytes())];
+        let settings = [
+            (id("log"), &br#"{"deletions": true}"#[..]),
+            (id("payloads"), payloads.as_bytes()),
+            (id("sawtooth"), sawtooth.as_bytes()),
+        ];
         apply(worker, &Worker::genesis(&kits(), &settings).expect("the settings are valid"));
 
         let corda = json!({"notaries": [{"name": requests::NOTARY, "group": requests::GROUP, "actors": actors}]});

@@ -5,6 +5,8 @@
 //!      | 1: u8, key: u64 big-endian
 //!      | 2: u8, key: u64 big-endian, readers: UTF-8, 255: u8, message: the rest
 //!      | 3: u8, name: UTF-8, 255: u8, actors: the rest
+//!      | 4: u8, key: u64 big-endian
+//!      | 5: u8, key: u64 big-endian
 //! ```
 
 use bytes::Bytes;
@@ -22,12 +24,18 @@ pub enum LogCall<'a> {
     PutPrivate { key: u64, readers: &'a str, message: &'a [u8] },
     /// Replace the actors of the actor's own group `name`.
     SetGroup { name: &'a str, actors: &'a [u8] },
+    /// Delete the message at `key`.
+    Delete { key: u64 },
+    /// Delete the message at the actor's own `key`.
+    DeletePrivate { key: u64 },
 }
 
 const PUT: u8 = 0;
 const RANDOM: u8 = 1;
 const PUT_PRIVATE: u8 = 2;
 const SET_GROUP: u8 = 3;
+const DELETE: u8 = 4;
+const DELETE_PRIVATE: u8 = 5;
 
 impl<'a> LogCall<'a> {
     pub fn encode(self) -> Bytes {
@@ -38,6 +46,8 @@ impl<'a> LogCall<'a> {
                 &[&[PUT_PRIVATE], &key.to_be_bytes(), readers.as_bytes(), &[END], message]
             }
             Self::SetGroup { name, actors } => &[&[SET_GROUP], name.as_bytes(), &[END], actors],
+            Self::Delete { key } => &[&[DELETE], &key.to_be_bytes()],
+            Self::DeletePrivate { key } => &[&[DELETE_PRIVATE], &key.to_be_bytes()],
         };
         parts.concat().into()
     }
@@ -54,7 +64,18 @@ impl<'a> LogCall<'a> {
             PUT if rest.len() <= MESSAGE_BYTES_MAX => Some(Self::Put { key, message: rest }),
             RANDOM if rest.is_empty() => Some(Self::Random { key }),
             PUT_PRIVATE => text_and_body(rest).map(|(readers, message)| Self::PutPrivate { key, readers, message }),
+            DELETE if rest.is_empty() => Some(Self::Delete { key }),
+            DELETE_PRIVATE if rest.is_empty() => Some(Self::DeletePrivate { key }),
             _ => None,
+        }
+    }
+
+    /// Whether a follower may execute this call for the leader. A draw needs its block. A deletion is left to the leader, because
+    /// the nodes of earlier releases accept no speculation of it.
+    pub const fn allows_speculation(self) -> bool {
+        match self {
+            Self::Put { .. } | Self::PutPrivate { .. } | Self::SetGroup { .. } => true,
+            Self::Random { .. } | Self::Delete { .. } | Self::DeletePrivate { .. } => false,
         }
     }
 }
@@ -78,10 +99,16 @@ mod tests {
             (LogCall::Put { key: 7, message: b"hello" }, &b"\0\0\0\0\0\0\0\0\x07hello"[..]),
             (LogCall::Put { key: 7, message: b"" }, b"\0\0\0\0\0\0\0\0\x07"),
             (LogCall::Random { key: 256 }, b"\x01\0\0\0\0\0\0\x01\0"),
+            (LogCall::Delete { key: 7 }, b"\x04\0\0\0\0\0\0\0\x07"),
+            (LogCall::DeletePrivate { key: 7 }, b"\x05\0\0\0\0\0\0\0\x07"),
         ];
         for (call, bytes) in calls {
             assert_eq!(call.encode(), bytes);
             assert_eq!(LogCall::decode(bytes), Some(call));
+        }
+        for kind in [DELETE, DELETE_PRIVATE] {
+            assert_eq!(LogCall::decode(&[kind; 8]), None, "the key is cut short");
+            assert_eq!(LogCall::decode(&[kind; 10]), None, "a byte follows the key");
         }
         let oversized = LogCall::Put { key: 7, message: &vec![0; MESSAGE_BYTES_MAX + 1] }.encode();
         for bytes in

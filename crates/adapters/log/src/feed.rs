@@ -6,9 +6,10 @@ use synod_kv::State;
 use synod_types::ActorId;
 use synod_worker::feed::Page;
 
+use crate::deletion::{PRIVATE_TOMBSTONES, TOMBSTONES};
 use crate::{MESSAGES, NAME, private};
 
-/// Adds the messages that `reader` may read, each at its latest write.
+/// Adds the messages that `reader` may read, each at its latest write, and the deletions of such messages.
 pub fn add_messages(state: &State, reader: ActorId, page: &mut Page) {
     for (seqno, key) in MESSAGES.writes_in(state, page.range()) {
         if !page.covers(seqno) {
@@ -18,7 +19,14 @@ pub fn add_messages(state: &State, reader: ActorId, page: &mut Page) {
             page.add(seqno, NAME, &change(None, key, message.as_slice()));
         }
     }
+    for (seqno, key) in TOMBSTONES.writes_in(state, page.range()) {
+        if !page.covers(seqno) {
+            break;
+        }
+        page.add(seqno, NAME, &deletion(None, key));
+    }
     let written = private::MESSAGES.writes_in(state, page.range());
+    let deleted = PRIVATE_TOMBSTONES.writes_in(state, page.range());
     let add_private = || {
         for (seqno, (author, key)) in written {
             if !page.covers(seqno) {
@@ -26,6 +34,16 @@ pub fn add_messages(state: &State, reader: ActorId, page: &mut Page) {
             }
             if let Some(message) = private::get(state, reader, author, key) {
                 page.add(seqno, NAME, &change(Some(author), key, &message));
+            }
+        }
+        for (seqno, tombstone @ (author, key, _)) in deleted {
+            if !page.covers(seqno) {
+                break;
+            }
+            if let Ok(Some(readers)) = PRIVATE_TOMBSTONES.get(state, &tombstone)
+                && private::is_reader(state, reader, author, &readers)
+            {
+                page.add(seqno, NAME, &deletion(Some(author), key));
             }
         }
     };
@@ -40,4 +58,10 @@ fn change(author: Option<ActorId>, key: u64, message: &[u8]) -> String {
     };
     let author = author.as_ref().map(ActorId::to_hex);
     json!({"author": author, "key": key.to_string(), "message": message, "encoding": encoding}).to_string()
+}
+
+/// A deletion has the fields of an empty message. So a subscriber that does not know `deleted` still overwrites its copy of the text.
+fn deletion(author: Option<ActorId>, key: u64) -> String {
+    let author = author.as_ref().map(ActorId::to_hex);
+    json!({"author": author, "key": key.to_string(), "message": "", "encoding": "utf8", "deleted": true}).to_string()
 }

@@ -21,7 +21,7 @@ impl Frontend for LogFrontend {
 
     /// The log's calls use no gas.
     fn may_speculate(&self, input: &[u8], gas_min: u64) -> bool {
-        gas_min == 0 && !matches!(LogCall::decode(input), Some(LogCall::Random { .. }))
+        gas_min == 0 && LogCall::decode(input).is_none_or(LogCall::allows_speculation)
     }
 
     fn speculate(&self, state: &State, context: &SpeculationContext, input: &[u8]) -> Option<Speculation> {
@@ -67,8 +67,11 @@ fn plan(actor: ActorId, request: &Request<'_>) -> Result<Plan, Refusal> {
             let readers = parameter(request, "readers=")?.unwrap_or_default();
             execute(LogCall::PutPrivate { key: key(segment)?, readers, message: body()? })
         }
-        // To ignore a list of readers would publish the message. To ignore an author would return that of any actor.
+        // To ignore a list of readers would publish the message. To ignore an author would return that of any actor,
+        // or delete the caller's own.
         _ if !request.query.is_empty() => return Err(Refusal::QueryInvalid),
+        (Some(("private", segment)), Method::Delete) => execute(LogCall::DeletePrivate { key: key(segment)? }),
+        (None, Method::Delete) => execute(LogCall::Delete { key: key(request.path)? }),
         (Some(("groups", name)), Method::Put) => execute(LogCall::SetGroup { name, actors: body()? }),
         (None, Method::Get) => Plan::Read(Bytes::copy_from_slice(&key(request.path)?.to_be_bytes())),
         (None, Method::Put) => execute(LogCall::Put { key: key(request.path)?, message: body()? }),

@@ -4,12 +4,17 @@
 //! |---|---|
 //! | `PUT /app/log/<key>`, any bytes | 200, empty, once the message at `key` has committed |
 //! | `GET /app/log/<key>` | 200, the message's bytes; 404 if there is none |
+//! | `DELETE /app/log/<key>` | 200, empty; 404 if there is no message |
 //! | `POST /app/log/<key>/random` | 200, 64 hexadecimal digits: fresh random bytes, stored at `key` |
 //! | `PUT /app/log/private/<key>?readers=<list>` | 200; only the actor and these readers can read the message |
 //! | `GET /app/log/private/<key>?author=<actor ID>` | 200, the message; 404 if there is none that the actor may read |
+//! | `DELETE /app/log/private/<key>` | 200, empty; 404 if the actor has no message there |
 //! | `PUT /app/log/groups/<name>`, actor IDs | 200; they read the actor's messages that list `group:<name>` |
 //!
 //! A key is a decimal number of 64 bits. Refusals are JSON: see [`Refusal`].
+//!
+//! Deletions need the settings `{"deletions": true}`, and these need protocol 7. A deletion removes a message from the state. The
+//! blocks that wrote the message still contain it.
 //!
 //! Each write has a digest in its receipt, see [`claims`]. With the receipt and the message, anyone can prove that the
 //! message was written at that key. The holder of a receipt can also test guesses of the message.
@@ -18,10 +23,12 @@
 //! store the same bytes.
 
 mod call;
+mod deletion;
 mod feed;
 mod frontend;
 mod private;
 mod refusal;
+mod settings;
 
 use std::sync::Arc;
 
@@ -32,9 +39,12 @@ use synod_types::{ActorId, Digest};
 use synod_worker::{Adapter, AdapterKit, CallContext, ContentType, Reply, SetupError};
 
 use crate::call::LogCall;
+pub use crate::deletion::{deletion_claims, private_deletion_claims};
 use crate::frontend::LogFrontend;
 pub use crate::private::is_group_name;
 pub use crate::refusal::Refusal;
+use crate::settings::Settings;
+pub use crate::settings::with_defaults;
 
 /// The adapter's name in paths and in the genesis document.
 pub const NAME: &str = "log";
@@ -42,7 +52,7 @@ pub const NAME: &str = "log";
 /// The largest message, in bytes: the benchmark's are small, and a letter fits.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 10;
 
-/// The adapter, for a worker. Its settings are empty.
+/// The adapter, for a worker.
 pub fn kit() -> AdapterKit {
     AdapterKit { name: NAME, adapter: || Box::new(Log), frontend: Arc::new(LogFrontend) }
 }
@@ -70,16 +80,21 @@ static MESSAGES: Map<u64, Value> = Map::from_static("log.messages");
 struct Log;
 
 impl Adapter for Log {
-    fn genesis(&mut self, _tx: &mut Tx<'_>, settings: &[u8]) -> Result<(), SetupError> {
-        if settings.is_empty() {
-            Ok(())
-        } else {
-            Err(SetupError { adapter: NAME, reason: "the log has no settings".into() })
-        }
+    fn genesis(&mut self, tx: &mut Tx<'_>, settings: &[u8]) -> Result<(), SetupError> {
+        let Some(settings) = Settings::parse(settings) else {
+            // Ledgers contain the reasons of refusals, so this is the text of the first release.
+            return Err(SetupError { adapter: NAME, reason: "the log has no settings".into() });
+        };
+        settings.store(tx);
+        Ok(())
     }
 
     fn configure(&mut self, tx: &mut Tx<'_>, _old: &[u8], new: &[u8]) -> Result<(), SetupError> {
         self.genesis(tx, new)
+    }
+
+    fn protocol_needed(&self, settings: &[u8]) -> u32 {
+        settings::protocol_needed(settings)
     }
 
     fn is_repeatable(&self, _input: &[u8]) -> bool {
@@ -87,19 +102,25 @@ impl Adapter for Log {
     }
 
     fn execute(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8]) -> Reply {
-        let call = LogCall::decode(input);
-        let Some(LogCall::Random { key }) = call else { return write(tx, context.actor.id, call) };
-        let drawn = draw(context);
-        MESSAGES.put(tx, &key, &Value::new(&drawn.0));
-        Reply::text(200, drawn.to_hex()).with_writes().with_claims(claims(key, &drawn.0))
+        let actor = context.actor.id;
+        match LogCall::decode(input) {
+            Some(LogCall::Random { key }) => {
+                let drawn = draw(context);
+                MESSAGES.put(tx, &key, &Value::new(&drawn.0));
+                Reply::text(200, drawn.to_hex()).with_writes().with_claims(claims(key, &drawn.0))
+            }
+            Some(LogCall::Delete { key }) => deletion::delete(tx, key),
+            Some(LogCall::DeletePrivate { key }) => deletion::delete_private(tx, actor, key),
+            call => write(tx, actor, call),
+        }
     }
 
     fn complete(&mut self, _: &mut Tx<'_>, _: &CallContext<'_>, input: &[u8], reply: Reply) -> Option<Reply> {
-        (reply.gas == 0 && !matches!(LogCall::decode(input)?, LogCall::Random { .. })).then_some(reply)
+        (reply.gas == 0 && LogCall::decode(input)?.allows_speculation()).then_some(reply)
     }
 }
 
-/// Executes a call that needs nothing of its block, as a follower can too. Refuses all others.
+/// Executes a call that [allows speculation](LogCall::allows_speculation), as a follower can too. Refuses all others.
 fn write(tx: &mut Tx<'_>, actor: ActorId, call: Option<LogCall<'_>>) -> Reply {
     let written = || Reply::new(200, ContentType::Binary, Bytes::new()).with_writes();
     match call {
@@ -115,7 +136,9 @@ fn write(tx: &mut Tx<'_>, actor: ActorId, call: Option<LogCall<'_>>) -> Reply {
             Ok(()) => written().private(),
             Err(refusal) => refusal.reply(),
         },
-        Some(LogCall::Random { .. }) | None => Refusal::CallMalformed.reply(),
+        Some(LogCall::Random { .. } | LogCall::Delete { .. } | LogCall::DeletePrivate { .. }) | None => {
+            Refusal::CallMalformed.reply()
+        }
     }
 }
 

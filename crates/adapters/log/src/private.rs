@@ -31,9 +31,25 @@ pub fn put(tx: &mut Tx<'_>, author: ActorId, key: u64, readers: &str, message: &
 /// The message of `author` at `key`, if there is one that `reader` may read.
 pub fn get(state: &State, reader: ActorId, author: ActorId, key: u64) -> Option<Bytes> {
     let readers = READERS.get(state, &(author, key)).ok()??;
-    let reader_set = reader_set(author, str::from_utf8(readers.as_slice()).ok()?)?;
-    let Ok(true) = may_read(state, reader, reader_set, Err) else { return None };
+    if !is_reader(state, reader, author, &readers) {
+        return None;
+    }
     Some(MESSAGES.get(state, &(author, key)).ok()??.to_bytes())
+}
+
+/// Whether `reader` may read a message of `author` with this stored list of `readers`.
+pub fn is_reader(state: &State, reader: ActorId, author: ActorId, readers: &Value) -> bool {
+    let Ok(readers) = str::from_utf8(readers.as_slice()) else { return false };
+    let Some(reader_set) = reader_set(author, readers) else { return false };
+    matches!(may_read(state, reader, reader_set, Err), Ok(true))
+}
+
+/// Removes a message, and returns its list of readers. `None` if there is no message.
+pub fn remove(tx: &mut Tx<'_>, author: ActorId, key: u64) -> Option<Value> {
+    let readers = READERS.get(tx, &(author, key)).ok()??;
+    READERS.remove(tx, &(author, key));
+    MESSAGES.remove(tx, &(author, key));
+    Some(readers)
 }
 
 /// Replaces a group of `owner`. `actors` is a list of actor IDs, with commas.

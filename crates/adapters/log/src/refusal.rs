@@ -59,14 +59,14 @@ impl Refusal {
                 "use /app/log/ with <key>, <key>/random, private/<key> or groups/<name>".into(),
             ),
             Self::MethodNotAllowed => {
-                ("the path does not support this method", "PUT or GET a key; POST to its /random".into())
+                ("the path does not support this method", "PUT, GET or DELETE a key; POST to its /random".into())
             }
             Self::MessageTooLarge => {
                 ("the message is too large", format!("send at most {MESSAGE_BYTES_MAX} bytes; split larger messages"))
             }
             Self::QueryInvalid => (
                 "the query is not valid for this path",
-                "PUT /app/log/private/<key>?readers=<list>, or GET /app/log/private/<key>?author=<actor ID>".into(),
+                "PUT /app/log/private/<key>?readers=<list>, or GET /app/log/private/<key>?author=<actor ID>; DELETE takes no query".into(),
             ),
             Self::ReadersInvalid => (
                 "the list of readers is not valid",

@@ -3,7 +3,7 @@
 //!
 //! | request | answer |
 //! |---|---|
-//! | `POST /app/payloads`, `{"digest", "size", "holders"}` | 200, the record with its `id` |
+//! | `POST /app/payloads`, `{"digest", "size", "holders"}`, optionally with `"expires_at"` | 200, the record with its `id` |
 //! | `GET /app/payloads/<id>` | 200, the record; 404 if there is none that the actor may read |
 //! | `GET /app/payloads?after=<id>` | 200, `{"payloads": [record]}`: the next ones that the actor may read |
 //! | `DELETE /app/payloads/<id>` | 200, the record. The holders remove the content, and the digest stays |
@@ -11,24 +11,28 @@
 //! The author and the holders may read and delete a payload. Every lookup begins at an entry under the actor's own ID, so others
 //! never load a hidden record.
 //!
-//! Settings: `{"quota_mib": 1024, "unique_ids": true}`. The quota is the content that each author may have at a time. The second key
-//! needs protocol 6, and keeps the IDs of payloads that a recovery has lost from being used again.
+//! Settings: `{"quota_mib": 1024, "unique_ids": true, "expiry": true}`. The quota is the content that each author may have at a time. The second key
+//! needs protocol 6, and keeps the IDs of payloads that a recovery has lost from being used again. The third needs protocol 7,
+//! and lets an author choose a time at which its payload is deleted.
 
 mod companions;
+mod expiry;
 mod frontend;
 mod ids;
 mod settings;
 
 use std::sync::Arc;
 
+use serde_json::Value;
 use synod_companion::payloads::{Call, HOLDERS_MAX};
 pub use synod_companion::payloads::{Content, NAME, PAYLOAD_BYTES_MAX, Record, Refusal};
 use synod_crypto::sha256;
 use synod_kv::{Lookup, Map, Tx};
-use synod_types::{ActorId, Decode, Digest};
+use synod_types::{ActorId, Decode, Digest, Time};
 use synod_worker::{Adapter, AdapterKit, CallContext, Reply, SetupError};
 
 pub use crate::companions::COMPANIONS;
+use crate::expiry::ExpiryCall;
 use crate::frontend::PayloadFrontend;
 use crate::settings::Settings;
 pub use crate::settings::with_defaults;
@@ -71,6 +75,20 @@ fn record_for(view: &impl Lookup, actor: ActorId, id: u64) -> Result<Record, Ref
     record(view, id).ok_or(Refusal::PayloadNotFound)
 }
 
+/// A record as clients see it. Only a payload with an expiry has the field `expires_at`.
+fn record_json(view: &impl Lookup, id: u64, record: &Record) -> Value {
+    let mut json = record.json(id);
+    if let Some(expires_at) = expiry::of(view, id) {
+        json["expires_at"] = expires_at.0.into();
+    }
+    json
+}
+
+/// A response with [`record_json`].
+fn record_reply(view: &impl Lookup, id: u64, record: &Record) -> Reply {
+    Reply::json(200, record_json(view, id, record).to_string())
+}
+
 /// Whether any payload has a record, even a deleted one.
 fn has_records(view: &impl Lookup) -> bool {
     RECORDS.range(view, ..).next().is_some()
@@ -101,7 +119,7 @@ struct Payloads;
 
 impl Adapter for Payloads {
     fn genesis(&mut self, tx: &mut Tx<'_>, settings: &[u8]) -> Result<(), SetupError> {
-        let Settings { quota_mib, unique_ids } = Settings::parse(settings).map_err(|error| SetupError {
+        let Settings { quota_mib, unique_ids, expiry } = Settings::parse(settings).map_err(|error| SetupError {
             adapter: NAME,
             reason: format!("{error}; the settings have the form {{\"quota_mib\": 1024}}"),
         })?;
@@ -109,6 +127,7 @@ impl Adapter for Payloads {
         if let Some(unique_ids) = unique_ids {
             ids::UNIQUE_IDS.put(tx, &(), &unique_ids);
         }
+        settings::set_expiry(tx, expiry == Some(true));
         Ok(())
     }
 
@@ -126,15 +145,29 @@ impl Adapter for Payloads {
 
     fn execute(&mut self, tx: &mut Tx<'_>, context: &CallContext<'_>, input: &[u8]) -> Reply {
         let reply = match Call::from_bytes(input) {
-            Ok(Call::Create(content)) => create(tx, context, content),
+            Ok(Call::Create(content)) => create(tx, context, content, None),
             Ok(Call::Delete(id)) => delete(tx, context.actor.id, id),
-            Err(_) => Err(Refusal::RequestNotValid),
+            Err(_) => match ExpiryCall::from_bytes(input) {
+                Ok(ExpiryCall::Create(content, expires_at)) => create(tx, context, content, Some(expires_at)),
+                Ok(ExpiryCall::Expire(expires_at, id)) => expiry::expire(tx, context, expires_at, id),
+                Err(_) => Err(Refusal::RequestNotValid),
+            },
         };
         reply.unwrap_or_else(Refusal::reply)
     }
 }
 
-fn create(tx: &mut Tx<'_>, context: &CallContext<'_>, content: Content) -> Result<Reply, Refusal> {
+fn create(
+    tx: &mut Tx<'_>,
+    context: &CallContext<'_>,
+    content: Content,
+    expires_at: Option<Time>,
+) -> Result<Reply, Refusal> {
+    if let Some(expires_at) = expires_at
+        && let Err(refused) = expiry::check(tx, context, expires_at)
+    {
+        return Ok(refused.reply());
+    }
     let author = context.actor.id;
     let used = used(tx, author).saturating_add(charge(&content));
     if used > QUOTA.get(tx, &()).ok().flatten().unwrap_or_default() {
@@ -150,7 +183,10 @@ fn create(tx: &mut Tx<'_>, context: &CallContext<'_>, content: Content) -> Resul
     let secret = sha256(&[b"synod payload secret v1", &context.block.seed, &id.to_le_bytes()]);
     let record = Record::new(author, content, secret);
     RECORDS.put(tx, &id, &record);
-    Ok(record.reply(id).with_writes().private().with_claims(claims(author, &record.content)))
+    if let Some(expires_at) = expires_at {
+        expiry::schedule(tx, id, expires_at);
+    }
+    Ok(record_reply(tx, id, &record).with_writes().private().with_claims(claims(author, &record.content)))
 }
 
 fn delete(tx: &mut Tx<'_>, actor: ActorId, id: u64) -> Result<Reply, Refusal> {
@@ -159,13 +195,20 @@ fn delete(tx: &mut Tx<'_>, actor: ActorId, id: u64) -> Result<Reply, Refusal> {
     }
     let record = stored_record(tx, id).ok_or(Refusal::PayloadNotFound)?;
     if record.deleted_by().is_some() {
-        return Ok(record.reply(id));
+        return Ok(record_reply(tx, id, &record));
     }
+    let record = mark_deleted(tx, id, record, actor);
+    Ok(record_reply(tx, id, &record).with_writes().private())
+}
+
+/// Drops the key of a stored payload and frees its quota. The holders' nodes then remove their files. Returns the new record.
+fn mark_deleted(tx: &mut Tx<'_>, id: u64, record: Record, actor: ActorId) -> Record {
     let record = record.deleted(actor);
     USED.put(tx, &record.author, &used(tx, record.author).saturating_sub(charge(&record.content)));
     record.content.holders.iter().for_each(|holder| HELD.remove(tx, &(*holder, id)));
     RECORDS.put(tx, &id, &record);
-    Ok(record.reply(id).with_writes().private())
+    expiry::cancel(tx, id);
+    record
 }
 
 fn used(view: &impl Lookup, author: ActorId) -> u64 {

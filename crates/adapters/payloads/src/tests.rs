@@ -1,5 +1,7 @@
 //! The adapter on a state of its own. Actors have the number of their ID's bytes.
 
+mod expiry;
+
 use serde_json::{Value, json};
 use synod_companion::payloads::{PayloadIds, PayloadQuery};
 use synod_kv::State;
@@ -44,14 +46,19 @@ impl World {
                 Plan::Answer(reply) => reply,
                 Plan::Read(query) => PayloadFrontend.read(&self.state, actor, &query),
                 Plan::Execute { calls, .. } => {
-                    let (seqno, mut reply) = (Seqno(self.seqno + 1), None);
-                    let block = &BlockEnv { view: self.view, first_seqno: seqno, time: self.time, seed: [7; 32] };
-                    let context = CallContext { block, seqno, actor, request_gas: 0 };
-                    self.write(|tx| reply.insert(Payloads.execute(tx, &context, &calls[0])).writes);
-                    reply.filter(|reply| reply.is_private == reply.writes).expect("others get no receipt")
+                    assert!(!PayloadFrontend.may_be_due(&calls[0]), "the calls of clients need their signatures");
+                    self.execute(actor, &calls[0])
                 }
             };
         serde_json::from_slice(&reply.body).unwrap()
+    }
+
+    fn execute(&mut self, actor: &ActorFacts, input: &[u8]) -> Reply {
+        let (seqno, mut reply) = (Seqno(self.seqno + 1), None);
+        let block = &BlockEnv { view: self.view, first_seqno: seqno, time: self.time, seed: [7; 32] };
+        let context = CallContext { block, seqno, actor, request_gas: 0 };
+        self.write(|tx| reply.insert(Payloads.execute(tx, &context, input)).writes);
+        reply.filter(|reply| reply.is_private == reply.writes).expect("others get no receipt")
     }
 
     fn create(&mut self, author: u8, holders: &[u8], content: &[u8]) -> Value {

@@ -208,6 +208,7 @@ const MAY_NAME: &[(&str, &[&str])] = &[
             "synod-types",
             "synod-crypto",
             "synod-governance",
+            "synod-log",
             "synod-evm",
             "synod-payloads",
             "synod-sawtooth",

@@ -41,7 +41,7 @@ fn malformed_http_gets_the_documented_error() {
         ("GET /app/log/nine HTTP/1.1\r\nhost: a\r\n\r\n", (400, "KeyInvalid")),
         ("GET /app/log/18446744073709551616 HTTP/1.1\r\nhost: a\r\n\r\n", (400, "KeyInvalid")),
         ("GET /app/log/12345 HTTP/1.1\r\nhost: a\r\n\r\n", (404, "KeyNotFound")),
-        ("DELETE /app/log/1 HTTP/1.1\r\nhost: a\r\n\r\n", (405, "MethodNotAllowed")),
+        ("PATCH /app/log/1 HTTP/1.1\r\nhost: a\r\n\r\n", (405, "MethodNotAllowed")),
         (&long_path, (431, "HeadTooLarge")),
         (&many_headers, (431, "HeadTooLarge")),
     ] {

@@ -1,5 +1,7 @@
 //! The log adapter: requests planned by the frontend, executed by a worker, and read after the commit.
 
+mod deletion;
+
 use proptest::prelude::*;
 use synod_kv::WriteSet;
 use synod_log::{MESSAGE_BYTES_MAX, claims};
@@ -145,7 +147,7 @@ fn each_refusal_has_its_status_and_code() {
         (Method::Post, "/random", b"", 400, "KeyInvalid"),
         (Method::Put, "1", &oversized, 413, "MessageTooLarge"),
         (Method::Post, "1", b"m", 405, "MethodNotAllowed"),
-        (Method::Delete, "1", b"", 405, "MethodNotAllowed"),
+        (Method::Delete, "groups/g", b"", 405, "MethodNotAllowed"),
         (Method::Get, "1/random", b"", 405, "MethodNotAllowed"),
         (Method::Post, "1/", b"", 404, "PathUnknown"),
         (Method::Post, "1/Random", b"", 404, "PathUnknown"),
@@ -174,11 +176,11 @@ fn unknown_calls_are_refused() {
 }
 
 #[test]
-fn there_are_no_settings_at_genesis_or_later() {
+fn empty_settings_write_nothing_and_others_are_refused() {
     let genesis = Worker::genesis(&[synod_log::kit()], &[(LOG, b"")]).unwrap();
     assert!(genesis.maps().all(|map| map.as_str() == "worker.settings"), "nothing of the adapter's own");
     assert!(worker().reader().try_settings("log", b"").is_ok());
-    let error = Worker::genesis(&[synod_log::kit()], &[(LOG, b"x = 1")]).expect_err("there are no settings");
+    let error = Worker::genesis(&[synod_log::kit()], &[(LOG, b"x = 1")]).expect_err("they are invalid");
     assert_eq!(error.to_string(), "settings of adapter log refused: the log has no settings");
     assert_eq!(worker().reader().try_settings("log", b"x = 1"), Err(error));
 }
@@ -204,7 +206,7 @@ proptest! {
         let env = BlockEnv { view: View(2), first_seqno: Seqno(1), time: Time(0), seed: [0; 32] };
         let calls = vec![Call { adapter: LOG, actor: ACTOR, input: body.clone().into() }];
         let executed = worker.handle(ToWorker::Execute(Execute::one(env, calls))).expect("an execution is answered");
-        prop_assert!(matches!(executed.outcomes[0].reply.status, 200 | 400));
+        prop_assert!(matches!(executed.outcomes[0].reply.status, 200 | 400 | 405));
         let reader = worker.reader();
         reader.frontend(LOG).expect("the log is there").read(&reader.latest().state, &ACTOR, &body);
     }
