@@ -40,6 +40,7 @@ _COMMANDS = """\
 log get --key 1
 log group banks member-2
 log put --key 3 --message private --group banks
+log delete --key 3 --private
 payload list
 payload get {payload}
 receipt get {txid} --out receipt.cose
@@ -104,6 +105,7 @@ POST /app/log/2/random
 PUT /app/log/private/2?readers=everyone hello
 GET /app/log/private/2
 PUT /app/log/groups/empty
+DELETE /app/log/private/2
 GET /app/evm/
 GET /app/evm/main
 GET /app/evm/main/blocks/1
@@ -174,6 +176,8 @@ PUT /v1/log/4 {{"message":"hello"}}
 GET /v1/log/4
 PUT /v1/private-log/4 {{"message":"hello","readers":["everyone"]}}
 GET /v1/private-log/4
+DELETE /v1/log/4
+DELETE /v1/private-log/4
 PUT /v1/groups/empty {{"actors":[]}}
 POST /v1/payloads {{"content":"AA==","holders":["{holder}"]}}
 GET /v1/payloads

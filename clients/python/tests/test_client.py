@@ -193,9 +193,22 @@ class Data(Case):
         for wrong in [claims.private_message(reader, 2, "price"), claims.message(2, "price")]:
             self.refuses("OtherClaims", service.verify, receipt, wrong)
 
+    def test_deletions_are_proven(self):
+        service = Service(first.get_service())
+        participant.put_message(112, "wrong")
+        participant.put_private_message(112, "wrong", [reader])
+        self.refuses("KeyNotFound", first.delete_private_message, 112)
+        service.verify(first.get_receipt(first.delete_message(112)), claims.deletion(112))
+        receipt = participant.get_receipt(participant.delete_private_message(112))
+        service.verify(receipt, claims.private_deletion(author, 112))
+        self.refuses("KeyNotFound", first.get_message, 112)
+        self.refuses("KeyNotFound", participant.get_private_message, 112)
+
     def test_payloads_are_stored_proven_and_deleted(self):
         content, holders = os.urandom(100_000), sorted([reader, second.get_constitution().actor], reverse=True)
-        stored = participant.create_payload(content, holders)
+        self.refuses("PayloadExpiryNotValid", lambda: participant.create_payload("late", holders, expires_at=1))
+        stored = participant.create_payload(content, holders, expires_at=2**52)
+        self.assertEqual(stored.payload.expires_at, 2**52)
         self.assertIn(first.get_payload(stored.payload.id), first.list_payloads())
         self.assertEqual(first.list_payloads(after=stored.payload.id), [])
         found = first.get_payload_content(stored.payload.id)

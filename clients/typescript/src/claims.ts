@@ -17,6 +17,16 @@ export async function privateMessage(author: string, key: Key, content: Content)
   return ofAdapter("log", "synod log private message v1", digestBytes(author), u64Bytes(key, "big"), content);
 }
 
+/** The message at `key` was deleted. */
+export async function deletion(key: Key): Promise<Bytes> {
+  return ofAdapter("log", "synod log deletion v1", u64Bytes(key, "big"));
+}
+
+/** `author` deleted its private message at `key`. */
+export async function privateDeletion(author: string, key: Key): Promise<Bytes> {
+  return ofAdapter("log", "synod log private deletion v1", digestBytes(author), u64Bytes(key, "big"));
+}
+
 /** The transaction with this hash was executed. An `imported` one may be from a chain that a participant made up. */
 export async function ethereumTransaction(
   hash: string,

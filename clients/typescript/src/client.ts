@@ -18,6 +18,11 @@ export interface WriteOptions {
   requestId?: string;
 }
 
+export interface PayloadOptions extends WriteOptions {
+  /** When the network deletes the payload, in microseconds since 1970. By default never. */
+  expiresAt?: number;
+}
+
 /** A message of the log. */
 export interface Message {
   content: Bytes;
@@ -64,6 +69,11 @@ export class Client {
     return decoded(await this.#http.call<"get_message">("GET", `log/${u64(key)}`));
   }
 
+  /** Deletes a message from the state. Old blocks and backups keep it. Returns the ID of the committed transaction. */
+  async deleteMessage(key: Key, options: WriteOptions = {}): Promise<string> {
+    return (await this.#http.call<"delete_message">("DELETE", `log/${u64(key)}`, once(options))).txid;
+  }
+
   /** Writes a message for `readers`: names or IDs of actors, `group:NAME` or `everyone`. Each author has its own keys. */
   async putPrivateMessage(key: Key, message: Content, readers: string[], options: WriteOptions = {}): Promise<string> {
     await this.#guard.checkActors(readers);
@@ -75,6 +85,11 @@ export class Client {
   async getPrivateMessage(key: Key, query: { author?: string } = {}): Promise<Message> {
     await this.#guard.checkActors(query.author);
     return decoded(await this.#http.call<"get_private_message">("GET", `private-log/${u64(key)}`, query));
+  }
+
+  /** Like `deleteMessage`, for a private message of the gateway's actor. */
+  async deletePrivateMessage(key: Key, options: WriteOptions = {}): Promise<string> {
+    return (await this.#http.call<"delete_private_message">("DELETE", `private-log/${u64(key)}`, once(options))).txid;
   }
 
   /** Replaces a group of readers. */
@@ -133,9 +148,11 @@ export class Client {
    * Stores just under 6 MiB at most on the nodes of `holders`, and the digest in the ledger. The salt follows from the
    * request ID, so do not keep that.
    */
-  async createPayload(content: Content, holders: string[], options: WriteOptions = {}): Promise<Schemas["StoredPayload"]> {
+  async createPayload(content: Content, holders: string[], options: PayloadOptions = {}): Promise<Schemas["StoredPayload"]> {
+    // JSON would turn NaN into null, and the payload would never expire.
+    const expiry = options.expiresAt === undefined ? {} : { expires_at: Number(u64(options.expiresAt)) };
     await this.#guard.checkActors(holders);
-    const body = { content: toBase64(content), holders, ...once(options) };
+    const body = { content: toBase64(content), holders, ...expiry, ...once(options) };
     return this.#http.call<"create_payload">("POST", "payloads", undefined, body);
   }
 

@@ -3,7 +3,7 @@
 export type { Bytes, Content, Key } from "./bytes.js";
 export type { Certification } from "./certificate.js";
 export * as claims from "./claims.js";
-export { Client, type ClientOptions, type Message, type WriteOptions } from "./client.js";
+export { Client, type ClientOptions, type Message, type PayloadOptions, type WriteOptions } from "./client.js";
 export { SynodError } from "./error.js";
 export { Service } from "./receipt.js";
 export type { Schemas } from "./schemas.js";

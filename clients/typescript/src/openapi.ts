@@ -305,7 +305,8 @@ export interface paths {
         /** Writes a message that all actors can read. */
         put: operations["put_message"];
         post?: never;
-        delete?: never;
+        /** Deletes a message from the state. Old blocks and backups keep it. */
+        delete: operations["delete_message"];
         options?: never;
         head?: never;
         patch?: never;
@@ -410,7 +411,8 @@ export interface paths {
         /** Writes a message for chosen readers. Each author has its own keys. */
         put: operations["put_private_message"];
         post?: never;
-        delete?: never;
+        /** Deletes a private message of the gateway's actor from the state. */
+        delete: operations["delete_private_message"];
         options?: never;
         head?: never;
         patch?: never;
@@ -930,6 +932,11 @@ export interface components {
         /** @description A file of just under 6 MiB at most. */
         NewPayload: {
             content: components["schemas"]["Base64"];
+            /**
+             * Format: int64
+             * @description When the network deletes it, in microseconds since 1970. By default never.
+             */
+            expires_at?: number | null;
             /** @description The actors whose nodes store it. */
             holders: (components["schemas"]["Digest"] | string)[];
             /** @description Like the parameter. The salt follows from it, so send it here, where no proxy logs it. */
@@ -1028,6 +1035,11 @@ export interface components {
             author: components["schemas"]["Digest"];
             deleted_by: components["schemas"]["Digest"] | null;
             digest: components["schemas"]["Digest"];
+            /**
+             * Format: int64
+             * @description When the network deletes it in its author's name, in microseconds since 1970. Absent if it has no expiry.
+             */
+            expires_at?: number | null;
             holders: components["schemas"]["Digest"][];
             /** Format: int64 */
             id: number;
@@ -1783,6 +1795,32 @@ export interface operations {
             "5XX": components["responses"]["Error"];
         };
     };
+    delete_message: {
+        parameters: {
+            query?: {
+                request_id?: components["schemas"]["RequestId"];
+            };
+            header?: never;
+            path: {
+                key: number;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Committed"];
+                };
+            };
+            "4XX": components["responses"]["Error"];
+            "5XX": components["responses"]["Error"];
+        };
+    };
     list_nodes: {
         parameters: {
             query?: never;
@@ -1999,6 +2037,32 @@ export interface operations {
                 "application/json": components["schemas"]["NewPrivateMessage"];
             };
         };
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Committed"];
+                };
+            };
+            "4XX": components["responses"]["Error"];
+            "5XX": components["responses"]["Error"];
+        };
+    };
+    delete_private_message: {
+        parameters: {
+            query?: {
+                request_id?: components["schemas"]["RequestId"];
+            };
+            header?: never;
+            path: {
+                key: number;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
         responses: {
             /** @description Success. */
             200: {

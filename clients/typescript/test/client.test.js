@@ -103,9 +103,23 @@ test("private messages reach their readers", async () => {
   await refuses("OtherClaims", service.verify(receipt, claims.message(2, "price")));
 });
 
+test("deletions are proven", async () => {
+  await participant.putMessage(112, "wrong");
+  await participant.putPrivateMessage(112, "wrong", [reader]);
+  await refuses("KeyNotFound", first.deletePrivateMessage(112));
+  await service.verify(await first.getReceipt(await first.deleteMessage(112)), claims.deletion(112));
+  const txid = await participant.deletePrivateMessage(112);
+  await service.verify(await participant.getReceipt(txid), claims.privateDeletion(author, 112));
+  await refuses("KeyNotFound", first.getMessage(112));
+  await refuses("KeyNotFound", participant.getPrivateMessage(112));
+});
+
 test("payloads are stored, proven and deleted", async () => {
   const [content, holders] = [randomBytes(300_000), [reader, (await second.getConstitution()).actor].sort().reverse()];
-  const { txid, payload } = await participant.createPayload(content, holders);
+  await refuses("PayloadExpiryNotValid", participant.createPayload("late", holders, { expiresAt: 1 }));
+  await assert.rejects(participant.createPayload("never", holders, { expiresAt: NaN }));
+  const { txid, payload } = await participant.createPayload(content, holders, { expiresAt: 2 ** 52 });
+  assert.equal(payload.expires_at, 2 ** 52);
   assert.deepEqual(await first.listPayloads(), [await first.getPayload(payload.id)]);
   assert.deepEqual(await first.listPayloads({ after: payload.id }), []);
   const found = await first.getPayloadContent(payload.id);

@@ -72,6 +72,10 @@ class Client:
         """Reads the latest message at a key."""
         return self._http.call(_EncodedMessage, "GET", f"log/{u64(key)}").decode()
 
+    def delete_message(self, key: int, *, request_id: str | None = None) -> str:
+        """Deletes a message from the state. Old blocks and backups keep it. Returns the ID of the transaction."""
+        return self._http.call(str, "DELETE", f"log/{u64(key)}", field="txid", request_id=_once(request_id))
+
     def put_private_message(
         self, key: int, message: str | bytes, readers: Iterable[str], *, request_id: str | None = None
     ) -> str:
@@ -87,6 +91,10 @@ class Client:
         """Reads a private message, by default of the gateway's actor."""
         self._guard.check_actors(author)
         return self._http.call(_EncodedMessage, "GET", f"private-log/{u64(key)}", author=author).decode()
+
+    def delete_private_message(self, key: int, *, request_id: str | None = None) -> str:
+        """Like `delete_message`, for a private message of the gateway's actor."""
+        return self._http.call(str, "DELETE", f"private-log/{u64(key)}", field="txid", request_id=_once(request_id))
 
     def put_group(self, name: str, actors: Iterable[str], *, request_id: str | None = None) -> str:
         """Replaces a group of readers."""
@@ -144,13 +152,26 @@ class Client:
     # Payloads
 
     def create_payload(
-        self, content: str | bytes, holders: Iterable[str], *, request_id: str | None = None
+        self,
+        content: str | bytes,
+        holders: Iterable[str],
+        *,
+        request_id: str | None = None,
+        expires_at: int | None = None,
     ) -> models.StoredPayload:
         """Stores just under 6 MiB at most on the nodes of `holders`, and the digest in the ledger.
 
-        The salt follows from `request_id`, so do not keep that.
+        The salt follows from `request_id`, so do not keep that. The network deletes the payload at `expires_at`, in
+        microseconds since 1970.
         """
-        body = {"content": to_base64(content), "holders": list(holders), "request_id": _once(request_id)}
+        body: dict[str, Any] = {
+            "content": to_base64(content),
+            "holders": list(holders),
+            "request_id": _once(request_id),
+        }
+        # An earlier gateway refuses the field, even if it is null.
+        if expires_at is not None:
+            body["expires_at"] = u64(expires_at)
         self._guard.check_actors(body["holders"])
         return self._http.call(models.StoredPayload, "POST", "payloads", body)
 

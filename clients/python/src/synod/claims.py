@@ -8,7 +8,15 @@ from hashlib import sha256
 
 from ._values import digest_bytes, to_bytes, u64
 
-__all__ = ["ethereum_transaction", "message", "payload", "payload_digest", "private_message"]
+__all__ = [
+    "deletion",
+    "ethereum_transaction",
+    "message",
+    "payload",
+    "payload_digest",
+    "private_deletion",
+    "private_message",
+]
 
 
 def message(key: int, content: str | bytes) -> bytes:
@@ -20,6 +28,16 @@ def private_message(author: str, key: int, content: str | bytes) -> bytes:
     """`author` wrote the private message `content` at `key`."""
     fields = digest_bytes(author), u64(key).to_bytes(8, "big"), to_bytes(content)
     return _of_adapter("log", b"synod log private message v1", *fields)
+
+
+def deletion(key: int) -> bytes:
+    """The message at `key` was deleted."""
+    return _of_adapter("log", b"synod log deletion v1", u64(key).to_bytes(8, "big"))
+
+
+def private_deletion(author: str, key: int) -> bytes:
+    """`author` deleted its private message at `key`."""
+    return _of_adapter("log", b"synod log private deletion v1", digest_bytes(author), u64(key).to_bytes(8, "big"))
 
 
 def ethereum_transaction(hash: str, *, success: bool = True, instance: str = "main", imported: bool = False) -> bytes:

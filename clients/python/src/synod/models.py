@@ -46,6 +46,7 @@ class Payload:
     size: int
     holders: list[str]
     deleted_by: str | None
+    expires_at: int | None = None
 
 
 @dataclass(frozen=True)

@@ -64,7 +64,7 @@ pub use link::{Link, LinkError, Purpose, Transport};
 pub use network::{
     IdentityFiles, NETWORK_FILE, NETWORK_ID_FILE, Network, NetworkFile, NodeEntry, NodeLine, service_text,
 };
-pub use payloads::{PAYLOAD_SALT_SIZE, PayloadRecord};
+pub use payloads::{PAYLOAD_SALT_SIZE, PayloadDetails, PayloadRecord};
 pub use proofs::ReportedProof;
 pub use receipt::{Certification, ReceiptError, Service, Verification, verify_receipt};
 pub use request::{Method, Request};

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use synod_attest::Assurance;
 use synod_crypto::sha256;
-use synod_types::{ActorId, Digest, TxId};
+use synod_types::{ActorId, Digest, Time, TxId};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::attestation::Requirement;
@@ -38,6 +38,18 @@ pub struct PayloadRecord {
     pub deleted_by: Option<String>,
 }
 
+/// The record of a payload with its expiry. Programs construct a [`PayloadRecord`], so that type cannot gain fields.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PayloadDetails {
+    /// What every payload has.
+    #[serde(flatten)]
+    pub record: PayloadRecord,
+    /// When the network deletes it, in microseconds since 1970.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<u64>,
+}
+
 impl Client {
     /// Commits the record of a new payload. [`Self::write_payload`] must follow.
     ///
@@ -61,8 +73,27 @@ impl Client {
         content: &[u8],
         id: Option<synod_types::RequestId>,
     ) -> Result<(PayloadRecord, Option<TxId>), ClientError> {
+        let (details, txid) = self.create_payload_until(holders, content, None, id).await?;
+        Ok((details.record, txid))
+    }
+
+    /// Like [`Self::create_payload_with_id`]. The network deletes the payload once the ledger's time has reached `expires_at`.
+    ///
+    /// # Errors
+    /// The same. The network refuses an expiry that has passed, and any expiry unless members have set `expiry` for the adapter.
+    pub async fn create_payload_until(
+        &self,
+        holders: &[ActorId],
+        content: &[u8],
+        expires_at: Option<Time>,
+        id: Option<synod_types::RequestId>,
+    ) -> Result<(PayloadDetails, Option<TxId>), ClientError> {
         let holders: Vec<_> = holders.iter().map(ActorId::to_hex).collect();
-        let body = json!({"digest": sha256(&[content]).to_hex(), "size": content.len(), "holders": holders});
+        let mut body = json!({"digest": sha256(&[content]).to_hex(), "size": content.len(), "holders": holders});
+        // Nodes of earlier releases refuse the field, even if it is null.
+        if let Some(expires_at) = expires_at {
+            body["expires_at"] = expires_at.0.into();
+        }
         self.send_json(Request { id, ..Request::post("/app/payloads", body.to_string()) }).await
     }
 
@@ -90,6 +121,14 @@ impl Client {
     /// # Errors
     /// If no node responds, or the payload is absent or hidden.
     pub async fn payload(&self, id: u64) -> Result<PayloadRecord, ClientError> {
+        Ok(self.payload_details(id).await?.record)
+    }
+
+    /// Like [`Self::payload`], with the expiry.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn payload_details(&self, id: u64) -> Result<PayloadDetails, ClientError> {
         Ok(self.send_json(Request { linearizable: true, ..Request::get(format!("/app/payloads/{id}")) }).await?.0)
     }
 
@@ -98,9 +137,17 @@ impl Client {
     /// # Errors
     /// If no node responds, or the network refuses.
     pub async fn payloads_after(&self, id: u64) -> Result<Vec<PayloadRecord>, ClientError> {
+        Ok(self.payload_details_after(id).await?.into_iter().map(|details| details.record).collect())
+    }
+
+    /// Like [`Self::payloads_after`], with the expiries.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn payload_details_after(&self, id: u64) -> Result<Vec<PayloadDetails>, ClientError> {
         #[derive(Deserialize)]
         struct Page {
-            payloads: Vec<PayloadRecord>,
+            payloads: Vec<PayloadDetails>,
         }
         let request = Request { linearizable: true, ..Request::get(format!("/app/payloads?after={id}")) };
         Ok(self.send_json::<Page>(request).await?.0.payloads)
@@ -112,7 +159,7 @@ impl Client {
     /// # Errors
     /// If no node responds, or the payload is absent or hidden.
     pub async fn delete_payload(&self, id: u64) -> Result<PayloadRecord, ClientError> {
-        Ok(self.send_json(Request::new(crate::Method::Delete, format!("/app/payloads/{id}"), "")).await?.0)
+        Ok(self.send_json(Request::delete(format!("/app/payloads/{id}"))).await?.0)
     }
 
     /// Sends a request to an adapter that speaks JSON. Also returns the transaction that the response reflects.

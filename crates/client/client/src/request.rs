@@ -80,6 +80,18 @@ impl Request {
         Self::new(Method::Post, path, body)
     }
 
+    /// A DELETE.
+    ///
+    /// ```
+    /// use synod_client::{Method, Request};
+    ///
+    /// // Deletes the caller's private message at key 7.
+    /// assert_eq!(Request::delete("/app/log/private/7").method, Method::Delete);
+    /// ```
+    pub fn delete(path: impl Into<String>) -> Self {
+        Self::new(Method::Delete, path, Bytes::new())
+    }
+
     /// Sets the request id.
     #[must_use]
     pub const fn id(mut self, id: RequestId) -> Self {

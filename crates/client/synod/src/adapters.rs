@@ -32,9 +32,12 @@ pub fn companions() -> Vec<CompanionKit> {
 /// # Errors
 /// If their meaning is not clear.
 pub fn normalize(adapter: &mut AdapterEntry, in_force: &[AdapterEntry], protocol: u32) -> Result<(), SetupError> {
-    if adapter.name.as_str() == synod_payloads::NAME
-        && let Some(settings) = synod_payloads::with_defaults(&adapter.settings, protocol)
-    {
+    let with_defaults = match adapter.name.as_str() {
+        synod_log::NAME => synod_log::with_defaults(&adapter.settings, protocol),
+        synod_payloads::NAME => synod_payloads::with_defaults(&adapter.settings, protocol),
+        _ => None,
+    };
+    if let Some(settings) = with_defaults {
         adapter.settings = TextBlob::new(settings.into_bytes()).expect("these settings are one short line");
     }
     if adapter.name.as_str() != synod_evm::NAME {

@@ -14,8 +14,10 @@ pub(super) fn routes() -> Vec<Route> {
     routes! { Some(ApiPart::Log);
         PUT "/v1/log/{key}" => put_message, "Writes a message that all actors can read.";
         GET "/v1/log/{key}" => get_message, "Reads the latest message at a key.";
+        DELETE "/v1/log/{key}" => delete_message, "Deletes a message from the state. Old blocks and backups keep it.";
         PUT "/v1/private-log/{key}" => put_private_message, "Writes a message for chosen readers. Each author has its own keys.";
         GET "/v1/private-log/{key}" => get_private_message, "Reads a private message.";
+        DELETE "/v1/private-log/{key}" => delete_private_message, "Deletes a private message of the gateway's actor from the state.";
         PUT "/v1/groups/{name}" => put_group, "Replaces a group of readers.";
     }
 }
@@ -110,6 +112,16 @@ async fn put_private_message(
     let readers = Directory::new(cx).readers(new.readers).await?;
     let path = format!("/app/log/private/{}?readers={}", at.key, joined(&readers));
     Committed::of(&cx.send(with_id(Request::put(path, decode(new.message, &new.encoding)?), at.request_id)).await?)
+}
+
+async fn delete_message(cx: Context<'_>, at: WriteAt, (): ()) -> Result<Committed, ApiError> {
+    let request = Request::delete(format!("/app/log/{}", at.key));
+    Committed::of(&cx.send(with_id(request, at.request_id)).await?)
+}
+
+async fn delete_private_message(cx: Context<'_>, at: WriteAt, (): ()) -> Result<Committed, ApiError> {
+    let request = Request::delete(format!("/app/log/private/{}", at.key));
+    Committed::of(&cx.send(with_id(request, at.request_id)).await?)
 }
 
 async fn put_group(cx: Context<'_>, at: WriteGroup, Json(group): Json<Group>) -> Result<Committed, ApiError> {

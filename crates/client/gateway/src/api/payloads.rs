@@ -2,8 +2,9 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use synod_client::{ClientError, Method, PAYLOAD_SALT_SIZE, Request};
+use synod_client::{ClientError, PAYLOAD_SALT_SIZE, Request};
 use synod_crypto::random_bytes;
+use synod_types::Time;
 
 use super::actors::{ActorReference, Directory};
 use super::route::{Json, Route, routes};
@@ -52,6 +53,9 @@ struct NewPayload {
     /// The actors whose nodes store it.
     #[schemars(length(min = 1))]
     holders: Vec<ActorReference>,
+    /// When the network deletes it, in microseconds since 1970. By default never.
+    #[schemars(range(max = u64::MAX))]
+    expires_at: Option<u64>,
     /// Like the parameter. The salt follows from it, so send it here, where no proxy logs it.
     request_id: Option<RequestId>,
 }
@@ -65,6 +69,9 @@ struct Payload {
     size: u64,
     holders: Vec<Digest>,
     deleted_by: Option<Digest>,
+    /// When the network deletes it in its author's name, in microseconds since 1970. Absent if it has no expiry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    expires_at: Option<u64>,
 }
 
 /// A payload that a node of each holder has on disk.
@@ -104,7 +111,8 @@ async fn create_payload(cx: Context<'_>, write: Write, Json(new): Json<NewPayloa
     let ledger_id = request_id.and_then(|id| id.derive("payload").first_chunk().copied()).map(synod_types::RequestId);
     let content = [&salt[..], &new.content.0].concat();
     let client = cx.expiring(&cx.state.client);
-    let (record, txid) = client.create_payload_with_id(&holders, &content, ledger_id).await?;
+    let (details, txid) = client.create_payload_until(&holders, &content, new.expires_at.map(Time), ledger_id).await?;
+    let record = &details.record;
     if let Err(error) = client.write_payload(record.id, &holders, content.into()).await {
         if ledger_id.is_some()
             && !matches!(error, ClientError::NoHolderListed | ClientError::Refused { status: 409, .. })
@@ -118,7 +126,7 @@ async fn create_payload(cx: Context<'_>, write: Write, Json(new): Json<NewPayloa
         let _ = client.delete_payload(record.id).await;
         return Err(error.into());
     }
-    let payload = serde_json::from_value(serde_json::json!(record)).map_err(ApiError::invalid_response)?;
+    let payload = serde_json::from_value(serde_json::json!(details)).map_err(ApiError::invalid_response)?;
     Ok(StoredPayload { txid: TransactionId::of(txid)?, payload })
 }
 
@@ -131,7 +139,7 @@ async fn get_payload(cx: Context<'_>, by: ById, (): ()) -> Result<Payload, ApiEr
 }
 
 async fn delete_payload(cx: Context<'_>, by: DeleteById, (): ()) -> Result<Payload, ApiError> {
-    let request = Request::new(Method::Delete, format!("/app/payloads/{}", by.id), "");
+    let request = Request::delete(format!("/app/payloads/{}", by.id));
     parse(&cx.send(with_id(request, by.request_id)).await?.body)
 }
 

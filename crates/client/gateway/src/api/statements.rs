@@ -309,6 +309,12 @@ fn action(fields: Object, signer: &Signer) -> Result<Action, String> {
     {
         adapter.settings = TextBlob::new(settings.into_bytes()).map_err(|error| error.to_string())?;
     }
+    if let Action::SetAdapter(adapter) = &mut action
+        && adapter.name.as_str() == synod_log::NAME
+        && let Some(settings) = synod_log::with_defaults(&adapter.settings, protocol)
+    {
+        adapter.settings = TextBlob::new(settings.into_bytes()).map_err(|error| error.to_string())?;
+    }
     Ok(action)
 }
 

@@ -13,6 +13,10 @@ pub enum LogCommand {
     Put(LogPutArgs),
     /// Print a message.
     Get(LogGetArgs),
+    /// Delete a message from the state; print the id of the committed transaction.
+    ///
+    /// You can delete the messages that you can replace. The ledger's old blocks and backups still contain the text.
+    Delete(LogDeleteArgs),
     /// Set the actors of a group. They, and no earlier ones, can read all your messages for this group.
     Group(LogGroupArgs),
 }
@@ -52,6 +56,20 @@ pub struct LogGetArgs {
     /// Accept any state with this transaction, even at a node without a leader. Fails if a recovery has lost it.
     #[arg(long, value_name = "TXID")]
     pub at_least: Option<synod_types::TxId>,
+}
+
+/// The message to delete.
+#[derive(Debug, Args)]
+pub struct LogDeleteArgs {
+    /// The network.
+    #[command(flatten)]
+    pub network: NetworkArgs,
+    /// The message's key, a number.
+    #[arg(long)]
+    pub key: u64,
+    /// Delete your own private message at this key, and not the one that all actors can read.
+    #[arg(long)]
+    pub private: bool,
 }
 
 /// The group to set.

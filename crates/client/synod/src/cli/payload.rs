@@ -3,8 +3,10 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use synod_types::Time;
 
 use super::NetworkArgs;
+use super::verify::time;
 
 /// The commands for payloads.
 #[derive(Debug, Subcommand)]
@@ -12,13 +14,14 @@ pub enum PayloadCommand {
     /// Store a file on the nodes of its holders, and its digest in the ledger; print its ID.
     ///
     /// Returns when one node of each holder has synced it. The digest covers 32 random bytes before the file, so that it does not
-    /// confirm a guess. With --json: {"id", "author", "digest", "size", "holders", "deleted_by", "txid"}.
+    /// confirm a guess. With --json: {"id", "author", "digest", "size", "holders", "deleted_by", "txid"}, and "expires_at" if it expires.
     Put(PayloadPutArgs),
     /// Write the file of a payload to standard output.
     Get(PayloadGetArgs),
     /// List the payloads of which you are the author or a holder.
     ///
-    /// With --json: {"payloads": [{"id", "author", "digest", "size", "holders", "deleted_by", "unconfirmed_nodes"}]}.
+    /// With --json: {"payloads": [{"id", "author", "digest", "size", "holders", "deleted_by", "unconfirmed_nodes"}]}. A payload
+    /// that expires also has "expires_at", in microseconds since 1970.
     List(NetworkArgs),
     /// Remove a payload from all nodes. Its digest stays in the ledger. The author and each holder may do this.
     ///
@@ -57,6 +60,9 @@ pub struct PayloadPutArgs {
     /// An actor whose nodes store it, and that may read it: a name or an ID. May be repeated.
     #[arg(long, value_name = "ACTOR", required = true)]
     pub holder: Vec<String>,
+    /// Let the network delete it at this time: seconds since 1970, or a date such as 2036-12-31T12:00:00Z. It cannot be changed later.
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub expires_at: Option<Time>,
 }
 
 /// The payload to read.

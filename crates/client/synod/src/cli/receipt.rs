@@ -92,12 +92,15 @@ pub struct ReceiptVerifyArgs {
     /// Like --genesis, for the voters with this digest, which synod node status shows.
     #[arg(long, value_name = "DIGEST", conflicts_with = "genesis")]
     pub cosigners: Option<B256>,
-    /// Check that the transaction wrote a message at this key.
-    #[arg(long, requires = "message")]
+    /// Check that the transaction wrote or deleted a message at this key.
+    #[arg(long, requires = "change")]
     pub key: Option<u64>,
     /// The message.
-    #[arg(long, requires = "key", value_name = "TEXT")]
+    #[arg(long, requires = "key", group = "change", value_name = "TEXT")]
     pub message: Option<String>,
+    /// Check that the transaction deleted the message at the key.
+    #[arg(long, requires = "key", group = "change")]
+    pub deleted: bool,
     /// The ID of the actor that has written the message, if it is private. synod identity show prints it for a certificate.
     #[arg(long, requires = "key", value_name = "ID")]
     pub author: Option<B256>,

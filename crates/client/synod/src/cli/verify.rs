@@ -102,7 +102,7 @@ fn assurance() -> impl TypedValueParser<Value = Assurance> {
     })
 }
 
-fn time(text: &str) -> Result<Time, String> {
+pub(super) fn time(text: &str) -> Result<Time, String> {
     let since = match text.parse() {
         Ok(seconds) => Duration::from_secs(seconds),
         Err(_) => humantime::parse_rfc3339_weak(text)

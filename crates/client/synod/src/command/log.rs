@@ -1,16 +1,16 @@
-//! `synod log put|get|group`.
+//! `synod log put|get|delete|group`.
 
 use serde_json::{Value, json};
 use synod_client::governance::Governance;
 use synod_client::{Client, ClientError, ClientOptions, Outcome, Request};
 use synod_types::{ActorId, TxId};
 
-use crate::cli::{LogCommand, LogGetArgs, LogGroupArgs, LogPutArgs};
+use crate::cli::{LogCommand, LogDeleteArgs, LogGetArgs, LogGroupArgs, LogPutArgs};
 use crate::command::governance::actor_ids;
 use crate::failure::Failure;
 use crate::output;
 
-/// Stores or reads one message, or sets a group of readers.
+/// Stores, reads or deletes one message, or sets a group of readers.
 ///
 /// # Errors
 /// If no node responds, or the request is refused.
@@ -18,6 +18,7 @@ pub async fn log(command: LogCommand, json: bool) -> Result<(), Failure> {
     match command {
         LogCommand::Put(args) => put(args, json).await,
         LogCommand::Get(args) => get(args, json).await,
+        LogCommand::Delete(args) => delete(&args, json).await,
         LogCommand::Group(args) => set_group(args, json).await,
     }
 }
@@ -33,6 +34,23 @@ async fn put(args: LogPutArgs, json: bool) -> Result<(), Failure> {
     write(&client, Request::put(path, args.message), json.then(|| json!({"key": args.key}))).await
 }
 
+async fn delete(args: &LogDeleteArgs, json: bool) -> Result<(), Failure> {
+    let key = args.key;
+    let path = if args.private { format!("/app/log/private/{key}") } else { format!("/app/log/{key}") };
+    let answer = args.network.client()?.send(Request::delete(path)).await?;
+    match answer.status {
+        404 if args.private => Err(Failure::new(
+            format!("you have no private message at key {key}"),
+            "check the key; only its author can delete a private message",
+        )),
+        404 => Err(Failure::new(
+            format!("there is no message at key {key}"),
+            "check the key, or add --private for a private message of yours",
+        )),
+        _ => print_txid(&answer, json.then(|| json!({"key": key}))),
+    }
+}
+
 async fn set_group(args: LogGroupArgs, json: bool) -> Result<(), Failure> {
     let client = args.network.client()?;
     let actors = ids_of(&client, &args.actors).await?;
@@ -40,10 +58,13 @@ async fn set_group(args: LogGroupArgs, json: bool) -> Result<(), Failure> {
     write(&client, request, json.then(|| json!({"group": args.name, "actors": actors}))).await
 }
 
-/// Sends a write, and prints its transaction ID: alone, or as a member of `json`.
 async fn write(client: &Client, request: Request, json: Option<Value>) -> Result<(), Failure> {
-    let answer = client.send(request).await?;
-    let txid = answer.txid.filter(|_| answer.is_success()).ok_or_else(|| refused(&answer))?;
+    print_txid(&client.send(request).await?, json)
+}
+
+/// Prints the transaction ID of a write: alone, or as a member of `json`.
+fn print_txid(answer: &synod_client::Response, json: Option<Value>) -> Result<(), Failure> {
+    let txid = answer.txid.filter(|_| answer.is_success()).ok_or_else(|| refused(answer))?;
     let Some(mut json) = json else { return output::text(&format!("{txid}\n")) };
     json["txid"] = txid.to_string().into();
     output::json(&json)

@@ -4,11 +4,12 @@ mod prune;
 
 use std::fs::File;
 use std::io::Read as _;
+use std::time::{Duration, UNIX_EPOCH};
 
 use serde::Serialize;
 use serde_json::json;
 use synod_client::governance::Governance;
-use synod_client::{Client, ClientError, Erasures, PAYLOAD_SALT_SIZE, PayloadRecord};
+use synod_client::{Client, ClientError, Erasures, PAYLOAD_SALT_SIZE, PayloadDetails, PayloadRecord, Request};
 use synod_crypto::random_bytes;
 use synod_payloads::PAYLOAD_BYTES_MAX;
 
@@ -41,7 +42,8 @@ async fn put(args: PayloadPutArgs, json: bool) -> Result<(), Failure> {
     }
     let client = args.network.client()?;
     let holders = actor_ids(&Governance::new(&client), &args.holder).await?;
-    let (record, txid) = client.create_payload(&holders, &content).await?;
+    let (details, txid) = client.create_payload_until(&holders, &content, args.expires_at, None).await?;
+    let record = &details.record;
     if let Err(error) = client.write_payload(record.id, &holders, content.into()).await {
         // The next attempt has another salt, so this record would only use the quota.
         if client.delete_payload(record.id).await.is_err() {
@@ -52,7 +54,7 @@ async fn put(args: PayloadPutArgs, json: bool) -> Result<(), Failure> {
     if !json {
         return output::text(&format!("{}\n", record.id));
     }
-    let mut record = json!(record);
+    let mut record = json!(details);
     record["txid"] = json!(txid.map(|txid| txid.to_string()));
     output::json(&record)
 }
@@ -84,10 +86,10 @@ async fn check_still_held(client: &Client, id: u64) -> Result<(), Failure> {
 }
 
 /// All payloads of which the client's actor is the author or a holder.
-async fn readable(client: &Client) -> Result<Vec<PayloadRecord>, Failure> {
-    let mut all = Vec::<PayloadRecord>::new();
+async fn readable(client: &Client) -> Result<Vec<PayloadDetails>, Failure> {
+    let mut all = Vec::<PayloadDetails>::new();
     loop {
-        let page = client.payloads_after(all.last().map_or(0, |last| last.id)).await?;
+        let page = client.payload_details_after(all.last().map_or(0, |last| last.record.id)).await?;
         if page.is_empty() {
             return Ok(all);
         }
@@ -98,9 +100,9 @@ async fn readable(client: &Client) -> Result<Vec<PayloadRecord>, Failure> {
 async fn list(network: &NetworkArgs, json: bool) -> Result<(), Failure> {
     let client = network.client()?;
     let all = readable(&client).await?;
-    let has_deleted = all.iter().any(|record| record.deleted_by.is_some());
+    let has_deleted = all.iter().any(|details| details.record.deleted_by.is_some());
     let erasures = if has_deleted { confirm_erasures(&client).await } else { None };
-    let all: Vec<_> = all.into_iter().map(|record| Shown::new(record, erasures.as_ref())).collect();
+    let all: Vec<_> = all.into_iter().map(|details| Shown::new(details, erasures.as_ref())).collect();
     if json {
         return output::json(&json!({"payloads": all}));
     }
@@ -109,9 +111,9 @@ async fn list(network: &NetworkArgs, json: bool) -> Result<(), Failure> {
 
 async fn delete(args: &PayloadArgs, json: bool) -> Result<(), Failure> {
     let client = args.network.client()?;
-    let record = client.delete_payload(args.id).await?;
+    let (details, _) = client.send_json(Request::delete(format!("/app/payloads/{}", args.id))).await?;
     let erasures = confirm_erasures(&client).await;
-    let shown = Shown::new(record, erasures.as_ref());
+    let shown = Shown::new(details, erasures.as_ref());
     if shown.unconfirmed_nodes.as_ref().is_some_and(|nodes| !nodes.is_empty()) {
         eprintln!("warning: not all nodes of the holders have confirmed that their file is gone");
         eprintln!(
@@ -136,24 +138,28 @@ async fn confirm_erasures(client: &Client) -> Option<Erasures> {
 #[derive(Serialize)]
 struct Shown {
     #[serde(flatten)]
-    record: PayloadRecord,
+    details: PayloadDetails,
     /// The nodes that may still have its file. `None` unless it is deleted, and a node has asked them.
     #[serde(skip_serializing_if = "Option::is_none")]
     unconfirmed_nodes: Option<Vec<u64>>,
 }
 
 impl Shown {
-    fn new(record: PayloadRecord, erasures: Option<&Erasures>) -> Self {
+    fn new(details: PayloadDetails, erasures: Option<&Erasures>) -> Self {
+        let record = &details.record;
         let erasures = erasures.filter(|_| record.deleted_by.is_some());
         let unconfirmed_nodes =
-            erasures.map(|erasures| erasures.unconfirmed_nodes(&record).iter().map(|node| node.0).collect());
-        Self { record, unconfirmed_nodes }
+            erasures.map(|erasures| erasures.unconfirmed_nodes(record).iter().map(|node| node.0).collect());
+        Self { details, unconfirmed_nodes }
     }
 
     fn line(&self) -> String {
-        let PayloadRecord { id, digest, size, deleted_by, .. } = &self.record;
+        let PayloadRecord { id, digest, size, deleted_by, .. } = &self.details.record;
         let state = match self.unconfirmed_nodes.as_deref() {
-            _ if deleted_by.is_none() => format!("{size} bytes"),
+            _ if deleted_by.is_none() => match self.details.expires_at {
+                Some(expires_at) => format!("{size} bytes, expires {}", date(expires_at)),
+                None => format!("{size} bytes"),
+            },
             None => "deleted, not confirmed".to_owned(),
             Some([]) => "deleted".to_owned(),
             Some(nodes) => {
@@ -164,3 +170,12 @@ impl Shown {
         format!("{id}  {digest}  {state}\n")
     }
 }
+
+/// A time in microseconds since 1970, for people.
+fn date(micros: u64) -> String {
+    let seconds = Duration::from_micros(micros).as_secs().min(DATE_SECONDS_MAX);
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(seconds)).to_string()
+}
+
+/// The end of the year 9999, after which dates cannot be formatted. Only a lying node shows a later expiry.
+const DATE_SECONDS_MAX: u64 = 253_402_300_799;

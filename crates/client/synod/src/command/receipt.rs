@@ -143,6 +143,11 @@ fn proven(args: &ReceiptVerifyArgs, receipt: &VerifiedReceipt) -> Result<Option<
             format!("that this message was written at key {key}"),
             "check that key and message exactly match those of this transaction; a private message needs --author",
         ),
+        (Some(key), None, _) if args.deleted => (
+            vec![message_deleted(receipt, args.author.map(|author| ActorId(author.0)), key)],
+            format!("that the message at key {key} was deleted"),
+            "check the key; a private message needs --author",
+        ),
         (_, _, Some(hash)) => (
             transaction_executed(&args.instance, hash),
             format!("anything about the transaction {hash} on instance {}", args.instance),
@@ -216,6 +221,24 @@ fn private_message_written(receipt: &VerifiedReceipt, author: ActorId, key: u64,
         claims: adapter_claims(synod_log::NAME, synod_log::private_claims(author, key, message.as_bytes())),
         words: format!("actor {id} wrote this private message at key {key} in transaction {}", receipt.txid),
         facts: json!({"key": key, "message": message, "author": id}),
+    }
+}
+
+/// The statement about a deletion. Only a private message has an `author`.
+fn message_deleted(receipt: &VerifiedReceipt, author: Option<ActorId>, key: u64) -> Statement {
+    let txid = receipt.txid;
+    let Some(author) = author else {
+        return Statement {
+            claims: adapter_claims(synod_log::NAME, synod_log::deletion_claims(key)),
+            words: format!("the message at key {key} was deleted in transaction {txid}"),
+            facts: json!({"key": key, "deleted": true}),
+        };
+    };
+    let id = author.to_hex();
+    Statement {
+        claims: adapter_claims(synod_log::NAME, synod_log::private_deletion_claims(author, key)),
+        words: format!("actor {id} deleted its private message at key {key} in transaction {txid}"),
+        facts: json!({"key": key, "deleted": true, "author": id}),
     }
 }
 
@@ -348,6 +371,22 @@ mod tests {
         }
         // The digest of the log without the adapter's name.
         assert!(judge(synod_log::claims(70, b"hello"), "--key 70 --message hello").is_err());
+    }
+
+    #[test]
+    fn a_deletion_is_not_an_empty_message() {
+        let claims = adapter_claims("log", synod_log::deletion_claims(70));
+        let words = "the message at key 70 was deleted in transaction 2.3";
+        assert_eq!(judge(claims, "--key 70 --deleted"), Ok(Some(words.into())));
+        let private = format!("--key 70 --deleted --author {}", B256::repeat_byte(7));
+        for other in ["--key 71 --deleted", "--key 70 --message=", &private] {
+            assert!(judge(claims, other).is_err(), "{other}");
+        }
+        assert!(judge(adapter_claims("log", synod_log::claims(70, b"")), "--key 70 --deleted").is_err());
+        for incomplete in ["--key 70", "--deleted", "--key 70 --deleted --message hello"] {
+            let line = format!("synod receipt verify r {incomplete}");
+            assert!(Cli::try_parse_from(line.split_whitespace()).is_err(), "{incomplete}");
+        }
     }
 
     #[test]

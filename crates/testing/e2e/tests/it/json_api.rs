@@ -103,7 +103,20 @@ fn programs_write_read_and_prove() {
     api.ok("PUT /v1/groups/buyers", json!({"actors": [reader]}));
     assert_eq!(member.get(&private)["message"], "price");
 
-    let stored = api.ok("POST /v1/payloads", json!({"content": "YmlsbA==", "holders": [reader]}));
+    let deletion = format!("DELETE /v1/log/1?request_id={}", "cd".repeat(16));
+    let deleted = api.ok(&deletion, Value::Null);
+    api.refuses("GET /v1/log/1", Value::Null, 404, "KeyNotFound");
+    api.ok("PUT /v1/log/1", json!({"message": "later"}));
+    assert_eq!(api.ok(&deletion, Value::Null), deleted);
+    assert_eq!(api.get("/v1/log/1")["message"], "later", "a retry deletes nothing");
+    member.refuses("DELETE /v1/private-log/2", Value::Null, 404, "KeyNotFound");
+    api.ok("DELETE /v1/private-log/2", Value::Null);
+    member.refuses(&format!("GET {private}"), Value::Null, 404, "KeyNotFound");
+
+    let expiring = |expires_at: u64| json!({"content": "YmlsbA==", "holders": [reader], "expires_at": expires_at});
+    api.refuses("POST /v1/payloads", expiring(1), 400, "PayloadExpiryNotValid");
+    let stored = api.ok("POST /v1/payloads", expiring(1 << 52));
+    assert_eq!(stored["payload"]["expires_at"], 1_u64 << 52);
     let id = &stored["payload"]["id"];
     assert_eq!(member.get(&format!("/v1/payloads/{id}/content"))["content"], "YmlsbA==");
     assert_eq!(sandbox.synod(&["payload", "get", &id.to_string()]).succeeded().stdout, "bill");

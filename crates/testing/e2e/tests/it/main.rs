@@ -18,6 +18,7 @@ mod console;
 mod corporate_pki;
 mod cosigning;
 mod custody;
+mod deletions;
 mod disk_space;
 mod doctor;
 mod documents;

@@ -1,0 +1,112 @@
+//! Messages are deleted, and payloads expire. Voters co-sign and actors sign their requests, so every node checks each call.
+
+use std::fs;
+use std::time::UNIX_EPOCH;
+
+use serde_json::{Value, json};
+use synod_e2e::{Finished, Options, Sandbox, wait_until};
+
+fn cosigned() -> Sandbox {
+    Sandbox::with_arguments(&["--cosigned", "--signed-requests"])
+}
+
+fn as_member(sandbox: &Sandbox, number: u8, command: &str) -> Finished {
+    sandbox.shell(&format!("cd $SYNOD_DIR && synod {command} --identity members/member-{number}"))
+}
+
+fn seconds_from_now(seconds: u64) -> u64 {
+    UNIX_EPOCH.elapsed().unwrap().as_secs() + seconds
+}
+
+#[test]
+fn a_deleted_message_has_a_receipt_and_reaches_the_feed() {
+    let sandbox = cosigned();
+    let run = |number, command: &str| as_member(&sandbox, number, command);
+    let feed = |number| -> Vec<Value> {
+        let page = run(number, "feed --only log --json").succeeded().json();
+        page["changes"].as_array().unwrap().iter().map(|change| change["data"].clone()).collect()
+    };
+    run(1, "log put --key 7 --message public").succeeded();
+    run(1, "log put --key 7 --message private --reader member-2").succeeded();
+    let author = feed(2)[1]["author"].clone();
+    assert!(run(2, "log delete --key 7 --private").stderr.contains("you have no private message at key 7"));
+
+    for (deleter, option, content) in [(3, "", String::new()), (1, "--private", format!("--author {author}"))] {
+        let txid = run(deleter, &format!("log delete --key 7 {option}")).succeeded().stdout;
+        run(deleter, &format!("receipt get {} --out receipt-{deleter}", txid.trim())).succeeded();
+        sandbox
+            .shell(&format!("synod receipt verify $SYNOD_DIR/receipt-{deleter} --key 7 --deleted {content}"))
+            .succeeded();
+    }
+    for command in ["log get --key 7", "log get --key 7 --author member-1", "log delete --key 7"] {
+        assert!(run(2, command).stderr.contains("no message at key 7"), "{command}");
+    }
+    let deleted = |author| json!({"author": author, "key": "7", "message": "", "encoding": "utf8", "deleted": true});
+    assert_eq!(feed(2), [deleted(Value::Null), deleted(author)]);
+    assert_eq!(feed(3), [deleted(Value::Null)]);
+}
+
+#[test]
+fn a_payload_expires_without_a_request() {
+    let sandbox = cosigned();
+    let run = |command: &str| as_member(&sandbox, 1, command);
+    fs::write(sandbox.dir.join("file"), "passport").unwrap();
+    let put = |expires_at: u64| run(&format!("payload put file --holder member-2 --expires-at {expires_at} --json"));
+    let file = |record: &Value| sandbox.nodes[1].dir.join(format!("ledger/payloads/{}.sealed", record["id"]));
+    assert!(put(1).stderr.contains("PayloadExpiryNotValid"));
+    let kept = put(4_102_444_800).succeeded().json();
+    // A busy machine may not store the content in time.
+    let expiring = wait_until("a payload is stored before its expiry", || {
+        Some(put(seconds_from_now(5))).filter(|stored| stored.status == 0).map(|stored| stored.json())
+    });
+
+    wait_until("the holder has removed the file", || (!file(&expiring).exists()).then_some(()));
+    assert!(run(&format!("payload get {}", expiring["id"])).stderr.contains("PayloadDeleted"));
+    let listed = wait_until("the holder confirms", || {
+        let listed = run("payload list --json").succeeded().json()["payloads"].as_array()?.last()?.clone();
+        (listed["unconfirmed_nodes"] == json!([])).then_some(listed)
+    });
+    assert_eq!((&listed["deleted_by"], &listed["expires_at"]), (&expiring["author"], &expiring["expires_at"]));
+    assert_eq!(run(&format!("payload get {}", kept["id"])).succeeded().stdout, "passport");
+    assert!(run("payload list").succeeded().stdout.contains("40 bytes, expires 2100-01-01T00:00:00Z"));
+}
+
+#[test]
+fn an_older_network_needs_protocol_7_and_a_vote() {
+    // Only its constitution and its members are needed.
+    let template = Sandbox::start();
+    let shown = template.synod(&["constitution", "show"]).succeeded().stdout;
+    let template = template.stop();
+    let older = shown.replace(r#","revision":4"#, "").replace(r#", "expiry": true"#, "");
+    let older = older.replace(r#"{"deletions": true}"#, "").replace("protocol = 7", "protocol = 6");
+    let lines = older.lines().filter(|line| !line.starts_with("public_key") && !line.starts_with("claims"));
+    let folder = template.dir.parent().unwrap();
+    let file = folder.join("older.toml");
+    fs::write(&file, lines.collect::<Vec<_>>().join("\n")).unwrap();
+    let identity = template.dir.join("members/member-1");
+    let arguments = vec!["--constitution".into(), file.into(), "--identity".into(), identity.into()];
+    let sandbox = Sandbox::with(Options { dir: Some(folder.join("older")), arguments });
+    std::os::unix::fs::symlink(template.dir.join("members"), sandbox.dir.join("members")).unwrap();
+
+    let run = |command: &str| as_member(&sandbox, 1, command);
+    fs::write(sandbox.dir.join("file"), "passport").unwrap();
+    let put = "payload put file --holder member-1 --expires-at 2100-01-01T00:00:00Z";
+    let check_refused = || {
+        assert!(run("log delete --key 7").stderr.contains("does not allow the deletion of messages"));
+        assert!(run(put).stderr.contains("does not allow payloads to expire"));
+    };
+    run("log put --key 7 --message hello").succeeded();
+    check_refused();
+    let deletions = "action = 'set_adapter'\nname = 'log'\nsettings = '{\"deletions\": true}'";
+    fs::write(sandbox.dir.join("early.toml"), format!("[[action]]\n{deletions}")).unwrap();
+    let early = run("proposal submit early.toml");
+    assert!(early.status == 1 && early.stderr.contains("protocol 7"), "{}", early.stderr);
+
+    sandbox.decide("action = 'set_protocol'\nnumber = 7");
+    check_refused();
+    sandbox.decide(deletions);
+    sandbox.decide("action = 'set_adapter'\nname = 'payloads'\nsettings = '{\"quota_mib\": 1024}'");
+    for command in ["log delete --key 7", put] {
+        wait_until("the new settings are in force", || (run(command).status == 0).then_some(()));
+    }
+}
