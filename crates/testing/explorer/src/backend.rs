@@ -26,6 +26,9 @@ pub trait Backend {
     /// The time since the start.
     fn now(&self) -> Duration;
 
+    /// The time of a correct clock.
+    fn date(&self) -> synod_types::Time;
+
     /// Lets time pass.
     async fn sleep(&self, time: Duration);
 
@@ -172,6 +175,7 @@ pub enum Method {
     Get,
     Post,
     Put,
+    Delete,
 }
 
 /// The response of an adapter, or of a node in its place.

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use synod_companion::{BUILT_IN, CompanionKit};
-use synod_governance::protocol::PROTOCOL_6;
+use synod_governance::protocol::{Feature, PROTOCOL_6};
 use synod_types::ActorId;
 use synod_worker::AdapterKit;
 
@@ -86,11 +86,15 @@ pub fn settings(name: &str, protocol: u32, operators: &[ActorId]) -> String {
             };
             json!({"policy": "confidential", "revision": revision, "instances": [instance]})
         }
+        synod_log::NAME if Feature::Deletions.is_in(protocol) => json!({"deletions": true}),
+        synod_payloads::NAME if Feature::Deletions.is_in(protocol) => {
+            json!({"quota_mib": 16, "unique_ids": true, "expiry": true})
+        }
         synod_payloads::NAME if protocol < PROTOCOL_6 => json!({"quota_mib": 16}),
         synod_payloads::NAME => json!({"quota_mib": 16, "unique_ids": true}),
         synod_sawtooth::NAME => json!({"families": {FAMILY: {"namespaces": ["01"], "executors": operators}}}),
         synod_corda::NAME => json!({"notaries": [{"name": NOTARY, "group": NOTARY_GROUP, "actors": operators}]}),
-        // The log has no settings, and members vote on those for bitcoin.
+        // The log has no earlier settings, and members vote on those for bitcoin.
         _ => return String::new(),
     };
     settings.to_string()

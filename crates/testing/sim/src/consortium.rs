@@ -198,7 +198,12 @@ impl Consortium {
         let kits = adapters.kits();
         let operators: Vec<_> = members.iter().map(Organisation::id).collect();
         for kit in &kits {
-            genesis.add_adapter(kit.name, &adapters::settings(kit.name, protocol, &operators)).expect("a name");
+            // Only applications delete messages, and runs of the log alone have none.
+            let settings = match adapters {
+                Adapters::Log => String::new(),
+                _ => adapters::settings(kit.name, protocol, &operators),
+            };
+            genesis.add_adapter(kit.name, &settings).expect("a name");
         }
         let genesis = genesis
             .seal(&kits, &service_key, &session_keys(keys), seed(b'g', count))

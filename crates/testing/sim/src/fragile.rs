@@ -112,6 +112,10 @@ impl Adapter for Fragile {
         self.0.configure(tx, old, new)
     }
 
+    fn protocol_needed(&self, settings: &[u8]) -> u32 {
+        self.0.protocol_needed(settings)
+    }
+
     fn is_repeatable(&self, input: &[u8]) -> bool {
         counter_in(input).is_some() || self.0.is_repeatable(input)
     }

@@ -211,6 +211,10 @@ probes! {
     payloads_copied,
     /// Files of deleted payloads that nodes have removed.
     payloads_removed,
+    /// Payloads that the network has deleted at their expiry.
+    payloads_expired,
+    /// Messages that users have deleted.
+    messages_deleted,
     /// Requests to a source.
     fetches,
     /// Questions with a value.

@@ -18,6 +18,7 @@ impl<B: Backend> Explorer<'_, B> {
             self.expect("each node serves the adapters as members have set them", node, serves_adapters).await?;
             self.await_older_records(node).await?;
         }
+        self.check_deletions().await?;
         self.check_shares().await?;
         self.check_former_keys().await?;
         let concerns_all = matches!(kind, Kind::ReplaceActorKey | Kind::Recover);

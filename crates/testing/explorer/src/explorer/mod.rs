@@ -1,6 +1,7 @@
 //! The members and the operators of all nodes, as one party. They take one step after the other.
 
 mod checks;
+mod deletions;
 mod nodes;
 mod organisations;
 mod recovery;

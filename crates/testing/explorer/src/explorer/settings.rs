@@ -46,7 +46,7 @@ impl<B: Backend> Explorer<'_, B> {
         self.expect("the status names co-signers exactly while voters co-sign", node, knows_mode).await
     }
 
-    /// With an odd pick, members stop at protocol 6 on their way. They then vote for unique IDs of payloads.
+    /// With an odd pick, members stop at protocol 6 on their way. They then vote for the settings that the new protocol allows.
     pub(super) async fn raise_protocol(&self, operation: Operation) -> Checked<Outcome> {
         let before = self.consortium();
         if before.protocol == LATEST {
@@ -54,8 +54,13 @@ impl<B: Backend> Explorer<'_, B> {
         }
         let target = if before.protocol < PROTOCOL_6 && operation.pick % 2 == 1 { PROTOCOL_6 } else { LATEST };
         self.decide(&[Action::SetProtocol(target)]).await?;
-        if before.has_adapter("payloads") && !before.has(Feature::UniquePayloadIds) {
+        let after = self.consortium();
+        let gains = |feature| after.has(feature) && !before.has(feature);
+        if before.has_adapter("payloads") && (gains(Feature::UniquePayloadIds) || gains(Feature::Deletions)) {
             self.decide(&[Action::SetAdapter("payloads")]).await?;
+        }
+        if gains(Feature::Deletions) {
+            self.decide(&[Action::SetAdapter("log")]).await?;
         }
         Ok(Outcome::Done)
     }

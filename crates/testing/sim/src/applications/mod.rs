@@ -4,6 +4,8 @@
 //! |---|---|
 //! | `tokens` | balances follow from the transfers; access rules hide balances and events from a rival; old receipts stay |
 //! | `payloads` | every node of a holder gets the content, and removes it after a deletion; other actors find no record |
+//! | `expiry` | a payload is deleted at its expiry and not before, and its files go |
+//! | `messages` | a deleted message is gone for all readers; only its author deletes a private one |
 //! | `sources` | each question gets one callback, with a price that the server has named |
 //! | `bonds` | each bond is recorded, and paid out once, after its end, to the right account |
 //! | `custody` | the [checks of custody](synod_regtest::checks): coins back all tokens, and each deposit and withdrawal ends once |
@@ -14,6 +16,8 @@ mod bonds;
 mod corda;
 pub(crate) mod custody;
 pub(crate) mod ethereum;
+mod expiry;
+mod messages;
 mod payloads;
 mod sawtooth;
 mod sources;
@@ -21,8 +25,12 @@ mod tokens;
 
 use std::cell::{Cell, RefCell};
 
+use synod_governance::Tables;
+use synod_governance::protocol::Feature;
+
 use crate::check::Checked;
 use crate::clock::Instant;
+use crate::governor::READABLE;
 use crate::swarm::Delay;
 use crate::users::{self, Story, Task};
 use crate::world::World;
@@ -31,7 +39,7 @@ use crate::world::World;
 type Application = for<'t> fn(&'t Task<'t>) -> Story<'t>;
 
 /// The tasks of a run, with their names.
-const TASKS: [(&str, Application); 8] = [
+const TASKS: [(&str, Application); 10] = [
     ("the end of the faults", |task| Box::pin(end_faults(task))),
     ("tokens", |task| Box::pin(tokens::run(task))),
     ("payloads", |task| Box::pin(payloads::run(task))),
@@ -40,6 +48,8 @@ const TASKS: [(&str, Application); 8] = [
     ("custody", |task| Box::pin(custody::run(task))),
     ("sawtooth", |task| Box::pin(sawtooth::run(task))),
     ("corda", |task| Box::pin(corda::run(task))),
+    ("messages", |task| Box::pin(messages::run(task))),
+    ("expiry", |task| Box::pin(expiry::run(task))),
 ];
 
 /// Runs all applications to their ends. The faults end meanwhile.
@@ -69,6 +79,11 @@ async fn end_faults(task: &Task<'_>) -> Checked {
 async fn think(task: &Task<'_>, steps: u64) {
     let faults_last = task.world().swarm.faults_last;
     task.sleep(Delay { min: 0, max: 2 * faults_last / steps }).await;
+}
+
+/// Whether the founding settings let messages be deleted and payloads expire.
+fn has_deletions(world: &World) -> bool {
+    Feature::Deletions.is_in(Tables::new(&world.consortium.tables).protocol().expect(READABLE))
 }
 
 /// Longer than a shutdown and the start after it.

@@ -15,10 +15,10 @@ use crate::governor::READABLE;
 use crate::users::{Http, Task, User};
 use crate::world::World;
 
-struct Payload {
-    id: u64,
-    content: Vec<u8>,
-    holders: BTreeSet<ActorId>,
+pub(super) struct Payload {
+    pub id: u64,
+    pub content: Vec<u8>,
+    pub holders: BTreeSet<ActorId>,
 }
 
 pub async fn run(task: &Task<'_>) -> Checked {
@@ -48,21 +48,28 @@ pub async fn run(task: &Task<'_>) -> Checked {
 }
 
 async fn create(author: User<'_>, content: Vec<u8>) -> Checked<Payload> {
-    let task = author.task;
-    let nodes = task.world().tables().nodes().expect(READABLE);
-    let owners: Vec<_> = nodes.into_values().map(|entry| entry.owner).collect();
-    let holders: BTreeSet<_> = (0..3).map(|_| *task.prng().pick(&owners)).collect();
-    let body = json!({
-        "digest": sha256(&[&content]).to_hex(),
-        "size": content.len(),
-        "holders": holders.iter().map(ActorId::to_hex).collect::<Vec<_>>(),
-    });
-    let record = expect(author, &Http::post(NAME, "", body.to_string()), 200).await?;
+    let holders = draw_holders(author.task);
+    let record = expect(author, &Http::post(NAME, "", description(&content, &holders).to_string()), 200).await?;
     Ok(Payload { id: record["id"].as_u64().expect("a record has an ID"), content, holders })
 }
 
+pub(super) fn draw_holders(task: &Task<'_>) -> BTreeSet<ActorId> {
+    let nodes = task.world().tables().nodes().expect(READABLE);
+    let owners: Vec<_> = nodes.into_values().map(|entry| entry.owner).collect();
+    (0..3).map(|_| *task.prng().pick(&owners)).collect()
+}
+
+/// The body of the request that creates a payload.
+pub(super) fn description(content: &[u8], holders: &BTreeSet<ActorId>) -> Value {
+    json!({
+        "digest": sha256(&[content]).to_hex(),
+        "size": content.len(),
+        "holders": holders.iter().map(ActorId::to_hex).collect::<Vec<_>>(),
+    })
+}
+
 /// Sends the content to one node of a holder. Members may have removed them all, and then there is nothing to do.
-fn upload(task: &Task<'_>, payload: &Payload) -> Checked<Option<()>> {
+pub(super) fn upload(task: &Task<'_>, payload: &Payload) -> Checked<Option<()>> {
     let mut world = task.world();
     let nodes = nodes_of_holders(&world, payload);
     if nodes.is_empty() {
@@ -111,7 +118,7 @@ fn is_readable(world: &World, reader: User<'_>, payload: &Payload) -> Checked<Op
     Ok(Some(()))
 }
 
-fn nodes_with(world: &World, payload: &Payload) -> Vec<NodeId> {
+pub(super) fn nodes_with(world: &World, payload: &Payload) -> Vec<NodeId> {
     let mut nodes = world.participants();
     nodes.retain(|node| world.machines[node].payloads.contains_key(&payload.id));
     nodes
@@ -124,7 +131,7 @@ fn nodes_of_holders(world: &World, payload: &Payload) -> Vec<NodeId> {
     nodes
 }
 
-async fn expect(user: User<'_>, request: &Http, status: u16) -> Checked<Value> {
+pub(super) async fn expect(user: User<'_>, request: &Http, status: u16) -> Checked<Value> {
     let reply = user.send(request).await?;
     let body = serde_json::from_slice(&reply.body).expect("the adapter responds with JSON");
     if reply.status != status {

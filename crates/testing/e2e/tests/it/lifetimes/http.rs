@@ -74,6 +74,7 @@ impl Processes<'_> {
             Method::Get => "GET",
             Method::Post => "POST",
             Method::Put => "PUT",
+            Method::Delete => "DELETE",
         };
         let path = format!("/app/{}/{}", request.adapter, request.target);
         let request_id = format!("{:032x}", self.next_number());

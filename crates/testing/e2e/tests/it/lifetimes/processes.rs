@@ -174,6 +174,10 @@ impl Backend for Processes<'_> {
         self.started.elapsed()
     }
 
+    fn date(&self) -> synod_types::Time {
+        synod_types::Time(0).after(std::time::UNIX_EPOCH.elapsed().unwrap())
+    }
+
     async fn sleep(&self, time: Duration) {
         thread::sleep(time);
     }

@@ -64,6 +64,10 @@ impl Backend for Simulation<'_> {
         Duration::from_micros(self.task.world().now.0)
     }
 
+    fn date(&self) -> synod_types::Time {
+        crate::clock::EPOCH.after(self.now())
+    }
+
     async fn sleep(&self, time: Duration) {
         let micros = time.as_micros() as u64;
         self.task.sleep(Delay { min: micros, max: micros }).await;
@@ -174,6 +178,7 @@ impl Backend for Simulation<'_> {
             Method::Get => Http::get(adapter, target),
             Method::Post => Http::post(adapter, target, body),
             Method::Put => Http::put(adapter, target, body),
+            Method::Delete => Http::delete(adapter, target),
         };
         self.task.catch_up();
         let given_up = self.task.world().probes.given_up;
