@@ -36,6 +36,7 @@ fn developers_guides_commands_work() {
         "docs/src/develop/http.md",
         "docs/src/develop/json-api.md",
         "docs/src/develop/feed.md",
+        "docs/src/develop/deletion.md",
         "docs/src/develop/payloads.md",
     ]);
 }
