@@ -186,16 +186,15 @@ const LISTING_BYTES_MAX: usize = 640 << 20;
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt;
-
     use super::*;
 
     /// A bucket whose child reports a confinement, waits for a request, and sends these bytes.
     fn answering(folder: &Path, answer: &[u8]) -> Bucket {
         let program = folder.join("child");
         let script = "#!/bin/sh\nhead -c 2\nhead -c 1 >/dev/null\ncat \"$0.answer\"\n";
-        fs::write(&program, script).unwrap();
-        fs::set_permissions(&program, fs::Permissions::from_mode(0o700)).unwrap();
+        // Another test's child could inherit a file that this process writes, and Linux then refuses to run it.
+        let install = r#"printf %s "$1" >"$0" && chmod 700 "$0""#;
+        assert!(Command::new("sh").args(["-c", install]).arg(&program).arg(script).status().unwrap().success());
         fs::write(folder.join("child.answer"), answer).unwrap();
         let options = Options { node: None, environment: Some(Vec::new()), program: Some(program) };
         Bucket::new(BucketUrl::parse("s3://bank").unwrap(), options)

@@ -77,7 +77,8 @@ impl Call<'_> {
 
     /// Kills a child whose answer does not fit the request.
     pub(super) fn reject(&self) -> io::Error {
-        io::Error::other(self.shared.end("has sent an invalid answer"))
+        self.shared.end("has sent an invalid answer to another call");
+        io::Error::other("the process for the bucket has sent an invalid answer")
     }
 }
 
