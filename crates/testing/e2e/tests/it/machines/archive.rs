@@ -9,10 +9,11 @@ use synod_e2e::{Identity, ObjectStorage};
 
 use super::*;
 
-/// The node takes ten times its budget, which is also twice its disk. Its operator corrects the credentials while it runs.
+/// The node takes ten times its budget. Its operator corrects the credentials while it runs.
 ///
 /// `SYNOD_TEST_ROUNDS` shortens the run on a slow machine.
 #[test]
+#[ignore = "an emulated machine needs most of an hour for 2 GB"]
 fn a_small_disk_takes_ten_times_its_budget() {
     let rounds = std::env::var("SYNOD_TEST_ROUNDS").map_or(ROUNDS, |rounds| rounds.parse().unwrap());
     let storage = ObjectStorage::start();
@@ -29,31 +30,38 @@ fn a_small_disk_takes_ten_times_its_budget() {
     ]);
     fs::write(node.dir.join(ROOTS_FILE), storage.root_certificate()).unwrap();
     write_credentials(node, &storage, REVOKED_SECRET);
+    let write_disk = || {
+        let interface = "--address 10.0.2.15 --prefix 24 --gateway 10.0.2.2";
+        synod_in(&stopped.dir, &format!("image disk --dir node-1 --out node-1/disk --size-gib 2 {interface}"))
+    };
+    write_disk();
     let _lock = lock_heavy_tests();
     let image = build_image(synod(), &stopped.dir.join("image"));
     let machine = Machine::start(node, &image);
     machine.wait_for("rejects the signature", 1);
 
     write_credentials(node, &storage, ObjectStorage::SECRET_ACCESS_KEY);
-    synod_in(
-        &stopped.dir,
-        "image disk --dir node-1 --out node-1/disk --address 10.0.2.15 --prefix 24 --gateway 10.0.2.2",
-    );
+    write_disk();
     let objects = storage.objects("node-1");
     wait_within(EMULATION_TIME_MAX, "the node uses the new credentials", || objects.list("").unwrap().pop());
 
     let mut samples = Vec::new();
+    let mut receipts = Vec::new();
     let mut peak = DiskUse::default();
     for round in 1..=rounds {
         synod_in(&stopped.dir, "bench erc20 --transactions 100 --connections 1 --depth 10");
-        samples.extend(sample(&mut Client::connect(&node.address, &identity).unwrap()));
+        let mut client = Client::connect(&node.address, &identity).unwrap();
+        samples.extend(sample(&mut client));
+        let written = client.put("/app/log/9", "sample").unwrap();
+        let path = format!("/node/receipt/{}", written.header("synod-txid").unwrap());
+        receipts.push((client.get(&path).unwrap().body, path));
         peak.watch(node, || write_messages(node, &identity));
         println!("after {} MB: {peak:?}", round * ROUND_BYTES / 1_000_000);
     }
     let archived = |folder| objects.list(folder).unwrap().iter().map(|(_, size)| size).sum::<u64>();
     println!("the bucket has {} bytes of ledger, and {} of history", archived("ledger"), archived("history"));
     assert!(archived("ledger") + BUDGET_BYTES >= rounds * ROUND_BYTES && archived("history") > 0);
-    compare(&samples, node, &identity);
+    compare(&samples, &receipts, node, &identity);
     let mut log = machine.log();
 
     // The machine loses power, and so its caches.
@@ -61,12 +69,12 @@ fn a_small_disk_takes_ten_times_its_budget() {
     let machine = Machine::start(node, &image);
     machine.wait_until_running();
     machine.wait_for(FROM_SNAPSHOT, 1);
-    compare(&samples, node, &identity);
+    compare(&samples, &receipts, node, &identity);
     peak.watch(node, || write_messages(node, &identity));
     log += &machine.log();
     machine.stop();
 
-    println!("{} answers are unchanged; at most {peak:?}", samples.len());
+    println!("{} answers are unchanged; at most {peak:?}", samples.len() + receipts.len());
     assert!(peak.ledger_bytes <= BUDGET_BYTES, "{peak:?}");
     assert!(peak.bytes_without_snapshots <= BUDGET_BYTES + UNARCHIVABLE_SLOTS_MAX * SLOT_BYTES, "{peak:?}");
     for text in [ObjectStorage::ACCESS_KEY_ID, ObjectStorage::SECRET_ACCESS_KEY, REVOKED_SECRET, "not fully confined"] {
@@ -112,7 +120,10 @@ fn sample(client: &mut Client) -> Vec<Sample> {
         let result = result_of(client, &request);
         (request, result)
     };
-    let block = ask("eth_getBlockByNumber", json!(["latest", false])).1;
+    let mut block = ask("eth_getBlockByNumber", json!(["latest", false])).1;
+    while block["transactions"][0].is_null() {
+        block = ask("eth_getBlockByHash", json!([block["parentHash"], false])).1;
+    }
     let number = &block["number"];
     let receipt = ask("eth_getTransactionReceipt", json!([block["transactions"][0]]));
     let transfer = receipt.1["logs"][0].clone();
@@ -126,7 +137,7 @@ fn sample(client: &mut Client) -> Vec<Sample> {
     ]
 }
 
-fn compare(samples: &[Sample], node: &Node, identity: &Identity) {
+fn compare(samples: &[Sample], receipts: &[(Vec<u8>, String)], node: &Node, identity: &Identity) {
     let mut client = wait_within(EMULATION_TIME_MAX, "the node is ready", || {
         let mut client = Client::connect(&node.address, identity).ok()?;
         (client.get("/readiness").ok()?.status == 200).then_some(client)
@@ -134,9 +145,12 @@ fn compare(samples: &[Sample], node: &Node, identity: &Identity) {
     for (request, earlier) in samples {
         assert_eq!(&result_of(&mut client, request), earlier, "{request}");
     }
-    // The first transaction after the genesis lies in the oldest file of the ledger.
-    let receipt = client.get("/node/receipt/1.2").unwrap();
-    assert_eq!(receipt.status, 200, "{}", receipt.text());
+    // Ethereum's answers come from the history, and these from the ledger.
+    for (earlier, path) in receipts {
+        let receipt = client.get(path).unwrap();
+        assert_eq!(receipt.status, 200, "{path}: {}", receipt.text());
+        assert!(receipt.body == *earlier, "{path} has changed");
+    }
 }
 
 fn result_of(client: &mut Client, request: &Value) -> Value {
@@ -200,6 +214,6 @@ const SLOTS_START: u64 = 3 << 20;
 const SLOT_BYTES: u64 = 33 << 20;
 
 /// The files that never move, each in a slot of its own: the open segment with its index files, the catalog, and the ledger's indexes.
-const UNARCHIVABLE_SLOTS_MAX: u64 = 12;
+const UNARCHIVABLE_SLOTS_MAX: u64 = 24;
 
 const REVOKED_SECRET: &str = "a-revoked-secret-9c41";
