@@ -106,6 +106,8 @@ pub enum Asked {
         /// The [size](Self::whole_bytes) of the first request.
         whole_bytes: u64,
     },
+    /// Only a frame `NODES`, with the digests of the keys in the committed node list. From protocol 7 on.
+    Nodes,
 }
 
 impl Asked {
@@ -143,6 +145,7 @@ encode_variants! {
         6 => History { file },
         7 => Missed { after, bytes_min },
         8 => Continued { snapshot, frames, whole_bytes },
+        9 => Nodes,
     }
 }
 
@@ -158,6 +161,7 @@ pub const DIGEST: u8 = 8;
 pub const SHARED: u8 = 9;
 pub const FILE: u8 = 10;
 pub const SKIPPED: u8 = 11;
+pub const NODES: u8 = 12;
 
 /// Whether a peer that has sent this many `bytes` of history or older records since it has `begun` is below the lowest speed.
 pub fn is_too_slow(bytes: u64, begun: Instant) -> bool {

@@ -41,6 +41,7 @@ pub use locked::copy_target::CopyTarget;
 pub use locked::older_records::OlderRecords;
 pub use locked::recover::{Continuation, ContinueError, SealSharesError, seal_shares};
 pub use locked::vouchers::{Vouchers, Vouching};
+pub use locked::witnesses::NodeList;
 pub use locked::{LockedError, LockedNode, MissingShares};
 pub use network::{AcceptedPeer, PeerNetwork, PeerSetup};
 pub use nodes::{NodeKeys, Peer};

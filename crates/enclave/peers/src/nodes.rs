@@ -299,6 +299,11 @@ impl NodeKeys {
         keys.into_keys().collect()
     }
 
+    /// The keys in the node list.
+    pub fn listed_keys(&self) -> Vec<ActorId> {
+        self.list.borrow().nodes.values().copied().collect()
+    }
+
     /// The slot of a key in the node list.
     pub fn slot_of(&self, key: ActorId) -> Option<NodeId> {
         self.list.borrow().slot_of(key)

@@ -9,7 +9,8 @@ use synod_enclave::{Absence, Confirmations, CopyTarget, LockedNode, Provision, P
 use synod_host::{Host, NodeConfig, dial};
 use synod_types::boundary::Append;
 use synod_types::{LogIndex, NodeId, Threshold};
-use tokio::time::timeout;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{key_replaced_hint, stored_ledger};
 use crate::failure::{Failure, Hint};
@@ -78,7 +79,7 @@ impl Copier<'_> {
     /// # Errors
     /// If the ledger is not writable.
     pub async fn after_absence(&self, host: &mut Host) -> Result<bool, Failure> {
-        let Some(absence) = self.absence(host)? else { return Ok(false) };
+        let Some(mut absence) = self.absence(host)? else { return Ok(false) };
         let bytes_min = host.whole_copy_bytes();
         if absence.duration.as_secs().saturating_mul(LEDGER_BYTES_PER_SECOND_MAX) < bytes_min {
             return Ok(false);
@@ -86,6 +87,9 @@ impl Copier<'_> {
         // A lying peer could otherwise keep a voter from starting.
         let time_max = (COPY_TIME_MIN + absence.duration / ABSENCE_PER_COPY_TIME).min(COPY_TIME_MAX);
         let others: Vec<_> = self.senders.iter().filter(|(peer, _)| *peer != self.provision.slot).collect();
+        if absence.needs_witnesses() {
+            self.ask_witnesses(&mut absence).await;
+        }
         let mut costly_failures = 0;
         for (peer, address) in &others {
             let copied = timeout(time_max, self.copy_from(address, Some(bytes_min), Some(&absence), host)).await;
@@ -117,6 +121,23 @@ impl Copier<'_> {
             }
         }
         Ok(host.gap().is_some())
+    }
+
+    /// Adds the node lists of all peers that answer in time.
+    async fn ask_witnesses(&self, absence: &mut Absence) {
+        let mut requests = JoinSet::new();
+        for (_, address) in self.config.peers.iter().filter(|(peer, _)| **peer != self.provision.slot) {
+            let node = Arc::clone(self.node);
+            let address = address.clone();
+            requests.spawn(async move { node.request_node_list(dial(&address).await?).await });
+        }
+        let deadline = Instant::now() + WITNESSES_TIME_MAX;
+        while let Ok(Some(answer)) = timeout_at(deadline, requests.join_next()).await {
+            // The refusal of a copy says that confirmations are missing.
+            if let Ok(Ok(list)) = answer {
+                absence.add_witness(list);
+            }
+        }
     }
 
     fn absence(&self, host: &Host) -> Result<Option<Absence>, Failure> {
@@ -212,6 +233,9 @@ const DIRECTORY: &str = "check the ledger's directory";
 
 /// No network writes its ledger faster. After a shorter absence than the smallest copy needs at this rate, a node does not ask.
 const LEDGER_BYTES_PER_SECOND_MAX: u64 = 64 << 20;
+
+/// How long an absent node waits for the node lists of its peers. One that hangs delays the start by this much.
+const WITNESSES_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// The time that a node gives each peer for a copy after the shortest absence.
 const COPY_TIME_MIN: Duration = Duration::from_secs(10);

@@ -137,6 +137,17 @@ async fn removed_nodes_get_no_copies() {
     assert!(matches!(refused, Err(ProvisionError::Connection(_) | ProvisionError::Removed)), "{refused:?}");
 }
 
+#[tokio::test]
+async fn a_node_list_omits_removed_nodes() {
+    let network = Network::new(3);
+    let hosts: Vec<_> = (1..=2).map(|id| network.start(id)).collect();
+    timeout(SOON, decide(&network, &hosts[0], vec![Action::RemoveNode(RemoveNode { node: NodeId(3) })])).await.unwrap();
+    let (near, far) = duplex(1 << 20);
+    hosts[0].accept_at(Listener::Peer, far);
+    let listed = timeout(SOON, locked(&network, 2).request_node_list(near)).await.unwrap().unwrap();
+    assert_eq!(*listed.keys(), network.slots[..2].iter().map(|(_, key)| key.verifying_key().digest()).collect());
+}
+
 /// The ledger with the records in `served`, and its outline.
 fn outlined(served: &Arc<Mutex<Vec<LogRecord>>>) -> StoredLedger {
     let read = Arc::clone(served);

@@ -2,10 +2,12 @@
 //!
 //! It differs from a new node in three ways. It keeps its promises, so its vote record [follows the copy](synod_node::vote_after_copy).
 //! It has most of the history. And it knows the network at the time when it stopped: a copy must have the last change of nodes and keys
-//! from then, and with co-signatures, the co-signers from then or their successors must confirm it. Without co-signatures, a node that
-//! was listed at that time can still send a false branch, as it could lead this node onto one. But that branch has no epoch whose keys the
-//! sender lacks, and only such governance as members have signed.
+//! from then, and with co-signatures, the co-signers from then or their successors must confirm it.
+//!
+//! Without co-signatures, any node that was listed at that time can sign a false branch, with which this node might never start again. No
+//! check of the blocks can rule that out. So other peers must [confirm](super::witnesses) that the sender is still listed.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,6 +19,7 @@ use synod_node::{cosigners_in_vote, open_manifest};
 use synod_types::boundary::EntryKind;
 use synod_types::{Decode, LogIndex, Untrusted};
 
+use super::witnesses::{NodeList, Witnesses};
 use super::{LockedNode, keys_with};
 use crate::provisioning::Provision;
 use crate::stored::StoredLedger;
@@ -36,6 +39,22 @@ pub struct Absence {
     pub(super) cosigners: Option<Cosigners>,
     /// The files with history that its newest snapshot lists.
     pub(super) files: Vec<AgreedFile>,
+    /// What its peers say about the nodes of today; `None` unless it [needs that](Self::needs_witnesses).
+    pub(super) witnesses: Option<Witnesses>,
+}
+
+impl Absence {
+    /// Whether the node takes a copy only from a sender that other peers confirm.
+    pub const fn needs_witnesses(&self) -> bool {
+        self.witnesses.is_some()
+    }
+
+    /// Adds the [answer](LockedNode::request_node_list) of a peer.
+    pub fn add_witness(&mut self, list: NodeList) {
+        if let Some(witnesses) = &mut self.witnesses {
+            witnesses.lists.push(Arc::new(list));
+        }
+    }
 }
 
 impl LockedNode {
@@ -66,6 +85,8 @@ impl LockedNode {
             let manifest = open_manifest(ends, number, self.network, &self.key, |check| keys_with(keys, check)).ok()?;
             Some(Manifest::decode(&manifest).ok()?.agreed_files().collect())
         };
+        let witnesses =
+            cosigners.is_none().then(|| Witnesses { lists: Vec::new(), is_needed: self.listed_nodes().len() > 2 });
         Some(Absence {
             duration: self.calendar.now().since(last_block.time),
             last,
@@ -74,6 +95,7 @@ impl LockedNode {
             recovery: Bytes::copy_from_slice(public.records.recovery_bytes()),
             // Their roots authenticate these files, also if the list is forged.
             files: ledger.snapshots.shared().ok()?.into_iter().find_map(files_of).unwrap_or_default(),
+            witnesses,
         })
     }
 }

@@ -44,6 +44,9 @@ impl LockedNode {
             (None, None) => Asked::Whole,
         };
         let (mut tls, sending) = self.request_copy(connect().await?, asked).await?;
+        if let Some(witnesses) = target.absence.and_then(|absence| absence.witnesses.as_ref()) {
+            witnesses.check_early(sending.key)?;
+        }
         let (mut receiving, begun) = (Receiving::new(self, provision, target, sending), Instant::now());
         let mut frames_before = 0;
         while let Frames::Broken(error) = receiving.read_frames(tls).await? {

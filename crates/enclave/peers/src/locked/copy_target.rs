@@ -474,6 +474,11 @@ impl<'c> Receiving<'c> {
             let derived = &self.ledger.as_ref().ok_or_else(out_of_order)?.derived;
             let cosigners = derived.cosigners.as_ref().ok_or_else(|| invalid("the ledger ends before the snapshot"))?;
             shared.confirm(cosigners, self.sending.key).await?;
+            // The node has missed the switch to co-signatures, so it takes the co-signers from this ledger.
+            if let Some(witnesses) = self.absence.and_then(|absence| absence.witnesses.as_ref()) {
+                let nodes = &derived.tip.signers.keys().nodes;
+                witnesses.check(self.sending.key, self.node.network, nodes, derived.audit.tables())?;
+            }
         } else {
             self.check_sender(true)?;
             let audited = self.ledger.as_ref().and_then(|ledger| ledger.derived.expected_tables);
@@ -522,6 +527,9 @@ impl<'c> Receiving<'c> {
         }
         let slot = nodes.iter().find(|(_, key): &(_, &VerifyingKey)| key.digest() == self.sending.key);
         let (slot, tables) = (slot.map(|(slot, _)| *slot), ledger.derived.audit.tables());
+        if let Some(witnesses) = self.absence.and_then(|absence| absence.witnesses.as_ref()) {
+            witnesses.check(self.sending.key, self.node.network, nodes, tables)?;
+        }
         self.earlier
             .iter()
             .chain([&self.sending])

@@ -14,6 +14,7 @@ pub mod recover;
 mod shared_copy;
 mod signed_snapshots;
 pub mod vouchers;
+pub mod witnesses;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;

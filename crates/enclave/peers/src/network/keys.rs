@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 use super::PeerNetwork;
 use super::evidence::Presented;
 use crate::attestation::PeerStream;
-use crate::copy::Asked;
+use crate::copy::{Asked, NODES};
 use crate::frame::{read_frame, write_frame};
 use crate::nodes::Peer;
 use crate::provisioning::{Answer, ONLY_LISTED, PROVISION_TIME_MAX, check_recipient, is_later_record};
@@ -42,8 +42,14 @@ impl PeerNetwork {
                 return io::Result::Ok(None);
             };
             // A recovery record is far longer.
-            if let Ok(asked) = Asked::from_bytes(&asked) {
-                return Ok(Some((tls, asked)));
+            match Asked::from_bytes(&asked) {
+                Ok(Asked::Nodes) => {
+                    let listed = self.nodes.listed_keys().into_iter().flat_map(|key| key.0);
+                    write_frame(&mut tls, &Vec::from_iter([NODES].into_iter().chain(listed))).await?;
+                    return tls.shutdown().await.map(|()| None);
+                }
+                Ok(asked) => return Ok(Some((tls, asked))),
+                Err(_) => {}
             }
             let asked =
                 if asked.is_empty() { None } else { Some(ShareRequest::from_bytes(&asked).map_err(io::Error::other)?) };

@@ -71,3 +71,29 @@ fn an_absent_node_returns_with_a_snapshot_and_a_new_key() {
 fn cosigners_confirm_the_snapshot_of_an_absent_node() {
     return_after_absence(&["--cosigned"], false);
 }
+
+/// The sender could be a node that members have removed meanwhile, with a branch of its own.
+#[test]
+fn an_absent_node_takes_no_copy_on_one_peers_word() {
+    let sandbox = with_history(&[]);
+    let identity = sandbox.identity.clone();
+    let stopped = sandbox.stop();
+    let dirs: Vec<_> = stopped.nodes.iter().map(|node| node.dir.as_path()).collect();
+    let mut running: Vec<_> = dirs.iter().map(|dir| RunningNode::start(dir)).collect();
+    let (dir, present) = dirs.split_last().unwrap();
+    fill_files(&dirs, &identity, 1);
+    running.pop().unwrap().kill();
+    fill_files(present, &identity, 3);
+    running.pop().unwrap().kill();
+    stopped.nodes.last().unwrap().configure([("whole_copy_mib", 0.into())]);
+
+    let node = RunningNode::start(dir);
+    wait_until("the node has applied the missed blocks", || {
+        (client_of(dirs[0], &identity).put("/app/log/4", "after the return").ok()?.status == 200).then_some(())
+    });
+    let said = node.said();
+    assert!(
+        said.contains("too few other peers confirm") && !said.contains("copied the ledger and the state"),
+        "{said}"
+    );
+}
