@@ -148,7 +148,9 @@ impl KeyProvider {
             }
         } else if let Some(snapshot) = offered {
             let skipped = if let Asked::Continued { frames, .. } = asked { frames } else { 0 };
-            let quota = if self.copy.shared(snapshot).is_some() { &self.copy.copies } else { &self.copy.unshared_copy };
+            // The worker serves the history of one such copy at a time.
+            let needs_worker = self.copy.shared(snapshot).is_none() && mode.trusts_announced_snapshots();
+            let quota = if needs_worker { &self.copy.unshared_copy } else { &self.copy.copies };
             let Some(_turn) = quota.take(receiver, 1) else { return write_frame(tls, &[BUSY]).await };
             let session = self.session.all().await.ok_or_else(|| io::Error::other(Refusal::KeysUnavailable))?;
             check_receiver()?;
