@@ -10,6 +10,7 @@ mod auditors;
 mod backup;
 mod bad_input;
 mod bonds;
+mod bucket_archive;
 mod buckets;
 mod client_api;
 mod clients;

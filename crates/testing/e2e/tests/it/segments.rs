@@ -56,7 +56,7 @@ pub fn wait_for_signatures(dir: &Path) {
     });
 }
 
-fn metric(client: &mut Client, name: &str) -> String {
+pub fn metric(client: &mut Client, name: &str) -> String {
     let metrics = client.get("/node/metrics").unwrap().text();
     metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).unwrap().to_owned()
 }
