@@ -25,7 +25,8 @@ pub struct StoredLedger {
     pub signatures: StoredSignatures,
 }
 
-/// Reads an outline that ends at or before an index, unless the ledger up to there has at most this many bytes.
+/// Reads an outline that ends at or before an index, unless the ledger up to there has at most this many bytes. It fails if that
+/// ledger has a gap.
 pub type OutlineSource = Arc<dyn Fn(LogIndex, u64) -> io::Result<Option<Outline>> + Send + Sync>;
 
 /// The blocks after the genesis block that have neither applications nor certificates, and then any block. Each part takes little time.
@@ -58,9 +59,7 @@ impl StoredLedger {
     /// The records after the genesis block. Of the files before the one with the record `needed`, it reads only the outline, if the host
     /// can find that.
     pub(crate) fn outline_and_rest(&self, needed: LogIndex) -> Stored<LogRecord> {
-        // The outline of a ledger with a gap would be incomplete.
-        let is_whole = (self.records)(LogIndex(2)).next().is_some_and(|second| second.is_ok());
-        let outline = self.outline.as_ref().filter(|_| is_whole).and_then(|outline| outline(needed, 0).ok()?);
+        let outline = self.outline.as_ref().and_then(|outline| outline(needed, 0).ok()?);
         let Some(outline) = outline else { return (self.records)(LogIndex(2)) };
         let parts = outline
             .flat_map(|part| part.map_or_else(|error| vec![Err(error)], |part| part.into_iter().map(Ok).collect()));

@@ -624,6 +624,7 @@ fn the_older_records_of_a_new_node_go_to_the_bucket() {
 
         let mut node = world.start();
         assert!(matches!(node.records_from(1), Err(LedgerError::OlderRecordsMissing { .. })));
+        assert!(matches!(node.ledger.reader().outline(LogIndex(170), 0), Err(LedgerError::OlderRecordsMissing { .. })));
         let mut writer = node.gap_writer();
         let stored: Vec<_> = writer.reader().starting_at(LogIndex(2)).unwrap().map(Result::unwrap).collect();
         assert!((80..88).contains(&stored.len()), "all but the last file");

@@ -36,12 +36,15 @@ impl RecordReader {
     /// `None` if the files before have at most `bytes_min` bytes.
     ///
     /// # Errors
-    /// If the directory or an archive is unreadable.
+    /// If the directory or an archive directory is unreadable, or a gap comes before `needed`.
     pub fn outline(
         &self,
         needed: LogIndex,
         bytes_min: u64,
     ) -> Result<Option<impl Iterator<Item = OutlinePart> + use<>>, LedgerError> {
+        if let Some(end) = self.gap_end()?.filter(|end| *end <= needed) {
+            return Err(LedgerError::OlderRecordsMissing { end });
+        }
         // The local files come first, because the archiver may move one meanwhile.
         let local =
             self.files()?.into_iter().map(|(first_index, place, size)| (first_index, Source::Local(place, size)));

@@ -259,6 +259,21 @@ impl RecordReader {
         }
     }
 
+    /// The end of the gap, if there is one. This reads no record.
+    pub(super) fn gap_end(&self) -> Result<Option<LogIndex>, LedgerError> {
+        let has_gap = match self {
+            Self::Directory(directory) => gap::has_gap(directory),
+            Self::Device(slots) => slots.has_gap(),
+            Self::OlderSlots(_) | Self::OlderObjects(_) => false,
+            Self::Archived(local, _) => return local.gap_end(),
+        };
+        if !has_gap {
+            return Ok(None);
+        }
+        // That of a new node has no mark, and follows its first file.
+        Ok(self.marked_gap_end().or(self.files()?.get(1).map(|(first_index, ..)| *first_index)))
+    }
+
     fn marked_gap_end(&self) -> Option<LogIndex> {
         match self {
             Self::Directory(directory) => gap::marked_end(directory),

@@ -213,6 +213,11 @@ impl Slots {
         LogIndex(self.gap_start.load(Ordering::Acquire))
     }
 
+    /// Whether a gap is open.
+    pub fn has_gap(&self) -> bool {
+        self.gap_start().0 != u64::MAX
+    }
+
     /// Keeps the older files from the record `start` on out of [`Self::chunks`].
     pub fn open_gap(&self, start: LogIndex) {
         self.gap_start.store(start.0, Ordering::Release);
