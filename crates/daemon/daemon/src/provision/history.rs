@@ -146,6 +146,10 @@ impl HistoryFetcher {
     }
 
     fn note_denial(&mut self, file: &AgreedFile) {
+        // The bucket may return it again, and the archive's alert lasts until then.
+        if self.history.files.is_archived(file.number()) {
+            return;
+        }
         if self.denied_since.entry(file.number()).or_insert_with(Instant::now).elapsed() >= DENIED_TIME_MAX {
             let hint = "restart the node, which then writes it again from an older snapshot or the whole ledger; or replace the node";
             tracing::error!(target: log::HISTORY, file = file.number(), hint, "no other node has a missing file with history");

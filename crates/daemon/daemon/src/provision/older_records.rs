@@ -2,7 +2,7 @@
 
 use std::error::Error;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use synod_crypto::random_bytes;
@@ -70,7 +70,8 @@ impl Fetcher {
         tracing::info!(target: log::OLDER_RECORDS, missing = self.size(), "fetching the older records of the ledger");
         let fetching = async {
             let (begun, mut refused, mut pause) = (Instant::now(), 0, RETRY_DELAY_MAX);
-            while let Err(failure) = self.fill(&report, &mut refused).await {
+            let mut failed_reads = 0;
+            while let Err(failure) = self.fill(&report, &mut refused, &mut failed_reads).await {
                 let (error, hint) = (failure.message(), failure.hint());
                 tracing::warn!(target: log::OLDER_RECORDS, error, hint, pause_seconds = pause.as_secs(), "cannot store the older records; trying again later");
                 sleep(pause).await;
@@ -90,7 +91,7 @@ impl Fetcher {
     }
 
     /// Fails only for a cause on this machine. The count of `refused` frames outlasts that, because a false branch may fill the disk.
-    async fn fill(&self, report: &impl Fn(u64), refused: &mut u64) -> Result<(), Failure> {
+    async fn fill(&self, report: &impl Fn(u64), refused: &mut u64, failed_reads: &mut u32) -> Result<(), Failure> {
         let (genesis, end) = (self.record(LogIndex(1))?, self.record(self.gap.end())?);
         let reserve_mib = self.config()?.disk_reserve_mib;
         let open_writer = if self.may_begin_archive { Gap::writer_to_bucket } else { Gap::writer };
@@ -102,7 +103,20 @@ impl Fetcher {
             let records = vec![outline.last().unwrap_or(&genesis).clone()];
             stall::watched(|| writer.write(&Append { records, ..Append::default() })).hint(DISK)?;
         }
-        let mut older = OlderRecords::new(&genesis, &outline, stored(start.next()), end).hint(VERIFY)?;
+        let (sender, read_error) = mpsc::channel();
+        let arrived = stored(start.next()).inspect(move |record| {
+            record.as_ref().err().into_iter().for_each(|error| drop(sender.send(synod_host::explained(error))));
+        });
+        let mut older = OlderRecords::new(&genesis, &outline, Box::new(arrived), end).hint(VERIFY)?;
+        // The fetch would continue before the unreadable file, and drop all later ones. That is right only if the file is lost.
+        if let Ok(error) = read_error.try_recv()
+            && writer.is_in_bucket()
+            && *failed_reads < FAILED_READS_MAX
+        {
+            *failed_reads += 1;
+            return Err(Failure::new(error, "check the node's bucket"));
+        }
+        *failed_reads = 0;
         older.refused = *refused;
         let mut delay = RETRY_DELAY_MIN;
         loop {
@@ -190,6 +204,9 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
 
 /// The longest pause after a failure of the disk. Each attempt first verifies all older records that have arrived.
 const DISK_PAUSE_MAX: Duration = Duration::from_secs(3_600);
+
+/// How often a node tries again to read the older records in its bucket, before it fetches them again: for about an hour.
+const FAILED_READS_MAX: u32 = 6;
 
 /// How often the log reports progress.
 const PROGRESS_EVERY: Duration = Duration::from_secs(10);

@@ -108,6 +108,7 @@ impl Archiver {
         let is_over_budget = survey.local_bytes > self.budget - (self.budget / 4).min(HEADROOM_BYTES_MAX);
         let has_work = is_over_budget && !(survey.ledger.is_empty() && survey.history.is_empty());
         let is_check_due = self.archive.link.is_failing()
+            || self.history.next_suspect().is_some()
             || self.checked_at.is_none_or(|checked_at| checked_at.elapsed() >= CHECK_INTERVAL);
         if !has_work && !is_check_due && self.history.state().obsolete.is_empty() {
             return Ok(Step::Idle);
@@ -211,17 +212,22 @@ impl Archiver {
 
     /// Reads the parts again that have failed. The bucket has just returned its owner, so a part that fails again is damaged.
     fn check_suspects(&self, objects: &dyn Objects) -> io::Result<()> {
-        let Some((suspect, name, size)) = self.history.next_suspect() else { return Ok(()) };
-        let is_intact = match objects.get(&name, 0..blocks::object_size(PART_BYTES) + 1) {
-            Ok(object) => blocks::decode(&name, 0, &object).is_some_and(|content| content.len() == size as usize),
-            Err(error) if error.kind() == ErrorKind::NotFound => false,
-            Err(error) => return Err(error),
-        };
-        // Without peers, a missing file would make the node apply its whole ledger at the next start.
-        self.history.note_check(suspect, is_intact, self.has_peers);
-        match is_intact {
-            true => Ok(()),
-            false => {
+        if let Some((suspect, name, size)) = self.history.next_suspect() {
+            let is_intact = match objects.get(&name, 0..blocks::object_size(PART_BYTES) + 1) {
+                Ok(object) => blocks::decode(&name, 0, &object).is_some_and(|content| content.len() == size as usize),
+                Err(error) if error.kind() == ErrorKind::NotFound => false,
+                // This check is postponed, so that one object that cannot be read does not block those of all others.
+                Err(error) => {
+                    self.history.note_check(suspect, false, false);
+                    return Err(error);
+                }
+            };
+            // Without peers, a missing file would make the node apply its whole ledger at the next start.
+            self.history.note_check(suspect, is_intact, self.has_peers);
+        }
+        match self.history.damaged_object() {
+            None => Ok(()),
+            Some(name) => {
                 Err(io::Error::other(format!("{name} is damaged or missing; the node fetches its file from a peer")))
             }
         }

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::sync::{Arc, MutexGuard, PoisonError, RwLock};
+use std::time::Instant;
 
 use bytes::Bytes;
 use synod_types::Untrusted;
@@ -43,8 +44,16 @@ pub struct State {
     /// The objects of removed files.
     pub obsolete: BTreeSet<String>,
     /// The parts in the bucket that a read has failed to get.
-    suspects: BTreeSet<(u64, u32)>,
+    suspects: BTreeMap<(u64, u32), Suspect>,
     last_generation: u64,
+}
+
+/// What the archiver has found out about a part that a read has failed to get.
+#[derive(Debug, Default)]
+struct Suspect {
+    failed_checks: u32,
+    /// `None` if the next check is due.
+    check_at: Option<Instant>,
 }
 
 /// A file that has parts.
@@ -57,8 +66,8 @@ pub struct SplitFile {
     is_whole: bool,
     /// The size of the part that is being written; `None` unless the enclave is writing the file.
     open_bytes: Option<u32>,
-    /// Whether an object of it is damaged. No list shows the file then, so that the node fetches it from a peer.
-    is_hidden: bool,
+    /// The parts whose objects are damaged. No list shows the file then, so that the node fetches it from a peer.
+    damaged_parts: BTreeSet<u32>,
     /// Whether the catalog has forgotten it. It stays readable until it is removed.
     is_discarded: bool,
 }
@@ -211,7 +220,7 @@ impl TieredHistory {
         let name = object_name(number, part, checksum);
         let read = history.reader.read(&self.archive.link, &name, known.size.into(), range);
         if read.is_err() {
-            self.state().suspects.insert((number, part));
+            self.state().suspects.entry((number, part)).or_default();
         }
         read
     }
@@ -242,8 +251,9 @@ impl SealedFiles for TieredHistory {
         let _places = self.archive.history.places.read().unwrap_or_else(PoisonError::into_inner);
         let mut numbers = self.local.list()?.danger_unchecked(OWN_FILE);
         numbers.retain(|number| split_number(*number).1.is_none());
-        let is_listed =
-            |file: &SplitFile| !file.is_whole && !file.is_hidden && !file.is_discarded && file.size().is_some();
+        let is_listed = |file: &SplitFile| {
+            !file.is_whole && file.damaged_parts.is_empty() && !file.is_discarded && file.size().is_some()
+        };
         numbers.extend(self.state().files.iter().filter(|(_, file)| is_listed(file)).map(|(number, _)| *number));
         // A whole file may have moved meanwhile.
         numbers.sort_unstable();
@@ -310,6 +320,7 @@ impl SealedFiles for TieredHistory {
         let mut state = self.state();
         let file = state.files.remove(&number).unwrap_or_default();
         state.obsolete.extend(file.objects(number));
+        state.suspects.retain(|(of_file, _), _| *of_file != number);
         drop(state);
         file.local_numbers(number).into_iter().chain([number]).for_each(|number| self.local.remove(number));
     }
@@ -339,7 +350,7 @@ impl SealedFiles for TieredHistory {
     }
 
     fn is_archived(&self, number: u64) -> bool {
-        self.state().files.get(&number).is_some_and(SplitFile::is_archived)
+        self.state().files.get(&number).is_some_and(|file| !file.is_discarded && file.is_archived())
     }
 }
 

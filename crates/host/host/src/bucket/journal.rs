@@ -123,6 +123,13 @@ impl Journal {
 pub fn restore(files: &dyn SealedFiles, objects: &dyn Objects) -> io::Result<()> {
     let copied = copied_pages(objects)?;
     let mut number = *copied.last().ok_or_else(|| io::Error::other("the bucket has no copy of the catalog"))?;
+    // A damaged last page, so that the next start begins again after a crash. It is removed last.
+    let highest = files.list()?.danger_unchecked(OWN_FILE).into_iter().fold(number, u64::max);
+    // A failed attempt has left one, and each takes a whole slot on a device.
+    if highest == number || files.size(highest)?.danger_unchecked(OWN_FILE) >= HEADER_SIZE as u64 {
+        let after = highest.checked_add(1).ok_or_else(|| io::Error::other("the catalog has an invalid page"))?;
+        write(files, after, b"restoring")?;
+    }
     let mut restored = BTreeSet::new();
     while number > 0 {
         let file = objects.get(&page_name(number), 0..PAGE_BYTES_MAX)?;
@@ -132,8 +139,8 @@ pub fn restore(files: &dyn SealedFiles, objects: &dyn Objects) -> io::Result<()>
         restored.insert(number);
         number = first_in(&file, number)? - 1;
     }
-    let others = files.list()?.danger_unchecked(OWN_FILE).into_iter().filter(|number| !restored.contains(number));
-    others.for_each(|number| files.remove(number));
+    let all = BTreeSet::from_iter(files.list()?.danger_unchecked(OWN_FILE));
+    all.difference(&restored).for_each(|number| files.remove(*number));
     Ok(())
 }
 

@@ -487,9 +487,16 @@ fn a_damaged_catalog_is_restored_from_the_bucket() {
     let paths = fs::read_dir(&world.path).unwrap().map(|entry| entry.unwrap().path());
     let page = paths.into_iter().find(|path| path.extension().is_some_and(|extension| extension == "catalog")).unwrap();
     fs::write(&page, &fs::read(&page).unwrap()[..40]).unwrap();
-    world.bucket.set(Fault::Down);
-    assert!(world.try_start(0).is_err());
+    for fault in [Fault::Down, Fault::DownAfter(1), Fault::WrongBytes] {
+        world.bucket.set(fault);
+        assert!(world.try_start(0).is_err());
+    }
     world.bucket.set(Fault::None);
+    world.start().check_ledger(30);
+
+    // What the manual advises if the catalog was deleted.
+    fs::remove_file(page).unwrap();
+    fs::write(world.path.join("archive_00000000000000000001.catalog"), "").unwrap();
     world.start().check_ledger(30);
 }
 

@@ -144,6 +144,11 @@ impl GapWriter {
         }
     }
 
+    /// Whether the records are in a bucket, whose reads may fail for a while.
+    pub const fn is_in_bucket(&self) -> bool {
+        matches!(self.older, Older::Bucket(_))
+    }
+
     /// Adds records. The first one of all is that at [`Gap::start`].
     ///
     /// # Errors

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::sync::PoisonError;
+use std::time::{Duration, Instant};
 
 use super::{History, OWN_FILE, PART_BYTES, Part, TieredHistory, object_name, split_number};
 use crate::bucket::catalog::{Entry, StoredPart};
@@ -119,28 +120,42 @@ impl TieredHistory {
         state.obsolete.clone()
     }
 
-    /// A part that a read has failed to get, with the name of its object and its size.
+    /// A part that a read has failed to get, and whose check is due, with the name of its object and its size.
     pub fn next_suspect(&self) -> Option<((u64, u32), String, u32)> {
-        let mut state = self.state();
-        while let Some(&(number, part)) = state.suspects.first() {
-            if let Some(&Part { size, checksum: Some(checksum), .. }) =
-                state.files.get(&number).and_then(|file| file.parts.get(&part))
-            {
-                return Some(((number, part), object_name(number, part, checksum), size));
-            }
-            state.suspects.pop_first();
-        }
-        None
+        let (state, now) = (self.state(), Instant::now());
+        let mut due = state.suspects.iter().filter(|(_, suspect)| suspect.check_at.is_none_or(|at| at <= now));
+        due.find_map(|(&(number, part), _)| {
+            let known = state.files.get(&number)?.parts.get(&part)?;
+            Some(((number, part), object_name(number, part, known.checksum?), known.size))
+        })
     }
 
-    /// Notes whether that part `is_intact`. A damaged one stays suspect, because the bucket may be at fault only for a while.
+    /// Notes whether that part `is_intact`. A damaged one is checked again, ever more rarely: the bucket may be at fault only for a while.
     pub fn note_check(&self, (number, part): (u64, u32), is_intact: bool, may_hide: bool) {
-        let mut state = self.state();
+        let state = &mut *self.state();
+        let Some(file) = state.files.get_mut(&number) else { return };
         if is_intact {
             state.suspects.remove(&(number, part));
-        }
-        if let Some(file) = state.files.get_mut(&number) {
-            file.is_hidden = !is_intact && may_hide;
+            file.damaged_parts.remove(&part);
+        } else if let Some(suspect) = state.suspects.get_mut(&(number, part)) {
+            let pause = Duration::from_secs(suspect.failed_checks.saturating_pow(2).into()).min(CHECK_PAUSE_MAX);
+            suspect.check_at = Some(Instant::now() + pause);
+            suspect.failed_checks += 1;
+            if may_hide {
+                file.damaged_parts.insert(part);
+            }
         }
     }
+
+    /// The name of an object that its last check has found damaged.
+    pub fn damaged_object(&self) -> Option<String> {
+        let state = self.state();
+        let mut damaged = state.suspects.iter().filter(|(_, suspect)| suspect.failed_checks > 0);
+        damaged.find_map(|(&(number, part), _)| {
+            Some(object_name(number, part, state.files.get(&number)?.parts.get(&part)?.checksum?))
+        })
+    }
 }
+
+/// The longest pause between two checks of a damaged object, each of which downloads all of it.
+const CHECK_PAUSE_MAX: Duration = Duration::from_secs(600);
