@@ -43,7 +43,7 @@ pub enum Lane {
 pub const LANES: usize = 5;
 
 /// Operations on files with history that may run at once: one write, and the reads of two busy actors and a third one.
-const FILE_CHANNELS: usize = 6;
+pub const FILE_CHANNELS: usize = 6;
 
 const CHANNELS: usize = 4 + FILE_CHANNELS;
 const DESCRIPTORS: usize = 2 * CHANNELS + 1 + LANES;
