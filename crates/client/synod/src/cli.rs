@@ -143,9 +143,13 @@ pub enum Command {
     /// Verify or show the files of a ledger. Needs no running node.
     #[command(subcommand)]
     Ledger(LedgerCommand),
-    /// Copy the ledger of a node, which may be running. A later copy to the same directory adds the new files, and writes the last one again.
+    /// Back up a node to a directory or a bucket: its ledger, snapshots, payloads and the constitution.
     ///
-    /// With --json: {"files", "bytes", "last"}: what was written, and the last transaction in the copy.
+    /// The node may be running. A later backup to the same place adds the new files, and writes the last one again.
+    ///
+    /// With --json, for each backup: {"files", "bytes": what was written of the ledger, "last": the last transaction in the copy,
+    /// "snapshot": the entry of the newest one or null, "snapshot_bytes", "payloads": {"stored", "copied", "removed"} or null,
+    /// "constitution": whether it was saved, "complete": false if a part is missing}.
     Backup(BackupArgs),
     /// Read the epochs that members granted to an auditor. Needs no running node.
     #[command(subcommand)]

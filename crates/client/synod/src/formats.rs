@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use synod_client::NETWORK_FILE;
-use synod_daemon::ledger_files::{Location, files, locate};
+use synod_daemon::ledger_files::{ChunkFile, Location, files, locate, url_of};
 use synod_daemon::node_dir::LEDGER;
 use synod_daemon::stall;
 use synod_ledger::BLOCK_FORMAT;
@@ -43,7 +43,9 @@ pub fn check(command: &Command, json: bool) -> Result<(), Failure> {
             stall::warn_if_slow(move || eprintln!("warning: still reading the ledger of {shown}; {}", stall::HINT));
         ledgers(dir).iter().find_map(|ledger| unsupported(ledger))
     };
-    let Some(found) = directories(command).into_iter().find_map(search) else { return Ok(()) };
+    // Only a version with this format has written to a bucket, or a later one, whose format the verifier names.
+    let mut local = directories(command).into_iter().filter(|named| url_of(named).is_none());
+    let Some(found) = local.find_map(search) else { return Ok(()) };
     let reason = found.reason();
     if json && matches!(command, Command::Ledger(LedgerCommand::Verify(_))) {
         let file = found.file.file_name().unwrap_or_default().to_string_lossy();
@@ -131,7 +133,7 @@ fn ledgers(dir: &Path) -> Vec<PathBuf> {
 /// Looks at the last file with blocks, because the format of a ledger never goes back. Only records with a correct
 /// checksum count: a changed byte is damage, not another format.
 fn unsupported(ledger: &Path) -> Option<Unsupported> {
-    for (file, _) in files(ledger).ok()?.into_iter().rev() {
+    for ChunkFile { path: file, .. } in files(ledger).ok()?.into_iter().rev() {
         let scan = match Scan::new(fs::read(&file).ok()?.into()) {
             Ok(scan) => scan,
             Err(Damage { offset, reason: DamageReason::VersionUnknown { version }, .. }) => {

@@ -58,7 +58,7 @@ impl WaitingNode {
         if node.status.waits_for == Awaited::Requests { Err(not_waiting(address)) } else { Ok(node) }
     }
 
-    /// Like [`Self::connect_as_operator`]. A running node serves only its ledger with the snapshots, its log and the report of its boot.
+    /// Like [`Self::connect_as_operator`]. A running node serves only its ledger with the other files of a backup, its log and the report of its boot.
     ///
     /// # Errors
     /// If no node answers, or another one.

@@ -1,4 +1,13 @@
-//! Reads the files of a ledger, beside a node that may be running.
+//! Reads the files of a ledger: beside a node that may be running, or in a backup.
+//!
+//! [`locate`] finds the directory that a user means, and [`LedgerStore`] reads it, or a bucket in its place.
+
+mod chunks;
+mod folder;
+mod node_archive;
+pub mod outlines;
+mod store;
+pub mod versions;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -9,14 +18,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_crypto::VerifyingKey;
-use synod_enclave::{Outline, OutlineSource, Stored, StoredLedger, StoredSignatures, StoredSnapshots};
-use synod_host::{RecordReader, SealedKind, SnapshotSource, files_in};
+use synod_enclave::{Outline, OutlineSource, StoredLedger, StoredSnapshots};
+use synod_host::RecordReader;
 use synod_ledger::{GovernancePublic, SealedBlock};
-use synod_types::boundary::{EntryKind, LogRecord};
-use synod_types::chunk::{Scan, file_name, parse_file_name};
+use synod_types::boundary::{EntryKind, LogRecord, SealedFiles};
+use synod_types::chunk::{Scan, file_name};
 use synod_types::limits::BLOCK_BYTES_MAX;
-use synod_types::{Decode, LogIndex, NodeId, Untrusted};
+use synod_types::{Decode, LogIndex, NodeId};
 
+pub use self::chunks::ChunkFile;
+pub use self::folder::{Folder, Listing, url_of};
+pub use self::store::LedgerStore;
 use crate::failure::{Failure, Hint, cannot_read};
 use crate::ledger_origin;
 use crate::node_dir::{LEDGER, NODE_CONFIG, NodeDir};
@@ -26,8 +38,10 @@ use crate::node_dir::{LEDGER, NODE_CONFIG, NodeDir};
 pub struct Location {
     /// The ledger's directory.
     pub directory: PathBuf,
-    /// The archive of its node.
+    /// The archive of its node, if that is a directory.
     pub archive: Option<PathBuf>,
+    /// The archive of its node, if that is a bucket: its URL, and the directory of that node.
+    pub bucket: Option<(String, PathBuf)>,
     /// The node whose directory was named, or contains the named one, or that has left the named ledger.
     pub node: Option<NodeDir>,
     /// The ledger that `node.toml` names, if `directory` is an earlier one of that node.
@@ -46,6 +60,7 @@ pub fn locate(path: &Path) -> Result<Location, Failure> {
         let config = node.config().hint("correct node.toml, or name the ledger's own directory")?;
         return Ok(Location {
             archive: config.archive_directory().map(Into::into),
+            bucket: config.bucket().map(|url| (url.to_owned(), node.to_path_buf())),
             directory: config.directory,
             node: Some(node),
             superseded_by: None,
@@ -65,7 +80,10 @@ pub fn locate(path: &Path) -> Result<Location, Failure> {
             superseded_by = Some(config.directory);
         }
     }
-    Ok(Location { directory, archive, node, superseded_by })
+    // A ledger on a volume of its own is not inside its node's directory.
+    let owner = node.clone().or_else(|| Some(NodeDir::new(ledger_origin::read(&directory)?.node)));
+    let bucket = owner.and_then(|owner| Some((owner.config().ok()?.bucket()?.to_owned(), owner.to_path_buf())));
+    Ok(Location { directory, archive, bucket, node, superseded_by })
 }
 
 fn enclosing_node(directory: &Path) -> Option<NodeDir> {
@@ -94,42 +112,12 @@ pub fn is_same_directory(one: &Path, other: &Path) -> bool {
     matches!((id(one), id(other)), (Ok(one), Ok(other)) if one == other)
 }
 
-/// The chunk files of the ledger that `dir` [stands for](locate), in order, with their sizes.
+/// The chunk files of the ledger that `named` stands for, in order.
 ///
 /// # Errors
-/// If there are none, some are not fetched yet, or the directory is unreadable.
-pub fn files(dir: &Path) -> Result<Vec<(PathBuf, u64)>, Failure> {
-    let named = dir;
-    let Location { directory: dir, archive, node, .. } = locate(named)?;
-    let hint = if node.is_some() && dir != named {
-        "check `directory` in node.toml, and that its volume is mounted; for a copy of a node's directory, name the ledger in it"
-    } else {
-        "use a node's directory or its ledger directory"
-    };
-    if synod_host::has_gap(&dir) {
-        return Err(Failure::new(
-            format!("{} lacks older records, which its node fetches after it has joined", dir.display()),
-            "let the node run until synod node status no longer reports missing records, or use the ledger of another node",
-        ));
-    }
-    let entries = fs::read_dir(&dir).map_err(cannot_read(&dir, hint))?;
-    let mut files = Vec::new();
-    for entry in entries {
-        let entry = entry.hint(hint)?;
-        if parse_file_name(&entry.file_name().to_string_lossy()).is_some() {
-            // Archived files are links, and may be missing. A node updates its links only when it runs.
-            let moved = archive.as_ref().and_then(|archive| synod_host::moved_file(&entry.path(), archive));
-            let path = moved.unwrap_or_else(|| entry.path());
-            let size = fs::metadata(&path).map_or(0, |metadata| metadata.len());
-            files.push((path, size));
-        }
-    }
-    if files.is_empty() {
-        return Err(Failure::new(format!("there is no ledger file in {}", dir.display()), hint));
-    }
-    // Names contain the first index with leading zeros, so they sort correctly.
-    files.sort_by(|(one, _), (other, _)| one.file_name().cmp(&other.file_name()));
-    Ok(files)
+/// As [`LedgerStore::open`] and [`LedgerStore::chunks`].
+pub fn files(named: &Path) -> Result<Vec<ChunkFile>, Failure> {
+    LedgerStore::open(named)?.chunks()
 }
 
 /// Reads the first record of the ledger in the directory `ledger`. The node may be running.
@@ -152,7 +140,7 @@ pub fn first_record(ledger: &Path) -> Result<LogRecord, Failure> {
 /// # Errors
 /// If the directory is unreadable.
 pub fn records(ledger: &Path) -> Result<impl Iterator<Item = io::Result<LogRecord>>, Failure> {
-    Ok(records_in(files(ledger)?))
+    Ok(chunks::records_in(files(ledger)?))
 }
 
 /// A ledger for a [`synod_enclave::LockedNode`]. The node may be running.
@@ -160,26 +148,7 @@ pub fn records(ledger: &Path) -> Result<impl Iterator<Item = io::Result<LogRecor
 /// # Errors
 /// If the directory is unreadable.
 pub(crate) fn stored(ledger: &Path) -> Result<StoredLedger, Failure> {
-    let files = files(ledger)?;
-    let records = move |from: LogIndex| {
-        let begins_by = |path: &Path| first_index(path).is_some_and(|first| first <= from);
-        let first = files.partition_point(|(path, _)| begins_by(path)).saturating_sub(1);
-        let records = records_in(files[first..].to_vec());
-        let records = records.skip_while(move |record| record.as_ref().is_ok_and(|record| record.index < from));
-        Box::new(records.map(|record| record.map(Untrusted::new))) as Stored<LogRecord>
-    };
-    let directory = locate(ledger)?.directory;
-    Ok(StoredLedger {
-        records: Arc::new(records),
-        snapshots: StoredSnapshots::new(files_in(&directory, SealedKind::Snapshot)),
-        signatures: StoredSignatures::new(files_in(&directory, SealedKind::Signatures)),
-        outline: Some(outline_source(RecordReader::Directory(directory))),
-    })
-}
-
-/// The index of the first record in the chunk file at `path`; `None` for any other file.
-pub fn first_index(path: &Path) -> Option<LogIndex> {
-    parse_file_name(path.file_name()?.to_str()?)
+    LedgerStore::open(ledger)?.stored()
 }
 
 pub(crate) fn outline_source(reader: RecordReader) -> OutlineSource {
@@ -189,28 +158,19 @@ pub(crate) fn outline_source(reader: RecordReader) -> OutlineSource {
     })
 }
 
-/// The unverified blocks of the outline in all full files of the ledger in `directory`, after the genesis block. It stores the index of
-/// each file that has none yet, so that the next call is quick.
-///
-/// # Errors
-/// If a file without an index is damaged or unreadable.
-pub fn outline(directory: &Path) -> io::Result<Vec<LogRecord>> {
-    outline_up_to(&RecordReader::Directory(directory.into()), LogIndex(u64::MAX))
-}
-
-/// Like [`outline`], up to the block with which the file of the record `last` begins.
+/// The unverified blocks of the outline after the genesis block, up to the block with which the file of the record `last` begins.
 pub(crate) fn outline_up_to(reader: &RecordReader, last: LogIndex) -> io::Result<Vec<LogRecord>> {
     let parts = reader.outline(last, 0).map_err(io::Error::other)?;
     let parts: Vec<_> = parts.into_iter().flatten().collect::<Result<_, _>>().map_err(io::Error::other)?;
     Ok(parts.into_iter().flatten().map(|record| record.danger_unchecked("the caller verifies it")).collect())
 }
 
-/// The entries of the shared snapshots of `source`, newest first. A recovery can use no others.
+/// The entries of the shared snapshots among these `files`, newest first. A recovery can use no others.
 ///
 /// # Errors
-/// If it is unreadable.
-pub fn shared_snapshots(source: SnapshotSource<'_>) -> io::Result<Vec<LogIndex>> {
-    let (snapshots, mut shared) = (StoredSnapshots::new(source.files(SealedKind::Snapshot)), Vec::new());
+/// If they are unreadable.
+pub fn shared_snapshots(files: Arc<dyn SealedFiles>) -> io::Result<Vec<LogIndex>> {
+    let (snapshots, mut shared) = (StoredSnapshots::new(files), Vec::new());
     for index in snapshots.list()? {
         match snapshots.parts(index).next().transpose() {
             Ok(header) => {
@@ -227,24 +187,6 @@ pub fn shared_snapshots(source: SnapshotSource<'_>) -> io::Result<Vec<LogIndex>>
         }
     }
     Ok(shared)
-}
-
-fn records_in(files: Vec<(PathBuf, u64)>) -> impl Iterator<Item = io::Result<LogRecord>> {
-    let read = |(path, _): (PathBuf, u64)| {
-        let scan = fs::read(&path).and_then(|bytes| Scan::new(Bytes::from(bytes)).map_err(io::Error::other));
-        let (scan, refused) = match scan {
-            Ok(scan) => (Some(scan), None),
-            Err(error) => (None, Some(Err(naming_file(&path, &error)))),
-        };
-        scan.into_iter().flatten().map_while(|placed| Some(Ok(placed.ok()?.record))).chain(refused)
-    };
-    files.into_iter().flat_map(read)
-}
-
-/// The error with the name of the ledger's file, and its place in the archive if it is there.
-fn naming_file(path: &Path, error: &io::Error) -> io::Error {
-    let archived = fs::read_link(path).map(|target| format!(", which was archived as {}", target.display()));
-    io::Error::new(error.kind(), format!("cannot read {}{}: {error}", path.display(), archived.unwrap_or_default()))
 }
 
 /// The node list of a ledger. `first` is that of its genesis block. The node may be running.
@@ -342,8 +284,8 @@ mod tests {
         fs::write(home.path().join("archive").join(second), "b").unwrap();
         fs::write(ledger.join(third), "c").unwrap();
         for named in [home.path(), &ledger] {
-            let contents = files(named).unwrap().into_iter().map(|(path, _)| fs::read_to_string(path).unwrap());
-            assert_eq!(contents.collect::<String>(), "abc");
+            let contents: Vec<_> = files(named).unwrap().iter().map(|file| file.read().unwrap()).collect();
+            assert_eq!(contents.concat(), b"abc");
         }
     }
 

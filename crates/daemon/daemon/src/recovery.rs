@@ -1,5 +1,8 @@
 //! Continues a copy of a lost network's ledger in the directory of a new node: the last step of `synod recover`.
 
+mod first_files;
+mod mark;
+
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
@@ -8,14 +11,14 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use synod_enclave::{Continuation, ContinueError, LockedNode};
 use synod_governance::{AddNode, Refused};
-use synod_host::{HostError, SealedKind, files_in, follow_archive, is_vacant, write_ledger};
+use synod_host::{HostError, SealedKind, follow_archive, is_vacant, write_ledger};
 use synod_ledger::{GovernancePublic, SealedBlock};
 use synod_node::{RecoverError, Recovered};
 use synod_types::boundary::LogRecord;
 use synod_types::{Decode, Digest, LogIndex, NodeId, TxId};
 
-use crate::failure::{Failure, Hint, already_exists};
-use crate::ledger_files::{self, Location, locate};
+use crate::failure::{Failure, Hint, already_exists, unreadable};
+use crate::ledger_files::{LedgerStore, Location};
 use crate::node_dir::NodeDir;
 use crate::platform;
 use crate::provision::SlotKey;
@@ -35,7 +38,7 @@ pub struct Recovery<'a> {
 }
 
 impl Recovery<'_> {
-    /// Continues `copy` in the directory of the new node.
+    /// Continues `copy`, which is a directory or the URL of a bucket, in the directory of the new node.
     ///
     /// # Errors
     /// If the node is not the approved one, the approvals do not suffice, or a ledger is unusable.
@@ -51,22 +54,24 @@ impl Recovery<'_> {
         if !is_vacant(&ledger) {
             return Err(already_exists(&ledger, NEW_NODE));
         }
-        let stored = ledger_files::stored(copy)?;
+        let store = LedgerStore::open(copy)?;
+        mark::check(store.folder())?;
+        let stored = store.stored()?;
         let locked = LockedNode::new(network, own.certificate, own.key, &[], platform, &stored);
         let locked = locked.hint("synod ledger verify checks the copy")?;
-        let Location { directory: source, archive, .. } = locate(copy)?;
-        let continuation = approvals.continue_ledger(&locked, &stored, &files_in(&source, SealedKind::History))?;
+        let history = store.sealed(SealedKind::History).map_err(unreadable(copy))?;
+        let continuation = approvals.continue_ledger(&locked, &stored, &history)?;
 
         dir.set_network(network)?;
         // Beside the ledger, because a rename cannot cross file systems.
         let draft = ledger.with_added_extension("draft");
-        if let Some(archive) = archive {
-            follow_archive(&source, &archive).hint("use a writable copy of the ledger")?;
+        if let Some(Location { directory, archive: Some(archive), .. }) = store.location() {
+            follow_archive(directory, archive).hint("use a writable copy of the ledger")?;
         }
         let continued = Continued::of(&continuation);
         let Continuation { recovered: Recovered { records: new, vote }, snapshot, .. } = continuation;
         // The links to an archive may have changed.
-        let (stored, first_new) = (ledger_files::stored(copy)?, new[0].index);
+        let (stored, first_new) = (store.stored()?, new[0].index);
         let records = |from: LogIndex| {
             let copied =
                 (stored.records)(from).map(|record| Ok(record?.danger_unchecked("the node checks it when it starts")));
@@ -74,10 +79,14 @@ impl Recovery<'_> {
                 move |record: &io::Result<LogRecord>| !record.as_ref().is_ok_and(|record| record.index >= first_new);
             copied.take_while(is_kept).chain(new.into_iter().map(Ok))
         };
-        write_ledger((&source, snapshot), (&draft, &ledger), network, records, vote).map_err(|error| {
+        let chunks = store.chunks()?;
+        let begin = |draft: &Path| first_files::take(&store, &chunks, snapshot, draft);
+        let source = store.location().map(|location| location.directory.as_path());
+        write_ledger(source, (&draft, &ledger), network, begin, records, vote).map_err(|error| {
             let hint = continue_hint(&error);
             Failure::new(error, hint)
         })?;
+        mark::set(store.folder(), &ledger);
         Ok(continued)
     }
 }
@@ -149,7 +158,9 @@ const fn continue_hint(error: &HostError) -> &'static str {
         HostError::Quarantined { .. } => {
             "use the latest copy of the new node's ledger. Only if there is none, or this command was interrupted, remove that file"
         }
-        _ => "use a writable copy of the ledger that no node uses, and check the space on the disk of the new node",
+        _ => {
+            "use a writable directory that no node uses, or a bucket that responds; and check the space on the disk of the new node"
+        }
     }
 }
 

@@ -23,7 +23,7 @@ pub enum AuditCommand {
 /// The ledger to decrypt.
 #[derive(Debug, Args)]
 pub struct AuditDecryptArgs {
-    /// A node's directory, or its ledger directory, or a directory of chunk files.
+    /// A node's directory, its ledger directory, or a backup: a directory, or a URL such as s3://bucket/prefix.
     pub dir: PathBuf,
     /// The auditor's private key: PATH.key from `synod identity new`.
     #[arg(long, value_name = "FILE")]
@@ -42,7 +42,7 @@ pub struct AuditDecryptArgs {
 /// The share for an auditor.
 #[derive(Debug, Args)]
 pub struct AuditShareArgs {
-    /// A copy of the ledger: the directory of a node, or its ledger directory.
+    /// A copy of the ledger: the directory of a node, its ledger directory, or the directory or URL of a backup.
     pub dir: PathBuf,
     /// The epoch that the auditor may read.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]

@@ -1,6 +1,8 @@
 //! The command lines of `synod ledger` and `synod backup`.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
@@ -44,7 +46,7 @@ pub enum LedgerCommand {
 /// The ledger to show.
 #[derive(Debug, Args)]
 pub struct ShowArgs {
-    /// A node's directory, or its ledger directory, or a directory of chunk files.
+    /// A node's directory, its ledger directory, or a backup: a directory, or a URL such as s3://bucket/prefix.
     pub dir: PathBuf,
     /// The auditor's key.
     #[arg(long, value_name = "FILE")]
@@ -54,7 +56,7 @@ pub struct ShowArgs {
 /// The ledger to audit.
 #[derive(Debug, Args)]
 pub struct AuditArgs {
-    /// A node's directory, or its ledger directory, or a directory of chunk files.
+    /// A node's directory, its ledger directory, or a backup: a directory, or a URL such as s3://bucket/prefix.
     pub dir: PathBuf,
     /// The auditor's key. Not needed if governance is public.
     #[arg(long, value_name = "FILE")]
@@ -71,29 +73,51 @@ pub struct AuditArgs {
     pub checkpoint: Option<PathBuf>,
 }
 
-/// The ledger to copy.
-#[derive(Debug, Args)]
+/// The node to back up.
+#[derive(Clone, Debug, Default, Args)]
 pub struct BackupArgs {
-    /// The directory for the copy. Use another one for each node.
+    /// The directory for the copy, or a URL such as s3://bucket/prefix. Use another one for each node.
+    ///
+    /// A bucket takes its endpoint and its credentials from the cloud's usual variables, such as AWS_ACCESS_KEY_ID.
     pub dir: PathBuf,
     /// The directory of the node [default: the first node in the network file that is on this machine].
     #[arg(long, value_name = "DIR")]
     pub node: Option<PathBuf>,
-    /// The client address of that node, if it is in a virtual machine. It may be running or waiting. Such a copy has no snapshot.
+    /// The client address of that node, if it is in a virtual machine. It may be running or waiting.
     #[arg(long, value_name = "HOST:PORT", requires = "node")]
     pub vm: Option<String>,
-    /// Copy no snapshot and no history. That saves up to half of the space, but a recovery then applies the whole ledger.
+    /// Copy only the ledger, such as for an auditor. A recovery from that copy applies the whole ledger, and restores no payloads.
     #[arg(long)]
     pub ledger_only: bool,
-    /// The network file.
+    /// Do not save the constitution, which is the only file that is not encrypted.
+    #[arg(long)]
+    pub without_constitution: bool,
+    /// Keep running, and begin a backup at this interval, such as 1h. A failed one is repeated within five minutes.
+    #[arg(long, value_name = "DURATION", value_parser = interval, conflicts_with = "ledger_only")]
+    pub every: Option<Duration>,
+    /// Serve metrics for Prometheus at http://ADDRESS/metrics, without authentication.
+    #[arg(long, value_name = "ADDRESS", requires = "every")]
+    pub metrics: Option<SocketAddr>,
+    /// The network file, with which the command asks for the constitution [default: network.json beside the node's directory].
     #[arg(long = "nodes", env = "SYNOD_NODES", value_name = "FILE")]
     pub network: Option<PathBuf>,
+    /// Ask for the constitution as PATH.crt with the key PATH.key [default: the network file's identity].
+    #[arg(long, env = "SYNOD_IDENTITY", value_name = "PATH")]
+    pub identity: Option<PathBuf>,
+}
+
+fn interval(text: &str) -> Result<Duration, String> {
+    let interval = humantime::parse_duration(text).map_err(|error| error.to_string())?;
+    if !(Duration::from_secs(1)..=Duration::from_hours(366 * 24)).contains(&interval) {
+        return Err("use an interval from one second to one year, such as 1h".into());
+    }
+    Ok(interval)
 }
 
 /// The ledger to verify.
 #[derive(Debug, Args)]
 pub struct LedgerArgs {
-    /// A node's directory, or its ledger directory, or a directory of chunk files.
+    /// A node's directory, its ledger directory, or a backup: a directory, or a URL such as s3://bucket/prefix.
     pub dir: PathBuf,
     /// Continue after the part that an earlier call has verified, and note the new end in this file. The first call creates it.
     #[arg(long = "continue", value_name = "FILE")]

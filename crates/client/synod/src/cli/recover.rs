@@ -63,7 +63,7 @@ pub struct ShareShowArgs {
     /// The file from `synod share new`, or the URI of a key in an HSM.
     #[arg(value_name = "FILE|URI")]
     pub key: String,
-    /// A copy of the ledger: the directory of a node, or its ledger directory.
+    /// A copy of the ledger: the directory of a node, its ledger directory, or the directory or URL of a backup.
     #[arg(long, value_name = "DIR")]
     pub ledger: Option<PathBuf>,
 }
@@ -88,7 +88,7 @@ pub enum RecoverCommand {
     Approve(RecoverApproveArgs),
     /// Continue the ledger with the new node, once enough members have approved it.
     ///
-    /// Copies the ledger to the node's directory. Then start the node with `synod node run`. With --json: {"slot", "transaction",
+    /// Copies the ledger and the payloads to the node's directory. Then start the node with `synod node run`. With --json: {"slot", "transaction",
     /// "service_digest": that of the new service key}.
     ///
     /// A node that created its key in its VM continues by itself. Without --vm, it gets the approvals on its disk, and the fields are null.
@@ -98,7 +98,7 @@ pub enum RecoverCommand {
 /// The recovery to plan.
 #[derive(Debug, Args)]
 pub struct RecoverPlanArgs {
-    /// A copy of the ledger: the directory of a node, or its ledger directory. Repeat the option for each copy.
+    /// A copy of the ledger: the directory of a node, its ledger directory, or the directory or URL of a backup. Repeat the option for each copy.
     #[arg(long = "ledger", value_name = "DIR", required = true)]
     pub ledgers: Vec<PathBuf>,
     /// The output of `synod node init` for the node that continues.
@@ -151,7 +151,8 @@ pub struct RecoverApproveArgs {
     /// the plan names.
     #[arg(long = "ledger", value_name = "DIR")]
     pub ledgers: Vec<PathBuf>,
-    /// A saved output of `synod constitution show`: the command then shows who vouches for the new node, and checks its rules.
+    /// A saved output of `synod constitution show`, or constitution.toml in your own backup, also by its URL. The command then
+    /// shows who vouches for the new node, and checks its rules.
     #[arg(long, value_name = "FILE")]
     pub constitution: Option<PathBuf>,
     /// The new file for the approval.

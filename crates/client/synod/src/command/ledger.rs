@@ -5,13 +5,12 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::process::ExitCode;
 
-use bytes::Bytes;
 use serde_json::json;
 use synod_daemon::file::{Access, write};
-use synod_daemon::ledger_files::{files, locate};
+use synod_daemon::ledger_files::{LedgerStore, locate, url_of};
 use synod_ledger::{BlockKind, Report, SealedBlock, VerifiedEntry, Verifier};
 use synod_node::AuditRefused;
-use synod_types::chunk::{file_name, parse_file_name};
+use synod_types::chunk::file_name;
 use synod_types::{Digest, LogIndex};
 use synod_worker::AdapterKit;
 
@@ -42,7 +41,7 @@ fn verify(args: &LedgerArgs, json: bool) -> Result<(), Failure> {
         verifier = Verifier::continuing(&fs::read(path).map_err(unreadable(path))?).hint(hint)?;
         eprintln!("everything before entry {} was verified earlier", verifier.next_index());
     }
-    let verified = walk_with(&mut verifier, &args.dir, |_| Ok(()))?;
+    let verified = walk_with(&mut verifier, &LedgerStore::open(&args.dir)?, |_| Ok(()))?;
     if let (Ok(()), Some(path)) = (&verified, &args.verified) {
         note_verified(path, verifier.committed())?;
     }
@@ -129,7 +128,9 @@ pub fn note_verified(path: &Path, content: Option<Vec<u8>>) -> Result<(), Failur
 /// If there are no files, one is unreadable or damaged, or `on_entry` fails.
 pub fn walk(dir: &Path, on_entry: impl FnMut(&VerifiedEntry<'_>) -> Result<(), Failure>) -> Result<Report, Failure> {
     let mut verifier = Verifier::new();
-    walk_with(&mut verifier, dir, on_entry)?.and_then(|()| verifier.finish()).map_err(|failure| wrong(&failure))
+    walk_with(&mut verifier, &LedgerStore::open(dir)?, on_entry)?
+        .and_then(|()| verifier.finish())
+        .map_err(|failure| wrong(&failure))
 }
 
 /// Like [`walk`], but only for the entries that are blocks.
@@ -151,11 +152,15 @@ pub fn genesis(dir: &Path) -> Result<(SealedBlock, Digest), Failure> {
     let (name, mut first) = (file_name(LogIndex(1)), None);
     let path = if dir.is_file() { dir.to_owned() } else { locate(dir)?.directory.join(&name) };
     let hint = "name the directory of a node, or a copy with its first file";
-    let bytes = fs::read(&path).map_err(cannot_read(&path, hint))?;
+    let bytes = match url_of(dir) {
+        Some(_) => LedgerStore::open(dir)?.chunks()?[0].read(),
+        None => fs::read(&path).map(Into::into),
+    };
+    let bytes = bytes.map_err(cannot_read(&path, hint))?;
     let keep_first = |entry: &VerifiedEntry<'_>| {
         first = first.take().or_else(|| Some((entry.block?.clone(), entry.tip.network)));
     };
-    Verifier::new().file(&name, bytes.into(), keep_first).map_err(|failure| wrong(&failure))?;
+    Verifier::new().file(&name, bytes, keep_first).map_err(|failure| wrong(&failure))?;
     first.ok_or_else(|| Failure::new(format!("{} is empty", path.display()), hint))
 }
 
@@ -165,10 +170,10 @@ pub fn genesis(dir: &Path) -> Result<(SealedBlock, Digest), Failure> {
 /// If there are no files, one is unreadable, or `on_entry` fails.
 pub fn walk_with(
     verifier: &mut Verifier,
-    dir: &Path,
+    store: &LedgerStore,
     on_entry: impl FnMut(&VerifiedEntry<'_>) -> Result<(), Failure>,
 ) -> Result<Result<(), synod_ledger::Failure>, Failure> {
-    walk_until(verifier, dir, LogIndex(u64::MAX), on_entry)
+    walk_until(verifier, store, LogIndex(u64::MAX), on_entry)
 }
 
 /// Like [`walk_with`], but ends after the file with the record `last`.
@@ -177,33 +182,29 @@ pub fn walk_with(
 /// As [`walk_with`].
 pub fn walk_until(
     verifier: &mut Verifier,
-    dir: &Path,
+    store: &LedgerStore,
     last: LogIndex,
     mut on_entry: impl FnMut(&VerifiedEntry<'_>) -> Result<(), Failure>,
 ) -> Result<Result<(), synod_ledger::Failure>, Failure> {
-    let mut files = files(dir)?;
-    let begins_by = |path: &Path, index: LogIndex| {
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        parse_file_name(&name).is_some_and(|first_index| first_index <= index)
-    };
-    files.truncate(files.partition_point(|(path, _)| begins_by(path, last)));
+    let mut files = store.chunks()?;
+    files.truncate(files.partition_point(|file| file.first_index <= last));
     // The last file that begins with a verified record, or with the next one.
-    files.drain(..files.partition_point(|(path, _)| begins_by(path, verifier.next_index())).saturating_sub(1));
-    let progress = output::progress("verifying", files.iter().map(|(_, size)| size).sum());
-    for (path, size) in files {
-        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let bytes = fs::read(&path).map_err(|error| {
-            let archived = fs::read_link(&path).ok().filter(|_| error.kind() == ErrorKind::NotFound);
+    files.drain(..files.partition_point(|file| file.first_index <= verifier.next_index()).saturating_sub(1));
+    let progress = output::progress("verifying", files.iter().map(|file| file.size).sum());
+    for file in files {
+        let name = file.name();
+        let bytes = file.read().map_err(|error| {
+            let archived = fs::read_link(&file.path).ok().filter(|_| error.kind() == ErrorKind::NotFound);
             match archived {
                 Some(archived) => {
                     let hint = "make the archive readable; --continue FILE skips only the files that an earlier run with FILE has verified";
                     Failure::new(format!("{name} was archived as {}, which is missing", archived.display()), hint)
                 }
-                None => unreadable(&path)(error).into(),
+                None => LedgerStore::unreadable(&file, error).into(),
             }
         })?;
         let mut told = Ok(());
-        let checked = verifier.file(&name, Bytes::from(bytes), |entry| {
+        let checked = verifier.file(&name, bytes, |entry| {
             if told.is_ok() {
                 told = on_entry(entry);
             }
@@ -213,7 +214,7 @@ pub fn walk_until(
             return Ok(Err(failure));
         }
         told?;
-        progress.inc(size);
+        progress.inc(file.size);
     }
     progress.finish_and_clear();
     Ok(Ok(()))

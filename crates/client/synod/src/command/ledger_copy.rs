@@ -4,10 +4,9 @@
 //! could leave a governance block out of that outline. But each epoch begins with the complete rules and shares, and none can be missing.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 
-use synod_daemon::ledger_files::{files, first_record, locate, outline};
+use synod_daemon::ledger_files::{ChunkFile, LedgerStore};
 use synod_governance::Tables;
 use synod_governance::protocol::Feature;
 use synod_ledger::{BlockHeader, BlockKind, SealedBlock, TornTail, Verifier};
@@ -17,11 +16,11 @@ use synod_types::chunk::Scan;
 use synod_types::{Decode, Digest, Epoch, LogIndex, Seqno, Time, TxId, View};
 
 use super::ledger::{walk_with, wrong};
-use crate::failure::{Failure, Hint, SAME_VERSION, unreadable};
+use crate::failure::{Failure, Hint, SAME_VERSION};
 
 /// A verified copy of a ledger.
 pub struct LedgerCopy {
-    /// Its directory.
+    /// Its directory, or the URL of its bucket.
     pub dir: PathBuf,
     /// The network's ID.
     pub network: Digest,
@@ -42,12 +41,12 @@ pub struct LedgerCopy {
     /// The root over all transactions.
     root: Digest,
     /// The files with blocks, each with its last transaction. The roots of all blocks would not fit into memory.
-    files: Vec<(PathBuf, Seqno)>,
+    files: Vec<(ChunkFile, Seqno)>,
     records: KeyRecords,
 }
 
 impl LedgerCopy {
-    /// Reads and verifies the ledger in this directory.
+    /// Reads and verifies the ledger in this directory or bucket.
     ///
     /// # Errors
     /// If it is damaged.
@@ -57,8 +56,9 @@ impl LedgerCopy {
 
     /// Verifies at least all blocks from the transaction `needed` on.
     fn read_from(dir: &Path, needed: Seqno) -> Result<Self, Failure> {
+        let store = LedgerStore::open(dir)?;
         // Whatever is wrong with the outline, the whole ledger shows it with the name of the file.
-        let (mut verifier, mut records, first) = match skip_to_epoch(dir, needed) {
+        let (mut verifier, mut records, first) = match skip_to_epoch(&store, needed) {
             Some((verifier, records, first)) => (verifier, records, Some(first)),
             None => (Verifier::for_recovery(), KeyRecords::default(), None),
         };
@@ -66,7 +66,7 @@ impl LedgerCopy {
         let (mut end, mut epoch, mut time) =
             first.map(|first| ((first.view, first.index), first.epoch, first.time)).unwrap_or_default();
         let mut ends = BTreeMap::new();
-        let verified = walk_with(&mut verifier, dir, |entry| {
+        let verified = walk_with(&mut verifier, &store, |entry| {
             let Some(block) = entry.block else { return Ok(()) };
             records.note(block).hint(SAME_VERSION)?;
             ends.insert(entry.file.to_owned(), block.header.last_seqno());
@@ -79,9 +79,8 @@ impl LedgerCopy {
             let file = dir.join(file);
             eprintln!("warning: {}: ignoring an incomplete or unsigned last record at byte {offset}", file.display());
         }
-        let with_end =
-            |(path, _): (PathBuf, u64)| ends.get(path.file_name()?.to_str()?).map(|end| (path.clone(), *end));
-        let files = files(dir)?.into_iter().filter_map(with_end).collect();
+        let with_end = |file: ChunkFile| ends.get(&file.name()).map(|end| (file, *end));
+        let files = store.chunks()?.into_iter().filter_map(with_end).collect();
         let (dir, network, last, root) = (dir.to_owned(), report.network, report.last_signed, report.root);
         let committed = report.last_known_committed.map(|txid| txid.seqno).unwrap_or_default();
         Ok(Self { dir, network, epoch, last, committed, verified_from, time, end, root, files, records })
@@ -149,8 +148,9 @@ impl LedgerCopy {
 
     /// The roots after the blocks of one file, by their last transactions; none after the last file.
     fn roots_in(&self, place: usize) -> Result<BTreeMap<Seqno, Digest>, Failure> {
-        let Some((path, last)) = self.files.get(place) else { return Ok(BTreeMap::new()) };
-        let scan = Scan::new(fs::read(path).map_err(unreadable(path))?.into()).hint(UNCHANGED)?;
+        let Some((file, last)) = self.files.get(place) else { return Ok(BTreeMap::new()) };
+        let bytes = file.read().map_err(|error| LedgerStore::unreadable(file, error))?;
+        let scan = Scan::new(bytes).hint(UNCHANGED)?;
         let blocks =
             scan.map_while(Result::ok).filter_map(|placed| SealedBlock::from_shared(&placed.record.payload).ok());
         let roots: BTreeMap<_, _> = blocks
@@ -158,7 +158,7 @@ impl LedgerCopy {
             .take_while(|(seqno, _)| seqno <= last)
             .collect();
         if !roots.contains_key(last) {
-            return Err(Failure::new(format!("{} has changed since it was verified", path.display()), UNCHANGED));
+            return Err(Failure::new(format!("{} has changed since it was verified", file.path.display()), UNCHANGED));
         }
         Ok(roots)
     }
@@ -203,11 +203,10 @@ impl LedgerCopy {
     }
 }
 
-/// Verifies the outline of the ledger in `dir`, up to the last epoch that begins in a full file and by the transaction `needed`. Also
+/// Verifies the outline of the ledger in `store`, up to the last epoch that begins in a full file and by the transaction `needed`. Also
 /// returns the header of that epoch's first block. `None` if all blocks must be verified.
-fn skip_to_epoch(dir: &Path, needed: Seqno) -> Option<(Verifier, KeyRecords, BlockHeader)> {
-    let directory = locate(dir).ok()?.directory;
-    let mut outline = outline(&directory).ok()?;
+fn skip_to_epoch(store: &LedgerStore, needed: Seqno) -> Option<(Verifier, KeyRecords, BlockHeader)> {
+    let mut outline = store.outline().ok()?;
     let begins_epoch = |record: &LogRecord| {
         SealedBlock::from_shared(&record.payload).is_ok_and(|block| block.header.kind == BlockKind::EpochStart)
     };
@@ -215,7 +214,7 @@ fn skip_to_epoch(dir: &Path, needed: Seqno) -> Option<(Verifier, KeyRecords, Blo
     outline.truncate(last + 1);
 
     let (mut verifier, mut records, mut header) = (Verifier::for_recovery(), KeyRecords::default(), None);
-    for record in [first_record(&directory).ok()?].iter().chain(&outline) {
+    for record in [store.first_record().ok()?].iter().chain(&outline) {
         let (block, _) = verifier.skip_to(record).ok()?;
         records.note(&block).ok()?;
         header = Some(block.header.clone());

@@ -12,6 +12,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use synod_crypto::sha256;
+use synod_daemon::ledger_files::LedgerStore;
 use synod_ledger::{BlockKind, Report, SealedBlock, Verifier};
 use synod_types::boundary::LogRecord;
 use synod_types::chunk::{append_record, read_record};
@@ -46,7 +47,7 @@ impl Outline {
                 .hint(hint)?;
             eprintln!("everything before entry {} was verified earlier", verifier.next_index());
         }
-        let verified = walk_with(&mut verifier, dir, |entry| {
+        let verified = walk_with(&mut verifier, &LedgerStore::open(dir)?, |entry| {
             if entry.block.is_some_and(|block| block.header.kind.is_in_outline()) {
                 // Otherwise, the record would keep its whole file in memory.
                 let record =
@@ -112,7 +113,7 @@ impl Outline {
         let next = start_of(epochs.end().next()).map(|(record, _)| record);
         let last = next.map_or(self.report.last_index, |record| record.index);
         let mut is_same_end = last == first.index;
-        let verified = walk_until(&mut verifier, dir, last, |entry| {
+        let verified = walk_until(&mut verifier, &LedgerStore::open(dir)?, last, |entry| {
             if entry.record.index == last {
                 is_same_end = next.map_or(entry.tip.root == self.report.root, |record| record == entry.record);
             }

@@ -9,7 +9,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use synod_attest::Evidence;
@@ -18,12 +17,13 @@ use synod_client::{Identity, now};
 use synod_crypto::statement::SignedStatement;
 use synod_crypto::{Certificate, VerifyingKey, sha256};
 use synod_daemon::file::{Access, write, write_new};
+use synod_daemon::ledger_files::LedgerStore;
 use synod_daemon::node_dir::{APPROVALS, NodeDir};
 use synod_daemon::recovery::{
     Approvals, Continued, MORE_SHARES, Recovery, SealSharesError, UnusableSnapshot, refused_statement, seal_shares,
 };
 use synod_daemon::setup::path;
-use synod_daemon::{disclosure, ledger_files, vm};
+use synod_daemon::{disclosure, vm};
 use synod_describe::{events, evidence};
 use synod_files::LARGE_FILE_BYTES_MAX;
 use synod_governance::bounded::Blob;
@@ -37,14 +37,14 @@ use synod_threshold::{Recipient, SealedKeyShares};
 use synod_types::{ActorId, Decode, Digest, Encode, NodeId, Seqno};
 use synod_worker::AdapterKit;
 
+use super::backup::read_saved_constitution;
 use super::governance::{certificates, prepared};
 use super::ledger_copy::LedgerCopy;
 use super::network::read_node;
 use super::recovery_rules;
 use super::share::{NO_DECRYPTION_KEY, ShareKey};
 use crate::cli::{RecoverApproveArgs, RecoverCommand, RecoverFinishArgs, RecoverPlanArgs, RecoverPrepareArgs};
-use crate::failure::{Failure, Hint, SAME_VERSION, unreadable};
-use crate::founding::read_expected;
+use crate::failure::{Failure, Hint, SAME_VERSION};
 use crate::output;
 use crate::runtime::wait_for;
 use crate::waiting_node::WaitingNode;
@@ -307,7 +307,7 @@ fn approve(args: &RecoverApproveArgs, kits: &[AdapterKit]) -> Result<(), Failure
         ));
     }
     let known = match &args.constitution {
-        Some(file) => read_expected(file, None, kits).map_err(|refused| refused.into_failure(file))?,
+        Some(file) => read_saved_constitution(file, kits)?,
         None => Constitution::named(plan.body.node.name.clone()),
     };
     plan.show(&known)?;
@@ -465,20 +465,22 @@ fn show_numbers(signed_files: &[&Path]) {
 
 /// Sends the approvals to a waiting node, after the copy if there is one. The node checks both.
 fn continue_in_vm(address: &str, args: &RecoverFinishArgs, approvals: &Approvals) -> Result<Continued, Failure> {
-    let files = args.ledger.as_deref().map(ledger_files::files).transpose()?.unwrap_or_default();
+    let copy = args.ledger.as_deref().map(LedgerStore::open).transpose()?;
+    let chunks = copy.as_ref().map(LedgerStore::chunks).transpose()?.unwrap_or_default();
     let node = wait_for(WaitingNode::connect_as_operator(address, &args.dir))?;
-    let progress = output::progress("sending the ledger", files.iter().map(|(_, size)| size).sum());
-    for (file, size) in files {
-        wait_for(node.post::<IgnoredAny>(path::LEDGER, std::fs::read(&file).map_err(unreadable(&file))?))?;
-        progress.inc(size);
-    }
-    progress.finish_and_clear();
-    if let Some(copy) = &args.ledger
-        && let Err(failure) = node.send_snapshots(&ledger_files::locate(copy)?.directory)
-    {
-        // With the whole ledger, the recovery may take weeks. So the operator chooses.
-        let hint = "correct that, and run the command again; or leave out --ledger now, and the node applies the whole ledger that it has received";
-        return Err(Failure::new(format!("cannot send the snapshots: {}", failure.message()), hint));
+    if let Some(copy) = &copy {
+        node.send_ledger(&chunks)?;
+        node.send_payloads(copy).map_err(|failure| {
+            Failure::new(
+                format!("cannot send the payloads: {}", failure.message()),
+                "correct that, and run the command again",
+            )
+        })?;
+        node.send_snapshots(copy).map_err(|failure| {
+            // With the whole ledger, the recovery may take weeks. So the operator chooses.
+            let hint = "correct that, and run the command again; or leave out --ledger now, and the node applies the whole ledger that it has received";
+            Failure::new(format!("cannot send the snapshots: {}", failure.message()), hint)
+        })?;
     }
     let _spinner = output::spinner("the node verifies its ledger");
     wait_for(node.post(path::RECOVERY, approvals.to_bytes()))

@@ -1,16 +1,16 @@
-//! Copies snapshots and history from and to a node in its virtual machine.
+//! Copies the files of a ledger from and to a node in its virtual machine. Call these functions outside of a runtime.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
-use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use hyper::{Method, StatusCode};
 use serde::Deserialize;
-use synod_daemon::ledger_files::shared_snapshots;
-use synod_daemon::setup::{BODY_BYTES_MAX, FilesPath};
-use synod_host::{FilePart, SealedKind, SnapshotSource, Transfer, parts_of};
+use serde::de::IgnoredAny;
+use synod_daemon::ledger_files::{ChunkFile, LedgerStore, shared_snapshots};
+use synod_daemon::setup::{BODY_BYTES_MAX, FilesPath, path};
+use synod_host::{FilePart, SealedKind, parts_of};
 use synod_types::Untrusted;
 use synod_types::boundary::SealedFiles;
 
@@ -20,40 +20,89 @@ use crate::output;
 use crate::runtime::wait_for;
 
 impl WaitingNode {
-    /// The node's files of each kind. Each list is that of its first use. Read them outside of a runtime.
-    pub fn sealed_files(self: &Arc<Self>) -> BTreeMap<SealedKind, Arc<dyn SealedFiles>> {
-        let files = |kind| Arc::new(RemoteFiles { node: Arc::clone(self), kind, sizes: OnceLock::new() }) as _;
-        SealedKind::ALL.into_iter().map(|kind| (kind, files(kind))).collect()
+    /// The node's current files of a `kind`.
+    ///
+    /// # Errors
+    /// If the connection fails. Of the kind `Unsupported`, if the node's release does not serve such files.
+    pub fn sealed_files(self: &Arc<Self>, kind: SealedKind) -> io::Result<Arc<dyn SealedFiles>> {
+        #[derive(Deserialize)]
+        struct List {
+            sizes: BTreeMap<u64, u64>,
+        }
+        let list = self.get_file(FilesPath { kind, part: None })?.ok_or(ErrorKind::Unsupported)?;
+        let List { sizes } = serde_json::from_slice(&list).map_err(io::Error::other)?;
+        Ok(Arc::new(RemoteFiles { node: Arc::clone(self), kind, sizes }))
     }
 
-    /// Sends the snapshots and the history of the ledger's `copy`, if it has a snapshot that a recovery can use. Call it outside of a runtime.
+    /// Sends these files of a ledger.
     ///
     /// # Errors
     /// If a file is unreadable, the connection fails, or the node refuses.
-    pub fn send_snapshots(&self, copy: &Path) -> Result<(), Failure> {
-        let source = SnapshotSource::Directory(copy, Transfer::Copy);
-        if shared_snapshots(source).map_err(unreadable(copy))?.is_empty() {
+    pub fn send_ledger(&self, chunks: &[ChunkFile]) -> Result<(), Failure> {
+        let progress = output::progress("sending the ledger", chunks.iter().map(|chunk| chunk.size).sum());
+        for chunk in chunks {
+            let bytes = chunk.read().map_err(|error| LedgerStore::unreadable(chunk, error))?;
+            wait_for(self.post::<IgnoredAny>(path::LEDGER, bytes))?;
+            progress.inc(chunk.size);
+        }
+        progress.finish_and_clear();
+        Ok(())
+    }
+
+    /// Sends the snapshots and the history of the ledger's `copy`, if it has a snapshot that a recovery can use.
+    ///
+    /// # Errors
+    /// As [`Self::send_ledger`].
+    pub fn send_snapshots(&self, copy: &LedgerStore) -> Result<(), Failure> {
+        let snapshots = copy.sealed(SealedKind::Snapshot).and_then(shared_snapshots);
+        if snapshots.map_err(unreadable(copy.folder().place()))?.is_empty() {
             return Ok(());
         }
-        let (spinner, mut sent) = (output::spinner("sending the snapshots and the history"), 0);
-        for kind in SealedKind::ALL {
-            let files = source.files(kind);
-            for number in files.list().map_err(unreadable(copy))?.danger_unchecked("the node authenticates each file") {
-                for part in parts_of(&*files, number).map_err(unreadable(copy))? {
-                    let FilePart { offset, file_size, bytes } = part.map_err(unreadable(copy))?;
-                    sent += bytes.len();
-                    let path = FilesPath { kind, part: Some([number, offset, file_size]) };
-                    if self.send_if_known(Method::POST, path, bytes)?.is_none() {
-                        return Ok(());
-                    }
-                    spinner.set_message(format!("sent {} MiB of snapshots and history", sent >> 20));
-                }
-            }
+        self.send_files(copy, &SealedKind::ALL, "snapshots and history").map(drop)
+    }
+
+    /// Sends the payloads of the ledger's `copy`.
+    ///
+    /// # Errors
+    /// As [`Self::send_ledger`].
+    pub fn send_payloads(&self, copy: &LedgerStore) -> Result<(), Failure> {
+        if !self.send_files(copy, &[SealedKind::Payloads], "payloads")? {
+            eprintln!("warning: the node's release accepts no payloads, so it continues without those in the copy");
+            eprintln!(
+                "hint: keep the copy; a node outside a VM can get them later, and passes them on to the other holders"
+            );
         }
         Ok(())
     }
 
-    /// `None` if the node has no such file, or is of release 0.2.0, which lacks these paths.
+    /// Returns false if the node's release does not accept these `kinds`.
+    fn send_files(&self, copy: &LedgerStore, kinds: &[SealedKind], what: &str) -> Result<bool, Failure> {
+        let place = copy.folder().place();
+        let spinner = output::spinner(format!("sending the {what}"));
+        let mut sent = 0;
+        for &kind in kinds {
+            let files = copy.sealed(kind).map_err(unreadable(place))?;
+            for number in files.list().map_err(unreadable(place))?.danger_unchecked("the node authenticates each file")
+            {
+                for part in parts_of(&*files, number).map_err(unreadable(place))? {
+                    let FilePart { offset, file_size, bytes } = part.map_err(unreadable(place))?;
+                    sent += bytes.len();
+                    let path = FilesPath { kind, part: Some([number, offset, file_size]) };
+                    if self.send_if_known(Method::POST, path, bytes)?.is_none() {
+                        return Ok(false);
+                    }
+                    spinner.set_message(format!("sent {} MiB of {what}", sent >> 20));
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    fn get_file(&self, path: FilesPath) -> io::Result<Option<Bytes>> {
+        self.send_if_known(Method::GET, path, Bytes::new()).map_err(|failure| io::Error::other(failure.message()))
+    }
+
+    /// `None` if the node has no such file, or is of a release that lacks this path.
     fn send_if_known(&self, method: Method, path: FilesPath, body: Bytes) -> Result<Option<Bytes>, Failure> {
         let response = wait_for(self.send(method, &path.to_string(), body))?;
         (response.status != StatusCode::NOT_FOUND).then(|| response.into_body()).transpose()
@@ -64,27 +113,7 @@ impl WaitingNode {
 struct RemoteFiles {
     node: Arc<WaitingNode>,
     kind: SealedKind,
-    sizes: OnceLock<BTreeMap<u64, u64>>,
-}
-
-impl RemoteFiles {
-    fn get(&self, part: Option<[u64; 3]>) -> io::Result<Option<Bytes>> {
-        let response = self.node.send_if_known(Method::GET, FilesPath { kind: self.kind, part }, Bytes::new());
-        response.map_err(|failure| io::Error::other(failure.message()))
-    }
-
-    fn sizes(&self) -> io::Result<&BTreeMap<u64, u64>> {
-        #[derive(Default, Deserialize)]
-        struct List {
-            sizes: BTreeMap<u64, u64>,
-        }
-        if let Some(sizes) = self.sizes.get() {
-            return Ok(sizes);
-        }
-        let list = self.get(None)?.map(|list| serde_json::from_slice(&list)).transpose().map_err(io::Error::other)?;
-        let List { sizes } = list.unwrap_or_default();
-        Ok(self.sizes.get_or_init(|| sizes))
-    }
+    sizes: BTreeMap<u64, u64>,
 }
 
 impl std::fmt::Debug for RemoteFiles {
@@ -95,20 +124,20 @@ impl std::fmt::Debug for RemoteFiles {
 
 impl SealedFiles for RemoteFiles {
     fn list(&self) -> io::Result<Untrusted<Vec<u64>>> {
-        Ok(Untrusted::new(self.sizes()?.keys().copied().collect()))
+        Ok(Untrusted::new(self.sizes.keys().copied().collect()))
     }
 
     fn size(&self, number: u64) -> io::Result<Untrusted<u64>> {
-        Ok(Untrusted::new(*self.sizes()?.get(&number).ok_or(ErrorKind::NotFound)?))
+        Ok(Untrusted::new(*self.sizes.get(&number).ok_or(ErrorKind::NotFound)?))
     }
 
     fn read(&self, number: u64, offset: u64, size: usize) -> io::Result<Untrusted<Bytes>> {
         // The size may come from a damaged file.
-        let rest = self.sizes()?.get(&number).ok_or(ErrorKind::NotFound)?.saturating_sub(offset);
+        let rest = self.sizes.get(&number).ok_or(ErrorKind::NotFound)?.saturating_sub(offset);
         if size as u64 > rest || size > BODY_BYTES_MAX {
             return Err(ErrorKind::UnexpectedEof.into());
         }
-        match self.get(Some([number, offset, size as u64]))? {
+        match self.node.get_file(FilesPath { kind: self.kind, part: Some([number, offset, size as u64]) })? {
             Some(bytes) if bytes.len() == size => Ok(Untrusted::new(bytes)),
             Some(_) => Err(ErrorKind::UnexpectedEof.into()),
             None => Err(ErrorKind::NotFound.into()),

@@ -1,4 +1,4 @@
-//! The snapshots and the history of a node in a virtual machine, which its operator copies with the ledger.
+//! The snapshots, the history and the payloads of a node in a virtual machine, which its operator copies with the ledger.
 //!
 //! ```text
 //! GET  /setup/ledger/<kind>                                  the number and the size of each file
@@ -29,7 +29,7 @@ impl FilesPath {
     pub(super) fn parse(target: &str) -> Option<Self> {
         let mut segments = target.strip_prefix(path::LEDGER)?.strip_prefix('/')?.split('/');
         let name = segments.next()?;
-        let kind = SealedKind::ALL.into_iter().find(|kind| kind.name() == name)?;
+        let kind = SealedKind::ALL.into_iter().chain([SealedKind::Payloads]).find(|kind| kind.name() == name)?;
         let numbers: Vec<u64> = segments.map(|segment| segment.parse().ok()).collect::<Option<_>>()?;
         Some(Self { kind, part: if numbers.is_empty() { None } else { Some(numbers.try_into().ok()?) } })
     }
@@ -139,7 +139,7 @@ mod tests {
             let path = FilesPath { kind: SealedKind::History, part };
             assert_eq!(FilesPath::parse(&path.to_string()), Some(path));
         }
-        for rest in ["1", "payloads", "history/", "history/1/2", "history/1/2/3/4", "history/../1/2"] {
+        for rest in ["1", "indexes", "history/", "history/1/2", "history/1/2/3/4", "history/../1/2"] {
             assert_eq!(FilesPath::parse(&format!("{}/{rest}", path::LEDGER)), None, "{rest}");
         }
     }

@@ -21,7 +21,7 @@ pub mod path {
     /// `POST` with [`Join`](super::Join).
     pub const JOIN: &str = "/setup/join";
     /// `GET` with `/INDEX`: a chunk file that begins with this record. `POST` stores a chunk file. The paths of
-    /// [snapshots and history](crate::setup::FilesPath) begin with it too.
+    /// [snapshots, history and payloads](crate::setup::FilesPath) begin with it too.
     pub const LEDGER: &str = "/setup/ledger";
     /// `GET`: the proposal that adds the node as a new one. `POST` with the approvals continues the ledger.
     pub const RECOVERY: &str = "/setup/recovery";

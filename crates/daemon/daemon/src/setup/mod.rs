@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! client port ──▶ routes ── public: status, proposal, report of the boot
-//!                        ── operator: the encrypted ledger, its snapshots and the log, also while the node runs
+//!                        ── operator: the encrypted ledger, its snapshots, payloads and the log, also while the node runs
 //!                        ── operator ──▶ orders: found, join, store a ledger, recover
 //! ```
 //! The operator authenticates with `operator.key` in the TLS handshake. The host knows that key too, so it protects no data. It only

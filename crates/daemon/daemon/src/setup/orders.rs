@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use synod_crypto::LedgerKeys;
 use synod_host::{FilePart, Host, SealedKind};
 use synod_tee::Platform;
-use synod_types::boundary::{Append, LogRecord};
+use synod_types::boundary::{Append, LogRecord, SealedFiles};
 use synod_types::chunk::{FileHeader, Scan};
 use synod_types::limits::NODES_MAX;
 use synod_types::{Digest, LogIndex, NodeId};
@@ -34,7 +34,7 @@ pub enum Order {
     Join(Join),
     /// A part of the ledger that a new node will continue.
     Store(FileHeader, Vec<LogRecord>),
-    /// A part of a snapshot or of history for that ledger, with the number of its file.
+    /// A part of a snapshot, of history or of a payload for that ledger, with the number of its file.
     StoreFile(SealedKind, u64, FilePart),
     Recover(Approvals),
 }
@@ -89,6 +89,8 @@ pub struct Orders<'a> {
     /// Whether the ledger is an upload, which may be incomplete or invalid.
     has_upload: bool,
     file_upload: Upload,
+    /// Opened for the first uploaded payload. The node opens them again when it runs, after the last order.
+    payloads: Option<Arc<dyn SealedFiles>>,
     /// Whether the node has started without a network. A network in the operator's settings would count again at the next boot.
     may_choose_network: bool,
 }
@@ -130,6 +132,7 @@ impl<'a> Orders<'a> {
                 founded: None,
                 has_upload: false,
                 file_upload: Upload::default(),
+                payloads: None,
                 may_choose_network,
             },
             port,
@@ -246,8 +249,13 @@ impl<'a> Orders<'a> {
     }
 
     fn store_file(&mut self, kind: SealedKind, number: u64, part: &FilePart, host: &Host) -> Result<Value, Failure> {
-        let files = host.sealed_files(kind).filter(|_| self.has_upload);
-        let files = files.ok_or("the node has no uploaded ledger").hint("send the ledger first")?;
+        if !self.has_upload {
+            return Err(Failure::new("the node has no uploaded ledger", "send the ledger first"));
+        }
+        let files = match kind {
+            SealedKind::Payloads => Arc::clone(self.payloads.get_or_insert_with(|| host.payloads())),
+            _ => host.sealed_files(kind).expect("a path names only payloads, or a kind in a ledger's directory"),
+        };
         self.file_upload.store(files, kind, number, part).hint(DISK_SPACE)?;
         Ok(json!({}))
     }

@@ -4,7 +4,7 @@
 //! evict the operator.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Once, OnceLock};
+use std::sync::{Arc, Mutex, Once, OnceLock, PoisonError};
 use std::{fs, io};
 
 use bytes::Bytes;
@@ -42,6 +42,8 @@ pub struct Routes {
     boot_report: OnceLock<Bytes>,
     ledger: RecordReader,
     files: BTreeMap<SealedKind, Arc<dyn SealedFiles>>,
+    /// The payloads at the time of the last list. The running node has its own handle, through which it changes them.
+    listed_payloads: Mutex<Option<Arc<dyn SealedFiles>>>,
     orders: OrderPort,
     operator_requests: Semaphore,
     /// One turn, which blocking work keeps even after its connection has closed.
@@ -64,6 +66,7 @@ impl Routes {
             boot_report: OnceLock::new(),
             ledger: host.record_reader(),
             files: SealedKind::ALL.into_iter().filter_map(|kind| Some((kind, host.sealed_files(kind)?))).collect(),
+            listed_payloads: Mutex::default(),
             orders,
             operator_requests: Semaphore::new(OPERATOR_REQUESTS_MAX),
             slow_work: Arc::new(Semaphore::new(1)),
@@ -181,7 +184,11 @@ impl Routes {
     }
 
     fn sealed_files(&self, FilesPath { kind, part }: FilesPath) -> Result<Reply, Failure> {
-        let (files, hint) = (&*self.files[&kind], "back up another node, or add --ledger-only");
+        let hint = "back up another node, or add --ledger-only";
+        let files = &*match kind {
+            SealedKind::Payloads => self.payloads(part.is_none()),
+            _ => Arc::clone(&self.files[&kind]),
+        };
         let Some(part) = part else {
             return Ok(Reply::json(200, json!({"sizes": files::sizes(files).hint(hint)?}).to_string()));
         };
@@ -191,6 +198,14 @@ impl Routes {
             }
             bytes => Ok(Reply::new(200, ContentType::Binary, bytes.hint(hint)?)),
         }
+    }
+
+    fn payloads(&self, is_new_list: bool) -> Arc<dyn SealedFiles> {
+        let mut listed = self.listed_payloads.lock().unwrap_or_else(PoisonError::into_inner);
+        if is_new_list {
+            *listed = None;
+        }
+        Arc::clone(listed.get_or_insert_with(|| self.ledger.payloads().expect("this reader has the whole ledger")))
     }
 
     async fn in_turn(self: Arc<Self>, work: impl FnOnce(&Self) -> Result<Reply, Failure> + Send + 'static) -> Reply {

@@ -5,13 +5,10 @@ use std::{fs, io};
 
 use bytes::Bytes;
 use synod_types::boundary::{Append, LogRecord, SealedFiles};
-use synod_types::chunk::file_name;
 use synod_types::{Digest, LogIndex};
 
 use super::device::{Access, is_device};
-use super::open::chunk_paths;
-use super::{Ledger, LedgerError, Storage, doing, index_file};
-use crate::sealed::copy::{Source, Transfer, copy_snapshots};
+use super::{Ledger, LedgerError, Storage, doing};
 use crate::sealed::payload_slots::PayloadSlots;
 use crate::sealed::payloads::PayloadDirectory;
 use crate::sync::{self, Fsync};
@@ -65,25 +62,24 @@ fn rename(draft: &Path, to: &Path) -> Result<(), HostError> {
     Ok(sync::directory(parent, Fsync::Always)?)
 }
 
-/// Writes a ledger with this vote record to the directory `draft`, and renames that to `to`. It continues the one in `from`, which then
-/// cannot be continued again. It [links](Transfer::Link) that ledger's `snapshot`, with its history and the files before it. `records`
-/// returns the rest, from an index on.
+/// Writes a ledger with this vote record to the directory `draft`, and renames that to `to`. If it continues a ledger in the directory
+/// `from`, that one cannot be continued again. `begin` puts the first files into the draft, and `records` returns the rest, from an index on.
 ///
 /// If `to` exists, it may be a mount point, which nothing can replace. The draft is then written inside it instead.
 ///
 /// # Errors
 /// If a node uses `from`, it was continued before, `to` is not [vacant](is_vacant), or one of them is not writable.
 pub fn write_ledger<R: IntoIterator<Item = io::Result<LogRecord>>>(
-    (from, snapshot): (&Path, Option<LogIndex>),
+    from: Option<&Path>,
     (draft, to): (&Path, &Path),
     network: Digest,
+    begin: impl FnOnce(&Path) -> io::Result<()>,
     records: impl FnOnce(LogIndex) -> R,
     vote: Bytes,
 ) -> Result<(), HostError> {
     // Another process may do the same now.
-    let source = Ledger::open(from, network, Fsync::Always)?;
-    source.check_all_local()?;
-    quarantine::check(from)?;
+    let _lock = from.map(|from| Ledger::open(from, network, Fsync::Always)).transpose()?;
+    from.map(quarantine::check).transpose()?;
     if !is_vacant(to) {
         return Err(LedgerError::NotEmpty { path: to.into() }.into());
     }
@@ -94,9 +90,8 @@ pub fn write_ledger<R: IntoIterator<Item = io::Result<LogRecord>>>(
         // An earlier attempt may have been interrupted.
         _ => {}
     }
-    if let Some(snapshot) = snapshot {
-        link_up_to(snapshot, from, draft)?;
-    }
+    fs::create_dir_all(draft).map_err(doing("make", draft))?;
+    begin(draft).map_err(doing("copy the files for", draft))?;
     let mut ledger = Ledger::open(draft, network, Fsync::Always)?;
     ledger.write(&[Append { vote: Some(vote), ..Append::default() }])?;
     for record in records(ledger.next_index().unwrap_or(LogIndex(1))) {
@@ -104,28 +99,11 @@ pub fn write_ledger<R: IntoIterator<Item = io::Result<LogRecord>>>(
     }
     ledger.flush()?;
     ledger.sync()?;
-    let continued = format!("the network was recovered, and a new node continues this ledger in {}", to.display());
-    quarantine::quarantine(from, &continued).map_err(doing("quarantine", from))?;
-    if inner_draft.is_some() { move_files(draft, to) } else { rename(draft, to) }
-}
-
-/// Begins a ledger in `to` with the `snapshot` in `from`, its history, and the chunk files that end before it.
-fn link_up_to(snapshot: LogIndex, from: &Path, to: &Path) -> Result<(), LedgerError> {
-    fs::create_dir_all(to).map_err(doing("make", to))?;
-    let taken = copy_snapshots(Source::Directory(from, Transfer::Link), to, &[snapshot], drop);
-    let taken = taken.and_then(|taken| taken.snapshots.first().copied().ok_or(io::ErrorKind::NotFound.into()));
-    taken.map_err(doing("take the snapshot from", from))?;
-    let mut paths = chunk_paths(from)?;
-    paths.truncate(paths.partition_point(|(first_index, _)| *first_index <= snapshot).saturating_sub(1));
-    for (place, (first_index, path)) in paths.iter().enumerate() {
-        let target = to.join(file_name(*first_index));
-        // The new ledger appends to its last file.
-        let transfer = if place + 1 < paths.len() { Transfer::Link } else { Transfer::Copy };
-        transfer.create(path, &target).map_err(doing("copy", path))?;
-        // An index is only a cache.
-        let _ = fs::copy(path.with_extension(index_file::EXTENSION), target.with_extension(index_file::EXTENSION));
+    if let Some(from) = from {
+        let continued = format!("the network was recovered, and a new node continues this ledger in {}", to.display());
+        quarantine::quarantine(from, &continued).map_err(doing("quarantine", from))?;
     }
-    Ok(())
+    if inner_draft.is_some() { move_files(draft, to) } else { rename(draft, to) }
 }
 
 /// Whether [`write_ledger`] may write to `directory`: it is missing or empty. The `lost+found` of a new volume does not count, and

@@ -223,6 +223,19 @@ impl SealedFiles for PayloadSlots {
         Ok(Untrusted::new(whole.slice_ref(part)))
     }
 
+    /// Asks the table on the disk, because a reader beside the node must notice that the node has erased a payload.
+    fn size(&self, id: u64) -> io::Result<Untrusted<u64>> {
+        let index = self.index.lock();
+        let extent = index.files.get(&id).ok_or(ErrorKind::NotFound)?;
+        let size = extent.size as u64;
+        let mut entry = [0; ENTRY_SIZE];
+        self.slots.read_part(extent.slot, extent.entry_offset(), &mut entry)?;
+        if entry != [id, size].map(u64::to_le_bytes).as_flattened() {
+            return Err(ErrorKind::NotFound.into());
+        }
+        Ok(Untrusted::new(size))
+    }
+
     fn remove(&self, id: u64) {
         let index = &mut *self.index.lock();
         index.incomplete.remove(&id);

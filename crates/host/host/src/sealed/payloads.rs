@@ -12,8 +12,8 @@ use bytes::Bytes;
 use synod_types::Untrusted;
 use synod_types::boundary::SealedFiles;
 
+use super::INCOMPLETE;
 use super::directory::remove;
-use super::{INCOMPLETE, SUFFIX};
 use crate::disk_space::has_room;
 use crate::ledger::file_system_space;
 use crate::sync::{self, Fsync};
@@ -38,12 +38,12 @@ impl PayloadDirectory {
     }
 
     /// Like [`Self::open`], but leaves the incomplete files of a running node alone.
-    fn unopened(ledger: &Path, fsync: Fsync, reserve_mib: Option<u64>) -> Self {
-        Self { ledger: ledger.into(), directory: ledger.join("payloads"), fsync, reserve_mib }
+    pub(super) fn unopened(ledger: &Path, fsync: Fsync, reserve_mib: Option<u64>) -> Self {
+        Self { ledger: ledger.into(), directory: ledger.join(FOLDER), fsync, reserve_mib }
     }
 
     fn path(&self, id: u64) -> PathBuf {
-        self.directory.join(format!("{id}{SUFFIX}"))
+        self.directory.join(file_name(id))
     }
 
     /// The whole file of a payload.
@@ -54,6 +54,17 @@ impl PayloadDirectory {
     fn incomplete(&self, id: u64) -> PathBuf {
         self.path(id).with_added_extension(INCOMPLETE)
     }
+}
+
+/// The payloads' folder in the ledger's directory.
+pub const FOLDER: &str = "payloads";
+
+pub(super) fn file_name(id: u64) -> String {
+    format!("{id}.sealed")
+}
+
+pub(super) fn id_in(file_name: &str) -> Option<u64> {
+    file_name.strip_suffix(".sealed")?.parse().ok()
 }
 
 /// The IDs of the payloads with a file beside the ledger in the directory `ledger`. The node may be running.
@@ -84,7 +95,7 @@ impl SealedFiles for PayloadDirectory {
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
             entries => entries?.collect::<io::Result<_>>()?,
         };
-        let id = |entry: &fs::DirEntry| entry.file_name().to_str()?.strip_suffix(SUFFIX)?.parse().ok();
+        let id = |entry: &fs::DirEntry| id_in(entry.file_name().to_str()?);
         Ok(Untrusted::new(entries.iter().filter_map(id).collect()))
     }
 
@@ -112,6 +123,10 @@ impl SealedFiles for PayloadDirectory {
         let (file, mut bytes) = (File::open(self.path(id))?, vec![0; size]);
         file.read_exact_at(&mut bytes, offset)?;
         Ok(Untrusted::new(bytes.into()))
+    }
+
+    fn size(&self, id: u64) -> io::Result<Untrusted<u64>> {
+        Ok(Untrusted::new(fs::metadata(self.path(id))?.len()))
     }
 
     fn remove(&self, id: u64) {

@@ -41,7 +41,14 @@ fn recovered_ledgers_are_written_inside_a_volume() {
     let [from, other, draft] = ["from", "other", "draft"].map(|name| directory.path().join(name));
     let write = |from: &Path, last: io::Result<LogRecord>| {
         begin_ledger(from, network, &record(1)).unwrap();
-        write_ledger((from, None), (&draft, &to), network, |_| [Ok(record(1)), last], Bytes::from_static(b"vote"))
+        write_ledger(
+            Some(from),
+            (&draft, &to),
+            network,
+            |_| Ok(()),
+            |_| [Ok(record(1)), last],
+            Bytes::from_static(b"vote"),
+        )
     };
     mount(&to);
     write(&from, Err(ErrorKind::Interrupted.into())).unwrap_err();

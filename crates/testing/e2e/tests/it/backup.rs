@@ -1,11 +1,15 @@
 //! Copies of a running node's ledger.
 
 use std::collections::BTreeMap;
-use std::fs;
+use std::fs::{self, File};
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::path::Path;
+use std::process::{Child, Command};
 use std::time::SystemTime;
 
-use synod_e2e::{Sandbox, run};
+use synod_e2e::{Sandbox, run, synod, wait_until};
+use tempfile::NamedTempFile;
 
 /// The largest message. A chunk file has room for five hundred.
 const MESSAGE_BYTES: usize = 64 << 10;
@@ -43,6 +47,87 @@ fn backups_of_running_nodes_add_only_what_is_new() {
     let oldest = before.keys().find(|name| name.starts_with("ledger_")).expect("there are files");
     assert_eq!(after[oldest], before[oldest], "a file without new records is not written again");
     sandbox.stop();
+}
+
+#[test]
+fn a_schedule_outlasts_failures_and_restarts() {
+    let sandbox = Sandbox::with_arguments(&["--nodes", "1"]);
+    let copy = sandbox.dir.with_file_name("copy");
+    let start = || ScheduledBackup::start(&sandbox, &copy.to_string_lossy(), "1s", &[]);
+    let backup = start();
+    backup.wait_for_success_after(0);
+    assert!(fs::read_to_string(copy.join("constitution.toml")).unwrap().contains("member-1"));
+
+    // While another process has the lock, each round fails.
+    let lock = File::open(&copy).unwrap();
+    lock.lock().unwrap();
+    wait_until("two rounds fail", || (backup.metric("failures_total") >= 2).then_some(()));
+    let last = backup.metric("last_success_timestamp_seconds");
+    assert!(backup.said().contains("the next attempt begins in 1s"), "{}", backup.said());
+    backup.stop();
+    let backup = start();
+    wait_until("a round fails", || (backup.metric("failures_total") > 0).then_some(()));
+    assert_eq!(backup.metric("last_success_timestamp_seconds"), last);
+
+    drop(lock);
+    backup.wait_for_success_after(last);
+}
+
+/// `synod backup --every` for the first node of a sandbox.
+pub struct ScheduledBackup {
+    child: Child,
+    log: NamedTempFile,
+    /// Where it serves its metrics.
+    pub address: String,
+}
+
+impl ScheduledBackup {
+    pub fn start(sandbox: &Sandbox, target: &str, interval: &str, variables: &[(String, String)]) -> Self {
+        let log = NamedTempFile::new().unwrap();
+        let mut command = Command::new(synod());
+        command.args(["backup", target, "--every", interval, "--metrics", "127.0.0.1:0"]);
+        command.env("SYNOD_NODES", &sandbox.network_file).envs(variables.iter().cloned());
+        command.stdout(log.as_file().try_clone().unwrap()).stderr(log.as_file().try_clone().unwrap());
+        let mut backup = Self { child: command.spawn().unwrap(), log, address: String::new() };
+        backup.address = wait_until("the backup serves its metrics", || {
+            Some(backup.said().split_once("http://")?.1.split_once("/metrics")?.0.to_owned())
+        });
+        backup
+    }
+
+    pub fn said(&self) -> String {
+        fs::read_to_string(self.log.path()).unwrap()
+    }
+
+    pub fn metric(&self, name: &str) -> u64 {
+        let mut stream = TcpStream::connect(&self.address).unwrap();
+        stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        let start = format!("synod_backup_{name} ");
+        response.lines().find_map(|line| line.strip_prefix(&start)).expect(&response).parse().unwrap()
+    }
+
+    /// Returns the time of that backup.
+    pub fn wait_for_success_after(&self, time: u64) -> u64 {
+        wait_until("a backup is complete", || {
+            Some(self.metric("last_success_timestamp_seconds")).filter(|last| *last > time)
+        })
+    }
+
+    fn stop(mut self) {
+        synod_tools::kill("-TERM", [self.child.id()]);
+        assert!(self.child.wait().unwrap().success(), "{}", self.said());
+    }
+}
+
+impl Drop for ScheduledBackup {
+    fn drop(&mut self) {
+        let _ = self.child.kill().and_then(|()| self.child.wait());
+        if std::thread::panicking() {
+            eprintln!("the backup said:\n{}", self.said());
+        }
+    }
 }
 
 fn verify(copy: &Path) {

@@ -8,6 +8,7 @@ mod added_adapters;
 mod attestation;
 mod auditors;
 mod backup;
+mod backup_buckets;
 mod bad_input;
 mod bonds;
 mod bucket_archive;

@@ -27,10 +27,14 @@ fn operators_found_and_recover_without_a_shell() {
     bad_bodies_change_nothing(&world, north);
     let network = found(&world, &vms);
     world.run("synod log put --key 1 --message kept");
+    let put = "echo lading > bill.txt; synod payload put bill.txt --holder north --holder south --holder east";
+    let payload = world.run(put).stdout.trim().to_owned();
     confirm_snapshot(&world, &vms);
     world.refused(&format!("synod image proposal {}", north.options()), "is not a waiting node");
     world.run(&format!("synod backup live --node north/node --vm {} && synod ledger verify live", north.client));
-    world.run("ls live/snapshot_*.sealed live/history_*.sealed");
+    world.run(&format!(
+        "ls live/snapshot_*.sealed live/history_*.sealed live/payloads/{payload}.sealed live/constitution.toml"
+    ));
     world.refused(&format!("synod image log --dir south/node --vm {}", north.client), "is not a waiting node");
     let log = world.run(&format!("synod image log {} --level debug", north.options())).stdout;
     assert!(log.contains("the node is running") && log.contains("level=DEBUG"), "{log}");
@@ -79,6 +83,7 @@ fn operators_found_and_recover_without_a_shell() {
     assert_eq!(world.run(&format!("{finish} --ledger {copy} --json")).json()["snapshot"], second["snapshot"]);
     world.uses_node(4, north);
     assert!(rescue.said().contains("starting from a snapshot"), "{}", rescue.said());
+    assert_eq!(world.run(&format!("synod payload get {payload}")).stdout, "lading\n");
 }
 
 /// Writes until all nodes have a snapshot with history, whose digest is in the committed ledger.
@@ -186,6 +191,7 @@ fn found(world: &World, vms: &[Vm; 3]) -> String {
     let mut constitution = "[network]\nname = 'harbour'\n[[adapter]]\nname = 'log'\nsettings = ''\n".to_owned();
     constitution +=
         "[[adapter]]\nname = 'evm'\nsettings = '{\"instances\": [{\"name\": \"main\", \"chain_id\": 1337}]}'\n";
+    constitution += "[[adapter]]\nname = 'payloads'\nsettings = '{\"quota_mib\": 16}'\n";
     constitution += "[settings]\nsegment_bytes = 16384\n";
     let mut share_keys = "[share_keys]\n".to_owned();
     for name in MEMBERS {
@@ -290,7 +296,7 @@ impl World {
              synod node vouch --dir {name}/node --issuer {name}
              synod node init --keys-at-start --dir {name}/node --name {name} --owner {name}.crt --address {client} \
                  --client-address {client} --peer-address {peer}
-             sed --in-place 's/^snapshot_interval_mib = .*/snapshot_interval_mib = 1/' {name}/node/node.toml"
+             sed --in-place 's/^snapshot_interval_mib = .*/snapshot_interval_mib = 1\\ndisk_reserve_mib = 16/' {name}/node/node.toml"
         ));
         Vm { name, client, peer }
     }

@@ -2,20 +2,22 @@
 //!
 //! Each block covers all earlier records with its chain digest. So a source that has one of the copy's committed blocks has all
 //! records before it, and only the copy's last files are compared. New records are appended to the copy's own bytes, and each
-//! change is one rename or removal: after a crash, the copy is a ledger with everything that it knew as committed.
+//! change replaces or removes one file: after a crash, the copy is a ledger with everything that it knew as committed.
 //!
 //! A new leader may have replaced records at the end. The copy cannot prove that they were never committed, so it keeps them in a
 //! file beside the ledger.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::PathBuf;
 
 use bytes::Bytes;
+use synod_daemon::ledger_files::{ChunkFile, outlines};
 use synod_ledger::SealedBlock;
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::chunk::{Damage, FileHeader, Scan, append_record, file_name};
 use synod_types::{Decode, Digest, LogIndex, Seqno, TxId, View};
+
+use super::target::Target;
 
 /// The complete records of one file.
 #[derive(Clone)]
@@ -41,8 +43,8 @@ pub enum Unusable {
 
 impl Chunk {
     /// Reads a file, without an incomplete write at its end.
-    pub fn read(path: &Path) -> Result<Self, Unusable> {
-        Self::parse(fs::read(path).map_err(Unusable::Unreadable)?.into())
+    pub fn read(file: &ChunkFile) -> Result<Self, Unusable> {
+        Self::parse(file.read().map_err(Unusable::Unreadable)?)
     }
 
     /// Like [`Self::read`], for the content of a file.
@@ -84,9 +86,9 @@ impl From<io::Error> for Refused {
     }
 }
 
-/// A copy in a directory.
-pub struct Copy {
-    dir: PathBuf,
+/// The ledger in a backup.
+pub struct Copy<'t> {
+    target: &'t Target,
     /// The last files, from one with a committed transaction on. Empty for a new copy.
     end: Vec<Chunk>,
     /// The last transaction that its blocks declare committed.
@@ -99,19 +101,16 @@ pub struct Copy {
     pub bytes_written: usize,
     /// The file with the records that the source has replaced, if any.
     pub replaced: Option<PathBuf>,
-    /// Runs after each change, to check what a crash would leave.
-    #[cfg(test)]
-    pub after_change: fn(&Path),
 }
 
-impl Copy {
-    /// Reads the end of the copy in `dir`, whose ledger has these files.
-    pub fn open(dir: &Path, files: &[PathBuf]) -> Result<Self, (PathBuf, Unusable)> {
+impl<'t> Copy<'t> {
+    /// Reads the end of the ledger in `target`.
+    pub fn open(target: &'t Target) -> Result<Self, (PathBuf, Unusable)> {
         let (mut end, mut committed) = (Vec::<Chunk>::new(), Seqno(0));
-        for path in files.iter().rev() {
-            let chunk = Chunk::read(path).map_err(|why| (path.clone(), why))?;
+        for file in target.chunks().iter().rev() {
+            let chunk = Chunk::read(file).map_err(|why| (file.path.clone(), why))?;
             if end.first().is_some_and(|next| next.header.first_index != chunk.next_index()) {
-                return Err((path.clone(), Unusable::Gap));
+                return Err((file.path.clone(), Unusable::Gap));
             }
             committed = chunk.records.iter().filter_map(declared_committed).fold(committed, Seqno::max);
             let has_committed = chunk.records.iter().any(|record| record.count > 0 && record.first_seqno <= committed);
@@ -121,23 +120,21 @@ impl Copy {
             }
         }
         Ok(Self {
-            dir: dir.into(),
+            target,
             last: end.iter().rev().find_map(last_transaction).unwrap_or_default(),
             end,
             committed,
             files_written: 0,
             bytes_written: 0,
             replaced: None,
-            #[cfg(test)]
-            after_change: |_| (),
         })
     }
 
     /// Also counts what an `earlier` update in the same command has done.
-    pub fn after(mut self, earlier: Self) -> Self {
+    pub fn after(mut self, earlier: &Self) -> Self {
         self.files_written += earlier.files_written;
         self.bytes_written += earlier.bytes_written;
-        self.replaced = self.replaced.or(earlier.replaced);
+        self.replaced = self.replaced.or_else(|| earlier.replaced.clone());
         self
     }
 
@@ -198,12 +195,11 @@ impl Copy {
         let records: Vec<_> = self.records().filter(|record| record.index >= index).cloned().collect();
         let replaced = Chunk { header: FileHeader { first_index: index, ..self.end[0].header }, records }.to_bytes();
         let digest = synod_crypto::sha256(&[&replaced]).to_hex();
-        let path = self.dir.join(format!("replaced_{index}_{}", &digest[..8]));
-        self.write(&path, &replaced)?;
-        self.replaced = Some(path);
+        let name = format!("replaced_{index}_{}", &digest[..8]);
+        self.target.write(&name, replaced.into())?;
+        self.replaced = Some(self.target.place().join(name));
         while let Some(later) = self.end.pop_if(|chunk| chunk.header.first_index >= index) {
-            fs::remove_file(self.dir.join(file_name(later.header.first_index)))?;
-            self.sync()?;
+            self.target.remove(&file_name(later.header.first_index))?;
         }
         let Some(mut last) = self.end.pop() else { return Ok(()) };
         last.records.retain(|record| record.index < index);
@@ -232,27 +228,15 @@ impl Copy {
 
     fn write_chunk(&mut self, chunk: &Chunk) -> io::Result<()> {
         let bytes = chunk.to_bytes();
-        self.write(&self.dir.join(file_name(chunk.header.first_index)), &bytes)?;
+        let (first_index, size) = (chunk.header.first_index, bytes.len());
+        // It comes first, so that the outline of an earlier file with this name and size cannot outlast that file.
+        if self.target.is_bucket() {
+            self.target.write(&outlines::name(first_index, size as u64), outlines::encode(&chunk.records).into())?;
+        }
+        self.target.write(&file_name(first_index), bytes.into())?;
         self.files_written += 1;
-        self.bytes_written += bytes.len();
+        self.bytes_written += size;
         Ok(())
-    }
-
-    fn write(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
-        // One name, so that interrupted backups leave at most one draft.
-        let draft = self.dir.join(".backup.draft");
-        let mut file = File::create(&draft)?;
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        fs::rename(&draft, path)?;
-        self.sync()
-    }
-
-    /// Makes a change durable before the next one, so that a power loss leaves no gap.
-    fn sync(&self) -> io::Result<()> {
-        #[cfg(test)]
-        (self.after_change)(&self.dir);
-        File::open(&self.dir)?.sync_all()
     }
 }
 

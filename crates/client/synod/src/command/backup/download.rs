@@ -4,13 +4,13 @@ use synod_daemon::setup::{BODY_BYTES_MAX, path};
 use synod_types::LogIndex;
 
 use super::copy::{Chunk, Copy};
-use super::{NEW_DIRECTORY, refusal};
+use super::refusals::{NEW_PLACE, refusal};
 use crate::failure::{Failure, Hint};
 use crate::output;
 use crate::waiting_node::WaitingNode;
 
 /// Adds the new records of the node's ledger to the copy.
-pub(super) async fn update(mut copy: Copy, node: &WaitingNode) -> Result<Copy, Failure> {
+pub(super) async fn update<'t>(mut copy: Copy<'t>, node: &WaitingNode) -> Result<Copy<'t>, Failure> {
     let (mut next, spinner) = (copy.compared_from(), output::spinner("copying"));
     let mut earlier_size = BODY_BYTES_MAX;
     loop {
@@ -33,7 +33,7 @@ pub(super) async fn update(mut copy: Copy, node: &WaitingNode) -> Result<Copy, F
         return Err(Failure::new("the node's ledger has no record", "back up another node"));
     }
     if next < copy.next_index() {
-        return Err(Failure::new("the copy is newer than the node's ledger", NEW_DIRECTORY));
+        return Err(Failure::new("the copy is newer than the node's ledger", NEW_PLACE));
     }
     Ok(copy)
 }

@@ -1,44 +1,42 @@
 //! Restores files that a copy has lost before its end, such as to a retention job or an interrupted transfer.
 
 use std::ops::Range;
-use std::path::{Path, PathBuf};
 
-use synod_daemon::ledger_files::files;
+use synod_daemon::ledger_files::ChunkFile;
 use synod_types::LogIndex;
 use synod_types::chunk::FileHeader;
 
 use super::copy::{Chunk, Copy};
-use super::{Interrupted, NEW_DIRECTORY, describe, first_index, read, refusal};
+use super::refusals::{Interrupted, read_source, refusal, unusable_copy};
 use crate::failure::Failure;
 
-/// Copies the records that are missing between the files in `dir`. The `node` must have the copy's history.
-pub(super) fn fill(copy: &mut Copy, dir: &Path, node: &Path) -> Result<(), Interrupted> {
-    let (own, source) = (files(dir)?, files(node)?);
-    let begin = |(path, _): &(PathBuf, u64)| first_index(path).unwrap_or_default();
-    restore(copy, &source, LogIndex(1)..own.first().map_or(LogIndex(1), begin))?;
-    for pair in own.windows(2) {
-        let ((path, size), next) = (&pair[0], begin(&pair[1]));
+/// Copies the records that are missing between the copy's `own` files. The `source` must have the copy's history.
+pub(super) fn fill(copy: &mut Copy<'_>, own: &[ChunkFile], source: &[ChunkFile]) -> Result<(), Interrupted> {
+    restore(copy, source, LogIndex(1)..own.first().map_or(LogIndex(1), |first| first.first_index))?;
+    for [file, next_file] in own.array_windows() {
+        let next = next_file.first_index;
         // Most files are as the node has them, and need not be read.
-        let place = source.binary_search_by_key(&begin(&pair[0]), begin);
-        if place.is_ok_and(|place| source[place].1 == *size && source.get(place + 1).map(begin) == Some(next)) {
+        let place = source.binary_search_by_key(&file.first_index, |source| source.first_index);
+        let is_followed_alike = |place: usize| source.get(place + 1).is_some_and(|after| after.first_index == next);
+        if place.is_ok_and(|place| source[place].size == file.size && is_followed_alike(place)) {
             continue;
         }
-        let chunk = Chunk::read(path).map_err(|why| Failure::new(describe(path, &why), NEW_DIRECTORY))?;
+        let chunk = Chunk::read(file).map_err(|why| unusable_copy(&file.path, &why))?;
         if chunk.next_index() < next {
             // Without its incomplete last record, if it has one.
             if !chunk.records.is_empty() {
                 copy.restore(&chunk).map_err(refusal)?;
             }
-            restore(copy, &source, chunk.next_index()..next)?;
+            restore(copy, source, chunk.next_index()..next)?;
         }
     }
     Ok(())
 }
 
-fn restore(copy: &mut Copy, source: &[(PathBuf, u64)], mut gap: Range<LogIndex>) -> Result<(), Interrupted> {
+fn restore(copy: &mut Copy<'_>, source: &[ChunkFile], mut gap: Range<LogIndex>) -> Result<(), Interrupted> {
     while !gap.is_empty() {
-        let file = source.iter().rfind(|(path, _)| first_index(path) <= Some(gap.start));
-        let found = file.map(|(path, _)| read(path)).transpose()?.filter(|chunk| chunk.next_index() > gap.start);
+        let file = source.iter().rfind(|file| file.first_index <= gap.start);
+        let found = file.map(read_source).transpose()?.filter(|chunk| chunk.next_index() > gap.start);
         let Some(Chunk { header, mut records }) = found else {
             let what = format!("the copy and the node's ledger both lack record {}", gap.start);
             return Err(Failure::new(what, "back up a node with a complete ledger").into());

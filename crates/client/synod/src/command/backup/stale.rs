@@ -48,7 +48,7 @@ fn check_not_running_elsewhere(node: &NodeDir, ledger: &Path, network_file: Opti
     let committed = wait_for(async { Ok::<_, Failure>(timeout(RESPONSE_TIME_MAX, ask).await.ok().flatten()) })?;
     let Some(committed) = committed else { return Ok(()) };
     // Read after the response, because the lock of a running node is invisible on some network file systems.
-    let last = files(ledger)?.iter().rev().find_map(|(path, _)| last_transaction(&Chunk::read(path).ok()?));
+    let last = files(ledger)?.iter().rev().find_map(|file| last_transaction(&Chunk::read(file).ok()?));
     match last {
         Some(last) if last.seqno < committed.seqno => Err(Failure::new(
             format!(

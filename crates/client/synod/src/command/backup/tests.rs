@@ -1,13 +1,18 @@
+mod buckets;
+mod payloads;
+
 use std::collections::BTreeMap;
+use std::fs::{self, File};
 use std::sync::LazyLock;
 
-use synod_daemon::ledger_files::first_record;
+use synod_daemon::ledger_files::{ChunkFile, LedgerStore, files, first_record};
 use synod_ledger::SealedBlock;
 use synod_types::boundary::LogRecord;
 use synod_types::chunk::{FileHeader, append_record, file_name};
-use synod_types::{Decode, Digest, Encode, Seqno};
+use synod_types::{Decode, Digest, Encode, LogIndex, Seqno, View};
 use tempfile::TempDir;
 
+use super::copy::Chunk;
 use super::*;
 use crate::sandbox::made_for_test;
 
@@ -42,7 +47,11 @@ fn ledger(views: &str) -> TempDir {
 
 /// The views of a ledger, which must have no gap.
 fn views(dir: &Path) -> String {
-    let records: Vec<_> = files(dir).unwrap().iter().flat_map(|(path, _)| Chunk::read(path).unwrap().records).collect();
+    views_in(&files(dir).unwrap())
+}
+
+fn views_in(files: &[ChunkFile]) -> String {
+    let records: Vec<_> = files.iter().flat_map(|file| Chunk::read(file).unwrap().records).collect();
     assert!(records.iter().map(|record| record.index.0).eq(1..=records.len() as u64));
     records.iter().map(|record| record.view.to_string()).collect()
 }
@@ -53,8 +62,18 @@ fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 fn run(copy: &Path, node: &Path) -> Result<(), String> {
-    let args = BackupArgs { dir: copy.into(), node: Some(node.into()), vm: None, ledger_only: false, network: None };
+    let args = BackupArgs { dir: copy.into(), node: Some(node.into()), ..BackupArgs::default() };
     backup(&args, true).map_err(|failure| failure.to_string())
+}
+
+/// Backs the ledger in `node` up.
+fn run_into(folder: &Folder, node: &Path) -> Result<Report, Failure> {
+    back_up_once(&BackupArgs { without_constitution: true, ..BackupArgs::default() }, node, folder)
+}
+
+fn put_payload(ledger: &Path, id: u64, content: &str) {
+    fs::create_dir_all(ledger.join("payloads")).unwrap();
+    fs::write(ledger.join(format!("payloads/{id}.sealed")), content).unwrap();
 }
 
 #[test]
@@ -78,7 +97,7 @@ fn a_newer_source_extends_the_copy() {
 fn a_last_block_with_other_signatures_is_replaced_once_the_source_continues() {
     let copy = ledger("11111");
     let path = copy.path().join(file_name(LogIndex(1)));
-    let mut chunk = Chunk::read(&path).unwrap();
+    let mut chunk = Chunk::parse(fs::read(&path).unwrap().into()).unwrap();
     let mut payload = chunk.records[4].payload.to_vec();
     *payload.last_mut().unwrap() ^= 1;
     chunk.records[4].payload = payload.into();
@@ -128,20 +147,6 @@ fn other_sources_change_nothing() {
 }
 
 #[test]
-fn a_crash_at_any_step_loses_no_record() {
-    let (dir, node) = (ledger("11111|1|1"), ledger("1111|22|2|22"));
-    let mut copy = open(dir.path()).unwrap();
-    copy.after_change = |dir| {
-        let now = views(dir);
-        assert!(now.starts_with("1111") && ("1111111".starts_with(&now) || "111122222".starts_with(&now)), "{now}");
-        let replaced = content(dir).into_keys().find(|path| path.to_string_lossy().contains("replaced_5_")).unwrap();
-        assert_eq!(Chunk::read(&replaced).unwrap().records.len(), 3);
-    };
-    assert!(update(&mut copy, node.path()).is_ok());
-    assert_eq!((views(dir.path()).as_str(), copy.last.to_string().as_str()), ("111122222", "2.9"));
-}
-
-#[test]
 fn a_damaged_source_leaves_the_copy() {
     let (copy, node) = (ledger("1111"), ledger("111111"));
     let path = node.path().join(file_name(LogIndex(1)));
@@ -171,7 +176,7 @@ fn a_node_that_has_run_is_never_the_target() {
         assert!(refused.contains("the directory of a node"), "{refused}");
     }
     let copy = net.path().join("copy");
-    let _other_backup = lock(&copy).unwrap();
+    let _other_backup = Target::lock(&Folder::directory(&copy)).unwrap();
     assert!(run(&copy, &net.path().join("node-1")).unwrap_err().contains("another backup"));
 }
 
@@ -190,7 +195,15 @@ fn a_backup_follows_a_moved_ledger_and_refuses_the_old_one() {
 }
 
 #[test]
-fn a_url_is_no_directory() {
-    let refused = run(Path::new("s3://bucket/copy"), ledger("1").path()).unwrap_err();
-    assert!(refused.contains("is a URL"), "{refused}");
+fn only_a_complete_backup_is_recorded() {
+    let (net, copy) = (made_for_test(1), tempfile::tempdir().unwrap());
+    let (node, folder) = (net.path().join("node-1"), Folder::directory(copy.path()));
+    // No node runs.
+    assert!(!back_up_once(&BackupArgs::default(), &node, &folder).unwrap().is_complete());
+    let ledger_only = BackupArgs { ledger_only: true, ..BackupArgs::default() };
+    assert!(!back_up_once(&ledger_only, &node, &folder).unwrap().is_complete());
+    assert!(LastComplete::read(&folder).unwrap().is_none());
+
+    assert!(run_into(&folder, &node).unwrap().is_complete());
+    assert!(LastComplete::read(&folder).unwrap().is_some());
 }

@@ -1,0 +1,36 @@
+//! Lets a recovery find the governance blocks of a backup without reading all its files.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use synod_daemon::ledger_files::outlines;
+use synod_host::RecordReader;
+
+use super::copy::Chunk;
+use super::target::Target;
+
+/// Completes the indexes of a directory, or the outlines of a bucket. Both are only caches, so a failure is a warning.
+pub(super) fn store(target: &Target) {
+    let stored = match target.is_bucket() {
+        true => store_outlines(target),
+        false => RecordReader::Directory(target.place().into()).store_indexes().map_err(io::Error::other),
+    };
+    if let Err(error) = stored {
+        eprintln!("warning: cannot index the copy: {error}");
+    }
+}
+
+/// A backup writes each outline with its chunk file. They are missing only if a tool has uploaded a directory.
+fn store_outlines(target: &Target) -> io::Result<()> {
+    let mut outdated: BTreeSet<String> =
+        target.listing().keys().filter(|name| name.ends_with(outlines::SUFFIX)).cloned().collect();
+    for file in target.chunks() {
+        let name = outlines::name(file.first_index, file.size);
+        if !outdated.remove(&name) {
+            let damaged = |_| io::Error::other(format!("{} is damaged", file.path.display()));
+            let chunk = Chunk::parse(file.read()?).map_err(damaged)?;
+            target.write(&name, outlines::encode(&chunk.records).into())?;
+        }
+    }
+    outdated.iter().try_for_each(|name| target.remove(name))
+}

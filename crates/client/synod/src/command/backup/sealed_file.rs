@@ -1,0 +1,116 @@
+//! Copies one sealed file into a backup, without replacing other content of its name.
+
+use std::collections::BTreeSet;
+use std::io::{self, ErrorKind};
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use synod_daemon::ledger_files::versions::{PART_BYTES, Version, end_of};
+use synod_host::SealedKind;
+use synod_types::boundary::SealedFiles;
+
+use super::target::Target;
+
+/// Returns the current files of a node, by their kind.
+pub(super) type NodeFiles<'n> = &'n dyn Fn(SealedKind) -> io::Result<Arc<dyn SealedFiles>>;
+
+/// A file of a node.
+pub(super) struct SealedFile<'f> {
+    files: &'f dyn SealedFiles,
+    whole: Version,
+    /// Its last bytes when it was opened.
+    end: Bytes,
+}
+
+impl<'f> SealedFile<'f> {
+    /// Opens one of the `files` of a `kind`. Here and later, an error of the kind `NotFound` says that the node may have removed it.
+    pub fn open(files: &'f dyn SealedFiles, kind: SealedKind, number: u64) -> io::Result<Self> {
+        let size = files.size(number)?.danger_unchecked(ONLY_COPIED);
+        let mut file = Self { files, whole: Version::whole(kind, number, size), end: Bytes::new() };
+        file.end = file.read(end_of(size))?;
+        Ok(file)
+    }
+
+    /// Makes sure that `target` has this content, beside the `stored` versions of the file. Returns the version with it, and passes the
+    /// size of each written piece to `progress`.
+    pub fn store(&self, target: &Target, stored: &[Version], progress: &mut dyn FnMut(u64)) -> io::Result<Version> {
+        let in_parts = self.whole.clone().in_parts(&self.end);
+        if stored.contains(&in_parts) {
+            return Ok(in_parts);
+        }
+        let mut is_name_taken = false;
+        for version in stored {
+            let has_same_start = self.has_same_start(target, version)?;
+            // The copy has this file, or more of it than the node has left.
+            if has_same_start && version.size >= self.whole.size {
+                return Ok(version.clone());
+            }
+            // A truncated file may be replaced. So may the signatures of a snapshot, which the node rewrites as it collects them.
+            is_name_taken |= version.is_whole() && !has_same_start && version.kind != SealedKind::Signatures;
+        }
+        let is_too_large = target.is_bucket() && self.whole.size > PART_BYTES;
+        let version = if is_name_taken || is_too_large { in_parts } else { self.whole.clone() };
+        for (name, range) in version.files() {
+            // An interrupted backup has stored this part.
+            if !version.is_whole() && target.listing().get(&name) == Some(&(range.end - range.start)) {
+                continue;
+            }
+            let pieces = range.clone().step_by(PART_BYTES as usize).map(|start| {
+                let piece = self.read_unchanged(start..range.end.min(start + PART_BYTES))?;
+                progress(piece.len() as u64);
+                Ok(piece)
+            });
+            target.write_pieces(&name, pieces)?;
+        }
+        Ok(version)
+    }
+
+    /// Whether the shorter one of this file and the stored `version` is the start of the other.
+    fn has_same_start(&self, target: &Target, version: &Version) -> io::Result<bool> {
+        let range = end_of(version.size.min(self.whole.size));
+        let own = if range.end == self.whole.size { self.end.clone() } else { self.read(range.clone())? };
+        // This error must not pass for a file that the node has removed.
+        Ok(version.read(target.folder(), range).map_err(io::Error::other)? == own)
+    }
+
+    /// Reads a `range`, and checks that the node has not put another file in this one's place.
+    fn read_unchanged(&self, range: Range<u64>) -> io::Result<Bytes> {
+        let bytes = self.read(range.clone())?;
+        let is_unchanged = match range == (0..self.whole.size) {
+            true => bytes.ends_with(&self.end),
+            false => self.read(end_of(self.whole.size))? == self.end,
+        };
+        if !is_unchanged {
+            return Err(io::Error::new(ErrorKind::NotFound, "the node has replaced the file meanwhile"));
+        }
+        Ok(bytes)
+    }
+
+    fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
+        let size = (range.end - range.start) as usize;
+        Ok(self.files.read(self.whole.number, range.start, size)?.danger_unchecked(ONLY_COPIED))
+    }
+}
+
+/// The numbers of these `files`, in order.
+pub(super) fn numbers(files: &dyn SealedFiles) -> io::Result<BTreeSet<u64>> {
+    Ok(files.list()?.danger_unchecked(ONLY_COPIED).into_iter().collect())
+}
+
+/// Returns `None` for an error that only says that the node has removed the file with this `number` since it was listed. A file that the
+/// node still lists must be readable, or the backup would silently lack it.
+pub(super) fn unless_removed<T>(
+    result: io::Result<T>,
+    node: NodeFiles<'_>,
+    kind: SealedKind,
+    number: u64,
+) -> io::Result<Option<T>> {
+    match result {
+        Ok(value) => Ok(Some(value)),
+        Err(error) if error.kind() == ErrorKind::NotFound && !numbers(&*node(kind)?)?.contains(&number) => Ok(None),
+        Err(error) => Err(io::Error::new(error.kind(), format!("{}: {error}", kind.file_name(number)))),
+    }
+}
+
+const ONLY_COPIED: &str = "the file is only copied; an enclave authenticates it before any use";

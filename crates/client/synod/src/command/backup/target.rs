@@ -1,0 +1,201 @@
+//! The directory or the bucket that a backup writes, while it keeps other backups out.
+//!
+//! Each change is atomic, and durable before the next one begins. So a crash leaves the result of some first changes.
+
+use std::cell::{Ref, RefCell};
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::Path;
+
+use bytes::Bytes;
+use synod_daemon::ledger_files::{ChunkFile, Folder, Listing, Location, locate};
+use synod_host::Objects;
+
+use super::lease::Lease;
+use crate::failure::{Failure, cannot_read, unreadable, unwritable};
+
+/// A locked backup.
+pub(super) struct Target {
+    folder: Folder,
+    lock: Lock,
+    /// The files, with all changes since the lock was taken. A bucket takes a request for each thousand to list them.
+    listing: RefCell<Listing>,
+}
+
+enum Lock {
+    Directory { _files: Vec<File> },
+    Bucket(Lease),
+}
+
+impl Target {
+    /// Locks the `folder`, and creates it if necessary.
+    pub fn lock(folder: &Folder) -> Result<Self, Failure> {
+        let place = folder.place();
+        let lock = match folder.bucket() {
+            Some(bucket) => {
+                refuse_archive(bucket, place)?;
+                Lock::Bucket(Lease::take(folder)?)
+            }
+            None => Lock::Directory { _files: lock_directory(place)? },
+        };
+        let listing = folder.list().map_err(cannot_read(place, "run the command again"))?;
+        Ok(Self { folder: folder.clone(), lock, listing: RefCell::new(listing) })
+    }
+
+    /// Reads the files.
+    pub const fn folder(&self) -> &Folder {
+        &self.folder
+    }
+
+    /// Its path, or its URL.
+    pub fn place(&self) -> &Path {
+        self.folder.place()
+    }
+
+    pub fn is_bucket(&self) -> bool {
+        self.folder.bucket().is_some()
+    }
+
+    /// The current files. Drop the result before the next change.
+    pub fn listing(&self) -> Ref<'_, Listing> {
+        self.listing.borrow()
+    }
+
+    /// The files of the ledger, in order.
+    pub fn chunks(&self) -> Vec<ChunkFile> {
+        ChunkFile::listed(&self.folder, &self.listing())
+    }
+
+    /// The content of a small file, if that exists.
+    pub fn read(&self, name: &str) -> io::Result<Option<Bytes>> {
+        self.folder.read_listed(&self.listing(), name)
+    }
+
+    /// Creates or replaces a file.
+    pub fn write(&self, name: &str, bytes: Bytes) -> io::Result<()> {
+        self.write_pieces(name, [Ok(bytes)])
+    }
+
+    /// Like [`Self::write`], for content that arrives in pieces. A directory needs memory for only one of them.
+    pub fn write_pieces(&self, name: &str, pieces: impl IntoIterator<Item = io::Result<Bytes>>) -> io::Result<()> {
+        let size = match &self.lock {
+            Lock::Directory { .. } => write_file(self.place(), name, pieces)?,
+            Lock::Bucket(lease) => {
+                let mut pieces = pieces.into_iter().collect::<io::Result<Vec<_>>>()?;
+                let bytes = if pieces.len() == 1 { pieces.remove(0) } else { pieces.concat().into() };
+                self.put(lease, name, &bytes)?;
+                bytes.len() as u64
+            }
+        };
+        self.listing.borrow_mut().insert(name.to_owned(), size);
+        Ok(())
+    }
+
+    /// Stores an object, and reads it back.
+    fn put(&self, lease: &Lease, name: &str, bytes: &Bytes) -> io::Result<()> {
+        let mut attempts = 1;
+        loop {
+            lease.bucket()?.put(name, bytes.clone())?;
+            let error = match self.folder.read(name, 0..bytes.len() as u64) {
+                Ok(stored) if stored == *bytes => return Ok(()),
+                Ok(_) => io::Error::other(format!("the bucket returns other bytes for {name} than it has received")),
+                Err(error) => error,
+            };
+            if attempts == PUT_ATTEMPTS_MAX {
+                // The next backup would take a new object for a good one. A replaced one may still have the earlier content.
+                if !self.listing().contains_key(name) {
+                    let _ = lease.bucket().and_then(|bucket| bucket.delete(name));
+                }
+                return Err(error);
+            }
+            attempts += 1;
+        }
+    }
+
+    /// Removes a file.
+    pub fn remove(&self, name: &str) -> io::Result<()> {
+        match &self.lock {
+            Lock::Bucket(lease) => lease.bucket()?.delete(name)?,
+            Lock::Directory { .. } => {
+                let path = self.place().join(name);
+                fs::remove_file(&path)?;
+                sync_parent(&path)?;
+            }
+        }
+        self.listing.borrow_mut().remove(name);
+        Ok(())
+    }
+}
+
+/// Returns the size of the file.
+fn write_file(directory: &Path, name: &str, pieces: impl IntoIterator<Item = io::Result<Bytes>>) -> io::Result<u64> {
+    // One name, so that interrupted backups leave at most one draft.
+    let draft = directory.join(".backup.draft");
+    let path = directory.join(name);
+    let write = || {
+        let mut file = File::create(&draft)?;
+        for piece in pieces {
+            file.write_all(&piece?)?;
+        }
+        file.sync_all()?;
+        if let Some(folder) = path.parent().filter(|folder| !folder.is_dir()) {
+            fs::create_dir(folder)?;
+            sync_parent(folder)?;
+        }
+        fs::rename(&draft, &path)?;
+        sync_parent(&path)?;
+        Ok(file.metadata()?.len())
+    };
+    // The disk may be full.
+    write().inspect_err(|_| drop(fs::remove_file(&draft)))
+}
+
+fn sync_parent(path: &Path) -> io::Result<()> {
+    File::open(path.parent().expect("the path names a file in the backup"))?.sync_all()
+}
+
+/// Creates the copy's directory, and keeps other backups and nodes out of it.
+fn lock_directory(dir: &Path) -> Result<Vec<File>, Failure> {
+    fs::create_dir_all(dir).map_err(unwritable(dir))?;
+    let Location { directory, node, .. } = locate(dir)?;
+    // A recovery fills the ledger of a new node, which has not voted yet.
+    let has_run = node.is_some() && synod_host::has_vote(dir);
+    if directory != dir || has_run {
+        return Err(not_a_copy(dir));
+    }
+    let mut locks = vec![File::open(dir).map_err(unreadable(dir))?];
+    locks.extend(File::open(dir.join("lock")).ok());
+    if locks.iter().any(|lock| matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock))) {
+        let what = format!("a node or another backup uses {}", dir.display());
+        return Err(Failure::new(what, "wait until it has ended, or choose another directory"));
+    }
+    Ok(locks)
+}
+
+/// Refuses the archive of any node, under whatever URL.
+fn refuse_archive(bucket: &dyn Objects, place: &Path) -> Result<(), Failure> {
+    match bucket.get(ARCHIVE_OWNER, 0..1) {
+        Ok(_) => Err(is_archive(place)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(cannot_read(place, Folder::BUCKET_HINT)(error).into()),
+    }
+}
+
+pub(super) fn is_archive(place: &Path) -> Failure {
+    let what = format!("{} overlaps with the archive of a node", place.display());
+    Failure::new(
+        what,
+        "choose another prefix, or better another bucket: the backup must survive the loss of the archive",
+    )
+}
+
+pub(super) fn not_a_copy(dir: &Path) -> Failure {
+    let what = format!("{} is the directory of a node, its ledger or its archive", dir.display());
+    Failure::new(what, "name the copy's own directory first, and the node with --node")
+}
+
+/// The object in which a node claims a prefix for its archive.
+const ARCHIVE_OWNER: &str = "owner";
+
+/// How often an object is written until it reads back intact. More would not help with a fault that lasts.
+const PUT_ATTEMPTS_MAX: usize = 3;
