@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from host import DEPLOY, Host, call, output, refusal, request, temporary_host
+from host import DEPLOY, Host, call, output, refusal, request, temporary_host, wait_until
 from pods import CHART, OLD_IMAGE, Pod, render
 
 TOKEN = "0123456789abcdef"
@@ -68,6 +68,8 @@ def lints_and_refuses_unsafe_values() -> None:
         ({"node": {"replicas": 2}}, "replicas"),
         ({"gateway": {"enabled": True, "tokenSecret": "token"}}, "networkSecret"),
         ({"gateway": {"enabled": True, "networkSecret": "network"}}, "gateway.tokenSecret or gateway.users"),
+        ({"backup": {"enabled": True}}, "backup.url or backup.existingClaim"),
+        ({"backup": {"enabled": True, "url": "s3://key:secret@bank/north"}}, "/backup/url"),
         ({"monitoring": {"enabled": True}}, "/monitoring/secret"),
     ]
     for values, reason in refused:
@@ -131,14 +133,33 @@ def monitor_reads_metrics(organisation: Organisation) -> None:
     print("the ServiceMonitor's endpoint has metrics, and the PrometheusRule has the alerts of deploy/prometheus")
 
 
+def back_up(organisation: Organisation, node: Pod) -> None:
+    node.delete()
+    backup = {"enabled": True, "existingClaim": "copies", "every": "1s", "listen": "127.0.0.1"}
+    organisation.values["backup"] = backup | {"metricsPort": organisation.host.free_port()}
+    pod = organisation.pod()
+    pod.wait_until_ready()
+    release = render(organisation.name, {**organisation.values, "monitoring": {"enabled": True, "secret": "monitor"}})
+    [endpoint] = release.get("ServiceMonitor", "backup")["spec"]["endpoints"]
+    [port] = release.get("Service", "backup")["spec"]["ports"]
+    assert port["name"] == endpoint["port"]
+    url = f"http://127.0.0.1:{port['port']}{endpoint['path']}"
+    is_good = re.compile(r"^synod_backup_last_success_timestamp_seconds [1-9]", re.MULTILINE)
+    wait_until("a backup is complete", lambda: bool(is_good.search(request(url)[1])))
+    organisation.synod("ledger", "verify", pod.volumes["backup"])
+    assert (pod.volumes["backup"] / "constitution.toml").exists()
+    print("the node's pod backs it up, and the ServiceMonitor's endpoint has the time of that backup")
+
+
 def main(program: str) -> None:
     assert output("yq", ".appVersion", CHART / "Chart.yaml").split() == output(program, "--version").split()[1:2]
     lints_and_refuses_unsafe_values()
     with temporary_host() as host:
         organisations = [Organisation(host, {OLD_IMAGE: program}, name) for name in ["north", "south", "east"]]
-        found(organisations)
+        nodes = found(organisations)
         monitor_reads_metrics(organisations[0])
         start_gateway(organisations[0])
+        back_up(organisations[0], nodes[0])
 
 
 if __name__ == "__main__":

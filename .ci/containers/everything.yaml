@@ -18,6 +18,14 @@ node:
   podAnnotations: {example.org/team: ledger}
   nodeSelector: {kubernetes.io/arch: amd64}
   tolerations: [{key: ledger, operator: Exists}]
+backup:
+  enabled: true
+  url: s3://bank/north
+  credentialsSecret: north-bucket
+  caConfigMap: bucket
+  extraArgs: [--without-constitution]
+  extraEnv: [{name: AWS_REGION, value: eu-central-1}]
+  listen: "::"
 gateway:
   enabled: true
   networkSecret: north-network

@@ -45,13 +45,14 @@ class Pod:
             for volume in spec["volumes"]:
                 self.apply_fs_group(volume, host.assigned_id)
         self.init_logs = {init["name"]: self.complete(self.container(init)) for init in spec.get("initContainers", [])}
-        [self.main] = spec["containers"]
+        self.main, *others = spec["containers"]
         self.process: Process = host.start(self.container(self.main))
+        self.sidecars = [host.start(self.container(other)) for other in others]
 
     def volume(self, volume: Any, release: Rendered) -> Path:
         if "persistentVolumeClaim" in volume:
             claim = volume["persistentVolumeClaim"]["claimName"]
-            assert claim == release.get("PersistentVolumeClaim")["metadata"]["name"]
+            assert volume["name"] == "backup" or claim == release.get("PersistentVolumeClaim")["metadata"]["name"]
             return self.host.directory(f"claims/{claim}")
         if "secret" in volume:
             return (self.host.root / "secrets" / str(volume["secret"]["secretName"])).resolve(strict=True)
@@ -112,4 +113,6 @@ class Pod:
             self.wait_for(probe)
 
     def delete(self) -> int:
+        for sidecar in self.sidecars:
+            assert stop(sidecar) == 0
         return stop(self.process)

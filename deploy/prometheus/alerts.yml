@@ -10,6 +10,23 @@ groups:
           summary: "The node {{ $labels.instance }} does not respond."
           description: "Run `synod node status`, and read the log of the node. If all nodes are affected, check the certificate of the monitor."
 
+      - alert: SynodBackupDown
+        expr: up{job="synod-backup"} == 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The backups at {{ $labels.instance }} do not run."
+          description: "Start `synod backup --every`, and read its log."
+
+      # The time is that of the backup's start, so a healthy one is up to an interval plus its duration old.
+      - alert: SynodBackupTooOld
+        expr: time() - synod_backup_last_success_timestamp_seconds > 2 * synod_backup_interval_seconds
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The last complete backup of {{ $labels.instance }} is older than two intervals."
+          description: "The log of `synod backup` says which part fails. The first backup of a large ledger may only need more time."
+
       - alert: SynodNoFaultTolerance
         expr: count by (job) (synod_has_leader == 1 unless on (job, instance) synod_role{role="validator"} == 1) == floor(max by (job) (synod_voters > 2) / 2) + 1
         for: 1m

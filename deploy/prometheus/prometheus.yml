@@ -20,3 +20,9 @@ scrape_configs:
     static_configs:
       # The client addresses of all nodes.
       - targets: ["10.0.0.7:7000", "10.0.0.8:7000", "10.0.0.9:7000"]
+
+  # Remove this job if you do not run `synod backup --every`.
+  - job_name: synod-backup
+    static_configs:
+      # The value of --metrics.
+      - targets: ["127.0.0.1:7002"]

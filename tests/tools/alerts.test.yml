@@ -272,6 +272,26 @@ tests:
           - { labels: '{alertname="SynodArchiveFailing", instance="b"}', value: 1 }
           - { labels: '{alertname="SynodArchiveBehind", instance="d"}', value: 1 }
 
+  - name: backups fail or do not run
+    interval: 1m
+    input_series:
+      - { series: 'synod_role{job="synod", instance="a", role="leader"}', values: '1x60' }
+      - { series: 'synod_backup_last_success_timestamp_seconds{job="synod-backup", instance="good"}', values: '0+60x60' }
+      - { series: 'synod_backup_interval_seconds{job="synod-backup", instance="good"}', values: '600x60' }
+      - { series: 'synod_backup_last_success_timestamp_seconds{job="synod-backup", instance="failing"}', values: '60x60' }
+      - { series: 'synod_backup_interval_seconds{job="synod-backup", instance="failing"}', values: '600x60' }
+      - { series: 'up{job="synod-backup", instance="stopped"}', values: '0x60' }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="SynodBackupDown", instance="stopped"}', value: 1 }
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - { labels: '{alertname="SynodBackupDown", instance="stopped"}', value: 1 }
+          - { labels: '{alertname="SynodBackupTooOld", instance="failing"}', value: 1 }
+
   - name: clocks differ
     interval: 1m
     input_series:

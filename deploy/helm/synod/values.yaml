@@ -61,6 +61,26 @@ node:
   tolerations: []
   affinity: {}
 
+# Runs `synod backup` on a schedule, in the node's pod. See docs/src/operate/backup.md.
+backup:
+  enabled: false
+  # One of the next two is required. A bucket, such as s3://bank/north:
+  url: ""
+  # Or a claim for a volume:
+  existingClaim: ""
+  every: 1h
+  # A Secret whose keys are the variables for the bucket, such as AWS_ACCESS_KEY_ID.
+  credentialsSecret: ""
+  # A ConfigMap whose key ca.crt has the CAs of the bucket's server. The image has none.
+  caConfigMap: ""
+  extraArgs: []
+  extraEnv: []
+  # For the metrics. "::" in a cluster with IPv6.
+  listen: 0.0.0.0
+  metricsPort: 7002
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+
 gateway:
   enabled: false
   # Defaults to `image`. Set it to the old one during an upgrade, because gateways follow the nodes.

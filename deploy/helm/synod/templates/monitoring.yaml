@@ -47,6 +47,6 @@ kind: PrometheusRule
 metadata:
   {{- $metadata | nindent 2 }}
 spec:
-  {{- .Files.Get "alerts.yml" | replace `job="synod"` (printf "job=%q" $monitoring.job) | fromYaml | toYaml | nindent 2 }}
+  {{- .Files.Get "alerts.yml" | replace `job="synod"` (printf "job=%q" $monitoring.job) | replace `job="synod-backup"` (printf "job=\"%s-backup\"" $monitoring.job) | fromYaml | toYaml | nindent 2 }}
 {{- end }}
 {{- end }}

@@ -74,11 +74,17 @@ spec:
             - {name: peer, containerPort: {{ $node.peerPort }}}
           {{- include "synod.probes" (dict "port" "client" "scheme" "HTTPS" "startupSeconds" $node.startupSecondsMax) | nindent 10 }}
           {{- include "synod.nodeContainer" . | nindent 10 }}
+        {{- if include "synod.hasBackup" . }}
+        {{- include "synod.backupContainer" . | nindent 8 }}
+        {{- end }}
       {{- end }}
       volumes:
         - name: data
           persistentVolumeClaim: {claimName: {{ $node.volume.existingClaim | default $name | quote }}}
         - {name: tmp, emptyDir: {}}
+        {{- if include "synod.hasBackup" . }}
+        {{- include "synod.backupVolumes" . | trim | nindent 8 }}
+        {{- end }}
         {{- if $node.upgrade.release }}
         - {name: release, configMap: {name: {{ $name }}}}
         {{- end }}
@@ -152,7 +158,7 @@ spec:
       {{- include "synod.selector" $this | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: client}]
+    - ports: [{port: client}{{ if include "synod.hasBackup" . }}, {port: backup}{{ end }}]
       {{- with $node.allowFrom.clients }}
       {{- $gateway := include "synod.selector" (list $ "gateway") | fromYaml }}
       from: {{ append . (dict "podSelector" (dict "matchLabels" $gateway)) | toJson }}

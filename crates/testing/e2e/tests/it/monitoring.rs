@@ -9,6 +9,8 @@ use std::process::Child;
 use serde_json::Value;
 use synod_e2e::{Client, Finished, Identity, Sandbox, free_ports, run, status, wait_until};
 
+use crate::backup::ScheduledBackup;
+
 #[test]
 fn monitors_read_metrics_and_nothing_else() {
     let sandbox = Sandbox::start();
@@ -46,6 +48,7 @@ fn alerts_fire_when_a_node_stops() {
     assert_eq!(prometheus.query("synod_role{role='leader'}==1").len(), 1);
     sandbox.synod(&["log", "put", "--key", "1", "--message", "hello"]).succeeded();
     wait("a block on all nodes", || !prometheus.query("synod_replicate_all_seconds_count>0").is_empty());
+    wait("a complete backup", || !prometheus.query("synod_backup_last_success_timestamp_seconds>0").is_empty());
     wait("no alerts", || prometheus.query("ALERTS{alertstate='firing'}").is_empty());
 
     // Rules and panels with a misspelt metric would be silent for ever.
@@ -98,6 +101,7 @@ fn wait(what: &str, condition: impl Fn() -> bool) {
 struct Prometheus {
     child: Child,
     address: String,
+    _backup: ScheduledBackup,
 }
 
 impl Prometheus {
@@ -107,6 +111,8 @@ impl Prometheus {
         let settings = deploy("prometheus/prometheus.yml").replace("15s", "1s").replace("10s", "1s");
         let settings =
             settings.replace(r#"["10.0.0.7:7000", "10.0.0.8:7000", "10.0.0.9:7000"]"#, &format!("{targets:?}"));
+        let backup = ScheduledBackup::start(sandbox, &sandbox.dir.join("copy").to_string_lossy(), "1h", &[]);
+        let settings = settings.replace("127.0.0.1:7002", &backup.address);
         fs::write(sandbox.dir.join("prometheus.yml"), settings).unwrap();
         fs::write(sandbox.dir.join("alerts.yml"), deploy("prometheus/alerts.yml").replace("for: 1m", "for: 1s"))
             .unwrap();
@@ -116,7 +122,7 @@ impl Prometheus {
             .current_dir(&sandbox.dir)
             .stderr(File::create(sandbox.dir.join("prometheus.log")).unwrap())
             .spawn();
-        Self { child: child.unwrap(), address }
+        Self { child: child.unwrap(), address, _backup: backup }
     }
 
     /// The series that the expression selects; none while the server starts.
