@@ -32,7 +32,7 @@ backup_has_message() {
 }
 eventually backup_has_message
 stop_all
-follow operate/backup 'synod backup' '--node node' '--node net/node-1'
+follow operate/backup 'synod backup /backup' '--node node' '--node net/node-1'
 follow operate/backup 'share backup'
 
 # A torn write that ends in a zero byte looks like tampering, until the operator follows operate/troubleshooting.md.
