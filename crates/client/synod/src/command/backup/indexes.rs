@@ -22,8 +22,10 @@ pub(super) fn store(target: &Target) {
 
 /// A backup writes each outline with its chunk file. They are missing only if a tool has uploaded a directory.
 fn store_outlines(target: &Target) -> io::Result<()> {
-    let mut outdated: BTreeSet<String> =
-        target.listing().keys().filter(|name| name.ends_with(outlines::SUFFIX)).cloned().collect();
+    // The listing also has the objects of any backup below this one's prefix.
+    let is_outline =
+        |name: &&String| name.starts_with("ledger_") && !name.contains('/') && name.ends_with(outlines::SUFFIX);
+    let mut outdated: BTreeSet<String> = target.listing().keys().filter(is_outline).cloned().collect();
     for file in target.chunks() {
         let name = outlines::name(file.first_index, file.size);
         if !outdated.remove(&name) {

@@ -73,7 +73,7 @@ fn back_up_once(args: &BackupArgs, node: &Path, folder: &Folder) -> Result<Repor
         if args.ledger_only { Ok(CopiedSnapshots::default()) } else { copy_snapshots(&source, &target, &mut copy) };
     // Payloads follow the ledger, so that each record in the copy has its content. Unlike snapshots, nothing can replace them. So a
     // failure with the snapshots must not keep them out of the copy, or deleted ones in it.
-    let payloads = payloads::update(&source, &target, args.ledger_only);
+    let payloads = payloads::update(args, &source, &target, copy.last.seqno);
     let (snapshots, payloads) = (snapshots?, payloads?);
     let network = copy.network().expect("a ledger without records was refused");
     let constitution = constitution::save(args, node, network, &target)?;

@@ -5,15 +5,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
+use std::time::{Duration, SystemTime};
 
 use serde::Serialize;
 use synod_daemon::ledger_files::versions::Version;
 use synod_host::SealedKind;
+use synod_types::Seqno;
 use synod_types::boundary::SealedFiles;
 
 use super::sealed_file::{NodeFiles, SealedFile, numbers, unless_removed};
 use super::source::Source;
 use super::target::Target;
+use crate::cli::BackupArgs;
 use crate::failure::Failure;
 use crate::output;
 
@@ -28,10 +31,21 @@ pub(super) struct CopiedPayloads {
     pub removed: usize,
 }
 
-/// Copies the new payloads, and removes deleted ones. With `only_removes`, it copies none. `None` if the copy may lack some.
-pub(super) fn update(source: &Source, target: &Target, only_removes: bool) -> Result<Option<CopiedPayloads>, Failure> {
+/// Copies the new payloads of a ledger that ends with `last`, and removes deleted ones. `None` if the copy may lack some.
+pub(super) fn update(
+    args: &BackupArgs,
+    source: &Source,
+    target: &Target,
+    last: Seqno,
+) -> Result<Option<CopiedPayloads>, Failure> {
     let stored = stored_files(target);
-    if only_removes && stored.is_empty() {
+    if args.ledger_only {
+        if !stored.is_empty() {
+            eprintln!(
+                "warning: the copy has {} payload(s), which --ledger-only neither updates nor removes",
+                stored.len()
+            );
+        }
         return Ok(None);
     }
     if !stored.is_empty() && source.lacks_payloads_folder() {
@@ -40,8 +54,10 @@ pub(super) fn update(source: &Source, target: &Target, only_removes: bool) -> Re
             "check --node, and restore that folder from the copy; to give these payloads up, create an empty one",
         ));
     }
-    match mirror(&|kind| source.sealed(kind), target, only_removes) {
-        Ok(payloads) => Ok((!only_removes).then_some(payloads)),
+    // A failed backup is repeated soon, which must not shorten the time in which a missing payload can return.
+    let grace = args.every.unwrap_or_default() / 2;
+    match mirror(&|kind| source.sealed(kind), target, last, grace) {
+        Ok(payloads) => Ok(Some(payloads)),
         Err(error) if error.kind() == ErrorKind::Unsupported => {
             eprintln!("warning: the release in the VM does not serve its payloads, so the copy lacks them");
             eprintln!("hint: upgrade the node");
@@ -54,24 +70,26 @@ pub(super) fn update(source: &Source, target: &Target, only_removes: bool) -> Re
     }
 }
 
-fn mirror(node: NodeFiles<'_>, target: &Target, only_removes: bool) -> io::Result<CopiedPayloads> {
+fn mirror(node: NodeFiles<'_>, target: &Target, last: Seqno, grace: Duration) -> io::Result<CopiedPayloads> {
     let files = node(KIND)?;
-    let held = numbers(&*files)?;
+    let mut held = numbers(&*files)?;
     // This comes first, so that a full target does not keep deleted payloads.
-    let removed = remove_missing(target, &held)?;
-    let copied = if only_removes { 0 } else { copy_new(node, &*files, target, &held)? };
+    let removed = remove_missing(target, &held, grace)?;
+    // A recovery from this copy uses the later seqnos again, for other payloads.
+    held.retain(|id| *id <= last.0 || *id >= TIMED_ID_MIN);
+    let copied = copy_new(node, &*files, target, &held)?;
     Ok(CopiedPayloads { stored: stored_files(target).len(), copied, removed })
 }
 
-/// Returns the number of new files.
+/// Returns the number of new files. One that cannot be read fails the backup, but only after the others.
 fn copy_new(node: NodeFiles<'_>, files: &dyn SealedFiles, target: &Target, held: &BTreeSet<u64>) -> io::Result<usize> {
     let stored = Version::complete(&target.listing(), KIND);
     let progress = output::progress("copying the payloads", held.len() as u64);
-    let mut copied = 0;
+    let (mut copied, mut first_error) = (0, None);
     for &id in held {
         let versions = stored.get(&id).map_or(&[][..], Vec::as_slice);
         let copy = || {
-            // A payload never changes, and its ID is never used again. So an equal size spares two reads for each.
+            // A payload never changes, and its record is in the copy's ledger. So an equal size spares two reads for each.
             let size = files.size(id)?.danger_unchecked("it only decides whether the file is copied");
             // An empty file is damaged, and the node fetches it again.
             if size == 0 || versions.iter().any(|version| version.size == size) {
@@ -80,17 +98,35 @@ fn copy_new(node: NodeFiles<'_>, files: &dyn SealedFiles, target: &Target, held:
             let version = SealedFile::open(files, KIND, id)?.store(target, versions, &mut |_| ())?;
             Ok(!versions.contains(&version))
         };
-        copied += usize::from(unless_removed(copy(), node, KIND, id)? == Some(true));
+        match unless_removed(copy(), node, KIND, id) {
+            Ok(is_new) => copied += usize::from(is_new == Some(true)),
+            Err(error) if is_unreadable(files, id) && files.list().is_ok() => {
+                first_error.get_or_insert(error);
+            }
+            Err(error) => return Err(error),
+        }
         progress.inc(1);
     }
     progress.finish_and_clear();
-    Ok(copied)
+    first_error.map_or(Ok(copied), Err)
 }
 
-/// Removes the payloads that the node has not `held` in two backups in a row, and returns their number.
-fn remove_missing(target: &Target, held: &BTreeSet<u64>) -> io::Result<usize> {
-    let noted = target.read(MISSING)?.unwrap_or_default();
-    let noted: BTreeSet<u64> = String::from_utf8_lossy(&noted).lines().filter_map(|id| id.parse().ok()).collect();
+/// Whether the node's file is the cause of a failure, and not the target.
+fn is_unreadable(files: &dyn SealedFiles, id: u64) -> bool {
+    let size = files.size(id).map(|size| size.danger_unchecked("it only decides whether the backup continues"));
+    size.and_then(|size| files.read(id, 0, size as usize)).is_err()
+}
+
+/// Removes the payloads that the node has not `held` in two backups in a row, at least `grace` apart, and returns their number.
+fn remove_missing(target: &Target, held: &BTreeSet<u64>, grace: Duration) -> io::Result<usize> {
+    let text = target.read(MISSING)?.unwrap_or_default();
+    let text = String::from_utf8_lossy(&text);
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+    let since = text.lines().find_map(|line| line.strip_prefix("since ")?.parse().ok());
+    if since.is_some_and(|since| now.abs_diff(since) < grace.as_secs()) {
+        return Ok(0);
+    }
+    let noted: BTreeSet<u64> = text.lines().filter_map(|id| id.parse().ok()).collect();
     let mut missing = stored_files(target);
     missing.retain(|id, _| !held.contains(id));
     let (due, newly_missing): (BTreeMap<_, _>, BTreeMap<_, _>) =
@@ -98,7 +134,8 @@ fn remove_missing(target: &Target, held: &BTreeSet<u64>) -> io::Result<usize> {
     due.values().flatten().try_for_each(|name| target.remove(name))?;
 
     if !newly_missing.is_empty() {
-        target.write(MISSING, newly_missing.keys().map(|id| format!("{id}\n")).collect::<String>().into())?;
+        let ids: String = newly_missing.keys().map(|id| format!("{id}\n")).collect();
+        target.write(MISSING, format!("since {now}\n{ids}").into())?;
         let count = newly_missing.len();
         eprintln!(
             "the node no longer has {count} payload(s) of the copy; the next backup removes them, unless they return"
@@ -122,5 +159,8 @@ fn stored_files(target: &Target) -> BTreeMap<u64, Vec<String>> {
 
 const KIND: SealedKind = SealedKind::Payloads;
 
-/// The file with the IDs of the payloads that the last backup has missed, one on each line.
+/// An ID from here on is a time in microseconds, which no recovery uses again. Smaller ones are seqnos.
+const TIMED_ID_MIN: u64 = 1 << 50;
+
+/// The file with the Unix time of the last backup that has missed payloads, and their IDs, one on each line.
 const MISSING: &str = "missing-payloads.txt";

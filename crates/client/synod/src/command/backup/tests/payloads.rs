@@ -54,3 +54,38 @@ fn a_copy_of_only_the_ledger_gets_no_payloads() {
     back_up_once(&args, node.path(), &Folder::directory(copy.path())).unwrap();
     assert_eq!(Vec::from_iter(content(copy.path()).into_keys()), [copy.path().join(file_name(LogIndex(1)))]);
 }
+
+#[test]
+fn neither_a_retry_nor_a_copy_of_the_ledger_removes_a_payload() {
+    let hourly = BackupArgs { every: Some(std::time::Duration::from_secs(3_600)), ..BackupArgs::default() };
+    for args in [hourly, BackupArgs { ledger_only: true, ..BackupArgs::default() }] {
+        let (copy, node) = (tempfile::tempdir().unwrap(), ledger("111"));
+        put_payload(node.path(), 1, "kept");
+        run(copy.path(), node.path()).unwrap();
+        fs::remove_file(node.path().join("payloads/1.sealed")).unwrap();
+        for _ in 0..3 {
+            back_up_once(&args, node.path(), &Folder::directory(copy.path())).unwrap();
+        }
+        assert_eq!(stored(copy.path()), ["kept"]);
+    }
+}
+
+#[test]
+fn a_payload_waits_for_its_record() {
+    let (copy, node) = (tempfile::tempdir().unwrap(), ledger("111"));
+    for (id, content) in [(1_000, "early"), (1_800_000_000_000_000, "timed")] {
+        put_payload(node.path(), id, content);
+    }
+    run(copy.path(), node.path()).unwrap();
+    assert_eq!(stored(copy.path()), ["timed"]);
+}
+
+#[test]
+fn an_unreadable_payload_keeps_no_other_out() {
+    let (copy, node) = (tempfile::tempdir().unwrap(), ledger("111"));
+    put_payload(node.path(), 2, "later");
+    // Even root cannot read a directory as a file.
+    fs::create_dir_all(node.path().join("payloads/1.sealed/content")).unwrap();
+    assert!(run(copy.path(), node.path()).unwrap_err().contains("cannot copy the payloads"));
+    assert_eq!(stored(copy.path()), ["later"]);
+}
