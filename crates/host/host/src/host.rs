@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::acceptor::Acceptor;
 use crate::archive_links::follow_archive_at_start;
-use crate::bucket::Archiver;
+use crate::archiver::Archiver;
 use crate::capacity::Capacity;
 use crate::config::WHOLE_COPY_MIB_DEFAULT;
 use crate::connection::Command;

@@ -7,7 +7,7 @@
 //! history/<file>_<part>_<checksum>          a part of a file with history, in blocks with checksums
 //! ```
 //! The [catalog] on the node's own disk says what the bucket has. It also keeps the [outline](crate::ledger) of the archived files, so a
-//! node starts, and commits, without its bucket. The [archiver] moves a file in four steps, and a crash may come between any two:
+//! node starts, and commits, without its bucket. The [archiver](crate::archiver) moves a file in four steps, and a crash may come between any two:
 //!
 //! 1. It uploads the file, and reads it back.
 //! 2. It adds the file to the catalog.
@@ -16,12 +16,11 @@
 //!
 //! The checksums here only tell a faulty bucket from a damaged file. The enclave authenticates all that it gets, as for a local file.
 
-mod archiver;
-mod blocks;
-mod catalog;
-mod history;
+pub(crate) mod blocks;
+pub(crate) mod catalog;
+pub(crate) mod history;
 mod journal;
-mod link;
+pub(crate) mod link;
 mod ownership;
 mod writes;
 
@@ -36,21 +35,19 @@ use synod_types::boundary::{LogRecord, SealedFiles};
 use synod_types::chunk::{file_name, read_record};
 use synod_types::{Decoder, LogIndex, Seqno};
 
-pub use self::archiver::{ArchiveStatus, Archiver};
 pub use self::catalog::ArchivedFile;
 use self::catalog::Catalog;
 use self::history::{History, TieredHistory};
 use self::link::Link;
+pub(crate) use self::writes::ClosedFile;
 use crate::lock::Lock;
 use crate::objects::Objects;
-use crate::sealed::Kind;
-use crate::sealed::copy::files_in;
 
 /// What a node has moved to its bucket. Each ledger has one, which is empty unless the node has ever had a bucket.
 #[derive(Debug)]
 pub struct Archive {
-    link: Link,
-    catalog: Catalog,
+    pub(crate) link: Link,
+    pub(crate) catalog: Catalog,
     history: History,
     /// The pages of the catalog in the bucket; `None` until the bucket is known to be this node's.
     copied_pages: Lock<Option<BTreeSet<u64>>>,
@@ -76,25 +73,17 @@ impl Archive {
         Ok(Self { link, catalog, history: History::new(parts, local), copied_pages: Lock::default() })
     }
 
-    /// The archive of the node whose ledger is in `directory`, for a command that only reads. The node may be running.
-    ///
-    /// # Errors
-    /// If the catalog is unreadable.
-    pub fn of_directory(directory: &Path, objects: Option<Arc<dyn Objects>>) -> io::Result<Arc<Self>> {
-        let open = || {
-            // The node adds a part to the catalog before it removes the local one, so this order misses none.
-            let local = History::list_local(&*files_in(directory, Kind::History))?;
-            let (catalog, parts) = Catalog::open(files_in(directory, Kind::Catalog))?;
-            let link = Link::new(objects.clone()).without_deadlines();
-            io::Result::Ok(Arc::new(Self {
-                link,
-                catalog,
-                history: History::new(parts, local),
-                copied_pages: Lock::default(),
-            }))
-        };
-        // The node may replace a page meanwhile.
-        open().or_else(|_| open()).or_else(|_| open())
+    /// Like [`Self::open`], for a command that only reads. It restores nothing, and waits for the bucket without a deadline.
+    pub(crate) fn open_to_read(
+        pages: Arc<dyn SealedFiles>,
+        history: &dyn SealedFiles,
+        objects: Option<Arc<dyn Objects>>,
+    ) -> io::Result<Self> {
+        // The node adds a part to the catalog before it removes the local one, so this order misses none.
+        let local = History::list_local(history)?;
+        let (catalog, parts) = Catalog::open(pages)?;
+        let link = Link::new(objects).without_deadlines();
+        Ok(Self { link, catalog, history: History::new(parts, local), copied_pages: Lock::default() })
     }
 
     /// Whether the node has ever used a bucket.

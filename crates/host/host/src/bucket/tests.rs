@@ -11,9 +11,12 @@ use synod_types::{Digest, View};
 
 use super::history::PART_BYTES;
 use super::*;
+use crate::archiver::{ArchiveStatus, Archiver};
 use crate::ledger::device::SLOTS;
 use crate::ledger::{CHUNK_BYTES_MAX, Ledger, LedgerError};
 use crate::lock::Lock;
+use crate::sealed::Kind;
+use crate::sealed::copy::files_in;
 use crate::sync::Fsync;
 
 #[derive(Debug, Default)]

@@ -3,18 +3,30 @@
 use std::io;
 
 use bytes::Bytes;
+use synod_types::boundary::LogRecord;
 use synod_types::chunk::append_record;
-use synod_types::{Encoder, LogIndex};
+use synod_types::{Encoder, LogIndex, Seqno};
 
 use super::catalog::{Entry, FileEntry};
 use super::journal::page_name;
 use super::link::put_checked;
 use super::{Archive, ArchivedFile, chunk_name, history, index_name, ownership};
-use crate::ledger::ClosedFile;
+
+/// A file of the ledger that no longer grows, as it goes to the bucket.
+pub struct ClosedFile {
+    pub bytes: Bytes,
+    /// Its stored index.
+    pub index: Bytes,
+    pub outline: Vec<LogRecord>,
+    pub first_index: LogIndex,
+    pub next_index: LogIndex,
+    pub first_seqno: Seqno,
+    pub next_seqno: Seqno,
+}
 
 impl Archive {
     /// Checks that the bucket responds and is this node's own, or claims an unused one. Every other write comes after this.
-    pub(super) fn check_owner(&self) -> io::Result<()> {
+    pub(crate) fn check_owner(&self) -> io::Result<()> {
         let objects = &**self.link.objects()?;
         let mut copied_pages = self.copied_pages.lock();
         if copied_pages.is_some() {
@@ -29,12 +41,12 @@ impl Archive {
     }
 
     /// The size of the ledger and the history in the bucket.
-    pub(super) fn archived_bytes(&self) -> u64 {
+    pub(crate) fn archived_bytes(&self) -> u64 {
         self.catalog.ledger_bytes() + self.history.state().archived_bytes()
     }
 
     /// Uploads a file of the ledger with its index. Returns its entry for the catalog.
-    pub(super) fn upload(&self, file: ClosedFile) -> io::Result<FileEntry> {
+    pub(crate) fn upload(&self, file: ClosedFile) -> io::Result<FileEntry> {
         let ClosedFile { bytes, index, outline, first_index, next_index, first_seqno, next_seqno } = file;
         let objects = &**self.link.objects()?;
         put_checked(objects, &index_name(first_index), &index)?;
@@ -50,7 +62,7 @@ impl Archive {
     }
 
     /// Brings the bucket's copy of the catalog up to date.
-    pub(super) fn copy_catalog(&self) -> io::Result<()> {
+    pub(crate) fn copy_catalog(&self) -> io::Result<()> {
         let objects = &**self.link.objects()?;
         let mut copied = self.copied_pages.lock();
         let copied = copied.as_mut().expect("the owner was checked first");

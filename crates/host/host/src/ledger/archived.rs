@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use synod_types::boundary::LogRecord;
 use synod_types::chunk::Scan;
 use synod_types::{LogIndex, Seqno};
 
@@ -17,20 +16,11 @@ use super::chunk_file::{ChunkFile, Place};
 use super::gap::START;
 use super::outline::is_in_outline;
 use super::{CHUNK_BYTES_MAX, Ledger, LedgerError, LedgerFiles, Storage, doing, index_file};
-use crate::bucket::{Archive, ArchivedFile, chunk_name};
+use crate::bucket::{Archive, ArchivedFile, ClosedFile, chunk_name};
 use crate::lock::Lock;
-
-/// A file that no longer grows, as it goes to the bucket.
-pub struct ClosedFile {
-    pub bytes: Bytes,
-    /// Its [stored index](super::index_file).
-    pub index: Bytes,
-    pub outline: Vec<LogRecord>,
-    pub first_index: LogIndex,
-    pub next_index: LogIndex,
-    pub first_seqno: Seqno,
-    pub next_seqno: Seqno,
-}
+use crate::objects::Objects;
+use crate::sealed::Kind;
+use crate::sealed::copy::files_in;
 
 /// The place of a file in the bucket, for the time of one request.
 #[derive(Debug)]
@@ -39,6 +29,19 @@ pub struct InBucket {
     pub file: ArchivedFile,
     /// The bytes of the last read, with their position. A follower that lags reads one region after the other.
     fetched: Lock<(u64, Bytes)>,
+}
+
+impl Archive {
+    /// The archive of the node whose ledger is in `directory`, for a command that only reads. The node may be running.
+    ///
+    /// # Errors
+    /// If the catalog is unreadable.
+    pub fn of_directory(directory: &Path, objects: Option<Arc<dyn Objects>>) -> io::Result<Arc<Self>> {
+        let files = |kind| files_in(directory, kind);
+        let open = || Self::open_to_read(files(Kind::Catalog), &*files(Kind::History), objects.clone());
+        // The node may replace a page meanwhile.
+        open().or_else(|_| open()).or_else(|_| open()).map(Arc::new)
+    }
 }
 
 impl ClosedFile {

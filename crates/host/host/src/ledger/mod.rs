@@ -54,7 +54,6 @@ use crate::sealed::payloads::PayloadDirectory;
 use crate::sync::Fsync;
 use crate::vote::VoteWriter;
 use crate::{sync, vote};
-pub(crate) use archived::ClosedFile;
 use chunk_file::{ChunkFile, Place};
 pub use copy::{begin_ledger, copy_ledger, extend_ledger, is_vacant, move_ledger, write_ledger};
 use device::Device;

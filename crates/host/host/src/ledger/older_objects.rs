@@ -12,10 +12,9 @@ use synod_types::boundary::{Append, LogRecord};
 use synod_types::chunk::{FILE_HEADER_SIZE, FileHeader, RECORD_OVERHEAD, Scan, append_record};
 use synod_types::{Digest, LogIndex};
 
-use super::archived::ClosedFile;
 use super::chunk_file::{ChunkFile, Place};
 use super::{CHUNK_BYTES_MAX, Ledger, LedgerError, RecordReader, Storage, device, doing, index_file};
-use crate::bucket::{Archive, chunk_name};
+use crate::bucket::{Archive, ClosedFile, chunk_name};
 use crate::sync;
 
 /// Collects the records of a gap.

@@ -1,4 +1,4 @@
-//! Moves files to the bucket while the local ones exceed their budget. It has a thread of its own, for which no other one waits.
+//! Moves files to the [bucket](crate::bucket) while the local ones exceed their budget. It has a thread of its own, for which no other one waits.
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use synod_types::LogIndex;
 use synod_types::boundary::SealedFiles;
 
-use super::catalog::{Entry, StoredPart};
-use super::history::{History, PART_BYTES, TieredHistory, object_name, split_number};
-use super::link::put_checked;
-use super::{Archive, blocks, chunk_name};
+use crate::bucket::catalog::{Entry, StoredPart};
+use crate::bucket::history::{History, PART_BYTES, TieredHistory, object_name, split_number};
+use crate::bucket::link::put_checked;
+use crate::bucket::{Archive, blocks, chunk_name};
 use crate::ledger::{CHUNK_BYTES_MAX, LedgerFiles};
 use crate::objects::Objects;
 use crate::sealed::oldest_snapshot;
