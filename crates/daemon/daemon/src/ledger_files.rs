@@ -170,7 +170,8 @@ pub(crate) fn outline_up_to(reader: &RecordReader, last: LogIndex) -> io::Result
 /// # Errors
 /// If they are unreadable.
 pub fn shared_snapshots(files: Arc<dyn SealedFiles>) -> io::Result<Vec<LogIndex>> {
-    let (snapshots, mut shared) = (StoredSnapshots::new(files), Vec::new());
+    let snapshots = StoredSnapshots::new(files);
+    let mut shared = Vec::new();
     for index in snapshots.list()? {
         match snapshots.parts(index).next().transpose() {
             Ok(header) => {

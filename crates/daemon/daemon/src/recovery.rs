@@ -71,7 +71,8 @@ impl Recovery<'_> {
         let continued = Continued::of(&continuation);
         let Continuation { recovered: Recovered { records: new, vote }, snapshot, .. } = continuation;
         // The links to an archive may have changed.
-        let (stored, first_new) = (store.stored()?, new[0].index);
+        let stored = store.stored()?;
+        let first_new = new[0].index;
         let records = |from: LogIndex| {
             let copied =
                 (stored.records)(from).map(|record| Ok(record?.danger_unchecked("the node checks it when it starts")));

@@ -15,7 +15,7 @@ pub(super) fn check(folder: &Folder) -> Result<(), Failure> {
         Err(error) => Err(cannot_read(&path, "check that the bucket responds, and run the command again")(error)),
         Ok(text) => Err(Failure::new(
             format!("{} says: {}", path.display(), String::from_utf8_lossy(&text).trim()),
-            "use the latest backup of the new node. Only if there is none, or the new node has written this one, remove that object",
+            "use the latest backup of the new node. Remove that object only if the new node has no backup, or has written this one",
         )),
     }
 }

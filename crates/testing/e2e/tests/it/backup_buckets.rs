@@ -110,14 +110,17 @@ fn begin_chunk(sandbox: &Sandbox) -> String {
 
 #[test]
 fn members_recover_from_the_bucket_alone() {
-    let (storage, sandbox) = (ObjectStorage::start(), with_history(&[]));
-    let (home, url) = (sandbox.dir.clone(), storage.url("one"));
+    let storage = ObjectStorage::start();
+    let sandbox = with_history(&[]);
+    let home = sandbox.dir.clone();
+    let url = storage.url("one");
     let desk = Desk { home: &home, storage: &storage };
     let put = |text: &str| {
         let put = desk.run(&format!("echo {text} > bill.txt; synod payload put bill.txt --holder member-1"));
         put.stdout.trim().to_owned()
     };
-    let (kept, deleted) = (put("kept"), put("deleted"));
+    let kept = put("kept");
+    let deleted = put("deleted");
     let second_chunk = begin_chunk(&sandbox);
     begin_chunk(&sandbox);
     sandbox.decide("action = 'begin_epoch'");
@@ -136,7 +139,8 @@ fn members_recover_from_the_bucket_alone() {
     assert_eq!(last["payloads"], json!({"stored": 1, "copied": 0, "removed": 1}));
     desk.run("synod node auditor-key --dir node-1 --out auditor.key");
 
-    let (identity, blocks) = (sandbox.identity.clone(), first_blocks(&mut sandbox.client(0)));
+    let identity = sandbox.identity.clone();
+    let blocks = first_blocks(&mut sandbox.client(0));
     let _stopped = sandbox.stop();
     desk.run("rm -r node-1 node-2 node-3");
     assert_eq!(desk.run(&format!("synod ledger verify {url} --json")).json()["last_signed"], last["last"]);
@@ -170,8 +174,10 @@ fn members_recover_from_the_bucket_alone() {
 
 #[test]
 fn a_faulty_bucket_fails_rounds_and_loses_nothing() {
-    let (storage, sandbox) = (ObjectStorage::start(), Sandbox::with_arguments(&["--nodes", "1"]));
-    let (desk, url) = (Desk { home: &sandbox.dir, storage: &storage }, storage.url("one"));
+    let storage = ObjectStorage::start();
+    let sandbox = Sandbox::with_arguments(&["--nodes", "1"]);
+    let desk = Desk { home: &sandbox.dir, storage: &storage };
+    let url = storage.url("one");
     let start = || ScheduledBackup::start(&sandbox, &url, "1s", &storage.variables());
     let mut backup = start();
     backup.wait_for_success_after(0);
@@ -209,11 +215,15 @@ fn a_faulty_bucket_fails_rounds_and_loses_nothing() {
 
 #[test]
 fn a_backup_includes_what_its_node_has_archived() {
-    let (storage, stopped) = (ObjectStorage::start(), with_history(&[]).stop());
-    let (home, archive, url) = (stopped.dir.clone(), storage.url("archive"), storage.url("one"));
+    let storage = ObjectStorage::start();
+    let stopped = with_history(&[]).stop();
+    let home = stopped.dir.clone();
+    let archive = storage.url("archive");
+    let url = storage.url("one");
     fs::write(stopped.nodes[0].dir.join("archive.env"), storage.variables_file()).unwrap();
     stopped.nodes[0].configure([("archive", archive.as_str().into()), ("unarchived_mib", 1.into())]);
-    let (sandbox, desk) = (stopped.resume(), Desk { home: &home, storage: &storage });
+    let sandbox = stopped.resume();
+    let desk = Desk { home: &home, storage: &storage };
     let second_chunk = begin_chunk(&sandbox);
     begin_chunk(&sandbox);
     // A file stays until the oldest of the node's four snapshots is past it.
@@ -232,7 +242,8 @@ fn a_backup_includes_what_its_node_has_archived() {
     sandbox.synod(&["ledger", "replay", node]).succeeded();
     assert_eq!(desk.run(&format!("synod backup {url} --node node-1 --json")).json()["complete"], true);
 
-    let (identity, blocks) = (sandbox.identity.clone(), first_blocks(&mut sandbox.client(1)));
+    let identity = sandbox.identity.clone();
+    let blocks = first_blocks(&mut sandbox.client(1));
     let _stopped = sandbox.stop();
     let constitution = format!("{url}/constitution.toml");
     desk.run(&desk.approve_recovery("from-node", "node-1", &constitution));

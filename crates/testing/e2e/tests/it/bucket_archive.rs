@@ -50,7 +50,8 @@ impl Sample {
             block = result(&request("eth_getBlockByHash", json!([block["parentHash"], false])));
         }
         let of_receipt = request("eth_getTransactionReceipt", json!([block["transactions"][0]]));
-        let (receipt, number) = (result(&of_receipt), &block["number"]);
+        let receipt = result(&of_receipt);
+        let number = &block["number"];
         let transfer = &receipt["logs"][0];
         let balance_of = format!("0x70a08231{}", &transfer["topics"][2].as_str().unwrap()[2..]);
         let requests = json!([
@@ -226,10 +227,12 @@ fn a_node_takes_ten_times_its_budget() {
     let dir = &stopped.nodes[0].dir;
     let mut client = client_of(dir, &identity);
     let local_bytes = || sizes(dir, |name| !name.starts_with("snapshot")).iter().sum::<u64>();
-    let (mut samples, is_done) = (Vec::new(), AtomicBool::new(false));
+    let mut samples = Vec::new();
+    let is_done = AtomicBool::new(false);
     let peak_bytes = thread::scope(|scope| {
         let watch = scope.spawn(|| {
-            let (mut peak, begun) = (0, Instant::now());
+            let mut peak = 0;
+            let begun = Instant::now();
             while !is_done.load(Ordering::Relaxed) && begun.elapsed() < Duration::from_secs(3_600) {
                 peak = local_bytes().max(peak);
                 thread::sleep(Duration::from_millis(50));

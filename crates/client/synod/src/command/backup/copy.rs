@@ -228,7 +228,8 @@ impl<'t> Copy<'t> {
 
     fn write_chunk(&mut self, chunk: &Chunk) -> io::Result<()> {
         let bytes = chunk.to_bytes();
-        let (first_index, size) = (chunk.header.first_index, bytes.len());
+        let first_index = chunk.header.first_index;
+        let size = bytes.len();
         // It comes first, so that the outline of an earlier file with this name and size cannot outlast that file.
         if self.target.is_bucket() {
             self.target.write(&outlines::name(first_index, size as u64), outlines::encode(&chunk.records).into())?;

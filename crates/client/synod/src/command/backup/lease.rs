@@ -64,7 +64,8 @@ impl Lease {
     }
 
     fn renew(&self, earlier: &Holder) -> io::Result<()> {
-        let (own, written) = (Holder { time: now().max(earlier.time + 1), ..earlier.clone() }, Instant::now());
+        let own = Holder { time: now().max(earlier.time + 1), ..earlier.clone() };
+        let written = Instant::now();
         self.objects().put(&own.name(), CONTENT)?;
         let holders = self.holders()?;
         // A backup that takes over removes the earlier object. It may have changed any file since, even if it has ended.

@@ -40,7 +40,8 @@ fn add_new(copy: &mut Copy<'_>, node: &LedgerStore) -> Result<(), Interrupted> {
     if let Some(own) = copy.network().filter(|own| *own != network) {
         return Err(refusal(Refused::OtherNetwork(own)).into());
     }
-    let (from, copy_end) = (copy.compared_from(), copy.next_index());
+    let from = copy.compared_from();
+    let copy_end = copy.next_index();
     let Some(first) = source.iter().rposition(|file| file.first_index <= from) else {
         let what = format!("the node's ledger lacks the file with record {from}");
         return Err(Failure::new(what, "back up a node with a complete ledger").into());
@@ -49,7 +50,8 @@ fn add_new(copy: &mut Copy<'_>, node: &LedgerStore) -> Result<(), Interrupted> {
     let progress = output::progress("copying", source.iter().map(|file| file.size).sum());
     let mut previous: Option<(&ChunkFile, _, LogIndex)> = None;
     for file in &source {
-        let (stamp_before, chunk) = (stamp(file), read_source(file)?);
+        let stamp_before = stamp(file);
+        let chunk = read_source(file)?;
         if previous.is_some_and(|(earlier, then, next)| stamp(earlier) != then || next != chunk.header.first_index) {
             return Err(Interrupted::Changed(format!("{} does not continue the file before it", file.path.display())));
         }
@@ -60,7 +62,8 @@ fn add_new(copy: &mut Copy<'_>, node: &LedgerStore) -> Result<(), Interrupted> {
     progress.finish_and_clear();
     match previous {
         Some((_, _, source_end)) if source_end < copy_end && copy.replaced.is_none() => {
-            let (lacking, last) = (copy_end.0 - source_end.0, copy.last);
+            let lacking = copy_end.0 - source_end.0;
+            let last = copy.last;
             let what = format!(
                 "the copy is newer than the node, which lacks its last {lacking} record(s), up to transaction {last}"
             );

@@ -50,7 +50,8 @@ pub fn backup(args: &BackupArgs, json: bool) -> Result<(), Failure> {
     };
     let folder = Folder::open(&args.dir)?;
     if let Some(interval) = args.every {
-        let (own_args, own_folder) = (args.clone(), folder.clone());
+        let own_args = args.clone();
+        let own_folder = folder.clone();
         let round = move || back_up_once(&own_args, &node, &own_folder);
         return schedule::repeat(round, folder, interval, args.metrics, json);
     }
@@ -74,7 +75,8 @@ fn back_up_once(args: &BackupArgs, node: &Path, folder: &Folder) -> Result<Repor
     // Payloads follow the ledger, so that each record in the copy has its content. Unlike snapshots, nothing can replace them. So a
     // failure with the snapshots must not keep them out of the copy, or deleted ones in it.
     let payloads = payloads::update(args, &source, &target, copy.last.seqno);
-    let (snapshots, payloads) = (snapshots?, payloads?);
+    let snapshots = snapshots?;
+    let payloads = payloads?;
     let network = copy.network().expect("a ledger without records was refused");
     let constitution = constitution::save(args, node, network, &target)?;
     if !args.ledger_only {

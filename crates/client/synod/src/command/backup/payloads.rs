@@ -85,7 +85,8 @@ fn mirror(node: NodeFiles<'_>, target: &Target, last: Seqno, grace: Duration) ->
 fn copy_new(node: NodeFiles<'_>, files: &dyn SealedFiles, target: &Target, held: &BTreeSet<u64>) -> io::Result<usize> {
     let stored = Version::complete(&target.listing(), KIND);
     let progress = output::progress("copying the payloads", held.len() as u64);
-    let (mut copied, mut first_error) = (0, None);
+    let mut copied = 0;
+    let mut first_error = None;
     for &id in held {
         let versions = stored.get(&id).map_or(&[][..], Vec::as_slice);
         let copy = || {

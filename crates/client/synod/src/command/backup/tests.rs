@@ -196,8 +196,10 @@ fn a_backup_follows_a_moved_ledger_and_refuses_the_old_one() {
 
 #[test]
 fn only_a_complete_backup_is_recorded() {
-    let (net, copy) = (made_for_test(1), tempfile::tempdir().unwrap());
-    let (node, folder) = (net.path().join("node-1"), Folder::directory(copy.path()));
+    let net = made_for_test(1);
+    let copy = tempfile::tempdir().unwrap();
+    let node = net.path().join("node-1");
+    let folder = Folder::directory(copy.path());
     // No node runs.
     assert!(!back_up_once(&BackupArgs::default(), &node, &folder).unwrap().is_complete());
     let ledger_only = BackupArgs { ledger_only: true, ..BackupArgs::default() };

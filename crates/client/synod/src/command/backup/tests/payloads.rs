@@ -6,7 +6,8 @@ fn stored(copy: &Path) -> Vec<String> {
 
 #[test]
 fn a_payload_leaves_with_the_second_backup_that_misses_it() {
-    let (copy, node) = (tempfile::tempdir().unwrap(), ledger("111"));
+    let copy = tempfile::tempdir().unwrap();
+    let node = ledger("111");
     let rows: [(&[u64], &[&str]); 5] = [
         (&[1, 2, 3], &["1", "2", "3"]),
         (&[3], &["1", "2", "3"]),
@@ -26,7 +27,8 @@ fn a_payload_leaves_with_the_second_backup_that_misses_it() {
 
 #[test]
 fn a_node_without_its_folder_removes_no_payload() {
-    let (copy, node) = (tempfile::tempdir().unwrap(), ledger("111"));
+    let copy = tempfile::tempdir().unwrap();
+    let node = ledger("111");
     put_payload(node.path(), 1, "kept");
     run(copy.path(), node.path()).unwrap();
     fs::remove_dir_all(node.path().join("payloads")).unwrap();
@@ -38,7 +40,8 @@ fn a_node_without_its_folder_removes_no_payload() {
 
 #[test]
 fn only_a_whole_payload_replaces_a_truncated_one() {
-    let (copy, node) = (tempfile::tempdir().unwrap(), ledger("111"));
+    let copy = tempfile::tempdir().unwrap();
+    let node = ledger("111");
     for (held, expected) in [("who", "who"), ("whole", "whole"), ("wh", "whole"), ("", "whole"), ("wrong", "whole")] {
         put_payload(node.path(), 1, held);
         run(copy.path(), node.path()).unwrap();
@@ -48,7 +51,8 @@ fn only_a_whole_payload_replaces_a_truncated_one() {
 
 #[test]
 fn a_copy_of_only_the_ledger_gets_no_payloads() {
-    let (copy, node) = (tempfile::tempdir().unwrap(), ledger("111"));
+    let copy = tempfile::tempdir().unwrap();
+    let node = ledger("111");
     put_payload(node.path(), 1, "private");
     let args = BackupArgs { ledger_only: true, ..BackupArgs::default() };
     back_up_once(&args, node.path(), &Folder::directory(copy.path())).unwrap();
@@ -59,7 +63,8 @@ fn a_copy_of_only_the_ledger_gets_no_payloads() {
 fn neither_a_retry_nor_a_copy_of_the_ledger_removes_a_payload() {
     let hourly = BackupArgs { every: Some(std::time::Duration::from_secs(3_600)), ..BackupArgs::default() };
     for args in [hourly, BackupArgs { ledger_only: true, ..BackupArgs::default() }] {
-        let (copy, node) = (tempfile::tempdir().unwrap(), ledger("111"));
+        let copy = tempfile::tempdir().unwrap();
+        let node = ledger("111");
         put_payload(node.path(), 1, "kept");
         run(copy.path(), node.path()).unwrap();
         fs::remove_file(node.path().join("payloads/1.sealed")).unwrap();
@@ -72,7 +77,8 @@ fn neither_a_retry_nor_a_copy_of_the_ledger_removes_a_payload() {
 
 #[test]
 fn a_payload_waits_for_its_record() {
-    let (copy, node) = (tempfile::tempdir().unwrap(), ledger("111"));
+    let copy = tempfile::tempdir().unwrap();
+    let node = ledger("111");
     for (id, content) in [(1_000, "early"), (1_800_000_000_000_000, "timed")] {
         put_payload(node.path(), id, content);
     }
@@ -82,7 +88,8 @@ fn a_payload_waits_for_its_record() {
 
 #[test]
 fn an_unreadable_payload_keeps_no_other_out() {
-    let (copy, node) = (tempfile::tempdir().unwrap(), ledger("111"));
+    let copy = tempfile::tempdir().unwrap();
+    let node = ledger("111");
     put_payload(node.path(), 2, "later");
     // Even root cannot read a directory as a file.
     fs::create_dir_all(node.path().join("payloads/1.sealed/content")).unwrap();
