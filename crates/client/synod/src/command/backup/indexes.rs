@@ -7,6 +7,7 @@ use synod_daemon::ledger_files::outlines;
 use synod_host::RecordReader;
 
 use super::copy::Chunk;
+use super::refusals::describe;
 use super::target::Target;
 
 /// Completes the indexes of a directory, or the outlines of a bucket. Both are only caches, so a failure is a warning.
@@ -29,7 +30,7 @@ fn store_outlines(target: &Target) -> io::Result<()> {
     for file in target.chunks() {
         let name = outlines::name(file.first_index, file.size);
         if !outdated.remove(&name) {
-            let damaged = |_| io::Error::other(format!("{} is damaged", file.path.display()));
+            let damaged = |why| io::Error::other(describe(&file.path, &why));
             let chunk = Chunk::parse(file.read()?).map_err(damaged)?;
             target.write(&name, outlines::encode(&chunk.records).into())?;
         }

@@ -52,7 +52,7 @@ pub(super) fn read_source(file: &ChunkFile) -> Result<Chunk, Interrupted> {
     })
 }
 
-fn describe(path: &Path, why: &Unusable) -> String {
+pub(super) fn describe(path: &Path, why: &Unusable) -> String {
     match why {
         Unusable::Unreadable(error) => format!("cannot read {}: {error}", path.display()),
         Unusable::Damaged(damage) => format!("{} is {damage}", path.display()),
