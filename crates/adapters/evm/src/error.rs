@@ -77,6 +77,7 @@ impl From<StateError> for HttpError {
             StateError::Damaged(_) => (500, "StateDamaged", "compare this node's software version with the others'"),
             StateError::Hidden => (403, "NotAuthorized", "ask without overrides"),
             StateError::History(HistoryError::BudgetExceeded) => (400, "TooMuchHistory", "ask for less at once"),
+            StateError::History(HistoryError::Deleted { .. }) => (410, "Deleted", "ask for later blocks"),
             StateError::History(HistoryError::Unreadable) => {
                 (500, "HistoryUnreadable", "ask another node; the log of this node names the file")
             }

@@ -34,7 +34,7 @@ impl From<HistoryError> for Refusal {
     fn from(error: HistoryError) -> Self {
         match error {
             HistoryError::BudgetExceeded => Self::ReadTooLarge,
-            HistoryError::Unreadable => Self::HistoryUnavailable,
+            HistoryError::Unreadable | HistoryError::Deleted { .. } => Self::HistoryUnavailable,
         }
     }
 }

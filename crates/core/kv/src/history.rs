@@ -20,9 +20,11 @@ use crate::runs::{Cut, RUN_BYTES_RANGE, Runs};
 use crate::table::Table;
 use crate::{Key, KeyBuffer, Lookup, MapName, ReadBudget, Tx, Value};
 
-/// A map whose entries are never removed. The last segment of its name starts with an underscore: `evm.main._receipts`.
+/// A map whose entries no transaction removes. The last segment of its name starts with an underscore: `evm.main._receipts`.
 ///
 /// Adapters should write each key once. A later value replaces an earlier one in reads, but the earlier one may stay on disk.
+///
+/// Nodes delete entries from before the [horizon](crate::State::horizon), unless the adapter says that its calls read the map.
 ///
 /// ```
 /// use synod_kv::{AppendOnly, MapName, State, Tx};
@@ -47,6 +49,12 @@ pub enum HistoryError {
     /// A file is missing, damaged or unreadable.
     #[error("a file with history is not readable")]
     Unreadable,
+    /// The entry is from before the [horizon](crate::State::horizon).
+    #[error("the history before transaction number {horizon} was deleted, because its retention period has ended")]
+    Deleted {
+        /// The first transaction whose history remains.
+        horizon: Seqno,
+    },
 }
 
 /// The entries of append-only maps on disk. Immutable.
@@ -349,7 +357,7 @@ impl History {
         self.complete_runs = match cut {
             Cut::Own => None,
             Cut::LastOwn { .. } => Some(0),
-            Cut::Run(number) => Some(number),
+            Cut::Run(run) | Cut::Deletion { run, .. } => Some(run),
         };
         let full = self.recent.take(upto, cut);
         self.full = Arc::new(self.full.iter().cloned().chain([full]).collect());

@@ -8,10 +8,13 @@ use std::sync::Arc;
 
 use synod_types::{Seqno, redacted_debug};
 
-use crate::{Derivation, DiskMaps, HistoryJob, Map, State};
+use crate::{Cut, Derivation, DiskMaps, HistoryJob, Map, State};
 
 /// The size at which a [run](crate::Runs) ends, in bytes. Until the state has this entry, each node ends its memtables where it likes.
 pub const RUN_BYTES: Map<(), u64> = Map::from_static("worker.run_bytes");
+
+/// The seqno of the first transaction whose history nodes must keep: see [`State::horizon`].
+pub const HORIZON: Map<(), u64> = Map::from_static("worker.horizon");
 
 /// The committed state, a layer for each uncommitted block, and the tip.
 ///
@@ -103,9 +106,7 @@ impl Layers {
     #[doc(hidden)]
     pub fn push_with(&mut self, upto: Seqno, derivations: Vec<Derivation>, run: impl FnOnce(HistoryJob)) {
         assert!(upto > self.tip_seqno(), "a block must end after the previous one: {upto} after {}", self.tip_seqno());
-        // Only a lying leader writes an entry that cannot be decoded, and all nodes ignore it alike.
-        let agreed_cut =
-            self.disk.as_ref().and_then(|_| self.tip.history.agreed_cut(RUN_BYTES.get(&self.tip, &()).ok().flatten()));
+        let agreed_cut = self.disk.as_ref().and_then(|_| self.agreed_cut());
         self.tip.history.end_block_with(derivations, run);
         if let Some((disk, memtable_bytes)) = &self.disk {
             self.tip.history.move_to(disk);
@@ -146,6 +147,19 @@ impl Layers {
         assert!(self.committed.upto == upto, "commit of {upto}, but the block ends at {}", self.committed.upto);
         self.committed.after.refresh_indexes(upto);
         &self.committed.after
+    }
+
+    /// Whether a run ends with the block in the tip, or the first one begins after it.
+    fn agreed_cut(&self) -> Option<Cut> {
+        let earlier = &self.top().after;
+        if !self.tip.shares(earlier, HORIZON.name())
+            && let Some(complete) = self.tip.complete_runs()
+            && let Some(horizon) = self.tip.horizon().filter(|horizon| Some(*horizon) > earlier.horizon())
+        {
+            return Some(Cut::Deletion { run: complete + 1, horizon });
+        }
+        // Only a lying leader writes an entry that cannot be decoded, and all nodes ignore it alike.
+        self.tip.history.agreed_cut(RUN_BYTES.get(&self.tip, &()).ok().flatten())
     }
 
     fn top(&self) -> &Layer {

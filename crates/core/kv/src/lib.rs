@@ -42,7 +42,7 @@ pub use encoded::EncodedWriteSet;
 pub use hasher::StateHasher;
 pub use history::{AppendOnly, DiskMaps, HistoryError, entry_key, map_name};
 pub use key::{FixedKey, Key, KeyBuffer, KeyCodec};
-pub use layers::{Layers, RUN_BYTES};
+pub use layers::{HORIZON, Layers, RUN_BYTES};
 pub use map::{Entries, EntryRefused, Map};
 pub use memtable::Memtable;
 #[doc(hidden)]

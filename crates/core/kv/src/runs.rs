@@ -1,6 +1,6 @@
 //! Runs: memtables that end after the same block on all nodes. The files that consist of them then have the same content everywhere.
 
-use synod_types::Decoder;
+use synod_types::{Decoder, Seqno};
 
 /// The number of runs whose entries form a segment.
 pub const RUNS_PER_SEGMENT: u64 = 64;
@@ -30,6 +30,13 @@ pub enum Cut {
     },
     /// It is the run with this number. The first one is 1.
     Run(u64),
+    /// It is a run whose last block has moved the [horizon](crate::HORIZON). All nodes delete the same files after it.
+    Deletion {
+        /// The number of the run.
+        run: u64,
+        /// The first transaction whose entries must stay.
+        horizon: Seqno,
+    },
 }
 
 /// The first byte of a [manifest](crate::DiskMaps::manifest) whose files are the same on all nodes. Their description follows, as bytes.

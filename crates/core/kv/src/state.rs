@@ -203,8 +203,9 @@ impl State {
     /// ```
     ///
     /// # Errors
-    /// If the value might be on disk, and the disk or the budget does not allow to read it.
+    /// If the value might be on disk, and the disk or the budget does not allow to read it. Or if `before` precedes the horizon.
     pub fn get_before(&self, map: &MapName, key: &[u8], before: Seqno) -> Result<Option<Value>, HistoryError> {
+        self.check_retained(before)?;
         match self.history.value_before(&history::earlier_name(map.as_str()), key, before)? {
             Some(earlier) => Ok(earlier),
             None => Ok(self.get(map, key).cloned()),
@@ -247,6 +248,7 @@ impl State {
         to: &[u8],
         before: Seqno,
     ) -> Result<BTreeMap<Key, Value>, HistoryError> {
+        self.check_retained(before)?;
         if from > to {
             return Ok(BTreeMap::new());
         }
@@ -255,6 +257,26 @@ impl State {
         let mut entries = current.map(copy).collect::<Result<_, _>>()?;
         self.history.undo(&history::earlier_name(map.as_str()), (from, to), before, &mut entries)?;
         Ok(entries)
+    }
+
+    /// The first transaction whose history nodes must keep; `None` until members have let them delete any.
+    ///
+    /// Nodes delete whole files, so some older entries stay for a while. Reads should [refuse](Self::check_retained) these too, because a
+    /// missing entry looks like one that never existed.
+    pub fn horizon(&self) -> Option<Seqno> {
+        // Only a lying leader writes an entry that cannot be decoded, and all nodes ignore it alike.
+        crate::HORIZON.get(self, &()).ok().flatten().map(Seqno)
+    }
+
+    /// Checks that nodes keep the history of the transaction `seqno`, and of all later ones.
+    ///
+    /// # Errors
+    /// If it is before the [horizon](Self::horizon).
+    pub fn check_retained(&self, seqno: Seqno) -> Result<(), HistoryError> {
+        match self.horizon() {
+            Some(horizon) if seqno < horizon => Err(HistoryError::Deleted { horizon }),
+            _ => Ok(()),
+        }
     }
 
     /// The number of entries in a map.

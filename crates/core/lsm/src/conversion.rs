@@ -26,6 +26,12 @@ impl Store {
         if !self.is_converting() {
             return Ok(());
         }
+        self.convert_segment(state)?;
+        // A deletion may have waited.
+        self.flush_below(LEVEL_MAX, state)
+    }
+
+    pub(crate) fn convert_segment(&mut self, state: &dyn Fn() -> State) -> io::Result<()> {
         let all = self.inventory.0.clone();
         let last_converted = all.segments.files().iter().rfind(|segment| segment.span.last_run == 0);
         let last_key = last_converted.and_then(|segment| segment.tree.ranges.last());
@@ -40,7 +46,10 @@ impl Store {
         {
             let (key, value) = entry.map_err(io::Error::other)?;
             if writer.add(&key, &value)? {
-                self.flush_below(LEVEL_MAX, state)?;
+                self.is_within_conversion = true;
+                let flushed = self.flush_below(LEVEL_MAX, state);
+                self.is_within_conversion = false;
+                flushed?;
             }
         }
         self.inventory.add_segment(writer.finish(Span { level: SEGMENT_LEVEL, upto: all.base, last_run: 0 })?);

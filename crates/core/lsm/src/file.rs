@@ -100,6 +100,11 @@ encode_fields! {
 }
 
 impl Span {
+    /// The run before its first one. Only for a span of runs.
+    pub const fn preceding_run(self) -> u64 {
+        self.last_run - runs_at(self.level)
+    }
+
     /// Whether the runs of this span include those of `other`, which has a lower level.
     pub const fn replaces(self, other: Self) -> bool {
         self.level > other.level

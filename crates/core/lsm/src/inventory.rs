@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use synod_kv::{Runs, State};
 
-use crate::file::{FILES_PER_LEVEL, SEGMENT_LEVEL, SortedFile, Span, runs_at};
+use crate::file::{FILES_PER_LEVEL, SortedFile, Span, runs_at};
 use crate::files::SortedFiles;
 use crate::manifest::{LEVEL_MAX, Manifest};
 use crate::segments::Segments;
@@ -17,12 +17,12 @@ use crate::segments::Segments;
 pub struct Inventory(pub Manifest);
 
 /// The run from which on a file of this span replaces its parts. Until then, the history grows by a quarter of the file.
-const fn first_use(span: Span) -> u64 {
+pub const fn first_use(span: Span) -> u64 {
     span.last_run + runs_at(span.level) / FILES_PER_LEVEL as u64
 }
 
 /// The span that results from the merge of `span` with its neighbours, without its last transaction.
-fn merged_span(span: Span) -> Span {
+pub fn merged_span(span: Span) -> Span {
     let level = span.level + 1;
     Span { level, last_run: span.last_run.next_multiple_of(runs_at(level)), ..Span::default() }
 }
@@ -31,7 +31,7 @@ impl Inventory {
     /// The files for a state with these `runs`; `None` if some were not written yet.
     pub fn select(&self, runs: Runs) -> Option<Manifest> {
         let all = &self.0;
-        let usable = || all.merging.iter().filter(|file| first_use(file.span) <= runs.complete);
+        let usable = || all.merging.iter().filter(|file| self.is_in_use(file.span, runs.complete));
         let mut merging: Vec<_> =
             usable().filter(|file| !usable().any(|other| other.span.replaces(file.span))).cloned().collect();
         merging.sort_by_key(|file| file.span.last_run);
@@ -45,9 +45,33 @@ impl Inventory {
             }
             _ => Arc::clone(&all.segments),
         };
-        let is_merged = merging.iter().all(|file| first_use(merged_span(file.span)) > runs.complete);
+        let is_merged =
+            merging.iter().all(|file| !self.will_merge(file.span) || first_use(merged_span(file.span)) > runs.complete);
         let is_agreed = is_merged && all.own.is_empty();
         Some(Manifest { segments, merging, runs: Some(runs), is_agreed, ..all.clone() })
+    }
+
+    /// Whether a state with this many `complete` runs has a file of `span`, or one that replaces it. What remains of deleted runs counts at once.
+    pub const fn is_in_use(&self, span: Span, complete: u64) -> bool {
+        span.last_run <= self.0.deleted_runs || first_use(span) <= complete
+    }
+
+    /// Whether a file of `span` will be merged with its neighbours. That never happens once one of them is deleted.
+    pub fn will_merge(&self, span: Span) -> bool {
+        merged_span(span).preceding_run() >= self.0.deleted_runs
+    }
+
+    /// Whether `file` is an index or a part of the open segment.
+    pub fn has(&self, file: &Arc<SortedFile>) -> bool {
+        self.0.merging.iter().any(|other| Arc::ptr_eq(file, other))
+    }
+
+    /// Adds the file of the next run.
+    pub fn add_run(&mut self, file: Arc<SortedFile>) {
+        let complete = file.span.last_run;
+        assert_eq!(self.0.runs.map(|runs| runs.complete + 1), Some(complete), "runs are written in order");
+        self.0.runs = Some(Runs { complete, open_bytes: 0 });
+        self.0.merging.push(file);
     }
 
     /// The files after the last written run.
@@ -59,7 +83,8 @@ impl Inventory {
     pub fn due_merge(&self, level: u8) -> Option<Vec<Arc<SortedFile>>> {
         let merging = &self.0.merging;
         let is_due = |file: &&Arc<SortedFile>| {
-            file.span.level == level && level < LEVEL_MAX && !merging.iter().any(|other| other.span.replaces(file.span))
+            let may_merge = file.span.level == level && level < LEVEL_MAX && self.will_merge(file.span);
+            may_merge && !merging.iter().any(|other| other.span.replaces(file.span))
         };
         let mut files: Vec<_> = merging.iter().filter(is_due).cloned().collect();
         files.sort_by_key(|file| file.span.last_run);
@@ -67,9 +92,9 @@ impl Inventory {
         (files.len() == FILES_PER_LEVEL).then_some(files)
     }
 
-    /// The greatest key of each map in all files from before the open segment.
-    pub fn closed_keys(&self) -> impl Iterator<Item = &[u8]> {
-        let indexes = self.0.merging.iter().filter(|file| file.span.level >= SEGMENT_LEVEL);
+    /// The greatest key of each map in all files before `first`, with which the open segment begins.
+    pub fn keys_before(&self, first: Span) -> impl Iterator<Item = &[u8]> {
+        let indexes = self.0.merging.iter().filter(move |file| file.span.last_run <= first.preceding_run());
         let closed = self.0.segments.files().iter().chain(&self.0.own).chain(indexes);
         closed.flat_map(|file| &file.tree.ranges).map(|range| &range.last[..])
     }
@@ -98,12 +123,15 @@ struct Published {
     inventory: Inventory,
     /// The complete runs of the states that wait for their files.
     pending: Vec<Weak<u64>>,
+    /// The files from before each deletion that such a state precedes, oldest first.
+    before_deletions: Vec<Inventory>,
 }
 
 impl Latest {
     pub(crate) fn new(current: SortedFiles) -> Self {
         let inventory = Inventory(current.listed.clone());
-        Self(Arc::new(Mutex::new(Published { current: Arc::new(current), inventory, pending: Vec::new() })))
+        let current = Arc::new(current);
+        Self(Arc::new(Mutex::new(Published { current, inventory, pending: Vec::new(), before_deletions: Vec::new() })))
     }
 
     fn lock(&self) -> MutexGuard<'_, Published> {
@@ -123,6 +151,11 @@ impl Latest {
         PendingState { latest: self.clone(), state, _runs: runs }
     }
 
+    /// Keeps `inventory` for the pending states that precede a deletion.
+    pub(crate) fn keep_before_deletion(&self, inventory: Inventory) {
+        self.lock().before_deletions.push(inventory);
+    }
+
     /// Publishes `inventory`, after it has taken out the files that are no longer needed. Returns these.
     pub(crate) fn publish(&self, inventory: &mut Inventory) -> Vec<Arc<SortedFile>> {
         // Outside the lock, for which each block waits.
@@ -130,7 +163,9 @@ impl Latest {
         let mut published = self.lock();
         published.pending.retain(|runs| runs.strong_count() > 0);
         let pending = published.pending.iter().filter_map(Weak::upgrade).map(|runs| *runs);
-        let replaced = inventory.take_replaced(pending.fold(listed.runs.unwrap_or_default().complete, u64::min));
+        let oldest_needed = pending.fold(listed.complete_runs(), u64::min);
+        published.before_deletions.retain(|earlier| earlier.0.complete_runs() >= oldest_needed);
+        let replaced = inventory.take_replaced(oldest_needed);
         published.current = Arc::new(SortedFiles { pages: Arc::clone(&published.current.pages), listed });
         published.inventory = inventory.clone();
         replaced
@@ -160,10 +195,12 @@ impl PendingState {
     }
 
     fn files(&self) -> Option<SortedFiles> {
-        let (inventory, pages) = {
-            let published = self.latest.lock();
-            (published.inventory.clone(), Arc::clone(&published.current.pages))
-        };
-        Some(SortedFiles { pages, listed: inventory.select(self.state.runs()?)? })
+        let runs = self.state.runs()?;
+        let published = self.latest.lock();
+        let earlier = published.before_deletions.iter().find(|earlier| earlier.0.complete_runs() >= runs.complete);
+        let inventory = earlier.unwrap_or(&published.inventory).clone();
+        let pages = Arc::clone(&published.current.pages);
+        drop(published);
+        Some(SortedFiles { pages, listed: inventory.select(runs)? })
     }
 }

@@ -14,17 +14,21 @@
 //! Each file is an immutable B+ tree of pages, which are [tables](synod_kv::Table). A page has the digests of the pages below it. All nodes
 //! have the same files after the same run, and the digest of the state covers their roots. So any peer can replace a file: see [`Manifest`].
 //!
+//! After a retention period, all nodes delete their oldest files at the same run, except for the entries that calls still read: see `deletion.rs`.
+//!
 //! Each node seals the pages with its own random keys, which are in the manifest of its snapshots. A key that followed from those of the
 //! network would have to reach the worker, and the content alone suffices to compare files.
 
 mod archiving;
 mod conversion;
+mod deletion;
 mod file;
 mod files;
 mod inventory;
 mod legacy;
 mod manifest;
 mod segments;
+mod snapshots;
 mod store;
 mod writer;
 
@@ -34,4 +38,5 @@ pub use inventory::{Latest, PendingState};
 pub use legacy::copy::{CopyPart, FilesCopy};
 pub use legacy::sequence::{SequenceWriter, read_sequence};
 pub use manifest::{AgreedFile, FileCopy, Manifest};
-pub use store::{ManifestRefused, Snapshots, Store};
+pub use snapshots::{Rotation, Snapshots};
+pub use store::{ManifestRefused, Store};

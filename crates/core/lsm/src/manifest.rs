@@ -4,7 +4,8 @@
 //! manifest    = 1, own files                                          before the first run
 //!             | 2, description: bytes, location*                      if all nodes have this description for the state
 //!             | 3, description: bytes, location*, own files, u64      otherwise; the number is the size of converted segments
-//! description = complete runs u64, open bytes u64, base u64, segments, merging files; each file has a span and a tree
+//! description = complete runs u64, open bytes u64, base u64, segments, merging files; each file has a span and a tree.
+//!               After a deletion, the deleted runs u64 follow
 //! location    = number u64, key                                       one for each file of the description
 //! ```
 
@@ -38,6 +39,8 @@ pub struct Manifest {
     pub(crate) merging: Vec<Arc<SortedFile>>,
     /// `None` before the first run has begun.
     pub(crate) runs: Option<Runs>,
+    /// The runs up to this one are deleted, except for the entries that calls read.
+    pub(crate) deleted_runs: u64,
     /// The last transaction before the first run.
     pub(crate) base: Seqno,
     /// The size of the segments into which `own` is converted, in bytes.
@@ -111,7 +114,11 @@ impl Manifest {
             (0..count).map(file).collect::<Result<Vec<_>, DecodeError>>()
         };
         let (segments, merging) = (decode_files()?, decode_files()?);
+        let deleted_runs = if input.rest().is_empty() { 0 } else { u64::decode(input)? };
         input.clone().finish()?;
+        if deleted_runs > 0 && merging.iter().all(|file| file.span.last_run != deleted_runs) {
+            return Err(input.error(DecodeReason::ValueNotAllowed));
+        }
 
         let has_digest = |file: &Arc<SortedFile>| file.tree.root.is_none_or(|root| root.digest.is_some());
         let follow = |last_run: u64, file: &Arc<SortedFile>| {
@@ -124,7 +131,7 @@ impl Manifest {
             return Err(input.error(DecodeReason::ValueNotAllowed));
         }
         let segments = Arc::new(Segments::new(segments));
-        Ok(Self { segments, merging, runs: Some(runs), base, is_agreed: true, ..Self::default() })
+        Ok(Self { segments, merging, runs: Some(runs), deleted_runs, base, is_agreed: true, ..Self::default() })
     }
 
     /// The bytes for a snapshot. They contain the keys of the files.
@@ -145,6 +152,9 @@ impl Manifest {
                 file.span.encode(&mut description);
                 file.tree.encode(&mut description);
             }
+        }
+        if self.deleted_runs > 0 {
+            self.deleted_runs.encode(&mut description);
         }
         (if self.is_agreed { AGREED_MANIFEST } else { MIXED_MANIFEST }).encode(&mut out);
         out.bytes(&description.finish());
@@ -180,8 +190,13 @@ impl Manifest {
         self.described_files().chain(&self.own)
     }
 
+    /// The number of complete runs.
+    pub fn complete_runs(&self) -> u64 {
+        self.runs.unwrap_or_default().complete
+    }
+
     /// The last transaction whose entries are included.
-    pub(crate) fn upto(&self) -> Seqno {
+    pub fn upto(&self) -> Seqno {
         self.merging.iter().chain(self.own.last()).map(|file| file.span.upto).fold(self.base, Seqno::max)
     }
 }

@@ -1,6 +1,6 @@
 //! Writes, merges and removes files.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -14,6 +14,7 @@ use crate::file::{FILES_PER_LEVEL, KeyRange, Pages, SEGMENT_LEVEL, SortedFile, S
 use crate::files::SortedFiles;
 use crate::inventory::{Inventory, Latest};
 use crate::manifest::{LEVEL_MAX, Manifest};
+use crate::snapshots::{Rotation, Snapshots, UsedFiles};
 use crate::writer::{Locations, Writer};
 
 /// Moves the entries of append-only maps from memory to disk. A node has one.
@@ -21,10 +22,9 @@ pub struct Store {
     locations: Locations,
     pub(crate) pages: Arc<Pages>,
     pub(crate) inventory: Inventory,
-    latest: Latest,
+    pub(crate) latest: Latest,
     obsolete: Vec<Obsolete>,
-    /// The files that each snapshot on disk uses, the oldest snapshot first.
-    snapshots: VecDeque<BTreeSet<u64>>,
+    snapshots: UsedFiles,
     snapshots_kept: usize,
     /// The levels whose last merge has failed. The next one waits for a snapshot: the disk then has space, unused files are gone,
     /// and peers may have replaced missing ones.
@@ -33,21 +33,10 @@ pub struct Store {
     failed_at: Option<Seqno>,
     /// Whether the store was opened with files.
     is_continued: bool,
-    /// `None` while no file may be archived.
-    readers: Option<HistoryReaders>,
-}
-
-/// The snapshots of a node.
-#[derive(Clone, Copy, Debug)]
-pub struct Snapshots {
-    /// The number that the node keeps.
-    pub kept: usize,
-    /// The number on disk that are older than the one with the manifest.
-    pub older: usize,
-    /// The number on disk that the node has set aside. A later start may still use them.
-    pub set_aside: usize,
-    /// Whether the node fetches missing files from its peers. A snapshot is then usable without them.
-    pub may_lack_files: bool,
+    /// `None` while no file may be archived, and no entry may be deleted.
+    pub(crate) readers: Option<HistoryReaders>,
+    /// Whether the current flush interrupts a conversion.
+    pub(crate) is_within_conversion: bool,
 }
 
 /// A file that only older states or snapshots use.
@@ -88,30 +77,27 @@ impl Store {
     pub fn open(
         files: Arc<dyn SealedFiles>,
         manifest: &[u8],
-        Snapshots { kept, older, set_aside, may_lack_files }: Snapshots,
+        snapshots: Snapshots,
         seed: [u8; 32],
     ) -> Result<Self, ManifestRefused> {
         let present = files.list()?.danger_unchecked("pages are authenticated when they are read");
         let present = BTreeSet::from_iter(present);
         let manifest = Manifest::decode(manifest)?;
         let listed: BTreeSet<u64> = manifest.all().filter_map(|file| file.number()).collect();
-        let required =
-            |file: &&Arc<SortedFile>| !may_lack_files || file.tree.root.is_some_and(|root| root.digest.is_none());
+        let required = |file: &&Arc<SortedFile>| {
+            !snapshots.may_lack_files || file.tree.root.is_some_and(|root| root.digest.is_none())
+        };
         let missing =
             manifest.all().filter(required).filter_map(|file| file.number()).find(|number| !present.contains(number));
         if let Some(number) = missing {
             return Err(ManifestRefused::Missing { number });
         }
         let obsolete = present.difference(&listed).map(|number| Obsolete { number: *number, file: None }).collect();
-        // An older snapshot may use any file, except for those that were written later.
         let newest = listed.last().copied().unwrap_or_default();
-        let unknown = present.iter().copied().filter(|number| *number <= newest || listed.is_empty()).collect();
         let last_number = present.last().map_or(newest, |last| newest.max(*last));
         let last_number = u32::try_from(last_number).map_err(|_| io::Error::from(io::ErrorKind::InvalidData))?;
         let is_continued = !listed.is_empty();
-        let mut snapshots: VecDeque<_> = std::iter::repeat_n(unknown, older).chain([listed]).collect();
-        // Those that are set aside are newer, and may use any file.
-        snapshots.extend(std::iter::repeat_n(present, set_aside));
+        let used_files = UsedFiles::at_start(snapshots, manifest.complete_runs(), &listed, &present);
         let pages = Arc::new(Pages::new(files));
         let mut store = Self {
             locations: Locations::new(u64::from(last_number) + 1, seed),
@@ -119,18 +105,20 @@ impl Store {
             pages,
             inventory: Inventory(manifest),
             obsolete,
-            snapshots,
-            snapshots_kept: kept,
+            snapshots: used_files,
+            snapshots_kept: snapshots.kept,
             failed_levels: BTreeSet::new(),
             failed_at: None,
             is_continued,
             readers: None,
+            is_within_conversion: false,
         };
         store.remove_unused();
         Ok(store)
     }
 
-    /// Lets the host archive the closed files, now and later, unless `are_read` says that calls read some of their entries.
+    /// Lets the host archive the closed files, now and later, unless `are_read` says that calls read some of their entries. Also
+    /// lets the store delete the old entries of the maps that no call reads.
     pub fn allow_archiving(&mut self, are_read: impl Fn(&str, RangeInclusive<&[u8]>) -> bool + Send + 'static) {
         self.readers = Some(Box::new(are_read));
         let all = &self.inventory.0;
@@ -193,8 +181,11 @@ impl Store {
     /// Merges only files of levels below this one.
     pub(crate) fn flush_below(&mut self, level: u8, state: Committed<'_>) -> io::Result<()> {
         loop {
-            if let Some(memtable) = state().full_memtables().iter().find(|full| full.upto() > self.inventory.0.upto()) {
-                self.write(memtable)?;
+            let next = state().full_memtables().iter().find(|full| full.upto() > self.inventory.0.upto()).cloned();
+            // A deletion must not overtake a merge into a segment or a conversion, whose results depend on the older files.
+            let may_delete = level >= SEGMENT_LEVEL && !self.is_within_conversion;
+            if let Some(memtable) = next.filter(|next| may_delete || !matches!(next.cut(), Cut::Deletion { .. })) {
+                self.write(&memtable, state)?;
             } else if let Some(files) = self.due_merge(level) {
                 self.merge(&files, state).inspect_err(|_| self.failed_levels.extend([files[0].span.level]))?;
             } else {
@@ -203,29 +194,36 @@ impl Store {
         }
     }
 
-    fn write(&mut self, memtable: &Memtable) -> io::Result<()> {
-        let last_run = if let Cut::Run(number) = memtable.cut() { number } else { 0 };
-        let mut writer = if last_run == 0 { self.begin_own() } else { self.begin(0, []) };
-        for (key, value) in memtable.entries() {
-            writer.add(key, value)?;
-        }
-        let file = Arc::new(writer.finish(Span { level: 0, upto: memtable.upto(), last_run })?);
-        let all = &mut self.inventory.0;
+    fn write(&mut self, memtable: &Memtable, state: Committed<'_>) -> io::Result<()> {
         match memtable.cut() {
-            Cut::Own => all.own.push(file),
+            Cut::Own => {
+                let file = self.write_file(memtable, 0)?;
+                self.inventory.0.own.push(file);
+            }
             Cut::LastOwn { run_bytes } => {
+                let file = self.write_file(memtable, 0)?;
+                let all = &mut self.inventory.0;
                 all.own.extend(file.number().map(|_| file));
                 (all.runs, all.base) = (Some(Runs::default()), memtable.upto());
                 all.converted_bytes = run_bytes * runs_at(SEGMENT_LEVEL);
             }
-            Cut::Run(complete) => {
-                assert_eq!(all.runs.map(|runs| runs.complete + 1), Some(complete), "runs are written in order");
-                all.runs = Some(Runs { complete, open_bytes: 0 });
-                all.merging.push(file);
+            Cut::Run(run) => {
+                let file = self.write_file(memtable, run)?;
+                self.inventory.add_run(file);
             }
+            Cut::Deletion { run, horizon } => self.write_and_delete(memtable, run, horizon, state)?,
         }
         self.publish();
         Ok(())
+    }
+
+    /// Writes `memtable`, which is the run `last_run`. That is 0 before the first run.
+    pub(crate) fn write_file(&mut self, memtable: &Memtable, last_run: u64) -> io::Result<Arc<SortedFile>> {
+        let mut writer = if last_run == 0 { self.begin_own() } else { self.begin(0, []) };
+        for (key, value) in memtable.entries() {
+            writer.add(key, value)?;
+        }
+        Ok(Arc::new(writer.finish(Span { level: 0, upto: memtable.upto(), last_run })?))
     }
 
     /// The files to merge next, oldest first.
@@ -241,7 +239,7 @@ impl Store {
         })
     }
 
-    fn merge(&mut self, files: &[Arc<SortedFile>], state: Committed<'_>) -> io::Result<()> {
+    pub(crate) fn merge(&mut self, files: &[Arc<SortedFile>], state: Committed<'_>) -> io::Result<()> {
         let newest = files[files.len() - 1].span;
         let span = Span { level: newest.level + 1, ..newest };
         let is_own = span.last_run == 0;
@@ -274,6 +272,9 @@ impl Store {
             own.retain(|file| !is_merged(file));
             own.insert(place, merged);
             self.retire(files.iter().cloned());
+        } else if !files.iter().all(|part| self.inventory.has(part)) {
+            // A deletion has removed a part meanwhile.
+            self.retire(segment.map(Arc::new).into_iter().chain([merged]));
         } else {
             segment.into_iter().for_each(|segment| self.inventory.add_segment(segment));
             self.inventory.0.merging.push(merged);
@@ -285,7 +286,7 @@ impl Store {
     /// The maps whose keys have only grown, from the beginning of the history to the last of these `files` of the open segment.
     fn ascending_maps(&self, files: &[Arc<SortedFile>]) -> BTreeSet<Vec<u8>> {
         let mut greatest: BTreeMap<&[u8], &[u8]> = BTreeMap::new();
-        for key in self.inventory.closed_keys() {
+        for key in self.inventory.keys_before(files[0].span) {
             greatest.entry(map_name(key)).and_modify(|known| *known = key.max(known)).or_insert(key);
         }
         let mut is_ascending = BTreeMap::new();
@@ -322,12 +323,24 @@ impl Store {
 
     /// Notes that the node has completed a snapshot with these files, and removes others that are no longer used.
     pub fn snapshot_completed(&mut self, files: &dyn DiskMaps) {
-        self.snapshots.push_back(files.files().into_iter().collect());
-        while self.snapshots.len() > self.snapshots_kept {
-            self.snapshots.pop_front();
-        }
+        self.snapshots_rotated(files, Rotation::newest(self.snapshots_kept));
+    }
+
+    /// Like [`Self::snapshot_completed`], if the node has kept other snapshots than usual.
+    pub fn snapshots_rotated(&mut self, files: &dyn DiskMaps, rotation: Rotation) {
+        let runs = files.runs().unwrap_or_default().complete;
+        self.snapshots.add(runs, files.files().into_iter().collect(), rotation);
         self.failed_levels.clear();
         self.remove_unused();
+    }
+
+    /// Notes that the node has removed its snapshots with fewer complete `runs`, and removes their files. Returns whether all unlisted files
+    /// from before the `horizon` are gone now. A reader of an old state may still have one.
+    pub fn snapshots_removed(&mut self, runs: u64, horizon: Seqno) -> bool {
+        self.snapshots.forget_before(runs);
+        self.publish();
+        self.remove_unused();
+        self.obsolete.iter().all(|obsolete| obsolete.file.as_ref().is_some_and(|file| file.span.upto >= horizon))
     }
 
     /// Removes files that neither a state nor a snapshot uses.
@@ -335,7 +348,7 @@ impl Store {
         let (snapshots, files) = (&self.snapshots, &self.pages.files);
         self.obsolete.retain(|Obsolete { number, file }| {
             let is_read = file.as_ref().is_some_and(|file| Arc::strong_count(file) > 1);
-            let is_used = is_read || snapshots.iter().any(|listed| listed.contains(number));
+            let is_used = is_read || snapshots.contains(*number);
             if !is_used {
                 files.remove(*number);
             }

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a failing helper is a failing test")]
 
+mod deletion;
 mod segments;
 
 use std::collections::BTreeMap;
@@ -102,6 +103,8 @@ struct Node {
     snapshot: (State, Vec<u8>, Seqno),
     /// The blocks since.
     ledger: Vec<WriteSet>,
+    /// The maps that calls read; `None` if the store may neither archive nor delete.
+    read_maps: Option<&'static [&'static str]>,
 }
 
 const MEMTABLE_BYTES: usize = 2_000;
@@ -112,7 +115,7 @@ impl Node {
         let disk = Arc::<Disk>::default();
         let store = Store::open(disk.clone(), &[], SNAPSHOTS, [7; 32]).unwrap();
         let (layers, model) = (Layers::default(), Default::default());
-        Self { disk, store, layers, model, snapshot: Default::default(), ledger: Vec::new() }
+        Self { disk, store, layers, model, snapshot: Default::default(), ledger: Vec::new(), read_maps: None }
     }
 
     fn write(&mut self, entries: &[(usize, Vec<u8>, Vec<u8>)]) {
@@ -155,6 +158,9 @@ impl Node {
     fn restart(&mut self) {
         let (state, manifest, seqno) = self.snapshot.clone();
         self.store = Store::open(self.disk.clone(), &manifest, SNAPSHOTS, [8; 32]).unwrap();
+        if let Some(maps) = self.read_maps {
+            self.store.allow_archiving(|map, _| maps.contains(&map));
+        }
         self.layers = Layers::new(state.with_disk_maps(self.store.latest().get()), seqno);
         for writes in std::mem::take(&mut self.ledger) {
             self.apply(&writes);

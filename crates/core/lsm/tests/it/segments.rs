@@ -6,10 +6,10 @@ use synod_lsm::{AgreedFile, Manifest};
 use super::*;
 
 /// Keeps its earlier values.
-const BALANCES: MapName = MapName::from_static("shop.balances_");
+pub const BALANCES: MapName = MapName::from_static("shop.balances_");
 
 impl Node {
-    fn begin_runs(&mut self, run_bytes: u64) {
+    pub fn begin_runs(&mut self, run_bytes: u64) {
         let mut writes = WriteSet::default();
         writes.put(RUN_BYTES.name(), b"", run_bytes.to_le_bytes());
         self.apply(&writes);
@@ -17,7 +17,7 @@ impl Node {
     }
 
     /// Writes a receipt under its number, its number under a hash, and one of a few balances.
-    fn sell(&mut self) {
+    pub fn sell(&mut self) {
         let number = self.layers.tip_seqno().next().0.to_be_bytes();
         let hash = synod_crypto::sha256(&[&number]).0;
         let mut writes = WriteSet::default();
@@ -31,7 +31,7 @@ impl Node {
     }
 
     /// Completes all work, and takes a snapshot.
-    fn settle(&mut self) {
+    pub fn settle(&mut self) {
         self.store.forget_failures();
         self.flush().unwrap();
         while self.store.is_converting() {
@@ -41,11 +41,29 @@ impl Node {
     }
 
     /// What its last snapshot says about the history: the files, and the entries in memory.
-    fn described(&self) -> (Vec<u8>, Vec<[Vec<u8>; 2]>) {
+    pub fn described(&self) -> (Vec<u8>, Vec<[Vec<u8>; 2]>) {
         let (state, manifest, _) = &self.snapshot;
         let entries =
             state.entries().filter(Entry::is_append_only).map(|entry| [entry.key.to_vec(), entry.value.to_vec()]);
         (agreed_part(manifest).unwrap().to_vec(), entries.collect())
+    }
+
+    pub fn work(&mut self, work: &Work) {
+        match work {
+            Work::Nothing => {}
+            Work::Flush => self.flush().unwrap(),
+            Work::FailAfter(writes) => {
+                *self.disk.writes.lock().unwrap() = Some(*writes);
+                let _ = self.flush().and_then(|()| self.store.convert(&State::default));
+                *self.disk.writes.lock().unwrap() = None;
+            }
+            Work::Convert => self.store.convert(&State::default).unwrap(),
+            Work::Snapshot if self.store.latest().keep_for(self.layers.committed().clone()).settle().is_some() => {
+                self.take_snapshot();
+            }
+            Work::Snapshot => {}
+            Work::Restart => self.restart(),
+        }
     }
 
     fn check_all(&self) {
@@ -83,7 +101,7 @@ fn after_sales(count: u64) -> Node {
 }
 
 #[derive(Clone, Debug)]
-enum Work {
+pub enum Work {
     Nothing,
     Flush,
     FailAfter(usize),
@@ -92,7 +110,7 @@ enum Work {
     Restart,
 }
 
-fn work() -> impl Strategy<Value = Work> {
+pub fn work() -> impl Strategy<Value = Work> {
     prop_oneof![
         20 => Just(Work::Nothing),
         3 => Just(Work::Flush),
@@ -121,21 +139,7 @@ proptest! {
                 node.sell();
             }
             eager.flush().unwrap();
-            match work {
-                Work::Nothing => {}
-                Work::Flush => other.flush().unwrap(),
-                Work::FailAfter(writes) => {
-                    *other.disk.writes.lock().unwrap() = Some(writes);
-                    let _ = other.flush().and_then(|()| other.store.convert(&State::default));
-                    *other.disk.writes.lock().unwrap() = None;
-                }
-                Work::Convert => other.store.convert(&State::default).unwrap(),
-                Work::Snapshot if other.store.latest().keep_for(other.layers.committed().clone()).settle().is_some() => {
-                    other.take_snapshot();
-                }
-                Work::Snapshot => {}
-                Work::Restart => other.restart(),
-            }
+            other.work(&work);
         }
         other.check_all();
         for node in [&mut eager, &mut other] {
