@@ -1,7 +1,8 @@
 //! The public part of governance blocks: changes that verifiers need.
 //!
 //! ```text
-//! format u8, node list (or none), service key (or none), recovery record (or none), administrative record (or none)
+//! format u8, node list (or none), service key (or none), recovery record (or none), administrative record (or none);
+//! in format 2, the horizon follows
 //! ```
 //! The block's only transaction claims this part ([`crate::governance_claims`]), so that its receipt proves it. Each
 //! new service key is thereby endorsed by the signature of the previous one.
@@ -14,6 +15,7 @@ use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, NodeId};
 
 use crate::content::AdminRecord;
+use crate::deletion::PublicHorizon;
 use crate::genesis::{decode_nodes, encode_nodes};
 
 /// The public part of a governance block.
@@ -27,9 +29,14 @@ pub struct GovernancePublic {
     pub recovery: Option<Bytes>,
     /// The administrative part in plain text, if the network's governance is public.
     pub admin: Option<AdminRecord>,
+    /// The new horizon, if it moves.
+    pub horizon: Option<PublicHorizon>,
 }
 
 const GOVERNANCE_FORMAT: u8 = 1;
+
+/// Only for a block that moves the horizon. From protocol 7 on.
+const HORIZON_FORMAT: u8 = 2;
 
 impl GovernancePublic {
     pub(crate) const fn changes_signers(&self) -> bool {
@@ -39,7 +46,8 @@ impl GovernancePublic {
 
 impl Encode for GovernancePublic {
     fn encode(&self, out: &mut Encoder) {
-        GOVERNANCE_FORMAT.encode(out);
+        let format = if self.horizon.is_some() { HORIZON_FORMAT } else { GOVERNANCE_FORMAT };
+        format.encode(out);
         self.nodes.is_some().encode(out);
         if let Some(nodes) = &self.nodes {
             encode_nodes(nodes, out);
@@ -47,19 +55,27 @@ impl Encode for GovernancePublic {
         self.service.encode(out);
         self.recovery.encode(out);
         self.admin.encode(out);
+        self.horizon.iter().for_each(|horizon| horizon.encode(out));
     }
 }
 
 impl Decode for GovernancePublic {
     fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        input.reading("governance public part").constant(GOVERNANCE_FORMAT)?;
+        let has_horizon = input.rest().first() == Some(&HORIZON_FORMAT);
+        input.reading("governance public part").constant(if has_horizon {
+            HORIZON_FORMAT
+        } else {
+            GOVERNANCE_FORMAT
+        })?;
         let nodes = if bool::decode(input)? { Some(decode_nodes(input)?) } else { None };
         let service = Option::decode(input)?;
         let recovery = match bool::decode(input.reading("recovery record"))? {
             true => Some(Bytes::copy_from_slice(input.bytes(BLOCK_BYTES_MAX)?)),
             false => None,
         };
-        Ok(Self { nodes, service, recovery, admin: Option::decode(input)? })
+        let admin = Option::decode(input)?;
+        let horizon = has_horizon.then(|| PublicHorizon::decode(input)).transpose()?;
+        Ok(Self { nodes, service, recovery, admin, horizon })
     }
 }
 
@@ -75,6 +91,7 @@ mod tests {
             service: Some(ServiceKey::from_seed(&[7; 32]).verifying_key().clone()),
             recovery: Some("recovery".into()),
             admin: Some(AdminRecord { write_set: "writes".into(), detail: "ballot".into() }),
+            horizon: None,
         }
     }
 
@@ -86,6 +103,14 @@ mod tests {
         for end in 0..bytes.len() {
             assert!(GovernancePublic::from_bytes(&bytes[..end]).is_err(), "cut at {end}");
         }
+    }
+
+    #[test]
+    fn a_horizon_follows_the_other_fields_in_format_2() {
+        let horizon = PublicHorizon { index: synod_types::LogIndex(7), outline: synod_types::Digest([8; 32]) };
+        let moved = GovernancePublic { horizon: Some(horizon), ..GovernancePublic::default() };
+        assert_eq!(moved.to_bytes(), [&[2, 0, 0, 0, 0][..], &7_u64.to_le_bytes(), &[8; 32]].concat());
+        assert_eq!(GovernancePublic::from_bytes(&moved.to_bytes()), Ok(moved));
     }
 
     #[test]

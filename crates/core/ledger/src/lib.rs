@@ -28,6 +28,7 @@ mod check;
 mod claims;
 mod content;
 mod deferred;
+mod deletion;
 mod epoch;
 mod excerpt;
 mod genesis;
@@ -56,6 +57,7 @@ pub use check::{BlockRefused, check, check_alone, check_parts, check_signatures,
 pub use claims::{NO_CLAIMS, adapter_claims, governance_claims};
 pub use content::{ActorRecord, AdminRecord, CallRecord, Checkpoint, Content, RequestRecord, Speculated};
 pub use deferred::DeferredChecks;
+pub use deletion::PublicHorizon;
 pub use epoch::EpochPublic;
 pub use excerpt::{Excerpt, ExcerptRefused, KnownKeys};
 pub use genesis::{GenesisPublic, NodeKeys, check_genesis};

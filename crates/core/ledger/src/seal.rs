@@ -185,8 +185,9 @@ impl Sealer {
         change: PublicChange,
     ) -> Result<Sealed, BlockTooLarge> {
         check_size(None, Some(admin), change.recovery.as_ref().map_or(0, Bytes::len))?;
-        let PublicChange { nodes, service, recovery } = change;
-        let public = GovernancePublic { nodes, service, recovery, admin: tip.admin_is_public.then(|| admin.clone()) };
+        let PublicChange { nodes, service, recovery, horizon } = change;
+        let public_admin = tip.admin_is_public.then(|| admin.clone());
+        let public = GovernancePublic { nodes, service, recovery, admin: public_admin, horizon };
         let parts = Parts {
             public: Bytes::from(public.to_bytes()),
             content: None,
@@ -273,6 +274,8 @@ pub struct PublicChange {
     pub service: Option<VerifyingKey>,
     /// The new recovery record, if it changes: see [`GovernancePublic::recovery`].
     pub recovery: Option<Bytes>,
+    /// The new horizon, if it moves.
+    pub horizon: Option<crate::PublicHorizon>,
 }
 
 /// The content of the genesis block.

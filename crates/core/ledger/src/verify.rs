@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use synod_crypto::VerifyingKey;
 use synod_types::boundary::{EntryKind, LogRecord};
-use synod_types::chunk::{Damage, FILE_HEADER_SIZE, Placed, Scan, Tail, parse_file_name};
+use synod_types::chunk::{Damage, FILE_HEADER_SIZE, Placed, Scan, Tail, file_name, parse_file_name};
 use synod_types::codec::field::{FieldCodec, List};
 use synod_types::{
     ConfigurationChange, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, Seqno, TxId, View,
@@ -21,6 +21,7 @@ use synod_types::{
 use crate::block::SealedBlock;
 use crate::check::{BlockRefused, check, check_later, check_position};
 use crate::deferred::DeferredChecks;
+use crate::deletion::{DeletedPart, OutlineDiffers, extend_outline};
 use crate::epoch::{EpochPublic, is_hybrid_record};
 use crate::genesis::{GenesisPublic, check_genesis};
 use crate::header::BlockKind;
@@ -45,6 +46,9 @@ pub struct Verifier {
     overlaps: bool,
     /// See [`Self::for_recovery`].
     drops_unsigned_tail: bool,
+    /// See [`Self::outline_digest`].
+    outline: Digest,
+    deleted: Option<DeletedPart>,
 }
 
 #[derive(Clone, Debug)]
@@ -121,6 +125,8 @@ pub struct Report {
     pub recoveries: u64,
     /// The first transaction that hybrid keys protect, even if it does not exist yet; `None` without hybrid keys.
     pub protected_from: Option<Seqno>,
+    /// The first transaction that the ledger still has, if nodes have deleted the blocks of applications before it.
+    pub deleted_before: Option<Seqno>,
     /// The number of engine entries.
     pub engine_entries: u64,
     /// The number of engine entries after the last block, which no signature covers yet.
@@ -202,6 +208,15 @@ pub enum FailureReason {
     /// The block does not continue the ledger, or its signature is invalid.
     #[error(transparent)]
     Refused(BlockRefused),
+    /// Old blocks are missing, and no later block names a horizon that covers them.
+    #[error("the blocks before record {end} are missing, and no later block allows their deletion")]
+    DeletionNotAllowed {
+        /// The first record that the ledger has after them.
+        end: LogIndex,
+    },
+    /// The block names a horizon, before which the ledger has another outline.
+    #[error("a governance block of the deleted part is missing or was replaced")]
+    OutlineDiffers,
     /// The genesis block belongs to another service.
     #[error("the ledger belongs to another service")]
     OtherService,
@@ -243,7 +258,8 @@ impl Verifier {
 
     /// The index of the next record to verify.
     pub fn next_index(&self) -> LogIndex {
-        self.state.as_ref().map_or(LogIndex(1), |state| state.tip.index.next())
+        let next = self.state.as_ref().map_or(LogIndex(1), |state| state.tip.index.next());
+        self.deleted.as_ref().map_or(next, |deleted| next.max(deleted.end))
     }
 
     /// The part of the ledger that cannot change any more, for [`Self::continuing`]: whole files, followed by another one. `None` if there
@@ -290,7 +306,28 @@ impl Verifier {
             Some(state) => state.add_block(&block, check_later(&block, &state.tip).map_err(FailureReason::Refused)?),
             None => self.state = Some(State::genesis(&block, self.expected.as_ref())?),
         }
+        self.note_block(&block)?;
         Ok((block, &self.state.as_ref().expect("it was set above").tip))
+    }
+
+    /// Continues with the block at `end`, because nodes have deleted those before it. First [skip](Self::skip_to) to the genesis block, and to
+    /// each block of their outline. [`Self::finish`] fails unless a later block names a [horizon](crate::PublicHorizon) that allows this.
+    pub fn skip_deleted(&mut self, end: LogIndex) {
+        self.deleted = Some(DeletedPart::new(end, self.outline));
+    }
+
+    /// The digest of all blocks of the outline so far. It has no meaning for a verifier that is [continuing](Self::continuing).
+    pub const fn outline_digest(&self) -> Digest {
+        self.outline
+    }
+
+    /// Notes a verified block.
+    fn note_block(&mut self, block: &SealedBlock) -> Result<(), FailureReason> {
+        if block.header.kind.is_in_outline() {
+            self.outline = extend_outline(self.outline, &block.header);
+        }
+        let Some(deleted) = &mut self.deleted else { return Ok(()) };
+        deleted.note(block, self.outline).map_err(|OutlineDiffers| FailureReason::OutlineDiffers)
     }
 
     /// Lets the next file begin with records that were verified or skipped before.
@@ -334,6 +371,9 @@ impl Verifier {
                 }
                 Err(reason) => return Err(fail(placed.offset, reason)),
             };
+            if let Some(block) = &block {
+                self.note_block(block).map_err(|reason| fail(placed.offset, reason))?;
+            }
             on_entry(&VerifiedEntry {
                 file: name,
                 offset: placed.offset as u64,
@@ -349,6 +389,7 @@ impl Verifier {
         }
         if let (Some(state), Some(before)) = (&self.state, &self.before)
             && state.tip.committed > before.tip.seqno
+            && self.deleted.as_ref().is_none_or(|deleted| deleted.is_allowed() && before.tip.index >= deleted.end)
         {
             self.committed = self.before.take();
         }
@@ -398,7 +439,13 @@ impl Verifier {
             return Ok((signers, Some(block)));
         };
         let signers = Arc::clone(&state.tip.signers);
+        let follows_deleted_part = self.deleted.as_ref().is_some_and(|deleted| deleted.first_seqno.is_none());
         match record.kind {
+            _ if follows_deleted_part => {
+                let block = block_of(record)?;
+                state.add_block(&block, check_later(&block, &state.tip).map_err(FailureReason::Refused)?);
+                Ok((signers, Some(block)))
+            }
             EntryKind::Block => {
                 let block = block_of(record)?;
                 let tip = match deferred.filter(|_| block.header.kind == BlockKind::Application) {
@@ -421,14 +468,18 @@ impl Verifier {
     /// Finishes the verification.
     ///
     /// # Errors
-    /// If there is no genesis block.
+    /// If there is no genesis block, or nothing allows the deletion of old blocks.
     pub fn finish(self) -> Result<Report, Failure> {
         let Some(state) = self.state else {
             let (file, offset) = self.torn.map_or((String::new(), 0), |torn| (torn.file, torn.offset));
             return Err(Failure { file, offset, reason: FailureReason::NoGenesis });
         };
+        if let Some(&DeletedPart { end, .. }) = self.deleted.as_ref().filter(|deleted| !deleted.is_allowed()) {
+            return Err(Failure { file: file_name(end), offset: 0, reason: FailureReason::DeletionNotAllowed { end } });
+        }
         let tip = &state.tip;
         Ok(Report {
+            deleted_before: self.deleted.and_then(|deleted| deleted.first_seqno),
             network: tip.network,
             files: self.files,
             blocks: state.blocks,

@@ -131,8 +131,11 @@ fn signatures_of_earlier_keys_are_refused() {
     let mut nodes = network.node_keys().nodes;
     nodes.insert(NodeId(1), new_key.verifying_key().clone());
     let admin = AdminRecord { write_set: "writes".into(), detail: "ballots".into() };
-    let change =
-        PublicChange { nodes: Some(nodes), service: Some(new_service.verifying_key().clone()), recovery: None };
+    let change = PublicChange {
+        nodes: Some(nodes),
+        service: Some(new_service.verifying_key().clone()),
+        ..PublicChange::default()
+    };
     let replaced = network.node(1).governance(&opening.tip, moment(&opening.tip, view), &admin, change).unwrap();
     let honest = sealer(&new_key, &new_service);
     let written = honest.application(&replaced.tip, moment(&replaced.tip, view), &content(1)).unwrap();

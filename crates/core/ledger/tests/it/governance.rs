@@ -216,7 +216,7 @@ fn the_verifier_follows_changes_of_nodes_and_service_key() {
     let change = PublicChange {
         nodes: Some(nodes_without(&network, 3)),
         service: Some(next.verifying_key().clone()),
-        recovery: None,
+        ..PublicChange::default()
     };
     let changed = governance(&network, &opening.tip, change);
     let sealer = Sealer::new(NodeId(1), NodeKey::from_seed(&[2; 32]), next.clone(), network.keys.clone());

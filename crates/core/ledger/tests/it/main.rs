@@ -6,6 +6,7 @@ mod blocks;
 mod ccf_accepts_receipts;
 mod certificates;
 mod common;
+mod deletion;
 mod excerpts;
 mod governance;
 mod hostile_files;

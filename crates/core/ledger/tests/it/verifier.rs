@@ -37,6 +37,7 @@ fn reports_match_the_ledger() {
     let report = verify(&files).unwrap();
     let tip_root = report.root;
     let expected = Report {
+        deleted_before: None,
         network: network.genesis.tip.network,
         service: network.service.verifying_key().clone(),
         service_in_force: network.service.verifying_key().clone(),

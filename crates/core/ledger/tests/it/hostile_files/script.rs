@@ -157,6 +157,8 @@ fn refused(mut reached: Reached, failure: &Failure) -> Reached {
         FailureReason::Refused(_) => "Refused",
         FailureReason::OtherService => "OtherService",
         FailureReason::NoGenesis => "NoGenesis",
+        FailureReason::DeletionNotAllowed { .. } => "DeletionNotAllowed",
+        FailureReason::OutlineDiffers => "OutlineDiffers",
     };
     *reached.refused.entry(reason).or_default() += 1;
     reached
