@@ -80,6 +80,8 @@ pub const SIGN_VOTE: &str = "synod vote statement v1";
 pub const SIGN_DEPOSIT: &str = "synod deposit v1";
 /// The prefix of a node's report that it has joined.
 pub const SIGN_JOIN: &str = "synod join v1";
+/// The prefix of a node's report on the deletion of old data.
+pub const SIGN_RETENTION: &str = "synod retention v1";
 /// The prefix of a node's report on a question to a source.
 pub const SIGN_REPORT: &str = "synod report v1";
 /// The `info` of HPKE for the credential of a source.

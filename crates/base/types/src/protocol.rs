@@ -183,6 +183,8 @@ features! {
         BlockInterval,
         /// Actors delete their messages, and payloads expire.
         Deletions,
+        /// Members set a retention period, after which nodes delete old blocks and history.
+        Retention,
     }
 }
 

@@ -147,6 +147,7 @@ impl<'c> Sections<'c> {
                 "Least time between blocks",
                 constitution.block_interval_ms.map_or("none".into(), |it| format!("{it} ms")),
             ),
+            ("Retention", constitution.retention.as_ref().map_or("nodes keep all data".into(), inline)),
             ("Quorums", constitution.quorums.as_ref().map_or("majorities".into(), inline)),
             ("Co-signatures", required(constitution.cosigning)),
             ("Signed requests", required(constitution.signed_requests)),

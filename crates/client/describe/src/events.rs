@@ -41,6 +41,10 @@ pub fn lines(name: &str, data: &Value) -> Vec<String> {
             vec![format!("node {node} replaces all others in a recovery, approved by {}", members.join(", "))]
         }
         "paused" => vec![format!("network paused: all nodes were stopped after transaction number {}", data["after"])],
+        "horizon_moved" => vec![format!("nodes may delete all data before transaction number {}", data["before"])],
+        "deletion_confirmed" => {
+            vec![format!("{} has deleted its data before transaction number {}", node(data), data["oldest_remaining"])]
+        }
         "node_convicted" => {
             let consequence = match text("consequence") {
                 "eject" => "it is removed",

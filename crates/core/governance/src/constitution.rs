@@ -111,6 +111,8 @@ pub struct Constitution {
     pub segment_bytes: Option<u64>,
     /// The least time between blocks of applications that are not full, in milliseconds.
     pub block_interval_ms: Option<u32>,
+    /// How long nodes keep blocks and history; `None` for ever.
+    pub retention: Option<crate::entries::Retention>,
     /// The bond that each node needs.
     pub bond: Option<BondRule>,
     /// The nodes with the role [`Validator`](crate::NodeRole::Validator) that execute no block again.
@@ -173,6 +175,8 @@ pub enum Location {
     SegmentSize,
     /// The least time between blocks.
     BlockInterval,
+    /// The retention period.
+    Retention,
 }
 
 impl Constitution {
@@ -216,6 +220,7 @@ impl Constitution {
             hybrid_tls: None,
             segment_bytes: None,
             block_interval_ms: None,
+            retention: None,
             bond: None,
             replicas: BTreeSet::new(),
             consequences: None,
@@ -602,6 +607,7 @@ const fn location_of(action: &Action) -> Location {
         Action::SetTurn(_) => Location::Turn,
         Action::SetSegmentSize(_) => Location::SegmentSize,
         Action::SetBlockInterval(_) => Location::BlockInterval,
+        Action::SetRetention(_) => Location::Retention,
         _ => Location::Whole,
     }
 }

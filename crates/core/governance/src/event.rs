@@ -108,6 +108,18 @@ pub enum Event {
         /// The digest of its new key.
         key: Digest,
     },
+    /// Enough nodes have agreed to delete the data before a transaction.
+    HorizonMoved {
+        /// That transaction.
+        before: Seqno,
+    },
+    /// A node has confirmed that it has deleted its files from before the horizon.
+    DeletionConfirmed {
+        /// The node.
+        node: NodeId,
+        /// The oldest transaction of which it may still have data.
+        oldest_remaining: Seqno,
+    },
     /// A member registered a standing rule.
     RuleSet {
         /// The member.

@@ -27,7 +27,7 @@ use crate::request::Request;
 use crate::revocation::{revoke, revoke_below};
 use crate::tables::encryption_keys;
 use crate::tables::{PAUSE, ProposalId};
-use crate::{bonds, departure, joins, key_renewal, lease};
+use crate::{bonds, departure, joins, key_renewal, lease, retention};
 
 /// The result of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,6 +72,7 @@ pub fn execute(state: &State, env: &Env, caller: &Caller, request: &Request) -> 
         Request::ReportJoin(report) => done(joins::report(&mut work, report))?,
         Request::SuspendUnbonded(node) => done(bonds::suspend_unbonded(&mut work, *node))?,
         Request::ReportEncryptionKey(report) => done(encryption_keys::report(&mut work, report))?,
+        Request::ReportRetention(report) => done(retention::report(&mut work, report))?,
     };
     joins::follow_node_list(&mut work, request)?;
     let status = proposal.map(|id| status_of(&work, id)).transpose()?;

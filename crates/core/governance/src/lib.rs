@@ -45,6 +45,7 @@ mod recovery;
 mod refused;
 pub mod renewal;
 mod request;
+mod retention;
 mod revocation;
 mod shares;
 pub mod statement;
@@ -72,7 +73,10 @@ pub use proposals::standing::{Condition, Predicate, RuleRefused, StandingRule, S
 pub use proposals::tally::{Choice, Tally};
 pub use recovery::RecoveryBody;
 pub use refused::Refused;
-pub use request::{DepositReport, EncryptionKeyReport, JoinReport, KeyRenewal, Request, Statement, SubCaChain};
+pub use request::{
+    DepositReport, EncryptionKeyReport, JoinReport, KeyRenewal, Request, RetentionReport, Statement, SubCaChain,
+};
+pub use retention::RetentionStatus;
 pub use statement::{BallotBody, ProposalBody, RuleBody, RuleRemovalBody, StatementRefused, WithdrawalBody};
 #[doc(inline)]
 pub use synod_types::protocol;

@@ -230,3 +230,22 @@ pub const BLOCK_INTERVAL_MS_MAX: u32 = 1_000;
 
 /// The fewest voters that commit a transaction, where there are as many: one disk may be lost.
 pub const COMMIT_QUORUM_MIN: u32 = 2;
+
+/// The default time in which members can undo a retention period before nodes delete anything, in seconds: two weeks, which outlast most
+/// holidays.
+pub const RETENTION_WAIT_SECONDS: u64 = 14 * 86_400;
+
+/// The shortest such time, in seconds. It suits only tests.
+pub const RETENTION_WAIT_SECONDS_MIN: u64 = 5;
+
+/// The longest retention period, in seconds: a hundred years. A larger number is probably in the wrong unit.
+pub const RETENTION_SECONDS_MAX: u64 = 10 * PERIOD_SECONDS_MAX;
+
+/// A retention period or a waiting time below this draws a warning, in seconds: a week.
+pub const RETENTION_SECONDS_ADVISED_MIN: u64 = 7 * 86_400;
+
+/// How often the horizon may move during one retention period, unless it would then move less often than once a week.
+pub const HORIZON_MOVES_PER_PERIOD: u64 = 16;
+
+/// That week, in seconds.
+pub const HORIZON_INTERVAL_SECONDS_MAX: u64 = 7 * 86_400;

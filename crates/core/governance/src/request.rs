@@ -4,7 +4,7 @@ use synod_crypto::SIGNATURE_SIZE;
 use synod_types::NodeId;
 use synod_types::limits::NODES_MAX;
 
-use crate::entries::{Deposit, EncodedProof};
+use crate::entries::{Deposit, EncodedProof, RetentionStep};
 use crate::format::bounded::{Blob, List};
 use crate::format::macros::{record, tagged};
 use crate::hybrid_keys::SignedEncryptionKey;
@@ -71,6 +71,8 @@ tagged! {
         19 => SuspendUnbonded(NodeId),
         /// Records the encryption key of a node that members have admitted without one. Only nodes make this request.
         20 => ReportEncryptionKey(EncryptionKeyReport),
+        /// Records a step towards the deletion of old data. Only nodes make this request.
+        21 => ReportRetention(RetentionReport),
     }
 }
 
@@ -126,6 +128,19 @@ record! {
     }
 }
 
+record! {
+    /// A node's statement on the deletion of old data.
+    #[derive(PartialOrd, Ord)]
+    pub struct RetentionReport {
+        /// The node.
+        pub node: NodeId,
+        /// How far it has come.
+        pub step: RetentionStep,
+        /// Its signature over the other fields, the network, and the seqno of the decision on the retention period.
+        pub signature: Blob<SIGNATURE_SIZE>,
+    }
+}
+
 impl Request {
     /// Whether only nodes may make this request.
     pub const fn is_for_nodes(&self) -> bool {
@@ -142,6 +157,7 @@ impl Request {
                 | Self::ReportJoin(_)
                 | Self::SuspendUnbonded(_)
                 | Self::ReportEncryptionKey(_)
+                | Self::ReportRetention(_)
         )
     }
 

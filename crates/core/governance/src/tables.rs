@@ -13,9 +13,10 @@ use synod_types::{ActorId, AdapterId, Decode, DecodeError, Decoder, Digest, Node
 use crate::actions::{ActionKind, PolicyKey, SettleBitcoin};
 use crate::entries::{
     ActorEntry, AdapterEntry, AuditorEntry, AutoVote, BallotRecord, Bond, BondRule, ChipList, CodeEntry, Consequences,
-    Conviction, CrlEntry, Decision, Deposit, Epochs, FirmwareEntry, Join, KeyRenewals, Lease, Measurement,
-    NetworkEntry, NodeEntry, Pause, Proposal, Proposers, QuorumSettings, ReleaseRule, Restart, Role, RuleRecord, Rules,
-    ServiceEntry, Settings, SourceApproval, Status, Tee, TeeRule,
+    Conviction, CrlEntry, Decision, Deletion, Deposit, Epochs, FirmwareEntry, HorizonMove, Join, KeyRenewals, Lease,
+    Measurement, NetworkEntry, NodeEntry, Pause, Proposal, Proposers, QuorumSettings, Readiness, ReleaseRule, Restart,
+    Retention, RetentionDecision, Role, RuleRecord, Rules, ServiceEntry, Settings, SourceApproval, Status, Tee,
+    TeeRule,
 };
 use crate::format::bounded::{Blob, List, Name};
 use crate::format::macros::record;
@@ -82,6 +83,15 @@ pub(crate) const ELECTION_TIMEOUT: Map<(), u32> = Map::from_static("gov.election
 pub(crate) const TURN: Map<(), u32> = Map::from_static("gov.turn");
 pub(crate) const SEGMENT_SIZE: Map<(), u64> = Map::from_static("gov.segment_size");
 pub(crate) const BLOCK_INTERVAL: Map<(), u32> = Map::from_static("gov.block_interval");
+pub(crate) const RETENTION: Map<(), Retention> = Map::from_static("gov.retention");
+/// Written with [`RETENTION`].
+pub(crate) const RETENTION_DECISION: Map<(), RetentionDecision> = Map::from_static("gov.retention_decision");
+/// The nodes that have noticed that decision.
+pub(crate) const READINESS: Map<NodeId, Readiness> = Map::from_static("gov.readiness");
+/// Empty until nodes may delete old data. It never moves back.
+pub(crate) const HORIZON: Map<(), HorizonMove> = Map::from_static("gov.horizon");
+/// The last confirmation of each node. Entries of removed nodes stay, as a record of what they have deleted.
+pub(crate) const DELETIONS: Map<NodeId, Deletion> = Map::from_static("gov.deletions");
 pub(crate) const QUORUMS: Map<(), QuorumSettings> = Map::from_static("gov.quorums");
 /// The seqno of the last change of [`QUORUMS`], which may have removed the entry.
 pub(crate) const QUORUMS_SET_AT: Map<(), u64> = Map::from_static("gov.quorums_set_at");

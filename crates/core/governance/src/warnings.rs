@@ -10,7 +10,7 @@ use crate::constitution::Constitution;
 use crate::entries::SourceOptions;
 use crate::format::bounded::Name;
 use crate::gate::{Gate, Need};
-use crate::limits::LEASE_SECONDS_MIN;
+use crate::limits::{LEASE_SECONDS_MIN, RETENTION_SECONDS_ADVISED_MIN};
 use crate::protocol::Feature;
 use crate::shares::missing_shares;
 
@@ -104,6 +104,11 @@ pub enum Warning {
         "a lease of {0} s is too short for a restart, and suspends healthy nodes; set at least {LEASE_SECONDS_MIN} s"
     )]
     LeaseTooShort(u64),
+    /// Members have this many seconds to undo the retention period, or the period is that short.
+    #[error(
+        "nodes delete data for ever after only {0} s; set period_seconds and wait_seconds of retention to at least {RETENTION_SECONDS_ADVISED_MIN} s"
+    )]
+    RetentionTooShort(u64),
     /// SEV-SNP does not measure the host's ACPI tables.
     #[error(
         "on AMD SEV-SNP, the operator can read all data through ACPI tables, so nodes are only operator-vouched from protocol {needed} on; under that protocol, admit each node again with an image that has its own tables, and then require own_acpi_tables in tcb_min",
@@ -168,6 +173,10 @@ impl Constitution {
             }
         }
         warnings.extend(self.lease_seconds.filter(|seconds| *seconds < LEASE_SECONDS_MIN).map(Warning::LeaseTooShort));
+        let shortest = self.retention.map(|retention| retention.period_seconds.min(retention.wait_seconds));
+        warnings.extend(
+            shortest.filter(|seconds| *seconds < RETENTION_SECONDS_ADVISED_MIN).map(Warning::RetentionTooShort),
+        );
         let allowed = || self.tee_rules().into_iter().filter(|(_, rule)| rule.allowed).map(|(platform, _)| platform);
         let missing = missing_shares(&self.nodes, |owner| self.share_keys.contains_key(owner));
         if missing > 0 {

@@ -99,6 +99,8 @@ pub enum Event {
     Deposits(Box<synod_worker::BondTerms>, Vec<synod_governance::entries::Deposit>),
     /// What this node holds beside its log has changed, or the funded keys of the vault have.
     Holding(synod_governance::gate::Holding),
+    /// This node has taken a step towards the deletion of old data. Repeat it until the committed tables have it.
+    Retention(Box<synod_governance::entries::RetentionStep>),
     /// Begin to lie.
     #[cfg(feature = "adversary")]
     Lie(crate::types::Lie),

@@ -184,6 +184,7 @@ impl Node {
             Event::KeyRenewal(renewal) => self.request_one_of(now, &[Request::RenewKey(*renewal)]),
             Event::Deposits(terms, deposits) => self.on_deposits(now, &terms, &deposits),
             Event::Holding(holding) => self.cx.note_holding(holding),
+            Event::Retention(step) => self.on_retention_step(now, *step),
             Event::OldKeysNeeded => self.keys.need_old_keys(now, &self.cx),
             Event::Timeout => {}
             Event::Shutdown => self.shut_down(now, StopReason::Shutdown),

@@ -41,6 +41,7 @@ impl fmt::Debug for QueryAnswer {
             Self::Certificate(proof) => f.debug_tuple("Certificate").field(&ByteCount::of(proof)).finish(),
             Self::Private => f.write_str("Private"),
             Self::Archived(txid) => f.debug_tuple("Archived").field(txid).finish(),
+            Self::Deleted { horizon } => f.debug_struct("Deleted").field("horizon", horizon).finish(),
             Self::ReadIndex(txid) => f.debug_tuple("ReadIndex").field(txid).finish(),
         }
     }

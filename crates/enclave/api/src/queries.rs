@@ -38,6 +38,11 @@ pub async fn response(service: &Service, caller: ActorId, query: Query, answer: 
             let hint = "retry at another node, or ask the operator for the archive";
             Response { reply: Failure::new(410, "Archived", message, hint).reply(), txid: None }
         }
+        QueryAnswer::Deleted { horizon } => {
+            let message = format!("transactions before number {horizon} were deleted after their retention period");
+            let hint = "no node issues their receipts any more; a receipt that was issued earlier stays valid";
+            Response { reply: Failure::new(410, "Deleted", message, hint).reply(), txid: None }
+        }
         QueryAnswer::Receipt(_, Some(_)) => {
             let message = "only the actors that may read this transaction get its receipt";
             let hint = "use the identity of such an actor, or ask it for the receipt";
@@ -128,6 +133,9 @@ async fn status_reply(service: &Service, caller: ActorId, status: &Status) -> Re
     if let Some(network) = status.signed_for {
         shown["sign_for"] = network.to_hex().into();
         shown["time"] = service.committed.calendar.now().seconds().into();
+    }
+    if let Ok(Some(retention)) = Tables(&service.committed.tables.latest().state).retention_status() {
+        shown["retention"] = serde_json::json!(retention);
     }
     // The following fields appear only if an operator or member has to act.
     if let Some(pause) = status.pause {

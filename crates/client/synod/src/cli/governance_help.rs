@@ -49,6 +49,7 @@ Other actions, with their keys:
   set_election_timeout milliseconds: how long a leader may be silent
   set_turn             seconds: how long one node leads, with co-signatures
   set_block_interval   milliseconds: the least time between blocks that are not full
+  set_retention        value: a table with period_seconds and wait_seconds; nodes delete older data for ever
   set_segment_size     bytes: how much history forms one segment
   set_quorums          value: commit, two_owners, groups
   set_role             nodes, role: \"replica\" or \"validator\", for nodes without a vote

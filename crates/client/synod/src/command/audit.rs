@@ -324,6 +324,7 @@ pub const fn request_name(request: &Request) -> &'static str {
         Request::AnnounceDeparture(_) => "announce_departure",
         Request::ReportJoin(_) => "report_join",
         Request::ReportEncryptionKey(_) => "report_encryption_key",
+        Request::ReportRetention(_) => "report_retention",
         Request::SuspendUnbonded(_) => "suspend_unbonded",
         Request::RenewLease(_) => "renew_lease",
     }

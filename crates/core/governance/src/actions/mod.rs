@@ -28,6 +28,7 @@ mod set_policy;
 mod set_proposers;
 mod set_protocol;
 mod set_quorums;
+mod set_retention;
 mod set_role;
 mod set_share_key;
 mod set_tee_rule;
@@ -67,6 +68,7 @@ pub use set_policy::SetPolicy;
 pub use set_proposers::SetProposers;
 pub use set_protocol::SetProtocol;
 pub use set_quorums::SetQuorums;
+pub use set_retention::SetRetention;
 pub use set_role::{LearnerRole, SetRole};
 pub use set_share_key::SetShareKey;
 pub use set_tee_rule::{SetAnyTeeRule, SetTeeRule};
@@ -355,6 +357,7 @@ registry! {
     61 => SetHybridTls(SetHybridTls), "set_hybrid_tls", "Sets whether nodes refuse actors whose TLS lacks the hybrid key exchange; without a value, they do not.";
     62 => SetSegmentSize(SetSegmentSize), "set_segment_size", "Sets how much history forms one segment; without a value, the default applies.";
     63 => SetBlockInterval(SetBlockInterval), "set_block_interval", "Sets the least time between blocks that are not full; without a value, there is no such time.";
+    64 => SetRetention(SetRetention), "set_retention", "Lets nodes delete old blocks and history for ever; without a value, they delete no more.";
 }
 
 impl ActionKind {
@@ -378,6 +381,7 @@ impl ActionKind {
             Self::SetHybridKeys | Self::SetHybridTls => Feature::HybridKeys,
             Self::SetSegmentSize => Feature::Segments,
             Self::SetBlockInterval => Feature::BlockInterval,
+            Self::SetRetention => Feature::Retention,
             Self::ResetMember | Self::LinkActor | Self::RestoreActor => Feature::InheritedIds,
             _ => return protocol::FIRST,
         };

@@ -248,6 +248,9 @@ coded! {
             /// The kind of action.
             kind: ActionKind,
         } => "add `owner_is_proposer` to `require`: otherwise, any actor could replace or remove the nodes of others without a vote",
+        /// Rules could accept that nodes delete old data.
+        #[error("no standing rule may vote on set_retention")]
+        AutoVoteOnRetention => "remove the action: a deletion destroys evidence, so each member must sign its own ballot",
         /// The network would have no members.
         #[error("the network would have no members")]
         NoMember => "add a member in the same proposal",

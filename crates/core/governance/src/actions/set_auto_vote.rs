@@ -31,6 +31,9 @@ impl ActionHandler for SetAutoVote {
         if limit.require.iter().any(Predicate::is_unsatisfiable) {
             reasons.push(Reason::AutoVoteMalformed { kind: self.kind });
         }
+        if self.kind == ActionKind::SetRetention {
+            reasons.push(Reason::AutoVoteOnRetention);
+        }
         // A node gets the keys of the network, so no rule may accept that an actor replaces the node of another.
         let changes_node =
             matches!(self.kind, ActionKind::ReplaceNode | ActionKind::RemoveNode | ActionKind::SetOperatorKey);

@@ -6,7 +6,7 @@
 use synod_kv::Tx;
 
 use super::set_adapter::CUSTODY_ADAPTER;
-use super::{Action, ActionContext, ActionHandler, ActionKind, SetBond, SetQuorums};
+use super::{Action, ActionContext, ActionHandler, ActionKind, SetBond, SetQuorums, SetRetention};
 use crate::actions::reason::Reason;
 use crate::constitution::Constitution;
 use crate::context::Env;
@@ -61,6 +61,7 @@ pub(crate) const SETTINGS: &[&[Setting]] = &[
     &[SetHybridKeys::SETTING, SetHybridTls::SETTING],
     &[SetSegmentSize::SETTING],
     &[SetBlockInterval::SETTING],
+    &[RETENTION],
 ];
 
 impl Setting {
@@ -399,4 +400,19 @@ const BOND: Setting = Setting {
     toml: |constitution| constitution.bond.as_ref().map(value),
     name: "bond",
     describe: |constitution| constitution.bond.as_ref().map(short),
+};
+
+/// [`SetRetention`] has checks of its own, and needs a second policy.
+const RETENTION: Setting = Setting {
+    kind: ActionKind::SetRetention,
+    read: |tables, constitution| {
+        constitution.retention = tables.retention()?;
+        Ok(())
+    },
+    action: |constitution| Some(Action::SetRetention(SetRetention { value: Some(constitution.retention?) })),
+    key: "retention",
+    comment: || "retention: none (or a table with period_seconds and wait_seconds: nodes delete older data)".into(),
+    toml: |constitution| constitution.retention.as_ref().map(value),
+    name: "retention",
+    describe: |constitution| constitution.retention.as_ref().map(short),
 };

@@ -181,6 +181,7 @@ struct ParsedSettings {
     turn_seconds: Option<Spanned<u32>>,
     segment_bytes: Option<Spanned<u64>>,
     block_interval_ms: Option<Spanned<u32>>,
+    retention: Option<Spanned<crate::entries::Retention>>,
     quorums: Option<Spanned<super::fixed::Quorums>>,
     consequences: Option<Consequences>,
 }
@@ -413,6 +414,10 @@ impl Reader<'_> {
         if let Some(interval) = settings.block_interval_ms {
             self.document.places.insert(Location::BlockInterval, interval.span().start);
             constitution.block_interval_ms = Some(interval.into_inner());
+        }
+        if let Some(retention) = settings.retention {
+            self.document.places.insert(Location::Retention, retention.span().start);
+            constitution.retention = Some(retention.into_inner());
         }
         if let Some(quorums) = settings.quorums {
             self.document.places.insert(Location::Quorums, quorums.span().start);

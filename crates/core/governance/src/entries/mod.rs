@@ -10,6 +10,7 @@ mod node;
 mod origin;
 mod proposal;
 mod quorums;
+mod retention;
 mod settings;
 mod source;
 mod source_approval;
@@ -32,6 +33,7 @@ pub use origin::{host_and_port, split_url};
 pub use proposal::{BallotRecord, Count, Decision, Outline, PolicyCount, Proposal, Source, Status};
 pub(crate) use quorums::voters;
 pub use quorums::{NodeGroup, QuorumSettings};
+pub use retention::{Deletion, Horizon, HorizonMove, Readiness, Retention, RetentionDecision, RetentionStep};
 pub use settings::{
     AdapterEntry, AdminPart, Epochs, NetworkEntry, Pause, Proposers, Restart, Rules, ServiceEntry, Settings,
     shares_needed,

@@ -10,6 +10,7 @@
 //! | leases, bonds | [`Gate::can_spare`]; the leader and co-signers also [`Gate::joined_can_spare`] and [`Gate::can_renew_key`] |
 //! | the leader and co-signers, before a new voter joins | [`Gate::must_join_later`] |
 //! | the reserve of disk space | [`Gate::commits`] |
+//! | retention, before the horizon moves | [`Gate::may_delete`] |
 //! | the key manager | [`Gate::majorities_have_shares`] |
 //! | `synod node status`, the console, warnings | [`Gate::margin`] |
 //!
@@ -168,6 +169,15 @@ impl Gate {
         self.is_met(Need::Elections, running) && self.commits(running)
     }
 
+    /// Whether old blocks may be deleted if only these `nodes` have a snapshot from after them.
+    ///
+    /// Without these blocks, every start and every recovery needs such a snapshot, and the shares that open it. One node never suffices,
+    /// even in a network of one: its host's clock would decide alone, and its disk would have the only copy.
+    pub fn may_delete(&self, nodes: &BTreeSet<NodeId>) -> bool {
+        let nodes = nodes & &self.active();
+        nodes.len() >= DELETING_NODES_MIN && self.continues(&nodes) && self.is_met(Need::Shares, &nodes)
+    }
+
     /// Whether a lease or a missing bond may suspend `node`, which has not lied.
     ///
     /// A suspended node stops being a co-signer. The network must then tolerate a liar, and as many as before: liars could have
@@ -296,6 +306,9 @@ impl Constitution {
         Gate::of_constitution(self).share_holders()
     }
 }
+
+/// The fewest nodes that must agree to a deletion of old blocks, so that no host's clock decides alone.
+const DELETING_NODES_MIN: usize = 2;
 
 fn suspended(nodes: &BTreeMap<NodeId, NodeEntry>) -> BTreeSet<NodeId> {
     nodes.iter().filter(|(_, node)| node.is_suspended()).map(|(slot, _)| *slot).collect()

@@ -77,6 +77,8 @@ pub enum Shortfall {
     Vault,
     #[error("node {node} has not reported that its program contains the new adapter")]
     Adapter { node: NodeId },
+    #[error("too few nodes run and have the whole ledger: after a deletion, no recovery might be possible")]
+    Recovery,
 }
 
 impl Shortfall {
@@ -84,7 +86,7 @@ impl Shortfall {
     pub const UNCOUNTED: &str = "PayloadsNotCounted";
 
     /// Each value of [`Self::code`].
-    pub const CODES: [&str; 7] = [
+    pub const CODES: [&str; 8] = [
         "TooFewNodesAnswer",
         "SuccessorMustJoinFirst",
         "VotersMustJoinFirst",
@@ -92,11 +94,12 @@ impl Shortfall {
         Self::UNCOUNTED,
         "LossNotAccepted",
         "NodeLacksAdapter",
+        "RecoveryImpossible",
     ];
 
     /// The stable code of the error.
     pub const fn code(self) -> &'static str {
-        let [too_few_nodes, successor_first, voters_first, disagreement, uncounted, loss, lacking_adapter] =
+        let [too_few_nodes, successor_first, voters_first, disagreement, uncounted, loss, lacking_adapter, recovery] =
             Self::CODES;
         match self {
             Self::NoVoter
@@ -116,6 +119,7 @@ impl Shortfall {
             | Self::ShareUnconfirmed { .. }
             | Self::Vault => loss,
             Self::Adapter { .. } => lacking_adapter,
+            Self::Recovery => recovery,
         }
     }
 
@@ -163,6 +167,10 @@ impl Shortfall {
                  or add the action accept_loss with loss = \"shares\""
             }
             Self::Adapter { .. } => "start that node with a program that contains the adapter, or remove the node",
+            Self::Recovery => {
+                "run at least two nodes, a quorum of the voters, and the nodes of enough share holders, \
+                 wait until they have all older records, and send the ballot again"
+            }
             Self::Vault => {
                 "change one node at a time and wait until synod bitcoin status lists no repair and no alert, \
                  or add the action accept_loss with loss = \"vault\""
@@ -208,6 +216,17 @@ impl Transition<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Checks that the network could be recovered after the deletions that a new retention period allows. Members cannot accept that loss.
+    ///
+    /// # Errors
+    /// If the transaction sets such a period, and too few reachable nodes have the whole ledger.
+    pub fn check_retention(&self) -> Result<(), Shortfall> {
+        let sets_period =
+            self.actions.iter().any(|action| matches!(action, Action::SetRetention(set) if set.value.is_some()));
+        let complete = self.reachable & &self.after.nodes_from(JoinStage::Complete);
+        if sets_period && !self.after.may_delete(&complete) { Err(Shortfall::Recovery) } else { Ok(()) }
     }
 
     /// Whether liars could make other voters refuse this transaction, by telling them something else about their copies or programs.

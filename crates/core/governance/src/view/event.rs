@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use synod_crypto::crl::RevocationList;
-use synod_types::{ActorId, NodeId};
+use synod_types::{ActorId, NodeId, Seqno};
 
 use super::AsOf;
 use super::proposal::{DecisionView, source};
@@ -103,6 +103,20 @@ pub enum EventFields {
         /// The seqno of the last transaction before the pause.
         after: u64,
     },
+    /// `horizon_moved`
+    HorizonMoved {
+        /// The seqno of the first transaction that nodes must keep.
+        before: u64,
+    },
+    /// `deletion_confirmed`
+    DeletionConfirmed {
+        /// The node.
+        node: NodeId,
+        /// Its name.
+        name: Option<String>,
+        /// The seqno of the oldest transaction of which it may still have data.
+        oldest_remaining: u64,
+    },
     /// `node_convicted`
     Convicted {
         /// The culprit.
@@ -200,6 +214,10 @@ pub fn event(event: &Event, before: Tables<'_>, after: Tables<'_>, as_of: &AsOf<
             ("recovered", EventFields::Recovered { node: *node, members })
         }
         Event::Paused { after } => ("paused", EventFields::Paused { after: after.0 }),
+        Event::HorizonMoved { before } => ("horizon_moved", EventFields::HorizonMoved { before: before.0 }),
+        &Event::DeletionConfirmed { node, oldest_remaining: Seqno(oldest_remaining) } => {
+            ("deletion_confirmed", EventFields::DeletionConfirmed { node, name: node_name(node)?, oldest_remaining })
+        }
         &Event::Convicted { node, offence, consequence, proof } => {
             let (name, deed, proof) = (node_name(node)?, offence.deed(), proof.to_hex());
             ("node_convicted", EventFields::Convicted { node, name, offence: offence.name(), deed, consequence, proof })

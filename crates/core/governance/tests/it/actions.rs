@@ -100,6 +100,8 @@ fn each_kind_of_action_changes_only_its_own_entries() {
     executed.extend([ActionKind::SetHybridKeys, ActionKind::SetHybridTls]);
     // See `growth.rs`.
     executed.extend([ActionKind::SetSegmentSize, ActionKind::SetBlockInterval]);
+    // See `retention.rs`.
+    executed.insert(ActionKind::SetRetention);
     // See `turns.rs`.
     executed.insert(ActionKind::SetTurn);
     // See `gate.rs`.

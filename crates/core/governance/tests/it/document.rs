@@ -65,6 +65,7 @@ fn full() -> Constitution {
         hybrid_tls: None,
         segment_bytes: None,
         block_interval_ms: None,
+        retention: None,
         firmware: Default::default(),
         sources: Default::default(),
         source_options: Default::default(),

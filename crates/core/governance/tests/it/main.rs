@@ -23,6 +23,7 @@ mod protocol;
 mod recovery;
 mod refusals;
 mod renewal;
+mod retention;
 mod robustness;
 mod room;
 mod rules;

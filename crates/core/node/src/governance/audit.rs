@@ -10,15 +10,18 @@ use std::collections::BTreeMap;
 
 use synod_attest::VendorRoots;
 use synod_crypto::{AuditorKeys, VerifyingKey};
+use synod_governance::entries::Horizon;
 use synod_governance::{
     Caller, Constitution, Env, Event, NodeEntry, ProposalId, Request, Scope, Status, Tables, UnchangedTables, execute,
 };
 use synod_kv::{EntryRefused, State, WriteSet};
+use synod_ledger::PublicHorizon;
 use synod_ledger::{
     AdminRecord, BlockKind, EpochPublic, GovernancePublic, OpenRefused, RequestRecord, SealedBlock, check_genesis,
     open_admin,
 };
 use synod_misbehaviour::Offence;
+use synod_types::LogIndex;
 use synod_types::{ActorId, AdapterId, Decode, DecodeError, Digest, Encode, NodeId, Time, TxId};
 
 use crate::governance::rotates;
@@ -95,6 +98,9 @@ pub enum AuditRefused {
     /// The block announces a new service key without a decision, or ignores a decision.
     #[error("the announced service key contradicts the decision of the members")]
     ServiceDiffers,
+    /// The block allows a deletion that the nodes have not agreed to, or omits one.
+    #[error("the announced horizon differs from the agreed one")]
+    HorizonDiffers,
 }
 
 impl Audit {
@@ -265,6 +271,9 @@ pub fn reexecute(tables: &State, block: &SealedBlock, admin: &AdminRecord) -> Re
     if public.nodes != changed_nodes(tables, &after)? {
         return Err(AuditRefused::NodesDiffer);
     }
+    if public.horizon != public_horizon(tables, &after)? {
+        return Err(AuditRefused::HorizonDiffers);
+    }
     // Verifiers cannot derive the new key, but they check that the previous key signed this block.
     if public.service.is_some() != rotates(tables, &after) {
         return Err(AuditRefused::ServiceDiffers);
@@ -294,6 +303,18 @@ pub fn changed_nodes(before: &State, after: &State) -> Result<Option<BTreeMap<No
     }
     let (before, after) = (node_keys(before)?, node_keys(after)?);
     Ok((before != after).then_some(after))
+}
+
+/// The horizon in the tables `after`, if those `before` have another one.
+pub fn moved_horizon(before: &State, after: &State) -> Result<Option<Horizon>, EntryRefused> {
+    let earlier = Tables::new(before).horizon()?;
+    Ok(Tables::new(after).horizon()?.filter(|moved| Some(*moved) != earlier).map(|moved| moved.horizon))
+}
+
+/// What a block announces of that horizon.
+pub fn public_horizon(before: &State, after: &State) -> Result<Option<PublicHorizon>, EntryRefused> {
+    let public = |horizon: Horizon| PublicHorizon { index: LogIndex(horizon.index), outline: horizon.outline };
+    Ok(moved_horizon(before, after)?.map(public))
 }
 
 /// The keys of the node list, as announced in blocks.

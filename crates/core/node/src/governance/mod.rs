@@ -7,7 +7,7 @@
 //! decisions.
 //!
 //! The worker does not execute governance transactions. It applies a write set for each, to keep its seqnos in step. That is empty
-//! unless [the size of runs](worker_writes) changes.
+//! unless [the size of runs or the horizon](worker_writes) changes.
 
 pub mod audit;
 pub mod bonds;
@@ -22,12 +22,12 @@ use synod_attest::VendorRoots;
 use synod_governance::limits::SEGMENT_BYTES;
 use synod_governance::protocol::Feature;
 use synod_governance::{Caller, Env, Event, Outcome, Refused, Request, Role, Scope, Tables, execute, view};
-use synod_kv::{RUN_BYTES, RUNS_PER_SEGMENT, State, Tx, WriteSet};
+use synod_kv::{HORIZON, RUN_BYTES, RUNS_PER_SEGMENT, State, Tx, WriteSet};
 use synod_ledger::{ActorRecord, AdminRecord, CallRecord, Content, PublicChange, RequestRecord, ServiceIdentity, Tip};
 use synod_types::{AdapterId, Decode, DecodeError, Digest, Encode, RequestId, Time};
 use synod_worker::{ActorFacts, ActorKind, Reply};
 
-use crate::governance::audit::changed_nodes;
+use crate::governance::audit::{changed_nodes, moved_horizon, public_horizon};
 use crate::types::{ClientRequest, SessionValidity};
 
 /// What the worker applies for a governance transaction that changes the tables `before` to `after`. No block records it.
@@ -44,6 +44,9 @@ pub fn worker_writes(before: &State, after: &State) -> WriteSet {
         [before, after].map(|tables| run_bytes(tables).expect("governance has read and written the tables"));
     let empty = State::default();
     let mut tx = Tx::new(&empty);
+    if let Some(horizon) = moved_horizon(before, after).expect("governance has read and written the tables") {
+        HORIZON.put(&mut tx, &(), &horizon.seqno);
+    }
     if let Some(run_bytes) = new.filter(|_| new != old) {
         RUN_BYTES.put(&mut tx, &(), &run_bytes);
     }
@@ -118,12 +121,13 @@ pub fn rotates(before: &State, after: &State) -> bool {
     asked(before) != asked(after)
 }
 
-/// The changes to the signers of later blocks. `service` is the new service identity, if any.
+/// The changes to the signers of later blocks, and to the horizon. `service` is the new service identity, if any.
 pub fn public_change(before: &State, after: &State, service: Option<&ServiceIdentity>) -> PublicChange {
     PublicChange {
         nodes: changed_nodes(before, after).expect("governance has read and written the tables"),
         service: service.map(|service| service.verifying_key().clone()),
         recovery: None,
+        horizon: public_horizon(before, after).expect("governance has read and written the tables"),
     }
 }
 

@@ -234,6 +234,12 @@ impl Position {
     pub fn is(&self, record: &LogRecord, parent: &Tip) -> bool {
         self.parent_chain == parent.chain && self.record == *record
     }
+
+    /// The co-signers who must confirm a snapshot of this entry; `None` without co-signatures.
+    pub fn snapshot_cosigners(&self) -> Option<Cosigners> {
+        let cosigners = self.certification.records().departing().or(self.certification.cosigners());
+        cosigners.filter(|_| self.mode.certifies_snapshots()).cloned()
+    }
 }
 
 fn mode_of(tables: &State) -> Mode {

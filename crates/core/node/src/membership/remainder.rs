@@ -130,6 +130,7 @@ fn check_decision(cx: &Context, before: &State, transition: &Transition<'_>) -> 
     transition.check_quorums()?;
     transition.check_adapters(&Tables::new(before).adapter_names().expect(READABLE))?;
     transition.check_tolerance()?;
+    transition.check_retention()?;
     let departure = Tables::new(before).departure().expect(READABLE);
     check_announced(transition, &departure)?;
     transition.check_counts(cx.id(), departure.seqno)?;

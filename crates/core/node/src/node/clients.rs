@@ -220,6 +220,9 @@ impl Node {
             {
                 Err(Refusal::NotCommitted)
             }
+            Query::Receipt(txid, _) | Query::Certificate(txid) if let Some(horizon) = self.horizon_after(txid) => {
+                Ok(QueryAnswer::Deleted { horizon })
+            }
             Query::Receipt(txid, actor) => {
                 return self.reads.read_receipt(now, &mut self.cx, &mut self.requests, token, txid, actor);
             }

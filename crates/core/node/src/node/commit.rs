@@ -1,6 +1,7 @@
 //! What leaders and followers do when the engine appends, truncates or commits entries.
 
 use synod_consensus::Append;
+use synod_governance::Event;
 use synod_governance::protocol::Feature;
 use synod_ledger::BlockKind;
 use synod_types::boundary::{EntryKind, LogRecord, Ticket};
@@ -124,6 +125,15 @@ impl Node {
             && position.mode.has(Feature::Segments)
         {
             // The lost co-signers cannot confirm an earlier snapshot to the nodes that join now.
+            self.snapshots.make_due();
+        }
+        if position
+            .events
+            .iter()
+            .flat_map(|events| events.iter())
+            .any(|event| matches!(event, Event::HorizonMoved { .. }))
+        {
+            // Older snapshots list the files that are to be deleted.
             self.snapshots.make_due();
         }
         self.compare_state(position);

@@ -1,10 +1,10 @@
 //! The leader executes governance requests, and passes decided settings to the adapters. [`crate::governance`] has the rules.
 
-use synod_governance::Request;
-use synod_governance::entries::Deposit;
+use synod_governance::entries::{Deposit, RetentionStep};
 use synod_governance::protocol::Feature;
+use synod_governance::{Request, RetentionReport};
 use synod_ledger::Content;
-use synod_types::{Encode, Time, TxId};
+use synod_types::{Encode, Seqno, Time, TxId};
 use synod_worker::{ActorFacts, Apply, BlockEnv, BondTerms, Configure, DecidedSettings, Executed, ToWorker};
 
 use crate::commit_rule::discretion;
@@ -118,6 +118,26 @@ impl Node {
         for (waiting, (key, seqno)) in done {
             self.replay_response(waiting, key, seqno);
         }
+    }
+
+    /// The first transaction that nodes keep, if `txid` precedes it. The genesis block always stays.
+    pub(super) fn horizon_after(&self, txid: TxId) -> Option<Seqno> {
+        let horizon = Seqno(self.cx.committed_tables().horizon().expect(READABLE)?.horizon.seqno);
+        (Seqno(1) < txid.seqno && txid.seqno < horizon).then_some(horizon)
+    }
+
+    /// Reports a step towards the deletion of old data, unless governance would refuse it.
+    pub(super) fn on_retention_step(&mut self, now: Time, step: RetentionStep) {
+        let tables = self.cx.committed_tables();
+        let node = self.cx.id();
+        if !self.cx.is_running()
+            || !tables.is_retention_step_due(node, step, self.cx.network_time(now)).expect(READABLE)
+        {
+            return;
+        }
+        let last = self.cx.log().chain.last();
+        let report = RetentionReport::new(tables, last.tip.network, node, step, last.sealer.node_key());
+        self.request_one_of(now, &[Request::ReportRetention(report.expect(READABLE))]);
     }
 
     /// Reports a deposit that governance lacks. A leader also requests the steps of bonds that are due.

@@ -200,8 +200,9 @@ impl Start {
         self.node.snapshots.ended(Some(checkpoint));
         self.node.snapshots.set_grown(state.grown);
         self.copy = is_copy.then_some(position.tip.index);
+        let cosigners = position.snapshot_cosigners();
         self.snapshot_facts =
-            Some(SnapshotFacts { index: position.tip.index, digest: shared_digest, is_copy, manifest });
+            Some(SnapshotFacts { index: position.tip.index, digest: shared_digest, is_copy, cosigners, manifest });
         self.disk = Disk::after(&prefix);
         self.restored = restored_log;
         self.snapshot = Some(history.committed());

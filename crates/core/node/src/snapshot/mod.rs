@@ -136,6 +136,11 @@ impl Snapshot {
         &self.position.tables
     }
 
+    /// See [`SnapshotFacts::cosigners`].
+    pub fn cosigners(&self) -> Option<synod_ledger::Cosigners> {
+        self.position.snapshot_cosigners()
+    }
+
     /// The last transaction in it.
     pub const fn txid(&self) -> TxId {
         self.position.txid()

@@ -8,7 +8,7 @@
 use bytes::Bytes;
 use synod_crypto::{Hasher, NetworkKeys, NodeKey, sha256};
 use synod_kv::{Entry, State, agreed_part};
-use synod_ledger::Tip;
+use synod_ledger::{Cosigners, Tip};
 use synod_types::{Decode, DecodeError, Digest, LogIndex, Untrusted};
 use zeroize::Zeroizing;
 
@@ -67,6 +67,8 @@ pub struct SnapshotFacts {
     pub digest: Option<Digest>,
     /// Whether only a leader's announcement confirms it. A co-signer must not add its word to that.
     pub is_copy: bool,
+    /// The co-signers whose signatures confirm it; `None` without co-signatures.
+    pub cosigners: Option<Cosigners>,
     /// The list of its files.
     pub manifest: Zeroizing<Vec<u8>>,
 }

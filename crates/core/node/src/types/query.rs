@@ -35,6 +35,11 @@ pub enum QueryAnswer {
     Receipt(Bytes, Option<ClaimedCall>),
     /// To [`Query::Receipt`]: transactions up to this one are archived, and this node cannot read the archive.
     Archived(TxId),
+    /// The transaction has outlived the retention period, so nodes no longer serve its block.
+    Deleted {
+        /// The first transaction that they keep.
+        horizon: synod_types::Seqno,
+    },
     /// Only the actor that has sent the transaction gets its receipt.
     Private,
     /// To [`Query::ReadIndex`]: a snapshot with this transaction is recent enough.

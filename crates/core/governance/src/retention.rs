@@ -1,0 +1,218 @@
+//! Retention: how a vote leads to the deletion of old blocks and history.
+//!
+//! ```text
+//! set_retention ─▶ each node: noticed ── waiting time ──▶ ready for a horizon ──┐ enough nodes name the same one
+//!                             deleted ◀── a snapshot is confirmed ◀── the horizon moves
+//! ```
+//! **No clock can hasten it.** Each node measures the waiting time with its own clock, at both ends. Its clock and the ledger's time must
+//! both show that the horizon has outlived the period. The horizon moves only once the nodes that agree could [continue and recover the
+//! network](crate::gate::Gate::may_delete), and these are at least two.
+//!
+//! A node signs each report, and each must advance something. A replay therefore causes no transaction.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use synod_crypto::{NodeKey, Signature, VerifyingKey, labels};
+use synod_misbehaviour::Statement;
+use synod_types::{Digest, Encode, Encoder, NodeId, Seqno, Time};
+
+use crate::context::Work;
+use crate::entries::{Deletion, Horizon, HorizonMove, NodeEntry, Readiness, Retention, RetentionStep};
+use crate::event::Event;
+use crate::format::bounded::Blob;
+use crate::refused::Refused;
+use crate::request::RetentionReport;
+use crate::tables::{DELETIONS, HORIZON, READINESS, RETENTION, RETENTION_DECISION, Read, Tables};
+
+/// How far the deletion of old data has come. Programs rely on the field names.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct RetentionStatus {
+    /// The retention period in seconds; `None` if members have removed it.
+    pub period_seconds: Option<u64>,
+    /// Until when members can undo the period before it has any effect, in seconds since 1970.
+    pub waits_until: Option<u64>,
+    /// The seqno of the first transaction that nodes must keep; `None` until they may delete any.
+    pub horizon: Option<u64>,
+    /// The listed nodes that have not confirmed the deletion up to that horizon.
+    pub unconfirmed: Vec<NodeId>,
+    /// The seqno of the oldest transaction of which a node that has confirmed it may still have data.
+    pub oldest_remaining: Option<u64>,
+}
+
+impl Tables<'_> {
+    /// How long nodes keep blocks and history; `None` for ever.
+    pub fn retention(&self) -> Read<Option<Retention>> {
+        RETENTION.get(self.0, &())
+    }
+
+    /// The first block that nodes must keep; `None` until they may delete any.
+    pub fn horizon(&self) -> Read<Option<HorizonMove>> {
+        HORIZON.get(self.0, &())
+    }
+
+    /// What the nodes have reported since the decision on the retention period.
+    pub fn readiness(&self) -> Read<BTreeMap<NodeId, Readiness>> {
+        READINESS.range(self.0, ..).collect()
+    }
+
+    /// The confirmation of `node` for the horizon in force.
+    pub fn deletion(&self, node: NodeId) -> Read<Option<Deletion>> {
+        let in_force = self.horizon()?.map(|moved| moved.horizon.index);
+        Ok(DELETIONS.get(self.0, &node)?.filter(|deletion| Some(deletion.horizon) == in_force))
+    }
+
+    /// How far the deletion has come; `None` if there is neither a retention period nor a horizon.
+    pub fn retention_status(&self) -> Read<Option<RetentionStatus>> {
+        let retention = self.retention()?;
+        let moved = self.horizon()?;
+        if retention.is_none() && moved.is_none() {
+            return Ok(None);
+        }
+        let decided = retention.zip(RETENTION_DECISION.get(self.0, &())?);
+        let mut status = RetentionStatus {
+            period_seconds: retention.map(|retention| retention.period_seconds),
+            waits_until: decided.map(|(retention, decision)| retention.wait_ends(Time(decision.time)).seconds()),
+            horizon: moved.map(|moved| moved.horizon.seqno),
+            ..RetentionStatus::default()
+        };
+        if moved.is_some() {
+            let mut remaining = Vec::new();
+            for node in self.nodes()?.into_keys() {
+                match self.deletion(node)? {
+                    Some(deletion) => remaining.push(deletion.oldest_remaining),
+                    None => status.unconfirmed.push(node),
+                }
+            }
+            status.oldest_remaining = remaining.into_iter().min();
+        }
+        Ok(Some(status))
+    }
+
+    /// Whether `node` may agree to a further horizon at `time`: its waiting time has ended, and so has the pause since the last move.
+    pub fn may_move_horizon(&self, node: NodeId, time: Time) -> Read<bool> {
+        let Some(retention) = self.retention()? else { return Ok(false) };
+        let Some(readiness) = READINESS.get(self.0, &node)? else { return Ok(false) };
+        let has_paused = self.horizon()?.is_none_or(|last| time >= Time(last.time).after(retention.interval()));
+        // Each node proposes one horizon, and adopts later ones of others. Only a liar needs more reports.
+        let has_reports_left = (readiness.report_count as usize) < 2 * self.nodes()?.len();
+        Ok(time >= retention.wait_ends(Time(readiness.noticed_at)) && has_paused && has_reports_left)
+    }
+
+    /// Whether governance would record this `step` of `node` at the ledger's time `now`.
+    pub fn is_retention_step_due(&self, node: NodeId, step: RetentionStep, now: Time) -> Read<bool> {
+        match step {
+            RetentionStep::Noticed { .. } => Ok(self.retention()?.is_some() && !READINESS.has(self.0, &node)),
+            RetentionStep::Ready { time, horizon } => self.is_ready(node, horizon, Time(time), now),
+            RetentionStep::Deleted(deletion) => {
+                let Some(HorizonMove { horizon, .. }) = self.horizon()? else { return Ok(false) };
+                let is_for_horizon = deletion.horizon == horizon.index && deletion.oldest_remaining <= horizon.seqno;
+                Ok(is_for_horizon && self.deletion(node)?.is_none())
+            }
+        }
+    }
+
+    /// Whether `node` may agree to `horizon` at its `own_time`, and at the ledger's time `now`.
+    fn is_ready(&self, node: NodeId, horizon: Horizon, own_time: Time, now: Time) -> Read<bool> {
+        let Some((retention, decision)) = self.retention()?.zip(RETENTION_DECISION.get(self.0, &())?) else {
+            return Ok(false);
+        };
+        let earlier_time = own_time.min(now);
+        let agreed = READINESS.get(self.0, &node)?.and_then(|readiness| readiness.next);
+        let last = agreed.or(self.horizon()?.map(|moved| moved.horizon));
+        Ok(last.is_none_or(|last| last.index < horizon.index && last.seqno <= horizon.seqno)
+            && self.may_move_horizon(node, earlier_time)?
+            && now >= retention.wait_ends(Time(decision.time))
+            && retention.has_expired(Time(horizon.time), earlier_time))
+    }
+
+    /// What a report of `step` is signed for: the decision on the retention period. A deletion does not depend on one.
+    fn decision_for(&self, step: RetentionStep) -> Read<u64> {
+        let decision = RETENTION_DECISION.get(self.0, &())?.filter(|_| !matches!(step, RetentionStep::Deleted(_)));
+        Ok(decision.map_or(0, |decision| decision.seqno))
+    }
+}
+
+impl RetentionReport {
+    /// Signs a report under the decision in `tables`.
+    ///
+    /// # Errors
+    /// If another version of the code wrote the tables.
+    #[doc(hidden)]
+    pub fn new(tables: Tables<'_>, network: Digest, node: NodeId, step: RetentionStep, key: &NodeKey) -> Read<Self> {
+        let signature = RetentionStatement { node, decision: tables.decision_for(step)?, step }.signature(network, key);
+        Ok(Self { node, step, signature: Blob::new(signature.0.to_vec()).expect("a signature has this size") })
+    }
+
+    fn is_signed(&self, network: Digest, decision: u64, entry: &NodeEntry) -> bool {
+        let Ok(key) = VerifyingKey::from_spki_der(&entry.public_key) else { return false };
+        let Ok(signature) = self.signature[..].try_into().map(Signature) else { return false };
+        RetentionStatement { node: self.node, decision, step: self.step }.is_signed(network, &key, &signature)
+    }
+}
+
+/// "I have taken this step under the transaction `decision`."
+struct RetentionStatement {
+    node: NodeId,
+    decision: u64,
+    step: RetentionStep,
+}
+
+impl Encode for RetentionStatement {
+    fn encode(&self, out: &mut Encoder) {
+        self.node.encode(out);
+        self.decision.encode(out);
+        self.step.encode(out);
+    }
+}
+
+impl Statement for RetentionStatement {
+    const LABEL: &'static str = labels::SIGN_RETENTION;
+}
+
+/// Records the step of the node that has signed `report`.
+pub(crate) fn report(work: &mut Work<'_>, report: &RetentionReport) -> Result<(), Refused> {
+    let &RetentionReport { node, step, .. } = report;
+    let tables = work.tables();
+    if !tables.is_retention_step_due(node, step, work.env.time)? {
+        return Err(Refused::NotDue);
+    }
+    let decision = tables.decision_for(step)?;
+    let entry = tables.node(node)?.filter(|entry| !entry.is_suspended());
+    if !entry.is_some_and(|entry| report.is_signed(work.env.network, decision, &entry)) {
+        return Err(Refused::NotANode { node });
+    }
+    match step {
+        RetentionStep::Noticed { time } => {
+            READINESS.put(&mut work.tx, &node, &Readiness { noticed_at: time, next: None, report_count: 0 });
+        }
+        RetentionStep::Ready { horizon, .. } => agree(work, node, horizon)?,
+        RetentionStep::Deleted(deletion) => {
+            DELETIONS.put(&mut work.tx, &node, &deletion);
+            work.events.push(Event::DeletionConfirmed { node, oldest_remaining: Seqno(deletion.oldest_remaining) });
+        }
+    }
+    Ok(())
+}
+
+/// Notes that `node` agrees to `horizon`, and moves the horizon there if enough nodes do.
+fn agree(work: &mut Work<'_>, node: NodeId, horizon: Horizon) -> Read<()> {
+    let mut all = work.tables().readiness()?;
+    let own = all.get_mut(&node).expect("a node is ready only after it has noticed the decision");
+    own.next = Some(horizon);
+    own.report_count += 1;
+    READINESS.put(&mut work.tx, &node, own);
+
+    let agreeing: BTreeSet<_> =
+        all.iter().filter(|(_, other)| other.next == Some(horizon)).map(|(slot, _)| *slot).collect();
+    let gate = work.tables().gate()?;
+    if !gate.may_delete(&agreeing) {
+        return Ok(());
+    }
+    HORIZON.put(&mut work.tx, &(), &HorizonMove { horizon, seqno: work.env.seqno.0, time: work.env.time.0 });
+    work.events.push(Event::HorizonMoved { before: Seqno(horizon.seqno) });
+    for (slot, readiness) in all {
+        let next_round = Readiness { next: None, report_count: 0, ..readiness };
+        READINESS.set(&mut work.tx, &slot, gate.lists(slot).then_some(&next_round));
+    }
+    Ok(())
+}
