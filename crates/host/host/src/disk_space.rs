@@ -63,8 +63,8 @@ impl SpaceMonitor {
         let Some((mut free, reserve)) = measure() else { return };
         let was_low = now.disk_low;
         let mut low = is_low(was_low, free, reserve);
-        // The ledger needs the space more than older snapshots do.
-        while low && !was_low && remove_oldest_snapshot(&*self.snapshots) {
+        // The ledger needs the space more than older snapshots do. But after a deletion, the oldest may be the only confirmed one.
+        while low && !was_low && ledger.deleted_end().is_none() && remove_oldest_snapshot(&*self.snapshots) {
             free = measure().map_or(free, |(free, _)| free);
             low = free < reserve;
         }

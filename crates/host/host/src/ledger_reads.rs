@@ -6,8 +6,8 @@ use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
-use synod_types::Untrusted;
 use synod_types::boundary::{FileKind, LedgerRange, LogRecord, ReadFailed, Ticket, ToEnclave};
+use synod_types::{LogIndex, Untrusted};
 
 use crate::archive_reads::ArchiveReads;
 use crate::error::explained;
@@ -23,6 +23,7 @@ pub struct LedgerReads {
     unindexed: Sender<(Ticket, UnindexedRead)>,
     indexes_limited_at: Instant,
     is_gap_reported: bool,
+    is_deletion_reported: bool,
 }
 
 impl LedgerReads {
@@ -43,12 +44,21 @@ impl LedgerReads {
             unindexed,
             indexes_limited_at: Instant::now(),
             is_gap_reported: false,
+            is_deletion_reported: false,
         })
     }
 
     /// Answers a read, or passes it to another thread.
     pub fn begin(&mut self, ledger: &Ledger, ticket: Ticket, range: LedgerRange) {
-        if let Some(upto) = ledger.in_gap(range) {
+        if let LedgerRange::Indexes { from, .. } = range
+            && let Some(end) = ledger.deleted_end().filter(|end| LogIndex(1) < from && from < *end)
+        {
+            if !std::mem::replace(&mut self.is_deletion_reported, true) {
+                let hint = "restart that node, so that it copies a snapshot";
+                tracing::warn!(before = %end, hint, "another node needs records that this one has deleted");
+            }
+            (self.results.sink)(ToEnclave::LedgerRead { ticket, records: Err(ReadFailed::Unreadable) });
+        } else if let Some(upto) = ledger.in_gap(range) {
             if matches!(range, LedgerRange::Indexes { .. }) && !std::mem::replace(&mut self.is_gap_reported, true) {
                 let hint = "start a node with the whole ledger";
                 tracing::warn!(%upto, hint, "another node needs older records that this one has not fetched yet");

@@ -36,6 +36,7 @@ mod disk_space;
 mod error;
 mod file_watch;
 mod host;
+mod kept_outline;
 mod kernel_queue;
 mod last_access;
 mod ledger;
@@ -70,6 +71,7 @@ pub use disk_space::free_and_reserved_mib;
 pub use error::{HostError, explained};
 pub use file_watch::FileWatch;
 pub use host::{Host, HostPort, terminated};
+pub use kept_outline::KeptOutline;
 pub use last_access::last_access;
 pub use ledger::device::LEDGER_START;
 pub use ledger::{

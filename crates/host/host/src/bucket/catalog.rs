@@ -132,6 +132,13 @@ impl Catalog {
         self.gap.lock()
     }
 
+    /// Hides the files that begin before `end`, because the node has deleted their records. The journal keeps their entries.
+    pub fn forget_before(&self, end: LogIndex) {
+        for files in [&self.ledger, &self.gap] {
+            files.lock().retain(|file| file.first_index >= end);
+        }
+    }
+
     /// The size of both kinds of files.
     pub fn ledger_bytes(&self) -> u64 {
         [&self.ledger, &self.gap].into_iter().map(|files| files.lock().iter().map(|file| file.size).sum::<u64>()).sum()

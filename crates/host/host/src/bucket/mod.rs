@@ -18,6 +18,7 @@
 
 pub(crate) mod blocks;
 pub(crate) mod catalog;
+mod deletion;
 pub(crate) mod history;
 mod journal;
 pub(crate) mod link;
@@ -40,6 +41,7 @@ use self::catalog::Catalog;
 use self::history::{History, TieredHistory};
 use self::link::Link;
 pub(crate) use self::writes::ClosedFile;
+use crate::kept_outline::KeptOutline;
 use crate::lock::Lock;
 use crate::objects::Objects;
 
@@ -49,6 +51,10 @@ pub struct Archive {
     pub(crate) link: Link,
     pub(crate) catalog: Catalog,
     history: History,
+    /// What remains of the deleted records. The catalog hides their files.
+    pub(crate) kept_outline: KeptOutline,
+    /// Held during the upload of a file of the ledger, so that none arrives after its deletion.
+    uploading: Lock<()>,
     /// The pages of the catalog in the bucket; `None` until the bucket is known to be this node's.
     copied_pages: Lock<Option<BTreeSet<u64>>>,
 }
@@ -70,7 +76,7 @@ impl Archive {
         });
         let (catalog, parts) = opened?;
         let local = history.map(History::list_local).transpose()?.unwrap_or_default();
-        Ok(Self { link, catalog, history: History::new(parts, local), copied_pages: Lock::default() })
+        Ok(Self::new(link, catalog, History::new(parts, local)))
     }
 
     /// Like [`Self::open`], for a command that only reads. It restores nothing, and waits for the bucket without a deadline.
@@ -83,7 +89,24 @@ impl Archive {
         let local = History::list_local(history)?;
         let (catalog, parts) = Catalog::open(pages)?;
         let link = Link::new(objects).without_deadlines();
-        Ok(Self { link, catalog, history: History::new(parts, local), copied_pages: Lock::default() })
+        Ok(Self::new(link, catalog, History::new(parts, local)))
+    }
+
+    fn new(link: Link, catalog: Catalog, history: History) -> Self {
+        let kept_outline = KeptOutline::default();
+        Self { link, catalog, history, kept_outline, uploading: Lock::default(), copied_pages: Lock::default() }
+    }
+
+    /// The same archive, of a ledger whose deleted part has its outline in these `files`.
+    pub(crate) fn with_kept_outline(self, files: Arc<dyn SealedFiles>) -> io::Result<Self> {
+        let kept_outline = KeptOutline::open(files)?;
+        kept_outline.end().into_iter().for_each(|end| self.catalog.forget_before(end));
+        Ok(Self { kept_outline, ..self })
+    }
+
+    /// What remains of the records that the node has deleted.
+    pub const fn kept_outline(&self) -> &KeptOutline {
+        &self.kept_outline
     }
 
     /// Whether the node has ever used a bucket.
@@ -101,6 +124,11 @@ impl Archive {
         self.first_file_after(index).filter(|file| file.first_index <= index)
     }
 
+    /// Whether the record at `index` is neither archived nor deleted.
+    pub(crate) fn may_lack(&self, index: LogIndex) -> bool {
+        self.file_with(index).is_none() && !self.kept_outline.covers(index)
+    }
+
     /// The first archived file that ends after the record at `index`.
     pub(crate) fn first_file_after(&self, index: LogIndex) -> Option<ArchivedFile> {
         let files = self.catalog.ledger();
@@ -116,8 +144,9 @@ impl Archive {
             .copied()
     }
 
-    /// The first record from `index` on that is not in the archive, or that begins the local file at `local`.
+    /// The first record from `index` on that is neither deleted nor in the archive, or that begins the local file at `local`.
     pub(crate) fn skip(&self, mut index: LogIndex, local: LogIndex) -> LogIndex {
+        index = self.kept_outline.end().map_or(index, |end| index.max(end));
         while index != local
             && let Some(file) = self.file_with(index).filter(|file| file.first_index == index)
         {

@@ -1,5 +1,7 @@
 //! A ledger and its history with a bucket in memory, in a directory and on a device.
 
+mod deletion;
+
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::PathBuf;

@@ -49,6 +49,10 @@ impl Archive {
     pub(crate) fn upload(&self, file: ClosedFile) -> io::Result<FileEntry> {
         let ClosedFile { bytes, index, outline, first_index, next_index, first_seqno, next_seqno } = file;
         let objects = &**self.link.objects()?;
+        let _uploading = self.uploading.lock();
+        if self.kept_outline.covers(first_index) {
+            return Err(io::Error::other("the file was deleted meanwhile"));
+        }
         put_checked(objects, &index_name(first_index), &index)?;
         put_checked(objects, &chunk_name(first_index), &bytes)?;
         let mut encoded = Encoder::default();

@@ -38,7 +38,10 @@ impl Archive {
     /// If the catalog is unreadable.
     pub fn of_directory(directory: &Path, objects: Option<Arc<dyn Objects>>) -> io::Result<Arc<Self>> {
         let files = |kind| files_in(directory, kind);
-        let open = || Self::open_to_read(files(Kind::Catalog), &*files(Kind::History), objects.clone());
+        let open = || {
+            let archive = Self::open_to_read(files(Kind::Catalog), &*files(Kind::History), objects.clone())?;
+            archive.with_kept_outline(files(Kind::Outline))
+        };
         // The node may replace a page meanwhile.
         open().or_else(|_| open()).or_else(|_| open()).map(Arc::new)
     }
@@ -101,6 +104,7 @@ impl Archive {
     /// The record after the local file that begins at `first_index`. The next local file begins at `next_local`.
     pub(super) fn end_of_local(&self, first_index: LogIndex, next_local: LogIndex) -> LogIndex {
         match self.first_file_after(first_index) {
+            _ if first_index < START && self.kept_outline.end().is_some() => START,
             Some(same) if same.first_index <= first_index => same.next_index,
             Some(next) => next.first_index.min(next_local),
             None => next_local,
@@ -116,7 +120,11 @@ impl Ledger {
 
     /// For operations that copy the local files.
     pub(super) fn check_all_local(&self) -> Result<(), LedgerError> {
-        if self.archive.is_begun() { Err(LedgerError::PartlyInBucket { path: self.directory.clone() }) } else { Ok(()) }
+        let path = self.directory.clone();
+        if self.deleted_end().is_some() {
+            return Err(LedgerError::PartlyDeleted { path });
+        }
+        if self.archive.is_begun() { Err(LedgerError::PartlyInBucket { path }) } else { Ok(()) }
     }
 
     /// Removes the files that the archiver has [released](LedgerFiles::release). Call it between writes.
@@ -127,7 +135,8 @@ impl Ledger {
         let released = std::mem::take(&mut self.listing.lock().released);
         for first_index in released {
             let Some(place) = self.files.iter().position(|file| file.first_index == first_index) else { continue };
-            assert!(self.archive.file_with(first_index).is_some(), "only archived files are released");
+            let is_archived = self.archive.file_with(first_index).is_some();
+            assert!(is_archived || self.archive.kept_outline.covers(first_index), "only archived files are released");
             assert!(place + 1 < self.files.len(), "the last file still grows");
             self.withdraw_files();
             let file = self.files.remove(place);

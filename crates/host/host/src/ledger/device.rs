@@ -149,10 +149,14 @@ impl Device {
         self.slots.release_of_ledger(place.start).map_err(doing("write", &self.path))
     }
 
+    /// Call it before an old file loses its slot. The state on disk lags behind, and must not point into a slot that another file takes.
+    pub fn update_states(&mut self) -> Result<(), LedgerError> {
+        self.write_both_states(self.vote_in_state.clone())
+    }
+
     /// Frees the slot of a file that is in the bucket.
     pub fn remove_archived(&mut self, place: &Place) -> Result<(), LedgerError> {
-        // The state on disk lags behind, and must not point into a slot that another file takes.
-        self.write_both_states(self.vote_in_state.clone())?;
+        self.update_states()?;
         let free = || {
             self.slots.begin_reuse()?;
             self.slots.replace(slot_at(place.start), Content::Remains)?;

@@ -13,13 +13,16 @@
 //!
 //! The fetched files replace the one at `start`, whose last records may never have been committed. Until then, the ledger serves only
 //! the genesis block and the records from `end` on.
+//!
+//! If the network has [deleted](super::deleted) the first missing records, the node stores their outline instead. That deletes its own file at
+//! `start` too, so the rest of the gap follows no file.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use synod_types::boundary::{Append, LedgerRange};
+use synod_types::boundary::{Append, LedgerRange, LogRecord};
 use synod_types::chunk::{Scan, Tail};
 use synod_types::{Digest, LogIndex, Seqno};
 
@@ -65,9 +68,44 @@ enum Older {
 }
 
 impl Gap {
-    /// The first record of the file before the gap. It is a committed block.
-    pub const fn start(&self) -> LogIndex {
-        self.start
+    /// The first record of the file before the gap, or the first one after the deleted part. It is a committed block.
+    pub fn start(&self) -> LogIndex {
+        self.archive.kept_outline.end().map_or(self.start, |end| end.max(self.start))
+    }
+
+    /// Whether the node has the record at the [start](Self::start). Otherwise, the gap follows the deleted part.
+    pub fn follows_file(&self) -> bool {
+        self.start() == self.start
+    }
+
+    /// The first record that the node lacks.
+    pub fn first_missing(&self) -> LogIndex {
+        if self.follows_file() { self.start.next() } else { self.start() }
+    }
+
+    /// The unverified outline of the deleted part, after the genesis block.
+    ///
+    /// # Errors
+    /// If it is unreadable.
+    pub fn kept_outline(&self) -> io::Result<Vec<LogRecord>> {
+        Ok(self.archive.kept_outline.read()?.map(|(blocks, _)| blocks).unwrap_or_default())
+    }
+
+    /// Deletes all records before the block `end`, and keeps the `blocks` of their outline. No writer of this gap may exist.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    ///
+    /// # Panics
+    /// Unless `end` is within the gap, or is its end.
+    pub fn delete_before(&self, end: LogIndex, blocks: &[LogRecord]) -> Result<(), LedgerError> {
+        assert!(self.first_missing() < end && end <= self.end, "the deleted part ends within the gap");
+        // The first file will no longer show the gap of a new node.
+        let is_marked = self.slots.as_ref().map_or_else(|| marked_end(&self.directory), |slots| slots.marked_gap_end());
+        if is_marked != Some(self.end) {
+            write_mark(&self.directory, self.slots.as_deref(), self.fsync, self.end)?;
+        }
+        self.archive.delete_before(end, blocks).map_err(doing("store the outline in", &self.directory))
     }
 
     /// The first record after the gap.
@@ -102,7 +140,7 @@ impl Gap {
     }
 
     fn writer_of_objects(&self) -> Result<GapWriter, LedgerError> {
-        let older = OlderObjects::open(Arc::clone(&self.archive), self.network, self.start..self.end)?;
+        let older = OlderObjects::open(Arc::clone(&self.archive), self.network, self.first_missing()..self.end)?;
         Ok(GapWriter { gap: self.clone(), older: Older::Bucket(older), reserve_mib: None })
     }
 
@@ -115,7 +153,7 @@ impl Gap {
             return self.writer_of_objects();
         }
         if let Some(slots) = &self.slots {
-            let older = OlderSlots::open(Arc::clone(slots), self.network, self.start..self.end, reserve_mib)?;
+            let older = OlderSlots::open(Arc::clone(slots), self.network, self.start()..self.end, reserve_mib)?;
             return Ok(GapWriter { gap: self.clone(), older: Older::Device(older), reserve_mib });
         }
         let (path, complete) = (self.directory.join(OLDER), self.directory.join(COMPLETE));
@@ -123,6 +161,10 @@ impl Gap {
             return Err(doing("continue with", &complete)(io::Error::other(
                 "the next start of the node moves these files",
             )));
+        }
+        if path.is_dir() && chunk_paths(&path)?.first().is_some_and(|(first_index, _)| *first_index != self.start()) {
+            // These records were deleted meanwhile.
+            fs::remove_dir_all(&path).map_err(doing("remove", &path))?;
         }
         let open = || Ledger::open(&path, self.network, self.fsync);
         let older = open().or_else(|error| match error {
@@ -225,14 +267,7 @@ impl Ledger {
 
     /// Stores that a gap will end at `end`. The mark counts only once a file begins there.
     pub(super) fn mark_gap(&self, end: LogIndex) -> Result<(), LedgerError> {
-        if let Some(slots) = self.slots() {
-            return slots.mark_gap(end).map_err(doing("write to", &self.directory));
-        }
-        let path = self.directory.join(MARK);
-        let mut file = File::create(&path).map_err(doing("create", &path))?;
-        write!(file, "{}", end.0).map_err(doing("write", &path))?;
-        sync::file(&file, &path, self.fsync)?;
-        sync::directory(&self.directory, self.fsync)
+        write_mark(&self.directory, self.slots().as_deref(), self.fsync, end)
     }
 
     /// Removes that mark, if there is one.
@@ -284,24 +319,31 @@ impl Ledger {
         });
     }
 
-    /// Adopts the files of the gap, if they are in place.
+    /// Adopts the files of the gap, if they are in place. First, it drops the files that were deleted.
     ///
     /// # Errors
     /// If they are in the bucket, and the file before the gap is not writable.
     pub fn close_gap(&mut self) -> Result<(), LedgerError> {
+        // Before the deletion is looked up, because the fetched files may follow one.
+        let fetched = self.gap.as_ref().and_then(|gap| gap.files.get()).cloned();
+        let is_in_bucket = self.gap.as_ref().is_some_and(|gap| self.archive.file_with(gap.first_missing()).is_some());
+        self.forget_deleted()?;
         let Some(gap) = &self.gap else { return Ok(()) };
-        let start = gap.start;
+        let start = gap.start();
+        let follows_file = gap.follows_file();
         // Also if a crash has come after the catalog's entry.
-        if self.archive.file_with(start.next()).is_some() {
+        if is_in_bucket {
             self.withdraw_files();
-            self.cut_before_gap(start)?;
+            if follows_file {
+                self.cut_before_gap(start)?;
+            }
             self.unmark_gap()?;
             return self.abandon_gap();
         }
-        if let Some(older) = gap.files.get() {
+        if let Some(older) = fetched {
             self.withdraw_files();
             let replaced = self.files.partition_point(|file| file.first_index < start);
-            self.files.splice(replaced..=replaced, older.iter().cloned());
+            self.files.splice(replaced..replaced + usize::from(follows_file), older);
             self.gap = None;
         }
         Ok(())
@@ -351,9 +393,7 @@ pub(super) fn recover(directory: &Path, fsync: Fsync, archive: &Archive) -> Resu
         return fs::create_dir_all(&older).map_err(doing("make", &older)).map(|()| Some(end));
     }
     match paths[..] {
-        [(LogIndex(1), ref first), (end, _), ..]
-            if end > START && archive.file_with(START).is_none() && has_one_record(first) =>
-        {
+        [(LogIndex(1), ref first), (end, _), ..] if end > START && archive.may_lack(START) && has_one_record(first) => {
             fs::create_dir_all(&older).map_err(doing("make", &older)).map(|()| Some(end))
         }
         _ if older.is_dir() => fs::remove_dir_all(&older).map_err(doing("remove", &older)).map(|()| None),
@@ -373,6 +413,17 @@ fn first_unchecked(directory: &Path) -> Option<LogIndex> {
 /// The end of the gap according to its mark.
 pub(super) fn marked_end(directory: &Path) -> Option<LogIndex> {
     fs::read_to_string(directory.join(MARK)).ok()?.parse().ok().map(LogIndex)
+}
+
+fn write_mark(directory: &Path, slots: Option<&Slots>, fsync: Fsync, end: LogIndex) -> Result<(), LedgerError> {
+    if let Some(slots) = slots {
+        return slots.mark_gap(end).map_err(doing("write to", directory));
+    }
+    let path = directory.join(MARK);
+    let mut file = File::create(&path).map_err(doing("create", &path))?;
+    write!(file, "{}", end.0).map_err(doing("write", &path))?;
+    sync::file(&file, &path, fsync)?;
+    sync::directory(directory, fsync)
 }
 
 fn remove_mark(directory: &Path, fsync: Fsync) -> Result<(), LedgerError> {

@@ -8,13 +8,14 @@
 //! ledger_<first index>.index ...    for each full chunk file, see index_file
 //! ```
 //! On a raw device, each chunk file has a slot: see [`device`]. A node that has just copied a snapshot may have one [`gap`]. Old files may be
-//! [in a bucket](archived).
+//! [in a bucket](archived), or [deleted].
 //!
 //! Only a sparse index is in memory: one entry per [`chunk_file::ENTRY_BYTES`] of a file, for a [limited](Ledger::limit_indexes) number of files.
 
 mod archived;
 mod chunk_file;
 mod copy;
+mod deleted;
 pub mod device;
 mod error;
 mod gap;
@@ -81,6 +82,8 @@ pub struct Ledger {
     chunk_bytes_max: usize,
     storage: Storage,
     gap: Option<Gap>,
+    /// The end of the deleted part when [`Self::files`] last dropped its files.
+    forgotten: Option<LogIndex>,
     /// What other threads know of the files.
     listing: Arc<Lock<Listing>>,
 }

@@ -32,10 +32,9 @@ pub struct OlderObjects {
 }
 
 impl OlderObjects {
-    /// Continues after the files that have arrived before. `gap` begins with the first record of the file before it.
-    pub fn open(archive: Arc<Archive>, network: Digest, gap: Range<LogIndex>) -> Result<Self, LedgerError> {
-        archive.claim().map_err(offline(gap.start))?;
-        let missing = gap.start.next()..gap.end;
+    /// Continues after the files that have arrived before.
+    pub fn open(archive: Arc<Archive>, network: Digest, missing: Range<LogIndex>) -> Result<Self, LedgerError> {
+        archive.claim().map_err(offline(missing.start))?;
         let next_index = archive.last_gap_file().map_or(missing.start, |last| last.next_index);
         Ok(Self {
             archive,

@@ -133,7 +133,7 @@ pub(super) fn find_gap(slots: &Slots, archive: &Archive) -> Option<LogIndex> {
     // So far, the slots hide all older files.
     let written: Vec<_> = slots.chunks().map(|(first_index, _)| first_index).collect();
     let marked = written.windows(2).find(|pair| Some(pair[1]) == slots.marked_gap_end());
-    let of_new_node = || find_gap_of_new_node(slots).filter(|_| archive.file_with(START).is_none());
+    let of_new_node = || find_gap_of_new_node(slots).filter(|_| archive.may_lack(START));
     let gap = marked.map(|pair| pair[0]..pair[1]).or_else(of_new_node);
     match &gap {
         Some(gap) => slots.open_gap(gap.start),

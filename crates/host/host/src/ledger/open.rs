@@ -10,6 +10,7 @@ use synod_types::chunk::{Damage, Scan, Tail, parse_file_name};
 use synod_types::{Digest, LogIndex};
 
 use super::chunk_file::{ChunkFile, Place};
+use super::deleted::genesis_alone;
 use super::device::{self, Access, Device};
 use super::error::{LedgerError, doing};
 use super::slots::Slots;
@@ -66,6 +67,7 @@ impl Ledger {
         remove_incomplete(directory)?;
         let files = |kind| SealedDirectory::new(directory, kind, fsync, CATALOG_RESERVE_MIB);
         let archive = Archive::open(Arc::new(files(Kind::Catalog)), Some(&files(Kind::History)), bucket);
+        let archive = archive.and_then(|archive| archive.with_kept_outline(Arc::new(files(Kind::Outline))));
         let archive = archive.map_err(doing(READ_CATALOG, directory))?.into();
         let mut ledger = Self::empty(directory, network, fsync, storage, archive);
         let gap_end = gap::recover(directory, fsync, &ledger.archive)?;
@@ -102,12 +104,17 @@ impl Ledger {
         progress: &dyn Fn(),
     ) -> Result<(), LedgerError> {
         let network = self.network;
-        let paths = chunk_paths(&self.directory)?;
+        let mut paths = chunk_paths(&self.directory)?;
+        paths.retain(|(first_index, _)| !self.archive.kept_outline.covers(*first_index));
         let needed_from = self.newest_snapshot()?;
         let last = paths.len().saturating_sub(1);
         let next_indexes = next_indexes(&paths, &self.archive);
         for (number, (first_index, path)) in paths.into_iter().enumerate() {
             progress();
+            if first_index < gap::START && self.deleted_end().is_some() {
+                self.files.push(first_after_deletion(Place::file(path), network)?);
+                continue;
+            }
             let expected = self.next_index().filter(|_| Some(first_index) != gap_end);
             let expected = expected.map(|next_index| self.archive.skip(next_index, first_index));
             let is_unread = |next: &&LogIndex| **next <= needed_from && Some(**next) != gap_end;
@@ -154,7 +161,9 @@ impl Ledger {
         let device = Device::open(path, network, fsync, access)?;
         let archive = archive_on_device(&device.slots(), access, bucket)?;
         let gap_end = super::older_slots::find_gap(&device.slots(), &archive);
-        let (chunks, synced) = (device.slots().chunks().collect::<Vec<_>>(), device.synced());
+        let mut chunks: Vec<_> = device.slots().chunks().collect();
+        chunks.retain(|(first_index, _)| !archive.kept_outline.covers(*first_index));
+        let synced = device.synced();
         let mut ledger = Self::empty(path, network, fsync, Storage::Device(device), Arc::clone(&archive));
         // Listing the snapshots removes incomplete ones.
         let needed_from = if access == Access::Write { ledger.newest_snapshot()? } else { LogIndex(0) };
@@ -163,6 +172,10 @@ impl Ledger {
         let next_indexes = next_indexes(&chunks, &archive);
         let mut is_torn = false;
         for (number, (first_index, place)) in chunks.into_iter().enumerate() {
+            if first_index < gap::START && archive.kept_outline.end().is_some() {
+                files.push(first_after_deletion(place, network)?);
+                continue;
+            }
             let expected = files.last().map(|file| archive.skip(file.next_index, first_index));
             let expected = expected.filter(|_| Some(first_index) != gap_end);
             if let Some(next_index) =
@@ -209,6 +222,7 @@ impl Ledger {
             chunk_bytes_max: CHUNK_BYTES_MAX,
             storage,
             gap: None,
+            forgotten: None,
             listing: Arc::default(),
         }
     }
@@ -233,6 +247,9 @@ fn archive_on_device(
     if slots.has_catalog() && access == Access::Read {
         return Err(LedgerError::PartlyInBucket { path });
     }
+    if slots.has_file_of(Kind::Outline) && access == Access::Read {
+        return Err(LedgerError::PartlyDeleted { path });
+    }
     let open = || {
         if slots.has_catalog() {
             slots.begin_reuse()?;
@@ -240,7 +257,8 @@ fn archive_on_device(
         let files = |kind| SealedSlots::open(Arc::clone(slots), kind, CATALOG_RESERVE_MIB);
         // Listing the history removes incomplete files.
         let history = if access == Access::Write { Some(files(Kind::History)?) } else { None };
-        Archive::open(Arc::new(files(Kind::Catalog)?), history.as_ref().map(|files| files as _), bucket)
+        let archive = Archive::open(Arc::new(files(Kind::Catalog)?), history.as_ref().map(|files| files as _), bucket)?;
+        if access == Access::Write { archive.with_kept_outline(Arc::new(files(Kind::Outline)?)) } else { Ok(archive) }
     };
     open().map(Arc::new).map_err(doing(READ_CATALOG, &path))
 }
@@ -321,6 +339,13 @@ fn unread(
     let (file, found) = ChunkFile::unread(place, size, next_index)?;
     check_header(&file.place.path, (found, file.first_index), (network, expected))?;
     Ok(file.into())
+}
+
+/// The first file of a ledger with a deleted part. Whatever follows the genesis block in it is deleted too, or partly erased.
+fn first_after_deletion(place: Place, network: Digest) -> Result<Arc<ChunkFile>, LedgerError> {
+    let (file, bytes) = genesis_alone(place)?;
+    let genesis = bytes.slice(..file.size as usize);
+    Ok(check(file.place, genesis, LogIndex(1), None, network)?.0.into())
 }
 
 /// Checks the network and the first index in a file's header.

@@ -8,6 +8,7 @@ use synod_types::{LogIndex, Untrusted};
 
 use super::chunk_file::{ChunkFile, Place};
 use super::gap::START;
+use super::read::check_kept;
 use super::{LedgerError, RecordReader, doing};
 use crate::bucket::chunk_name;
 
@@ -33,10 +34,10 @@ impl RecordReader {
     /// The outline after the genesis block, followed by the block with which the file of the committed record `needed` begins. So the new node's
     /// files get the same names and content as these.
     ///
-    /// `None` if the files before have at most `bytes_min` bytes.
+    /// `None` if the files before have at most `bytes_min` bytes, and nothing is deleted.
     ///
     /// # Errors
-    /// If the directory or an archive directory is unreadable, or a gap comes before `needed`.
+    /// If the directory or an archive directory is unreadable, a gap comes before `needed`, or that record is deleted.
     pub fn outline(
         &self,
         needed: LogIndex,
@@ -45,6 +46,8 @@ impl RecordReader {
         if let Some(end) = self.gap_end()?.filter(|end| *end <= needed) {
             return Err(LedgerError::OlderRecordsMissing { end });
         }
+        check_kept(self.archive(), needed)?;
+        let deleted_end = self.deleted_end();
         // The local files come first, because the archiver may move one meanwhile.
         let local =
             self.files()?.into_iter().map(|(first_index, place, size)| (first_index, Source::Local(place, size)));
@@ -52,7 +55,7 @@ impl RecordReader {
         let archive = self.archive().cloned();
         let archived = archive.iter().flat_map(|archive| archive.ledger_files());
         sources.extend(archived.map(|file| (file.first_index, Source::Bucket(file.size))));
-        sources.retain(|first_index, _| *first_index <= needed);
+        sources.retain(|first_index, _| (deleted_end.unwrap_or_default()..=needed).contains(first_index));
         let last = loop {
             let Some((first_index, _)) = sources.pop_last().filter(|(first_index, _)| *first_index > START) else {
                 return Ok(None);
@@ -63,9 +66,10 @@ impl RecordReader {
                 break first;
             }
         };
-        if sources.values().map(Source::size).sum::<Result<u64, _>>()? <= bytes_min {
+        if deleted_end.is_none() && sources.values().map(Source::size).sum::<Result<u64, _>>()? <= bytes_min {
             return Ok(None);
         }
+        let kept = self.kept_outline(deleted_end)?;
         let next_indexes: Vec<_> = sources.keys().skip(1).copied().chain([last.index]).collect();
         let parts = sources.into_iter().zip(next_indexes).map(move |((first_index, source), next_index)| {
             let archived = archive.as_ref().and_then(|archive| Some((archive, archive.file_with(first_index)?)));
@@ -74,10 +78,19 @@ impl RecordReader {
                     .outline_of(&file)
                     .map_err(doing("read the catalog's entry for", chunk_name(first_index).as_ref())),
                 (None, Source::Local(place, size)) => ChunkFile::later(place, size, first_index, next_index).outline(),
-                (None, Source::Bucket(_)) => unreachable!("the catalog keeps its files"),
+                (None, Source::Bucket(_)) => Err(LedgerError::FilesChanged),
             }
         });
-        Ok(Some(parts.chain([Ok(vec![last])]).map(|part| Ok(part?.into_iter().map(Untrusted::new).collect()))))
+        let parts = kept.map(Ok).into_iter().chain(parts).chain([Ok(vec![last])]);
+        Ok(Some(parts.map(|part| Ok(part?.into_iter().map(Untrusted::new).collect()))))
+    }
+
+    /// The outline of the deleted part, if that still ends where the caller has `expected`.
+    fn kept_outline(&self, expected: Option<LogIndex>) -> Result<Option<Vec<LogRecord>>, LedgerError> {
+        let Some(archive) = self.archive() else { return Ok(None) };
+        let kept = archive.kept_outline.read().map_err(doing("read", "the outline of the deleted records".as_ref()))?;
+        let (blocks, end) = kept.unzip();
+        if end == expected { Ok(blocks) } else { Err(LedgerError::FilesChanged) }
     }
 
     /// Stores the index of each full file that has none yet. An outline then needs no scan.
@@ -85,7 +98,9 @@ impl RecordReader {
     /// # Errors
     /// If such a file is damaged or unreadable.
     pub fn store_indexes(&self) -> Result<(), LedgerError> {
-        self.files()?.windows(2).try_for_each(|pair| {
+        // After a deletion, the next file does not continue the first one.
+        let skipped = usize::from(self.deleted_end().is_some());
+        self.files()?.windows(2).skip(skipped).try_for_each(|pair| {
             let ((first_index, place, size), (next_index, ..)) = (&pair[0], &pair[1]);
             ChunkFile::later(place.clone(), *size, *first_index, *next_index).load_index()
         })

@@ -1,6 +1,6 @@
 //! Reads records back.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -15,6 +15,7 @@ use super::open::chunk_paths;
 use super::slots::Slots;
 use super::{CHUNK_BYTES_MAX, Ledger, Storage, gap};
 use crate::bucket::Archive;
+use crate::kept_outline::KeptOutline;
 
 impl Ledger {
     /// Reads the records in `range`, including all records written before. Stops early if the next file is archived or has
@@ -233,6 +234,23 @@ impl RecordReader {
         if let Self::Archived(_, archive) = self { Some(archive) } else { None }
     }
 
+    /// The first record after the deleted part; `None` if nothing is deleted.
+    pub fn deleted_end(&self) -> Option<LogIndex> {
+        self.archive()?.kept_outline.end()
+    }
+
+    /// The first record of each file that is not deleted, in order.
+    ///
+    /// # Errors
+    /// If the directory is unreadable.
+    pub fn file_starts(&self) -> Result<Vec<LogIndex>, LedgerError> {
+        // The local files come first, because the archiver may move one meanwhile.
+        let mut starts: BTreeSet<_> = self.files()?.into_iter().map(|(first_index, ..)| first_index).collect();
+        starts
+            .extend(self.archive().into_iter().flat_map(|archive| archive.ledger_files()).map(|file| file.first_index));
+        Ok(starts.into_iter().collect())
+    }
+
     /// The first record, the place and the [size](ChunkFile::size) of each local file, in order.
     pub(crate) fn files(&self) -> Result<Vec<(LogIndex, Place, u64)>, LedgerError> {
         let in_slot = |(first_index, place)| (first_index, place, CHUNK_BYTES_MAX as u64);
@@ -244,15 +262,20 @@ impl RecordReader {
             Self::Device(slots) => slots.chunks().map(in_slot).collect(),
             Self::OlderSlots(slots) => slots.older_chunks().into_iter().map(in_slot).collect(),
             Self::OlderObjects(_) => Vec::new(),
-            Self::Archived(local, _) => local.files()?,
+            Self::Archived(local, archive) => {
+                let mut files = local.files()?;
+                files.retain(|(first_index, ..)| !archive.kept_outline.covers(*first_index));
+                files
+            }
         })
     }
 
     /// The records from `index` on. An incomplete write ends them.
     ///
     /// # Errors
-    /// If the directory is unreadable, or the records are before the end of a [gap](super::gap).
+    /// If the directory is unreadable, or the records are deleted or before the end of a [gap](super::gap).
     pub fn starting_at(&self, index: LogIndex) -> Result<Records, LedgerError> {
+        check_kept(self.archive(), index)?;
         match self.marked_gap_end() {
             Some(end) if (gap::START..end).contains(&index) => Err(LedgerError::OlderRecordsMissing { end }),
             _ => self.stored_from(index),
@@ -316,6 +339,14 @@ impl RecordReader {
     }
 }
 
+/// Checks that the node with this `archive` has not deleted the record at `index`.
+pub(super) fn check_kept(archive: Option<&Arc<Archive>>, index: LogIndex) -> Result<(), LedgerError> {
+    match archive.map(|archive| &archive.kept_outline).filter(|kept| kept.covers(index)).and_then(KeptOutline::end) {
+        Some(end) => Err(LedgerError::Deleted { end }),
+        None => Ok(()),
+    }
+}
+
 /// The iterator of `Ledger::records`.
 #[derive(Debug)]
 pub struct Records {
@@ -342,6 +373,9 @@ impl Records {
             return Some(self.fail(LedgerError::FileCutShort { path: file.place.path.clone(), offset: 0 }));
         }
         let next_index = ended.as_ref().map_or(self.from, |(_, next_index)| *next_index);
+        if let Err(deleted) = check_kept(self.archive.as_ref(), next_index) {
+            return Some(self.fail(deleted));
+        }
         let file = self.take_from_bucket(next_index).or_else(|| self.files.pop_front())?;
         let is_gap_before = next_index == gap::START || self.gap_end == Some(file.first_index);
         if ended.is_some() && next_index < file.first_index && is_gap_before {
@@ -396,6 +430,13 @@ impl Iterator for Records {
             {
                 if placed.as_ref().is_ok_and(|placed| placed.record.index < self.from) {
                     continue;
+                }
+                // The first file may not be cut yet.
+                if let Ok(placed) = &placed
+                    && let Err(deleted) = check_kept(self.archive.as_ref(), placed.record.index)
+                {
+                    self.current = None;
+                    return self.fail(deleted).err().map(Err);
                 }
                 let damaged = |damage| file.damaged(damage);
                 return Some(placed.map(|placed| Untrusted::new(placed.record)).map_err(damaged));

@@ -44,7 +44,7 @@ pub struct LedgerFiles {
     /// `None` in a directory.
     pub(super) slots: Option<Arc<Slots>>,
     network: Digest,
-    fsync: Fsync,
+    pub(super) fsync: Fsync,
     /// The lock of the directory, if no [`Ledger`] holds it.
     _lock: Option<File>,
 }
@@ -103,7 +103,8 @@ impl LedgerFiles {
     ) -> Result<Self, LedgerError> {
         let lock = lock(directory)?;
         let archive = Archive::of_directory(directory, bucket).map_err(doing(READ_CATALOG, directory))?;
-        let paths = chunk_paths(directory)?;
+        let mut paths = chunk_paths(directory)?;
+        paths.retain(|(first_index, _)| !archive.kept_outline.covers(*first_index));
         let gap_end = gap::marked_end(directory);
         let mut listing = Listing::default();
         for (number, (first_index, path)) in paths.iter().enumerate() {

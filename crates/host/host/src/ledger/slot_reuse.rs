@@ -27,10 +27,14 @@ impl Slots {
 
     /// Whether the device has a complete page of a catalog.
     pub(super) fn has_catalog(&self) -> bool {
-        self.contents
-            .lock()
-            .iter()
-            .any(|content| matches!(content, Content::Part(Part { kind: Kind::Catalog, size: 1.., .. })))
+        self.has_file_of(Kind::Catalog)
+    }
+
+    /// Whether the device has a complete file of this kind.
+    pub(super) fn has_file_of(&self, wanted: Kind) -> bool {
+        let is_wanted =
+            |content: &Content| matches!(content, Content::Part(Part { kind, size: 1.., .. }) if *kind == wanted);
+        self.contents.lock().iter().any(is_wanted)
     }
 
     /// Lets the ledger take any slot from now on. First, it frees that of each file which the files of a closed gap have replaced: only
@@ -72,11 +76,29 @@ impl Slots {
         while self.are_reused()
             && let Some(slot) = self.take_for_clearing()
         {
-            let cleared = self.clear_slowly(slot);
-            self.contents.lock()[slot] = if cleared.is_ok() { Content::Nothing } else { Content::Remains };
-            cleared?;
+            self.finish_clearing(slot)?;
         }
         Ok(())
+    }
+
+    /// Fills every free slot with zeros, so that nothing remains of the files that it has had.
+    pub fn clear_all_free(&self) -> io::Result<()> {
+        for slot in 0..self.contents().len() {
+            let mut contents = self.contents.lock();
+            if contents[slot] != Content::Remains {
+                continue;
+            }
+            contents[slot] = Content::Clearing;
+            drop(contents);
+            self.finish_clearing(slot)?;
+        }
+        Ok(())
+    }
+
+    fn finish_clearing(&self, slot: usize) -> io::Result<()> {
+        let cleared = self.clear_slowly(slot);
+        self.contents.lock()[slot] = if cleared.is_ok() { Content::Nothing } else { Content::Remains };
+        cleared
     }
 
     fn take_for_clearing(&self) -> Option<usize> {

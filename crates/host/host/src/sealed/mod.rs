@@ -38,9 +38,11 @@ pub enum Kind {
     Gap = 6,
     /// The pages of the [catalog of an archive](crate::bucket). They are the host's own, not sealed, and a node cannot do without them.
     Catalog = 7,
+    /// The [outline](crate::KeptOutline) of the deleted records before its number. It is not sealed, and a node cannot do without it.
+    Outline = 8,
 }
 
-encode_variants! { Kind { Snapshot, History, Payloads, Indexes, Signatures, Gap, Catalog } }
+encode_variants! { Kind { Snapshot, History, Payloads, Indexes, Signatures, Gap, Catalog, Outline } }
 
 impl Kind {
     /// The kinds in a ledger's directory.
@@ -56,12 +58,17 @@ impl Kind {
             Self::Signatures => "signatures",
             Self::Gap => "gap",
             Self::Catalog => "archive",
+            Self::Outline => "outline",
         }
     }
 
     /// The end of the files' names. Operators may delete `*.sealed`.
     const fn suffix(self) -> &'static str {
-        if matches!(self, Self::Catalog) { ".catalog" } else { SUFFIX }
+        match self {
+            Self::Catalog => ".catalog",
+            Self::Outline => ".kept",
+            _ => SUFFIX,
+        }
     }
 
     const fn content(self) -> &'static str {
@@ -73,6 +80,7 @@ impl Kind {
             Self::Signatures => "signatures",
             Self::Gap => "gap",
             Self::Catalog => "the catalog of the archive",
+            Self::Outline => "the governance blocks of the deleted part",
         }
     }
 
@@ -94,7 +102,7 @@ impl Kind {
 pub fn is_incomplete(path: &Path) -> bool {
     let complete = path.with_extension("");
     path.extension().is_some_and(|extension| extension == INCOMPLETE)
-        && Kind::ALL.iter().chain([&Kind::Catalog]).any(|kind| kind.number(&complete).is_some())
+        && Kind::ALL.iter().chain(&[Kind::Catalog, Kind::Outline]).any(|kind| kind.number(&complete).is_some())
 }
 
 /// Names unusable files in the log, each once: clients cause reads, and must not fill the log.
@@ -117,6 +125,7 @@ impl Reports {
                 }
                 Kind::Catalog => "restart the node, which restores it from the bucket",
                 Kind::Signatures => "the node asks the co-signers again",
+                Kind::Outline => "the node fetches it from a peer when the horizon next moves",
                 _ => {
                     "restart the node: if the file is damaged or missing, it applies the ledger and writes the file again"
                 }

@@ -1,0 +1,194 @@
+//! The ledger's side of a deletion after the retention period.
+//!
+//! ```text
+//! before   ledger_1 (genesis, ...)   ledger_900   ledger_1700   ledger_2600
+//! after    ledger_1 (genesis)        outline_1700.kept          ledger_1700   ledger_2600
+//! ```
+//! A deletion has three steps, and a crash may come between any two:
+//!
+//! 1. A thread [stores the outline](LedgerFiles::delete_before) of the old files. From then on, no reader uses them.
+//! 2. The disk thread [forgets](Ledger::forget_deleted) them.
+//! 3. That thread [erases](LedgerFiles::erase_deleted) them wherever they are, and cuts the first file down to the genesis block.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use synod_types::LogIndex;
+use synod_types::boundary::LogRecord;
+use synod_types::chunk::Scan;
+
+use super::chunk_file::{ChunkFile, Place};
+use super::gap::START;
+use super::open::chunk_paths;
+use super::slots::{Content, Slots};
+use super::{
+    CHUNK_BYTES_MAX, Ledger, LedgerError, LedgerFiles, Storage, TEMPORARY_EXTENSION, device, doing, index_file,
+};
+use crate::bucket::Archive;
+use crate::sync::{self, Fsync};
+
+impl Ledger {
+    /// The first record after the deleted part; `None` if nothing is deleted.
+    pub fn deleted_end(&self) -> Option<LogIndex> {
+        self.archive.kept_outline.end()
+    }
+
+    /// Drops the files that were deleted since the last call, and a gap among them. Call it between writes.
+    pub(super) fn forget_deleted(&mut self) -> Result<(), LedgerError> {
+        let Some(end) = self.deleted_end().filter(|end| Some(*end) != self.forgotten) else { return Ok(()) };
+        self.withdraw_files();
+        if self.files[0].next_index > START {
+            self.files[0] = Arc::new(genesis_alone(self.files[0].place.clone())?.0);
+        }
+        self.files.retain(|file| file.first_index < START || file.first_index >= end);
+        assert!(self.files.len() > 1, "the last file is never deleted");
+        if let Storage::Device(device) = &mut self.storage {
+            device.update_states()?;
+        }
+        if self.gap.as_ref().is_some_and(|gap| gap.end() <= end) {
+            self.unmark_gap()?;
+            self.abandon_gap()?;
+        }
+        self.forgotten = Some(end);
+        Ok(())
+    }
+}
+
+/// The first file of a ledger without the records after the genesis block, and all its bytes.
+pub(super) fn genesis_alone(place: Place) -> Result<(ChunkFile, Bytes), LedgerError> {
+    let bytes = match place.is_slot() {
+        true => device::read_used(&place)?,
+        false => fs::read(&place.path).map_err(doing("read", &place.path))?.into(),
+    };
+    let mut file = ChunkFile::new(place, LogIndex(1));
+    let genesis = Scan::new(bytes.clone()).map_err(|damage| file.damaged(damage))?.next();
+    let genesis = genesis.ok_or(LedgerError::NoSuchRecord(LogIndex(1)))?.map_err(|damage| file.damaged(damage))?;
+    file.push(&genesis.record);
+    Ok((file, bytes))
+}
+
+impl LedgerFiles {
+    /// The first record after the deleted part; `None` if nothing is deleted.
+    pub fn deleted_end(&self) -> Option<LogIndex> {
+        self.reader.deleted_end()
+    }
+
+    /// Whether the node has still to fetch older records.
+    pub fn has_gap(&self) -> bool {
+        self.gap().is_some()
+    }
+
+    /// Deletes the records between the genesis block and `end`, and keeps the `blocks` of their outline.
+    ///
+    /// # Errors
+    /// If the outline cannot be stored. Nothing is deleted then.
+    ///
+    /// # Panics
+    /// Unless a file begins at `end`.
+    pub fn delete_before(&self, end: LogIndex, blocks: &[LogRecord]) -> io::Result<()> {
+        let starts = self.reader.file_starts().map_err(io::Error::other)?;
+        assert!(end > START && starts.contains(&end), "only whole files are deleted");
+        self.archive().delete_before(end, blocks)
+    }
+
+    /// Removes what remains of the deleted records: on the disk, in the bucket, and in `archive_directory`. On a device, it fills all free slots
+    /// with zeros, which also erases former snapshots and history. Returns `false` if it must be called again, because other threads are not done.
+    ///
+    /// # Errors
+    /// If something cannot be removed.
+    pub fn erase_deleted(&self, archive_directory: Option<&Path>) -> io::Result<bool> {
+        let end = self.deleted_end();
+        let listing = self.listing.lock();
+        let is_deleted = |index: LogIndex| self.archive().kept_outline.covers(index);
+        let Some(first) = listing.files.first().filter(|_| !listing.is_withdrawn).cloned() else { return Ok(false) };
+        let is_forgotten = listing.files.iter().all(|file| !is_deleted(file.first_index));
+        drop(listing);
+        if end.is_some() && !(is_forgotten && first.next_index == Some(START)) {
+            return Ok(false);
+        }
+        match (&self.slots, end) {
+            (Some(slots), _) => erase_slots(slots, end)?,
+            (None, Some(end)) => erase_files(&first.place.path, archive_directory, end, self.fsync)?,
+            (None, None) => {}
+        }
+        self.archive().erase_before(end)
+    }
+
+    fn archive(&self) -> &Archive {
+        self.reader.archive().expect("the reader of a ledger's files has its archive")
+    }
+}
+
+/// Removes the files before `end` beside the `first` one, and in the `archive`.
+fn erase_files(first: &Path, archive: Option<&Path>, end: LogIndex, fsync: Fsync) -> io::Result<()> {
+    let directory = first.parent().expect("the first file is in the ledger's directory");
+    for folder in [Some(directory), archive].into_iter().flatten() {
+        let mut paths = chunk_paths(folder).map_err(io::Error::other)?;
+        paths.retain(|(first_index, _)| (START..end).contains(first_index));
+        for (_, path) in paths {
+            // The link goes last, because nothing else leads to an earlier archive directory.
+            if path.is_symlink() {
+                remove_link_target(&path, fsync)?;
+            }
+            remove(&path.with_extension(index_file::EXTENSION))?;
+            remove(&path)?;
+        }
+        sync::directory(folder, fsync).map_err(io::Error::other)?;
+    }
+
+    let (genesis, bytes) = genesis_alone(Place::file(first.into())).map_err(io::Error::other)?;
+    if bytes.len() as u64 > genesis.size {
+        index_file::remove(&genesis);
+        // Not in place: after a recovery, the file may be a hard link into a backup.
+        let temporary = first.with_extension(TEMPORARY_EXTENSION);
+        let mut file = File::create(&temporary)?;
+        file.write_all(&bytes[..genesis.size as usize])?;
+        sync::file(&file, &temporary, fsync).map_err(io::Error::other)?;
+        fs::rename(&temporary, first)?;
+        sync::directory(directory, fsync).map_err(io::Error::other)?;
+    }
+    Ok(())
+}
+
+/// Removes the file in an archive directory to which `link` leads.
+fn remove_link_target(link: &Path, fsync: Fsync) -> io::Result<()> {
+    let target = link.with_file_name(fs::read_link(link)?);
+    let folder = target.parent().unwrap_or(Path::new("."));
+    // A file that is missing there may only be on a volume that is not mounted, or a crash has come after its removal.
+    let explain = |error| io::Error::other(format!("cannot remove {}: {error}", target.display()));
+    fs::metadata(folder).map_err(explain)?;
+    remove(&target).map_err(explain)?;
+    sync::directory(folder, fsync).map_err(io::Error::other)
+}
+
+fn remove(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}
+
+/// Frees the slots of the files before `end`, including those that a fetched file hides. Then fills all free slots with zeros.
+fn erase_slots(slots: &Slots, end: Option<LogIndex>) -> io::Result<()> {
+    if slots.has_catalog() {
+        slots.begin_reuse()?;
+    }
+    for (slot, content) in slots.contents().into_iter().enumerate() {
+        match content.first_index().zip(end) {
+            Some((LogIndex(1), _)) => {
+                let (genesis, bytes) = genesis_alone(slots.place(slot)).map_err(io::Error::other)?;
+                if bytes.iter().skip(genesis.size as usize).any(|byte| *byte != 0) {
+                    index_file::remove(&genesis);
+                    slots.clear(genesis.place.start + genesis.size, CHUNK_BYTES_MAX as u64 - genesis.size)?;
+                }
+            }
+            Some((first_index, end)) if first_index < end => slots.replace(slot, Content::Remains)?,
+            _ => {}
+        }
+    }
+    slots.sync()?;
+    slots.clear_all_free()
+}
