@@ -78,7 +78,7 @@ pub fn cannot_run(program: &str, if_missing: &str) -> impl FnOnce(io::Error) -> 
 }
 
 /// The hint for data that this program cannot decode.
-pub const SAME_VERSION: &str = "use the version of synod that the network runs";
+pub const SAME_VERSION: &str = synod_daemon::failure::SAME_VERSION;
 
 /// Adds hints to errors.
 pub trait Hint<T> {

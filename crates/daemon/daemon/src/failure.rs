@@ -160,6 +160,9 @@ pub const REMOVED: u8 = 76;
 /// Exit status after a detected rollback of the disk, in this run or an earlier one.
 pub const REFUSED: u8 = 77;
 
+/// The hint for data that this program cannot decode.
+pub const SAME_VERSION: &str = "use the version of synod that the network runs";
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -228,6 +228,8 @@ pub(crate) const KEY_REQUESTS: &str = "synod::provision::requests";
 pub(crate) const OLDER_RECORDS: &str = "synod::provision::older_records";
 /// The files with history that a node fetches from its peers.
 pub(crate) const HISTORY: &str = "synod::provision::history";
+/// The deletion of old data after the retention period.
+pub(crate) const RETENTION: &str = "synod::provision::retention";
 /// The damaged files of the ledger, and their repair.
 pub(crate) const REPAIR: &str = "synod::provision::repair";
 /// The approvals of a recovery.

@@ -28,7 +28,8 @@ use crate::host_failure::{THREADS, WORKER, host_failure};
 use crate::ledger_presence::Presence;
 use crate::node_dir::{ADOPTED_COLLATERAL, DISK, NEXT_SLOT_KEY_FILE, NodeDir, OPERATOR_KEY, SLOT_KEY_FILE};
 use crate::provision::{
-    self, Fetcher, HistoryFetcher, NEXT_KEY, Repairer, Scanner, SignatureCollector, SlotKey, is_caused_by_gap,
+    self, Fetcher, HistoryFetcher, NEXT_KEY, Repairer, Retainer, Scanner, SignatureCollector, SlotKey,
+    is_caused_by_deletion, is_caused_by_gap,
 };
 use crate::setup::{Orders, Routes};
 use crate::{archiving, bucket, decryptor, ledger_origin, log, platform, stall, vm};
@@ -178,6 +179,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
             return Err(presence.explain(&config, &host.refuse(error.to_string())));
         }
         Err(error) if is_caused_by_gap(&error) => return fetch_first(&host),
+        Err(error) if is_caused_by_deletion(&error) => return Err(Failure::new(error, NO_SNAPSHOT)),
         Err(EnclaveError::KeySealed { name, source }) => return Err(platform::refused(name, &source)),
         Err(error @ EnclaveError::Worker(_)) => {
             return Err(Failure::new(error, WORKER));
@@ -203,6 +205,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     }
     history_fetcher.start(enclave.port()).hint(THREADS)?;
     signature_collector.start(enclave.port()).hint(THREADS)?;
+    Retainer::new(dir, &platform, &config, &mut host, enclave.port()).start().hint(THREADS)?;
     host.archiver().map_or(Ok(()), |archiver| archiving::start(archiver, enclave.port())).hint(THREADS)?;
     let scanner = Scanner::new(Repairer::new(dir, &platform, host.ledger_files()));
     let port = enclave.port();
@@ -460,3 +463,6 @@ const QUICK_START_TIME_MAX: Duration = Duration::from_secs(2);
 
 const COMPARE: &str = "synod ledger verify checks the ledger; a node cannot start from a backup or from the ledger of another node, so \
                        add a new node instead, and remove this one";
+
+const NO_SNAPSHOT: &str = "after a deletion, a node can only start from a snapshot, and the log says why none is usable; \
+                           if that cannot be mended, add a new node, and remove this one";

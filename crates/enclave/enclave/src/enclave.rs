@@ -13,6 +13,7 @@ use synod_api::{
 };
 use synod_companion::{CompanionKit, Identity};
 use synod_crypto::{Certificate, LedgerKeys};
+use synod_governance::entries::RetentionStep;
 use synod_governance::gate::Holding;
 use synod_jail::{Launcher, Loader, WorkerHandle, block_on};
 use synod_ledger::{GenesisPublic, SealedBlock, ServiceIdentity, Tip, check_genesis};
@@ -29,7 +30,7 @@ use synod_transport::{
     TlsSetupError,
 };
 use synod_types::boundary::{LogRecord, Restart, SealedFiles, SessionLimits, ToEnclave, ToHost};
-use synod_types::{Decode, Digest, LogIndex, NodeId, TxId, Untrusted, redacted_debug};
+use synod_types::{Decode, Digest, LogIndex, NodeId, Time, TxId, Untrusted, redacted_debug};
 use synod_worker::AdapterKit;
 use tokio::sync::mpsc::unbounded_channel;
 
@@ -188,6 +189,21 @@ impl EnclavePort {
     pub fn report_missing_records(&self, count: u64) {
         self.sessions.service.telemetry.metrics.records_missing.set(count);
         self.manager.event(Event::Holding(Holding::Records { are_missing: count > 0 }));
+    }
+
+    /// The node's snapshots, of which it keeps a confirmed one once it deletes old blocks.
+    pub fn snapshots(&self) -> &CopySource {
+        self.sessions.network.copy_source()
+    }
+
+    /// The network's time.
+    pub fn network_time(&self) -> Time {
+        self.sessions.service.committed.calendar.now()
+    }
+
+    /// Lets the node report a step towards the deletion of old data. Repeat it until the committed tables have it.
+    pub fn report_retention(&self, step: RetentionStep) {
+        self.manager.event(Event::Retention(Box::new(step)));
     }
 
     /// The keys of the nodes, according to the committed ledger.
@@ -378,7 +394,10 @@ impl Enclave {
             }
         })?;
         let ((to_snapshots, inbox), stored, manager) = (channel(), stored_snapshots.clone(), port.manager.clone());
-        spawn("snapshots", &host, move || snapshots::run(&inbox, &stored, snapshot_settings.as_ref(), &manager))?;
+        let keys = Arc::clone(&publisher.keys);
+        spawn("snapshots", &host, move || {
+            snapshots::run(&inbox, &stored, snapshot_settings.as_ref(), &keys.copy, &manager);
+        })?;
         let ((to_reexecution, inbox), shared) = (channel(), Arc::clone(&service));
         spawn("reexecution", &host, move || supervisor::reexecute(inbox, &shared))?;
         let manager = Manager {

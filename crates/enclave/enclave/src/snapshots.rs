@@ -13,7 +13,7 @@ use synod_api::{Contents, Service};
 use synod_jail::{HistorySettings, Loader, PendingSnapshot};
 use synod_ledger::Checkpoint;
 use synod_node::{Event, MapsSink, SHARED_FORMAT, Snapshot, SnapshotFacts, Start};
-use synod_peers::{HistoryFiles, StoredSnapshots};
+use synod_peers::{CopySource, HistoryFiles, StoredSnapshots};
 use synod_transport::ManagerPort;
 use synod_types::{Encode, LogIndex, Seqno};
 
@@ -29,6 +29,7 @@ pub fn run(
     inbox: &Receiver<FullSnapshot>,
     snapshots: &StoredSnapshots,
     settings: Option<&SnapshotSettings>,
+    copy_source: &CopySource,
     manager: &ManagerPort,
 ) {
     while let Ok(FullSnapshot { node, events, worker }) = inbox.recv() {
@@ -40,10 +41,11 @@ pub fn run(
             if history.lists_lost_file(&manifest) {
                 return Err(io::Error::other("it would list a file with history that no peer has; restart the node"));
             }
-            snapshots.complete(index, *kept)?;
+            snapshots.complete(index, usize::MAX)?;
+            let rotation = copy_source.rotate_snapshots(*kept)?;
             let digest = (checkpoint.format == SHARED_FORMAT).then_some(checkpoint.digest);
-            history.note(SnapshotFacts { index, digest, is_copy: false, manifest }, *kept);
-            Ok(checkpoint)
+            history.note(SnapshotFacts { index, digest, is_copy: false, cosigners: node.cosigners(), manifest }, *kept);
+            Ok((checkpoint, rotation))
         });
         match &written {
             Ok(Checkpoint { size, .. }) => {

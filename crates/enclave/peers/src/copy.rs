@@ -108,6 +108,11 @@ pub enum Asked {
     },
     /// Only a frame `NODES`, with the digests of the keys in the committed node list. From protocol 7 on.
     Nodes,
+    /// Only frames `OUTLINE`, with the outline before a [horizon](crate::horizon). From protocol 7 on.
+    Outline {
+        /// The block of the horizon.
+        before: LogIndex,
+    },
 }
 
 impl Asked {
@@ -146,6 +151,7 @@ encode_variants! {
         7 => Missed { after, bytes_min },
         8 => Continued { snapshot, frames, whole_bytes },
         9 => Nodes,
+        10 => Outline { before },
     }
 }
 

@@ -17,6 +17,7 @@ mod channels;
 mod copy;
 mod frame;
 mod history;
+mod horizon;
 mod idle;
 mod locked;
 mod network;

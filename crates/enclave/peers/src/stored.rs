@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_crypto::NodeKey;
+use synod_ledger::SealedBlock;
 use synod_node::{PublicState, is_shared, public_state};
-use synod_types::boundary::{LogRecord, SealedFiles};
-use synod_types::{Digest, LogIndex, Untrusted};
+use synod_types::boundary::{EntryKind, LogRecord, SealedFiles};
+use synod_types::{Decode, Digest, LogIndex, Untrusted};
 
 use crate::signatures::StoredSignatures;
 
@@ -23,6 +24,8 @@ pub struct StoredLedger {
     pub snapshots: StoredSnapshots,
     /// The co-signers' signatures of these.
     pub signatures: StoredSignatures,
+    /// Returns the first record after the deleted part; `None` if nothing is deleted.
+    pub deleted_end: Arc<dyn Fn() -> Option<LogIndex> + Send + Sync>,
 }
 
 /// Reads an outline that ends at or before an index, unless the ledger up to there has at most this many bytes. It fails if that
@@ -53,7 +56,14 @@ impl StoredLedger {
             outline: None,
             snapshots: StoredSnapshots::default(),
             signatures: StoredSignatures::default(),
+            deleted_end: Arc::new(|| None),
         }
+    }
+
+    /// Fails if the ledger has a gap.
+    pub(crate) fn check_complete(&self) -> io::Result<()> {
+        let first_kept = (self.deleted_end)().unwrap_or(LogIndex(2));
+        (self.records)(first_kept).next().transpose().map(drop)
     }
 
     /// The records after the genesis block. Of the files before the one with the record `needed`, it reads only the outline, if the host
@@ -73,6 +83,12 @@ impl StoredLedger {
             None => rest.get_or_insert_with(|| records(next)).next(),
         }))
     }
+}
+
+/// Whether `record` is a block that belongs to an outline.
+pub(crate) fn is_in_outline(record: &LogRecord) -> bool {
+    let is_outlined = |block: SealedBlock| block.header.kind.is_in_outline();
+    record.kind == EntryKind::Block && SealedBlock::from_shared(&record.payload).is_ok_and(is_outlined)
 }
 
 /// The snapshots on a node's disk.

@@ -167,6 +167,7 @@ impl LedgerStore {
         let place = self.folder.place();
         Ok(StoredLedger {
             records: Arc::new(records),
+            deleted_end: Arc::new(|| None),
             snapshots: StoredSnapshots::new(self.sealed(SealedKind::Snapshot).map_err(unreadable(place))?),
             signatures: StoredSignatures::new(self.sealed(SealedKind::Signatures).map_err(unreadable(place))?),
             outline: Some(self.outline_source().map_err(unreadable(place))?),

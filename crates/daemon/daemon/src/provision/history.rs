@@ -8,6 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use synod_enclave::{AgreedFile, EnclavePort, HistoryFiles, LockedNode, StoredLedger, StoredSnapshots};
+use synod_governance::Tables;
 use synod_host::{NodeConfig, dial};
 use synod_tee::Platform;
 use tokio::runtime::Builder;
@@ -96,8 +97,9 @@ impl HistoryFetcher {
             }
             match asked {
                 Asked::Fetched => count -= 1,
-                Asked::DeniedByAll => self.note_denial(file),
-                Asked::DeniedBySome => {}
+                // After a deletion, the next start could not write the file again.
+                Asked::DeniedByAll if !has_horizon(enclave) => self.note_denial(file),
+                Asked::DeniedByAll | Asked::DeniedBySome => {}
                 // The same peers would fail for the other files.
                 Asked::Unanswered => break,
             }
@@ -156,6 +158,11 @@ impl HistoryFetcher {
             self.history.give_up(file, &self.snapshots);
         }
     }
+}
+
+/// Whether the network has let its nodes delete old blocks.
+fn has_horizon(enclave: &EnclavePort) -> bool {
+    Tables::new(&enclave.nodes().tables()).horizon().is_ok_and(|horizon| horizon.is_some())
 }
 
 /// Reads the files in a circle. A read discards a damaged file.

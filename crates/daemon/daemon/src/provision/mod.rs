@@ -9,10 +9,12 @@ mod claims;
 mod copies;
 mod history;
 mod older_records;
+mod outline;
 mod renewal;
 mod repair;
 mod reported_peers;
 mod requests;
+mod retention;
 mod scan;
 mod signatures;
 mod slot_key;
@@ -45,8 +47,9 @@ use crate::{ledger_files, log, platform, stall, vm};
 
 pub use self::accepted_key::AcceptedKey;
 pub use self::history::HistoryFetcher;
-pub use self::older_records::{Fetcher, is_caused_by_gap};
+pub use self::older_records::{Fetcher, is_caused_by_deletion, is_caused_by_gap};
 pub use self::repair::Repairer;
+pub use self::retention::Retainer;
 pub use self::scan::Scanner;
 pub use self::signatures::SignatureCollector;
 pub use self::slot_key::SlotKey;
@@ -123,8 +126,9 @@ pub fn stored_ledger(host: &Host) -> StoredLedger {
 
 fn ledger_of(reader: RecordReader, snapshots: StoredSnapshots) -> StoredLedger {
     let records = record_source(reader.clone());
-    let outline = Some(ledger_files::outline_source(reader));
-    StoredLedger { records, outline, snapshots, signatures: StoredSignatures::default() }
+    let outline = Some(ledger_files::outline_source(reader.clone()));
+    let deleted_end = Arc::new(move || reader.deleted_end());
+    StoredLedger { records, outline, snapshots, signatures: StoredSignatures::default(), deleted_end }
 }
 
 fn record_source(reader: RecordReader) -> RecordSource {

@@ -6,7 +6,9 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use synod_crypto::random_bytes;
-use synod_enclave::{EnclavePort, LockedNode, OlderRecords, StoredLedger};
+use synod_enclave::{EnclavePort, LockedNode, OlderRecords, StoredLedger, StoredSnapshots};
+use synod_governance::Tables;
+use synod_governance::entries::Horizon;
 use synod_host::{Gap, GapWriter, Host, LedgerError, NodeConfig, RecordReader, dial};
 use synod_tee::Platform;
 use synod_types::LogIndex;
@@ -16,8 +18,8 @@ use tokio::time::sleep;
 
 use super::copies::hint;
 use super::renewal::PendingRenewal;
-use super::{SlotKey, VERIFY, record_source};
-use crate::failure::{Failure, Hint};
+use super::{SlotKey, VERIFY, ledger_of, outline, record_source};
+use crate::failure::{Failure, Hint, SAME_VERSION};
 use crate::node_dir::NodeDir;
 use crate::{archiving, ledger_files, log, stall};
 
@@ -31,6 +33,15 @@ pub struct Fetcher {
     renewal: Option<PendingRenewal>,
     /// Whether the records go to the node's bucket, if it has one. They always do once the node has used it.
     may_begin_archive: bool,
+    /// Its tables say which records the peers may have deleted. `None` before the node runs.
+    enclave: Option<EnclavePort>,
+}
+
+/// How an attempt to fill a gap has ended.
+enum Filled {
+    Completely,
+    /// The node has skipped the records before the horizon, and must begin again there.
+    UpToHorizon,
 }
 
 impl Fetcher {
@@ -47,18 +58,24 @@ impl Fetcher {
             ledger: host.record_reader(),
             renewal,
             may_begin_archive: false,
+            enclave: None,
         })
     }
 
     /// For a node that runs, and so knows whether its protocol allows an archive in a bucket. Its [`super::AcceptedKey`] renews its key, if
     /// that is still needed.
     pub fn beside(self, enclave: &EnclavePort) -> Self {
-        Self { renewal: None, may_begin_archive: archiving::is_allowed(enclave), ..self }
+        Self {
+            renewal: None,
+            may_begin_archive: archiving::is_allowed(enclave),
+            enclave: Some(enclave.clone()),
+            ..self
+        }
     }
 
     /// The number of records in the gap.
     pub fn size(&self) -> u64 {
-        self.gap.end().0 - self.gap.start().next().0
+        self.gap.end().0 - self.gap.first_missing().0
     }
 
     /// Runs until the ledger is whole, or `stop` completes. `report` gets the number of missing records.
@@ -71,7 +88,12 @@ impl Fetcher {
         let fetching = async {
             let (begun, mut refused, mut pause) = (Instant::now(), 0, RETRY_DELAY_MAX);
             let mut failed_reads = 0;
-            while let Err(failure) = self.fill(&report, &mut refused, &mut failed_reads).await {
+            loop {
+                let failure = match self.fill(&report, &mut refused, &mut failed_reads).await {
+                    Ok(Filled::Completely) => break,
+                    Ok(Filled::UpToHorizon) => continue,
+                    Err(failure) => failure,
+                };
                 let (error, hint) = (failure.message(), failure.hint());
                 tracing::warn!(target: log::OLDER_RECORDS, error, hint, pause_seconds = pause.as_secs(), "cannot store the older records; trying again later");
                 sleep(pause).await;
@@ -91,23 +113,27 @@ impl Fetcher {
     }
 
     /// Fails only for a cause on this machine. The count of `refused` frames outlasts that, because a false branch may fill the disk.
-    async fn fill(&self, report: &impl Fn(u64), refused: &mut u64, failed_reads: &mut u32) -> Result<(), Failure> {
+    async fn fill(&self, report: &impl Fn(u64), refused: &mut u64, failed_reads: &mut u32) -> Result<Filled, Failure> {
         let (genesis, end) = (self.record(LogIndex(1))?, self.record(self.gap.end())?);
         let reserve_mib = self.config()?.disk_reserve_mib;
         let open_writer = if self.may_begin_archive { Gap::writer_to_bucket } else { Gap::writer };
         let mut writer = stall::watched(|| open_writer(&self.gap, reserve_mib)).hint(DISK)?;
         let stored = record_source(writer.reader());
         let start = self.gap.start();
-        let outline = ledger_files::outline_up_to(&self.ledger, start).hint(ARCHIVE)?;
-        if stored(start).next().is_none() {
+        let deleted_end = (!self.gap.follows_file()).then_some(start);
+        let outline = match deleted_end {
+            Some(_) => self.gap.kept_outline().hint(ARCHIVE)?,
+            None => ledger_files::outline_up_to(&self.ledger, start).hint(ARCHIVE)?,
+        };
+        if self.gap.follows_file() && stored(start).next().is_none() {
             let records = vec![outline.last().unwrap_or(&genesis).clone()];
             stall::watched(|| writer.write(&Append { records, ..Append::default() })).hint(DISK)?;
         }
         let (sender, read_error) = mpsc::channel();
-        let arrived = stored(start.next()).inspect(move |record| {
+        let arrived = stored(self.gap.first_missing()).inspect(move |record| {
             record.as_ref().err().into_iter().for_each(|error| drop(sender.send(synod_host::explained(error))));
         });
-        let mut older = OlderRecords::new(&genesis, &outline, Box::new(arrived), end).hint(VERIFY)?;
+        let mut older = OlderRecords::new(&genesis, &outline, deleted_end, Box::new(arrived), end).hint(VERIFY)?;
         // The fetch would continue before the unreadable file, and drop all later ones. That is right only if the file is lost.
         if let Ok(error) = read_error.try_recv()
             && writer.is_in_bucket()
@@ -120,6 +146,10 @@ impl Fetcher {
         older.refused = *refused;
         let mut delay = RETRY_DELAY_MIN;
         loop {
+            if let Some((horizon, outline)) = self.outline_of_deleted(older.next_index()).await? {
+                drop(writer);
+                return self.skip_deleted(&horizon, outline);
+            }
             // Operators may correct the settings, and members may accept the next key.
             let (config, empty) = (self.config()?, StoredLedger::of(std::iter::empty));
             let slots = SlotKey::read_all(&self.dir, &self.platform)?;
@@ -137,7 +167,7 @@ impl Fetcher {
                     }
                     *refused = older.refused;
                     let Err(error) = fetched? else {
-                        return stall::watched(|| writer.finish()).hint(DISK);
+                        return stall::watched(|| writer.finish()).hint(DISK).map(|()| Filled::Completely);
                     };
                     let hint = hint(&error, &self.dir)
                         .unwrap_or("list a node of this version with the whole ledger under [peers]");
@@ -147,6 +177,27 @@ impl Fetcher {
             sleep(delay).await;
             delay = (delay * 2).min(RETRY_DELAY_MAX);
         }
+    }
+
+    /// The horizon and the outline before it, if the network has let its nodes delete the record `next`, and a peer sends that outline.
+    async fn outline_of_deleted(&self, next: LogIndex) -> Result<Option<(Horizon, Vec<LogRecord>)>, Failure> {
+        let Some(tables) = self.enclave.as_ref().map(|enclave| enclave.nodes().tables()) else { return Ok(None) };
+        let moved = Tables::new(&tables).horizon().hint(SAME_VERSION)?;
+        let Some(horizon) = moved.map(|moved| moved.horizon).filter(|horizon| next.0 < horizon.index) else {
+            return Ok(None);
+        };
+        let ledger = ledger_of(self.ledger.clone(), StoredSnapshots::default());
+        let fetched = outline::fetch(&self.dir, &self.platform, &ledger, &horizon).await?;
+        Ok(fetched.map(|outline| (horizon, outline)))
+    }
+
+    /// Keeps the `outline` before `horizon` in place of those records.
+    fn skip_deleted(&self, horizon: &Horizon, mut outline: Vec<LogRecord>) -> Result<Filled, Failure> {
+        let end = LogIndex(horizon.index).min(self.gap.end());
+        outline.retain(|block| block.index < end);
+        stall::watched(|| self.gap.delete_before(end, &outline)).hint(DISK)?;
+        tracing::info!(target: log::OLDER_RECORDS, before = %end, "skipping the records that the network has deleted");
+        Ok(if end == self.gap.end() { Filled::Completely } else { Filled::UpToHorizon })
     }
 
     fn config(&self) -> Result<NodeConfig, Failure> {
@@ -185,10 +236,17 @@ async fn ask(
 
 /// Whether a start has failed because it needs records in the gap: the node has no usable snapshot.
 pub fn is_caused_by_gap(error: &(dyn Error + 'static)) -> bool {
-    std::iter::successors(Some(error), |error| (*error).source()).any(|error| {
-        let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
-        matches!(inner.and_then(|inner| inner.downcast_ref()), Some(LedgerError::OlderRecordsMissing { .. }))
-    })
+    matches!(ledger_error_in(error), Some(LedgerError::OlderRecordsMissing { .. }))
+}
+
+/// Whether a start has failed because it needs deleted records: the node has no usable snapshot.
+pub fn is_caused_by_deletion(error: &(dyn Error + 'static)) -> bool {
+    matches!(ledger_error_in(error), Some(LedgerError::Deleted { .. }))
+}
+
+fn ledger_error_in<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e LedgerError> {
+    let mut causes = std::iter::successors(Some(error), |error| (*error).source());
+    causes.find_map(|error| error.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref())
 }
 
 const ARCHIVE: &str = "make the ledger and its archive readable";

@@ -463,7 +463,7 @@ async fn new_nodes_verify_the_outline_and_the_older_records() {
 
     let fetch = async |ledger: Vec<LogRecord>, end: LogRecord| {
         *served.lock().unwrap() = ledger;
-        let mut older = OlderRecords::new(&network.genesis, &[], Box::new(std::iter::empty()), end).unwrap();
+        let mut older = OlderRecords::new(&network.genesis, &[], None, Box::new(std::iter::empty()), end).unwrap();
         let ((near, far), mut stored) = (duplex(1 << 20), Vec::new());
         host.accept_at(Listener::Peer, far);
         let append = |append: Append, _| {

@@ -4,17 +4,17 @@ use std::io;
 use std::sync::{Arc, OnceLock};
 
 use synod_kv::{Entry, agreed_part};
-use synod_lsm::CopyPart;
+use synod_lsm::{CopyPart, Rotation};
 use synod_node::{BlockExecutor, MapsEnd, MapsSource, Reexecuted, Reexecution};
 use synod_transport::Lock;
-use synod_types::ActorId;
+use synod_types::{ActorId, Seqno};
 use synod_worker::{Apply, BlockEnv, Call, Configure, Execute, Inconclusive, Outcome, Provenance, Speculations};
 
 use super::entry_check::EntryCheck;
 use super::process::{Process, lost};
 use crate::pipes::{Channel, violation};
 use crate::protocol::blocks::{Outcomes, Reexecute};
-use crate::protocol::storage::{CopyBatch, SnapshotHead, SnapshotPart};
+use crate::protocol::storage::{CopyBatch, HistoryRequest, SnapshotHead, SnapshotPart};
 
 /// The channels of one worker for these conversations.
 pub struct SideChannels {
@@ -42,6 +42,15 @@ impl SideChannels {
     pub fn end_snapshots(&self) {
         self.snapshots.lock().take();
     }
+
+    /// See [`super::WorkerHandle::snapshots_removed`].
+    pub fn snapshots_removed(&self, runs: u64, horizon: Seqno) -> io::Result<bool> {
+        let Some(mut worker) = self.copies.lock().take() else { return Ok(false) };
+        // Without a deadline, because the answer waits for a merge.
+        let are_gone = self.process.guard(worker.ask(&HistoryRequest::SnapshotsRemoved { runs, horizon }))?;
+        *self.copies.lock() = Some(worker);
+        Ok(are_gone)
+    }
 }
 
 /// The worker's part of a snapshot.
@@ -49,11 +58,14 @@ impl SideChannels {
 pub struct PendingSnapshot(pub(super) FutureChannels);
 
 impl PendingSnapshot {
-    /// Lets `write` put the snapshot on disk. Waits for a worker that is starting.
+    /// Lets `write` put the snapshot on disk, and say which older ones it has kept. Waits for a worker that is starting.
     ///
     /// # Errors
     /// Those of `write`, or if the worker ends.
-    pub fn write<T>(self, write: impl FnOnce(&mut dyn MapsSource<io::Error>) -> io::Result<T>) -> io::Result<T> {
+    pub fn write<T>(
+        self,
+        write: impl FnOnce(&mut dyn MapsSource<io::Error>) -> io::Result<(T, Rotation)>,
+    ) -> io::Result<T> {
         let SideChannels { process, snapshots, .. } = self.0.wait().as_deref().ok_or_else(lost)?;
         let mut channel = snapshots.lock();
         let worker = channel.as_mut().ok_or_else(lost)?;
@@ -65,9 +77,10 @@ impl PendingSnapshot {
         let written = write(&mut maps);
         // If the worker ends now, the snapshot is still what `written` says.
         if maps.skip_rest().is_ok() {
-            let _ = process.guard(maps.worker.send(&written.is_ok()));
+            let rotation = written.as_ref().ok().map(|(_, rotation)| *rotation);
+            let _ = process.guard(maps.worker.send(&rotation));
         }
-        written
+        written.map(|(result, _)| result)
     }
 }
 
@@ -203,7 +216,7 @@ pub struct HistoryCopy {
 impl HistoryCopy {
     pub(super) fn begin(channels: Arc<SideChannels>) -> io::Result<Self> {
         let mut worker = channels.copies.lock().take().ok_or_else(|| io::Error::other("another copy has not ended"))?;
-        let has_files = channels.process.step(|| worker.ask(&true))?;
+        let has_files = channels.process.step(|| worker.ask(&HistoryRequest::Copy))?;
         let copy = Self { channels, worker: Some(worker), batch: Vec::new().into_iter() };
         if has_files { Ok(copy) } else { Err(io::Error::other("this node keeps history in memory")) }
     }

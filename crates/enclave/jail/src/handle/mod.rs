@@ -229,6 +229,16 @@ impl WorkerHandle {
         HistoryCopy::begin(channels.ok_or_else(process::lost)?)
     }
 
+    /// Tells the worker that the snapshots with fewer complete `runs` are removed. Returns whether it has removed all files with history that it
+    /// has dropped before `horizon`. This may wait for a merge.
+    ///
+    /// # Errors
+    /// If no worker runs, or it ends meanwhile.
+    pub fn snapshots_removed(&self, runs: u64, horizon: Seqno) -> io::Result<bool> {
+        let channels = self.0.commands.lock().channels.get().cloned().flatten();
+        channels.ok_or_else(process::lost)?.snapshots_removed(runs, horizon)
+    }
+
     /// Drops the unsent commands, and begins those for a worker that has the state of the last commit.
     fn rebase(&self, commands: &mut Commands) {
         std::mem::take(&mut commands.outlet).close();

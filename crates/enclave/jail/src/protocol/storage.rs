@@ -2,8 +2,9 @@
 //!
 //! ```text
 //! snapshots  after each Command::Snapshot, the worker sends SnapshotHead, SnapshotPart::Entries*, SnapshotPart::End;
-//!            the manager says whether the snapshot is on disk. A worker that cannot write its history sends only `None`
-//! copies     the manager sends `true` to begin and for each next CopyBatch, and `false` to end
+//!            the manager sends the Rotation if the snapshot is on disk, and otherwise `None`. A worker that cannot write its history sends only `None`
+//! copies     the manager sends HistoryRequest::Copy to begin, then `true` for each next CopyBatch, and `false` to end.
+//!            Or it sends HistoryRequest::SnapshotsRemoved, and learns whether the deleted files are gone
 //! files      the worker sends a FileRequest, and gets a FileResponse
 //! ```
 
@@ -11,7 +12,7 @@ use bytes::Bytes;
 use synod_kv::Entry;
 use synod_lsm::CopyPart;
 use synod_types::codec::field::{List, Text};
-use synod_types::{ActorId, Encoder, encode_fields, encode_variants};
+use synod_types::{ActorId, Encoder, Seqno, encode_fields, encode_variants};
 
 use super::{ANY, BYTES};
 
@@ -26,6 +27,22 @@ pub struct SnapshotHead {
 pub enum SnapshotPart {
     Entries(Bytes),
     End { manifest: Bytes },
+}
+
+pub enum HistoryRequest {
+    Copy,
+    /// The arguments of [`synod_lsm::Store::snapshots_removed`].
+    SnapshotsRemoved {
+        runs: u64,
+        horizon: Seqno,
+    },
+}
+
+encode_variants! {
+    HistoryRequest as "request about history" {
+        0 => Copy,
+        1 => SnapshotsRemoved { runs, horizon },
+    }
 }
 
 pub enum CopyBatch {

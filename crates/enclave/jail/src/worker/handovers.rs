@@ -2,18 +2,18 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender};
+use std::sync::mpsc::{Receiver, Sender, channel};
 
 use bytes::Bytes;
 use synod_kv::{HistoryError, RUN_BYTES, agreed_part};
-use synod_lsm::{CopyPart, Latest, PendingState};
+use synod_lsm::{CopyPart, Latest, PendingState, Rotation};
 use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_worker::{Outcome, Reexecutor, WorkerSnapshot};
 
 use super::history::{ToHistory, settle};
 use crate::pipes::Channel;
 use crate::protocol::blocks::{Outcomes, Reexecute};
-use crate::protocol::storage::{BATCH_BYTES, CopyBatch, EntryBatch, SnapshotHead, SnapshotPart};
+use crate::protocol::storage::{BATCH_BYTES, CopyBatch, EntryBatch, HistoryRequest, SnapshotHead, SnapshotPart};
 
 /// Sends each of the `states` to the manager, which seals it.
 pub fn send_snapshots(
@@ -38,10 +38,10 @@ pub fn send_snapshots(
             manager.send(&SnapshotPart::Entries(full))?;
         }
         manager.send(&SnapshotPart::Entries(batch.take()))?;
-        let is_written = manager.ask(&SnapshotPart::End { manifest: manifest.into() })?;
-        if let Some(files) = state.disk_maps().filter(|_| is_written) {
+        let rotation: Option<Rotation> = manager.ask(&SnapshotPart::End { manifest: manifest.into() })?;
+        if let Some((files, rotation)) = state.disk_maps().zip(rotation) {
             // That thread ends only after this one.
-            let _ = history.send(ToHistory::SnapshotCompleted(Arc::clone(files)));
+            let _ = history.send(ToHistory::SnapshotCompleted(Arc::clone(files), rotation));
         }
     }
     Ok(())
@@ -82,10 +82,17 @@ fn within_a_block(outcomes: Vec<Outcome>) -> Outcomes {
     Outcomes(if outcomes.iter().map(size).sum::<usize>() <= BLOCK_BYTES_MAX { outcomes } else { Vec::new() })
 }
 
-/// Sends the files with history for nodes that join, as they are when each copy begins.
-pub fn send_copies(mut manager: Channel, latest: Option<&Latest>) -> io::Result<()> {
+/// Sends the files with history for nodes that join, as they are when each copy begins. Also passes removals of snapshots on to the
+/// thread with the `history`.
+pub fn send_copies(mut manager: Channel, latest: Option<&Latest>, history: &Sender<ToHistory>) -> io::Result<()> {
     loop {
-        manager.receive::<bool>()?;
+        if let HistoryRequest::SnapshotsRemoved { runs, horizon } = manager.receive()? {
+            let (answer, are_gone) = channel();
+            // A worker without files has no such thread, and keeps all history in memory.
+            drop(history.send(ToHistory::SnapshotsRemoved { runs, horizon, answer }));
+            manager.send(&are_gone.recv().unwrap_or(false))?;
+            continue;
+        }
         let files = latest.map(Latest::get);
         manager.send(&files.is_some())?;
         let mut parts = files.iter().flat_map(|files| files.copy_parts());

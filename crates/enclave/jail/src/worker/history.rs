@@ -9,7 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use synod_kv::{DiskMaps, State};
-use synod_lsm::{Latest, ManifestRefused, PendingState, Snapshots, Store};
+use synod_lsm::{Latest, ManifestRefused, PendingState, Rotation, Snapshots, Store};
 use synod_types::Seqno;
 use synod_types::boundary::SealedFiles;
 use synod_worker::{Reader, Worker};
@@ -23,7 +23,9 @@ pub enum ToHistory {
     /// A snapshot waits for files.
     Wanted,
     /// The node has completed a snapshot, which uses these files.
-    SnapshotCompleted(Arc<dyn DiskMaps>),
+    SnapshotCompleted(Arc<dyn DiskMaps>, Rotation),
+    /// The node has removed the snapshots from before a deletion: see [`Store::snapshots_removed`].
+    SnapshotsRemoved { runs: u64, horizon: Seqno, answer: Sender<bool> },
 }
 
 /// The files, and the size at which entries move there.
@@ -76,7 +78,11 @@ impl HistoryStore {
                     self.store.forget_failures();
                     self.flush(reader, Store::flush);
                 }
-                Some(ToHistory::SnapshotCompleted(files)) => self.store.snapshot_completed(&*files),
+                Some(ToHistory::SnapshotCompleted(files, rotation)) => self.store.snapshots_rotated(&*files, rotation),
+                Some(ToHistory::SnapshotsRemoved { runs, horizon, answer }) => {
+                    // If the other thread has ended, so does the process.
+                    let _ = answer.send(self.store.snapshots_removed(runs, horizon));
+                }
                 None => return Ok(()),
             }
         }

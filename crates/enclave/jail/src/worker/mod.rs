@@ -77,13 +77,17 @@ pub fn serve(kits: &[AdapterKit], companions: &[CompanionKit], descriptors: Desc
     if let Some(history) = history {
         let reader = worker.reader();
         spawn("history", exit, move || history.run(&history_inbox, &reader))?;
+    } else {
+        // Otherwise, a request would wait for its answer for ever.
+        drop(history_inbox);
     }
 
     let answers = answers.map(|pipe| AnswerPipe::new(io::PipeWriter::from(pipe)));
     let commits = Arc::clone(&answers[Lane::Commits as usize]);
     let dispatcher = Dispatcher::start(worker.reader(), companions, latest.clone(), answers, cores)?;
     spawn("queries", exit, move || dispatcher.run(Receiver::new(queries)))?;
-    spawn("copies", exit, move || handovers::send_copies(copies, latest.as_ref()))?;
+    let for_removals = to_history.clone();
+    spawn("copies", exit, move || handovers::send_copies(copies, latest.as_ref(), &for_removals))?;
 
     let (to_snapshots, states) = channel();
     spawn("snapshots", exit, move || handovers::send_snapshots(snapshots, states, &to_history))?;

@@ -106,7 +106,7 @@ impl LockedNode {
     }
 
     /// Proves what this node runs, and asks for a copy.
-    pub(super) async fn request_copy<S>(&self, io: S, asked: Asked) -> Result<(TlsStream<S>, Sending), ProvisionError>
+    pub(crate) async fn request_copy<S>(&self, io: S, asked: Asked) -> Result<(TlsStream<S>, Sending), ProvisionError>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {

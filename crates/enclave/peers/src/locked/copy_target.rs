@@ -61,7 +61,7 @@ pub struct CopyTarget<'h> {
 }
 
 /// The connection on which a copy arrives, and the node that sends it.
-pub(super) struct Sending {
+pub(crate) struct Sending {
     pub exporter: [u8; 32],
     /// The digest of the node's key.
     pub key: Digest,

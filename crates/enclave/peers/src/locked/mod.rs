@@ -55,7 +55,7 @@ use crate::tls::{KEYS_PROTOCOLS, applicant_tls, dial_name, has_chosen, peer_tls}
 
 /// A node that waits for the network's keys.
 pub struct LockedNode {
-    network: Digest,
+    pub(crate) network: Digest,
     certificate: Certificate,
     key: NodeKey,
     /// All keys that the node has had, as far as it still has them. Each may open shares.

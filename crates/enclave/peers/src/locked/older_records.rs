@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 use synod_ledger::{SealedBlock, Verifier};
-use synod_types::Decode;
+use synod_types::{Decode, LogIndex};
 use synod_types::boundary::{Append, EntryKind, LogRecord};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
@@ -32,13 +32,14 @@ pub struct OlderRecords {
 
 impl OlderRecords {
     /// Continues after the valid ones of the `stored` records, which follow `genesis` and the node's own `outline` up to the gap. `end` is
-    /// the first block after the gap.
+    /// the first block after the gap. If the gap follows the deleted part of the ledger, that ends at `deleted_end`.
     ///
     /// # Errors
     /// If `genesis` is no genesis block, or the outline does not follow it.
     pub fn new(
         genesis: &LogRecord,
         outline: &[LogRecord],
+        deleted_end: Option<LogIndex>,
         stored: Stored<LogRecord>,
         end: LogRecord,
     ) -> Result<Self, ProvisionError> {
@@ -46,12 +47,18 @@ impl OlderRecords {
         let (mut first, mut frames) = (Verifier::new(), RecordFrames::new(network));
         first.file(NAME, file, |_| ()).map_err(invalid)?;
         outline.iter().try_for_each(|record| first.skip_to(record).map(drop)).map_err(invalid)?;
+        deleted_end.into_iter().for_each(|end| first.skip_deleted(end));
         let mut older = Self { verifier: first.clone(), first, end, refused: 0 };
         let stored = stored.map_while(|record| Some(record.ok()?.danger_unchecked("verified below")));
         let _ = stored
             .filter_map(|record| frames.push(&record))
             .try_for_each(|frame| older.verify(frame.slice(1..)).map(drop));
         Ok(older)
+    }
+
+    /// The first record that is still missing.
+    pub fn next_index(&self) -> LogIndex {
+        self.verifier.next_index()
     }
 
     /// How many records are still missing.
@@ -179,7 +186,8 @@ mod tests {
         let (first, begun) = view_after(&genesis.tip, 1);
         let (second, end) = view_after(&begun.tip, 2);
         let stored = Box::new(std::iter::empty());
-        let mut older = OlderRecords::new(&genesis.block.to_record(), &[], stored, end.block.to_record()).unwrap();
+        let mut older =
+            OlderRecords::new(&genesis.block.to_record(), &[], None, stored, end.block.to_record()).unwrap();
 
         assert!(older.verify([&first[..], b"SYNR"].concat().into()).is_err(), "a torn tail");
         older.verify(view_after(&genesis.tip, 9).0).expect("a false branch is valid at first");

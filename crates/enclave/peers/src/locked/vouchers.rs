@@ -14,8 +14,8 @@ use synod_governance::Tables;
 use synod_governance::protocol::Feature;
 use synod_ledger::{Cosigners, SealedBlock, Tip, Verifier};
 use synod_node::{Audit, ForeignSnapshot, ReceivedState, SnapshotRefused, TrustAnchor, Voucher};
-use synod_types::boundary::{EntryKind, LogRecord};
-use synod_types::{Decode, Digest, LogIndex, NodeId, Seqno};
+use synod_types::boundary::LogRecord;
+use synod_types::{Digest, LogIndex, NodeId, Seqno};
 use tokio::time::sleep;
 
 use super::certified_copy::{Confirmation, Confirmations, confirm};
@@ -23,7 +23,7 @@ use super::copy_target::LOG_TARGET;
 use super::{LockedNode, keys_with};
 use crate::copy::invalid;
 use crate::provisioning::ProvisionError;
-use crate::stored::{Parts, StoredLedger};
+use crate::stored::{Parts, StoredLedger, is_in_outline};
 
 /// What a node with a new key knows.
 pub struct Vouching<'v> {
@@ -266,9 +266,4 @@ impl CheckedOutline {
         let nodes = self.tip.signers.keys().nodes.iter();
         nodes.filter_map(|(slot, key)| Some((key.digest(), cosigners.key(*slot)?.digest()))).collect()
     }
-}
-
-fn is_in_outline(record: &LogRecord) -> bool {
-    let is_outlined = |block: SealedBlock| block.header.kind.is_in_outline();
-    record.kind == EntryKind::Block && SealedBlock::from_shared(&record.payload).is_ok_and(is_outlined)
 }

@@ -1,5 +1,6 @@
 //! The sender of a copy: reads the keys, the snapshot, the ledger and the history, and sends them as frames.
 
+mod base;
 mod certified;
 mod shared;
 
@@ -38,6 +39,7 @@ pub struct CopySource {
     confirmed: Lock<Option<LogIndex>>,
     /// The same while the network has co-signatures.
     cosigned: Lock<Option<LogIndex>>,
+    base: Lock<base::Base>,
     /// A committed block, and the chain up to it: that with the digest, the last governance transaction, or a later one.
     committed: Lock<(LogIndex, Digest)>,
     /// The copies of shared snapshots. Each takes much of a disk and a core.
@@ -58,6 +60,7 @@ impl CopySource {
             history_files,
             confirmed,
             cosigned: Lock::new(None),
+            base: Lock::default(),
             committed: Lock::new(Default::default()),
             copies: Quota::new(COPIES_MAX, COPIES_OF_NODE_MAX),
             unshared_copy: Quota::new(1, 1),
@@ -130,6 +133,9 @@ impl KeyProvider {
             let send =
                 move |sender: &_| send_records(provider.network, (provider.copy.ledger.records)(from), to, sender);
             stream(send, tls).await?;
+        } else if let Asked::Outline { before } = asked {
+            let Some(_turn) = take_turn() else { return write_frame(tls, &[BUSY]).await };
+            stream(move |sender: &_| provider.copy.ledger.send_outline_before(before, sender), tls).await?;
         } else if let Asked::History { file } = asked {
             let Some(_turn) = take_turn() else { return write_frame(tls, &[BUSY]).await };
             if let Some(history) = self.copy.history_files.clone() {
@@ -184,8 +190,7 @@ impl KeyProvider {
             // Newer ones have replaced it, and the ledger does not contain their digests yet.
             return Ok(());
         }
-        // Fails if this ledger has a gap.
-        (self.copy.ledger.records)(LogIndex(2)).next().transpose()?;
+        self.copy.ledger.check_complete()?;
         let send = |kind: u8, content: &[u8]| send_frame(sender, [&[kind], content].concat().into());
         // Now, because a receiver that members remove during the copy gets nothing from afterwards.
         let history = self.copy.history.get().ok_or(ErrorKind::Unsupported)?.copy_history()?;

@@ -6,6 +6,8 @@ use synod_kv::{Entry, Payer};
 use synod_types::Seqno;
 
 use super::ACTOR;
+use synod_lsm::Rotation;
+
 use crate::handle::handovers::{FutureChannels, PendingSnapshot, SideChannels};
 use crate::handle::outlet::Outlet;
 use crate::pipes::{Channel, Descriptors, Pipes};
@@ -37,7 +39,9 @@ fn a_worker_cannot_add_governance_to_a_snapshot() {
     {
         let (channels, mut worker) = snapshot_channels();
         send_snapshot(&mut worker, map, payer);
-        assert_eq!(PendingSnapshot(channels).write(|maps| maps.for_each(&mut |_| Ok(()))).is_ok(), is_allowed, "{map}");
+        let written =
+            PendingSnapshot(channels).write(|maps| Ok((maps.for_each(&mut |_| Ok(()))?, Rotation::newest(2))));
+        assert_eq!(written.is_ok(), is_allowed, "{map}");
     }
 }
 
@@ -47,8 +51,10 @@ fn a_full_disk_does_not_affect_the_next_snapshot() {
     for has_space in [false, true] {
         send_snapshot(&mut worker, "log.messages", 1);
         let mut write = |_: Entry<'_>| if has_space { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) };
-        assert_eq!(PendingSnapshot(channels.clone()).write(|maps| maps.for_each(&mut write)).is_ok(), has_space);
-        assert_eq!(worker.receive::<bool>().unwrap(), has_space);
+        let written =
+            PendingSnapshot(channels.clone()).write(|maps| Ok((maps.for_each(&mut write)?, Rotation::newest(2))));
+        assert_eq!(written.is_ok(), has_space);
+        assert_eq!(worker.receive::<Option<Rotation>>().unwrap().is_some(), has_space);
     }
 }
 

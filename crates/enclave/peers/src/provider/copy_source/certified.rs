@@ -29,8 +29,7 @@ impl KeyProvider {
         sender: &Sender<Frame>,
     ) -> io::Result<()> {
         let Some(mut export) = self.export(index, &session)? else { return Ok(()) };
-        // Fails if this ledger has a gap.
-        (self.copy.ledger.records)(LogIndex(2)).next().transpose()?;
+        self.copy.ledger.check_complete()?;
         send(sender, CERTIFIED, &[])?;
         // The snapshot has the chain.
         send(sender, KEYS, &self.seal_keys(Digest::default(), &session, exporter))?;

@@ -55,8 +55,7 @@ impl KeyProvider {
         if !ledger.snapshots.list()?.contains(&index) || committed.is_none() && snapshot.facts.is_copy {
             return Ok(());
         }
-        // Fails if this ledger has a gap.
-        (ledger.records)(LogIndex(2)).next().transpose()?;
+        ledger.check_complete()?;
         if committed.is_none() {
             send(sender, CERTIFIED, &[])?;
         }
@@ -95,6 +94,9 @@ impl KeyProvider {
 
 /// Whether a node whose ledger ends at `last` should copy `snapshot`, instead of applying more than `bytes_min` bytes before it.
 fn is_far_behind(ledger: &StoredLedger, last: LogIndex, snapshot: LogIndex, bytes_min: u64) -> io::Result<bool> {
+    if (ledger.deleted_end)().is_some_and(|end| last.0 < end.0 - 1) {
+        return Ok(true);
+    }
     // Between two snapshots, the ledger grows by at least the size of one. Fewer records cost less than the state.
     if ledger.snapshots.list()?.iter().take(2).any(|index| *index <= last) {
         return Ok(false);

@@ -1,0 +1,268 @@
+//! Takes a running node through the steps of retention, which `retention.rs` of `synod-governance` explains: it agrees to horizons, and
+//! deletes its files from before them.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use synod_enclave::{EnclavePort, StoredLedger};
+use synod_governance::Tables;
+use synod_governance::entries::{Deletion, Horizon, HorizonMove, Retention, RetentionStep};
+use synod_host::{Host, LedgerFiles, NodeConfig};
+use synod_ledger::{BlockHeader, SealedBlock};
+use synod_tee::Platform;
+use synod_types::boundary::{EntryKind, LogRecord};
+use synod_types::{Decode, Digest, LogIndex, NodeId, Seqno, Time};
+use tokio::runtime::Builder;
+
+use super::{VERIFY, outline, stored_ledger};
+use crate::failure::{Failure, Hint, SAME_VERSION};
+use crate::node_dir::NodeDir;
+use crate::{clock, log};
+
+/// The steps of one node.
+pub struct Retainer {
+    dir: NodeDir,
+    platform: Arc<Platform>,
+    network: Digest,
+    archive_directory: Option<PathBuf>,
+    files: LedgerFiles,
+    ledger: StoredLedger,
+    enclave: EnclavePort,
+    /// The headers of the first blocks of files, by their first records. A file may have to come from a bucket.
+    first_blocks: BTreeMap<LogIndex, BlockHeader>,
+    /// The last horizon that the node has found in its own ledger.
+    offer: Option<Horizon>,
+    searched_at: Option<Instant>,
+    /// The last deletion of this process.
+    deletion: Option<Deletion>,
+}
+
+impl Retainer {
+    /// For the node in `dir`, which has this `config`, `host` and `enclave`.
+    pub fn new(
+        dir: &NodeDir,
+        platform: &Arc<Platform>,
+        config: &NodeConfig,
+        host: &mut Host,
+        enclave: EnclavePort,
+    ) -> Self {
+        Self {
+            dir: dir.clone(),
+            platform: Arc::clone(platform),
+            network: config.network,
+            archive_directory: config.archive_directory().map(Into::into),
+            files: host.ledger_files(),
+            ledger: stored_ledger(host),
+            enclave,
+            first_blocks: BTreeMap::new(),
+            offer: None,
+            searched_at: None,
+            deletion: None,
+        }
+    }
+
+    /// Starts a thread. It ends with the process, which a deletion survives at any step.
+    ///
+    /// # Errors
+    /// If the operating system refuses a thread or a runtime.
+    pub fn start(mut self) -> io::Result<()> {
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        let run = move || {
+            let mut pause = LOOK_INTERVAL;
+            loop {
+                thread::sleep(pause);
+                match runtime.block_on(self.next_step()) {
+                    Ok(step) => {
+                        step.into_iter().for_each(|step| self.enclave.report_retention(step));
+                        pause = LOOK_INTERVAL;
+                    }
+                    Err(failure) => {
+                        let error = failure.message();
+                        tracing::warn!(target: log::RETENTION, error, hint = failure.hint(), "cannot delete old data");
+                        pause = (pause * 2).min(RETRY_DELAY_MAX);
+                    }
+                }
+            }
+        };
+        thread::Builder::new().name("retention".into()).spawn(run).map(drop)
+    }
+
+    /// Does what is due, and returns what governance must learn of it.
+    async fn next_step(&mut self) -> Result<Option<RetentionStep>, Failure> {
+        let state = self.enclave.nodes().tables();
+        let tables = Tables::new(&state);
+        let Some(node) = self.enclave.listed_slot() else { return Ok(None) };
+        let time = clock::now().min(self.enclave.network_time());
+        let noticed = RetentionStep::Noticed { time: time.0 };
+        if tables.is_retention_step_due(node, noticed, time).hint(SAME_VERSION)? {
+            return Ok(Some(noticed));
+        }
+        let moved = tables.horizon().hint(SAME_VERSION)?;
+        // Before the next horizon, which would otherwise void the confirmations again and again.
+        if let Some(moved) = moved
+            && tables.deletion(node).hint(SAME_VERSION)?.is_none()
+        {
+            return Ok(self.delete(&moved).await?.map(RetentionStep::Deleted));
+        }
+        let Some(retention) = tables.retention().hint(SAME_VERSION)? else { return Ok(None) };
+        if !tables.may_move_horizon(node, time).hint(SAME_VERSION)? || self.files.has_gap() {
+            return Ok(None);
+        }
+        if self.searched_at.is_none_or(|at| at.elapsed() >= retention.interval().min(SEARCH_INTERVAL_MAX)) {
+            self.searched_at = Some(Instant::now());
+            self.offer = self.next_horizon(tables, node, retention, time)?;
+        }
+        Ok(self.offer.map(|horizon| RetentionStep::Ready { time: time.0, horizon }))
+    }
+
+    /// The latest horizon to which `node` can agree at this `time`, unless it has done so already.
+    ///
+    /// Each node proposes one horizon, and then adopts later ones of the others. So all soon name the same block.
+    fn next_horizon(
+        &mut self,
+        tables: Tables<'_>,
+        node: NodeId,
+        retention: Retention,
+        time: Time,
+    ) -> Result<Option<Horizon>, Failure> {
+        let Some(base) = self.enclave.snapshots().base_snapshot().hint(DIRECTORY)? else { return Ok(None) };
+        let readiness = tables.readiness().hint(SAME_VERSION)?;
+        let agreed = readiness.get(&node).and_then(|own| own.next);
+        let in_force = tables.horizon().hint(SAME_VERSION)?.map(|moved| moved.horizon);
+        let after = LogIndex(agreed.or(in_force).map_or(GENESIS.0, |last| last.index));
+
+        let mut candidates: Vec<_> = readiness.values().filter_map(|other| other.next).collect();
+        candidates.retain(|other| (after.0 + 1..=base.0).contains(&other.index));
+        candidates.retain(|other| retention.has_expired(Time(other.time), time));
+        if agreed.is_none()
+            && let Some(index) = self.last_expired_block(after, base, retention, time)?
+        {
+            let own = self.ledger.horizon_at(self.network, index).hint(VERIFY)?.0;
+            // The host has chosen that block.
+            candidates.extend(Some(own).filter(|own| own.index <= base.0));
+            self.offer = Some(own);
+        }
+        candidates.sort_unstable();
+        candidates.dedup();
+        // A liar may name any index, so an error here says nothing about this node's ledger.
+        let is_in_ledger = |other: &Horizon| {
+            self.offer == Some(*other)
+                || self.ledger.horizon_at(self.network, LogIndex(other.index)).is_ok_and(|(own, _)| own == *other)
+        };
+        Ok(candidates.into_iter().rfind(is_in_ledger))
+    }
+
+    /// The first block of the last file that begins `after` a record, by the `base` snapshot, and before the retention period.
+    fn last_expired_block(
+        &mut self,
+        after: LogIndex,
+        base: LogIndex,
+        retention: Retention,
+        time: Time,
+    ) -> Result<Option<LogIndex>, Failure> {
+        let mut starts = self.files.reader.file_starts().hint(DIRECTORY)?;
+        starts.retain(|start| after.max(GENESIS.next()) < *start && *start <= base);
+        self.first_blocks.retain(|start, _| *start > after);
+        let mut found = None;
+        let mut remaining = &starts[..];
+        // Times never decrease.
+        while let Some(start) = remaining.get(remaining.len() / 2) {
+            let header = self.first_block(*start)?;
+            if retention.has_expired(header.time, time) {
+                found = Some(header.index);
+                remaining = &remaining[remaining.len() / 2 + 1..];
+            } else {
+                remaining = &remaining[..remaining.len() / 2];
+            }
+        }
+        Ok(found)
+    }
+
+    /// The unverified header of the first block from the record `start` on.
+    fn first_block(&mut self, start: LogIndex) -> Result<BlockHeader, Failure> {
+        if let Some(header) = self.first_blocks.get(&start) {
+            return Ok(header.clone());
+        }
+        for record in (self.ledger.records)(start) {
+            let record = record.hint(VERIFY)?.danger_unchecked("a horizon is verified before the node agrees to it");
+            if record.kind == EntryKind::Block {
+                let header = SealedBlock::from_shared(&record.payload).hint(VERIFY)?.header;
+                self.first_blocks.insert(start, header.clone());
+                return Ok(header);
+            }
+        }
+        Err(Failure::new(format!("the ledger has no block after record {start}"), VERIFY))
+    }
+
+    /// Deletes the snapshots, the history and the blocks before the `moved` horizon. `None` while it must wait.
+    async fn delete(&mut self, moved: &HorizonMove) -> Result<Option<Deletion>, Failure> {
+        let horizon = &moved.horizon;
+        if let Some(done) = self.deletion.filter(|done| done.horizon == horizon.index) {
+            return Ok(Some(done));
+        }
+        let oldest_history = self.enclave.snapshots().remove_history_before(moved).hint(DIRECTORY)?;
+        // The thread that fills a gap skips what the others have deleted.
+        let Some(oldest_history) = oldest_history.filter(|_| !self.files.has_gap()) else { return Ok(None) };
+        let first_kept = self.first_kept_block(horizon)?;
+        if let Some(end) =
+            first_kept.as_ref().map(|header| header.index).filter(|end| Some(*end) > self.files.deleted_end())
+        {
+            let mut blocks = self.outline_before(horizon).await?;
+            blocks.retain(|block| block.index < end);
+            self.files.delete_before(end, &blocks).hint(DIRECTORY)?;
+        }
+        if !self.files.erase_deleted(self.archive_directory.as_deref()).hint(ARCHIVE)? {
+            return Ok(None);
+        }
+        let oldest_block = first_kept.map_or(Seqno(1), |header| header.first_seqno);
+        let oldest_remaining = oldest_history.min(oldest_block);
+        tracing::info!(target: log::RETENTION, horizon = horizon.seqno, %oldest_remaining, "deleted old blocks and history");
+        self.deletion = Some(Deletion { horizon: horizon.index, oldest_remaining: oldest_remaining.0 });
+        Ok(self.deletion)
+    }
+
+    /// The block with which the last file begins that has nothing from before `horizon`, or else the file before. This node's files may end
+    /// elsewhere than those of the node that has proposed the horizon.
+    fn first_kept_block(&mut self, horizon: &Horizon) -> Result<Option<BlockHeader>, Failure> {
+        let starts = self.files.reader.file_starts().hint(DIRECTORY)?;
+        for start in starts.into_iter().rev().filter(|start| GENESIS.next() < *start && start.0 <= horizon.index) {
+            let header = self.first_block(start)?;
+            // A verifier can only continue with a block.
+            if header.index == start {
+                return Ok(Some(header));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The outline on which the nodes have agreed: this node's own, or else that of a peer.
+    async fn outline_before(&self, horizon: &Horizon) -> Result<Vec<LogRecord>, Failure> {
+        let error = match self.ledger.horizon_at(self.network, LogIndex(horizon.index)) {
+            Ok((own, blocks)) if own == *horizon => return Ok(blocks),
+            Ok(_) => "it differs from that of the other nodes".into(),
+            Err(error) => synod_host::explained(&error),
+        };
+        tracing::warn!(target: log::RETENTION, %error, "the outline of this node's ledger is not usable; asking its peers");
+        let fetched = outline::fetch(&self.dir, &self.platform, &self.ledger, horizon).await?;
+        fetched.ok_or("no peer has sent the outline before the horizon").hint("list a running node under [peers]")
+    }
+}
+
+const GENESIS: LogIndex = LogIndex(1);
+
+const DIRECTORY: &str = "check the ledger's directory";
+
+const ARCHIVE: &str = "make the ledger's directory and the node's archive writable";
+
+/// How soon a node notices the next step of a deletion.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The longest pause between two searches for a horizon. Each lists all files of the ledger.
+const SEARCH_INTERVAL_MAX: Duration = Duration::from_secs(60);
+
+/// The longest pause after a step of a deletion has failed.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
