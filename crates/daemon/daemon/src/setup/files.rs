@@ -103,7 +103,10 @@ impl Upload {
         };
         if part.offset == 0 {
             self.abandon();
-            files.remove(number);
+            // A complete payload replaces the earlier one. Its removal would tell backups that the payload was deleted.
+            if kind != SealedKind::Payloads {
+                files.remove(number);
+            }
         }
         self.0 = Some(Incomplete { files: Arc::clone(&files), next: (kind, number, end) });
         files.append(number, &part.bytes).inspect_err(|_| self.abandon())?;
@@ -116,8 +119,10 @@ impl Upload {
 
     /// Removes an incomplete file. The node would otherwise append its own file of that number to it.
     pub fn abandon(&mut self) {
-        if let Some(Incomplete { files, next: (_, number, _) }) = self.0.take() {
-            files.remove(number);
+        match self.0.take() {
+            Some(Incomplete { files, next: (SealedKind::Payloads, id, _) }) => files.discard(id),
+            Some(Incomplete { files, next: (_, number, _) }) => files.remove(number),
+            None => {}
         }
     }
 }

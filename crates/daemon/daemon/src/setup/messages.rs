@@ -23,6 +23,8 @@ pub mod path {
     /// `GET` with `/INDEX`: a chunk file that begins with this record. `POST` stores a chunk file. The paths of
     /// [snapshots, history and payloads](crate::setup::FilesPath) begin with it too.
     pub const LEDGER: &str = "/setup/ledger";
+    /// `GET`: the IDs of the payloads that the node has recently deleted on purpose.
+    pub const DELETED_PAYLOADS: &str = "/setup/ledger/deleted-payloads";
     /// `GET`: the proposal that adds the node as a new one. `POST` with the approvals continues the ledger.
     pub const RECOVERY: &str = "/setup/recovery";
     /// `GET`: the end of the node's log. `POST` with the name of a level sets it.

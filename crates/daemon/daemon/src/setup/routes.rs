@@ -171,6 +171,7 @@ impl Routes {
             (path::RECOVERY, _) => {
                 self.in_turn(|routes| Ok(Reply::text(200, proposal_as_new_node(&routes.dir)?))).await
             }
+            (path::DELETED_PAYLOADS, _) => self.in_turn(Self::deleted_payloads).await,
             (_, Some(index @ 1..)) => {
                 let index = LogIndex(index);
                 // The first attempt may meet a write in progress.
@@ -198,6 +199,11 @@ impl Routes {
             }
             bytes => Ok(Reply::new(200, ContentType::Binary, bytes.hint(hint)?)),
         }
+    }
+
+    fn deleted_payloads(&self) -> Result<Reply, Failure> {
+        let ids = self.ledger.deleted_payloads().hint("back up another node, or add --ledger-only")?;
+        Ok(Reply::json(200, json!({"ids": ids}).to_string()))
     }
 
     fn payloads(&self, is_new_list: bool) -> Arc<dyn SealedFiles> {

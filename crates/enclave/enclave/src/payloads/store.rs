@@ -52,7 +52,8 @@ impl Store {
         let written = match self.try_read(id, record) {
             Ok(None) => {
                 let written = self.files.append(id, &sealed).and_then(|()| self.files.complete(id));
-                written.inspect_err(|_| self.files.remove(id))
+                // A removal would tell backups that the payload was deleted.
+                written.inspect_err(|_| self.files.discard(id))
             }
             // An unreadable file stays: it may be the only copy, and readable later.
             present => present.map(drop),
@@ -66,6 +67,7 @@ impl Store {
         })
     }
 
+    /// Removes a deleted payload. The host records that, so backups remove it too.
     pub fn remove(&self, id: u64) {
         self.files.remove(id);
     }

@@ -471,7 +471,7 @@ fn payloads_share_slots_and_are_erased() {
     assert_eq!(disk.read_at(sectors + 8_192, 1), [6], "it takes the free sectors");
     assert_eq!(disk.read_at(slots::start(2) + 4_096 + 32, 16), [6, 0, 0, 0, 0, 0, 0, 0, 0x88, 0x13, 0, 0, 0, 0, 0, 0]);
     put(5);
-    assert_eq!(ledger.space().unwrap().free, CHUNK_BYTES_MAX as u64);
+    assert_eq!(ledger.space().unwrap().free, 0, "the record of deletions has a slot too");
     files.append(7, b"incomplete").unwrap();
     // A damaged entry, with an impossible size.
     disk.write_at(slots::start(2) + 4_096 + 8_000 * 16, &[0xff; 16]);
@@ -487,7 +487,7 @@ fn payloads_share_slots_and_are_erased() {
         assert_eq!(files.read(id, 1, content(id).len()).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
         files.remove(id);
     }
-    assert_eq!(ledger.space().unwrap().free, 3 * CHUNK_BYTES_MAX as u64);
+    assert_eq!(ledger.space().unwrap().free, 2 * CHUNK_BYTES_MAX as u64);
 }
 
 #[test]

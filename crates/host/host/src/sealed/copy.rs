@@ -1,5 +1,6 @@
 //! Reads the sealed files in a copy of a ledger, or beside a running node.
 
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use synod_types::boundary::SealedFiles;
 
 use super::Kind;
 use super::directory::SealedDirectory;
-use super::payload_slots::PayloadSlots;
+use super::payload_slots::{self, PayloadSlots};
 use super::payloads::{self, PayloadDirectory};
 use crate::ledger::RecordReader;
 use crate::sync::Fsync;
@@ -75,6 +76,19 @@ impl RecordReader {
             Self::Device(slots) => Some(Arc::new(PayloadSlots::open(Arc::clone(slots), None))),
             Self::Archived(local, _) => local.payloads(),
             _ => None,
+        }
+    }
+
+    /// The payloads that the node has recently deleted on purpose. It records each before it removes the file.
+    ///
+    /// # Errors
+    /// If the record is unreadable.
+    pub fn deleted_payloads(&self) -> io::Result<BTreeSet<u64>> {
+        match self {
+            Self::Directory(directory) => payloads::deletions::read(directory),
+            Self::Device(slots) => payload_slots::deletions::read(slots),
+            Self::Archived(local, _) => local.deleted_payloads(),
+            _ => Ok(BTreeSet::new()),
         }
     }
 }

@@ -6,6 +6,10 @@
 //! ```
 //! Integers are little-endian. The part's size is the version of this layout, or 0 until the table is empty. Until a payload is
 //! synced, its size has the bit [`UNFINISHED`]. A device writes a sector as a whole, so the table covers all that a crash leaves.
+//!
+//! As [in a directory](super::payloads), `remove` [records a deletion](deletions) for backups, and `discard` does not.
+
+pub(super) mod deletions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
@@ -43,13 +47,15 @@ pub struct PayloadSlots {
 #[derive(Debug, Default)]
 struct Index {
     files: BTreeMap<u64, Extent>,
-    /// Those of `files` whose writing a crash has interrupted.
+    /// Those of `files` whose writing a crash or an error has interrupted.
     unfinished: BTreeSet<u64>,
     incomplete: BTreeMap<u64, Vec<u8>>,
     /// For each slot, the first sector and the number of sectors of each payload.
     used: BTreeMap<usize, BTreeMap<usize, usize>>,
     /// Slots whose table a crash has left unwritten.
     unformatted: Vec<usize>,
+    /// `None` until the first deletion.
+    deletions: Option<deletions::Writer>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -73,6 +79,10 @@ impl Index {
     fn insert(&mut self, id: u64, extent: Extent) {
         self.used.entry(extent.slot).or_default().insert(extent.sector, extent.size.div_ceil(SECTOR_SIZE));
         self.files.insert(id, extent);
+    }
+
+    fn is_complete(&self, id: u64) -> bool {
+        self.files.contains_key(&id) && !self.unfinished.contains(&id)
     }
 
     /// The first free sectors that suffice. New slots have the lowest numbers, so the search is usually short.
@@ -131,7 +141,7 @@ impl PayloadSlots {
     /// Erases the payloads whose writing a crash has interrupted.
     pub fn without_unfinished(self) -> Self {
         let unfinished = self.index.lock().unfinished.clone();
-        unfinished.into_iter().for_each(|id| self.remove(id));
+        unfinished.into_iter().for_each(|id| self.erase_or_warn(&mut self.index.lock(), id));
         self
     }
 
@@ -156,6 +166,21 @@ impl PayloadSlots {
         self.slots.replace(slot, Content::Part(part(VERSION)))?;
         index.used.entry(slot).or_default();
         Ok(slot)
+    }
+
+    fn record_deletion(&self, index: &mut Index, id: u64) -> io::Result<()> {
+        let writer = match &mut index.deletions {
+            Some(writer) => writer,
+            unopened => unopened.insert(deletions::Writer::open(&self.slots)?),
+        };
+        writer.record(&self.slots, id)
+    }
+
+    fn erase_or_warn(&self, index: &mut Index, id: u64) {
+        index.incomplete.remove(&id);
+        if let Err(error) = self.erase(index, id) {
+            tracing::warn!(id, %error, "cannot remove a payload");
+        }
     }
 
     fn erase(&self, index: &mut Index, id: u64) -> io::Result<()> {
@@ -210,11 +235,14 @@ impl SealedFiles for PayloadSlots {
         };
         // First, so that the caller can remove what a failed write has left.
         index.insert(id, extent);
+        index.unfinished.insert(id);
         let write_entry =
             |size| self.write(extent.slot, extent.entry_offset(), [id, size].map(u64::to_le_bytes).as_flattened());
         write_entry(size as u64 | UNFINISHED)?;
         self.write(extent.slot, extent.offset(), &content)?;
-        write_entry(size as u64)
+        write_entry(size as u64)?;
+        index.unfinished.remove(&id);
+        Ok(())
     }
 
     fn read(&self, id: u64, offset: u64, size: usize) -> io::Result<Untrusted<Bytes>> {
@@ -238,14 +266,20 @@ impl SealedFiles for PayloadSlots {
 
     fn remove(&self, id: u64) {
         let index = &mut *self.index.lock();
-        index.incomplete.remove(&id);
-        if let Err(error) = self.erase(index, id) {
-            tracing::warn!(id, %error, "cannot remove a payload");
+        // A full disk must not keep a deleted payload on the node.
+        if index.is_complete(id)
+            && let Err(error) = self.record_deletion(index, id)
+        {
+            tracing::warn!(id, %error, "cannot record the deletion of a payload, so backups keep it");
         }
+        self.erase_or_warn(index, id);
     }
 
     fn discard(&self, id: u64) {
-        tracing::warn!(id, "a payload is damaged; fetching it from another holder");
-        self.remove(id);
+        let index = &mut *self.index.lock();
+        if index.is_complete(id) {
+            tracing::warn!(id, "a payload is damaged; fetching it from another holder");
+        }
+        self.erase_or_warn(index, id);
     }
 }

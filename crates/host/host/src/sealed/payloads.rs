@@ -1,6 +1,12 @@
 //! The files with payloads: `payloads/<ID>.sealed` in the ledger's directory.
 //!
 //! There may be many, so they have a directory of their own, and none stays open.
+//!
+//! `remove` deletes a payload on purpose, and [records that](deletions) for backups. `discard` drops a damaged or half-written file,
+//! of which a backup must keep its copy.
+
+pub(super) mod deletions;
+mod names;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
@@ -12,6 +18,7 @@ use bytes::Bytes;
 use synod_types::Untrusted;
 use synod_types::boundary::SealedFiles;
 
+pub(super) use self::names::{file_name, id_in};
 use super::INCOMPLETE;
 use super::directory::remove;
 use crate::disk_space::has_room;
@@ -54,18 +61,15 @@ impl PayloadDirectory {
     fn incomplete(&self, id: u64) -> PathBuf {
         self.path(id).with_added_extension(INCOMPLETE)
     }
+
+    fn remove_files(&self, id: u64) {
+        remove(&self.path(id));
+        remove(&self.incomplete(id));
+    }
 }
 
 /// The payloads' folder in the ledger's directory.
 pub const FOLDER: &str = "payloads";
-
-pub(super) fn file_name(id: u64) -> String {
-    format!("{id}.sealed")
-}
-
-pub(super) fn id_in(file_name: &str) -> Option<u64> {
-    file_name.strip_suffix(".sealed")?.parse().ok()
-}
 
 /// The IDs of the payloads with a file beside the ledger in the directory `ledger`. The node may be running.
 ///
@@ -77,12 +81,13 @@ pub fn stored_payloads(ledger: &Path) -> io::Result<BTreeSet<u64>> {
     Ok(ids.danger_unchecked("the host has listed its own files").into_iter().collect())
 }
 
-/// Removes a file of [`stored_payloads`] durably.
+/// Removes a file of [`stored_payloads`] durably, and records that for backups.
 ///
 /// # Errors
 /// If the directory is not writable.
 pub fn remove_payload(ledger: &Path, id: u64) -> io::Result<()> {
     let files = PayloadDirectory::unopened(ledger, Fsync::Always, None);
+    deletions::record(ledger, id, Fsync::Always)?;
     match fs::remove_file(files.path(id)) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
         _ => sync::directory(&files.directory, Fsync::Always).map_err(io::Error::other),
@@ -130,13 +135,20 @@ impl SealedFiles for PayloadDirectory {
     }
 
     fn remove(&self, id: u64) {
-        remove(&self.path(id));
-        remove(&self.incomplete(id));
+        // A full disk must not keep a deleted payload on the node.
+        if self.path(id).exists()
+            && let Err(error) = deletions::record(&self.ledger, id, self.fsync)
+        {
+            tracing::warn!(id, %error, "cannot record the deletion of a payload, so backups keep it");
+        }
+        self.remove_files(id);
     }
 
     fn discard(&self, id: u64) {
-        tracing::warn!(file = %self.path(id).display(), "a payload is damaged; fetching it from another holder");
-        self.remove(id);
+        if self.path(id).exists() {
+            tracing::warn!(file = %self.path(id).display(), "a payload is damaged; fetching it from another holder");
+        }
+        self.remove_files(id);
     }
 }
 
@@ -156,5 +168,20 @@ mod tests {
         sync::safe::lose_power(&files.directory);
         assert_eq!((list(), fs::read_dir(&files.directory).unwrap().count()), (vec![7], 1));
         assert_eq!(files.read(7, 0, 8).unwrap().check(Ok::<_, io::Error>).unwrap(), "complete");
+    }
+
+    #[test]
+    fn only_deliberate_removals_are_recorded() {
+        let ledger = tempfile::tempdir().unwrap();
+        let files = PayloadDirectory::open(ledger.path(), Fsync::Always, Some(0));
+        for id in 1..=4 {
+            files.append(id, b"content").unwrap();
+            files.complete(id).unwrap();
+        }
+        files.remove(1);
+        files.discard(2);
+        remove_payload(ledger.path(), 3).unwrap();
+        assert_eq!(stored_payloads(ledger.path()).unwrap(), [4].into());
+        assert_eq!(deletions::read(ledger.path()).unwrap(), [1, 3].into());
     }
 }
