@@ -1,6 +1,7 @@
 //! Copies the files of a ledger from and to a node in its virtual machine. Call these functions outside of a runtime.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
@@ -32,6 +33,20 @@ impl WaitingNode {
         let list = self.get_file(FilesPath { kind, part: None })?.ok_or(ErrorKind::Unsupported)?;
         let List { sizes } = serde_json::from_slice(&list).map_err(io::Error::other)?;
         Ok(Arc::new(RemoteFiles { node: Arc::clone(self), kind, sizes }))
+    }
+
+    /// The payloads that the node has recently deleted on purpose. An older release records no deletions.
+    ///
+    /// # Errors
+    /// If the connection fails, or the node cannot read its record.
+    pub fn deleted_payloads(&self) -> io::Result<BTreeSet<u64>> {
+        #[derive(Deserialize)]
+        struct Deleted {
+            ids: BTreeSet<u64>,
+        }
+        let Some(body) = self.get_file(path::DELETED_PAYLOADS)? else { return Ok(BTreeSet::new()) };
+        let Deleted { ids } = serde_json::from_slice(&body).map_err(io::Error::other)?;
+        Ok(ids)
     }
 
     /// Sends these files of a ledger.
@@ -98,12 +113,12 @@ impl WaitingNode {
         Ok(true)
     }
 
-    fn get_file(&self, path: FilesPath) -> io::Result<Option<Bytes>> {
+    fn get_file(&self, path: impl Display) -> io::Result<Option<Bytes>> {
         self.send_if_known(Method::GET, path, Bytes::new()).map_err(|failure| io::Error::other(failure.message()))
     }
 
     /// `None` if the node has no such file, or is of a release that lacks this path.
-    fn send_if_known(&self, method: Method, path: FilesPath, body: Bytes) -> Result<Option<Bytes>, Failure> {
+    fn send_if_known(&self, method: Method, path: impl Display, body: Bytes) -> Result<Option<Bytes>, Failure> {
         let response = wait_for(self.send(method, &path.to_string(), body))?;
         (response.status != StatusCode::NOT_FOUND).then(|| response.into_body()).transpose()
     }

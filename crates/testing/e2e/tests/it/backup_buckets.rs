@@ -129,14 +129,14 @@ fn members_recover_from_the_bucket_alone() {
     let backup = || desk.run(&format!("synod backup {url} --node node-1 --json")).json();
     let first = backup();
     assert_eq!([&first["complete"], &first["constitution"]], [true, true], "{first}");
-    assert_eq!(first["payloads"], json!({"stored": 2, "copied": 2, "removed": 0}));
+    assert_eq!(first["payloads"], json!({"stored": 2, "copied": 2, "removed": 0, "missing": 0}));
 
     desk.run(&format!("synod payload delete {deleted}"));
     let file = home.join(format!("node-1/ledger/payloads/{deleted}.sealed"));
     wait_until("the node has removed the payload", || (!file.exists()).then_some(()));
-    assert_eq!(backup()["files"], 1);
     let last = backup();
-    assert_eq!(last["payloads"], json!({"stored": 1, "copied": 0, "removed": 1}));
+    assert_eq!(last["files"], 1);
+    assert_eq!(last["payloads"], json!({"stored": 1, "copied": 0, "removed": 1, "missing": 0}));
     desk.run("synod node auditor-key --dir node-1 --out auditor.key");
 
     let identity = sandbox.identity.clone();

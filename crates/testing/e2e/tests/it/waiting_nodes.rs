@@ -29,12 +29,18 @@ fn operators_found_and_recover_without_a_shell() {
     world.run("synod log put --key 1 --message kept");
     let put = "echo lading > bill.txt; synod payload put bill.txt --holder north --holder south --holder east";
     let payload = world.run(put).stdout.trim().to_owned();
+    let deleted = world.run(put).stdout.trim().to_owned();
     confirm_snapshot(&world, &vms);
     world.refused(&format!("synod image proposal {}", north.options()), "is not a waiting node");
     world.run(&format!("synod backup live --node north/node --vm {} && synod ledger verify live", north.client));
     world.run(&format!(
         "ls live/snapshot_*.sealed live/history_*.sealed live/payloads/{payload}.sealed live/constitution.toml"
     ));
+    world.run(&format!("ls live/payloads/{deleted}.sealed && synod payload delete {deleted}"));
+    wait_until("the backup removes the deleted payload", || {
+        world.run(&format!("synod backup live --node north/node --vm {}", north.client));
+        (!world.path(&format!("live/payloads/{deleted}.sealed")).exists()).then_some(())
+    });
     world.refused(&format!("synod image log --dir south/node --vm {}", north.client), "is not a waiting node");
     let log = world.run(&format!("synod image log {} --level debug", north.options())).stdout;
     assert!(log.contains("the node is running") && log.contains("level=DEBUG"), "{log}");

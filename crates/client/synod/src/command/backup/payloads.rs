@@ -1,11 +1,10 @@
-//! Keeps the payloads in a backup equal to those of its node.
+//! Copies the payloads of a node, and removes those that it has deleted.
 //!
-//! Without the network's keys, a deleted payload looks like one that the node has lost, and will fetch again. So the first backup that
-//! misses a payload only notes its ID, and the second one removes it.
+//! Without the network's keys, a deleted payload looks like one that the node has lost. So the node records its deletions, and a backup
+//! removes only recorded payloads. It keeps any other that the node lacks, because it may have the last copy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
-use std::time::{Duration, SystemTime};
 
 use serde::Serialize;
 use synod_daemon::ledger_files::versions::Version;
@@ -27,8 +26,10 @@ pub(super) struct CopiedPayloads {
     pub stored: usize,
     /// How many of these are new.
     pub copied: usize,
-    /// How many it has removed, because the node no longer has them.
+    /// How many it has removed, because the node has deleted them.
     pub removed: usize,
+    /// How many it keeps although the node lacks them.
+    pub missing: usize,
 }
 
 /// Copies the new payloads of a ledger that ends with `last`, and removes deleted ones. `None` if the copy may lack some.
@@ -48,15 +49,7 @@ pub(super) fn update(
         }
         return Ok(None);
     }
-    if !stored.is_empty() && source.lacks_payloads_folder() {
-        return Err(Failure::new(
-            format!("the copy has {} payload(s), but the node's ledger has no folder `payloads`", stored.len()),
-            "check --node, and restore that folder from the copy; to give these payloads up, create an empty one",
-        ));
-    }
-    // A failed backup is repeated soon, which must not shorten the time in which a missing payload can return.
-    let grace = args.every.unwrap_or_default() / 2;
-    match mirror(&|kind| source.sealed(kind), target, last, grace) {
+    match mirror(source, target, last) {
         Ok(payloads) => Ok(Some(payloads)),
         Err(error) if error.kind() == ErrorKind::Unsupported => {
             eprintln!("warning: the release in the VM does not serve its payloads, so the copy lacks them");
@@ -70,15 +63,21 @@ pub(super) fn update(
     }
 }
 
-fn mirror(node: NodeFiles<'_>, target: &Target, last: Seqno, grace: Duration) -> io::Result<CopiedPayloads> {
+fn mirror(source: &Source, target: &Target, last: Seqno) -> io::Result<CopiedPayloads> {
+    let node: NodeFiles<'_> = &|kind| source.sealed(kind);
     let files = node(KIND)?;
     let mut held = numbers(&*files)?;
     // This comes first, so that a full target does not keep deleted payloads.
-    let removed = remove_missing(target, &held, grace)?;
+    let removed = remove_deleted(source, target, &held);
+    let mut missing = stored_files(target);
+    missing.retain(|id, _| !held.contains(id));
     // A recovery from this copy uses the later seqnos again, for other payloads.
     held.retain(|id| *id <= last.0 || *id >= TIMED_ID_MIN);
     let copied = copy_new(node, &*files, target, &held)?;
-    Ok(CopiedPayloads { stored: stored_files(target).len(), copied, removed })
+    // An unreadable record of deletions fails the backup, but must not keep new payloads out of the copy.
+    let removed = removed?;
+    report_missing(target, &missing)?;
+    Ok(CopiedPayloads { stored: stored_files(target).len(), copied, removed, missing: missing.len() })
 }
 
 /// Returns the number of new files. One that cannot be read fails the backup, but only after the others.
@@ -118,33 +117,38 @@ fn is_unreadable(files: &dyn SealedFiles, id: u64) -> bool {
     size.and_then(|size| files.read(id, 0, size as usize)).is_err()
 }
 
-/// Removes the payloads that the node has not `held` in two backups in a row, at least `grace` apart, and returns their number.
-fn remove_missing(target: &Target, held: &BTreeSet<u64>, grace: Duration) -> io::Result<usize> {
-    let text = target.read(MISSING)?.unwrap_or_default();
-    let text = String::from_utf8_lossy(&text);
-    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
-    let since = text.lines().find_map(|line| line.strip_prefix("since ")?.parse().ok());
-    if since.is_some_and(|since| now.abs_diff(since) < grace.as_secs()) {
+/// Removes the payloads that the node has deleted, and returns their number. It may have `held` one again since.
+fn remove_deleted(source: &Source, target: &Target, held: &BTreeSet<u64>) -> io::Result<usize> {
+    let mut absent = stored_files(target);
+    absent.retain(|id, _| !held.contains(id));
+    if absent.is_empty() {
         return Ok(0);
     }
-    let noted: BTreeSet<u64> = text.lines().filter_map(|id| id.parse().ok()).collect();
-    let mut missing = stored_files(target);
-    missing.retain(|id, _| !held.contains(id));
-    let (due, newly_missing): (BTreeMap<_, _>, BTreeMap<_, _>) =
-        missing.into_iter().partition(|(id, _)| noted.contains(id));
-    due.values().flatten().try_for_each(|name| target.remove(name))?;
-
-    if !newly_missing.is_empty() {
-        let ids: String = newly_missing.keys().map(|id| format!("{id}\n")).collect();
-        target.write(MISSING, format!("since {now}\n{ids}").into())?;
-        let count = newly_missing.len();
-        eprintln!(
-            "the node no longer has {count} payload(s) of the copy; the next backup removes them, unless they return"
-        );
-    } else if target.listing().contains_key(MISSING) {
-        target.remove(MISSING)?;
+    // The node records a deletion before it removes the file. So the record, read after the list, has each deleted one of these.
+    let deleted = source.deleted_payloads()?;
+    absent.retain(|id, _| deleted.contains(id));
+    for name in absent.values().flatten() {
+        target.remove(name)?;
     }
-    Ok(due.len())
+    Ok(absent.len())
+}
+
+/// Warns of the payloads that the node lacks without a recorded deletion, and lists their files for the operator.
+fn report_missing(target: &Target, missing: &BTreeMap<u64, Vec<String>>) -> io::Result<()> {
+    if missing.is_empty() {
+        let has_list = target.listing().contains_key(MISSING);
+        return if has_list { target.remove(MISSING) } else { Ok(()) };
+    }
+    let names: String = missing.values().flatten().map(|name| format!("{name}\n")).collect();
+    target.write(MISSING, names.into())?;
+    let count = missing.len();
+    let list = target.place().join(MISSING);
+    eprintln!("warning: the node lacks {count} payload(s) without a record of their deletion, so the copy keeps them");
+    eprintln!(
+        "hint: {} names their files; remove those that synod payload list shows as deleted, and restore the others",
+        list.display()
+    );
+    Ok(())
 }
 
 /// The names of the files of each payload in `target`.
@@ -163,5 +167,5 @@ const KIND: SealedKind = SealedKind::Payloads;
 /// An ID from here on is a time in microseconds, which no recovery uses again. Smaller ones are seqnos.
 const TIMED_ID_MIN: u64 = 1 << 50;
 
-/// The file with the Unix time of the last backup that has missed payloads, and their IDs, one on each line.
+/// Names the files of the payloads that the node lacks, one on each line. It is only for the operator.
 const MISSING: &str = "missing-payloads.txt";

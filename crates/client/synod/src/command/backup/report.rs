@@ -72,7 +72,7 @@ impl Report {
                 "besides the ledger, copied {size} KiB of snapshots and history; the newest snapshot is of entry {index}\n"
             );
         }
-        if let Some(CopiedPayloads { stored, copied, removed }) =
+        if let Some(CopiedPayloads { stored, copied, removed, .. }) =
             self.payloads.filter(|counts| *counts != Default::default())
         {
             text += &format!("copied {copied} payload(s) and removed {removed}; the copy has {stored}\n");

@@ -1,12 +1,13 @@
 //! The node that a backup reads.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
 use synod_daemon::ledger_files::{Folder, LedgerStore, Location, is_same_directory, locate, url_of};
 use synod_daemon::node_dir::DISK;
-use synod_host::{PAYLOADS_FOLDER, SealedKind};
+use synod_host::{RecordReader, SealedKind};
 use synod_types::boundary::SealedFiles;
 
 use super::copy::Copy;
@@ -72,9 +73,12 @@ impl Source {
         }
     }
 
-    /// Whether the node has no folder for payloads. It creates one for its first payload, and never removes it.
-    pub fn lacks_payloads_folder(&self) -> bool {
-        matches!(self, Self::Directory(store) if !store.folder().place().join(PAYLOADS_FOLDER).is_dir())
+    /// The payloads that the node has recently deleted on purpose.
+    pub fn deleted_payloads(&self) -> io::Result<BTreeSet<u64>> {
+        match self {
+            Self::Directory(store) => RecordReader::Directory(store.folder().place().into()).deleted_payloads(),
+            Self::Vm(node) => node.deleted_payloads(),
+        }
     }
 }
 

@@ -1,3 +1,5 @@
+use synod_host::remove_payload;
+
 use super::*;
 
 fn stored(copy: &Path) -> Vec<String> {
@@ -5,37 +7,57 @@ fn stored(copy: &Path) -> Vec<String> {
 }
 
 #[test]
-fn a_payload_leaves_with_the_second_backup_that_misses_it() {
+fn a_deleted_payload_leaves_and_a_lost_one_stays() {
     let copy = tempfile::tempdir().unwrap();
     let node = ledger("111");
-    let rows: [(&[u64], &[&str]); 5] = [
-        (&[1, 2, 3], &["1", "2", "3"]),
-        (&[3], &["1", "2", "3"]),
-        // The node has fetched one again.
-        (&[2, 3], &["2", "3"]),
-        (&[], &["2", "3"]),
-        (&[], &[]),
-    ];
-    for (held, expected) in rows {
-        let _ = fs::remove_dir_all(node.path().join("payloads"));
-        fs::create_dir(node.path().join("payloads")).unwrap();
-        held.iter().for_each(|id| put_payload(node.path(), *id, &id.to_string()));
-        run(copy.path(), node.path()).unwrap();
-        assert_eq!(stored(copy.path()), expected, "{held:?}");
+    for id in 1..=3 {
+        put_payload(node.path(), id, &id.to_string());
     }
+    run(copy.path(), node.path()).unwrap();
+    remove_payload(node.path(), 1).unwrap();
+    fs::remove_file(node.path().join("payloads/2.sealed")).unwrap();
+    let list = copy.path().join("missing-payloads.txt");
+    for _ in 0..3 {
+        run(copy.path(), node.path()).unwrap();
+        assert_eq!(stored(copy.path()), ["2", "3"]);
+        assert_eq!(fs::read_to_string(&list).unwrap(), "payloads/2.sealed\n");
+    }
+
+    // The node has fetched the lost one again, and holds the pruned one again.
+    put_payload(node.path(), 1, "1");
+    put_payload(node.path(), 2, "2");
+    for _ in 0..2 {
+        run(copy.path(), node.path()).unwrap();
+        assert_eq!(stored(copy.path()), ["1", "2", "3"]);
+    }
+    assert!(!list.exists());
 }
 
 #[test]
-fn a_node_without_its_folder_removes_no_payload() {
+fn a_missing_or_empty_folder_removes_no_payload() {
     let copy = tempfile::tempdir().unwrap();
     let node = ledger("111");
     put_payload(node.path(), 1, "kept");
     run(copy.path(), node.path()).unwrap();
     fs::remove_dir_all(node.path().join("payloads")).unwrap();
     for _ in 0..3 {
-        assert!(run(copy.path(), node.path()).unwrap_err().contains("no folder `payloads`"));
+        run(copy.path(), node.path()).unwrap();
+        fs::create_dir_all(node.path().join("payloads")).unwrap();
     }
     assert_eq!(stored(copy.path()), ["kept"]);
+}
+
+#[test]
+fn an_unreadable_record_keeps_no_payload_out() {
+    let copy = tempfile::tempdir().unwrap();
+    let node = ledger("111");
+    put_payload(node.path(), 1, "kept");
+    run(copy.path(), node.path()).unwrap();
+    fs::remove_file(node.path().join("payloads/1.sealed")).unwrap();
+    fs::create_dir(node.path().join("deleted-payloads.txt")).unwrap();
+    put_payload(node.path(), 2, "new");
+    assert!(run(copy.path(), node.path()).unwrap_err().contains("deleted-payloads.txt"));
+    assert_eq!(stored(copy.path()), ["kept", "new"]);
 }
 
 #[test]
@@ -60,19 +82,15 @@ fn a_copy_of_only_the_ledger_gets_no_payloads() {
 }
 
 #[test]
-fn neither_a_retry_nor_a_copy_of_the_ledger_removes_a_payload() {
-    let hourly = BackupArgs { every: Some(std::time::Duration::from_secs(3_600)), ..BackupArgs::default() };
-    for args in [hourly, BackupArgs { ledger_only: true, ..BackupArgs::default() }] {
-        let copy = tempfile::tempdir().unwrap();
-        let node = ledger("111");
-        put_payload(node.path(), 1, "kept");
-        run(copy.path(), node.path()).unwrap();
-        fs::remove_file(node.path().join("payloads/1.sealed")).unwrap();
-        for _ in 0..3 {
-            back_up_once(&args, node.path(), &Folder::directory(copy.path())).unwrap();
-        }
-        assert_eq!(stored(copy.path()), ["kept"]);
-    }
+fn a_copy_of_only_the_ledger_removes_no_payload() {
+    let copy = tempfile::tempdir().unwrap();
+    let node = ledger("111");
+    put_payload(node.path(), 1, "kept");
+    run(copy.path(), node.path()).unwrap();
+    remove_payload(node.path(), 1).unwrap();
+    let args = BackupArgs { ledger_only: true, ..BackupArgs::default() };
+    back_up_once(&args, node.path(), &Folder::directory(copy.path())).unwrap();
+    assert_eq!(stored(copy.path()), ["kept"]);
 }
 
 #[test]
