@@ -6,6 +6,7 @@ mod chunks;
 mod folder;
 mod node_archive;
 pub mod outlines;
+pub mod rewrites;
 mod store;
 pub mod versions;
 

@@ -14,6 +14,7 @@ use synod_types::chunk::{Scan, file_name, parse_file_name};
 
 use super::folder::{Folder, Listing};
 use super::node_archive::NodeArchive;
+use super::rewrites;
 
 /// One chunk file.
 #[derive(Clone, Debug)]
@@ -34,18 +35,21 @@ enum Origin {
     Archived(Arc<Archive>),
     /// A backup, in which the file keeps its listed content.
     Listed(Folder),
+    /// A backup that was writing the file when it was listed, and has the content in a [spare](rewrites).
+    Spare(Folder),
 }
 
 impl ChunkFile {
     /// The chunk files in the `listing` of a backup, in order.
     pub fn listed(folder: &Folder, listing: &Listing) -> Vec<Self> {
         // Names contain the first index with leading zeros, so they sort correctly.
-        let file = |(name, size): (&String, &u64)| {
+        let file = |name: &String| {
             let first_index = parse_file_name(name)?;
-            let path = folder.place().join(name);
-            Some(Self { first_index, size: *size, path, origin: Origin::Listed(folder.clone()) })
+            let stored = rewrites::verified(listing, name)?;
+            let origin = if stored == *name { Origin::Listed(folder.clone()) } else { Origin::Spare(folder.clone()) };
+            Some(Self { first_index, size: listing[&stored], path: folder.place().join(stored), origin })
         };
-        listing.iter().filter_map(file).collect()
+        listing.keys().filter_map(file).collect()
     }
 
     /// The chunk files of the ledger in `directory`, in order, with those that its node has moved to a directory or a bucket.
@@ -86,7 +90,7 @@ impl ChunkFile {
         match &self.origin {
             Origin::Local(_) => Some(&self.path),
             Origin::Listed(folder) if folder.bucket().is_none() => Some(&self.path),
-            Origin::Listed(_) | Origin::Archived(_) => None,
+            Origin::Listed(_) | Origin::Spare(_) | Origin::Archived(_) => None,
         }
     }
 
@@ -97,6 +101,11 @@ impl ChunkFile {
     pub fn read(&self) -> io::Result<Bytes> {
         match &self.origin {
             Origin::Listed(folder) => folder.read(&self.name(), 0..self.size),
+            Origin::Spare(folder) => match folder.read(&rewrites::spare(&self.name()), 0..self.size) {
+                // The backup has verified the file meanwhile.
+                Err(gone) if gone.kind() == ErrorKind::NotFound => folder.read(&self.name(), 0..self.size),
+                bytes => bytes,
+            },
             Origin::Archived(archive) => self.read_archived(archive, self.size),
             Origin::Local(node_archive) => match fs::read(&self.path) {
                 Err(gone) if gone.kind() == ErrorKind::NotFound => {

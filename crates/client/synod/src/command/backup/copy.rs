@@ -17,6 +17,7 @@ use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::chunk::{Damage, FileHeader, Scan, append_record, file_name};
 use synod_types::{Decode, Digest, LogIndex, Seqno, TxId, View};
 
+use super::chunk_writes;
 use super::target::Target;
 
 /// The complete records of one file.
@@ -234,7 +235,7 @@ impl<'t> Copy<'t> {
         if self.target.is_bucket() {
             self.target.write(&outlines::name(first_index, size as u64), outlines::encode(&chunk.records).into())?;
         }
-        self.target.write(&file_name(first_index), bytes.into())?;
+        chunk_writes::write(self.target, &file_name(first_index), bytes.into())?;
         self.files_written += 1;
         self.bytes_written += size;
         Ok(())

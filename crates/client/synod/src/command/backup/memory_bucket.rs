@@ -33,6 +33,8 @@ pub enum Fault {
     ShortBytes,
     /// An object is stored with a wrong byte.
     StoresWrongBytes,
+    /// The same for the first affected request, after which the backup is killed.
+    StoresWrongBytesBeforeKill,
 }
 
 impl MemoryBucket {
@@ -56,6 +58,10 @@ impl MemoryBucket {
         state.requests += 1;
         match fault {
             Some((Fault::Down, _)) => Err(ErrorKind::ConnectionRefused.into()),
+            Some((Fault::StoresWrongBytesBeforeKill, requests)) if state.requests == requests.start + 1 => {
+                Ok(Some(Fault::StoresWrongBytes))
+            }
+            Some((Fault::StoresWrongBytesBeforeKill, _)) => Err(ErrorKind::ConnectionRefused.into()),
             fault => Ok(fault.map(|(fault, _)| *fault)),
         }
     }

@@ -2,6 +2,7 @@
 //!
 //! A later backup into the same [target] adds only what is new. It changes nothing unless the node continues the [copy] of its ledger.
 
+mod chunk_writes;
 mod constitution;
 mod copy;
 mod download;

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use synod_daemon::ledger_files::ChunkFile;
 
+use super::chunk_writes;
 use super::copy::{Chunk, Copy, Refused, Unusable};
 use super::target::Target;
 use crate::failure::{Failure, cannot_read};
@@ -28,8 +29,9 @@ impl From<synod_daemon::failure::Failure> for Interrupted {
     }
 }
 
-/// Opens the ledger in `target`.
+/// Opens the ledger in `target`, after it has finished any interrupted write.
 pub(super) fn open_copy(target: &Target) -> Result<Copy<'_>, Failure> {
+    chunk_writes::finish_interrupted(target).map_err(|error| refusal(Refused::Unwritable(error)))?;
     Copy::open(target).map_err(|(path, why)| unusable_copy(&path, &why))
 }
 

@@ -58,6 +58,46 @@ fn no_fault_at_any_step_loses_a_record() {
     }
 }
 
+/// The fault begins at each request of a backup that replaces one file and adds another, and at each request of the next backup.
+#[test]
+fn wrong_bytes_never_replace_the_only_good_file() {
+    let earlier = ledger("11|111");
+    let node = ledger("11|11111|11");
+    let (bucket, folder) = MemoryBucket::create();
+    // Returns whether the backup has met the fault.
+    let run_with = |fault: Fault, first: usize| {
+        bucket.state().requests = 0;
+        bucket.state().fault = Some((fault, first..usize::MAX));
+        let _may_fail = run_into(&folder, node.path());
+        bucket.state().fault = None;
+        assert!(views_of(&folder).starts_with("11111"), "{fault:?} from {first}");
+        bucket.state().requests > first
+    };
+    run_into(&folder, earlier.path()).unwrap();
+    let before = bucket.state().objects.clone();
+    run_into(&folder, node.path()).unwrap();
+    let expected = lasting_objects(&bucket);
+
+    for fault in [Fault::StoresWrongBytes, Fault::StoresWrongBytesBeforeKill] {
+        for first in 0.. {
+            bucket.state().objects = before.clone();
+            if !run_with(fault, first) {
+                break;
+            }
+            let interrupted = bucket.state().objects.clone();
+            for second in 0.. {
+                bucket.state().objects = interrupted.clone();
+                let has_met_fault = run_with(fault, second);
+                run_into(&folder, node.path()).unwrap();
+                assert!(lasting_objects(&bucket) == expected, "{fault:?} from {first} and {second}");
+                if !has_met_fault {
+                    break;
+                }
+            }
+        }
+    }
+}
+
 #[test]
 fn a_later_backup_writes_only_what_is_new() {
     let (bucket, folder) = MemoryBucket::create();
@@ -68,7 +108,8 @@ fn a_later_backup_writes_only_what_is_new() {
     }
     let mut written = bucket.state().written.clone();
     written.retain(|name| !name.starts_with("leases/") && !name.ends_with(".outline"));
-    assert_eq!(written, [file_name(LogIndex(6)), "backup.json".into()]);
+    let last = file_name(LogIndex(6));
+    assert_eq!(written, [format!("{last}.spare"), format!("{last}.writing"), last, "backup.json".into()]);
     assert_eq!(bucket.names().iter().filter(|name| name.ends_with(".outline")).count(), 3);
 }
 
