@@ -50,6 +50,7 @@ impl Recovery<'_> {
         if own.key.verifying_key().to_spki_der() != node.public_key[..] {
             return Err(Failure::new("the members approved another node", NEW_NODE));
         }
+        let key_id = own.key.verifying_key().actor_id();
         remove_if_unused(&ledger);
         if !is_vacant(&ledger) {
             return Err(already_exists(&ledger, NEW_NODE));
@@ -83,11 +84,16 @@ impl Recovery<'_> {
         let chunks = store.chunks()?;
         let begin = |draft: &Path| first_files::take(&store, &chunks, snapshot, draft);
         let source = store.location().map(|location| location.directory.as_path());
-        write_ledger(source, (&draft, &ledger), network, begin, records, vote).map_err(|error| {
+        let claim = mark::Claim::take(store.folder(), key_id, &ledger)?;
+        if let Err(error) = write_ledger(source, (&draft, &ledger), network, begin, records, vote) {
+            // After a late failure, the new ledger is in place, and its node could start.
+            if is_vacant(&ledger) {
+                claim.release();
+            }
             let hint = continue_hint(&error);
-            Failure::new(error, hint)
-        })?;
-        mark::set(store.folder(), &ledger);
+            return Err(Failure::new(error, hint));
+        }
+        claim.complete(&ledger);
         Ok(continued)
     }
 }

@@ -1,7 +1,14 @@
 //! Marks a backup in a bucket as continued, because two new nodes would fork the ledger. A directory gets the same file from the host.
+//!
+//! Before a recovery writes the new ledger, it stores the *claim* `recoveries/<ID of the new node's key>`, and then looks for other
+//! claims. So of two recoveries, at least one sees the other. Afterwards, it replaces its claim with the mark. A killed recovery leaves
+//! its claim behind, which lets only the same node try again.
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::Path;
+
+use synod_host::Objects;
+use synod_types::ActorId;
 
 use crate::failure::{Failure, cannot_read};
 use crate::ledger_files::Folder;
@@ -12,7 +19,7 @@ pub(super) fn check(folder: &Folder) -> Result<(), Failure> {
     let path = folder.place().join(NAME);
     match bucket.get(NAME, 0..TEXT_BYTES_MAX) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(cannot_read(&path, "check that the bucket responds, and run the command again")(error)),
+        Err(error) => Err(cannot_read(&path, RETRY)(error)),
         Ok(text) => Err(Failure::new(
             format!("{} says: {}", path.display(), String::from_utf8_lossy(&text).trim()),
             "use the latest backup of the new node. Remove that object only if the new node has no backup, or has written this one",
@@ -20,17 +27,150 @@ pub(super) fn check(folder: &Folder) -> Result<(), Failure> {
     }
 }
 
-/// Marks the backup in a bucket. A failure is no error, because credentials that can only read must suffice in a disaster.
-pub(super) fn set(folder: &Folder, new_ledger: &Path) {
-    let Some(bucket) = folder.bucket() else { return };
-    let text = format!("the network was recovered, and a new node continues this ledger in {}\n", new_ledger.display());
-    if let Err(error) = bucket.put(NAME, text.into()) {
-        eprintln!("warning: cannot mark {} as continued: {error}", folder.place().display());
-        eprintln!("hint: make sure that no other node continues it, because two new nodes would fork the ledger");
+/// The claim of one new node to a backup. It does nothing for a directory.
+pub(super) struct Claim<'f> {
+    folder: &'f Folder,
+    name: String,
+    /// Whether the bucket has confirmed it.
+    is_stored: bool,
+}
+
+impl<'f> Claim<'f> {
+    /// Claims the backup for the node with this `key`. Fails if another node has claimed or continued it.
+    ///
+    /// A claim that cannot be stored is no error, because credentials that can only read must suffice in a disaster.
+    pub fn take(folder: &'f Folder, key: ActorId, new_ledger: &Path) -> Result<Self, Failure> {
+        let mut claim = Self { folder, name: format!("{CLAIMS}/{}", key.to_hex()), is_stored: false };
+        let Some(bucket) = folder.bucket() else { return Ok(claim) };
+        let text = format!("a recovery has begun to continue this ledger in {}\n", new_ledger.display());
+        match bucket.put(&claim.name, text.into()) {
+            Ok(()) => claim.is_stored = true,
+            Err(error) => warn_unmarked(folder, "claimed", &error),
+        }
+        // Another recovery sets the mark before it removes its claim. So this order misses neither.
+        if let Err(failure) = claim.refuse_others(bucket).and_then(|()| check(folder)) {
+            claim.release();
+            return Err(failure);
+        }
+        Ok(claim)
     }
+
+    /// Replaces the claim with the mark. If that fails, the claim stays, and still keeps other nodes out.
+    pub fn complete(self, new_ledger: &Path) {
+        let Some(bucket) = self.folder.bucket() else { return };
+        let ledger = new_ledger.display();
+        let text = format!("the network was recovered, and a new node continues this ledger in {ledger}\n");
+        match bucket.put(NAME, text.into()) {
+            Ok(()) => self.release(),
+            Err(error) => warn_unmarked(self.folder, "continued", &error),
+        }
+    }
+
+    /// Removes the claim.
+    pub fn release(self) {
+        let Some(bucket) = self.folder.bucket() else { return };
+        // The bucket may have stored a claim without confirming it.
+        if let Err(error) = bucket.delete(&self.name)
+            && self.is_stored
+        {
+            eprintln!("warning: cannot remove {}: {error}", self.folder.place().join(&self.name).display());
+        }
+    }
+
+    fn refuse_others(&self, bucket: &dyn Objects) -> Result<(), Failure> {
+        let place = self.folder.place();
+        let claims = bucket.list(CLAIMS).map_err(cannot_read(place, RETRY))?;
+        let Some((other, _)) = claims.iter().find(|(name, _)| *name != self.name) else { return Ok(()) };
+        Err(Failure::new(
+            format!("the recovery of another node has claimed this backup with {}", place.join(other).display()),
+            "finish that recovery. Remove that object only if its node will never start",
+        ))
+    }
+}
+
+fn warn_unmarked(folder: &Folder, state: &str, error: &io::Error) {
+    eprintln!("warning: cannot mark {} as {state}: {error}", folder.place().display());
+    eprintln!("hint: make sure that no other node continues it, because two new nodes would fork the ledger");
 }
 
 const NAME: &str = "refused";
 
+/// The folder with the claims.
+const CLAIMS: &str = "recoveries";
+
 /// More than the text of a mark takes.
 const TEXT_BYTES_MAX: u64 = 4_096;
+
+const RETRY: &str = "check that the bucket responds, and run the command again";
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::ops::Range;
+    use std::sync::{Arc, Mutex};
+
+    use bytes::Bytes;
+
+    use super::*;
+
+    #[derive(Debug, Default)]
+    struct Bucket {
+        objects: Mutex<BTreeMap<String, Bytes>>,
+        is_read_only: bool,
+    }
+
+    impl Objects for Bucket {
+        fn put(&self, name: &str, bytes: Bytes) -> io::Result<()> {
+            if self.is_read_only {
+                return Err(ErrorKind::PermissionDenied.into());
+            }
+            self.objects.lock().unwrap().insert(name.into(), bytes);
+            Ok(())
+        }
+
+        fn get(&self, name: &str, _: Range<u64>) -> io::Result<Bytes> {
+            Ok(self.objects.lock().unwrap().get(name).cloned().ok_or(ErrorKind::NotFound)?)
+        }
+
+        fn delete(&self, name: &str) -> io::Result<()> {
+            self.objects.lock().unwrap().remove(name);
+            Ok(())
+        }
+
+        fn list(&self, folder: &str) -> io::Result<Vec<(String, u64)>> {
+            let objects = self.objects.lock().unwrap();
+            let listed = objects.iter().filter(|(name, _)| name.starts_with(folder));
+            Ok(listed.map(|(name, bytes)| (name.clone(), bytes.len() as u64)).collect())
+        }
+    }
+
+    fn take(folder: &Folder, node: u8) -> Result<Claim<'_>, String> {
+        Claim::take(folder, ActorId([node; 32]), Path::new("ledger")).map_err(|failure| failure.message())
+    }
+
+    #[test]
+    fn only_the_same_node_repeats_a_killed_recovery() {
+        let folder = Folder::in_bucket("s3://memory/copy", Arc::new(Bucket::default()));
+        let _killed = take(&folder, 1).unwrap();
+        assert!(take(&folder, 2).err().unwrap().contains("has claimed this backup"));
+        take(&folder, 1).unwrap().complete(Path::new("ledger"));
+        for node in [1, 2] {
+            assert!(take(&folder, node).err().unwrap().contains("the network was recovered"));
+        }
+        assert_eq!(Vec::from_iter(folder.list().unwrap().into_keys()), [NAME]);
+    }
+
+    #[test]
+    fn a_failed_recovery_lets_another_node_try() {
+        let folder = Folder::in_bucket("s3://memory/copy", Arc::new(Bucket::default()));
+        take(&folder, 1).unwrap().release();
+        assert!(take(&folder, 2).is_ok());
+    }
+
+    #[test]
+    fn credentials_that_can_only_read_suffice() {
+        let bucket = Bucket { is_read_only: true, ..Bucket::default() };
+        let folder = Folder::in_bucket("s3://memory/copy", Arc::new(bucket));
+        take(&folder, 1).unwrap().complete(Path::new("ledger"));
+    }
+}
