@@ -5,8 +5,8 @@ use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 use synod_ledger::{SealedBlock, Verifier};
-use synod_types::{Decode, LogIndex};
 use synod_types::boundary::{Append, EntryKind, LogRecord};
+use synod_types::{Decode, LogIndex};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 

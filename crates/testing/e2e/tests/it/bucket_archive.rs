@@ -16,7 +16,7 @@ use synod_e2e::{
 use crate::segments::{client_of, confirm_next_snapshot_of, metric, wait_for, with_history};
 
 /// Gives the node in `dir` a prefix of its own. Its other settings stay.
-fn use_bucket(dir: &Path, storage: &ObjectStorage, budget_mib: i64) {
+pub fn use_bucket(dir: &Path, storage: &ObjectStorage, budget_mib: i64) {
     let path = dir.join("node.toml");
     let mut settings: toml::Table = fs::read_to_string(&path).unwrap().parse().unwrap();
     settings.insert("archive".into(), storage.url(dir.file_name().unwrap().to_str().unwrap()).into());
@@ -93,7 +93,7 @@ fn chunk_count(dir: &Path) -> usize {
 }
 
 /// Writes until the ledger has a further file, and all nodes have snapshots only in that one.
-fn fill_file(dirs: &[&Path], identity: &Identity) {
+pub fn fill_file(dirs: &[&Path], identity: &Identity) {
     let mut client = client_of(dirs[1], identity);
     let mut write = |message: &str| {
         wait_until("a write succeeds", || (client.put("/app/log/2", message).unwrap().status == 200).then_some(()));
@@ -106,7 +106,7 @@ fn fill_file(dirs: &[&Path], identity: &Identity) {
     confirm_next_snapshot_of(dirs, identity, write);
 }
 
-fn transfer(network: &Path, arguments: &str) {
+pub fn transfer(network: &Path, arguments: &str) {
     let nodes = network.join("network.json");
     run(["bench", "erc20", "--nodes", nodes.to_str().unwrap()].into_iter().chain(arguments.split(' '))).succeeded();
 }

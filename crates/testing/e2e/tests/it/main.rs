@@ -64,6 +64,7 @@ mod recovery;
 mod recovery_snapshots;
 mod refused;
 mod repair;
+mod retention;
 mod rotation;
 mod secrets;
 mod segments;

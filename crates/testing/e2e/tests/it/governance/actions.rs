@@ -261,6 +261,17 @@ fn rows(add_node: &str, eve: &str) -> Vec<Row> {
         ),
         row(
             [
+                "action = 'set_retention'\nvalue = { period_seconds = 800_000 }",
+                "action = 'set_retention'\nvalue = { period_seconds = 900_000, wait_seconds = 3600 }",
+                "action = 'set_retention'",
+            ],
+            [
+                "\nretention = { period_seconds = 800000, wait_seconds = 1209600 }",
+                "\nretention = { period_seconds = 900000, wait_seconds = 3600 }",
+            ],
+        ),
+        row(
+            [
                 "action = 'set_block_interval'\nmilliseconds = 7",
                 "action = 'set_block_interval'\nmilliseconds = 9",
                 "action = 'set_block_interval'",

@@ -27,6 +27,7 @@ pub fn is_carried(tables: Tables<'_>, actions: &[Action], support: &Support) -> 
             Action::SetPolicy(set) => Some(set.kind),
             Action::SetProposers(set) => Some(Some(set.kind)),
             Action::SetAutoVote(set) => Some(Some(set.kind)),
+            Action::SetRetention(set) => set.value.map(|_| Some(ActionKind::ApproveCode)),
             _ => None,
         };
         accepts(Some(action.kind()), &support.accepting)
