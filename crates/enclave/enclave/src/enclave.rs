@@ -482,8 +482,8 @@ struct Resumed {
 /// Replays the ledger. If that fails with a snapshot from another node, removes the snapshot and tries again. One of an earlier key is
 /// only set aside.
 fn resume_without_false_copy(mut setup: Setup, manager: &ManagerPort, clock: &Clock) -> Result<Resumed, EnclaveError> {
-    let snapshots = setup.ledger.snapshots.clone();
-    let remove = |index| snapshots.remove(index);
+    let ledger = setup.ledger.clone();
+    let remove = |index| ledger.discard_snapshot(index);
     // Each round sets another snapshot aside.
     loop {
         let (error, index) =
@@ -492,6 +492,9 @@ fn resume_without_false_copy(mut setup: Setup, manager: &ManagerPort, clock: &Cl
                 (resumed, _) => return resumed,
             };
         if !setup.vouchers.contains_key(&index) {
+            if ledger.has_deleted_part() {
+                return Err(error);
+            }
             tracing::warn!(%error, "the state from another node is not usable; applying the whole ledger");
             remove(index);
         } else if matches!(error, EnclaveError::LedgerUnreadable(_)) {
@@ -512,7 +515,7 @@ fn resume(
     clock: &Clock,
     copied: &mut Option<LogIndex>,
 ) -> Result<Resumed, EnclaveError> {
-    let StoredLedger { records, snapshots, .. } = setup.ledger.clone();
+    let records = Arc::clone(&setup.ledger.records);
     let genesis =
         records(LogIndex(1)).next().ok_or(EnclaveError::NoGenesis)?.map_err(EnclaveError::LedgerUnreadable)?;
     let (public, tip) = genesis.clone().check(|record| read_genesis(&record).ok_or(EnclaveError::NoGenesis))?;
@@ -572,8 +575,13 @@ fn resume(
     nodes.govern(&state);
     service.govern(GovernanceSnapshot::new(TxId::new(tip.tx_view, tip.seqno), tip.time, state));
     let mut publisher = Publisher { service, nodes, keys: Arc::new(keys), rotation, credential_keys };
-    let restored =
-        snapshots::restore(&mut start, &mut worker, &snapshots, setup.snapshots.as_ref(), &setup.snapshots_set_aside);
+    let restored = snapshots::restore(
+        &mut start,
+        &mut worker,
+        &setup.ledger,
+        setup.snapshots.as_ref(),
+        &setup.snapshots_set_aside,
+    );
     worker.check().map_err(EnclaveError::Worker)?;
     restored.map_err(EnclaveError::LedgerUnreadable)?;
     *copied = start.copied();

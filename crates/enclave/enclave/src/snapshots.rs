@@ -13,7 +13,7 @@ use synod_api::{Contents, Service};
 use synod_jail::{HistorySettings, Loader, PendingSnapshot};
 use synod_ledger::Checkpoint;
 use synod_node::{Event, MapsSink, SHARED_FORMAT, Snapshot, SnapshotFacts, Start};
-use synod_peers::{CopySource, HistoryFiles, StoredSnapshots};
+use synod_peers::{CopySource, HistoryFiles, StoredLedger, StoredSnapshots};
 use synod_transport::ManagerPort;
 use synod_types::{Encode, LogIndex, Seqno};
 
@@ -112,15 +112,18 @@ const MEMTABLE_BYTES: u64 = 32 << 20;
 /// The snapshots that are `set_aside` are neither used nor removed, and nor are unusable ones with a voucher: the node may return to
 /// the key that has written them. They keep their history files until newer snapshots replace them.
 ///
+/// After a deletion, all unusable snapshots stay like that. The cause may be a setting, and nothing else has the state.
+///
 /// # Errors
-/// If the host cannot list its files, or the worker ends. This says nothing about the snapshots.
+/// If the host cannot list its files, or the worker ends; this says nothing about the snapshots. Or if none is usable after a deletion.
 pub fn restore(
     start: &mut Start,
     worker: &mut Loader,
-    snapshots: &StoredSnapshots,
+    ledger: &StoredLedger,
     settings: Option<&SnapshotSettings>,
     set_aside: &BTreeSet<LogIndex>,
 ) -> io::Result<()> {
+    let snapshots = &ledger.snapshots;
     if let Some(settings) = settings {
         settings.history.files.list()?;
     }
@@ -135,7 +138,7 @@ pub fn restore(
         let restore = |copied: &mut Option<LogIndex>| {
             start.restore_into(snapshots.parts(index), worker, || *copied = Some(index))
         };
-        match remove_copy_on_panic(|index| snapshots.remove(index), restore).0 {
+        match remove_copy_on_panic(|index| ledger.discard_snapshot(index), restore).0 {
             Ok(txid) => {
                 tracing::info!(%txid, "starting from a snapshot");
                 return Ok(());
@@ -147,12 +150,19 @@ pub fn restore(
                 if start.has_voucher(index) {
                     tracing::warn!(snapshot = %index, %error, cause, "{EARLIER_KEY}");
                     skipped += 1;
+                } else if ledger.has_deleted_part() {
+                    tracing::warn!(snapshot = %index, %error, cause, "cannot use a snapshot");
+                    skipped += 1;
                 } else {
                     tracing::warn!(snapshot = %index, %error, cause, "removing a snapshot that is not usable");
                     snapshots.remove(index);
                 }
             }
         }
+    }
+    if ledger.has_deleted_part() {
+        // The host's error says which records are deleted.
+        (ledger.records)(start.next_index()).next().transpose()?;
     }
     if !indexes.is_empty() {
         tracing::info!("applying the whole ledger, because no snapshot is usable");

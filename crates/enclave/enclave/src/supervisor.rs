@@ -85,7 +85,7 @@ impl Supervisor {
         start.accept_snapshots(self.vouchers.clone());
         let mut loader = launch(&self.launcher, handle, self.snapshots.as_ref())?;
         let set_aside = self.set_aside.lock().clone();
-        snapshots::restore(&mut start, &mut loader, &self.ledger.snapshots, self.snapshots.as_ref(), &set_aside)?;
+        snapshots::restore(&mut start, &mut loader, &self.ledger, self.snapshots.as_ref(), &set_aside)?;
         handle.attach(loader, sessions, |loader, target| self.replay(&mut start, loader, target))
     }
 

@@ -60,6 +60,18 @@ impl StoredLedger {
         }
     }
 
+    /// Whether old records are deleted, so that the node can only start from a snapshot.
+    pub fn has_deleted_part(&self) -> bool {
+        (self.deleted_end)().is_some()
+    }
+
+    /// Removes a snapshot that may be false, if the node can do without it by applying the whole ledger.
+    pub fn discard_snapshot(&self, index: LogIndex) {
+        if !self.has_deleted_part() {
+            self.snapshots.remove(index);
+        }
+    }
+
     /// Fails if the ledger has a gap.
     pub(crate) fn check_complete(&self) -> io::Result<()> {
         let first_kept = (self.deleted_end)().unwrap_or(LogIndex(2));
@@ -69,8 +81,12 @@ impl StoredLedger {
     /// The records after the genesis block. Of the files before the one with the record `needed`, it reads only the outline, if the host
     /// can find that.
     pub(crate) fn outline_and_rest(&self, needed: LogIndex) -> Stored<LogRecord> {
-        let outline = self.outline.as_ref().and_then(|outline| outline(needed, 0).ok()?);
-        let Some(outline) = outline else { return (self.records)(LogIndex(2)) };
+        let outline = match self.outline.as_ref().map(|outline| outline(needed, 0)) {
+            Some(Ok(Some(outline))) => outline,
+            // The records would only say that they are deleted, and hide a gap after them.
+            Some(Err(error)) if self.has_deleted_part() => return Box::new(std::iter::once(Err(error))),
+            _ => return (self.records)(LogIndex(2)),
+        };
         let parts = outline
             .flat_map(|part| part.map_or_else(|error| vec![Err(error)], |part| part.into_iter().map(Ok).collect()));
         let (mut parts, mut next, mut rest, records) = (parts.fuse(), LogIndex(2), None, Arc::clone(&self.records));

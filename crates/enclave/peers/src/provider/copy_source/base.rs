@@ -39,7 +39,7 @@ impl CopySource {
         let mut base = self.base.lock();
         let stored = self.update_base(&mut base)?;
         let mut rotation = Rotation::newest(kept);
-        if base.is_needed || (self.ledger.deleted_end)().is_some() {
+        if base.is_needed || self.ledger.has_deleted_part() {
             let base_index = base.snapshot.as_ref().map(|snapshot| snapshot.facts.index);
             match stored.iter().position(|index| Some(*index) == base_index) {
                 Some(newer) if newer + 1 < stored.len() => rotation = Rotation::newest(kept.max(newer + 1)),
