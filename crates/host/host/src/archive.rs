@@ -22,7 +22,11 @@ use synod_types::chunk::parse_file_name;
 use crate::archive_links::{INCOMPLETE, follow_archive, replace_by_link};
 use crate::file_watch::FileWatch;
 use crate::ledger::has_gap;
+use crate::lock::Lock;
 use crate::sync::{self, Fsync};
+
+/// Locked while a file moves. A deletion would otherwise miss the copy.
+pub static MOVING_FILE: Lock<()> = Lock::new(());
 
 /// Moves the old files of one ledger.
 #[derive(Debug)]
@@ -93,6 +97,7 @@ impl Archiver {
     }
 
     fn move_file(&self, path: &Path) -> io::Result<()> {
+        let _no_deletion = MOVING_FILE.lock();
         let _moving = self.watch.begin(FileKind::Archive);
         let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
         let target = self.archive.join(name);

@@ -8,7 +8,7 @@
 //!
 //! 1. A thread [stores the outline](LedgerFiles::delete_before) of the old files. From then on, no reader uses them.
 //! 2. The disk thread [forgets](Ledger::forget_deleted) them.
-//! 3. That thread [erases](LedgerFiles::erase_deleted) them wherever they are, and cuts the first file down to the genesis block.
+//! 3. The first thread [erases](LedgerFiles::erase_deleted) them wherever they are, and cuts the first file down to the genesis block.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
@@ -27,8 +27,13 @@ use super::slots::{Content, Slots};
 use super::{
     CHUNK_BYTES_MAX, Ledger, LedgerError, LedgerFiles, Storage, TEMPORARY_EXTENSION, device, doing, index_file,
 };
+use crate::archive::MOVING_FILE;
+use crate::archive_links::INCOMPLETE;
 use crate::bucket::Archive;
 use crate::sync::{self, Fsync};
+
+/// An empty file in an archive directory from which a node has begun to delete. It tells that directory from an empty mount point.
+const DELETION_MARK: &str = "deletions";
 
 impl Ledger {
     /// The first record after the deleted part; `None` if nothing is deleted.
@@ -125,19 +130,20 @@ impl LedgerFiles {
 /// Removes the files before `end` beside the `first` one, and in the `archive`.
 fn erase_files(first: &Path, archive: Option<&Path>, end: LogIndex, fsync: Fsync) -> io::Result<()> {
     let directory = first.parent().expect("the first file is in the ledger's directory");
-    for folder in [Some(directory), archive].into_iter().flatten() {
-        let mut paths = chunk_paths(folder).map_err(io::Error::other)?;
-        paths.retain(|(first_index, _)| (START..end).contains(first_index));
-        for (_, path) in paths {
-            // The link goes last, because nothing else leads to an earlier archive directory.
-            if path.is_symlink() {
-                remove_link_target(&path, fsync)?;
-            }
-            remove(&path.with_extension(index_file::EXTENSION))?;
-            remove(&path)?;
+    let _no_move = MOVING_FILE.lock();
+    let mut paths = chunk_paths(directory).map_err(io::Error::other)?;
+    paths.retain(|(first_index, _)| (START..end).contains(first_index));
+    for (_, path) in paths {
+        // The file goes last, because nothing else says what belongs to this node in an archive directory.
+        if path.is_symlink() {
+            remove_link_target(&path, fsync)?;
+        } else if let Some(archive) = archive {
+            remove_unlinked_copy(&path, archive, fsync)?;
         }
-        sync::directory(folder, fsync).map_err(io::Error::other)?;
+        remove(&path.with_extension(index_file::EXTENSION))?;
+        remove(&path)?;
     }
+    sync::directory(directory, fsync).map_err(io::Error::other)?;
 
     let (genesis, bytes) = genesis_alone(Place::file(first.into())).map_err(io::Error::other)?;
     if bytes.len() as u64 > genesis.size {
@@ -157,11 +163,28 @@ fn erase_files(first: &Path, archive: Option<&Path>, end: LogIndex, fsync: Fsync
 fn remove_link_target(link: &Path, fsync: Fsync) -> io::Result<()> {
     let target = link.with_file_name(fs::read_link(link)?);
     let folder = target.parent().unwrap_or(Path::new("."));
-    // A file that is missing there may only be on a volume that is not mounted, or a crash has come after its removal.
     let explain = |error| io::Error::other(format!("cannot remove {}: {error}", target.display()));
-    fs::metadata(folder).map_err(explain)?;
+    let mark = folder.join(DELETION_MARK);
+    if !mark.try_exists().map_err(explain)? {
+        if !target.try_exists().map_err(explain)? {
+            let advice = format!("mount its volume; if the file is lost, remove the link {}", link.display());
+            return Err(explain(io::Error::other(format!("it is missing; {advice}"))));
+        }
+        File::create(&mark).map_err(explain)?;
+        sync::directory(folder, fsync).map_err(io::Error::other)?;
+    }
     remove(&target).map_err(explain)?;
     sync::directory(folder, fsync).map_err(io::Error::other)
+}
+
+/// Removes what an interrupted move of the file at `path` has left in the `archive`. Another node's file with other records stays.
+fn remove_unlinked_copy(path: &Path, archive: &Path, fsync: Fsync) -> io::Result<()> {
+    let copy = archive.join(path.file_name().expect("a chunk file has a name"));
+    remove(&copy.with_added_extension(INCOMPLETE))?;
+    if copy.try_exists()? && fs::read(&copy)? == fs::read(path)? {
+        remove(&copy)?;
+    }
+    sync::directory(archive, fsync).map_err(io::Error::other)
 }
 
 fn remove(path: &Path) -> io::Result<()> {

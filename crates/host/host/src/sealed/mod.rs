@@ -125,7 +125,7 @@ impl Reports {
                 }
                 Kind::Catalog => "restart the node, which restores it from the bucket",
                 Kind::Signatures => "the node asks the co-signers again",
-                Kind::Outline => "the node fetches it from a peer when the horizon next moves",
+                Kind::Outline => "restore it from a backup, or replace the node",
                 _ => {
                     "restart the node: if the file is damaged or missing, it applies the ledger and writes the file again"
                 }

@@ -164,11 +164,35 @@ fn an_archive_directory_loses_its_files() {
     node.ledger.close_gap().unwrap();
     let unmounted = world.path.with_file_name("unmounted");
     fs::rename(&folders[0], &unmounted).unwrap();
-    assert!(node.files().erase_deleted(Some(&folders[1])).is_err());
+    fs::create_dir(&folders[0]).unwrap();
+    let error = node.files().erase_deleted(Some(&folders[1])).unwrap_err();
+    assert!(error.to_string().contains("mount its volume"), "{error}");
     fs::rename(&unmounted, &folders[0]).unwrap();
     assert!(node.files().erase_deleted(Some(&folders[1])).unwrap());
-    assert!(folders.iter().all(|folder| fs::read_dir(folder).unwrap().count() == 0));
+    for folder in &folders {
+        let names: Vec<_> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        assert_eq!(names, ["deletions"]);
+    }
     world.check_kept(&node, end, 40);
+}
+
+#[test]
+fn an_archive_directory_loses_interrupted_copies_and_keeps_the_files_of_other_nodes() {
+    let world = World::in_directory();
+    let mut node = world.start_alone();
+    node.grow(50);
+    let end = node.file_start(4);
+    let archive = world.path.with_file_name("archive");
+    fs::create_dir(&archive).unwrap();
+    let [unlinked, incomplete, foreign] = [1, 2, 3].map(|number| file_name(LogIndex(node.file_start(number))));
+    fs::copy(world.path.join(&unlinked), archive.join(&unlinked)).unwrap();
+    fs::write(archive.join(format!("{incomplete}.new")), "the start of a file").unwrap();
+    fs::write(archive.join(&foreign), "a longer file").unwrap();
+    node.files().delete_before(LogIndex(end), &outline(2..end)).unwrap();
+    node.ledger.close_gap().unwrap();
+    assert!(node.files().erase_deleted(Some(&archive)).unwrap());
+    let names: Vec<_> = fs::read_dir(&archive).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+    assert_eq!(names, [foreign.as_str()]);
 }
 
 #[test]
