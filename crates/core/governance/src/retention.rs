@@ -58,7 +58,7 @@ impl Tables<'_> {
     /// The confirmation of `node` for the horizon in force.
     pub fn deletion(&self, node: NodeId) -> Read<Option<Deletion>> {
         let in_force = self.horizon()?.map(|moved| moved.horizon.index);
-        Ok(DELETIONS.get(self.0, &node)?.filter(|deletion| Some(deletion.horizon) == in_force))
+        Ok(DELETIONS.get(self.0, &node)?.filter(|deletion| Some(deletion.horizon_index) == in_force))
     }
 
     /// How far the deletion has come; `None` if there is neither a retention period nor a horizon.
@@ -93,19 +93,21 @@ impl Tables<'_> {
         let Some(retention) = self.retention()? else { return Ok(false) };
         let Some(readiness) = READINESS.get(self.0, &node)? else { return Ok(false) };
         let has_paused = self.horizon()?.is_none_or(|last| time >= Time(last.time).after(retention.interval()));
-        // Each node proposes one horizon, and adopts later ones of others. Only a liar needs more reports.
-        let has_reports_left = (readiness.report_count as usize) < 2 * self.nodes()?.len();
-        Ok(time >= retention.wait_ends(Time(readiness.noticed_at)) && has_paused && has_reports_left)
+        Ok(time >= retention.wait_ends(Time(readiness.noticed_at)) && has_paused)
     }
 
     /// Whether governance would record this `step` of `node` at the ledger's time `now`.
     pub fn is_retention_step_due(&self, node: NodeId, step: RetentionStep, now: Time) -> Read<bool> {
+        if self.node(node)?.is_none_or(|entry| entry.is_suspended()) {
+            return Ok(false);
+        }
         match step {
             RetentionStep::Noticed { .. } => Ok(self.retention()?.is_some() && !READINESS.has(self.0, &node)),
             RetentionStep::Ready { time, horizon } => self.is_ready(node, horizon, Time(time), now),
             RetentionStep::Deleted(deletion) => {
                 let Some(HorizonMove { horizon, .. }) = self.horizon()? else { return Ok(false) };
-                let is_for_horizon = deletion.horizon == horizon.index && deletion.oldest_remaining <= horizon.seqno;
+                let is_for_horizon =
+                    deletion.horizon_index == horizon.index && deletion.oldest_remaining <= horizon.seqno;
                 Ok(is_for_horizon && self.deletion(node)?.is_none())
             }
         }
@@ -117,9 +119,13 @@ impl Tables<'_> {
             return Ok(false);
         };
         let earlier_time = own_time.min(now);
-        let agreed = READINESS.get(self.0, &node)?.and_then(|readiness| readiness.next);
+        let all = self.readiness()?;
+        let agreed = all.get(&node).and_then(|own| own.next);
+        // Each node proposes one horizon, and then only adopts later ones of others. So a liar cannot keep the others from agreeing.
+        let may_name = agreed.is_none() || all.values().any(|other| other.next == Some(horizon));
         let last = agreed.or(self.horizon()?.map(|moved| moved.horizon));
-        Ok(last.is_none_or(|last| last.index < horizon.index && last.seqno <= horizon.seqno)
+        Ok(may_name
+            && last.is_none_or(|last| last.index < horizon.index && last.seqno <= horizon.seqno)
             && self.may_move_horizon(node, earlier_time)?
             && now >= retention.wait_ends(Time(decision.time))
             && retention.has_expired(Time(horizon.time), earlier_time))
@@ -177,13 +183,12 @@ pub(crate) fn report(work: &mut Work<'_>, report: &RetentionReport) -> Result<()
         return Err(Refused::NotDue);
     }
     let decision = tables.decision_for(step)?;
-    let entry = tables.node(node)?.filter(|entry| !entry.is_suspended());
-    if !entry.is_some_and(|entry| report.is_signed(work.env.network, decision, &entry)) {
+    if !tables.node(node)?.is_some_and(|entry| report.is_signed(work.env.network, decision, &entry)) {
         return Err(Refused::NotANode { node });
     }
     match step {
         RetentionStep::Noticed { time } => {
-            READINESS.put(&mut work.tx, &node, &Readiness { noticed_at: time, next: None, report_count: 0 });
+            READINESS.put(&mut work.tx, &node, &Readiness { noticed_at: time, next: None });
         }
         RetentionStep::Ready { horizon, .. } => agree(work, node, horizon)?,
         RetentionStep::Deleted(deletion) => {
@@ -199,7 +204,6 @@ fn agree(work: &mut Work<'_>, node: NodeId, horizon: Horizon) -> Read<()> {
     let mut all = work.tables().readiness()?;
     let own = all.get_mut(&node).expect("a node is ready only after it has noticed the decision");
     own.next = Some(horizon);
-    own.report_count += 1;
     READINESS.put(&mut work.tx, &node, own);
 
     let agreeing: BTreeSet<_> =
@@ -211,7 +215,7 @@ fn agree(work: &mut Work<'_>, node: NodeId, horizon: Horizon) -> Read<()> {
     HORIZON.put(&mut work.tx, &(), &HorizonMove { horizon, seqno: work.env.seqno.0, time: work.env.time.0 });
     work.events.push(Event::HorizonMoved { before: Seqno(horizon.seqno) });
     for (slot, readiness) in all {
-        let next_round = Readiness { next: None, report_count: 0, ..readiness };
+        let next_round = Readiness { next: None, ..readiness };
         READINESS.set(&mut work.tx, &slot, gate.lists(slot).then_some(&next_round));
     }
     Ok(())

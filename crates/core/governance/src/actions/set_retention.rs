@@ -11,7 +11,7 @@ use crate::limits::{PERIOD_SECONDS_MAX, RETENTION_SECONDS_MAX, RETENTION_WAIT_SE
 use crate::tables::{READINESS, RETENTION, RETENTION_DECISION, Read, Tables};
 
 record! {
-    /// Sets the retention period. Without a value, nodes delete nothing more.
+    /// Sets the retention period. Without a value, the horizon stays where it is.
     pub struct SetRetention {
         /// The new value.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -49,7 +49,7 @@ impl ActionHandler for SetRetention {
 
     fn summary(&self, _kind: ActionKind) -> String {
         let Some(Retention { period_seconds, wait_seconds }) = self.value else {
-            return "remove the retention period: nodes delete no further blocks or history".into();
+            return "remove the retention period: the horizon moves no further".into();
         };
         let period = in_words(period_seconds);
         let wait = in_words(wait_seconds);

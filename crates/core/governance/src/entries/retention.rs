@@ -90,8 +90,6 @@ record! {
         /// The next horizon to which it agrees.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub next: Option<Horizon>,
-        /// How often it has agreed to one since the horizon has last moved.
-        pub report_count: u32,
     }
 }
 
@@ -100,7 +98,7 @@ record! {
     #[derive(Copy, PartialOrd, Ord)]
     pub struct Deletion {
         /// The [index](Horizon::index) of that horizon.
-        pub horizon: u64,
+        pub horizon_index: u64,
         /// The seqno of the oldest transaction of which the node may still have data. Files that reach beyond the horizon stay whole.
         pub oldest_remaining: u64,
     }

@@ -192,7 +192,8 @@ fn mistaken_proposals_are_refused() {
 #[test]
 fn the_status_names_the_nodes_that_have_not_confirmed() {
     let mut world = decided("abc");
-    let deleted = |horizon, oldest_remaining| RetentionStep::Deleted(Deletion { horizon, oldest_remaining });
+    let deleted =
+        |horizon_index, oldest_remaining| RetentionStep::Deleted(Deletion { horizon_index, oldest_remaining });
     assert_eq!(report(&mut world, 1, deleted(50, 500)), Err(Refused::NotDue));
     world.time = day(214);
     (1..=2).for_each(|node| agree(&mut world, node, 214, block(50)).unwrap());
@@ -216,8 +217,12 @@ fn the_status_names_the_nodes_that_have_not_confirmed() {
 }
 
 #[test]
-fn a_liar_adds_only_a_few_blocks_for_each_horizon() {
+fn a_liar_proposes_one_horizon_like_all_others() {
     let mut world = decided("abc");
     world.time = day(214);
-    assert_eq!((1..50).take_while(|index| agree(&mut world, 3, 214, block(*index)).is_ok()).count(), 6);
+    assert_eq!((1..50).take_while(|index| agree(&mut world, 3, 214, block(*index)).is_ok()).count(), 1);
+    agree(&mut world, 1, 214, block(50)).unwrap();
+    assert_eq!(agree(&mut world, 3, 214, block(51)), Err(Refused::NotDue));
+    agree(&mut world, 2, 214, block(50)).unwrap();
+    assert_eq!(horizon(&world), Some(50));
 }

@@ -96,8 +96,11 @@ impl Retainer {
         let state = self.enclave.nodes().tables();
         let tables = Tables::new(&state);
         let Some(node) = self.enclave.listed_slot() else { return Ok(None) };
-        let time = clock::now().min(self.enclave.network_time());
-        let noticed = RetentionStep::Noticed { time: time.0 };
+        // The waiting time begins by the later of both clocks, and ends by the earlier one.
+        let own_time = clock::now();
+        let network_time = self.enclave.network_time();
+        let noticed = RetentionStep::Noticed { time: own_time.max(network_time).0 };
+        let time = own_time.min(network_time);
         if tables.is_retention_step_due(node, noticed, time).hint(SAME_VERSION)? {
             return Ok(Some(noticed));
         }
@@ -201,7 +204,7 @@ impl Retainer {
     /// Deletes the snapshots, the history and the blocks before the `moved` horizon. `None` while it must wait.
     async fn delete(&mut self, moved: &HorizonMove) -> Result<Option<Deletion>, Failure> {
         let horizon = &moved.horizon;
-        if let Some(done) = self.deletion.filter(|done| done.horizon == horizon.index) {
+        if let Some(done) = self.deletion.filter(|done| done.horizon_index == horizon.index) {
             return Ok(Some(done));
         }
         let oldest_history = self.enclave.snapshots().remove_history_before(moved).hint(DIRECTORY)?;
@@ -221,12 +224,12 @@ impl Retainer {
         let oldest_block = first_kept.map_or(Seqno(1), |header| header.first_seqno);
         let oldest_remaining = oldest_history.min(oldest_block);
         tracing::info!(target: log::RETENTION, horizon = horizon.seqno, %oldest_remaining, "deleted old blocks and history");
-        self.deletion = Some(Deletion { horizon: horizon.index, oldest_remaining: oldest_remaining.0 });
+        self.deletion = Some(Deletion { horizon_index: horizon.index, oldest_remaining: oldest_remaining.0 });
         Ok(self.deletion)
     }
 
-    /// The block with which the last file begins that has nothing from before `horizon`, or else the file before. This node's files may end
-    /// elsewhere than those of the node that has proposed the horizon.
+    /// The last block up to `horizon` with which a file begins. This node's files may end elsewhere than those of the node that has proposed
+    /// the horizon.
     fn first_kept_block(&mut self, horizon: &Horizon) -> Result<Option<BlockHeader>, Failure> {
         let starts = self.files.reader.file_starts().hint(DIRECTORY)?;
         for start in starts.into_iter().rev().filter(|start| GENESIS.next() < *start && start.0 <= horizon.index) {
