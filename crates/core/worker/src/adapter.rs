@@ -177,6 +177,9 @@ pub trait Adapter: Send {
     /// Whether a call may read older entries of the append-only `map` whose keys are in this range. A node keeps those on its own disk. It
     /// may move all others to an archive, which may be offline, so a wrong `false` lets calls fail.
     ///
+    /// After a retention period, nodes delete a map's old entries for ever unless calls may read any of them. All nodes must keep the same,
+    /// so a new release must not change this answer for a network with such a period.
+    ///
     /// The earlier values of a map count as such a map too. What only [`Frontend::read`] needs does not count.
     fn reads_history(&self, _map: &str, _keys: std::ops::RangeInclusive<&[u8]>) -> bool {
         true

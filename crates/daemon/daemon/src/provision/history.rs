@@ -97,9 +97,8 @@ impl HistoryFetcher {
             }
             match asked {
                 Asked::Fetched => count -= 1,
-                // After a deletion, the next start could not write the file again.
-                Asked::DeniedByAll if !has_horizon(enclave) => self.note_denial(file),
-                Asked::DeniedByAll | Asked::DeniedBySome => {}
+                Asked::DeniedByAll => self.note_denial(file, enclave),
+                Asked::DeniedBySome => {}
                 // The same peers would fail for the other files.
                 Asked::Unanswered => break,
             }
@@ -147,16 +146,21 @@ impl HistoryFetcher {
         }
     }
 
-    fn note_denial(&mut self, file: &AgreedFile) {
+    fn note_denial(&mut self, file: &AgreedFile, enclave: &EnclavePort) {
         // The bucket may return it again, and the archive's alert lasts until then.
         if self.history.files.is_archived(file.number()) {
             return;
         }
-        if self.denied_since.entry(file.number()).or_insert_with(Instant::now).elapsed() >= DENIED_TIME_MAX {
-            let hint = "restart the node, which then writes it again from an older snapshot or the whole ledger; or replace the node";
-            tracing::error!(target: log::HISTORY, file = file.number(), hint, "no other node has a missing file with history");
-            self.history.give_up(file, &self.snapshots);
+        if self.denied_since.entry(file.number()).or_insert_with(Instant::now).elapsed() < DENIED_TIME_MAX {
+            return;
         }
+        let hint = if has_horizon(enclave) {
+            "replace the node: after a deletion, it cannot write the file again"
+        } else {
+            self.history.give_up(file, &self.snapshots);
+            "restart the node, which then writes it again from an older snapshot or the whole ledger; or replace the node"
+        };
+        tracing::error!(target: log::HISTORY, file = file.number(), hint, "no other node has a missing file with history");
     }
 }
 

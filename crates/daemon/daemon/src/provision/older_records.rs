@@ -169,8 +169,7 @@ impl Fetcher {
                     let Err(error) = fetched? else {
                         return stall::watched(|| writer.finish()).hint(DISK).map(|()| Filled::Completely);
                     };
-                    let hint = hint(&error, &self.dir)
-                        .unwrap_or("list a node of this version with the whole ledger under [peers]");
+                    let hint = hint(&error, &self.dir).unwrap_or(NO_SENDER);
                     tracing::warn!(target: log::OLDER_RECORDS, %peer, %error, hint, "no older records from this node");
                 }
             }
@@ -250,6 +249,9 @@ fn ledger_error_in<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e LedgerErr
 }
 
 const ARCHIVE: &str = "make the ledger and its archive readable";
+
+const NO_SENDER: &str = "list a node of this version with the whole ledger under [peers]; if the network has deleted these records \
+                         and this node cannot start without them, replace it";
 
 const DISK: &str =
     "check the ledger's disk, and that it has space for the whole ledger; or the node's bucket, if it has one";

@@ -22,6 +22,12 @@ impl KeyProvider {
     /// The entry of the snapshot to send, if there is one for this request.
     pub(super) async fn choose_snapshot(&self, asked: Asked, mode: Mode) -> io::Result<Option<LogIndex>> {
         let offered = self.copy.offer(mode);
+        if offered.is_none() && needs_deleted_records(&self.copy.ledger, asked) {
+            // An empty answer would let the receiver wait for these records, instead of asking its next peer.
+            return Err(io::Error::other(
+                "this node has deleted old blocks, and has no confirmed snapshot to offer yet",
+            ));
+        }
         let is_shared = |index: &LogIndex| self.copy.shared(*index).is_some();
         match asked {
             Asked::Continued { snapshot, .. } => {
@@ -29,6 +35,9 @@ impl KeyProvider {
             }
             Asked::Missed { after, bytes_min } => {
                 let Some(snapshot) = offered.filter(is_shared) else { return Ok(None) };
+                if needs_deleted_records(&self.copy.ledger, asked) {
+                    return Ok(Some(snapshot));
+                }
                 let ledger = self.copy.ledger.clone();
                 let is_far = spawn_blocking(move || is_far_behind(&ledger, after, snapshot, bytes_min)).await??;
                 Ok(is_far.then_some(snapshot))
@@ -92,11 +101,18 @@ impl KeyProvider {
     }
 }
 
+/// Whether the node that has `asked` for a snapshot could not catch up without one.
+fn needs_deleted_records(ledger: &StoredLedger, asked: Asked) -> bool {
+    let last = match asked {
+        Asked::Outlined { .. } | Asked::OutlinedForDevice { .. } | Asked::Whole => LogIndex(1),
+        Asked::Missed { after, .. } => after,
+        _ => return false,
+    };
+    (ledger.deleted_end)().is_some_and(|end| last.0.saturating_add(1) < end.0)
+}
+
 /// Whether a node whose ledger ends at `last` should copy `snapshot`, instead of applying more than `bytes_min` bytes before it.
 fn is_far_behind(ledger: &StoredLedger, last: LogIndex, snapshot: LogIndex, bytes_min: u64) -> io::Result<bool> {
-    if (ledger.deleted_end)().is_some_and(|end| last.0 < end.0 - 1) {
-        return Ok(true);
-    }
     // Between two snapshots, the ledger grows by at least the size of one. Fewer records cost less than the state.
     if ledger.snapshots.list()?.iter().take(2).any(|index| *index <= last) {
         return Ok(false);
