@@ -135,6 +135,7 @@ impl<'a, B: Backend> Application<'a, B> {
             (200, Place::Transaction(_)) => match response.json().get("result") {
                 Some(Value::Null) => return Ok(false),
                 Some(transaction) => transaction["input"] == prefixed_hex(content),
+                None if response.json()["error"]["code"] == HISTORY_DELETED => return Ok(false),
                 None => return violated("the network answers reads", format!("{response:?} for {record:?}")),
             },
             _ => return violated("the network answers reads", format!("{response:?} for {record:?}")),
@@ -198,6 +199,9 @@ pub const INSTANCE: &str = "main";
 
 /// Its chain ID.
 pub const CHAIN_ID: u16 = 1337;
+
+/// The error code of JSON-RPC for a read from before the horizon.
+const HISTORY_DELETED: u64 = 4444;
 
 /// How often an author tries to send a content to the nodes of its holders.
 const UPLOAD_ATTEMPTS: usize = 5;

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use serde_json::Value;
-use synod_types::{ActorId, Digest, NodeId, TxId};
+use synod_types::{ActorId, Digest, NodeId, Seqno, TxId};
 
 use crate::consortium::{Action, Actor, Node};
 use crate::record::Record;
@@ -22,6 +22,12 @@ pub trait Backend {
 
     /// The pause between two writes of the application, in milliseconds.
     const WRITE_PAUSE_MS: Range<usize>;
+
+    /// The size from which on a file of the ledger is closed, in bytes.
+    const LEDGER_FILE_BYTES: usize;
+
+    /// Whether nodes take snapshots. Otherwise they neither archive nor delete.
+    fn takes_snapshots(&self) -> bool;
 
     /// The time since the start.
     fn now(&self) -> Duration;
@@ -53,6 +59,12 @@ pub trait Backend {
     /// Damages the newest snapshot of a stopped node, and its file of a payload.
     fn damage(&self, node: NodeId, payload: Option<u64>) -> Checked;
 
+    /// Gives a stopped node an archive for all files that it can spare.
+    fn give_archive(&self, node: NodeId);
+
+    /// How far the deletion of old data has come, according to all that is committed.
+    async fn deletion(&self) -> Checked<Deletion>;
+
     /// Submits a proposal, and returns its ID.
     async fn propose(&self, member: Actor, actions: &[Action]) -> Checked<Result<u64, Refusal>>;
 
@@ -74,7 +86,7 @@ pub trait Backend {
     /// Whether the ledger has a committed transaction with this ID.
     async fn is_committed(&self, txid: TxId) -> Checked<bool>;
 
-    /// Fetches the receipt of a record as its author, and verifies it.
+    /// Fetches the receipt of a record as its author, and verifies it. Before the horizon, the explicit error counts too.
     async fn verify_receipt(&self, author: Actor, record: &Record) -> Checked;
 
     /// Copies the ledger of a node, up to the `last` record and its certificate.
@@ -131,6 +143,15 @@ pub struct Survey {
     pub has_older_records: bool,
     /// Whether it serves each adapter of the consortium, with the settings that members have decided.
     pub serves_adapters: bool,
+}
+
+/// How far the deletion of old data has come.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Deletion {
+    /// The first transaction that nodes must keep; 0 until they may delete any.
+    pub horizon: Seqno,
+    /// Whether all listed nodes have confirmed their deletion up to there.
+    pub is_confirmed: bool,
 }
 
 /// The result of a ballot.

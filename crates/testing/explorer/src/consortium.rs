@@ -18,6 +18,8 @@ pub struct Consortium {
     pub requires_signatures: bool,
     /// Whether nodes need leases.
     pub is_leased: bool,
+    /// Whether there is a retention period.
+    pub has_retention: bool,
     /// The names of the adapters.
     pub adapters: Vec<&'static str>,
     /// The members and participants, oldest first.
@@ -86,6 +88,8 @@ pub enum Action {
     SetSignedRequests(bool),
     /// Switch leases of [`LEASE_SECONDS`] on or off.
     SetLeases(bool),
+    /// Set a retention period of [`RETENTION_SECONDS`], with an equal waiting time, or remove it.
+    SetRetention(bool),
     /// Raise the protocol to this number.
     SetProtocol(u32),
     /// Add an adapter, or give it the usual settings for the current protocol.
@@ -105,6 +109,7 @@ impl Consortium {
             is_cosigned: founding.rules.is_cosigned(),
             requires_signatures: founding.rules == Rules::Signed,
             is_leased: false,
+            has_retention: false,
             adapters: founding.adapters.names().to_vec(),
             actors: (0..FOUNDERS.len()).map(founder).collect(),
             nodes: (1..=founding.nodes).map(node).collect(),
@@ -137,6 +142,7 @@ impl Consortium {
             Action::SetCosigning(value) => self.is_cosigned = value,
             Action::SetSignedRequests(value) => self.requires_signatures = value,
             Action::SetLeases(value) => self.is_leased = value,
+            Action::SetRetention(value) => self.has_retention = value,
             Action::SetProtocol(number) => self.protocol = number,
             Action::SetAdapter(name) if !self.has_adapter(name) => self.adapters.push(name),
             Action::SetAdapter(_)
@@ -219,3 +225,6 @@ pub const FOUNDERS: [Role; 5] = [Role::Member, Role::Member, Role::Participant, 
 
 /// The length of leases.
 pub const LEASE_SECONDS: u64 = 60;
+
+/// The retention period.
+pub const RETENTION_SECONDS: u64 = 8;

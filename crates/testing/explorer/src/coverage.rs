@@ -11,7 +11,7 @@ use crate::operation::Kind;
 pub type Coverage = BTreeMap<(Kind, &'static str), u64>;
 
 /// The modes in a [`Coverage`]. Several may hold at once.
-pub const MODES: [&str; 5] = ["plain", "co-signed", "signed", "leased", "released"];
+pub const MODES: [&str; 6] = ["plain", "co-signed", "signed", "leased", "released", "deleting"];
 
 /// Those of the [`MODES`] that hold in `consortium`.
 pub fn modes(consortium: &Consortium) -> Vec<&'static str> {
@@ -21,6 +21,7 @@ pub fn modes(consortium: &Consortium) -> Vec<&'static str> {
         consortium.requires_signatures,
         consortium.is_leased,
         consortium.protocol < LATEST,
+        consortium.has_retention,
     ];
     MODES.into_iter().zip(holds).filter_map(|(name, holds)| holds.then_some(name)).collect()
 }

@@ -56,6 +56,11 @@ impl Knowledge {
         self.facts().has_ended = true;
     }
 
+    /// Whether the lifetime has ended.
+    pub fn has_ended(&self) -> bool {
+        self.facts().has_ended
+    }
+
     /// Do not keep the result across an `await`.
     pub(crate) fn facts(&self) -> MutexGuard<'_, Facts> {
         self.facts.lock().unwrap_or_else(PoisonError::into_inner)

@@ -25,8 +25,10 @@ mod shrink;
 mod violation;
 
 pub use application::{Application, CHAIN_ID, INSTANCE};
-pub use backend::{Approval, Backend, Ballot, Method, Refusal, Request, Response, Status, Stop, Subject, Survey};
-pub use consortium::{Action, Actor, Consortium, FOUNDERS, LEASE_SECONDS, Node, Role};
+pub use backend::{
+    Approval, Backend, Ballot, Deletion, Method, Refusal, Request, Response, Status, Stop, Subject, Survey,
+};
+pub use consortium::{Action, Actor, Consortium, FOUNDERS, LEASE_SECONDS, Node, RETENTION_SECONDS, Role};
 pub use coverage::{Coverage, MODES, coverage_table};
 pub use dice::Dice;
 pub use explorer::{Explorer, Outcome};

@@ -88,6 +88,10 @@ kinds! {
     ReplaceVaultKey "replace-vault-key" 0 1,
     /// Credit or pay all debts, withdraw from the reserve, and copy the ledger.
     SettleDebts "settle-debts" 0 1,
+    /// Give a node an archive, and write until it can move a file there.
+    Archive "archive" 1 1,
+    /// Set a retention period, and write until all nodes have deleted a new record. Or remove the period.
+    ToggleRetention "toggle-retention" 2 1,
 }
 
 impl Kind {

@@ -38,6 +38,7 @@ impl<B: Backend> Change<'_, B> {
                 joined.nodes.retain(|node, _| remaining.contains(node));
                 !joined.can_commit(&(&unchanged & &self.running))
             }
+            "RecoveryImpossible" => self.running.len() < 2 || !after.can_commit(&self.running),
             "LossNotAccepted" => {
                 self.loses_payload()
                     || self.loses_shares(&after)

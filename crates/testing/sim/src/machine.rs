@@ -406,7 +406,7 @@ impl Machine {
         start.retain(facts.retained_bytes_max);
         start.accept_snapshots(self.vouchers.clone());
         start.take_snapshots(facts.snapshot_interval);
-        let store = restore(&mut start, disk, facts, !self.vouchers.is_empty());
+        let mut store = restore(&mut start, disk, facts, !self.vouchers.is_empty());
         for record in records {
             start.push(record)?;
         }
@@ -419,6 +419,7 @@ impl Machine {
         actions.extend(std::iter::from_fn(|| node.poll_action()));
         let kits = consortium.adapters.kits();
         let worker = Worker::with_program(&kits, &program);
+        store.allow_archiving(worker.history_readers());
         let identity = Identity {
             network: consortium.network,
             node: self.id,

@@ -135,6 +135,8 @@ probes! {
     copy_steps,
     /// Receipts of transactions whose blocks are archived.
     receipts_archived,
+    /// Receipts of transactions that have outlived the retention period.
+    receipts_deleted,
     /// States of nodes that were compared with the announced ones.
     states_compared,
     /// Reads of entries that have left memory.

@@ -93,7 +93,11 @@ impl<B: Backend> Explorer<'_, B> {
 
     /// Checks that an actor finds a record, and gets the content of a payload, exactly if it may read it.
     async fn check_reader(&self, reader: Actor, record: &Record) -> Checked {
-        check_access(reader, record, self.application.finds(reader, record).await?)?;
+        let is_found = self.application.finds(reader, record).await?;
+        if !is_found && self.has_expired(record).await? {
+            return Ok(());
+        }
+        check_access(reader, record, is_found)?;
         let Some(id) = record.stored_payload() else { return Ok(()) };
         let node = self.dice.pick(&self.copies(record));
         let content = self.backend.download(reader, node, id).await?;

@@ -3,6 +3,7 @@
 mod checks;
 mod deletions;
 mod nodes;
+mod old_data;
 mod organisations;
 mod recovery;
 mod settings;
@@ -143,6 +144,8 @@ impl<'a, B: Backend> Explorer<'a, B> {
             Kind::AddAdapter => self.add_adapter(operation).await,
             Kind::Backup => self.back_up(node).await.map(|()| Outcome::Done),
             Kind::Recover => self.recover(operation).await,
+            Kind::Archive => self.archive(node).await,
+            Kind::ToggleRetention => self.toggle_retention().await,
             Kind::Deposit
             | Kind::Withdraw
             | Kind::Mine
@@ -216,7 +219,7 @@ impl<'a, B: Backend> Explorer<'a, B> {
 
     /// Sleeps before the next look. The length is random, so that steps meet the nodes in many states.
     async fn pause(&self) -> Checked {
-        if self.knowledge.facts().has_ended {
+        if self.knowledge.has_ended() {
             return violated("the application keeps writing", "it has ended");
         }
         self.backend.sleep(Duration::from_millis(50 + self.dice.below(250) as u64)).await;

@@ -11,6 +11,7 @@
 //! ```
 
 mod operator;
+mod retention;
 mod simulation;
 mod vault;
 
@@ -117,7 +118,11 @@ impl Lifetime {
         let application = Application::new(&for_application, &knowledge, Dice::new(self.seed, "the application"));
         let write = async { Ok(application.write_all_the_while().await?) };
 
-        let stories: Vec<(_, Story<'_>)> = vec![(&operating, Box::pin(operate)), (&writing, Box::pin(write))];
+        let deleting = Task::new(world, self.seed, 2, "the nodes' retention");
+        let delete = retention::take_steps(&deleting, &knowledge);
+
+        let stories: Vec<(_, Story<'_>)> =
+            vec![(&operating, Box::pin(operate)), (&writing, Box::pin(write)), (&deleting, Box::pin(delete))];
         users::run(world, stories, &deadline)?;
         Ok(coverage.take())
     }

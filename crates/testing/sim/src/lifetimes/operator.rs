@@ -46,6 +46,7 @@ impl<'t> Operator<'t> {
         let perform = async |operation: Operation| {
             self.allow_time();
             self.task.remark(|| operation.to_string());
+            self.task.world().machines.values_mut().for_each(|machine| machine.disk.faults.archive_is_offline = false);
             let outcome = match &mut vault {
                 Some(vault) => Box::pin(self.perform_beside(vault, operation)).await?,
                 None if lifetime.has_liars()

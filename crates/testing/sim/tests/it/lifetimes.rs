@@ -152,3 +152,13 @@ fn empty_blocks_follow_the_transaction_of_a_removed_member() {
     let probes = run(&Lifetime { has_vault: true, ..with_operations(3, "add-member,remove-member:2") });
     assert_eq!(probes.payouts_by_nodes + probes.payouts_by_council, 1);
 }
+
+/// These seeds take snapshots, without and with co-signatures.
+#[test]
+fn a_network_grows_and_recovers_after_deletions() {
+    let operations = "archive,toggle-retention,add-node,renew-node-key,restart-all,backup,recover,toggle-retention";
+    for seed in [1, 16] {
+        let probes = run(&with_operations(seed, operations));
+        assert!(probes.receipts_deleted > 0 && probes.recoveries == 1, "seed {seed}: {probes:?}");
+    }
+}

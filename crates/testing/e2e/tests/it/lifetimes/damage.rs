@@ -26,16 +26,20 @@ impl Flip {
 }
 
 impl Processes<'_> {
-    /// Damages the newest snapshot and a payload. If the node has peers, also damages an old record of the ledger.
+    /// Damages the newest snapshot and a payload. If the node has peers and deletes nothing, also damages an old record of the ledger.
     pub fn flip_bits(&self, machine: &Machine, payload: Option<u64>) {
         let snapshots = machine.files("ledger", "snapshot_", ".sealed");
+        let has_deleted = !machine.files("ledger", "outline_", ".kept").is_empty();
+        // After a deletion, a node must be replaced if it loses its only snapshot.
+        let can_spare_snapshot = !has_deleted || snapshots.len() > 1;
         let newest = snapshots.into_iter().max_by_key(|file| file.metadata().unwrap().modified().unwrap());
+        let newest = newest.filter(|_| can_spare_snapshot);
         let payload = payload.map(|id| machine.folder.join(format!("node/ledger/payloads/{id}.sealed")));
         for file in newest.into_iter().chain(payload) {
             let size = file.metadata().unwrap().len();
             self.flip(file, 0..size as usize);
         }
-        if self.consortium().nodes.len() > 1 {
+        if self.consortium().nodes.len() > 1 && !has_deleted && !self.consortium().has_retention {
             // The records in the older half of the first file are committed, so every peer has them.
             let file = machine.files("ledger", "ledger_", ".chunk").into_iter().min().unwrap();
             let mut records = record_ranges(&fs::read(&file).unwrap());

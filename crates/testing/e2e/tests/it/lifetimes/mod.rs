@@ -31,6 +31,15 @@ fn a_short_lifetime_keeps_all_promises() {
     assert_eq!(done.len(), plan.operations.len(), "{done:?}");
 }
 
+#[test]
+fn a_lifetime_continues_after_a_deletion() {
+    let seed = 1;
+    let operations = "archive,toggle-retention,replace-machine,damage-disk,restart-all,backup,recover";
+    let plan = Plan { operations: parse(operations), ..Plan::draw(seed, false) };
+    let coverage = play(seed, &plan).unwrap_or_else(|failure| panic!("{failure}"));
+    assert_eq!(coverage.keys().filter(|(_, mode)| *mode == "deleting").count(), 5, "{coverage:?}");
+}
+
 /// Plays `LIFETIME_COUNT` seeds from `LIFETIME_SEED` on. `LIFETIME_OPERATIONS` replaces the operations that they draw, and
 /// `LIFETIME_KEEP` keeps the directories of successful lifetimes too.
 #[test]

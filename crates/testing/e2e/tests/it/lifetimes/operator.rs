@@ -76,6 +76,9 @@ impl Operator<'_> {
         if matches!(operation.kind, Kind::RotateService | Kind::Recover) {
             self.network.hand_out_service_keys()?;
         }
+        if operation.kind == Kind::Archive && outcome == Outcome::Done && !self.network.consortium().has_retention {
+            self.await_archived_file(operation).await?;
+        }
         if let Some(flip) = self.network.damaged_record.lock().unwrap().take() {
             flip.await_repair()?;
         }
@@ -83,6 +86,16 @@ impl Operator<'_> {
         self.check_nodes()?;
         self.network.verify_next_receipt();
         Ok(outcome)
+    }
+
+    /// A file moves once all snapshots follow it.
+    async fn await_archived_file(&self, operation: Operation) -> Checked {
+        let node = operation.select(&self.network.consortium().listed()).expect("a network has a node");
+        let has_moved = async || {
+            self.grow_ledger(1).await?;
+            Ok(!self.network.machine(node).files("archive", "ledger_", ".chunk").is_empty())
+        };
+        self.explorer.expect("a node moves old files to its archive", node, has_moved).await
     }
 
     /// Brings the next snapshot closer. The messages replace each other, so the state stays small.

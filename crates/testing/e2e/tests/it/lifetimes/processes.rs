@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use synod_explorer::{
-    Action, Actor, Approval, Backend, Ballot, Checked, Consortium, Dice, Founding, Knowledge, Node, Record, Refusal,
-    Request, Response, Status, Stop, Survey, violated,
+    Action, Actor, Approval, Backend, Ballot, Checked, Consortium, Deletion, Dice, Founding, Knowledge, Node, Record,
+    Refusal, Request, Response, Status, Stop, Survey, violated,
 };
 use synod_types::{ActorId, NodeId, TxId};
 
@@ -148,6 +148,14 @@ impl<'a> Processes<'a> {
         }
     }
 
+    pub fn read_deletion(&self) -> Checked<Deletion> {
+        let node = Some(self.consortium().listed()[0]);
+        self.get_json("/node/commit", node)?;
+        let status = self.get_json("/node/status", node)?["retention"].take();
+        let horizon = synod_types::Seqno(status["horizon"].as_u64().unwrap_or(0));
+        Ok(Deletion { horizon, is_confirmed: status["unconfirmed"] == json!([]) })
+    }
+
     /// A line for each listed node, and the last lines of its log if it has ended.
     pub fn summary(&self) -> String {
         let describe = |(node, machine): (NodeId, Arc<Machine>)| {
@@ -169,6 +177,11 @@ impl Backend for Processes<'_> {
     const PATIENCE: Duration = PATIENCE;
     /// An operation takes some seconds, so several writes fall into it.
     const WRITE_PAUSE_MS: Range<usize> = 400..1_000;
+    const LEDGER_FILE_BYTES: usize = 33 << 20;
+
+    fn takes_snapshots(&self) -> bool {
+        self.founding.takes_snapshots
+    }
 
     fn now(&self) -> Duration {
         self.started.elapsed()
@@ -243,6 +256,23 @@ impl Backend for Processes<'_> {
     fn damage(&self, node: NodeId, payload: Option<u64>) -> Checked {
         self.flip_bits(&self.machine(node), payload);
         Ok(())
+    }
+
+    fn give_archive(&self, node: NodeId) {
+        let machine = self.machine(node);
+        let folder = machine.folder.join("node/archive");
+        std::fs::create_dir_all(&folder).unwrap();
+        let folder = folder.to_str().unwrap();
+        let settings = toml::toml! {
+            archive = folder
+            unarchived_mib = 0
+        };
+        // Its start lists the peers again.
+        machine.configure(settings, std::iter::empty());
+    }
+
+    async fn deletion(&self) -> Checked<Deletion> {
+        self.read_deletion()
     }
 
     async fn propose(&self, member: Actor, actions: &[Action]) -> Checked<Result<u64, Refusal>> {

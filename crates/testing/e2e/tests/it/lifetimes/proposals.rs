@@ -4,7 +4,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use synod_explorer::{Action, Actor, CHAIN_ID, Checked, Consortium, INSTANCE, LEASE_SECONDS, Refusal, Role};
+use synod_explorer::{
+    Action, Actor, CHAIN_ID, Checked, Consortium, INSTANCE, LEASE_SECONDS, RETENTION_SECONDS, Refusal, Role,
+};
 use synod_types::protocol::Feature;
 
 use super::commands::{PATIENCE, certificate, identity, name, share_key};
@@ -47,6 +49,11 @@ impl Processes<'_> {
             Action::SetSignedRequests(value) => json!({"action": "set_signed_requests", "value": value}),
             Action::SetLeases(true) => json!({"action": "set_lease", "seconds": LEASE_SECONDS}),
             Action::SetLeases(false) => json!({"action": "set_lease"}),
+            Action::SetRetention(true) => {
+                let value = json!({"period_seconds": RETENTION_SECONDS, "wait_seconds": RETENTION_SECONDS});
+                json!({"action": "set_retention", "value": value})
+            }
+            Action::SetRetention(false) => json!({"action": "set_retention"}),
             Action::SetProtocol(number) => json!({"action": "set_protocol", "number": number}),
             Action::SetAdapter(adapter) => {
                 json!({"action": "set_adapter", "name": adapter, "settings": settings(adapter, &self.consortium())})

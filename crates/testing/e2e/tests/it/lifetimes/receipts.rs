@@ -22,13 +22,14 @@ impl Processes<'_> {
 
     /// Fetches a receipt. Sometimes verifies the certified receipt, which contains the ordinary one, or else the ordinary receipt.
     pub fn check_receipt(&self, author: Actor, record: &Record) -> Checked {
-        let mut receipt = self.fetch_receipt(author, record, "")?;
+        let Some(mut receipt) = self.fetch_receipt(author, record, "")? else { return Ok(()) };
         if !self.receipts.fetch_add(1, Ordering::Relaxed).is_multiple_of(RECEIPTS_PER_VERIFICATION) {
             return Ok(());
         }
         let mut options = content_options(record);
         if let Some(cosigners) = record.cosigners {
-            receipt = self.fetch_receipt(author, record, "/certified")?;
+            let Some(certified) = self.fetch_receipt(author, record, "/certified")? else { return Ok(()) };
+            receipt = certified;
             options.push(format!("--cosigners={cosigners}"));
         }
         self.synod.write("receipt.bin", receipt);
@@ -41,15 +42,19 @@ impl Processes<'_> {
         Ok(())
     }
 
-    fn fetch_receipt(&self, author: Actor, record: &Record, suffix: &str) -> Checked<Vec<u8>> {
+    /// `None` if the record has outlived a retention period.
+    fn fetch_receipt(&self, author: Actor, record: &Record, suffix: &str) -> Checked<Option<Vec<u8>>> {
         let response = self.get(author, &format!("/node/receipt/{}{suffix}", record.txid), None)?;
+        if response.error_code() == "Deleted" && record.txid.seqno < self.read_deletion()?.horizon {
+            return Ok(None);
+        }
         if response.status != 200 {
             return violated("old receipts can be fetched", format!("{} for {record:?}", response.text()));
         }
         if memchr::memmem::find(&response.body, &claims_digest(record).0).is_none() {
             return violated("no ID names two things", format!("the receipt does not prove {record:?}"));
         }
-        Ok(response.body)
+        Ok(Some(response.body))
     }
 }
 

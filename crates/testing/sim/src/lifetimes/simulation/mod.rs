@@ -12,11 +12,11 @@ use std::ops::Range;
 use std::time::Duration;
 
 use synod_explorer::{
-    Action, Actor, Approval, Backend, Ballot, Checked, Knowledge, Method, Node, Record, Refusal, Request, Response,
-    Status, Stop, Survey, violated,
+    Action, Actor, Approval, Backend, Ballot, Checked, Deletion, Knowledge, Method, Node, Record, Refusal, Request,
+    Response, Status, Stop, Survey, violated,
 };
 use synod_node::Role;
-use synod_types::{ActorId, NodeId, TxId};
+use synod_types::{ActorId, NodeId, Seqno, TxId};
 
 use self::recovery::Backup;
 use crate::disk::Ending;
@@ -59,13 +59,19 @@ impl<'t> Simulation<'t> {
 impl Backend for Simulation<'_> {
     const PATIENCE: Duration = Duration::from_secs(90);
     const WRITE_PAUSE_MS: Range<usize> = 200..12_000;
+    /// In effect that of [`super::retention`], whose horizons do not depend on the simulated files.
+    const LEDGER_FILE_BYTES: usize = 32_000;
+
+    fn takes_snapshots(&self) -> bool {
+        self.task.world().swarm.snapshot_interval.is_some()
+    }
 
     fn now(&self) -> Duration {
         Duration::from_micros(self.task.world().now.0)
     }
 
     fn date(&self) -> synod_types::Time {
-        crate::clock::EPOCH.after(self.now())
+        self.task.world().date()
     }
 
     async fn sleep(&self, time: Duration) {
@@ -151,6 +157,16 @@ impl Backend for Simulation<'_> {
         world.machine(node).payloads.retain(|id, _| Some(*id) != payload);
         world.swarm.snapshots_damaged_ppm = 1_000_000;
         Ok(())
+    }
+
+    /// All that a node notices of an archive is that it may be offline. This one is, until the next operation.
+    fn give_archive(&self, node: NodeId) {
+        self.task.world().machine(node).disk.faults.archive_is_offline = true;
+    }
+
+    async fn deletion(&self) -> Checked<Deletion> {
+        let status = self.task.world().tables().retention_status().expect(READABLE).unwrap_or_default();
+        Ok(Deletion { horizon: Seqno(status.horizon.unwrap_or(0)), is_confirmed: status.unconfirmed.is_empty() })
     }
 
     async fn propose(&self, member: Actor, actions: &[Action]) -> Checked<Result<u64, Refusal>> {

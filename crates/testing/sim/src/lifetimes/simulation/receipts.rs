@@ -1,7 +1,7 @@
 //! The receipts of old records.
 
-use synod_explorer::{Checked, Record, violated};
-use synod_ledger::RootProof;
+use synod_explorer::{Checked, RETENTION_SECONDS, Record, violated};
+use synod_ledger::{BlockHeader, RootProof};
 use synod_node::{Query, QueryAnswer, Refusal};
 use synod_types::{Decode, Digest};
 
@@ -9,6 +9,7 @@ use crate::check::truth::last_seqno;
 use crate::machine::blocks;
 use crate::swarm::Delay;
 use crate::users::User;
+use crate::world::World;
 
 /// Fetches the receipt, which the audit verifies, and checks the certificate.
 pub async fn check(author: User<'_>, record: &Record) -> Checked {
@@ -20,6 +21,7 @@ pub async fn check(author: User<'_>, record: &Record) -> Checked {
         }
         // The sessions read such receipts from the archive, and the simulation has none.
         Ok(QueryAnswer::Archived(_)) => author.task.world().probes.receipts_archived += 1,
+        Ok(QueryAnswer::Deleted { horizon }) if record.txid.seqno < horizon => return check_expired(author, record),
         other => return violated("old receipts can be fetched", format!("{other:?} for {record:?}")),
     }
     match record.cosigners {
@@ -32,16 +34,30 @@ async fn check_certificate(author: User<'_>, record: &Record, cosigners: Digest)
     let proof = match ask(author, Query::Certificate(record.txid)).await? {
         Ok(QueryAnswer::Certificate(proof)) => RootProof::from_bytes(&proof).expect("a node has encoded it"),
         Ok(QueryAnswer::Archived(_)) => return Ok(()),
+        Ok(QueryAnswer::Deleted { horizon }) if record.txid.seqno < horizon => return check_expired(author, record),
         other => return violated("old certified receipts can be fetched", format!("{other:?} for {record:?}")),
     };
     let mut world = author.task.world();
-    let entry = world.truth.committed().iter().find(|entry| last_seqno(entry) >= record.txid.seqno);
-    let block = blocks(entry).next().expect("the record is in a committed block");
-    if let Err(cause) = proof.verify(block.header.root, cosigners) {
+    if let Err(cause) = proof.verify(header_of(&world, record).root, cosigners) {
         return violated("old certified receipts verify", format!("{cause:?} for {record:?}"));
     }
     world.probes.certified_receipts += 1;
     Ok(())
+}
+
+fn check_expired(author: User<'_>, record: &Record) -> Checked {
+    let mut world = author.task.world();
+    let age = world.date().since(header_of(&world, record).time);
+    if age.as_secs() < RETENTION_SECONDS {
+        return violated("nothing is deleted within the retention period", format!("{record:?} after {age:?}"));
+    }
+    world.probes.receipts_deleted += 1;
+    Ok(())
+}
+
+fn header_of(world: &World, record: &Record) -> BlockHeader {
+    let entry = world.truth.committed().iter().find(|entry| last_seqno(entry) >= record.txid.seqno);
+    blocks(entry).next().expect("the record is in a committed block").header
 }
 
 /// Asks several nodes, because one may be restarting, or may not have the latest certificate yet.

@@ -4,16 +4,18 @@ use std::time::Duration;
 
 use serde_json::Value;
 use synod_crypto::{NodeKey, Purpose, SigningKey, VerifyingKey};
-use synod_explorer::{Action as Wanted, Actor, Backend, Ballot, Checked, LEASE_SECONDS, Node, Refusal, Role, violated};
+use synod_explorer::{
+    Action as Wanted, Actor, Backend, Ballot, Checked, LEASE_SECONDS, Node, RETENTION_SECONDS, Refusal, Role, violated,
+};
 use synod_governance::bounded::{Blob, List, Name, Note, TextBlob};
-use synod_governance::entries::{AdapterEntry, Address, CertificateDer};
+use synod_governance::entries::{AdapterEntry, Address, CertificateDer, Retention};
 use synod_governance::hybrid_keys::ShareKeyParts;
 use synod_governance::protocol::{Feature, PROTOCOL_6};
 use synod_governance::statement::{WithdrawalBody, proposal_digest};
 use synod_governance::{
     AcceptLoss, Action, AddActor, AddNode, BallotBody, Choice, Loss, NodeRole, Pins, ProposalBody, RemoveActor,
-    RemoveNode, ReplaceActor, ReplaceNode, Request, RotateServiceIdentity, SetCosigning, SetLease, SetShareKey,
-    SetSignedRequests, Status, Tables,
+    RemoveNode, ReplaceActor, ReplaceNode, Request, RotateServiceIdentity, SetCosigning, SetLease, SetRetention,
+    SetShareKey, SetSignedRequests, Status, Tables,
 };
 use synod_types::{Digest, NodeId};
 use synod_worker::Reply;
@@ -60,6 +62,10 @@ impl Simulation<'_> {
             Wanted::SetCosigning(value) => Action::SetCosigning(SetCosigning { value: Some(value) }),
             Wanted::SetSignedRequests(value) => Action::SetSignedRequests(SetSignedRequests { value: Some(value) }),
             Wanted::SetLeases(value) => Action::SetLease(SetLease { seconds: value.then_some(LEASE_SECONDS) }),
+            Wanted::SetRetention(value) => {
+                let retention = Retention { period_seconds: RETENTION_SECONDS, wait_seconds: RETENTION_SECONDS };
+                Action::SetRetention(SetRetention { value: value.then_some(retention) })
+            }
             Wanted::SetAdapter(name) => self.usual_settings(name),
             Wanted::AcceptLostPayloads => Action::AcceptLoss(AcceptLoss { loss: Loss::Payloads }),
         };
