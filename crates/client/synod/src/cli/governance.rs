@@ -318,8 +318,8 @@ pub enum GovCommand {
     ///
     /// With --json, one object per line: {"id", "event", "data"}. Kinds of events: proposed, voted, closed,
     /// actor_added, actor_changed, actor_removed, rule_set, rule_removed, paused, recovered, node_convicted,
-    /// service_key_replaced, key_renewed, lease_renewed, lease_ended, bond_changed, bond_missing. An interrupted stream
-    /// resumes at another node.
+    /// service_key_replaced, key_renewed, lease_renewed, lease_ended, bond_changed, bond_missing, horizon_moved,
+    /// deletion_confirmed. An interrupted stream resumes at another node.
     Watch(GovWatchArgs),
 }
 
