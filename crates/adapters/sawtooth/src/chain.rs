@@ -71,11 +71,16 @@ encode_fields! {
     Block { head, previous, batch, receipts: LIST }
 }
 
-/// Writes block 0. It has no batch, and names the genesis transaction even if members have added the adapter later.
+/// Writes block 0.
 pub fn begin(tx: &mut Tx<'_>) {
+    store(tx, &block_zero());
+}
+
+/// It has no batch, and names the genesis transaction even if members have added the adapter later.
+fn block_zero() -> Block {
     let id = Id(sha512(b"synod sawtooth genesis v1"));
     let head = Head { number: 0, id, state_hash: Digest::default(), txid: TxId::new(View(1), Seqno(1)) };
-    store(tx, &Block { head, previous: None, batch: None, receipts: Vec::new() });
+    Block { head, previous: None, batch: None, receipts: Vec::new() }
 }
 
 /// Applies the receipts of a batch, and adds its block.
@@ -111,9 +116,22 @@ pub fn head(view: &impl Lookup) -> Result<Head, Refusal> {
 }
 
 /// The block with this number, and its size in bytes.
+///
+/// A block from before the [horizon](synod_kv::State::horizon) is refused even if its record still exists. Block 0 is a constant, and stays.
 pub fn block(view: &impl Lookup, number: u64) -> Result<(Block, usize), Refusal> {
-    let encoded = blocks().get(view, &number.to_be_bytes())?.ok_or(Refusal::RequestNotValid)?;
-    Ok((Block::from_shared(&encoded.to_bytes()).map_err(|_| Refusal::HistoryUnavailable)?, encoded.size()))
+    if number == 0 {
+        let block = block_zero();
+        let size = block.to_bytes().len();
+        return Ok((block, size));
+    }
+    let Some(encoded) = blocks().get(view, &number.to_be_bytes())? else {
+        // The numbers up to the head have no gaps.
+        let is_deleted = view.state().horizon().is_some() && number <= head(view)?.number;
+        return Err(if is_deleted { Refusal::Deleted } else { Refusal::RequestNotValid });
+    };
+    let block = Block::from_shared(&encoded.to_bytes()).map_err(|_| Refusal::HistoryUnavailable)?;
+    view.state().check_retained(block.head.txid.seqno)?;
+    Ok((block, encoded.size()))
 }
 
 /// The number of the block that has or contains this ID.

@@ -65,6 +65,7 @@ impl Adapter for Sawtooth {
         self.configure(tx, b"", settings)
     }
 
+    /// So the index of IDs outlives the horizon, and no batch runs twice.
     fn reads_history(&self, map: &str, keys: std::ops::RangeInclusive<&[u8]>) -> bool {
         chain::has_executed_ids(map, keys.end())
     }

@@ -78,6 +78,8 @@ pub struct Entry {
 }
 
 /// The blocks from one number to another, both inclusive, in either direction. Numbers after the head are left out.
+///
+/// A descending list that reaches a deleted block ends before it, and is not [the last page](Page::is_last).
 pub struct Blocks {
     /// The number to begin at.
     pub first: u64,
@@ -240,7 +242,10 @@ impl<T> Page<T> {
         while items.len() < limit && (bytes < ANSWER_BYTES_FULL || items.len() < 2) {
             let (item, size) = match all.next() {
                 None => return Ok(Self { items, is_last: true }),
-                Some(Err(Refusal::ReadTooLarge)) if items.len() >= 2 => return Ok(Self { items, is_last: false }),
+                // The request for the next page gets the refusal, unless it can read further.
+                Some(Err(Refusal::ReadTooLarge | Refusal::Deleted)) if items.len() >= 2 => {
+                    return Ok(Self { items, is_last: false });
+                }
                 Some(next) => next?,
             };
             items.push(item);

@@ -15,6 +15,8 @@ pub enum Refusal {
     ReadTooLarge,
     #[error("this node cannot read earlier blocks")]
     HistoryUnavailable,
+    #[error("the block or the state was deleted, because its retention period has ended")]
+    Deleted,
 }
 
 impl Refusal {
@@ -24,6 +26,7 @@ impl Refusal {
             Self::ActorNotListed => (403, "members list it in the settings of the adapter"),
             Self::ReadTooLarge => (413, "ask for fewer items, or for the latest state"),
             Self::HistoryUnavailable => (503, "send it again, and check the node's log"),
+            Self::Deleted => (410, "ask for later blocks, or for the latest state"),
         };
         let error = json!({"code": format!("{self:?}"), "message": self.to_string(), "hint": hint});
         Reply::json(status, json!({"error": error}).to_string())
@@ -34,7 +37,8 @@ impl From<HistoryError> for Refusal {
     fn from(error: HistoryError) -> Self {
         match error {
             HistoryError::BudgetExceeded => Self::ReadTooLarge,
-            HistoryError::Unreadable | HistoryError::Deleted { .. } => Self::HistoryUnavailable,
+            HistoryError::Unreadable => Self::HistoryUnavailable,
+            HistoryError::Deleted { .. } => Self::Deleted,
         }
     }
 }

@@ -6,13 +6,13 @@ use prost::Message as _;
 use secp256k1::{Message, Secp256k1, SecretKey};
 use serde_json::json;
 use synod_crypto::{sha256, sha512};
-use synod_kv::State;
+use synod_kv::{Entry, HORIZON, MapName, State, Stored};
 use synod_types::{ActorId, Encode, Seqno, Time, View};
 use synod_worker::{ActorFacts, ActorKind, BlockEnv, Frontend as _, Method, Plan, Request};
 
 use super::*;
 use crate::frontend::SawtoothFrontend;
-use crate::query::{Blocks, Entries, Families, Query, ValueAt};
+use crate::query::{Blocks, Entries, Families, Find, Query, ValueAt};
 
 const EXECUTOR: ActorId = ActorId([1; 32]);
 const READER: ActorId = ActorId([2; 32]);
@@ -109,6 +109,76 @@ impl World {
 
     fn ask<Q: Query>(&mut self, query: &Q) -> Q::Found {
         query::decode::<Q>(&self.post(READER, Q::PATH, &query.to_bytes()).body).unwrap().1
+    }
+}
+
+impl World {
+    /// Moves the horizon to the next transaction. With `is_dropped`, the state loses all history that the adapter does not keep.
+    fn move_horizon(&mut self, is_dropped: bool) {
+        self.seqno = self.seqno.next();
+        let mut tx = Tx::new(&self.state);
+        HORIZON.put(&mut tx, &(), &self.seqno.0);
+        let writes = tx.into_write_set();
+        self.state.apply(&writes, self.seqno);
+
+        let mut remaining = State::default();
+        for Entry { map, key, version, payer, value } in self.state.entries() {
+            let name = MapName::new(map).unwrap();
+            if !is_dropped || !name.is_append_only() || Sawtooth.reads_history(map, &[][..]..=&[u8::MAX][..]) {
+                remaining.insert(&name, key.into(), Stored { version, payer, value: value.into() });
+            }
+        }
+        self.state = remaining;
+    }
+
+    #[track_caller]
+    fn assert_deleted<Q: Query>(&mut self, query: &Q) {
+        let reply = self.post(READER, Q::PATH, &query.to_bytes());
+        let body: serde_json::Value = serde_json::from_slice(&reply.body).unwrap();
+        assert_eq!(reply.status, 410);
+        assert_eq!(body["error"]["code"], "Deleted");
+    }
+}
+
+#[test]
+fn blocks_before_the_horizon_are_refused() {
+    for is_dropped in [false, true] {
+        let mut world = World::new();
+        world.check(&write(1, "a"), "written");
+        world.check(&write(1, "b"), "written");
+        world.move_horizon(is_dropped);
+        world.check(&write(1, "c"), "written");
+        world.check(&write(1, "d"), "written");
+
+        let address = Address([1; 35]);
+        world.assert_deleted(&Blocks { first: 2, last: 2, limit: 1 });
+        world.assert_deleted(&Blocks { first: 0, last: 4, limit: 10 });
+        world.assert_deleted(&ValueAt { address, block: Some(0) });
+        world.assert_deleted(&ValueAt { address, block: Some(2) });
+        assert_eq!(world.ask(&ValueAt { address, block: Some(3) }).unwrap(), "c");
+        assert_eq!(world.ask(&Blocks { first: 0, last: 0, limit: 1 }).items.len(), 1);
+
+        let page = world.ask(&Blocks { first: 4, last: 0, limit: 10 });
+        assert_eq!(page.items.iter().map(|block| block.head.number).collect::<Vec<_>>(), [4, 3]);
+        assert!(!page.is_last);
+        world.assert_deleted(&Blocks { first: 3, last: 0, limit: 10 });
+    }
+}
+
+#[test]
+fn no_batch_runs_twice_after_a_deletion() {
+    for is_dropped in [false, true] {
+        let mut world = World::new();
+        let old = write(1, "a");
+        world.check(&old, "written");
+        world.move_horizon(is_dropped);
+
+        for block in [None, Some(1)] {
+            assert_eq!(world.ask(&ValueAt { address: Address([1; 35]), block }).unwrap(), "a");
+        }
+        assert_eq!(world.ask(&Find { kind: Kind::Batch, ids: vec![old.batch.id] }), [Some(1)]);
+        world.check(&old, "committed before");
+        world.check(&write(1, "b"), "written");
     }
 }
 
