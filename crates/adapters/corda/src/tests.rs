@@ -192,3 +192,14 @@ fn notaries_and_their_actors_are_listed_once() {
         assert!(review(&twice).unwrap_err().reason.ends_with("is listed twice"), "{twice:?}");
     }
 }
+
+/// Only its decision shows that a state was spent, and only a decision keeps a repeated transaction from creating its outputs again.
+#[test]
+fn decisions_outlive_the_horizon() {
+    let mut world = World::new();
+    assert!(world.check(&Sent::new(&format!("SHA-256:{}", "0".repeat(64)), &[], 1), SUCCESS));
+    let is_history = |map: &&str| synod_kv::MapName::new(map).unwrap().is_append_only();
+    let history: Vec<&str> = world.0.entries().map(|entry| entry.map).filter(is_history).collect();
+    assert_eq!(history, ["corda._decisions"]);
+    assert!(Corda.reads_history(history[0], &[][..]..=&[u8::MAX][..]));
+}
