@@ -1,5 +1,7 @@
 //! Errors, and their form in each protocol.
 
+use std::borrow::Cow;
+
 use revm::context::result::EVMError;
 use serde::Serialize;
 use synod_kv::HistoryError;
@@ -14,6 +16,9 @@ pub(crate) enum StateError {
     /// An old record is on disk, and cannot be read from there.
     #[error(transparent)]
     History(#[from] HistoryError),
+    /// A block, or the state after it, is from before the horizon: see [`crate::state::retention`].
+    #[error("{PRUNED_HISTORY}: the first available block is {first_available} ({first_available:#x})")]
+    Pruned { first_available: u64 },
     /// A call that runs on the public part of the state has needed more.
     #[error(
         "on a confidential network, a call with overrides or a preview of an EntryPoint cannot read the storage of existing contracts; \
@@ -21,6 +26,9 @@ pub(crate) enum StateError {
     )]
     Hidden,
 }
+
+/// go-ethereum's message for deleted history. Tools search for these words.
+pub(crate) const PRUNED_HISTORY: &str = "pruned history unavailable";
 
 impl revm::database_interface::DBErrorMarker for StateError {}
 
@@ -34,13 +42,18 @@ pub(crate) struct HttpError {
     status: u16,
     code: &'static str,
     message: String,
-    hint: &'static str,
+    hint: Cow<'static, str>,
 }
 
 impl HttpError {
     /// A refusal with this status and code.
-    pub(crate) fn new(status: u16, code: &'static str, message: impl Into<String>, hint: &'static str) -> Self {
-        Self { status, code, message: message.into(), hint }
+    pub(crate) fn new(
+        status: u16,
+        code: &'static str,
+        message: impl Into<String>,
+        hint: impl Into<Cow<'static, str>>,
+    ) -> Self {
+        Self { status, code, message: message.into(), hint: hint.into() }
     }
 
     /// The request is malformed.
@@ -77,7 +90,9 @@ impl From<StateError> for HttpError {
             StateError::Damaged(_) => (500, "StateDamaged", "compare this node's software version with the others'"),
             StateError::Hidden => (403, "NotAuthorized", "ask without overrides"),
             StateError::History(HistoryError::BudgetExceeded) => (400, "TooMuchHistory", "ask for less at once"),
-            StateError::History(HistoryError::Deleted { .. }) => (410, "Deleted", "ask for later blocks"),
+            StateError::Pruned { .. } | StateError::History(HistoryError::Deleted { .. }) => {
+                (410, "Deleted", "ask for later blocks")
+            }
             StateError::History(HistoryError::Unreadable) => {
                 (500, "HistoryUnreadable", "ask another node; the log of this node names the file")
             }

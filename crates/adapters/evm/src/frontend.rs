@@ -27,6 +27,7 @@ use crate::rpc::{self, batch::Batch, render};
 use crate::speculation;
 use crate::state::code_cache::CodeCache;
 use crate::state::maps::INSTANCES;
+use crate::state::retention::Retention;
 use crate::state::store;
 
 /// The EVM adapter's stateless part.
@@ -228,7 +229,8 @@ impl EvmFrontend {
             Query::Block(name, number) => {
                 let chain = find(state, name)?;
                 let runtime = Runtime { codes: &self.codes, meter: &Meter::default() };
-                let block = chain.store(state, runtime).block(*number)?.ok_or_else(|| {
+                let retention = Retention::new(&chain.instance, chain.store(state, runtime));
+                let block = retention.block(*number)?.ok_or_else(|| {
                     HttpError::new(404, "BlockUnknown", format!("there is no closed block {number}"), "close it first")
                 })?;
                 Ok(Reply::json(200, render::closed_block(&chain.instance, &block)))

@@ -1,12 +1,13 @@
 //! The headers of live blocks, before their transactions run. Calls and rules of contracts run under such a header too.
 
-use alloy_consensus::{EMPTY_OMMER_ROOT_HASH, Header};
+use alloy_consensus::{EMPTY_OMMER_ROOT_HASH, EMPTY_ROOT_HASH, Header};
 use alloy_eips::eip2935::HISTORY_SERVE_WINDOW;
 use alloy_primitives::{B256, Bytes, U256};
 use revm::primitives::hardfork::SpecId;
-use synod_types::Time;
+use synod_types::{Seqno, Time};
 
-use super::block::Ancestor;
+use super::block::{Ancestor, Block};
+use super::block_extras::BlockExtras;
 use super::instance::Instance;
 
 /// The header of the block after `parent` that begins at `time`.
@@ -21,6 +22,20 @@ pub(crate) fn next_header(instance: &Instance, parent: &Ancestor, time: Time, mi
         mix_hash,
         ..live_header(instance.fork_at(number, timestamp))
     }
+}
+
+/// A live block without transactions, parent and randomness, such as block 0.
+pub(crate) fn empty_block(instance: &Instance, number: u64, timestamp: u64) -> Block {
+    let header = Header {
+        number,
+        timestamp,
+        gas_limit: instance.limits.block_gas_limit,
+        transactions_root: EMPTY_ROOT_HASH,
+        receipts_root: EMPTY_ROOT_HASH,
+        withdrawals_root: Some(EMPTY_ROOT_HASH),
+        ..live_header(instance.fork_at(number, timestamp))
+    };
+    Block::empty(header, Seqno(0), BlockExtras { withdrawals: Some(Vec::new()), ..BlockExtras::default() })
 }
 
 /// The common fields of all headers of live blocks. There is no state root: the ledger's own root and receipts replace

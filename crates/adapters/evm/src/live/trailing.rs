@@ -12,6 +12,8 @@ use synod_worker::Due;
 use crate::call::{Action, Call};
 use crate::error::StateError;
 use crate::formats::instance::{Instance, Kind};
+use crate::state::maps::{INSTANCES, Maps};
+use crate::state::store::HEAD;
 
 /// The empty blocks that an instance still has to close. Idle instances have no entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +58,14 @@ impl Trailing {
             None => TRAILING.remove(tx, &name.to_owned()),
         }
     }
+}
+
+/// Whether the state proves that the head of the instance `name` is the last of its empty blocks. This needs no history.
+pub(crate) fn is_head_empty(state: &State, name: &str, instance: &Instance, maps: &Maps) -> Result<bool, StateError> {
+    let closes_empty_blocks = matches!(instance.kind, Kind::Live { empty_blocks: 1.., .. });
+    // Otherwise, the head may be an imported block, or from a time without empty blocks.
+    let is_head_after_settings = state.version(&INSTANCES, name.as_bytes()) < state.version(&maps.meta, HEAD);
+    Ok(closes_empty_blocks && is_head_after_settings && Trailing::of(state, name)?.is_none())
 }
 
 /// One call for each instance that has empty blocks left.

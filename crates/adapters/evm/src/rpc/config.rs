@@ -25,8 +25,10 @@ const SYSTEM_CONTRACTS: [(&str, Address); 4] = [
 
 /// Writes the configuration. No later fork is scheduled: a vote takes effect in the next block.
 pub(super) fn config(reader: &Reader<'_>, json: &mut Json) -> Result<(), RpcError> {
-    let block = |id| reader.block(id)?.ok_or_else(|| RpcError::server("header not found"));
-    let (genesis, head) = (block(BlockId::Earliest)?, block(BlockId::Latest)?);
+    let block = |id| reader.block_or_stand_in(id)?.ok_or_else(|| RpcError::server("header not found"));
+    // With a horizon, the earliest block changes over time, and would give another fork ID.
+    let genesis = block(if reader.retention.horizon().is_some() { BlockId::Number(0) } else { BlockId::Earliest })?;
+    let head = block(BlockId::Latest)?;
     let fork = reader.instance.fork_at(head.header.number, head.header.timestamp);
 
     // EIP-2124 counts each number and time once, and none from genesis.

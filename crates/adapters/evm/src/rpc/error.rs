@@ -5,7 +5,7 @@ use revm::context::result::HaltReason;
 use synod_kv::HistoryError;
 
 use super::json::Json;
-use crate::error::StateError;
+use crate::error::{PRUNED_HISTORY, StateError};
 use crate::formats::jsonrpc::{self, BodyError, Mistimed, RequestError};
 use crate::formats::refusal::TxRefused;
 use crate::formats::signed::SignedRefused;
@@ -89,6 +89,8 @@ const LIMIT: i64 = -32005;
 const CLIENT_LIMIT: i64 = -38026;
 /// Besu's code for all errors of privacy groups.
 const PRIVACY: i64 = -50100;
+/// go-ethereum's code for history that a node has deleted.
+const PRUNED: i64 = 4444;
 /// A contract reverted.
 const REVERTED: i64 = jsonrpc::REVERTED;
 
@@ -128,6 +130,16 @@ impl RpcError {
     /// The request is valid, but its data is unavailable.
     pub(crate) fn server(reason: impl Into<String>) -> Self {
         Self::new(SERVER, reason)
+    }
+
+    /// The request needs history from before the horizon. `remaining` says what is still available.
+    pub(crate) fn pruned(remaining: impl std::fmt::Display) -> Self {
+        Self::new(PRUNED, format!("{PRUNED_HISTORY}: {remaining}"))
+    }
+
+    /// Whether the request needs history from before the horizon.
+    pub(crate) const fn is_pruned(&self) -> bool {
+        self.code == PRUNED
     }
 
     /// The request exceeds a limit.
@@ -260,6 +272,8 @@ impl From<StateError> for RpcError {
     fn from(error: StateError) -> Self {
         match error {
             StateError::History(HistoryError::BudgetExceeded) => too_much(),
+            StateError::History(deleted @ HistoryError::Deleted { .. }) => Self::pruned(deleted),
+            StateError::Pruned { .. } => Self::new(PRUNED, error.to_string()),
             StateError::Hidden => Self::unauthorized(error.to_string()),
             other => Self::new(INTERNAL, format!("internal error: {other}")),
         }

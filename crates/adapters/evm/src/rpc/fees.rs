@@ -33,9 +33,15 @@ pub(crate) fn fee_history(reader: &Reader<'_>, params: &Params<'_>, json: &mut J
     }
     let count = count.min(BLOCKS_MAX).min(newest.saturating_add(1));
     let oldest = newest - count.saturating_sub(1);
+    // The method may return fewer blocks than requested, and `oldestBlock` shows that. If `newest` is not available, the loop fails.
+    let oldest = match reader.retention.check_available_from(oldest) {
+        Ok(()) => oldest,
+        Err(StateError::Pruned { first_available }) => first_available.min(newest),
+        Err(other) => return Err(other.into()),
+    };
     let mut blocks = Vec::new();
     for number in oldest..=newest {
-        blocks.extend(reader.block_at(number)?.filter(|_| count > 0));
+        blocks.extend(reader.block_for_wallets(BlockId::Number(number))?.filter(|_| count > 0));
     }
 
     let rewards = match &percentiles {
@@ -120,12 +126,12 @@ fn check(percentiles: &[f64]) -> Result<(), RpcError> {
 
 /// The price of gas to offer: nothing on a live instance, the base fee on a historic one.
 pub(crate) fn gas_price(reader: &Reader<'_>) -> Result<u64, RpcError> {
-    let block = reader.block(BlockId::Latest)?.filter(|_| !reader.instance.is_live());
+    let block = reader.block_for_wallets(BlockId::Latest)?.filter(|_| !reader.instance.is_live());
     Ok(block.and_then(|block| block.header.base_fee_per_gas).unwrap_or_default())
 }
 
 /// The price of blob gas in the latest block; zero before Cancun.
 pub(super) fn blob_base_fee(reader: &Reader<'_>) -> Result<U256, RpcError> {
-    let block = reader.block(BlockId::Latest)?;
+    let block = reader.block_for_wallets(BlockId::Latest)?;
     Ok(block.and_then(|block| blob_gas_price(&block.header, reader.instance)).unwrap_or_default())
 }

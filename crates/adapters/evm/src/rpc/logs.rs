@@ -19,6 +19,7 @@ use crate::error::StateError;
 use crate::formats::block::Position;
 use crate::formats::hex::Word;
 use crate::formats::receipt::Receipt;
+use crate::live::trailing::is_head_empty;
 use crate::state::log_index::{AnyOf, Candidates};
 
 /// The maximum number of logs in one response. Clients then narrow the range; providers of geth use the same limit.
@@ -158,7 +159,7 @@ fn visible<'a>(reader: &'a Reader<'a>, filter: &Filter, wanted: &Wanted) -> Resu
     Ok(Visible::of_one(reader, auth.verify(reader, signed_query::LOG_QUERY, from.0, &fields)?))
 }
 
-/// `None` if the range is empty because there is no block yet.
+/// `None` if there is no block to search.
 fn check(reader: &Reader<'_>, filter: &Filter, wanted: Wanted) -> Result<Option<Query>, RpcError> {
     if let Some(Word(hash)) = filter.block_hash {
         if filter.from_block.is_some() || filter.to_block.is_some() {
@@ -166,12 +167,23 @@ fn check(reader: &Reader<'_>, filter: &Filter, wanted: Wanted) -> Result<Option<
                 "cannot specify both BlockHash and FromBlock/ToBlock, choose one or the other",
             ));
         }
-        let number = reader.store.number_of(hash)?.ok_or_else(|| RpcError::server("unknown block"))?;
+        let number = reader.number_of(hash)?.ok_or_else(|| RpcError::server("unknown block"))?;
+        reader.retention.check_available_from(number)?;
         return Ok(Some(Query { range: (number, number), wanted }));
     }
     let Some(head) = reader.store.head()? else { return Ok(None) };
     let from = reader.number(filter.from_block.unwrap_or_default())?;
     let to = reader.number(filter.to_block.unwrap_or_default())?;
+    // `earliest` may come after a `toBlock` that is no longer available.
+    let availability = reader.retention.check_available_from(from.min(to));
+    if matches!(availability, Err(StateError::Pruned { .. })) && from == head && to == head {
+        // The instance has been idle since before the horizon. Gateways test each new filter on the latest block.
+        let is_head_empty = is_head_empty(reader.store.view, reader.name, reader.instance, reader.store.maps)?;
+        if is_head_empty || filter.from_block == Some(BlockId::Earliest) {
+            return Ok(None);
+        }
+    }
+    availability?;
     if from > to {
         return Err(RpcError::invalid_params("invalid block range params: fromBlock is after toBlock"));
     }

@@ -194,7 +194,9 @@ fn get_block(reader: &Reader<'_>, id: BlockId, params: &Params<'_>, json: &mut J
     if id == BlockId::Pending && reader.instance.is_live() {
         return next::pending_block(reader, json);
     }
-    let Some(block) = reader.block(id)? else {
+    // Indexers ask for whole transactions, and must not take a stand-in for an empty block.
+    let block = if full { reader.block(id)? } else { reader.block_for_wallets(id)? };
+    let Some(block) = block else {
         json.null();
         return Ok(());
     };
@@ -215,7 +217,7 @@ fn get_block(reader: &Reader<'_>, id: BlockId, params: &Params<'_>, json: &mut J
 }
 
 fn get_header(reader: &Reader<'_>, id: BlockId, json: &mut Json) -> Result<(), RpcError> {
-    match reader.block(id)? {
+    match reader.block_for_wallets(id)? {
         Some(block) if has_partial_header(reader.instance, &block) => {
             let shown = Visible::of(reader)?.block(&block, Need::Header)?.block;
             json.object(|json| render::header(json, &shown));
@@ -299,7 +301,14 @@ fn get_audits(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Resu
     if reader.actor.kind != ActorKind::Member {
         return Err(RpcError::unauthorized("only members may list the reads of auditors"));
     }
-    let mut from = Seqno(params.optional::<Quantity64>(0)?.unwrap_or_default().0);
+    let first_available = reader.retention.horizon().unwrap_or_default();
+    let mut from = params.optional::<Quantity64>(0)?.map_or(first_available, |Quantity64(seqno)| Seqno(seqno));
+    if from < first_available {
+        return Err(RpcError::pruned(format!(
+            "the first available seqno is {first_available} ({:#x})",
+            first_available.0
+        )));
+    }
     let mut records = Vec::new();
     while records.len() < AUDITS_LISTED_MAX
         && let Some(record) = audit::first(reader.store.view, from)?

@@ -75,5 +75,5 @@ pub(super) fn fill_transaction(reader: &Reader<'_>, object: CallObject, json: &m
 }
 
 fn latest(reader: &Reader<'_>) -> Result<Rc<Block>, RpcError> {
-    Ok(reader.block(BlockId::Latest)?.ok_or(StateError::Damaged("head"))?)
+    Ok(reader.block_or_stand_in(BlockId::Latest)?.ok_or(StateError::Damaged("head"))?)
 }

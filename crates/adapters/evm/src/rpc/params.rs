@@ -94,7 +94,7 @@ pub(crate) enum BlockId {
     Latest,
     /// Like `Latest`, but nonces include uncommitted transactions.
     Pending,
-    /// The first block.
+    /// The first block that is still available.
     Earliest,
     /// The block with this number.
     Number(u64),

@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use alloy_primitives::Address;
+use alloy_primitives::{Address, B256};
 use synod_kv::State;
 use synod_types::Time;
 use synod_worker::ActorFacts;
@@ -23,6 +23,7 @@ use crate::formats::receipt::Receipt;
 use crate::formats::signed::SignedTransaction;
 use crate::privacy::group::Groups;
 use crate::state::code_cache::CodeCache;
+use crate::state::retention::Retention;
 use crate::state::store::{self, Store};
 
 /// The maximum gas of a call, even if transactions have less: geth's default. Expensive views are never sent as
@@ -53,6 +54,7 @@ pub(crate) struct Reader<'a> {
     pub(crate) name: &'a str,
     pub(crate) instance: &'a Instance,
     pub(crate) store: Store<'a, State>,
+    pub(super) retention: Retention<'a>,
     /// The arrival time of the batch.
     pub(crate) now: Time,
     pub(crate) actor: ActorFacts,
@@ -96,6 +98,7 @@ impl<'a> Reader<'a> {
             name,
             instance,
             store,
+            retention: Retention::new(instance, store),
             now,
             actor,
             proof,
@@ -243,14 +246,14 @@ impl<'a> Reader<'a> {
             BlockId::Latest | BlockId::Pending => Ok(self.store.head()?.unwrap_or_default()),
             BlockId::Earliest => Ok(self.first_number()?),
             BlockId::Number(number) => Ok(number),
-            BlockId::Hash(hash) => self.store.number_of(hash)?.ok_or_else(|| RpcError::server("header not found")),
+            BlockId::Hash(hash) => self.number_of(hash)?.ok_or_else(|| RpcError::server("header not found")),
         }
     }
 
     /// The block that `id` names, if there is one.
     pub(crate) fn block(&self, id: BlockId) -> Result<Option<Rc<Block>>, RpcError> {
         let number = match id {
-            BlockId::Hash(hash) => match self.store.number_of(hash)? {
+            BlockId::Hash(hash) => match self.number_of(hash)? {
                 Some(number) => number,
                 None => return Ok(None),
             },
@@ -259,22 +262,79 @@ impl<'a> Reader<'a> {
         self.block_at(number)
     }
 
+    /// Like [`Self::block`], for callers that need only the header. A head from before the horizon has a
+    /// [stand-in](Retention::head_stand_in), so that an idle instance keeps serving calls and wallets.
+    pub(crate) fn block_or_stand_in(&self, id: BlockId) -> Result<Option<Rc<Block>>, RpcError> {
+        match self.block(id) {
+            Err(error) if error.is_pruned() && self.store.head()? == Some(self.number(id)?) => {
+                Ok(Some(Rc::new(self.retention.head_stand_in()?)))
+            }
+            found => found,
+        }
+    }
+
+    /// Like [`Self::block_or_stand_in`], for answers that show the header or its fees. Only wallets need a stand-in there, and a historic
+    /// instance takes no transactions.
+    pub(super) fn block_for_wallets(&self, id: BlockId) -> Result<Option<Rc<Block>>, RpcError> {
+        if self.instance.is_live() { self.block_or_stand_in(id) } else { self.block(id) }
+    }
+
+    /// The number of the block with this hash.
+    pub(super) fn number_of(&self, hash: B256) -> Result<Option<u64>, RpcError> {
+        let indexed = self.store.number_of(hash)?;
+        if indexed.is_some() || self.retention.horizon().is_none() {
+            return Ok(indexed);
+        }
+        // The index may have lost the two blocks that outlive the horizon.
+        for number in self.store.head()?.into_iter().chain([0]) {
+            if self.store.ancestor(number)?.is_some_and(|ancestor| ancestor.hash == hash) {
+                return Ok(Some(number));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The hash of the block `number`. The state has the last 256 hashes, even if their blocks are no longer available.
+    pub(super) fn hash_at(&self, number: u64) -> Result<Option<B256>, RpcError> {
+        match self.block_at(number) {
+            Err(error) if error.is_pruned() => Ok(Some(self.store.ancestor(number)?.ok_or(error)?.hash)),
+            found => Ok(found?.map(|block| block.hash)),
+        }
+    }
+
     /// Accounts and storage after the block that `id` names.
     pub(crate) fn state(&self, id: BlockId) -> Result<Store<'a, State>, RpcError> {
         let (number, head) = (self.number(id)?, self.store.head()?.unwrap_or_default());
         if number > head || number < head && self.block_at(number)?.is_none() {
             return Err(RpcError::server("header not found"));
         }
+        if number < head {
+            // Block 0 may be available although the blocks after it are not.
+            self.retention.check_available_from(number)?;
+        }
         Ok(self.store.after(number, head)?)
     }
 
-    /// The block at `number`.
+    /// The block at `number`. It is an error if that block is no longer available.
     pub(crate) fn block_at(&self, number: u64) -> Result<Option<Rc<Block>>, RpcError> {
+        self.load_block(number, Retention::block)
+    }
+
+    /// Like [`Self::block_at`], but a block that is no longer available looks absent.
+    pub(super) fn available_block_at(&self, number: u64) -> Result<Option<Rc<Block>>, RpcError> {
+        self.load_block(number, Retention::available_block)
+    }
+
+    fn load_block(
+        &self,
+        number: u64,
+        load: impl FnOnce(&Retention<'a>, u64) -> Result<Option<Block>, StateError>,
+    ) -> Result<Option<Rc<Block>>, RpcError> {
         if let Some(block) = self.latest_block.borrow().as_ref().filter(|block| block.header.number == number) {
             return Ok(Some(Rc::clone(block)));
         }
         self.count_read(0)?;
-        let block = self.store.block(number)?.map(Rc::new);
+        let block = load(&self.retention, number)?.map(Rc::new);
         if block.is_some() {
             self.latest_block.borrow_mut().clone_from(&block);
         }
@@ -282,6 +342,10 @@ impl<'a> Reader<'a> {
     }
 
     fn first_number(&self) -> Result<u64, StateError> {
+        if self.retention.horizon().is_some() {
+            let head = self.store.head()?.unwrap_or_default();
+            return Ok(self.retention.first_available()?.min(head));
+        }
         let first = self.store.maps.blocks.first(self.store.view, &[0; 8], &[u8::MAX; 8])?;
         Ok(first.and_then(|(key, _)| key.as_slice().try_into().ok()).map_or(0, u64::from_be_bytes))
     }

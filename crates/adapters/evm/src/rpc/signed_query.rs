@@ -52,7 +52,7 @@ impl Auth {
         if signed::signer(digest, &self.signature.0) != Some(from) {
             return Err(RpcError::unauthorized(format!("the account {from} has not signed this query")));
         }
-        if reader.block_at(block_number.0)?.is_none_or(|block| block.hash != block_hash.0) {
+        if reader.hash_at(block_number.0)? != Some(block_hash.0) {
             return Err(RpcError::unauthorized("the leash of the query names no block of this chain"));
         }
         let is_recent = reader.store.head()? <= Some(block_number.0.saturating_add(block_range.0))

@@ -130,7 +130,7 @@ struct Simulator<'a> {
 pub(super) fn simulate(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     let (mut request, id): (Request, _) = (params.required(0)?, tag(params, 1)?);
     let store = reader.state(id)?;
-    let mut parent = reader.block(id)?.ok_or_else(|| RpcError::server("header not found"))?;
+    let mut parent = reader.block_or_stand_in(id)?.ok_or_else(|| RpcError::server("header not found"))?;
     let requests = std::mem::take(&mut request.block_state_calls.0);
     let base = Header { timestamp: reader.store.seconds(parent.header.timestamp), ..parent.header.clone() };
     let blocks = if reader.viewer()?.sees_all {

@@ -148,8 +148,10 @@ impl<'a> Simulation<'a> {
         let gas_max = evm::question_gas_max(gas_max, fork);
         let tx = object.tx_env(instance, sender, gas_max, reader.store.meter)?;
         let mut cfg = evm::rules(instance, &header, Purpose::Question);
-        if let Some(authority) =
-            reader.block(id)?.and_then(|block| block.extras.authority).filter(|_| !instance.is_live_at(header.number))
+        if let Some(authority) = reader
+            .block_or_stand_in(id)?
+            .and_then(|block| block.extras.authority)
+            .filter(|_| !instance.is_live_at(header.number))
         {
             authority.apply(&mut block, &mut cfg);
         }
@@ -374,7 +376,7 @@ impl<'a> Simulation<'a> {
 /// The header for a call after the block that `id` names. For the latest block of a live instance, this is the next block
 /// with the current time, because the last block may be hours old, and the result should match that of a transaction.
 fn header(reader: &Reader<'_>, scratch: &mut Scratch<'_>, id: BlockId) -> Result<Header, RpcError> {
-    let Some(block) = reader.block(id)? else { return Ok(Header::default()) };
+    let Some(block) = reader.block_or_stand_in(id)? else { return Ok(Header::default()) };
     if !reader.instance.is_live() || scratch.store.before.is_some() {
         return Ok(block.header.clone());
     }

@@ -18,6 +18,7 @@ use crate::error::StateError;
 use crate::formats::block::Block;
 use crate::formats::hex;
 use crate::formats::receipt::Receipt;
+use crate::import::continuation;
 use crate::state::state_trie::{self, LEAF_GAS, StateTrie};
 
 /// The most accounts and slots of a state with a trie: some 50 ms of work.
@@ -77,12 +78,20 @@ pub(super) fn receipt_root(reader: &Reader<'_>, block: &Block, receipt: &Receipt
         reader.instance.fork_at(block.header.number, block.header.timestamp).is_enabled_in(SpecId::BYZANTIUM);
     if has_status
         || entries(reader).saturating_mul(block.transactions as usize) > RECEIPT_ENTRIES_MAX
-        || reader.block_at(0)?.is_none()
+        || !begins_with_block_zero(reader)?
     {
         return Ok(None);
     }
     let Some(seqno) = receipt.seqno else { return Ok(None) };
     StateTrie::load(reader, Some(seqno.next()))?.map(|trie| root(reader, &trie.accounts)).transpose()
+}
+
+fn begins_with_block_zero(reader: &Reader<'_>) -> Result<bool, RpcError> {
+    match reader.block_at(0) {
+        // An import that begins with a later block has a flaw.
+        Err(error) if error.is_pruned() => Ok(continuation::flaw(reader.store.view, reader.store.maps).is_none()),
+        found => Ok(found?.is_some()),
+    }
 }
 
 /// `eth_getProof` (EIP-1186).

@@ -342,8 +342,14 @@ impl<'a> Visible<'a> {
             TransactionId::Position(at) => Some(at),
         };
         let Some(at) = at else { return Ok(None) };
+        // The readers of a deleted transaction are no longer known. An error would show any viewer that its hash has existed.
+        let block = if self.viewer.sees_all {
+            self.reader.block_at(at.block)?
+        } else {
+            self.reader.available_block_at(at.block)?
+        };
         // A transaction of a block that an import has not closed yet is in no block.
-        let block = self.reader.block_at(at.block)?.filter(|block| at.index < block.transactions);
+        let block = block.filter(|block| at.index < block.transactions);
         Ok(block.map(|block| (block, at)))
     }
 

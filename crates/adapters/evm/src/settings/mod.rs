@@ -5,12 +5,11 @@ pub(crate) mod proposed;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use alloy_consensus::{EMPTY_ROOT_HASH, Header};
 use revm::primitives::hardfork::SpecId;
 use serde::Deserialize;
 use synod_kv::{Lookup, Tx};
+use synod_types::ActorId;
 use synod_types::limits::REQUEST_BODY_BYTES_MAX;
-use synod_types::{ActorId, Seqno};
 use synod_worker::CALL_GAS_MAX;
 
 use crate::access::audit;
@@ -20,14 +19,12 @@ use crate::chain::Chain;
 use crate::execution::evm::HASHING_GAS_MAX;
 use crate::execution::marks::{CHECK_GAS, CHECKS_MAX, WAIVED_GAS_MAX};
 use crate::execution::precompiles::EXTRA_GAS_MAX;
-use crate::formats::block::Block;
-use crate::formats::block_extras::BlockExtras;
 use crate::formats::fork::{self, Forks};
 use crate::formats::group_names::PartyKey;
 use crate::formats::hex::{Number, Word};
 use crate::formats::instance::{CODE_SIZE_MAX, Instance, Kind, Limits, NAME_SIZE_MAX, Policy, is_name};
 use crate::formats::json_keys::not_null;
-use crate::formats::live_header::live_header;
+use crate::formats::live_header::empty_block;
 use crate::import::continuation::continued;
 use crate::live::sources;
 use crate::live::trailing::EMPTY_BLOCKS_DEFAULT;
@@ -271,7 +268,7 @@ impl LiveInstance {
         put_instance(tx, &self.name, &instance);
         let chain = Chain::new(&self.name, instance);
         self.alloc.write(tx, &chain.maps);
-        chain.put_head(tx, &self.block_zero(&chain, fork));
+        chain.put_head(tx, &empty_block(&chain.instance, 0, self.timestamp.0));
         Ok(())
     }
 
@@ -320,17 +317,5 @@ impl LiveInstance {
             return Err(format!("instance {}: block_gas_limit is at least gas_limit and at most {max}", self.name));
         }
         Ok(limits)
-    }
-
-    fn block_zero(&self, chain: &Chain, fork: SpecId) -> Block {
-        let header = Header {
-            timestamp: self.timestamp.0,
-            gas_limit: chain.instance.limits.block_gas_limit,
-            transactions_root: EMPTY_ROOT_HASH,
-            receipts_root: EMPTY_ROOT_HASH,
-            withdrawals_root: Some(EMPTY_ROOT_HASH),
-            ..live_header(fork)
-        };
-        Block::empty(header, Seqno(0), BlockExtras { withdrawals: Some(Vec::new()), ..BlockExtras::default() })
     }
 }

@@ -6,6 +6,7 @@ pub(crate) mod code_cache;
 pub(crate) mod log_index;
 pub(crate) mod maps;
 pub(crate) mod predeploys;
+pub(crate) mod retention;
 pub(crate) mod settle;
 pub(crate) mod state_root;
 pub(crate) mod state_trie;

@@ -183,10 +183,16 @@ impl<'a, L: Lookup> Store<'a, L> {
         self.view.get(&self.maps.meta, HEAD).map(|record| number_decode(record.as_slice())).transpose()
     }
 
-    /// The closed block with this number.
+    /// The closed block with this number, if its record exists. Readers use [`super::retention::Retention::block`].
     pub(crate) fn block(&self, number: u64) -> Result<Option<Block>, StateError> {
         let record = self.maps.blocks.get(self.view, &number.to_be_bytes())?;
         record.map(|record| Block::decode(record.as_slice())).transpose()
+    }
+
+    /// The first stored block with a number from `from` to `to`, inclusive.
+    pub(crate) fn first_block(&self, from: u64, to: u64) -> Result<Option<Block>, StateError> {
+        let entry = self.maps.blocks.first(self.view, &from.to_be_bytes(), &to.to_be_bytes())?;
+        entry.map(|(_, record)| Block::decode(record.as_slice())).transpose()
     }
 
     /// The number of the closed block with this hash.
