@@ -2,6 +2,8 @@
 //!
 //! The position of an event is the first seqno of its block plus its `transactionIndex`. Every reader can observe both numbers,
 //! whereas only the parties to a transaction get its own seqno. Each transaction takes a seqno, so positions grow along the chain.
+//!
+//! A page that may lack events from before the [horizon](State::horizon) is refused, also for a subscriber without a cursor.
 
 use std::sync::Arc;
 
@@ -28,7 +30,8 @@ use crate::formats::receipt::Receipt;
 use crate::privacy::group::Groups;
 use crate::privacy::{Name, party};
 use crate::state::maps::INSTANCES;
-use crate::state::store;
+use crate::state::retention::Retention;
+use crate::state::store::{self, Store};
 
 /// Adds the events of all live instances.
 pub(crate) fn add_events(
@@ -47,6 +50,7 @@ pub(crate) fn add_events(
     // Each instance stops after its share. It still has a whole budget, so that a large transaction of one fails no other.
     let steps = state.budget().left();
     let steps_kept = steps - steps / 2 / instances.len().max(1) as u64;
+    let mut last_deleted = None;
     for (name, instance) in instances {
         let Some(contracts) = wanted_contracts(subscriber, &name)? else { continue };
         let chain = Chain::new(&name, instance);
@@ -54,6 +58,13 @@ pub(crate) fn add_events(
         let own_view = state.with_budget(Arc::new(ReadBudget::new(steps)));
         let store = chain.store(&own_view, runtime);
         let reader = Reader::new((&name, &chain.instance), store, subscriber.now, subscriber.actor, Ok(viewer.into()));
+        let deleted = last_deleted_position(&chain.instance, store, &reader.retention);
+        let deleted = deleted.map_err(|error| refusal(&error.into()))?;
+        last_deleted = last_deleted.max(deleted.filter(|position| position >= page.range().start()));
+        if last_deleted.is_some() {
+            // One refusal names the position from which all instances can continue.
+            continue;
+        }
         let groups = Groups::of(&name);
         let keys = party::keys_of(state, subscriber.actor.id);
         let unindexed_groups = if contracts.is_empty() {
@@ -64,7 +75,39 @@ pub(crate) fn add_events(
         let events = Events { visible: Visible::of_one(&reader, viewer), contracts, unindexed_groups, steps_kept };
         events.add_all(state.budget(), page).map_err(|error| refusal(&error))?;
     }
-    Ok(())
+    match last_deleted {
+        Some(position) => Err(deleted_refusal(position)),
+        None => Ok(()),
+    }
+}
+
+/// The last position that an event of a deleted block may have had. `None` if the instance has lost no block with events.
+fn last_deleted_position(
+    instance: &Instance,
+    store: Store<'_, State>,
+    retention: &Retention<'_>,
+) -> Result<Option<Seqno>, StateError> {
+    let Some(horizon) = retention.horizon() else { return Ok(None) };
+    let first_available = retention.first_available()?;
+    // Block 0 is empty, and imported blocks are not in the feed.
+    let first_with_events = instance.imported.map_or(1, |last| last + 1);
+    if first_available <= first_with_events {
+        return Ok(None);
+    }
+    // If the horizon lies within a block, that block is not available. It was closed after the horizon, so its record exists.
+    let last_block = store.block(first_available - 1)?;
+    let end = last_block.map_or(horizon, |block| position_of(&block, block.transactions).max(horizon));
+    Ok(Some(Seqno(end.0.saturating_sub(1))))
+}
+
+fn deleted_refusal(position: Seqno) -> Reply {
+    let message =
+        format!("the events of evm up to position {position} were deleted, because their retention period has ended");
+    let hint = format!(
+        "to continue without them, take the cursor of `after=now` and replace its first number with {position}; \
+         to get the other changes up to there, first read with an `only` that leaves out evm"
+    );
+    HttpError::new(410, "Deleted", message, hint).reply()
 }
 
 fn live_instances(state: &State) -> Result<Vec<(String, Instance)>, StateError> {
@@ -118,7 +161,8 @@ impl Events<'_> {
     /// The first block that does not end before `position`. Imported blocks are no changes of this network.
     fn first_block(&self, position: Seqno) -> Result<u64, RpcError> {
         let reader = self.visible.reader;
-        let mut low = reader.instance.imported.map_or(0, |last| last + 1);
+        let first_live = reader.instance.imported.map_or(0, |last| last + 1);
+        let mut low = first_live.max(reader.retention.first_available()?);
         let mut high = reader.store.head()?.map_or(0, |head| head + 1);
         while low < high {
             let middle = low.midpoint(high);
