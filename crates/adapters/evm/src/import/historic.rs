@@ -159,6 +159,7 @@ impl Chain {
         transaction: &SignedTransaction,
     ) -> Result<AcceptedTransaction, HttpError> {
         let (mut block, extras) = self.open(tx)?;
+        check_retained(tx, &block)?;
         block.seqno = seqno;
         let ran = self.run(tx, runtime, &block, transaction, None).map_err(refused)?;
         if let Some(gas) = ran.receipt.gas_cap.and_then(|cap| ran.receipt.gas_used.checked_sub(cap)) {
@@ -238,6 +239,9 @@ impl Chain {
     /// Pays rewards and withdrawals, and closes the open block.
     pub(crate) fn close_block(&self, tx: &mut Tx<'_>, runtime: Runtime<'_>) -> Result<Block, HttpError> {
         let (block, extras) = self.open(tx)?;
+        if block.progress.transactions > 0 {
+            check_retained(tx, &block)?;
+        }
         for (account, wei) in protocol::payouts(&block.header, &extras, block.cfg.spec) {
             add_balance(tx, &self.maps, account, wei)?;
         }
@@ -286,6 +290,15 @@ impl Chain {
             tx.put(&self.maps.ancestors, number.to_be_bytes(), ancestor.encode());
         }
     }
+}
+
+/// Refuses to continue a block that was opened before the horizon. Closing it reads its transactions and receipts, and the result of a
+/// call must not depend on whether those still exist.
+pub(super) fn check_retained(tx: &Tx<'_>, block: &OpenBlock) -> Result<(), HttpError> {
+    tx.state().check_retained(block.begins).map_err(|deleted| {
+        let message = format!("the import has paused within block {}, and {deleted}", block.header.number);
+        HttpError::new(410, "Deleted", message, "import the chain again under another name")
+    })
 }
 
 /// The contracts for requests that a block calls. `None` if it makes no system calls at all.

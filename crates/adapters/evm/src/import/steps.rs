@@ -8,7 +8,7 @@ use alloy_primitives::{B256, keccak256};
 use synod_kv::{Lookup, Tx};
 use synod_types::Seqno;
 
-use super::historic::refused;
+use super::historic::{check_retained, refused};
 use crate::call::Step;
 use crate::chain::{AcceptedTransaction, Chain, Progress, Runtime, placed};
 use crate::error::{HttpError, StateError};
@@ -84,6 +84,7 @@ impl Chain {
         transaction: &SignedTransaction,
     ) -> Result<AcceptedTransaction, HttpError> {
         let (block, extras) = self.open(tx)?;
+        check_retained(tx, &block)?;
         let envelope = signed::decode(&transaction.raw).map_err(|error| refused(error.into()))?;
         if !block.is_of_authority {
             return Err(refused(TxRefused::Invalid("only a block of authority has private transactions".into())));
