@@ -51,7 +51,7 @@ use crate::settings::configure::configure;
 use crate::settings::proposed;
 use crate::speculation::Speculated;
 use crate::state::code_cache::CodeCache;
-use crate::state::maps::INSTANCES;
+use crate::state::maps::{INSTANCES, Maps};
 use crate::state::store::{self, put_instance};
 
 /// The EVM adapter's ordered part.
@@ -76,8 +76,12 @@ impl Adapter for EvmAdapter {
     }
 
     /// Transactions need only the current state, which has the hashes of the last 256 blocks.
-    fn reads_history(&self, _map: &str, _keys: RangeInclusive<&[u8]>) -> bool {
-        false
+    ///
+    /// The tree over restricted events must outlive the horizon nevertheless, because the proof of a new event contains old nodes. Only
+    /// a deletion asks about a whole map, so the files with these nodes may still move to an archive.
+    fn reads_history(&self, map: &str, keys: RangeInclusive<&[u8]>) -> bool {
+        let is_whole_map = keys.start().is_empty();
+        is_whole_map && Maps::is_event_tree(map)
     }
 
     fn configure(&mut self, tx: &mut Tx<'_>, old: &[u8], new: &[u8]) -> Result<(), SetupError> {

@@ -12,6 +12,9 @@
 //! events   n, height u8, index u64   a node of the range
 //! ```
 //! Public events are left out, because hashing them would slow down every transfer.
+//!
+//! Nodes keep the map `events` beyond the [horizon](synod_kv::State::horizon). It has salted hashes, the keys for their salts and the
+//! addresses of contracts, but no part of an event and no hash of a transaction.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

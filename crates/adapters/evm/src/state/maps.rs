@@ -121,6 +121,11 @@ impl Maps {
         }
     }
 
+    /// Whether `map` is [`Self::events`] of an instance.
+    pub(crate) fn is_event_tree(map: &str) -> bool {
+        map.ends_with("._events")
+    }
+
     /// The stored key in one of the maps that [`Self::of_group`] replaces.
     pub(crate) fn key<'k>(&self, key: &'k [u8]) -> Cow<'k, [u8]> {
         self.prefix.as_ref().map_or(key.into(), |prefix| [&prefix.0, key].concat().into())
