@@ -21,6 +21,7 @@ mod reads;
 mod recorded_errors;
 mod refusals;
 mod replay;
+mod retention;
 mod robustness;
 mod settings;
 mod simulation;

@@ -4,6 +4,7 @@ use synod_evm::EventProof;
 use synod_types::Digest;
 
 use super::*;
+use crate::common::horizon::LOSSES;
 use crate::confidential::{allow, note};
 
 impl World {
@@ -51,6 +52,27 @@ fn only_an_events_readers_get_its_proof() {
     for client in [reader, org(RIVAL), org(ADMIN)] {
         assert_eq!(world.proof(&client, json!([hash, log["logIndex"], count])), None);
     }
+}
+
+#[test]
+fn new_events_have_proofs_after_a_deletion() {
+    for loss in LOSSES {
+        let mut world = new_world();
+        let desk = offering_desk(&mut world);
+        let old = [(); 3].map(|()| world.transact(HOLDER, desk, offer_to(HOLDER)));
+        world.network.move_horizon(loss);
+
+        let new = world.transact(HOLDER, desk, offer_to(HOLDER));
+        let (_, claims) = world.attest(&org(HOLDER));
+        assert_eq!(world.proof(&org(HOLDER), json!([new])).unwrap().claims(), Ok(claims));
+        assert_eq!(world.proof(&org(HOLDER), json!([old[0]])), None);
+    }
+}
+
+#[test]
+fn the_tree_of_events_may_move_to_an_archive() {
+    let adapter = (synod_evm::kit().adapter)();
+    assert!(!adapter.reads_history("evm.main._events", &b"b"[..]..=&b"o"[..]));
 }
 
 #[test]

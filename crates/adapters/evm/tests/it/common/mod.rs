@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a failing helper is a failing test")]
 
 pub mod deed;
+pub mod horizon;
 pub mod mainnet;
 pub mod paths;
 pub mod token;

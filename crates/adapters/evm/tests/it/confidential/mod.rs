@@ -6,6 +6,7 @@ mod headers;
 mod logins;
 mod policy;
 mod properties;
+mod retention;
 mod rules;
 mod senders;
 mod traces;

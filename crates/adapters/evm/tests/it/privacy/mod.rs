@@ -5,6 +5,7 @@ mod groups;
 mod properties;
 mod public;
 mod quorum;
+mod retention;
 mod transactions;
 
 use alloy_primitives::{Address, Bytes, TxKind, U256, hex, keccak256};
