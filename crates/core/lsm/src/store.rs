@@ -258,6 +258,8 @@ impl Store {
             };
             if target.add(&key, &value)? {
                 self.flush_below(newest.level, state)?;
+                // The files that smaller merges replace meanwhile would otherwise fill the disk until this merge ends.
+                self.remove_unused();
             }
         }
         let segment = segment.map(|(_, segment)| segment.finish(span)).transpose()?;
