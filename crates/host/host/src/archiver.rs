@@ -11,9 +11,9 @@ use crate::bucket::catalog::{Entry, StoredPart};
 use crate::bucket::history::{History, PART_BYTES, TieredHistory, object_name, split_number};
 use crate::bucket::link::put_checked;
 use crate::bucket::{Archive, blocks, chunk_name};
-use crate::ledger::{CHUNK_BYTES_MAX, LedgerFiles};
+use crate::ledger::LedgerFiles;
 use crate::objects::Objects;
-use crate::sealed::oldest_snapshot;
+use crate::sealed::{Kind, oldest_snapshot};
 
 /// Moves the files of one node.
 #[derive(Debug)]
@@ -136,7 +136,6 @@ impl Archiver {
         // A start may need the records from the oldest snapshot on.
         let needed_from = oldest_snapshot(&*self.ledger.snapshots);
         let files = self.ledger.sizes().map_err(io::Error::other)?;
-        let is_on_device = self.ledger.is_on_device();
         for (first_index, next_index, size) in files {
             survey.local_bytes += size;
             let is_uploaded = self.archive.file_with(first_index).is_some();
@@ -147,10 +146,12 @@ impl Archiver {
         }
         let mut local = History::list_local(&*self.history.local)?.0;
         local.sort_unstable_by_key(|(number, _)| split_number(*number));
+        survey.local_bytes += match self.ledger.slots() {
+            Some(slots) => slots.bytes_of(&[Kind::History, Kind::Shared, Kind::Catalog, Kind::Indexes]),
+            None => local.iter().map(|(_, size)| size).sum::<u64>(),
+        };
         let state = self.history.state();
         for (local_number, size) in local {
-            let size = if is_on_device { size.next_multiple_of(CHUNK_BYTES_MAX as u64) } else { size };
-            survey.local_bytes += size;
             let (number, part) = split_number(local_number);
             let is_known =
                 part.is_none_or(|part| state.files.get(&number).is_some_and(|file| file.parts.contains_key(&part)));

@@ -343,7 +343,7 @@ impl Host {
             Kind::Snapshot => Some(self.snapshots()),
             Kind::History => Some(self.history()),
             Kind::Signatures => Some(self.signatures()),
-            Kind::Payloads | Kind::Indexes | Kind::Gap | Kind::Catalog | Kind::Outline => None,
+            Kind::Payloads | Kind::Indexes | Kind::Gap | Kind::Catalog | Kind::Outline | Kind::Shared => None,
         }
     }
 

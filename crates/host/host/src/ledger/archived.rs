@@ -188,8 +188,8 @@ impl LedgerFiles {
         first_index > START && self.gap().is_none_or(|around| !around.contains(&first_index))
     }
 
-    pub(crate) const fn is_on_device(&self) -> bool {
-        self.slots.is_some()
+    pub(crate) fn slots(&self) -> Option<&super::slots::Slots> {
+        self.slots.as_deref()
     }
 
     /// Fills free slots of a device with zeros, which the disk thread would otherwise do when it begins a file.

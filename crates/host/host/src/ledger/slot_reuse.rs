@@ -25,9 +25,9 @@ impl Slots {
         self.are_reused.load(Ordering::Acquire)
     }
 
-    /// Whether the device has a complete page of a catalog.
+    /// Whether the device has a complete page of a catalog. A [shared slot](crate::sealed::device::shared) implies one, and may contain it.
     pub(super) fn has_catalog(&self) -> bool {
-        self.has_file_of(Kind::Catalog)
+        self.has_file_of(Kind::Catalog) || self.has_file_of(Kind::Shared)
     }
 
     /// Whether the device has a complete file of this kind.

@@ -10,7 +10,7 @@
 //!
 //! The ledger continues in the next free slot after its last one, so its chunk files are in order. Sealed files take the last free slot.
 //! So do the [files that fill a gap](super::older_slots), which are recognised by following a file with later records. A node with a
-//! bucket [reuses slots](super::slot_reuse) instead.
+//! bucket [reuses slots](super::slot_reuse) instead, and its small files [share slots](shared).
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -29,6 +29,7 @@ use super::index_slots::IndexSlots;
 use super::{CHUNK_BYTES_MAX, Space};
 use crate::lock::Lock;
 use crate::sealed::Kind;
+use crate::sealed::device::shared;
 use crate::sync::{self, Fsync};
 
 /// All slots of a device.
@@ -41,6 +42,8 @@ pub struct Slots {
     pub(super) are_reused: AtomicBool,
     indexes: Arc<IndexSlots>,
     taking_for_indexes: Lock<()>,
+    /// Held while a shared slot changes. No read needs it.
+    pub(crate) shared: Lock<shared::Tables>,
     /// The first record of the file before the open gap, or `u64::MAX`. The older files from there on are incomplete.
     gap_start: AtomicU64,
     /// Held during a sync. The system reports a failed write to only one of the threads that share the file.
@@ -129,6 +132,7 @@ impl Slots {
             path,
             indexes: Arc::new(IndexSlots::new(file.try_clone()?)),
             taking_for_indexes: Lock::new(()),
+            shared: Lock::default(),
             file,
             fsync,
             contents: Lock::new(Vec::new()),
@@ -147,6 +151,7 @@ impl Slots {
             }
             slots.contents.lock().push(content);
         }
+        slots.read_shared()?;
         Ok(slots)
     }
 
@@ -305,6 +310,17 @@ impl Slots {
         let after = self.first_for_ledger(&contents);
         let free = contents[after..].iter().filter(|content| content.is_free()).count();
         Space { free: (free * CHUNK_BYTES_MAX) as u64, total: (contents.len() * CHUNK_BYTES_MAX) as u64 }
+    }
+
+    /// Whether new files of this `kind` may [share slots](shared).
+    pub fn may_share(&self, kind: Kind) -> bool {
+        matches!(kind, Kind::History | Kind::Catalog) && self.has_catalog()
+    }
+
+    /// The size of all slots with parts of these `kinds`.
+    pub fn bytes_of(&self, kinds: &[Kind]) -> u64 {
+        let is_counted = |content: &&Content| matches!(content, Content::Part(part) if kinds.contains(&part.kind));
+        (self.contents.lock().iter().filter(is_counted).count() * CHUNK_BYTES_MAX) as u64
     }
 
     /// Takes the next slot for a chunk file. It is zero after the first sector.

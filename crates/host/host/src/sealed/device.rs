@@ -1,16 +1,19 @@
-//! Files on a device, in parts.
+//! Files on a device. A file takes slots of its own, in parts, unless it is small and may [share a slot](shared).
+
+pub mod shared;
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 
 use bytes::Bytes;
 use synod_types::Untrusted;
 use synod_types::boundary::SealedFiles;
 
+use self::shared::{Extent, SMALL_FILE_BYTES_MAX};
 use super::{Kind, Reports};
 use crate::disk_space::has_room;
-use crate::ledger::slots::{Content, PART_BYTES_MAX, Part, Slots};
+use crate::ledger::slots::{Content, PART_BYTES_MAX, Part, SYNC_BYTES, Slots};
 use crate::lock::Lock;
 
 /// The files of one kind on a device.
@@ -21,15 +24,27 @@ pub struct SealedSlots {
     /// The reserve of disk space, in MiB, which the files leave free.
     reserve_mib: Option<u64>,
     files: Lock<BTreeMap<u64, SealedFile>>,
+    /// The content of the incomplete files that may still fit into a shared slot. They are not in `files`.
+    buffered: Lock<BTreeMap<u64, Vec<u8>>>,
+    /// Held while a complete file moves, or is removed or discarded.
+    changing: Lock<()>,
+    /// A read holds this from the moment at which it learns a place. A file that moves keeps its old slot meanwhile.
+    places: RwLock<()>,
     reports: Reports,
 }
 
 #[derive(Clone, Debug)]
 struct SealedFile {
-    /// The slot of each part.
-    slots: Vec<usize>,
+    place: Place,
     size: u64,
     state: State,
+}
+
+#[derive(Clone, Debug)]
+enum Place {
+    /// The slot of each part.
+    Own(Vec<usize>),
+    Shared(Extent),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,31 +75,123 @@ impl SealedSlots {
                 && parts.iter().zip(0..).all(|((part, _), expected)| part.part == expected);
             let file_slots: Vec<_> = parts.into_iter().map(|(_, slot)| slot).collect();
             if is_complete {
-                files.insert(number, SealedFile { slots: file_slots, size, state: State::Complete });
+                files.insert(number, SealedFile { place: Place::Own(file_slots), size, state: State::Complete });
             } else {
                 // Otherwise, their headers could seem to belong to a later file with the same number.
                 file_slots.into_iter().try_for_each(|slot| slots.replace(slot, Content::Remains))?;
             }
         }
+        for (small, extent) in slots.shared_files(kind) {
+            let file = SealedFile { place: Place::Shared(extent), size: small.size, state: State::Complete };
+            // A crash has interrupted the move of this file, after its copy was complete.
+            if let Some(original) = files.insert(small.number, file) {
+                original.place.free(&slots)?;
+            }
+        }
+        if slots.may_share(kind) {
+            slots.free_empty_shared_slots()?;
+        }
         slots.sync()?;
-        Ok(Self { slots, kind, reserve_mib, files: Lock::new(files), reports: Reports::new(kind) })
+        Ok(Self {
+            slots,
+            kind,
+            reserve_mib,
+            files: Lock::new(files),
+            buffered: Lock::default(),
+            changing: Lock::default(),
+            places: RwLock::default(),
+            reports: Reports::new(kind),
+        })
     }
 
-    fn read_part(&self, number: u64, mut offset: u64, size: usize) -> io::Result<Untrusted<Bytes>> {
+    fn read_range(&self, number: u64, offset: u64, size: usize) -> io::Result<Vec<u8>> {
+        let _places = self.places.read().unwrap_or_else(PoisonError::into_inner);
         let file = self.files.lock().get(&number).cloned().ok_or(ErrorKind::NotFound)?;
         if offset.checked_add(size as u64).is_none_or(|end| end > file.size) {
             return Err(ErrorKind::UnexpectedEof.into());
         }
         let mut bytes = vec![0; size];
-        let mut left = &mut bytes[..];
+        match file.place {
+            Place::Own(slots) => self.read_parts(&slots, offset, &mut bytes)?,
+            Place::Shared(extent) => self.slots.read_extent(extent, offset, &mut bytes)?,
+        }
+        Ok(bytes)
+    }
+
+    fn read_parts(&self, slots: &[usize], mut offset: u64, mut left: &mut [u8]) -> io::Result<()> {
         while !left.is_empty() {
-            let (part, at) = ((offset / PART_BYTES_MAX) as usize, offset % PART_BYTES_MAX);
+            let part = (offset / PART_BYTES_MAX) as usize;
+            let at = offset % PART_BYTES_MAX;
             let (now, later) = left.split_at_mut(left.len().min((PART_BYTES_MAX - at) as usize));
-            self.slots.read_part(file.slots[part], at, now)?;
+            self.slots.read_part(slots[part], at, now)?;
             offset += now.len() as u64;
             left = later;
         }
-        Ok(Untrusted::new(bytes.into()))
+        Ok(())
+    }
+
+    /// Appends to a file in slots of its own.
+    fn append_to_parts(&self, number: u64, mut bytes: &[u8]) -> io::Result<()> {
+        while !bytes.is_empty() {
+            let (slot, offset) = {
+                let mut files = self.files.lock();
+                let incomplete = || SealedFile { place: Place::Own(Vec::new()), size: 0, state: State::Incomplete };
+                let file = files.entry(number).or_insert_with(incomplete);
+                let Place::Own(slots) = &mut file.place else { return Err(ErrorKind::AlreadyExists.into()) };
+                let part = (file.size / PART_BYTES_MAX) as usize;
+                if part == slots.len() {
+                    slots.push(self.slots.take_for_part(self.part(number, part as u32, 0))?);
+                }
+                (slots[part], file.size % PART_BYTES_MAX)
+            };
+            let (now, later) = bytes.split_at(bytes.len().min((PART_BYTES_MAX - offset) as usize));
+            self.slots.write_part(slot, offset, now)?;
+            if let Some(file) = self.files.lock().get_mut(&number) {
+                file.size += now.len() as u64;
+            }
+            bytes = later;
+        }
+        // Bit by bit, so that the ledger's next sync does not wait for the whole file.
+        self.slots.sync()
+    }
+
+    /// Completes a file in slots of its own.
+    fn complete_parts(&self, number: u64) -> io::Result<()> {
+        // Reads do not wait for the sync.
+        let file = self.files.lock().get(&number).cloned().ok_or(ErrorKind::NotFound)?;
+        let Place::Own(slots) = file.place else { return Err(ErrorKind::AlreadyExists.into()) };
+        self.slots.replace(slots[0], Content::Part(self.part(number, 0, file.size)))?;
+        self.slots.sync()?;
+        if let Some(file) = self.files.lock().get_mut(&number) {
+            file.state = State::Complete;
+        }
+        Ok(())
+    }
+
+    /// Stores a complete file in a shared slot. Further reads find it there.
+    fn store_shared(&self, number: u64, content: &[u8]) -> io::Result<()> {
+        let place = Place::Shared(self.slots.write_shared(self.kind, number, content)?);
+        self.files.lock().insert(number, SealedFile { place, size: content.len() as u64, state: State::Complete });
+        Ok(())
+    }
+
+    /// Moves the small files from before the catalog into shared slots, and the catalog's first page too.
+    fn move_small_files(&self) -> io::Result<()> {
+        let _changing = self.changing.lock();
+        let mut small = Vec::new();
+        for (&number, file) in self.files.lock().iter() {
+            let has_own_slot = matches!(file.place, Place::Own(_));
+            if has_own_slot && file.state == State::Complete && file.size <= SMALL_FILE_BYTES_MAX {
+                small.push((number, file.clone()));
+            }
+        }
+        for (number, file) in small.into_iter().take(MOVES_AT_ONCE_MAX) {
+            self.store_shared(number, &self.read_range(number, 0, file.size as usize)?)?;
+            // Waits for the reads that have learned of the old slot.
+            drop(self.places.write().unwrap_or_else(PoisonError::into_inner));
+            file.place.free(&self.slots)?;
+        }
+        Ok(())
     }
 
     const fn part(&self, number: u64, part: u32, size: u64) -> Part {
@@ -99,45 +206,41 @@ impl SealedFiles for SealedSlots {
         Ok(Untrusted::new(complete.map(|(number, _)| *number).collect()))
     }
 
-    fn append(&self, number: u64, mut bytes: &[u8]) -> io::Result<()> {
+    fn append(&self, number: u64, bytes: &[u8]) -> io::Result<()> {
         if !has_room(self.slots.space(), self.reserve_mib) {
             return Err(ErrorKind::StorageFull.into());
         }
-        while !bytes.is_empty() {
-            let (slot, offset) = {
-                let mut files = self.files.lock();
-                let incomplete = || SealedFile { slots: Vec::new(), size: 0, state: State::Incomplete };
-                let file = files.entry(number).or_insert_with(incomplete);
-                let part = (file.size / PART_BYTES_MAX) as usize;
-                if part == file.slots.len() {
-                    file.slots.push(self.slots.take_for_part(self.part(number, part as u32, 0))?);
-                }
-                (file.slots[part], file.size % PART_BYTES_MAX)
-            };
-            let (now, later) = bytes.split_at(bytes.len().min((PART_BYTES_MAX - offset) as usize));
-            self.slots.write_part(slot, offset, now)?;
-            if let Some(file) = self.files.lock().get_mut(&number) {
-                file.size += now.len() as u64;
-            }
-            bytes = later;
+        let has_slots = self.files.lock().contains_key(&number);
+        if has_slots || bytes.is_empty() || !self.slots.may_share(self.kind) {
+            return self.append_to_parts(number, bytes);
         }
-        // Bit by bit, so that the ledger's next sync does not wait for the whole file.
-        self.slots.sync()
+        let mut content = self.buffered.lock().remove(&number).unwrap_or_default();
+        content.extend_from_slice(bytes);
+        if content.len() as u64 > SMALL_FILE_BYTES_MAX {
+            return content.chunks(SYNC_BYTES).try_for_each(|piece| self.append_to_parts(number, piece));
+        }
+        self.buffered.lock().insert(number, content);
+        Ok(())
     }
 
     fn complete(&self, number: u64) -> io::Result<()> {
-        // Reads do not wait for the sync.
-        let SealedFile { slots, size, .. } = self.files.lock().get(&number).cloned().ok_or(ErrorKind::NotFound)?;
-        self.slots.replace(slots[0], Content::Part(self.part(number, 0, size)))?;
-        self.slots.sync()?;
-        if let Some(file) = self.files.lock().get_mut(&number) {
-            file.state = State::Complete;
+        let buffered = self.buffered.lock().remove(&number);
+        match buffered {
+            Some(content) => self.store_shared(number, &content)?,
+            None => self.complete_parts(number)?,
+        }
+        // A failure only costs space, and the next file leads to another attempt.
+        if self.slots.may_share(self.kind)
+            && let Err(error) = self.move_small_files()
+        {
+            tracing::warn!(%error, "cannot move a small file with {} into a shared slot", self.kind.content());
         }
         Ok(())
     }
 
     fn read(&self, number: u64, offset: u64, size: usize) -> io::Result<Untrusted<Bytes>> {
-        self.read_part(number, offset, size).inspect_err(|error| self.reports.report(number, error))
+        let bytes = self.read_range(number, offset, size).inspect_err(|error| self.reports.report(number, error))?;
+        Ok(Untrusted::new(bytes.into()))
     }
 
     fn size(&self, number: u64) -> io::Result<Untrusted<u64>> {
@@ -146,25 +249,46 @@ impl SealedFiles for SealedSlots {
     }
 
     fn remove(&self, number: u64) {
+        self.buffered.lock().remove(&number);
+        let _changing = self.changing.lock();
         let Some(file) = self.files.lock().remove(&number) else { return };
-        for slot in file.slots {
-            if let Err(error) = self.slots.replace(slot, Content::Remains) {
-                tracing::warn!(slot, %error, "cannot remove a part of a file");
-            }
+        if let Err(error) = file.place.free(&self.slots) {
+            tracing::warn!(number, %error, "cannot remove a file with {}", self.kind.content());
         }
     }
 
     fn discard(&self, number: u64) {
-        if let Some(file) = self.files.lock().get_mut(&number).filter(|file| file.state != State::Discarded) {
-            self.reports.report(number, &ErrorKind::InvalidData.into());
-            file.state = State::Discarded;
-            // An incomplete file is removed at the next start.
-            if let Err(error) = self.slots.replace(file.slots[0], Content::Part(self.part(number, 0, 0))) {
-                tracing::warn!(number, %error, "cannot remove the file");
+        let _changing = self.changing.lock();
+        let place = match self.files.lock().get_mut(&number) {
+            Some(file) if file.state != State::Discarded => {
+                file.state = State::Discarded;
+                file.place.clone()
             }
+            _ => return,
+        };
+        self.reports.report(number, &ErrorKind::InvalidData.into());
+        let hidden = match place {
+            // An incomplete file is removed at the next start.
+            Place::Own(slots) => self.slots.replace(slots[0], Content::Part(self.part(number, 0, 0))),
+            Place::Shared(extent) => self.slots.unlist_shared(extent),
+        };
+        if let Err(error) = hidden {
+            tracing::warn!(number, %error, "cannot remove the file");
         }
     }
 }
+
+impl Place {
+    fn free(self, slots: &Slots) -> io::Result<()> {
+        match self {
+            Self::Own(own) => own.into_iter().try_for_each(|slot| slots.replace(slot, Content::Remains)),
+            Self::Shared(extent) => slots.remove_shared(extent),
+        }
+    }
+}
+
+/// The files that move into shared slots after one file is complete. More would delay the writer, whose operation could seem to stall.
+const MOVES_AT_ONCE_MAX: usize = 4;
 
 #[cfg(test)]
 mod tests {
@@ -269,5 +393,109 @@ mod tests {
             bytes
         };
         assert_eq!(header(5), [0; 8], "the remains of the file are cleared");
+    }
+
+    fn write(files: &SealedSlots, number: u64, content: &[u8]) {
+        content.chunks(1 << 20).for_each(|piece| files.append(number, piece).unwrap());
+        files.complete(number).unwrap();
+    }
+
+    fn catalog(device: &Device) -> SealedSlots {
+        SealedSlots::open(device.slots(), Kind::Catalog, Some(0)).unwrap()
+    }
+
+    /// The kind of each slot with a part, sorted.
+    fn kinds(device: &Device) -> Vec<Kind> {
+        let kind = |content| if let Content::Part(part) = content { Some(part.kind) } else { None };
+        let mut kinds: Vec<Kind> = device.slots().contents().into_iter().filter_map(kind).collect();
+        kinds.sort_unstable();
+        kinds
+    }
+
+    #[test]
+    fn small_files_share_a_slot_once_there_is_a_catalog() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = disk(folder.path(), 6);
+        let (device, files) = open(&path);
+        write(&files, 1, &[1; 1_000]);
+        write(&files, 2, &[2; 2_000]);
+        assert_eq!(kinds(&device), [Kind::History; 2], "earlier releases can open the device");
+        write(&catalog(&device), 1, b"page");
+        for number in 3..=40 {
+            write(&files, number, &vec![number as u8; number as usize * 1_000]);
+        }
+        assert_eq!(kinds(&device), [Kind::Shared]);
+        files.append(41, b"incomplete").unwrap();
+        drop((device, files));
+
+        let (device, files) = open(&path);
+        assert_eq!(numbers(&files), Vec::from_iter(1..=40));
+        for number in 1..=40 {
+            let size = number as usize * 1_000;
+            assert!(read(&files, number, 0, size).unwrap() == vec![number as u8; size]);
+            assert_eq!(read(&files, number, 1, size).unwrap_err().kind(), ErrorKind::UnexpectedEof);
+        }
+        assert_eq!(read(&catalog(&device), 1, 0, 4).unwrap(), "page");
+        write(&SealedSlots::open(device.slots(), Kind::Snapshot, Some(0)).unwrap(), 1, b"state");
+        assert_eq!(kinds(&device), [Kind::Snapshot, Kind::Shared]);
+    }
+
+    #[test]
+    fn shared_slots_come_and_go_with_their_files() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = disk(folder.path(), 6);
+        let (device, files) = open(&path);
+        write(&catalog(&device), 1, b"page");
+        let large: Vec<u8> = (0..=SMALL_FILE_BYTES_MAX).map(|at| (at / 251) as u8).collect();
+        let small = &large[1..];
+        (1..=4).for_each(|number| write(&files, number, small));
+        write(&files, 5, &large);
+        assert_eq!(kinds(&device), [Kind::History, Kind::Shared, Kind::Shared]);
+        files.remove(2);
+        files.remove(4);
+        write(&files, 2, &large[2..]);
+        assert_eq!(kinds(&device), [Kind::History, Kind::Shared]);
+        drop((device, files));
+
+        let (_device, files) = open(&path);
+        assert_eq!(numbers(&files), [1, 2, 3, 5]);
+        for (number, content) in [(1, small), (2, &large[2..]), (3, small), (5, &large)] {
+            assert!(read(&files, number, 0, content.len()).unwrap() == content, "file {number}");
+        }
+    }
+
+    #[test]
+    fn a_discarded_small_file_is_readable_until_the_next_start() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = disk(folder.path(), 4);
+        let (device, files) = open(&path);
+        write(&catalog(&device), 1, b"page");
+        write(&files, 1, b"first");
+        files.discard(1);
+        write(&files, 2, b"other");
+        assert_eq!(numbers(&files), [2]);
+        assert_eq!(read(&files, 1, 0, 5).unwrap(), "first");
+        drop((device, files));
+        assert_eq!(numbers(&open(&path).1), [2]);
+    }
+
+    #[test]
+    fn a_start_completes_an_interrupted_move() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = disk(folder.path(), 4);
+        let (device, files) = open(&path);
+        write(&files, 1, b"first");
+        write(&catalog(&device), 1, b"page");
+        // One crash leaves both copies of a file, and another leaves a shared slot without a table.
+        device.slots().write_shared(Kind::History, 1, b"first").unwrap();
+        device.slots().take_for_part(Part { kind: Kind::Shared, number: 0, part: 0, size: 0 }).unwrap();
+        drop((device, files));
+
+        let (device, files) = open(&path);
+        assert_eq!(kinds(&device), [Kind::Shared]);
+        assert_eq!(read(&files, 1, 0, 5).unwrap(), "first");
+        files.remove(1);
+        drop((device, files));
+        assert_eq!(numbers(&open(&path).1), []);
     }
 }

@@ -40,9 +40,11 @@ pub enum Kind {
     Catalog = 7,
     /// The [outline](crate::KeptOutline) of the deleted records before its number. It is not sealed, and a node cannot do without it.
     Outline = 8,
+    /// [Many small files](device::shared), only on a device with such a catalog.
+    Shared = 9,
 }
 
-encode_variants! { Kind { Snapshot, History, Payloads, Indexes, Signatures, Gap, Catalog, Outline } }
+encode_variants! { Kind { Snapshot, History, Payloads, Indexes, Signatures, Gap, Catalog, Outline, Shared } }
 
 impl Kind {
     /// The kinds in a ledger's directory.
@@ -59,6 +61,7 @@ impl Kind {
             Self::Gap => "gap",
             Self::Catalog => "archive",
             Self::Outline => "outline",
+            Self::Shared => "shared",
         }
     }
 
@@ -81,6 +84,7 @@ impl Kind {
             Self::Gap => "gap",
             Self::Catalog => "the catalog of the archive",
             Self::Outline => "the governance blocks of the deleted part",
+            Self::Shared => "small files",
         }
     }
 
