@@ -1,4 +1,4 @@
-//! Moves files to the [bucket](crate::bucket) while the local ones exceed their budget. It has a thread of its own, for which no other one waits.
+//! Moves files to the [bucket](crate::bucket) while the local ones exceed their budget. It has a thread of its own, for which no commit waits.
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -105,7 +105,8 @@ impl Archiver {
             return Ok(Step::Idle);
         }
         // Early, because the files grow while one is uploaded.
-        let is_over_budget = survey.local_bytes > self.budget - (self.budget / 4).min(HEADROOM_BYTES_MAX);
+        let is_over_budget = survey.local_bytes > self.budget - (self.budget / 2).min(HEADROOM_BYTES_MAX);
+        self.history.set_short_of_space(is_over_budget);
         let has_work = is_over_budget && !(survey.ledger.is_empty() && survey.history.is_empty());
         let is_check_due = self.archive.link.is_failing()
             || self.history.next_suspect().is_some()
@@ -148,7 +149,7 @@ impl Archiver {
         local.sort_unstable_by_key(|(number, _)| split_number(*number));
         survey.local_bytes += match self.ledger.slots() {
             Some(slots) => slots.bytes_of(&[Kind::History, Kind::Shared, Kind::Catalog, Kind::Indexes]),
-            None => local.iter().map(|(_, size)| size).sum::<u64>(),
+            None => local.iter().map(|(_, size)| size).sum::<u64>() + self.history.state().open_bytes(),
         };
         let state = self.history.state();
         for (local_number, size) in local {
@@ -253,7 +254,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(3);
 /// How often an idle archiver asks the bucket, so that operators learn of a failure before a client does.
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The archiver begins a quarter below the budget, but at most this many bytes: some seconds of the fastest ledger.
+/// The archiver begins at half of the budget, but at most this many bytes below it: some seconds of the fastest ledger.
 const HEADROOM_BYTES_MAX: u64 = 256 << 20;
 
 /// The objects that the archiver deletes between two uploads. A merge makes thousands obsolete at once, and must not hold uploads up.

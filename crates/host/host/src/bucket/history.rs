@@ -1,7 +1,7 @@
 //! The files with history of a node that has a bucket. The enclave sees whole files, wherever their parts are.
 //!
 //! A merge of old index files writes more than a small disk has room for. So the host splits each file that may be archived into *parts*
-//! as it is written, and the archiver moves the first ones before the last exists. A local part is a file of its own:
+//! as it is written, and the archiver moves the first ones before the last exists. The writer [keeps its pace](pacing). A local part is a file of its own:
 //!
 //! ```text
 //! number  = number of the whole file u32, number of the part + 1 u32     from the lowest bits on
@@ -10,6 +10,7 @@
 //! A file is complete once its last part and all before it exist, here or in the bucket. All other files stay *whole*, as on a node without
 //! a bucket. The archiver cuts those into parts while it uploads them.
 
+pub(super) mod pacing;
 mod uploads;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,6 +47,8 @@ pub struct State {
     /// The parts in the bucket that a read has failed to get.
     suspects: BTreeMap<(u64, u32), Suspect>,
     last_generation: u64,
+    /// Whether the archiver moves files to stay within the budget.
+    is_short_of_space: bool,
 }
 
 /// What the archiver has found out about a part that a read has failed to get.
@@ -70,6 +73,8 @@ pub struct SplitFile {
     damaged_parts: BTreeSet<u32>,
     /// Whether the catalog has forgotten it. It stays readable until it is removed.
     is_discarded: bool,
+    /// How many times in a row its writer has waited in vain for the archiver.
+    expired_waits: u32,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -114,6 +119,11 @@ impl State {
     pub fn archived_bytes(&self) -> u64 {
         let parts = self.files.values().flat_map(|file| file.parts.values());
         parts.filter(|part| part.checksum.is_some()).map(|part| u64::from(part.size)).sum()
+    }
+
+    /// The size of the parts that are being written.
+    pub fn open_bytes(&self) -> u64 {
+        self.files.values().filter_map(|file| file.open_bytes).map(u64::from).sum()
     }
 
     /// The file with this number, which is new if it had no parts.
@@ -276,6 +286,7 @@ impl SealedFiles for TieredHistory {
             // Only now is it known that a full part is not the last one.
             if u64::from(size) == PART_BYTES {
                 self.close_part(number, part, size, false)?;
+                self.wait_for_upload(number);
                 continue;
             }
             let (now, later) = bytes.split_at(bytes.len().min((PART_BYTES - u64::from(size)) as usize));
@@ -370,7 +381,8 @@ pub fn object_name(number: u64, part: u32, checksum: u32) -> String {
 
 pub const FOLDER: &str = "history";
 
-/// The size of each part of a history file but the last. With its further byte, it fits into a slot of a device.
-pub const PART_BYTES: u64 = 32 << 20;
+/// The size of each part of a history file but the last. A merge keeps two parts on the disk, which must fit into a small budget. On a
+/// device, a part fits into a shared slot.
+pub const PART_BYTES: u64 = 8 << 20;
 
 const OWN_FILE: &str = "the host passes on its own file, which the enclave authenticates";

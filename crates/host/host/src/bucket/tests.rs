@@ -6,12 +6,13 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use synod_types::boundary::{Append, EntryKind, LedgerRange};
 use synod_types::{Digest, View};
 
 use super::history::PART_BYTES;
+use super::history::pacing::{EXPIRED_WAITS_MAX, WAIT_TIME_MAX};
 use super::*;
 use crate::archiver::{ArchiveStatus, Archiver};
 use crate::ledger::device::SLOTS;
@@ -277,7 +278,7 @@ fn a_ledger_outgrows_its_disk() {
 #[test]
 fn files_stay_within_the_budget_and_from_the_oldest_snapshot_on() {
     let world = World::in_directory();
-    let mut node = world.try_start(8_000).unwrap();
+    let mut node = world.try_start(12_000).unwrap();
     node.grow(30);
     assert_eq!(node.archive().archived_bytes, 0);
     node.grow(120);
@@ -428,6 +429,73 @@ fn a_large_file_moves_while_it_is_written() {
         drop(node);
         assert!(numbers(&*world.start().history).is_empty());
     });
+}
+
+#[test]
+fn a_merge_keeps_the_pace_of_the_archiver() {
+    let world = World::in_directory();
+    let mut node = world.start();
+    node.grow(3);
+    node.archive();
+    node.history.set_archivable(5, true);
+    let size = 6 * PART_BYTES as usize;
+    let history = Arc::clone(&node.history);
+    let merge = std::thread::spawn(move || {
+        content(5, size).chunks(1 << 20).for_each(|bytes| history.append(5, bytes).unwrap());
+    });
+    while !merge.is_finished() {
+        std::thread::sleep(Duration::from_millis(200));
+        // The writer continues just before the archiver removes an uploaded part, but that happens within a step.
+        assert!(numbers(&*node.local_history).len() <= 2);
+        node.archiver.step();
+    }
+    merge.join().unwrap();
+    node.history.complete(5).unwrap();
+    node.check_history(5, size);
+}
+
+#[test]
+fn a_merge_gives_up_on_an_archiver_without_progress() {
+    // The archiver takes no step during the merge, as if its bucket hung. Without the limits, seven waits would expire.
+    for (fault, budget, wait_count) in
+        [(Fault::None, 0, EXPIRED_WAITS_MAX), (Fault::Down, 0, 0), (Fault::None, 1 << 30, 0)]
+    {
+        let world = World::in_directory();
+        let mut node = world.try_start(budget).unwrap();
+        node.grow(3);
+        world.bucket.set(fault);
+        node.archive();
+        node.history.set_archivable(5, true);
+        let part = vec![0; PART_BYTES as usize];
+        let mut slow_count = 0;
+        for _ in 0..9 {
+            let begun = Instant::now();
+            node.history.append(5, &part).unwrap();
+            slow_count += u32::from(begun.elapsed() >= WAIT_TIME_MAX);
+        }
+        assert_eq!(slow_count, wait_count, "{fault:?} with a budget of {budget}");
+    }
+}
+
+#[test]
+fn a_device_with_small_files_stays_within_five_slots() {
+    let budget = 5 * CHUNK_BYTES_MAX as u64;
+    let world = World::on_device();
+    let mut node = world.try_start(budget).unwrap();
+    node.grow(3);
+    node.archive();
+    for number in 1..=30 {
+        node.write_history(number, 5_000);
+        node.grow(3 + 3 * number);
+        node.archive();
+        let snapshot_bytes = CHUNK_BYTES_MAX as u64;
+        let space = node.ledger.space().unwrap();
+        assert!(space.total - space.free - snapshot_bytes <= budget, "{space:?} after file {number}");
+    }
+    drop(node);
+    let node = world.start();
+    node.check_ledger(93);
+    (1..=30).for_each(|number| node.check_history(number, 5_000));
 }
 
 #[test]
