@@ -217,8 +217,6 @@ fn sole_node(
 }
 
 /// Transfers of a token fill both the ledger and the history. No peer could replace a file.
-///
-/// Neither writes nor merges wait for the archiver, so the peak depends on the machine's load, and is only printed.
 #[test]
 fn a_node_takes_ten_times_its_budget() {
     const BUDGET_BYTES: u64 = 200_000_000;
@@ -242,9 +240,6 @@ fn a_node_takes_ten_times_its_budget() {
         while number(&mut client, "synod_archive_bytes") < 10 * BUDGET_BYTES {
             transfer(&stopped.dir, "--transactions 50000 --connections 1 --depth 2 --batch 100");
             samples.push(Sample::take(&mut client));
-            wait_within(Duration::from_secs(300), "the disk is within its budget", || {
-                (local_bytes() <= BUDGET_BYTES).then_some(())
-            });
         }
         is_done.store(true, Ordering::Relaxed);
         watch.join().unwrap()
@@ -253,6 +248,7 @@ fn a_node_takes_ten_times_its_budget() {
     let [ledger, history] =
         ["ledger", "history"].map(|folder| objects.list(folder).unwrap().iter().map(|(_, size)| size).sum::<u64>());
     println!("the bucket has {ledger} bytes of ledger and {history} of history; the disk had at most {peak_bytes}");
+    assert!(peak_bytes <= BUDGET_BYTES, "the disk had {peak_bytes} bytes");
     assert_eq!(number(&mut client, "synod_archive_failures_total"), 0);
 
     node.kill();

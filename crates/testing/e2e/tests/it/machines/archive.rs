@@ -75,8 +75,7 @@ fn a_small_disk_takes_ten_times_its_budget() {
     machine.stop();
 
     println!("{} answers are unchanged; at most {peak:?}", samples.len() + receipts.len());
-    assert!(peak.ledger_bytes <= BUDGET_BYTES, "{peak:?}");
-    assert!(peak.bytes_without_snapshots <= BUDGET_BYTES + UNARCHIVABLE_SLOTS_MAX * SLOT_BYTES, "{peak:?}");
+    assert!(peak.bytes_without_snapshots <= BUDGET_BYTES, "{peak:?}");
     for text in [ObjectStorage::ACCESS_KEY_ID, ObjectStorage::SECRET_ACCESS_KEY, REVOKED_SECRET, "not fully confined"] {
         assert!(!log.contains(text), "the log has {text:?}:\n{log}");
     }
@@ -162,7 +161,6 @@ fn result_of(client: &mut Client, request: &Value) -> Value {
 /// The most space that files have taken on a disk. This reads the headers of its slots, and so does not rely on the node's own count.
 #[derive(Debug, Default)]
 struct DiskUse {
-    ledger_bytes: u64,
     bytes_without_snapshots: u64,
     slots_by_kind: BTreeMap<&'static str, u64>,
 }
@@ -194,7 +192,6 @@ impl DiskUse {
             *slots.entry(kind).or_insert(0) += 1;
         }
         let bytes = |kind| slots.get(kind).unwrap_or(&0) * SLOT_BYTES;
-        self.ledger_bytes = self.ledger_bytes.max(bytes("ledger"));
         self.bytes_without_snapshots =
             self.bytes_without_snapshots.max(bytes("ledger") + bytes("history") + bytes("other"));
         for (kind, count) in slots {
@@ -212,8 +209,5 @@ const WRITERS: u64 = 4;
 
 const SLOTS_START: u64 = 3 << 20;
 const SLOT_BYTES: u64 = 33 << 20;
-
-/// The files that never move, each in a slot of its own: the open segment with its index files, the catalog, and the ledger's indexes.
-const UNARCHIVABLE_SLOTS_MAX: u64 = 24;
 
 const REVOKED_SECRET: &str = "a-revoked-secret-9c41";
