@@ -5,12 +5,13 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use synod_kv::{Runs, State};
+use synod_kv::{DiskMaps, Runs, State};
 
 use crate::file::{FILES_PER_LEVEL, SortedFile, Span, runs_at};
 use crate::files::SortedFiles;
 use crate::manifest::{LEVEL_MAX, Manifest};
 use crate::segments::Segments;
+use crate::snapshots::Rotation;
 
 /// All files of a store. `merging` also has files that have not replaced their parts yet, and parts that a snapshot may still need.
 #[derive(Clone)]
@@ -125,13 +126,21 @@ struct Published {
     pending: Vec<Weak<u64>>,
     /// The files from before each deletion that such a state precedes, oldest first.
     before_deletions: Vec<Inventory>,
+    /// The files of the completed snapshots that the store has not noted yet, oldest first.
+    completed: Vec<(Arc<dyn DiskMaps>, Rotation)>,
 }
 
 impl Latest {
     pub(crate) fn new(current: SortedFiles) -> Self {
         let inventory = Inventory(current.listed.clone());
         let current = Arc::new(current);
-        Self(Arc::new(Mutex::new(Published { current, inventory, pending: Vec::new(), before_deletions: Vec::new() })))
+        Self(Arc::new(Mutex::new(Published {
+            current,
+            inventory,
+            pending: Vec::new(),
+            before_deletions: Vec::new(),
+            completed: Vec::new(),
+        })))
     }
 
     fn lock(&self) -> MutexGuard<'_, Published> {
@@ -149,6 +158,16 @@ impl Latest {
         let runs = Arc::new(state.complete_runs().unwrap_or(0));
         self.lock().pending.push(Arc::downgrade(&runs));
         PendingState { latest: self.clone(), state, _runs: runs }
+    }
+
+    /// Tells the store of a completed snapshot with these `files`, even during a long merge. Otherwise it learns of it in
+    /// [`follow_snapshots`](crate::Store::follow_snapshots).
+    pub fn note_completed(&self, files: Arc<dyn DiskMaps>, rotation: Rotation) {
+        self.lock().completed.push((files, rotation));
+    }
+
+    pub(crate) fn take_completed(&self) -> Vec<(Arc<dyn DiskMaps>, Rotation)> {
+        std::mem::take(&mut self.lock().completed)
     }
 
     /// Keeps `inventory` for the pending states that precede a deletion.

@@ -259,7 +259,7 @@ impl Store {
             if target.add(&key, &value)? {
                 self.flush_below(newest.level, state)?;
                 // The files that smaller merges replace meanwhile would otherwise fill the disk until this merge ends.
-                self.remove_unused();
+                self.follow_snapshots();
             }
         }
         let segment = segment.map(|(_, segment)| segment.finish(span)).transpose()?;
@@ -329,16 +329,25 @@ impl Store {
     }
 
     /// Like [`Self::snapshot_completed`], if the node has kept other snapshots than usual.
-    pub fn snapshots_rotated(&mut self, files: &dyn DiskMaps, rotation: Rotation) {
+    fn snapshots_rotated(&mut self, files: &dyn DiskMaps, rotation: Rotation) {
         let runs = files.runs().unwrap_or_default().complete;
         self.snapshots.add(runs, files.files().into_iter().collect(), rotation);
         self.failed_levels.clear();
         self.remove_unused();
     }
 
+    /// Notes the snapshots that [another thread has completed](Latest::note_completed), and removes the files that are no longer used.
+    pub fn follow_snapshots(&mut self) {
+        for (files, rotation) in self.latest.take_completed() {
+            self.snapshots_rotated(&*files, rotation);
+        }
+        self.remove_unused();
+    }
+
     /// Notes that the node has removed its snapshots with fewer complete `runs`, and removes their files. Returns whether all unlisted files
     /// from before the `horizon` are gone now. A reader of an old state may still have one.
     pub fn snapshots_removed(&mut self, runs: u64, horizon: Seqno) -> bool {
+        self.follow_snapshots();
         self.snapshots.forget_before(runs);
         self.publish();
         self.remove_unused();

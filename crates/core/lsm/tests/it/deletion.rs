@@ -169,7 +169,8 @@ fn files_go_only_with_the_last_snapshot_that_lists_them() {
     node.move_horizon(290);
     for _ in 0..3 {
         node.sell_many(4);
-        node.store.snapshots_rotated(&*node.store.latest().get(), Rotation { newest: 1, keeps_oldest: true });
+        node.store.latest().note_completed(node.store.latest().get(), Rotation { newest: 1, keeps_oldest: true });
+        node.store.follow_snapshots();
     }
     assert!(is_all_there(&node) && !node.store.snapshots_removed(0, Seqno(290)));
     node.sell();

@@ -19,6 +19,7 @@ use crate::protocol::storage::{BATCH_BYTES, CopyBatch, EntryBatch, HistoryReques
 pub fn send_snapshots(
     mut manager: Channel,
     states: Receiver<(WorkerSnapshot, Option<PendingState>)>,
+    latest: Option<&Latest>,
     history: &Sender<ToHistory>,
 ) -> io::Result<()> {
     for (WorkerSnapshot { state, payers, .. }, pending) in states {
@@ -39,9 +40,10 @@ pub fn send_snapshots(
         }
         manager.send(&SnapshotPart::Entries(batch.take()))?;
         let rotation: Option<Rotation> = manager.ask(&SnapshotPart::End { manifest: manifest.into() })?;
-        if let Some((files, rotation)) = state.disk_maps().zip(rotation) {
+        if let (Some(latest), Some(files), Some(rotation)) = (latest, state.disk_maps(), rotation) {
+            latest.note_completed(Arc::clone(files), rotation);
             // That thread ends only after this one.
-            let _ = history.send(ToHistory::SnapshotCompleted(Arc::clone(files), rotation));
+            let _ = history.send(ToHistory::SnapshotCompleted);
         }
     }
     Ok(())

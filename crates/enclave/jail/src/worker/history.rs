@@ -8,8 +8,8 @@ use std::sync::mpsc::{Receiver, Sender, TryRecvError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use synod_kv::{DiskMaps, State};
-use synod_lsm::{Latest, ManifestRefused, PendingState, Rotation, Snapshots, Store};
+use synod_kv::State;
+use synod_lsm::{Latest, ManifestRefused, PendingState, Snapshots, Store};
 use synod_types::Seqno;
 use synod_types::boundary::SealedFiles;
 use synod_worker::{Reader, Worker};
@@ -22,8 +22,8 @@ pub enum ToHistory {
     Full,
     /// A snapshot waits for files.
     Wanted,
-    /// The node has completed a snapshot, which uses these files.
-    SnapshotCompleted(Arc<dyn DiskMaps>, Rotation),
+    /// The node has [completed a snapshot](Latest::note_completed).
+    SnapshotCompleted,
     /// The node has removed the snapshots from before a deletion: see [`Store::snapshots_removed`].
     SnapshotsRemoved { runs: u64, horizon: Seqno, answer: Sender<bool> },
 }
@@ -78,7 +78,7 @@ impl HistoryStore {
                     self.store.forget_failures();
                     self.flush(reader, Store::flush);
                 }
-                Some(ToHistory::SnapshotCompleted(files, rotation)) => self.store.snapshots_rotated(&*files, rotation),
+                Some(ToHistory::SnapshotCompleted) => self.store.follow_snapshots(),
                 Some(ToHistory::SnapshotsRemoved { runs, horizon, answer }) => {
                     // If the other thread has ended, so does the process.
                     let _ = answer.send(self.store.snapshots_removed(runs, horizon));

@@ -86,11 +86,12 @@ pub fn serve(kits: &[AdapterKit], companions: &[CompanionKit], descriptors: Desc
     let commits = Arc::clone(&answers[Lane::Commits as usize]);
     let dispatcher = Dispatcher::start(worker.reader(), companions, latest.clone(), answers, cores)?;
     spawn("queries", exit, move || dispatcher.run(Receiver::new(queries)))?;
+    let for_copies = latest.clone();
     let for_removals = to_history.clone();
-    spawn("copies", exit, move || handovers::send_copies(copies, latest.as_ref(), &for_removals))?;
+    spawn("copies", exit, move || handovers::send_copies(copies, for_copies.as_ref(), &for_removals))?;
 
     let (to_snapshots, states) = channel();
-    spawn("snapshots", exit, move || handovers::send_snapshots(snapshots, states, &to_history))?;
+    spawn("snapshots", exit, move || handovers::send_snapshots(snapshots, states, latest.as_ref(), &to_history))?;
     let (to_reexecution, bases) = channel();
     let mut reexecutor = Reexecutor::with_program(&founding, kits);
     reexecutor.set_threads(Arc::clone(&threads) as _);
