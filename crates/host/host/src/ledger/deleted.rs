@@ -194,7 +194,7 @@ fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Frees the slots of the files before `end`, including those that a fetched file hides. Then fills all free slots with zeros.
+/// Frees the slots of the files before `end`, including those that a fetched file hides. Then fills all unused space with zeros.
 fn erase_slots(slots: &Slots, end: Option<LogIndex>) -> io::Result<()> {
     if slots.has_catalog() {
         slots.begin_reuse()?;
@@ -213,5 +213,6 @@ fn erase_slots(slots: &Slots, end: Option<LogIndex>) -> io::Result<()> {
         }
     }
     slots.sync()?;
+    slots.clear_unused_blocks()?;
     slots.clear_all_free()
 }

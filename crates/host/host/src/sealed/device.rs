@@ -465,6 +465,24 @@ mod tests {
     }
 
     #[test]
+    fn a_deletion_erases_the_removed_files_of_a_shared_slot() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = disk(folder.path(), 4);
+        let (device, files) = open(&path);
+        write(&catalog(&device), 1, b"page");
+        write(&files, 1, &b"removed!".repeat(3_000));
+        write(&files, 2, b"kept");
+        files.remove(1);
+        write(&files, 3, b"shorter");
+        let has_removed_file = || std::fs::read(&path).unwrap().windows(8).any(|bytes| bytes == b"removed!");
+        assert!(has_removed_file());
+        device.slots().clear_unused_blocks().unwrap();
+        assert!(!has_removed_file());
+        assert_eq!(read(&files, 2, 0, 4).unwrap(), &b"kept"[..]);
+        assert_eq!(read(&files, 3, 0, 7).unwrap(), &b"shorter"[..]);
+    }
+
+    #[test]
     fn a_discarded_small_file_is_readable_until_the_next_start() {
         let folder = tempfile::tempdir().unwrap();
         let path = disk(folder.path(), 4);

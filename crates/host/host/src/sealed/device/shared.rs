@@ -15,6 +15,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 
 use synod_types::{Decode, Decoder, Encode, Encoder, encode_fields};
 
@@ -144,6 +145,23 @@ impl Slots {
         Ok(())
     }
 
+    /// Fills all bytes of the shared slots that belong to no file with zeros. They may have the content of removed files.
+    pub fn clear_unused_blocks(&self) -> io::Result<()> {
+        let zeros = vec![0; SYNC_BYTES];
+        let slots: Vec<usize> = self.shared.lock().keys().copied().collect();
+        for slot in slots {
+            // Each slot in turn, so that other files need not wait for all.
+            let tables = self.shared.lock();
+            for unused in tables.get(&slot).map(Table::unused_ranges).unwrap_or_default() {
+                for offset in unused.clone().step_by(SYNC_BYTES) {
+                    self.write_part(slot, offset as u64, &zeros[..SYNC_BYTES.min(unused.end - offset)])?;
+                }
+            }
+            self.sync()?;
+        }
+        Ok(())
+    }
+
     /// Gives a free slot an empty table. The caller holds the lock of the tables, and syncs the header with the first file.
     fn add_shared_slot(&self) -> io::Result<usize> {
         let slot = self.take_for_part(header(0))?;
@@ -184,6 +202,19 @@ impl Table {
             }
         }
         entries.into_flattened()
+    }
+
+    /// The positions in the part that follow the table, and belong to no file.
+    fn unused_ranges(&self) -> Vec<Range<usize>> {
+        let mut ranges = Vec::new();
+        let mut unused_from = TABLE_BYTES;
+        for (&block, entry) in &self.0 {
+            let start = TABLE_BYTES + block * BLOCK_BYTES;
+            ranges.push(unused_from..start);
+            unused_from = start + entry.file.size as usize;
+        }
+        ranges.push(unused_from..TABLE_BYTES + BLOCK_COUNT * BLOCK_BYTES);
+        ranges
     }
 
     /// The first block from which enough are free for `file`.
