@@ -3,9 +3,11 @@
 //! [`locate`] finds the directory that a user means, and [`LedgerStore`] reads it, or a bucket in its place.
 
 mod chunks;
+mod deleted;
 mod folder;
 mod node_archive;
 pub mod outlines;
+mod pending;
 pub mod rewrites;
 mod store;
 pub mod versions;
@@ -28,7 +30,9 @@ use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_types::{Decode, LogIndex, NodeId};
 
 pub use self::chunks::ChunkFile;
+pub use self::deleted::DeletedPart;
 pub use self::folder::{Folder, Listing, url_of};
+pub use self::pending::PendingDeletion;
 pub use self::store::LedgerStore;
 use crate::failure::{Failure, Hint, cannot_read};
 use crate::ledger_origin;
@@ -136,12 +140,12 @@ pub fn first_record(ledger: &Path) -> Result<LogRecord, Failure> {
     Ok(first.hint(hint)?.record)
 }
 
-/// The records of a ledger. The node may be running: an incomplete write ends them.
+/// The records of a ledger. The node may be running: an incomplete write ends them. A deleted part ends them with an error.
 ///
 /// # Errors
 /// If the directory is unreadable.
 pub fn records(ledger: &Path) -> Result<impl Iterator<Item = io::Result<LogRecord>>, Failure> {
-    Ok(chunks::records_in(files(ledger)?))
+    Ok(chunks::records_from(&files(ledger)?, LogIndex(1)))
 }
 
 /// A ledger for a [`synod_enclave::LockedNode`]. The node may be running.
@@ -199,8 +203,12 @@ pub fn node_keys(
     ledger: &Path,
     first: BTreeMap<NodeId, VerifyingKey>,
 ) -> Result<BTreeMap<NodeId, VerifyingKey>, Failure> {
-    let (mut nodes, hint) = (first, "use the directory of an up-to-date node whose ledger and archive are readable");
-    for record in records(ledger)? {
+    let mut nodes = first;
+    let hint = "use the directory of an up-to-date node whose ledger and archive are readable";
+    let (files, deleted) = LedgerStore::open(ledger)?.chunks_and_deleted()?;
+    let first_kept = deleted.as_ref().map_or(LogIndex(1), |deleted| deleted.end);
+    let outline = deleted.into_iter().flat_map(|deleted| deleted.blocks).map(Ok);
+    for record in outline.chain(chunks::records_from(&files, first_kept)) {
         let record = record.hint(hint)?;
         if record.kind != EntryKind::Block {
             continue;

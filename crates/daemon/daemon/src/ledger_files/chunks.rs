@@ -10,10 +10,12 @@ use bytes::Bytes;
 use synod_host::Archive;
 use synod_types::LogIndex;
 use synod_types::boundary::LogRecord;
-use synod_types::chunk::{Scan, file_name, parse_file_name};
+use synod_types::chunk::{RECORD_OVERHEAD, Scan, file_name, parse_file_name};
 
+use super::deleted::{DeletedPart, check_kept};
 use super::folder::{Folder, Listing};
 use super::node_archive::NodeArchive;
+use super::pending::PendingDeletion;
 use super::rewrites;
 
 /// One chunk file.
@@ -26,6 +28,8 @@ pub struct ChunkFile {
     /// Its path or its URL. A file that its node has moved to a bucket keeps its former path.
     pub path: PathBuf,
     origin: Origin,
+    /// In the first file of a ledger with a deleted part, the end of that part. Only the genesis block of this file counts.
+    deleted_end: Option<LogIndex>,
 }
 
 #[derive(Clone, Debug)]
@@ -40,14 +44,29 @@ enum Origin {
 }
 
 impl ChunkFile {
-    /// The chunk files in the `listing` of a backup, in order.
+    /// The chunk files of the ledger in the `listing` of a backup, in order.
     pub fn listed(folder: &Folder, listing: &Listing) -> Vec<Self> {
+        let mut files = Self::listed_with_ignored(folder, listing);
+        if let Some(pending) = PendingDeletion::find(listing) {
+            files.retain(|file| !pending.hides(file.first_index));
+        }
+        without_deleted(files, DeletedPart::end_in(listing))
+    }
+
+    /// Like [`Self::listed`], with the files that a deletion has left behind or still hides.
+    pub fn listed_with_ignored(folder: &Folder, listing: &Listing) -> Vec<Self> {
         // Names contain the first index with leading zeros, so they sort correctly.
         let file = |name: &String| {
             let first_index = parse_file_name(name)?;
             let stored = rewrites::verified(listing, name)?;
             let origin = if stored == *name { Origin::Listed(folder.clone()) } else { Origin::Spare(folder.clone()) };
-            Some(Self { first_index, size: listing[&stored], path: folder.place().join(stored), origin })
+            Some(Self {
+                first_index,
+                size: listing[&stored],
+                path: folder.place().join(stored),
+                origin,
+                deleted_end: None,
+            })
         };
         listing.keys().filter_map(file).collect()
     }
@@ -66,8 +85,8 @@ impl ChunkFile {
             let moved = archive_directory.and_then(|archive| synod_host::moved_file(&entry.path(), archive));
             let path = moved.unwrap_or_else(|| entry.path());
             let size = fs::metadata(&path).map_or(0, |metadata| metadata.len());
-            files
-                .insert(first_index, Self { first_index, size, path, origin: Origin::Local(Arc::clone(node_archive)) });
+            let origin = Origin::Local(Arc::clone(node_archive));
+            files.insert(first_index, Self { first_index, size, path, origin, deleted_end: None });
         }
         // A node adds a file to its catalog before it removes the local one. So this order misses none.
         let archive = node_archive.open()?;
@@ -75,9 +94,14 @@ impl ChunkFile {
             let first_index = archived.first_index;
             let path = directory.join(file_name(first_index));
             let origin = Origin::Archived(Arc::clone(&archive));
-            files.insert(first_index, Self { first_index, size: archived.size, path, origin });
+            files.insert(first_index, Self { first_index, size: archived.size, path, origin, deleted_end: None });
         }
-        Ok(files.into_values().collect())
+        Ok(without_deleted(files.into_values().collect(), archive.kept_outline().end()))
+    }
+
+    /// The first record after the deleted part of the ledger with these `files`; `None` if nothing is deleted, or the first file is lost.
+    pub fn deleted_end(files: &[Self]) -> Option<LogIndex> {
+        files.first()?.deleted_end
     }
 
     /// Its name in a ledger's directory.
@@ -94,11 +118,23 @@ impl ChunkFile {
         }
     }
 
-    /// Its whole content.
+    /// Its whole content, without deleted records.
     ///
     /// # Errors
     /// If it is unreadable, or a bucket returns less.
     pub fn read(&self) -> io::Result<Bytes> {
+        let bytes = self.read_stored()?;
+        if self.deleted_end.is_none() {
+            return Ok(bytes);
+        }
+        // The file may not be cut yet. If its start is damaged, the caller reports that with the offset.
+        Ok(match Scan::new(bytes.clone()).map(|mut scan| scan.next()) {
+            Ok(Some(Ok(genesis))) => bytes.slice(..genesis.offset + RECORD_OVERHEAD + genesis.record.payload.len()),
+            _ => bytes,
+        })
+    }
+
+    fn read_stored(&self) -> io::Result<Bytes> {
         match &self.origin {
             Origin::Listed(folder) => folder.read(&self.name(), 0..self.size),
             Origin::Spare(folder) => match folder.read(&rewrites::spare(&self.name()), 0..self.size) {
@@ -132,14 +168,35 @@ impl ChunkFile {
     }
 
     /// Its records. An incomplete or damaged one ends them.
-    pub(crate) fn records(&self) -> io::Result<impl Iterator<Item = LogRecord> + use<>> {
+    ///
+    /// # Errors
+    /// If it is unreadable, or its header is damaged.
+    pub fn records(&self) -> io::Result<impl Iterator<Item = LogRecord> + use<>> {
         let scan = self.read().and_then(|bytes| Scan::new(bytes).map_err(io::Error::other));
         Ok(scan.map_err(|error| self.explain(&error))?.map_while(|placed| Some(placed.ok()?.record)))
     }
 }
 
+/// Drops the files of a deleted part with this `end`. They exist for a moment, or after a crash.
+fn without_deleted(mut files: Vec<ChunkFile>, end: Option<LogIndex>) -> Vec<ChunkFile> {
+    files.retain(|file| check_kept(file.first_index, end).is_ok());
+    if let Some(first) = files.first_mut().filter(|first| first.first_index == LogIndex(1)) {
+        first.deleted_end = end;
+    }
+    files
+}
+
+/// The records of a ledger with these `files`, from the one at `from` on. A deleted record ends them with an error.
+pub(super) fn records_from(files: &[ChunkFile], from: LogIndex) -> impl Iterator<Item = io::Result<LogRecord>> + use<> {
+    let first = files.partition_point(|file| file.first_index <= from).saturating_sub(1);
+    let deleted = check_kept(from.max(LogIndex(2)), ChunkFile::deleted_end(files)).err();
+    let readable = if deleted.is_some() { &files[..1] } else { &files[first..] };
+    let records = records_in(readable.to_vec());
+    records.skip_while(move |record| record.as_ref().is_ok_and(|record| record.index < from)).chain(deleted.map(Err))
+}
+
 /// The records of these `files`. One file at a time is in memory.
-pub(super) fn records_in(files: Vec<ChunkFile>) -> impl Iterator<Item = io::Result<LogRecord>> {
+fn records_in(files: Vec<ChunkFile>) -> impl Iterator<Item = io::Result<LogRecord>> {
     files.into_iter().flat_map(|file| {
         let (records, refused) = match file.records() {
             Ok(records) => (Some(records), None),

@@ -10,13 +10,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_enclave::{Outline, OutlineSource};
+use synod_host::SealedKind;
 use synod_ledger::SealedBlock;
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::chunk::{append_record, file_name, read_record};
 use synod_types::{Decode, Decoder, Encoder, LogIndex, Untrusted};
 
 use super::chunks::ChunkFile;
+use super::deleted::{DeletedPart, check_kept};
 use super::folder::{Folder, Listing};
+use super::versions;
 
 /// The end of the files' names.
 pub const SUFFIX: &str = ".outline";
@@ -46,20 +49,24 @@ fn decode(bytes: &Bytes) -> Option<Vec<LogRecord>> {
     Some(records)
 }
 
-fn is_in_outline(record: &LogRecord) -> bool {
+/// Whether `record` is a block of the outline after the genesis block.
+pub fn is_in_outline(record: &LogRecord) -> bool {
     let is_later_block = record.kind == EntryKind::Block && record.index > GENESIS;
     is_later_block && SealedBlock::from_shared(&record.payload).is_ok_and(|block| block.header.kind.is_in_outline())
 }
 
 /// Reads the outline of the backup in a bucket, as [`synod_host::RecordReader::outline`] reads that of a directory.
-pub(super) fn source(folder: &Folder, listing: &Listing) -> OutlineSource {
+pub(super) fn source(folder: &Folder, listing: &Listing) -> io::Result<OutlineSource> {
     let with_outline = |chunk: ChunkFile| {
         let outline_size = listing.get(&name(chunk.first_index, chunk.size)).copied();
         (chunk, outline_size)
     };
     let chunks: Vec<_> = ChunkFile::listed(folder, listing).into_iter().map(with_outline).collect();
+    let deleted_end = DeletedPart::end_in(listing);
+    let kept_outlines = versions::files(folder, listing, SealedKind::Outline)?;
     let folder = folder.clone();
-    Arc::new(move |needed, bytes_min| {
+    Ok(Arc::new(move |needed, bytes_min| {
+        check_kept(needed, deleted_end)?;
         let mut chunks = chunks[..chunks.partition_point(|(chunk, _)| chunk.first_index <= needed)].to_vec();
         // The outline ends with the first record of a file, which must be a block.
         let last = loop {
@@ -70,14 +77,19 @@ pub(super) fn source(folder: &Folder, listing: &Listing) -> OutlineSource {
                 break first;
             }
         };
-        if chunks.iter().fold(0, |sum: u64, (chunk, _)| sum.saturating_add(chunk.size)) <= bytes_min {
+        let size = chunks.iter().fold(0, |sum: u64, (chunk, _)| sum.saturating_add(chunk.size));
+        if deleted_end.is_none() && size <= bytes_min {
             return Ok(None);
         }
+        // The stored outline of the first file may be from before the deletion.
+        chunks.retain(|(chunk, _)| Some(chunk.first_index) >= deleted_end);
+        let kept = DeletedPart::read(Arc::clone(&kept_outlines))?.map(|deleted| Ok(deleted.blocks));
         let folder = folder.clone();
         let parts = chunks.into_iter().map(move |(chunk, outline_size)| read(&folder, &chunk, outline_size));
-        let parts = parts.chain([Ok(vec![last])]).map(|part| Ok(part?.into_iter().map(Untrusted::new).collect()));
+        let parts = kept.into_iter().chain(parts).chain([Ok(vec![last])]);
+        let parts = parts.map(|part| Ok(part?.into_iter().map(Untrusted::new).collect()));
         Ok(Some(Box::new(parts) as Outline))
-    })
+    }))
 }
 
 /// The outline of one `chunk`. `outline_size` is that of the stored one.

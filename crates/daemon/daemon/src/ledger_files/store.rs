@@ -1,5 +1,6 @@
 //! All files of one ledger, for the commands that read it.
 
+use std::borrow::Cow;
 use std::fs;
 use std::io;
 use std::path::Path;
@@ -10,9 +11,12 @@ use synod_host::{RecordReader, SealedKind, files_in};
 use synod_types::boundary::{LogRecord, SealedFiles};
 use synod_types::{LogIndex, Untrusted};
 
-use super::chunks::{ChunkFile, records_in};
+use super::chunks::{ChunkFile, records_from};
+use super::deleted::DeletedPart;
 use super::folder::{Folder, Listing, url_of};
 use super::node_archive::NodeArchive;
+use super::pending::PendingDeletion;
+use super::versions::Version;
 use super::{Location, locate, outline_source, outlines, versions};
 use crate::failure::{Failure, Hint, cannot_read, unreadable};
 
@@ -75,7 +79,7 @@ impl LedgerStore {
         }
     }
 
-    /// The chunk files, in order.
+    /// The chunk files, in order. After a deletion, the first one has only the genesis block, and the next one follows the deleted part.
     ///
     /// # Errors
     /// If there are none, some are not fetched yet, or the directory is unreadable.
@@ -93,7 +97,10 @@ impl LedgerStore {
                 ));
             }
             Backing::Directory { location, archive, hint } => {
-                let files = ChunkFile::of_node(place, location.archive.as_deref(), archive);
+                let files = match self.listing().map_err(cannot_read(place, hint))? {
+                    Some(listing) => Ok(ChunkFile::listed(&self.folder, &listing)),
+                    None => ChunkFile::of_node(place, location.archive.as_deref(), archive),
+                };
                 (files.map_err(cannot_read(place, hint))?, *hint)
             }
         };
@@ -101,6 +108,46 @@ impl LedgerStore {
             return Err(Failure::new(format!("there is no ledger file in {}", place.display()), hint));
         }
         Ok(files)
+    }
+
+    /// The [chunk files](Self::chunks), and the deleted part that belongs to them.
+    ///
+    /// # Errors
+    /// As [`Self::chunks`], or if the outline of the deleted part is unreadable or damaged.
+    pub fn chunks_and_deleted(&self) -> Result<(Vec<ChunkFile>, Option<DeletedPart>), Failure> {
+        let files = self.chunks()?;
+        let Some(end) = ChunkFile::deleted_end(&files) else { return Ok((files, None)) };
+        let path = self.folder.place().join(SealedKind::Outline.file_name(end.0));
+        let deleted = self.sealed(SealedKind::Outline).and_then(DeletedPart::read);
+        let deleted = deleted.map_err(cannot_read(&path, "run the command again, or use the copy of another node"))?;
+        if deleted.as_ref().is_none_or(|deleted| deleted.end != end) {
+            let what = format!("further records of {} were deleted meanwhile", self.folder.place().display());
+            return Err(Failure::new(what, "run the command again"));
+        }
+        Ok((files, deleted))
+    }
+
+    /// The first record after the deleted part; `None` if nothing is deleted.
+    ///
+    /// # Errors
+    /// As [`Self::chunks`].
+    pub fn deleted_end(&self) -> Result<Option<LogIndex>, Failure> {
+        Ok(ChunkFile::deleted_end(&self.chunks()?))
+    }
+
+    /// The files of a backup that a node could not open: it is in a bucket, a deletion is pending, or its outline is in parts.
+    pub(crate) fn listing(&self) -> io::Result<Option<Cow<'_, Listing>>> {
+        let is_unknown_to_nodes = |name: &str| {
+            let is_outline = Version::of_file(name, 0).is_some_and(|version| version.kind == SealedKind::Outline);
+            PendingDeletion::of_marker(name).is_some() || (is_outline && versions::is_part(name))
+        };
+        Ok(match &self.backing {
+            Backing::Bucket(listing) => Some(Cow::Borrowed(listing)),
+            Backing::Directory { .. } if has_file(self.folder.place(), is_unknown_to_nodes)? => {
+                Some(Cow::Owned(self.folder.list()?))
+            }
+            Backing::Directory { .. } => None,
+        })
     }
 
     /// Converts the error of a read of `file`.
@@ -114,12 +161,15 @@ impl LedgerStore {
     /// # Errors
     /// If the place is unreadable.
     pub fn sealed(&self, kind: SealedKind) -> io::Result<Arc<dyn SealedFiles>> {
+        if let Some(listing) = self.listing()? {
+            return versions::files(&self.folder, &listing, kind);
+        }
         let place = self.folder.place();
         match &self.backing {
-            Backing::Bucket(listing) => versions::files(&self.folder, listing, kind),
-            Backing::Directory { .. } if has_parts(place)? => versions::files(&self.folder, &self.folder.list()?, kind),
+            // Only a backup has files in parts, so no node changes the directory.
+            _ if has_file(place, versions::is_part)? => versions::files(&self.folder, &self.folder.list()?, kind),
             Backing::Directory { archive, .. } if kind == SealedKind::History => archive.history(),
-            Backing::Directory { .. } => Ok(files_in(place, kind)),
+            _ => Ok(files_in(place, kind)),
         }
     }
 
@@ -148,7 +198,10 @@ impl LedgerStore {
 
     fn outline_source(&self) -> io::Result<OutlineSource> {
         match &self.backing {
-            Backing::Bucket(listing) => Ok(outlines::source(&self.folder, listing)),
+            Backing::Bucket(listing) => outlines::source(&self.folder, listing),
+            Backing::Directory { .. } if let Some(listing) = self.listing()? => {
+                outlines::source(&self.folder, &listing)
+            }
             Backing::Directory { archive, .. } => {
                 Ok(outline_source(RecordReader::Directory(self.folder.place().into()).with_archive(archive.open()?)))
             }
@@ -158,16 +211,14 @@ impl LedgerStore {
     /// The ledger for a [`synod_enclave::LockedNode`].
     pub(crate) fn stored(&self) -> Result<StoredLedger, Failure> {
         let files = self.chunks()?;
+        let deleted_end = ChunkFile::deleted_end(&files);
         let records = move |from: LogIndex| {
-            let first = files.partition_point(|file| file.first_index <= from).saturating_sub(1);
-            let records = records_in(files[first..].to_vec());
-            let records = records.skip_while(move |record| record.as_ref().is_ok_and(|record| record.index < from));
-            Box::new(records.map(|record| record.map(Untrusted::new))) as Stored<LogRecord>
+            Box::new(records_from(&files, from).map(|record| record.map(Untrusted::new))) as Stored<LogRecord>
         };
         let place = self.folder.place();
         Ok(StoredLedger {
             records: Arc::new(records),
-            deleted_end: Arc::new(|| None),
+            deleted_end: Arc::new(move || deleted_end),
             snapshots: StoredSnapshots::new(self.sealed(SealedKind::Snapshot).map_err(unreadable(place))?),
             signatures: StoredSignatures::new(self.sealed(SealedKind::Signatures).map_err(unreadable(place))?),
             outline: Some(self.outline_source().map_err(unreadable(place))?),
@@ -175,10 +226,10 @@ impl LedgerStore {
     }
 }
 
-/// Whether a file in `directory` is stored in parts. Only a backup has such files, so no node changes the directory.
-fn has_parts(directory: &Path) -> io::Result<bool> {
+/// Whether `directory` has a file with a name that is wanted.
+fn has_file(directory: &Path, is_wanted: impl Fn(&str) -> bool) -> io::Result<bool> {
     for entry in fs::read_dir(directory)? {
-        if entry?.file_name().to_str().is_some_and(versions::is_part) {
+        if entry?.file_name().to_str().is_some_and(&is_wanted) {
             return Ok(true);
         }
     }

@@ -20,6 +20,7 @@ use synod_types::Untrusted;
 use synod_types::boundary::SealedFiles;
 
 use super::folder::{Folder, Listing};
+use super::pending::PendingDeletion;
 
 /// One content of a sealed file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -135,7 +136,7 @@ pub(super) fn is_part(name: &str) -> bool {
 }
 
 fn kind_and_number(name: &str) -> Option<(SealedKind, u64)> {
-    let mut kinds = SealedKind::ALL.into_iter().chain([SealedKind::Payloads]);
+    let mut kinds = SealedKind::ALL.into_iter().chain([SealedKind::Payloads, SealedKind::Outline]);
     kinds.find_map(|kind| Some((kind, kind.number_in(name)?)))
 }
 
@@ -152,12 +153,13 @@ impl Generations {
     /// The name of their file.
     pub const FILE: &str = "generations.txt";
 
-    /// Reads the file. Without one, both generations are empty.
+    /// Reads the file, or the marker of a [pending deletion](PendingDeletion) in its place. Without one, both generations are empty.
     ///
     /// # Errors
     /// If it is unreadable.
     pub fn read(folder: &Folder, listing: &Listing) -> io::Result<Self> {
-        let bytes = folder.read_listed(listing, Self::FILE)?.unwrap_or_default();
+        let name = PendingDeletion::find(listing).map_or(Self::FILE.into(), PendingDeletion::marker);
+        let bytes = folder.read_listed(listing, &name)?.unwrap_or_default();
         let text = String::from_utf8_lossy(&bytes);
         let mut lines = text.lines().map(|line| line.split_whitespace().map(str::to_owned).collect());
         Ok(Self { last: lines.next().unwrap_or_default(), previous: lines.next().unwrap_or_default() })
@@ -172,7 +174,12 @@ impl Generations {
 
 /// The files of a `kind` in a backup. Of several versions, each file has that of the latest generation.
 pub(super) fn files(folder: &Folder, listing: &Listing, kind: SealedKind) -> io::Result<Arc<dyn SealedFiles>> {
-    let complete = Version::complete(listing, kind);
+    let mut complete = Version::complete(listing, kind);
+    if kind == SealedKind::Outline
+        && let Some(pending) = PendingDeletion::find(listing)
+    {
+        complete.remove(&pending.end.0);
+    }
     let has_choice = complete.values().any(|versions| versions.len() > 1);
     let generations = if has_choice { Generations::read(folder, listing)? } else { Generations::default() };
     let rank = |version: &Version| {
