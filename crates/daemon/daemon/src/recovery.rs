@@ -2,6 +2,7 @@
 
 mod first_files;
 mod mark;
+pub(crate) mod snapshot_needed;
 
 use std::fs::{self, File};
 use std::io;
@@ -58,10 +59,11 @@ impl Recovery<'_> {
         let store = LedgerStore::open(copy)?;
         mark::check(store.folder())?;
         let stored = store.stored()?;
+        snapshot_needed::check(&stored)?;
         let locked = LockedNode::new(network, own.certificate, own.key, &[], platform, &stored);
         let locked = locked.hint("synod ledger verify checks the copy")?;
         let history = store.sealed(SealedKind::History).map_err(unreadable(copy))?;
-        let continuation = approvals.continue_ledger(&locked, &stored, &history)?;
+        let continuation = approvals.continue_ledger(&locked, &stored, &history).map_err(snapshot_needed::explain)?;
 
         dir.set_network(network)?;
         // Beside the ledger, because a rename cannot cross file systems.
@@ -83,7 +85,12 @@ impl Recovery<'_> {
         };
         let chunks = store.chunks()?;
         let begin = |draft: &Path| first_files::take(&store, &chunks, snapshot, draft);
-        let source = store.location().map(|location| location.directory.as_path());
+        let mut source = store.location().map(|location| location.directory.as_path());
+        let mut locked_copy = None;
+        if source.is_some() && store.listing().map_err(unreadable(copy))?.is_some() {
+            source = None;
+            locked_copy = Some(mark::LockedDirectory::lock(store.folder())?);
+        }
         let claim = mark::Claim::take(store.folder(), key_id, &ledger)?;
         if let Err(error) = write_ledger(source, (&draft, &ledger), network, begin, records, vote) {
             // After a late failure, the new ledger is in place, and its node could start.
@@ -94,6 +101,9 @@ impl Recovery<'_> {
             return Err(Failure::new(error, hint));
         }
         claim.complete(&ledger);
+        if let Some(locked_copy) = locked_copy {
+            locked_copy.complete(&ledger);
+        }
         Ok(continued)
     }
 }

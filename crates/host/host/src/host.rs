@@ -337,13 +337,14 @@ impl Host {
         Arc::clone(&self.snapshots)
     }
 
-    /// The files of one of the [kinds in a ledger's directory](Kind::ALL).
+    /// The files of one of the [kinds in a ledger's directory](Kind::ALL), or the outline of the deleted records.
     pub fn sealed_files(&self, kind: Kind) -> Option<Arc<dyn SealedFiles>> {
         match kind {
             Kind::Snapshot => Some(self.snapshots()),
             Kind::History => Some(self.history()),
             Kind::Signatures => Some(self.signatures()),
-            Kind::Payloads | Kind::Indexes | Kind::Gap | Kind::Catalog | Kind::Outline | Kind::Shared => None,
+            Kind::Outline => self.ledger.archive().kept_outline().files(),
+            Kind::Payloads | Kind::Indexes | Kind::Gap | Kind::Catalog | Kind::Shared => None,
         }
     }
 

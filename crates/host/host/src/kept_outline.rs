@@ -59,6 +59,11 @@ impl KeptOutline {
         Ok(Some((decode(&file).ok_or_else(damaged)?, end)))
     }
 
+    /// Its files, only to read them. A second handle to a device would not see later ones.
+    pub(crate) fn files(&self) -> Option<Arc<dyn SealedFiles>> {
+        self.files.lock().clone()
+    }
+
     /// Deletes the records before `end`, whose outline consists of these `blocks`. That is on disk when this returns.
     pub(crate) fn replace(&self, blocks: &[LogRecord], end: LogIndex) -> io::Result<()> {
         let files = self.files.lock();

@@ -9,7 +9,7 @@ use std::path::Path;
 use synod_host::{PAYLOADS_FOLDER, SealedKind, parts_of};
 use synod_types::LogIndex;
 use synod_types::boundary::SealedFiles;
-use synod_types::chunk::Scan;
+use synod_types::chunk::{FILE_HEADER_SIZE, Scan};
 
 use crate::ledger_files::versions::end_of;
 use crate::ledger_files::{ChunkFile, LedgerStore};
@@ -28,7 +28,11 @@ pub(super) fn take(
             return Err(io::Error::other("the copy no longer has its snapshot"));
         }
         take_sealed(store, SealedKind::Signatures, |number| number == snapshot.0, draft)?;
-        take_chunks(&chunks[..chunks.partition_point(|chunk| chunk.first_index <= snapshot)], draft)?;
+        let before = &chunks[..chunks.partition_point(|chunk| chunk.first_index <= snapshot)];
+        match ChunkFile::deleted_end(chunks) {
+            Some(end) => take_after_deletion(store, before, end, draft)?,
+            None => take_chunks(before, draft)?,
+        }
     }
     let payloads = draft.join(PAYLOADS_FOLDER);
     fs::create_dir(&payloads)?;
@@ -78,6 +82,27 @@ fn has_whole_file(directory: &Path, kind: SealedKind, number: u64, files: &dyn S
     Ok(size_and_end(&*synod_host::files_in(directory, kind))? == size_and_end(files)?)
 }
 
+/// Like [`take_chunks`] for a ledger whose records before `end` are deleted. It also takes their outline.
+fn take_after_deletion(store: &LedgerStore, chunks: &[ChunkFile], end: LogIndex, draft: &Path) -> io::Result<()> {
+    let [genesis, kept @ ..] = chunks else { unreachable!("the first file has the end of the deleted part") };
+    let Some(first_kept) = kept.first().filter(|first| first.first_index == end) else {
+        return Err(io::Error::other(format!("the copy lacks the file with record {end}")));
+    };
+    if take_sealed(store, SealedKind::Outline, |number| number == end.0, draft)? == 0 {
+        return Err(io::Error::other("the copy no longer has the outline of its deleted records"));
+    }
+    let write = |chunk: &ChunkFile, size_max: usize| {
+        let mut bytes = chunk.read().map_err(|error| chunk.explain(&error))?;
+        bytes.truncate(size_max);
+        let mut file = File::create(draft.join(chunk.name()))?;
+        file.write_all(&bytes)?;
+        file.sync_all()
+    };
+    write(genesis, usize::MAX)?;
+    // The new ledger cannot append across the deleted part, so it needs at least the header of the next file.
+    if kept.len() == 1 { write(first_kept, FILE_HEADER_SIZE) } else { take_chunks(kept, draft) }
+}
+
 /// Takes all but the last of these `chunks`. The new ledger gets that one record by record.
 fn take_chunks(chunks: &[ChunkFile], draft: &Path) -> io::Result<()> {
     for (place, [chunk, next]) in chunks.array_windows().enumerate() {
@@ -120,3 +145,82 @@ fn link(from: &Path, to: &Path) -> bool {
 }
 
 const AUTHENTICATED_LATER: &str = "the file is only copied; the node authenticates it before any use";
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Range;
+
+    use synod_host::write_ledger;
+    use synod_types::boundary::{EntryKind, LogRecord};
+    use synod_types::chunk::{FileHeader, append_record, file_name};
+    use synod_types::{Digest, Seqno, View};
+
+    use super::*;
+    use crate::recovery::snapshot_needed;
+
+    fn write_file(directory: &Path, indexes: Range<u64>) {
+        let first_index = LogIndex(indexes.start);
+        let mut bytes = FileHeader { network: Digest::default(), first_index }.to_bytes().to_vec();
+        for index in indexes {
+            let record = LogRecord {
+                index: LogIndex(index),
+                view: View(1),
+                kind: EntryKind::Block,
+                first_seqno: Seqno(index),
+                count: 1,
+                payload: vec![2; 100].into(),
+            };
+            append_record(&record, &mut bytes);
+        }
+        fs::write(directory.join(file_name(first_index)), bytes).unwrap();
+    }
+
+    /// A copy whose records before 7 are deleted, but not erased yet.
+    fn copy_after_deletion() -> tempfile::TempDir {
+        let copy = tempfile::tempdir().unwrap();
+        for indexes in [1..4, 4..7, 7..10, 10..13, 13..16] {
+            write_file(copy.path(), indexes);
+        }
+        fs::write(copy.path().join(SealedKind::Outline.file_name(7)), "an outline").unwrap();
+        copy
+    }
+
+    #[test]
+    fn a_new_ledger_has_the_same_deleted_part() {
+        for snapshot in [8, 11, 14] {
+            let copy = copy_after_deletion();
+            fs::write(copy.path().join(SealedKind::Snapshot.file_name(snapshot)), "a snapshot").unwrap();
+            let store = LedgerStore::open(copy.path()).unwrap();
+            let stored = store.stored().unwrap();
+            let node = tempfile::tempdir().unwrap();
+            let ledger = node.path().join("ledger");
+            let draft = node.path().join("draft");
+            let begin = |draft: &Path| take(&store, &store.chunks().unwrap(), Some(LogIndex(snapshot)), draft);
+            let records = |from| (stored.records)(from).map(|record| Ok(record?.danger_unchecked("a test")));
+            write_ledger(Some(copy.path()), (&draft, &ledger), Digest::default(), begin, records, "vote".into())
+                .unwrap();
+
+            let new = LedgerStore::open(&ledger).unwrap().stored().unwrap();
+            assert_eq!((new.deleted_end)(), Some(LogIndex(7)));
+            let kept = (new.records)(LogIndex(7)).map(|record| record.unwrap().danger_unchecked("a test").index.0);
+            assert!(kept.eq(7..16));
+            assert!(!ledger.join(file_name(LogIndex(4))).exists());
+            let first_size = |directory: &Path| fs::metadata(directory.join(file_name(LogIndex(1)))).unwrap().len();
+            assert!(first_size(&ledger) < first_size(copy.path()) / 2);
+        }
+    }
+
+    #[test]
+    fn a_recovery_without_a_snapshot_names_the_deletion() {
+        let copy = copy_after_deletion();
+        let stored = LedgerStore::open(copy.path()).unwrap().stored().unwrap();
+        let refused = snapshot_needed::check(&stored).unwrap_err().message();
+        assert!(refused.contains("no snapshot after record 7"), "{refused}");
+
+        let mut records = (stored.records)(LogIndex(1));
+        assert!(records.next().unwrap().is_ok());
+        let deleted = synod_enclave::ContinueError::Unreadable(records.next().unwrap().err().unwrap());
+        let explained = snapshot_needed::explain(crate::failure::Failure::new(deleted, "a hint")).message();
+        assert!(explained.contains("needs a snapshot"), "{explained}");
+    }
+}

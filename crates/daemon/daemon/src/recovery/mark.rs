@@ -4,7 +4,8 @@
 //! claims. So of two recoveries, at least one sees the other. Afterwards, it replaces its claim with the mark. A killed recovery leaves
 //! its claim behind, which lets only the same node try again.
 
-use std::io::{self, ErrorKind};
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
 use std::path::Path;
 
 use synod_host::Objects;
@@ -20,11 +21,54 @@ pub(super) fn check(folder: &Folder) -> Result<(), Failure> {
     match bucket.get(NAME, 0..TEXT_BYTES_MAX) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         Err(error) => Err(cannot_read(&path, RETRY)(error)),
-        Ok(text) => Err(Failure::new(
-            format!("{} says: {}", path.display(), String::from_utf8_lossy(&text).trim()),
-            "use the latest backup of the new node. Remove that object only if the new node has no backup, or has written this one",
-        )),
+        Ok(text) => Err(already_continued(&path, &text)),
     }
+}
+
+/// A backup in a directory that the host cannot open, such as during a deletion. So the host neither locks nor marks it.
+pub(super) struct LockedDirectory<'f> {
+    folder: &'f Folder,
+    lock: File,
+}
+
+impl<'f> LockedDirectory<'f> {
+    /// Keeps backups and other recoveries out. Fails if a recovery has continued this backup.
+    pub fn lock(folder: &'f Folder) -> Result<Self, Failure> {
+        let place = folder.place();
+        let hint = "use a directory that no backup and no other recovery uses";
+        let lock = File::open(place).map_err(cannot_read(place, hint))?;
+        lock.try_lock().map_err(|error| Failure::new(format!("cannot lock {}: {error}", place.display()), hint))?;
+        let path = place.join(NAME);
+        match fs::read(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Self { folder, lock }),
+            Err(error) => Err(cannot_read(&path, hint)(error)),
+            Ok(text) => Err(already_continued(&path, &text)),
+        }
+    }
+
+    /// Stores the mark.
+    pub fn complete(self, new_ledger: &Path) {
+        let write = || {
+            let mut file = File::create(self.folder.place().join(NAME))?;
+            file.write_all(mark_text(new_ledger).as_bytes())?;
+            file.sync_all()?;
+            self.lock.sync_all()
+        };
+        if let Err(error) = write() {
+            warn_unmarked(self.folder, "continued", &error);
+        }
+    }
+}
+
+fn already_continued(mark: &Path, text: &[u8]) -> Failure {
+    Failure::new(
+        format!("{} says: {}", mark.display(), String::from_utf8_lossy(text).trim()),
+        "use the latest backup of the new node. Remove that object only if the new node has no backup, or has written this one",
+    )
+}
+
+fn mark_text(new_ledger: &Path) -> String {
+    format!("the network was recovered, and a new node continues this ledger in {}\n", new_ledger.display())
 }
 
 /// The claim of one new node to a backup. It does nothing for a directory.
@@ -58,9 +102,7 @@ impl<'f> Claim<'f> {
     /// Replaces the claim with the mark. If that fails, the claim stays, and still keeps other nodes out.
     pub fn complete(self, new_ledger: &Path) {
         let Some(bucket) = self.folder.bucket() else { return };
-        let ledger = new_ledger.display();
-        let text = format!("the network was recovered, and a new node continues this ledger in {ledger}\n");
-        match bucket.put(NAME, text.into()) {
+        match bucket.put(NAME, mark_text(new_ledger).into()) {
             Ok(()) => self.release(),
             Err(error) => warn_unmarked(self.folder, "continued", &error),
         }

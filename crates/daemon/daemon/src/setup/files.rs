@@ -1,4 +1,4 @@
-//! The snapshots, the history and the payloads of a node in a virtual machine, which its operator copies with the ledger.
+//! The snapshots, the history, the payloads and the outline of a node in a virtual machine, which its operator copies with the ledger.
 //!
 //! ```text
 //! GET  /setup/ledger/<kind>                                  the number and the size of each file
@@ -29,7 +29,8 @@ impl FilesPath {
     pub(super) fn parse(target: &str) -> Option<Self> {
         let mut segments = target.strip_prefix(path::LEDGER)?.strip_prefix('/')?.split('/');
         let name = segments.next()?;
-        let kind = SealedKind::ALL.into_iter().chain([SealedKind::Payloads]).find(|kind| kind.name() == name)?;
+        let mut kinds = SealedKind::ALL.into_iter().chain([SealedKind::Payloads, SealedKind::Outline]);
+        let kind = kinds.find(|kind| kind.name() == name)?;
         let numbers: Vec<u64> = segments.map(|segment| segment.parse().ok()).collect::<Option<_>>()?;
         Some(Self { kind, part: if numbers.is_empty() { None } else { Some(numbers.try_into().ok()?) } })
     }

@@ -25,7 +25,7 @@ use crate::founder::Founder;
 use crate::node_dir::{NEXT_SLOT_KEY_FILE, NO_NETWORK, NodeDir, OPERATOR_KEY, SLOT_KEY_FILE};
 use crate::provision::approvals::{self, Approvals};
 use crate::provision::{self, SlotKey, stored_ledger};
-use crate::recovery::Continued;
+use crate::recovery::{Continued, snapshot_needed};
 use crate::{log, platform, vm};
 
 /// A request of the operator that changes the node.
@@ -254,6 +254,10 @@ impl<'a> Orders<'a> {
         }
         let files = match kind {
             SealedKind::Payloads => Arc::clone(self.payloads.get_or_insert_with(|| host.payloads())),
+            // The next start would delete the uploaded records before it.
+            SealedKind::Outline => {
+                return Err(Failure::new("the node accepts no outline", "recover this copy outside a VM"));
+            }
             _ => host.sealed_files(kind).expect("a path names only payloads, or a kind in a ledger's directory"),
         };
         self.file_upload.store(files, kind, number, part).hint(DISK_SPACE)?;
@@ -269,8 +273,10 @@ impl<'a> Orders<'a> {
         let file = if newest.is_next { NEXT_SLOT_KEY_FILE } else { SLOT_KEY_FILE };
         platform::refuse_inherited_key(self.dir, self.platform, file)?;
         let ledger = stored_ledger(host);
+        snapshot_needed::check(&ledger)?;
         let node = SlotKey::lock_all(&[newest], network, self.platform, &ledger)?.remove(0);
-        let continuation = approvals.continue_ledger(&node, &ledger, &host.history()).map_err(|failure| {
+        let continuation = approvals.continue_ledger(&node, &ledger, &host.history());
+        let continuation = continuation.map_err(snapshot_needed::explain).map_err(|failure| {
             let hint = "the plan must name the ledger of this node, and its key since its last start; if it does";
             Failure::new(failure.message(), format!("{hint}: {}", failure.hint()))
         })?;

@@ -57,6 +57,7 @@ impl Routes {
     /// If the operator's key is unreadable.
     pub fn new(dir: &NodeDir, tls_key: ActorId, host: &Host, orders: OrderPort) -> Result<Arc<Self>, Failure> {
         let operator = dir.operator_key()?;
+        let kinds = SealedKind::ALL.into_iter().chain([SealedKind::Outline]);
         Ok(Arc::new(Self {
             dir: dir.clone(),
             operator_signature: operator.as_ref().map(|key| Status::sign(key, tls_key)),
@@ -65,7 +66,7 @@ impl Routes {
             boot_report_started: Once::new(),
             boot_report: OnceLock::new(),
             ledger: host.record_reader(),
-            files: SealedKind::ALL.into_iter().filter_map(|kind| Some((kind, host.sealed_files(kind)?))).collect(),
+            files: kinds.filter_map(|kind| Some((kind, host.sealed_files(kind)?))).collect(),
             listed_payloads: Mutex::default(),
             orders,
             operator_requests: Semaphore::new(OPERATOR_REQUESTS_MAX),
