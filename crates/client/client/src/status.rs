@@ -1,6 +1,7 @@
 //! The status of nodes.
 
 use serde::{Deserialize, Serialize};
+use synod_governance::RetentionStatus;
 use synod_governance::entries::Pause;
 use synod_types::TxId;
 
@@ -74,6 +75,9 @@ pub struct NodeStatus {
     /// The ID of the network in hexadecimal digits, if writes must be signed for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sign_for: Option<String>,
+    /// How far the deletion of old data has come, if there is a retention period or a horizon.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention: Option<RetentionStatus>,
 }
 
 /// Digests of voters in hexadecimal digits, for [`crate::Service::verify_certified`].

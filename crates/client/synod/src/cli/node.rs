@@ -93,6 +93,9 @@ pub enum NodeCommand {
     /// "hybrid_keys": {"protected_from", "missing"} has the seqno of the first transaction that hybrid keys protect, or null,
     /// and a sentence for each party that lacks an encryption key, or has lost its decryption key.
     ///
+    /// With a retention period, "retention" has {"period_seconds", "waits_until": until when members can undo it, "horizon",
+    /// "oldest_remaining", "unconfirmed": the nodes that have not confirmed the deletion}.
+    ///
     /// A node whose disk hangs has "disk_stalled": true, or "stalled_files" with the kinds of files that do not respond.
     ///
     /// A node that has found damage in its ledger has "damaged_files": [{"name", "repaired"}].

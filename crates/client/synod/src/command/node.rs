@@ -6,6 +6,7 @@ mod damage;
 mod links;
 mod protection;
 mod protocol;
+mod retention;
 mod worker;
 
 use std::process::ExitCode;
@@ -17,9 +18,9 @@ use synod_client::{
 };
 use synod_crypto::Certificate;
 use synod_describe::margins::{Margins, Statuses};
-use synod_governance::Constitution;
 use synod_governance::entries::Pause;
 use synod_governance::renewal::expires_soon;
+use synod_governance::{Constitution, RetentionStatus};
 use synod_types::NodeId;
 use synod_types::limits::{STATE_QUOTA_WARNING_PERCENT, is_near_state_quota};
 
@@ -48,6 +49,9 @@ pub struct Nodes {
     /// The pause, if the network is paused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pause: Option<Pause>,
+    /// How far the deletion of old data has come, if there is a retention period or a horizon.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retention: Option<RetentionStatus>,
     /// The nodes whose system clocks are wrong.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub wrong_clocks: Vec<WrongClock>,
@@ -246,6 +250,9 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
         if let (Some(protection), Some(constitution)) = (&nodes.hybrid_keys, &constitution) {
             output::text(&protection.text(constitution.protocol_number()))?;
         }
+        if let Some(status) = &nodes.retention {
+            output::text(&retention::text(status, constitution.as_ref(), now().seconds()))?;
+        }
     }
     if let Some(constitution) = &constitution {
         warn_of_omitted_voters(&nodes, constitution);
@@ -298,6 +305,9 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
             );
         }
     }
+    if let Some(warning) = nodes.retention.as_ref().and_then(|status| retention::warning(status, now().seconds())) {
+        eprintln!("{warning}");
+    }
     if let Some(pause) = nodes.pause {
         eprintln!("{}", pause_warning(pause));
     }
@@ -328,6 +338,7 @@ pub async fn ask(client: &Client) -> Nodes {
     let latest = latest(&statuses);
     let certificates = latest.map(|status| status.certificates_expiring.clone()).unwrap_or_default();
     let pause = latest.and_then(|status| status.pause);
+    let retention = latest.and_then(|status| status.retention.clone());
     let hybrid_keys =
         latest.map(|latest| Protection::of(latest, statuses.iter().filter_map(|(_, status)| status.as_ref().ok())));
     let nodes = entries.iter().zip(statuses).map(|(entry, (_, status))| NodeLine::new(entry, status)).collect();
@@ -339,6 +350,7 @@ pub async fn ask(client: &Client) -> Nodes {
         hybrid_keys,
         margins: None,
         pause,
+        retention,
         wrong_clocks: Vec::new(),
         refusal,
     }

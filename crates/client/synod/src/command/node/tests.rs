@@ -32,6 +32,7 @@ fn line(role: Option<&str>) -> NodeLine {
         voters: Vec::new(),
         cosigners: None,
         sign_for: None,
+        retention: None,
         protected_from: None,
         encryption_keys_missing: Vec::new(),
         decryption_key_lost: false,
@@ -50,6 +51,7 @@ fn nodes(nodes: Vec<NodeLine>) -> Nodes {
         wrong_clocks: Vec::new(),
         refusal: None,
         hybrid_keys: None,
+        retention: None,
     }
 }
 
@@ -94,6 +96,7 @@ fn certificates_come_from_the_most_advanced_node() {
             voters: Vec::new(),
             cosigners: None,
             sign_for: None,
+            retention: None,
             protected_from: None,
             encryption_keys_missing: Vec::new(),
             decryption_key_lost: false,

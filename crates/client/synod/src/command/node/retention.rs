@@ -1,0 +1,80 @@
+//! The part of `synod node status` on the deletion of old data.
+
+use synod_describe::events;
+use synod_describe::proposal::duration;
+use synod_governance::{Constitution, RetentionStatus};
+use synod_types::{NodeId, Time};
+
+/// The period, the horizon, and how far the nodes have come. The `constitution` has their names.
+pub fn text(status: &RetentionStatus, constitution: Option<&Constitution>, now_seconds: u64) -> String {
+    let mut text = match status.period_seconds {
+        Some(period) => format!("\nretention period     {} ({period} seconds)\n", duration(period)),
+        None => "\nretention period     none: members have removed it, so the horizon no longer moves\n".to_owned(),
+    };
+    if let Some(end) = wait_end(status, now_seconds) {
+        text += &format!("can be undone until  {end}\n");
+    }
+    let Some(horizon) = status.horizon else { return text + "horizon              none yet: nothing is deleted\n" };
+    text += &format!("horizon              nodes delete the data before transaction number {horizon}\n");
+    if let Some(oldest) = status.oldest_remaining {
+        text += &format!(
+            "oldest remaining     transaction number {oldest}, on the nodes that have confirmed the deletion\n"
+        );
+    }
+    if status.unconfirmed.is_empty() {
+        return text + "confirmed by         all nodes\n";
+    }
+    let named = |slot: &NodeId| match constitution.and_then(|constitution| constitution.nodes.get(slot)) {
+        Some(node) => format!("node {slot} ({:?})", node.name.as_str()),
+        None => format!("node {slot}"),
+    };
+    let unconfirmed: Vec<_> = status.unconfirmed.iter().map(named).collect();
+    text + &format!("not confirmed by     {}\n", unconfirmed.join(", "))
+}
+
+/// What members do against a period that has no effect yet.
+pub fn warning(status: &RetentionStatus, now_seconds: u64) -> Option<String> {
+    let end = wait_end(status, now_seconds)?;
+    let period = duration(status.period_seconds?);
+    Some(format!(
+        "warning: from {end} on, nodes will permanently delete all data that is older than {period}\n\
+         hint: to undo that, members must accept this proposal before then:\n\n\
+         [[action]]\naction = \"set_retention\""
+    ))
+}
+
+/// The end of the waiting time, unless it has passed.
+fn wait_end(status: &RetentionStatus, now_seconds: u64) -> Option<String> {
+    let end = status.waits_until.filter(|end| now_seconds < *end)?;
+    Some(events::time(Time(end.saturating_mul(1_000_000))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn decided() -> RetentionStatus {
+        RetentionStatus { period_seconds: Some(30 * 86_400), waits_until: Some(86_400), ..RetentionStatus::default() }
+    }
+
+    #[test]
+    fn members_are_warned_while_they_can_undo_the_period() {
+        let shown = warning(&decided(), 86_399).unwrap();
+        assert!(shown.contains("1970-01-02") && shown.contains("30 days"), "{shown}");
+        assert!(shown.ends_with("action = \"set_retention\""), "{shown}");
+        assert!(text(&decided(), None, 86_399).contains("can be undone until  1970-01-02"));
+
+        assert_eq!(warning(&decided(), 86_400), None);
+        assert!(!text(&decided(), None, 86_400).contains("undone"));
+    }
+
+    #[test]
+    fn nodes_without_a_confirmation_are_named() {
+        let mut status = RetentionStatus { horizon: Some(90), oldest_remaining: Some(70), ..decided() };
+        let shown = text(&status, None, 86_400);
+        assert!(shown.contains("before transaction number 90") && shown.contains("number 70"), "{shown}");
+        assert!(shown.ends_with("confirmed by         all nodes\n"), "{shown}");
+        status.unconfirmed = vec![NodeId(2), NodeId(5)];
+        assert!(text(&status, None, 86_400).ends_with("not confirmed by     node 2, node 5\n"));
+    }
+}
