@@ -17,6 +17,9 @@ pub enum LedgerCommand {
     ///
     /// An incomplete last write is no error, because a crash leaves one. So does a truncated copy: check the last signed and
     /// the last known committed transaction, which the command prints.
+    ///
+    /// If old blocks were deleted after a retention period, a later block must allow that. With --json, "deleted_before" is
+    /// then the first kept transaction.
     Verify(LedgerArgs),
     /// Print one line per log entry, with the data that is visible without keys.
     ///
@@ -29,7 +32,7 @@ pub enum LedgerCommand {
     /// status 1 if a block contains other changes than the members decided. Needs no running node, and no key if the
     /// network's governance is public.
     ///
-    /// With --json: {"ok", "governance_transactions", "last", "last_is_known_committed", "tables_digest",
+    /// With --json: {"ok", "governance_transactions", "last", "last_is_known_committed", "deleted_before", "tables_digest",
     /// "transactions": [{"txid", "time", "actor", "request", "proposal", "status", "events": [{"event",
     /// "data"}]}], "constitution"}, events as in GET /gov/events.
     Audit(AuditArgs),
@@ -86,7 +89,7 @@ pub struct BackupArgs {
     /// The client address of that node, if it is in a virtual machine. It may be running or waiting.
     #[arg(long, value_name = "HOST:PORT", requires = "node")]
     pub vm: Option<String>,
-    /// Copy only the ledger, such as for an auditor. A recovery from that copy applies the whole ledger, and restores no payloads.
+    /// Copy only the ledger, such as for an auditor. A recovery from that copy applies the whole ledger, and restores no payloads. Once nodes have deleted old blocks, it cannot recover at all.
     #[arg(long)]
     pub ledger_only: bool,
     /// Do not save the constitution, which is the only file that is not encrypted.

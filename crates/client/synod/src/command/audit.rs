@@ -16,6 +16,7 @@ use synod_node::{Audit, AuditRefused, Audited};
 use synod_types::{ActorId, Epoch, Seqno, TxId, View};
 
 use super::decrypt::{Granted, epochs};
+use super::deleted;
 use super::outline::Outline;
 use crate::cli::AuditArgs;
 use crate::failure::{Failure, Hint, SAME_VERSION};
@@ -258,6 +259,7 @@ impl Report {
                 "governance_transactions": count,
                 "last": last,
                 "last_is_known_committed": is_committed,
+                "deleted_before": ledger.deleted_before.map(|first| first.0),
                 "tables_digest": audit.tables().digest().to_hex(),
                 "transactions": self.transactions,
                 "constitution": constitution,
@@ -267,6 +269,7 @@ impl Report {
             output::text(&if self.upto.is_some() { constitution } else { self.text() })?;
         }
         eprintln!("governance transactions: {count}, up to {last}, all executed again with the same result");
+        deleted::mention(ledger);
         if !is_committed {
             eprintln!("transaction {last} is signed, but may be uncommitted; check the files of another node");
         }

@@ -232,13 +232,28 @@ fn decrypt(args: &AuditDecryptArgs, kits: &[AdapterKit], json: bool) -> Result<(
             Ok(())
         })?;
     }
-    eprintln!("decrypted {count} transactions of {}", epochs(readable.into_iter()));
+    eprintln!("decrypted {count} transactions of {}", epochs(readable.iter().copied()));
+    warn_of_deleted(&outline, &readable);
     let mut sealed = outline.used_epochs();
     sealed.retain(|epoch| args.epoch.is_none() && granted.of(*epoch).is_none());
     if !sealed.is_empty() {
         eprintln!("not granted: {}", epochs(sealed.into_iter()));
     }
     Ok(())
+}
+
+/// Names those of the `requested` epochs whose application data is gone.
+fn warn_of_deleted(outline: &Outline, requested: &[Epoch]) {
+    let Some(first_kept) = outline.report.deleted_before else { return };
+    let (mut deleted, partly_deleted) = outline.deleted_epochs();
+    deleted.retain(|epoch| requested.contains(epoch));
+    let cause = "was deleted after its retention period; only governance remains";
+    if !deleted.is_empty() {
+        eprintln!("warning: the application data of {} {cause}", epochs(deleted.into_iter()));
+    }
+    if let Some(epoch) = partly_deleted.filter(|epoch| requested.contains(epoch)) {
+        eprintln!("warning: the application data of epoch {epoch} before transaction number {first_kept} {cause}");
+    }
 }
 
 /// Epochs as text, such as `epochs 1, 3`.

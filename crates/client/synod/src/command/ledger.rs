@@ -15,6 +15,7 @@ use synod_types::{Digest, LogIndex};
 use synod_worker::AdapterKit;
 
 use super::audit::{self, Governance};
+use super::deleted;
 use super::outline::Outline;
 use crate::cli::{LedgerArgs, LedgerCommand, ShowArgs};
 use crate::failure::{Failure, Hint, cannot_read, unreadable};
@@ -35,13 +36,15 @@ pub fn ledger(command: &LedgerCommand, kits: &[AdapterKit], json: bool) -> Resul
 }
 
 fn verify(args: &LedgerArgs, json: bool) -> Result<(), Failure> {
+    let store = LedgerStore::open(&args.dir)?;
     let mut verifier = Verifier::new();
     if let Some(path) = args.verified.as_ref().filter(|path| path.exists()) {
         let hint = "give --continue a file that it has written, or a new name to verify the whole ledger";
         verifier = Verifier::continuing(&fs::read(path).map_err(unreadable(path))?).hint(hint)?;
         eprintln!("everything before entry {} was verified earlier", verifier.next_index());
+        deleted::restart_if_overtaken(&mut verifier, &store)?;
     }
-    let verified = walk_with(&mut verifier, &LedgerStore::open(&args.dir)?, |_| Ok(()))?;
+    let verified = walk_with(&mut verifier, &store, |_| Ok(()))?;
     if let (Ok(()), Some(path)) = (&verified, &args.verified) {
         note_verified(path, verifier.committed())?;
     }
@@ -54,7 +57,8 @@ fn verify(args: &LedgerArgs, json: bool) -> Result<(), Failure> {
             "reason": failure.reason.to_string(),
         }))?;
     }
-    let report = report.map_err(|failure| wrong(&failure))?;
+    let mut report = report.map_err(|failure| wrong(&failure))?;
+    deleted::complete_report(&mut report, &store);
     output::json_or_text(json, &as_json(&report), || as_text(&report))?;
     if report.recoveries > 0 {
         eprintln!(
@@ -82,7 +86,7 @@ fn show(args: &ShowArgs, json: bool) -> Result<(), Failure> {
     let keys = audit::keys(args.key.as_deref(), || Outline::verify(&args.dir, None))?;
     let is_keyless = keys.is_empty();
     let mut governance = Some(Governance::new(keys));
-    walk(&args.dir, |entry| {
+    let report = walk(&args.dir, |entry| {
         let mut happened = None;
         if let (Some(open), Some(block)) = (&mut governance, entry.block) {
             match open.block(block) {
@@ -100,6 +104,7 @@ fn show(args: &ShowArgs, json: bool) -> Result<(), Failure> {
         let lines = happened.iter().flat_map(|governed| &governed.lines);
         output::text(&lines.fold(entry_text(entry), |text, line| text + "             " + line + "\n"))
     })?;
+    deleted::mention(&report);
     Ok(())
 }
 
@@ -122,7 +127,7 @@ pub fn note_verified(path: &Path, content: Option<Vec<u8>>) -> Result<(), Failur
     Ok(())
 }
 
-/// Verifies the files of a ledger in order; `on_entry` receives each entry.
+/// Verifies the files of a ledger in order; `on_entry` receives each entry. Of a deleted part, it receives the blocks that remain.
 ///
 /// # Errors
 /// If there are no files, one is unreadable or damaged, or `on_entry` fails.
@@ -186,7 +191,15 @@ pub fn walk_until(
     last: LogIndex,
     mut on_entry: impl FnMut(&VerifiedEntry<'_>) -> Result<(), Failure>,
 ) -> Result<Result<(), synod_ledger::Failure>, Failure> {
-    let mut files = store.chunks()?;
+    let (mut files, deleted) = store.chunks_and_deleted()?;
+    if let Some(deleted) = deleted {
+        let first = files.remove(0);
+        if verifier.next_index() < deleted.end
+            && let Err(failure) = deleted::skip(verifier, &first, &deleted, &mut on_entry)?
+        {
+            return Ok(Err(failure));
+        }
+    }
     files.truncate(files.partition_point(|file| file.first_index <= last));
     // The last file that begins with a verified record, or with the next one.
     files.drain(..files.partition_point(|file| file.first_index <= verifier.next_index()).saturating_sub(1));
@@ -231,6 +244,7 @@ fn as_json(report: &Report) -> serde_json::Value {
         "transactions": report.transactions,
         "recoveries": report.recoveries,
         "protected_from": report.protected_from.map(|first| first.0),
+        "deleted_before": report.deleted_before.map(|first| first.0),
         "engine_entries": report.engine_entries,
         "engine_entries_after_last_block": report.engine_entries_after_last_block,
         "last_index": report.last_index.0,
@@ -247,10 +261,13 @@ fn as_text(report: &Report) -> String {
     let is_rotated = report.service_in_force != report.service;
     let now =
         if is_rotated { format!("  and now           {}\n", report.service_in_force.digest()) } else { String::new() };
+    let deleted = report.deleted_before.map_or(String::new(), |first| {
+        format!("deleted               all but governance before transaction {first}\n")
+    });
     format!(
         "network               {}\nservice identity      {}\n{now}files                 {}\nblocks                {}\n\
          transactions          {}\nlast signed           {}\nlast known committed  {known}\nroot                  {}\n\
-         hybrid keys           {protected}\n",
+         hybrid keys           {protected}\n{deleted}",
         report.network,
         report.service.digest(),
         report.files,

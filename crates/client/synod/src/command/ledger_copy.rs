@@ -6,17 +6,19 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use synod_daemon::ledger_files::{ChunkFile, LedgerStore};
+use synod_daemon::ledger_files::{ChunkFile, LedgerStore, shared_snapshots};
 use synod_governance::Tables;
 use synod_governance::protocol::Feature;
+use synod_host::SealedKind;
 use synod_ledger::{BlockHeader, BlockKind, SealedBlock, TornTail, Verifier};
 use synod_node::{KeyRecords, RecoveryRecord};
 use synod_types::boundary::LogRecord;
 use synod_types::chunk::Scan;
 use synod_types::{Decode, Digest, Epoch, LogIndex, Seqno, Time, TxId, View};
 
+use super::deleted::first_kept_seqno;
 use super::ledger::{walk_with, wrong};
-use crate::failure::{Failure, Hint, SAME_VERSION};
+use crate::failure::{Failure, Hint, SAME_VERSION, unreadable};
 
 /// A verified copy of a ledger.
 pub struct LedgerCopy {
@@ -32,6 +34,8 @@ pub struct LedgerCopy {
     committed: Seqno,
     /// The first transaction from which on all blocks are verified.
     pub verified_from: Seqno,
+    /// The first transaction after its deleted part, if it has one.
+    deleted_before: Option<Seqno>,
     /// The time of the last block.
     pub time: Time,
     /// The view and index of the last block. If the logs of two nodes differ, the one with the higher end contains everything that was
@@ -80,10 +84,26 @@ impl LedgerCopy {
             eprintln!("warning: {}: ignoring an incomplete or unsigned last record at byte {offset}", file.display());
         }
         let with_end = |file: ChunkFile| ends.get(&file.name()).map(|end| (file, *end));
-        let files = store.chunks()?.into_iter().filter_map(with_end).collect();
+        let chunks = store.chunks()?;
+        let deleted_before = first_kept_seqno(&chunks)?;
+        let verified_from = verified_from.max(deleted_before.unwrap_or_default());
+        let files = chunks.into_iter().filter_map(with_end).collect();
         let (dir, network, last, root) = (dir.to_owned(), report.network, report.last_signed, report.root);
         let committed = report.last_known_committed.map(|txid| txid.seqno).unwrap_or_default();
-        Ok(Self { dir, network, epoch, last, committed, verified_from, time, end, root, files, records })
+        Ok(Self {
+            dir,
+            network,
+            epoch,
+            last,
+            committed,
+            verified_from,
+            deleted_before,
+            time,
+            end,
+            root,
+            files,
+            records,
+        })
     }
 
     /// The newest of these copies, and the others.
@@ -104,6 +124,9 @@ impl LedgerCopy {
             if other.network != newest.network {
                 return Err(Failure::new(format!("{both} belong to different networks"), "use copies of one network"));
             }
+            if newest.has_deleted_all_of(other) {
+                continue;
+            }
             let common = newest.common(other)?;
             if other.committed > common {
                 return Err(Failure::new(
@@ -115,9 +138,33 @@ impl LedgerCopy {
         Ok((newest, copies))
     }
 
+    /// Whether this copy has deleted all that `other` knows as committed. The two then have no block to compare.
+    fn has_deleted_all_of(&self, other: &Self) -> bool {
+        self.deleted_before.is_some_and(|first_kept| other.committed < first_kept)
+    }
+
+    /// Warns if a recovery from this copy needs a snapshot that it lacks.
+    ///
+    /// # Errors
+    /// If the copy is unreadable.
+    pub fn warn_of_missing_snapshot(&self) -> Result<(), Failure> {
+        let store = LedgerStore::open(&self.dir)?;
+        let Some(end) = store.deleted_end()? else { return Ok(()) };
+        let snapshots = store.sealed(SealedKind::Snapshot).and_then(shared_snapshots).map_err(unreadable(&self.dir))?;
+        if snapshots.iter().all(|index| *index < end) {
+            let dir = self.dir.display();
+            eprintln!("warning: {dir} has neither its oldest blocks nor a snapshot, so no node can continue it");
+            eprintln!("hint: synod recover finish needs a copy with the same end that was made without --ledger-only");
+        }
+        Ok(())
+    }
+
     /// Tells the user if only the outline of the older part was verified.
     pub fn mention_unverified_part(&self) {
-        if self.verified_from > Seqno(1) {
+        if let Some(first) = self.deleted_before {
+            eprintln!("before transaction number {first}, only governance remains: the rest was deleted");
+        }
+        if self.verified_from > self.deleted_before.unwrap_or(Seqno(1)) {
             let first = self.verified_from;
             eprintln!(
                 "before transaction number {first}, only governance was verified; synod ledger verify checks the rest"
@@ -186,6 +233,13 @@ impl LedgerCopy {
     /// # Errors
     /// If a file is no longer readable.
     pub fn compare(&self, other: &Self) -> Result<String, Failure> {
+        if self.has_deleted_all_of(other) {
+            return Ok(format!(
+                "{} is older: it ends with transaction {}, and was not compared, because the newest copy has deleted that part",
+                other.dir.display(),
+                other.last
+            ));
+        }
         Ok(self.describe(other, self.common(other)?))
     }
 
@@ -241,6 +295,7 @@ mod tests {
             last: TxId::new(View(view), Seqno(last)),
             committed: Seqno(1),
             verified_from: Seqno(1),
+            deleted_before: None,
             time: Time(0),
             end: (View(view), LogIndex(last)),
             root: Digest::default(),

@@ -8,6 +8,7 @@ pub mod bonds;
 pub mod constitution_text;
 pub mod contract;
 pub mod decrypt;
+mod deleted;
 pub mod doctor;
 pub mod event_receipt;
 pub mod evm;

@@ -18,6 +18,7 @@ use synod_types::boundary::LogRecord;
 use synod_types::chunk::{append_record, read_record};
 use synod_types::{Decode, Decoder, Encoder, Epoch, LogIndex, TxId};
 
+use super::deleted;
 use super::ledger::{note_verified, walk_until, walk_with, wrong};
 use crate::failure::{Failure, Hint, SAME_VERSION, unreadable};
 
@@ -37,7 +38,11 @@ impl Outline {
     /// # Errors
     /// If the ledger is damaged or differs from the checkpoint, or that is unusable.
     pub fn verify(dir: &Path, checkpoint: Option<&Path>) -> Result<Self, Failure> {
-        let (mut verifier, mut entries) = (Verifier::new(), Vec::new());
+        let store = LedgerStore::open(dir)?;
+        let mut verifier = Verifier::new();
+        let mut entries = Vec::new();
+        // The blocks of the checkpoint, if they are verified again.
+        let mut expected = Vec::new();
         let earlier = checkpoint.filter(|path| path.exists());
         if let Some(path) = earlier {
             let hint = "give --checkpoint a file that it has written, or a new name to verify the whole ledger";
@@ -46,8 +51,11 @@ impl Outline {
                 .ok_or_else(|| format!("{} is not a checkpoint of an audit, or is damaged", path.display()))
                 .hint(hint)?;
             eprintln!("everything before entry {} was verified earlier", verifier.next_index());
+            if deleted::restart_if_overtaken(&mut verifier, &store)? {
+                expected = std::mem::take(&mut entries);
+            }
         }
-        let verified = walk_with(&mut verifier, &LedgerStore::open(dir)?, |entry| {
+        let verified = walk_with(&mut verifier, &store, |entry| {
             if entry.block.is_some_and(|block| block.header.kind.is_in_outline()) {
                 // Otherwise, the record would keep its whole file in memory.
                 let record =
@@ -66,10 +74,19 @@ impl Outline {
                 Failure::new(failure.to_string(), hint)
             }
         })?;
+        let headers = |entries: &[(LogRecord, SealedBlock)]| -> Vec<_> {
+            entries.iter().take(expected.len()).map(|(_, block)| block.header.digest()).collect()
+        };
+        if headers(&entries) != headers(&expected) {
+            let what = "the ledger has other governance blocks in its deleted part than the checkpoint";
+            return Err(Failure::new(what, "keep both, and compare with the files of another node"));
+        }
         if let Some(path) = checkpoint {
             note_verified(path, verifier.committed().map(|committed| encode(&committed, &entries)))?;
         }
-        Ok(Self { entries, report: verifier.finish().map_err(|failure| wrong(&failure))? })
+        let mut report = verifier.finish().map_err(|failure| wrong(&failure))?;
+        deleted::complete_report(&mut report, &store);
+        Ok(Self { entries, report })
     }
 
     /// The blocks, in order.
@@ -88,6 +105,16 @@ impl Outline {
         let starts: Vec<_> = self.blocks().filter(|block| begins_epoch(block)).map(|block| &block.header).collect();
         let ends = starts.iter().skip(1).map(|next| next.first_seqno).chain([self.report.last_signed.seqno.next()]);
         starts.iter().zip(ends).filter(|(start, end)| start.first_seqno < *end).map(|(start, _)| start.epoch).collect()
+    }
+
+    /// The epochs that lie in the deleted part, and the one in which that part ends, unless it ends with an epoch.
+    pub fn deleted_epochs(&self) -> (Vec<Epoch>, Option<Epoch>) {
+        let Some(first_kept) = self.report.deleted_before else { return (Vec::new(), None) };
+        let starts = self.blocks().filter(|block| begins_epoch(block)).map(|block| &block.header);
+        let starts: Vec<_> = starts.take_while(|start| start.first_seqno <= first_kept).collect();
+        let (last, earlier) = starts.split_last().expect("the genesis block begins an epoch");
+        let partly_deleted = (last.first_seqno < first_kept).then_some(last.epoch);
+        (earlier.iter().map(|start| start.epoch).collect(), partly_deleted)
     }
 
     /// Verifies the blocks of these `epochs` in `dir` again, and passes each to `on_block`. It reads only their files.

@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde_json::json;
 use synod_client::ReportedProof;
 use synod_daemon::file::{Access, write};
+use synod_daemon::ledger_files::LedgerStore;
 use synod_governance::entries::Consequence;
 use synod_ledger::{BlockKind, SealedBlock, Tip, check};
 use synod_misbehaviour::{InvalidBlock, Offence, Proof, ProofRefused, Verified};
@@ -16,6 +17,7 @@ use synod_types::{Decode, Digest, TxId};
 use synod_worker::AdapterKit;
 
 use super::decrypt::Granted;
+use super::deleted;
 use super::ledger::walk;
 use super::receipt::service;
 use super::replay::{Replayer, unusable};
@@ -163,7 +165,13 @@ fn execute(
     kits: &[AdapterKit],
 ) -> Result<(TxId, String), Failure> {
     let header = &invalid.signed.header;
-    let (mut parent, mut block) = (None, SealedBlock::from_shared(&invalid.attached).ok());
+    if header.kind == BlockKind::Application {
+        deleted::refuse(dir, "the proof needs the state before its block, and so all earlier blocks")?;
+    } else if LedgerStore::open(dir)?.deleted_end()?.is_some_and(|end| header.index <= end) {
+        deleted::refuse(dir, "the proof needs the entry before its block")?;
+    }
+    let mut parent = None;
+    let mut block = SealedBlock::from_shared(&invalid.attached).ok();
     compare(proof, dir, args, |own, tip| {
         if tip.index.next() == header.index {
             parent = Some(tip.clone());

@@ -17,7 +17,7 @@ use synod_client::{Identity, now};
 use synod_crypto::statement::SignedStatement;
 use synod_crypto::{Certificate, VerifyingKey, sha256};
 use synod_daemon::file::{Access, write, write_new};
-use synod_daemon::ledger_files::LedgerStore;
+use synod_daemon::ledger_files::{ChunkFile, LedgerStore};
 use synod_daemon::node_dir::{APPROVALS, NodeDir};
 use synod_daemon::recovery::{
     Approvals, Continued, MORE_SHARES, Recovery, SealSharesError, UnusableSnapshot, refused_statement, seal_shares,
@@ -195,6 +195,7 @@ impl Plan {
 fn plan(args: &RecoverPlanArgs, json: bool) -> Result<(), Failure> {
     let node = read_node(&args.node)?;
     let (newest, others) = LedgerCopy::newest(&args.ledgers)?;
+    newest.warn_of_missing_snapshot()?;
     let record = newest.recovery()?;
     let has_operator_key = node.operator_key().is_some();
     let rules = public_rules(&record, &node)?;
@@ -467,6 +468,12 @@ fn show_numbers(signed_files: &[&Path]) {
 fn continue_in_vm(address: &str, args: &RecoverFinishArgs, approvals: &Approvals) -> Result<Continued, Failure> {
     let copy = args.ledger.as_deref().map(LedgerStore::open).transpose()?;
     let chunks = copy.as_ref().map(LedgerStore::chunks).transpose()?.unwrap_or_default();
+    if let Some(end) = ChunkFile::deleted_end(&chunks) {
+        return Err(Failure::new(
+            format!("a VM accepts no copy whose blocks before entry {end} were deleted after their retention period"),
+            "leave out --ledger if the VM has this ledger on its disk; otherwise recover with a node outside a VM",
+        ));
+    }
     let node = wait_for(WaitingNode::connect_as_operator(address, &args.dir))?;
     if let Some(copy) = &copy {
         node.send_ledger(&chunks)?;

@@ -13,6 +13,7 @@ use synod_worker::AdapterKit;
 use tempfile::TempDir;
 
 use super::decrypt::Granted;
+use super::deleted;
 use super::ledger::walk;
 use crate::cli::ReplayArgs;
 use crate::failure::{Failure, Hint, SAME_VERSION};
@@ -42,8 +43,9 @@ struct Invalid {
 /// Executes a ledger again. Exit status 1 if a block has other results.
 ///
 /// # Errors
-/// If the files are damaged, or keys are missing.
+/// If the files are damaged, old blocks were deleted, or keys are missing.
 pub fn replay(args: &ReplayArgs, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Failure> {
+    deleted::refuse(&args.dir, "a replay executes every block from the first one on")?;
     let keys = Granted::of_user(&args.dir, &args.keys)?;
     let (mut state, mut summary) = (Replayer::new(&keys, kits), Summary::default());
     walk(&args.dir, |entry| {

@@ -11,7 +11,7 @@ use rustix::process::{Flock, FlockType, fcntl_getlk};
 use synod_daemon::ledger_files;
 use synod_daemon::node_dir::NODE_CONFIG;
 use synod_daemon::vm::{Interface, Settings};
-use synod_host::{NodeConfig, copy_ledger, move_ledger};
+use synod_host::{HostError, LedgerError, NodeConfig, copy_ledger, move_ledger};
 
 use crate::cli::{ImageDiskArgs, ImageExportArgs};
 use crate::failure::{Failure, Hint, already_exists, unreadable, unwritable};
@@ -65,7 +65,15 @@ pub fn export(args: &ImageExportArgs) -> Result<(), Failure> {
     fs::create_dir_all(out).map_err(unwritable(out))?;
     // Within the directory, which may be a mount point.
     let draft = tempfile::Builder::new().prefix(".export-").tempdir_in(out).map_err(unwritable(out))?;
-    copy_ledger(&args.disk, draft.path(), network).hint("check the disk, and the free space in --out")?;
+    copy_ledger(&args.disk, draft.path(), network).map_err(|error| {
+        let hint = match error {
+            HostError::Ledger(LedgerError::PartlyDeleted { .. }) => {
+                "start the VM, and copy its ledger with synod backup --vm"
+            }
+            _ => "check the disk, and the free space in --out",
+        };
+        Failure::new(error, hint)
+    })?;
     if ledger_files::files(draft.path()).is_err() {
         let what = format!("{} contains no ledger", args.disk.display());
         return Err(Failure::new(what, "check that the file is complete, and that its node has joined a network"));
@@ -120,7 +128,12 @@ pub fn make(disk: &Path, settings: &Settings, size_gib: u64) -> Result<(), Failu
     }
     move_ledger(directory, (&draft, disk), *network).map_err(|error| {
         let _ = fs::remove_file(&draft);
-        let hint = format!("stop the node first; synod ledger verify {} checks its ledger", directory.display());
+        let hint = match error {
+            HostError::Ledger(LedgerError::Deleted { .. }) => {
+                "a ledger without its oldest blocks cannot move into a VM: add the VM as a new node, and remove this one".into()
+            }
+            _ => format!("stop the node first; synod ledger verify {} checks its ledger", directory.display()),
+        };
         Failure::new(error, hint)
     })
 }
