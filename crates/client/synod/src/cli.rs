@@ -150,6 +150,9 @@ pub enum Command {
     /// With --json, for each backup: {"files", "bytes": what was written of the ledger, "last": the last transaction in the copy,
     /// "snapshot": the entry of the newest one or null, "snapshot_bytes", "payloads": {"stored", "copied", "removed"} or null,
     /// "constitution": whether it was saved, "complete": false if a part is missing}.
+    ///
+    /// The copy follows the node's deletions after a retention period. The JSON has "deleted_before": the first kept transaction
+    /// or null, "deleted_files", and "deletion_postponed": true if the copy keeps data that the node has deleted.
     Backup(BackupArgs),
     /// Read the epochs that members granted to an auditor. Needs no running node.
     #[command(subcommand)]

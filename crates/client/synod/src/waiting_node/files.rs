@@ -149,6 +149,15 @@ impl SealedFiles for RemoteFiles {
     fn read(&self, number: u64, offset: u64, size: usize) -> io::Result<Untrusted<Bytes>> {
         // The size may come from a damaged file.
         let rest = self.sizes.get(&number).ok_or(ErrorKind::NotFound)?.saturating_sub(offset);
+        // An outline is read as a whole.
+        if size as u64 <= rest && size > BODY_BYTES_MAX && self.kind == SealedKind::Outline {
+            let mut bytes = Vec::new();
+            for start in (0..size).step_by(BODY_BYTES_MAX) {
+                let piece = self.read(number, offset + start as u64, BODY_BYTES_MAX.min(size - start))?;
+                bytes.extend_from_slice(&piece.danger_unchecked("it is passed on as untrusted"));
+            }
+            return Ok(Untrusted::new(bytes.into()));
+        }
         if size as u64 > rest || size > BODY_BYTES_MAX {
             return Err(ErrorKind::UnexpectedEof.into());
         }

@@ -1,4 +1,4 @@
-//! A copy of a ledger that only grows.
+//! A copy of a ledger that grows at its end. Only a [deletion](super::deletion) removes its oldest records.
 //!
 //! Each block covers all earlier records with its chain digest. So a source that has one of the copy's committed blocks has all
 //! records before it, and only the copy's last files are compared. New records are appended to the copy's own bytes, and each
@@ -11,7 +11,7 @@ use std::io;
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use synod_daemon::ledger_files::{ChunkFile, outlines};
+use synod_daemon::ledger_files::{ChunkFile, PendingDeletion, outlines};
 use synod_ledger::SealedBlock;
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::chunk::{Damage, FileHeader, Scan, append_record, file_name};
@@ -61,7 +61,8 @@ impl Chunk {
         self.records.last().map_or(self.header.first_index, |last| last.index.next())
     }
 
-    fn to_bytes(&self) -> Vec<u8> {
+    /// The content of its file.
+    pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = self.header.to_bytes().to_vec();
         self.records.iter().for_each(|record| append_record(record, &mut bytes));
         bytes
@@ -90,6 +91,8 @@ impl From<io::Error> for Refused {
 /// The ledger in a backup.
 pub struct Copy<'t> {
     target: &'t Target,
+    /// The record from which on it has all others. A deleted part or the end of an older ledger may come before.
+    start: LogIndex,
     /// The last files, from one with a committed transaction on. Empty for a new copy.
     end: Vec<Chunk>,
     /// The last transaction that its blocks declare committed.
@@ -107,8 +110,11 @@ pub struct Copy<'t> {
 impl<'t> Copy<'t> {
     /// Reads the end of the ledger in `target`.
     pub fn open(target: &'t Target) -> Result<Self, (PathBuf, Unusable)> {
-        let (mut end, mut committed) = (Vec::<Chunk>::new(), Seqno(0));
-        for file in target.chunks().iter().rev() {
+        let detached = PendingDeletion::find(&target.listing()).filter(|pending| pending.is_detached());
+        let start = detached.map(|pending| pending.end).or(target.deleted_end()).unwrap_or(LogIndex(1));
+        let mut end = Vec::<Chunk>::new();
+        let mut committed = Seqno(0);
+        for file in files_from(target, start).iter().rev() {
             let chunk = Chunk::read(file).map_err(|why| (file.path.clone(), why))?;
             if end.first().is_some_and(|next| next.header.first_index != chunk.next_index()) {
                 return Err((file.path.clone(), Unusable::Gap));
@@ -122,6 +128,7 @@ impl<'t> Copy<'t> {
         }
         Ok(Self {
             target,
+            start,
             last: end.iter().rev().find_map(last_transaction).unwrap_or_default(),
             end,
             committed,
@@ -144,14 +151,37 @@ impl<'t> Copy<'t> {
         self.end.first().map(|chunk| chunk.header.network)
     }
 
-    /// The first record that a source must have.
+    /// The record from which on it has all others.
+    pub const fn start(&self) -> LogIndex {
+        self.start
+    }
+
+    /// Its files from the [start](Self::start) on.
+    pub fn files(&self) -> Vec<ChunkFile> {
+        files_from(self.target, self.start)
+    }
+
+    /// The last transaction that its blocks declared committed when it was opened.
+    pub const fn committed(&self) -> Seqno {
+        self.committed
+    }
+
+    /// The first record that a source must have, unless it has deleted that one.
     pub fn compared_from(&self) -> LogIndex {
-        self.end.first().map_or(LogIndex(1), |chunk| chunk.header.first_index)
+        self.end.first().map_or(self.start, |chunk| chunk.header.first_index)
     }
 
     /// The index after its last record.
     pub fn next_index(&self) -> LogIndex {
-        self.end.last().map_or(LogIndex(1), Chunk::next_index)
+        self.end.last().map_or(self.start, Chunk::next_index)
+    }
+
+    /// The first record to read from a source whose deleted part has this `end`. `None` if the copy does not reach that far.
+    pub fn first_to_compare(&self, end: Option<LogIndex>) -> Option<LogIndex> {
+        match end {
+            Some(end) if self.compared_from() < end => (end < self.next_index()).then_some(end),
+            _ => Some(self.compared_from()),
+        }
     }
 
     /// Adds what is new in the next file of a source whose last record has `source_view`.
@@ -186,13 +216,14 @@ impl<'t> Copy<'t> {
         self.end.iter().flat_map(|chunk| &chunk.records)
     }
 
-    fn record(&self, index: LogIndex) -> Option<&LogRecord> {
+    /// The record at `index`, if it is in the last files.
+    pub fn record(&self, index: LogIndex) -> Option<&LogRecord> {
         let chunk = self.end.iter().rfind(|chunk| chunk.header.first_index <= index)?;
         chunk.records.get(usize::try_from(index.0 - chunk.header.first_index.0).ok()?)
     }
 
     /// Moves the records from `index` on out of the ledger.
-    fn truncate(&mut self, index: LogIndex) -> io::Result<()> {
+    pub fn truncate(&mut self, index: LogIndex) -> io::Result<()> {
         let records: Vec<_> = self.records().filter(|record| record.index >= index).cloned().collect();
         let replaced = Chunk { header: FileHeader { first_index: index, ..self.end[0].header }, records }.to_bytes();
         let digest = synod_crypto::sha256(&[&replaced]).to_hex();
@@ -240,6 +271,13 @@ impl<'t> Copy<'t> {
         self.bytes_written += size;
         Ok(())
     }
+}
+
+/// The files from the record `start` on, also those that a pending deletion hides from readers.
+fn files_from(target: &Target, start: LogIndex) -> Vec<ChunkFile> {
+    let mut files = ChunkFile::listed_with_ignored(target.folder(), &target.listing());
+    files.retain(|file| file.first_index >= start);
+    files
 }
 
 fn have_same_header(one: &LogRecord, other: &LogRecord) -> bool {

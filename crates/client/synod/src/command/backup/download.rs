@@ -4,14 +4,19 @@ use synod_daemon::setup::{BODY_BYTES_MAX, path};
 use synod_types::LogIndex;
 
 use super::copy::{Chunk, Copy};
-use super::refusals::{NEW_PLACE, refusal};
+use super::refusals::{NEW_PLACE, deleted_meanwhile, refusal};
 use crate::failure::{Failure, Hint};
 use crate::output;
 use crate::waiting_node::WaitingNode;
 
-/// Adds the new records of the node's ledger to the copy.
-pub(super) async fn update<'t>(mut copy: Copy<'t>, node: &WaitingNode) -> Result<Copy<'t>, Failure> {
-    let (mut next, spinner) = (copy.compared_from(), output::spinner("copying"));
+/// Adds the new records of the node's ledger to the copy. The node's deleted part has this `deleted_end`.
+pub(super) async fn update<'t>(
+    mut copy: Copy<'t>,
+    node: &WaitingNode,
+    deleted_end: Option<LogIndex>,
+) -> Result<Copy<'t>, Failure> {
+    let mut next = copy.first_to_compare(deleted_end).ok_or_else(deleted_meanwhile)?;
+    let spinner = output::spinner("copying");
     let mut earlier_size = BODY_BYTES_MAX;
     loop {
         let file = node.get(&format!("{}/{next}", path::LEDGER)).await?;

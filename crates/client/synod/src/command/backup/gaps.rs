@@ -10,11 +10,20 @@ use super::copy::{Chunk, Copy};
 use super::refusals::{Interrupted, read_source, refusal, unusable_copy};
 use crate::failure::Failure;
 
-/// Copies the records that are missing between the copy's `own` files. The `source` must have the copy's history.
-pub(super) fn fill(copy: &mut Copy<'_>, own: &[ChunkFile], source: &[ChunkFile]) -> Result<(), Interrupted> {
-    restore(copy, source, LogIndex(1)..own.first().map_or(LogIndex(1), |first| first.first_index))?;
+/// Copies the records that are missing between the copy's files, unless one side has deleted them. The `source` must have the copy's
+/// history. `visible` has the files that readers of the copy see.
+pub(super) fn fill(copy: &mut Copy<'_>, visible: &[ChunkFile], source: &[ChunkFile]) -> Result<(), Interrupted> {
+    let start = copy.start().max(ChunkFile::deleted_end(source).unwrap_or_default());
+    if start > LogIndex(1) && visible.first().is_none_or(|first| first.first_index > LogIndex(1)) {
+        restore(copy, source, LogIndex(1)..LogIndex(2))?;
+    }
+    let own = copy.files();
+    restore(copy, source, start..own.first().map_or(start, |first| first.first_index))?;
     for [file, next_file] in own.array_windows() {
         let next = next_file.first_index;
+        if next <= start {
+            continue;
+        }
         // Most files are as the node has them, and need not be read.
         let place = source.binary_search_by_key(&file.first_index, |source| source.first_index);
         let is_followed_alike = |place: usize| source.get(place + 1).is_some_and(|after| after.first_index == next);
@@ -27,7 +36,7 @@ pub(super) fn fill(copy: &mut Copy<'_>, own: &[ChunkFile], source: &[ChunkFile])
             if !chunk.records.is_empty() {
                 copy.restore(&chunk).map_err(refusal)?;
             }
-            restore(copy, source, chunk.next_index()..next)?;
+            restore(copy, source, chunk.next_index().max(start)..next)?;
         }
     }
     Ok(())

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 
 use synod_daemon::ledger_files::outlines;
-use synod_host::RecordReader;
+use synod_host::{Archive, RecordReader};
 
 use super::copy::Chunk;
 use super::refusals::describe;
@@ -14,11 +14,17 @@ use super::target::Target;
 pub(super) fn store(target: &Target) {
     let stored = match target.is_bucket() {
         true => store_outlines(target),
-        false => RecordReader::Directory(target.place().into()).store_indexes().map_err(io::Error::other),
+        false => store_indexes(target),
     };
     if let Err(error) = stored {
         eprintln!("warning: cannot index the copy: {error}");
     }
+}
+
+fn store_indexes(target: &Target) -> io::Result<()> {
+    // The archive of a backup is empty, but knows the deleted part.
+    let archive = Archive::of_directory(target.place(), None)?;
+    RecordReader::Directory(target.place().into()).with_archive(archive).store_indexes().map_err(io::Error::other)
 }
 
 /// A backup writes each outline with its chunk file. They are missing only if a tool has uploaded a directory.

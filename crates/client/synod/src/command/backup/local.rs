@@ -8,7 +8,7 @@ use synod_types::{LogIndex, View};
 
 use super::copy::{Copy, Refused};
 use super::gaps;
-use super::refusals::{Interrupted, open_copy, read_source, refusal};
+use super::refusals::{Interrupted, deleted_meanwhile, open_copy, read_source, refusal};
 use super::target::Target;
 use crate::failure::Failure;
 use crate::output;
@@ -40,7 +40,7 @@ fn add_new(copy: &mut Copy<'_>, node: &LedgerStore) -> Result<(), Interrupted> {
     if let Some(own) = copy.network().filter(|own| *own != network) {
         return Err(refusal(Refused::OtherNetwork(own)).into());
     }
-    let from = copy.compared_from();
+    let from = copy.first_to_compare(ChunkFile::deleted_end(&source)).ok_or_else(deleted_meanwhile)?;
     let copy_end = copy.next_index();
     let Some(first) = source.iter().rposition(|file| file.first_index <= from) else {
         let what = format!("the node's ledger lacks the file with record {from}");

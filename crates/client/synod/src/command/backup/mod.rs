@@ -1,10 +1,12 @@
 //! `synod backup`: copies a node's ledger, [snapshots], [payloads] and [constitution] to a directory or a bucket. The node may be running.
 //!
 //! A later backup into the same [target] adds only what is new. It changes nothing unless the node continues the [copy] of its ledger.
+//! It also follows the node's [deletion] of old records.
 
 mod chunk_writes;
 mod constitution;
 mod copy;
+mod deletion;
 mod download;
 mod gaps;
 mod indexes;
@@ -27,15 +29,18 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use synod_client::Network;
-use synod_daemon::ledger_files::Folder;
+use synod_daemon::ledger_files::versions::Generations;
+use synod_daemon::ledger_files::{Folder, PendingDeletion};
 use synod_daemon::node_dir::NodeDir;
 
 pub use self::constitution::read_saved as read_saved_constitution;
 use self::copy::Copy;
-use self::report::{LastComplete, Report};
-use self::snapshots::CopiedSnapshots;
+use self::deletion::Deletion;
+use self::report::{Deleted, LastComplete, Report};
+use self::snapshots::{AllSnapshots, CopiedSnapshots};
 use self::source::Source;
 use self::target::Target;
+use super::deleted::first_kept_seqno;
 use crate::cli::BackupArgs;
 use crate::failure::{Failure, Hint};
 
@@ -70,9 +75,21 @@ fn back_up_once(args: &BackupArgs, node: &Path, folder: &Folder) -> Result<Repor
     let began = SystemTime::now();
     let source = Source::open(args, node, folder)?;
     let target = Target::lock(folder)?;
+    let may_detach = !args.ledger_only || deletion::has_nothing_to_lose(&target);
+    let deletion = Deletion::prepare(&source, &target, may_detach)?;
     let mut copy = source.copy_ledger(&target)?;
-    let snapshots =
-        if args.ledger_only { Ok(CopiedSnapshots::default()) } else { copy_snapshots(&source, &target, &mut copy) };
+    let mut deleted = Deleted::default();
+    let snapshots = if deletion.is_some() || target.deleted_end().is_some() {
+        follow_deletion(args, &source, &target, &mut copy, deletion, &mut deleted)
+    } else if args.ledger_only {
+        Ok(CopiedSnapshots::default())
+    } else {
+        copy_snapshots(&source, &target, &mut copy)
+    };
+    // Readers do not see the new records yet, so their payloads must wait too.
+    if let Some(pending) = PendingDeletion::find(&target.listing()).filter(|pending| pending.is_detached()) {
+        return Err(snapshots.err().unwrap_or_else(|| deletion::needs_snapshot(pending.end)));
+    }
     // Payloads follow the ledger, so that each record in the copy has its content. Unlike snapshots, nothing can replace them. So a
     // failure with the snapshots must not keep them out of the copy, or deleted ones in it.
     let payloads = payloads::update(args, &source, &target, copy.last.seqno);
@@ -84,7 +101,7 @@ fn back_up_once(args: &BackupArgs, node: &Path, folder: &Folder) -> Result<Repor
         indexes::store(&target);
     }
 
-    let report = Report::new(began, &copy, snapshots, payloads, constitution);
+    let report = Report::new(began, &copy, snapshots, payloads, constitution, deleted);
     if report.is_complete() {
         LastComplete::of(&report).write(&target)?;
     }
@@ -105,6 +122,76 @@ fn copy_snapshots<'t>(source: &Source, target: &'t Target, copy: &mut Copy<'t>) 
     eprintln!("warning: the node has replaced its snapshots during each attempt, so the copy has no current one");
     eprintln!("hint: run the command again, or raise snapshots_kept in node.toml");
     Ok(snapshots)
+}
+
+/// Copies the snapshots for a ledger with a deleted part. Follows the node's new `deletion`, unless the copy could then no longer recover
+/// the network. Notes the result in `deleted`.
+fn follow_deletion<'t>(
+    args: &BackupArgs,
+    source: &Source,
+    target: &'t Target,
+    copy: &mut Copy<'t>,
+    deletion: Option<Deletion>,
+    deleted: &mut Deleted,
+) -> Result<CopiedSnapshots, Failure> {
+    let mut snapshots = CopiedSnapshots::default();
+    let confirmed = if args.ledger_only { None } else { copy_confirmed(source, target, copy, &mut snapshots)? };
+    if let Some(deletion) = deletion {
+        match &confirmed {
+            Some(confirmed) => deletion.follow(source, target, copy, &confirmed.alone())?,
+            None if deletion::has_nothing_to_lose(target) => {
+                deletion.follow(source, target, copy, &Generations::default())?;
+            }
+            None => deleted.is_postponed = true,
+        }
+    }
+    deleted.files_removed = deletion::erase(target, copy)?;
+    deleted.before = first_kept_seqno(&target.chunks())?;
+    if let Some(confirmed) = confirmed {
+        confirmed.rotate(target)?;
+        snapshots.newest = Some(confirmed.newest);
+        snapshots.is_current = true;
+        return Ok(snapshots);
+    }
+    if deleted.is_postponed {
+        eprintln!(
+            "warning: the copy keeps records that the node has deleted, because it has no snapshot to replace them"
+        );
+    } else if deletion::has_nothing_to_lose(target) {
+        eprintln!("warning: the copy has neither the oldest blocks nor a snapshot, so it cannot recover the network");
+    } else if !args.ledger_only {
+        eprintln!("warning: no snapshot of the node is known to be confirmed, so the copy has no current one");
+    } else {
+        return Ok(snapshots);
+    }
+    if args.ledger_only {
+        eprintln!(
+            "hint: for a recovery, back up without --ledger-only; for an auditor, a copy in a new place has no deleted records"
+        );
+    } else {
+        eprintln!("hint: run the command again, or raise snapshots_kept in node.toml");
+    }
+    Ok(snapshots)
+}
+
+/// Copies all snapshots of the node, and then the records that confirm one of them. `None` if no attempt has succeeded.
+fn copy_confirmed<'t>(
+    source: &Source,
+    target: &'t Target,
+    copy: &mut Copy<'t>,
+    snapshots: &mut CopiedSnapshots,
+) -> Result<Option<AllSnapshots>, Failure> {
+    // Only a node that has deleted blocks is sure to have a confirmed snapshot.
+    let Some(node_end) = source.deleted_end()? else { return Ok(None) };
+    let end = node_end.max(target.deleted_end().unwrap_or_default());
+    for _ in 0..ATTEMPTS_MAX {
+        let Some(all) = snapshots.add_all(&|kind| source.sealed(kind), target)? else { continue };
+        *copy = source.copy_ledger(target)?.after(copy);
+        if end <= all.oldest && all.newest < copy.next_index() {
+            return Ok(Some(all));
+        }
+    }
+    Ok(None)
 }
 
 /// The directory of the first node in the network file that is on this machine.

@@ -82,4 +82,9 @@ pub(super) fn refusal(refused: Refused) -> Failure {
     Failure::new(what, format!("the copy is unchanged; check --node, or {NEW_PLACE}"))
 }
 
+/// The failure for a node that has deleted records during the backup, which the copy would need.
+pub(super) fn deleted_meanwhile() -> Failure {
+    Failure::new("the node has deleted old records during the backup", "run the command again")
+}
+
 pub(super) const NEW_PLACE: &str = "keep this copy and back up into a new directory or prefix";

@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use synod_daemon::ledger_files::Folder;
-use synod_types::TxId;
+use synod_types::{Seqno, TxId};
 
 use super::constitution::SavedConstitution;
 use super::copy::Copy;
@@ -16,6 +16,17 @@ use super::snapshots::CopiedSnapshots;
 use super::target::Target;
 use crate::failure::{Failure, unwritable};
 use crate::output;
+
+/// How far a copy has followed the deletions of its node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Deleted {
+    /// The first transaction after the copy's deleted part, if it has one.
+    pub before: Option<Seqno>,
+    /// The number of chunk files that this backup has removed.
+    pub files_removed: usize,
+    /// Whether the copy still has records that the node has deleted.
+    pub is_postponed: bool,
+}
 
 /// What one backup has done.
 pub(super) struct Report {
@@ -27,6 +38,7 @@ pub(super) struct Report {
     snapshots: CopiedSnapshots,
     payloads: Option<CopiedPayloads>,
     constitution: SavedConstitution,
+    pub deleted: Deleted,
 }
 
 impl Report {
@@ -36,9 +48,10 @@ impl Report {
         snapshots: CopiedSnapshots,
         payloads: Option<CopiedPayloads>,
         constitution: SavedConstitution,
+        deleted: Deleted,
     ) -> Self {
         let Copy { files_written: files, bytes_written: bytes, last, .. } = *copy;
-        Self { began, files, bytes, last, replaced: copy.replaced.clone(), snapshots, payloads, constitution }
+        Self { began, files, bytes, last, replaced: copy.replaced.clone(), snapshots, payloads, constitution, deleted }
     }
 
     /// Whether the copy has every part.
@@ -57,6 +70,8 @@ impl Report {
             "files": self.files, "bytes": self.bytes, "last": self.last.to_string(),
             "snapshot": self.snapshots.newest.map(|index| index.0), "snapshot_bytes": self.snapshots.bytes_written,
             "payloads": self.payloads, "constitution": self.constitution == SavedConstitution::Current,
+            "deleted_before": self.deleted.before.map(|first| first.0), "deleted_files": self.deleted.files_removed,
+            "deletion_postponed": self.deleted.is_postponed,
             "complete": self.is_complete(),
         });
         output::json_or_text(json, &facts, || self.text())
@@ -76,6 +91,11 @@ impl Report {
             self.payloads.filter(|counts| *counts != Default::default())
         {
             text += &format!("copied {copied} payload(s) and removed {removed}; the copy has {stored}\n");
+        }
+        if let Deleted { before: Some(first), files_removed, .. } = self.deleted {
+            text += &format!(
+                "before transaction number {first}, only governance remains after the retention period; removed {files_removed} older file(s)\n"
+            );
         }
         if self.constitution == SavedConstitution::Current {
             text += "the copy has the current constitution\n";

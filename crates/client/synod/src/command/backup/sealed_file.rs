@@ -66,6 +66,19 @@ impl<'f> SealedFile<'f> {
         Ok(version)
     }
 
+    /// Compares the stored file `name` with this `range` of the content, and replaces it if they differ. A backup that was killed before it
+    /// had read an object back may have left wrong bytes.
+    pub fn repair(&self, target: &Target, name: &str, range: Range<u64>) -> io::Result<()> {
+        // A tool may have uploaded a larger file as a whole. The node may also have less of the file than the copy.
+        if range.end - range.start > PART_BYTES || range.end > self.whole.size {
+            return Ok(());
+        }
+        let own = self.read_unchanged(range)?;
+        // This error must not pass for a file that the node has removed.
+        let stored = target.folder().read(name, 0..own.len() as u64).map_err(io::Error::other)?;
+        if stored == own { Ok(()) } else { target.write(name, own) }
+    }
+
     /// Whether the shorter one of this file and the stored `version` is the start of the other.
     fn has_same_start(&self, target: &Target, version: &Version) -> io::Result<bool> {
         let range = end_of(version.size.min(self.whole.size));

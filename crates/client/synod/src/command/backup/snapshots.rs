@@ -2,6 +2,9 @@
 //!
 //! Only the enclave knows which files with history a snapshot lists. But a node keeps those files for as long as the snapshot. So a copy
 //! takes all history first, and then the snapshots that are still there.
+//!
+//! Once old blocks are deleted, a recovery needs a *confirmed* snapshot, and only the keys show which one that is. But such a node always
+//! has one. So a copy has one too if it has all snapshots that the node had at one moment, and the signatures and records of a later moment.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -27,7 +30,38 @@ pub(super) struct CopiedSnapshots {
     pub is_current: bool,
 }
 
+/// The files of all snapshots that a node had at one moment.
+pub(super) struct AllSnapshots {
+    /// The entry of the oldest one.
+    pub oldest: LogIndex,
+    /// The entry of the newest one.
+    pub newest: LogIndex,
+    versions: Vec<Version>,
+}
+
+impl AllSnapshots {
+    /// The generations of a copy that keeps no other sealed files.
+    pub fn alone(&self) -> Generations {
+        Generations { last: self.versions.iter().map(Version::name).collect(), previous: BTreeSet::new() }
+    }
+
+    /// Makes them the last generation of the copy, and removes the files of older ones.
+    pub fn rotate(&self, target: &Target) -> Result<(), Failure> {
+        rotate(target, &self.versions).map_err(|error| not_copied(target, &error))
+    }
+}
+
 impl CopiedSnapshots {
+    /// Copies all snapshots of the `node` to `target`, and removes nothing. `None` if it has none, or has replaced a file meanwhile.
+    pub fn add_all(&mut self, node: NodeFiles<'_>, target: &Target) -> Result<Option<AllSnapshots>, Failure> {
+        let spinner = output::spinner("copying the snapshots and the history");
+        let mut progress = |bytes| {
+            self.bytes_written += bytes;
+            spinner.set_message(format!("copied {} MiB of snapshots and history", self.bytes_written >> 20));
+        };
+        copy_all(node, target, &mut progress).map_err(|error| not_copied(target, &error))
+    }
+
     /// Copies the snapshots of the `node` to `target`, whose records end before `end`.
     pub fn update(&mut self, node: NodeFiles<'_>, target: &Target, end: LogIndex) -> Result<(), Failure> {
         let mut snapshots = match node(SealedKind::Snapshot).and_then(shared_snapshots) {
@@ -46,14 +80,29 @@ impl CopiedSnapshots {
             spinner.set_message(format!("copied {} MiB of snapshots and history", self.bytes_written >> 20));
         };
         let snapshots = snapshots.iter().map(|index| index.0).collect();
-        self.newest = copy_generation(node, target, snapshots, &mut progress).map_err(|error| {
-            let what = format!("cannot copy the snapshots to {}: {error}", target.place().display());
-            let hint = "the ledger in the copy is current; correct that or free some space, and run the command again";
-            Failure::new(what, hint)
-        })?;
+        self.newest =
+            copy_generation(node, target, snapshots, &mut progress).map_err(|error| not_copied(target, &error))?;
         self.is_current = self.newest.is_some();
         Ok(())
     }
+}
+
+fn not_copied(target: &Target, error: &io::Error) -> Failure {
+    let what = format!("cannot copy the snapshots to {}: {error}", target.place().display());
+    Failure::new(what, "the ledger in the copy is current; correct that or free some space, and run the command again")
+}
+
+fn copy_all(node: NodeFiles<'_>, target: &Target, progress: &mut dyn FnMut(u64)) -> io::Result<Option<AllSnapshots>> {
+    let snapshots: BTreeSet<u64> = shared_snapshots(node(SealedKind::Snapshot)?)?.iter().map(|index| index.0).collect();
+    let Some((&oldest, &newest)) = snapshots.first().zip(snapshots.last()) else { return Ok(None) };
+    // A node rewrites the signatures of a snapshot as it collects them, so their file is missing for a moment.
+    let mut signed = numbers(&*node(SealedKind::Signatures)?)?;
+    let versions = copy_with_files(node, target, snapshots.clone(), progress)?;
+    signed.extend(numbers(&*node(SealedKind::Signatures)?)?);
+    let has = |kind, number: &u64| versions.iter().any(|version| version.kind == kind && version.number == *number);
+    let has_all = snapshots.iter().all(|number| has(SealedKind::Snapshot, number))
+        && snapshots.intersection(&signed).all(|number| has(SealedKind::Signatures, number));
+    Ok(has_all.then_some(AllSnapshots { oldest: LogIndex(oldest), newest: LogIndex(newest), versions }))
 }
 
 /// Copies these `snapshots` with their files, as far as the node has not replaced them meanwhile. Returns the newest one.
@@ -63,18 +112,34 @@ fn copy_generation(
     snapshots: BTreeSet<u64>,
     progress: &mut dyn FnMut(u64),
 ) -> io::Result<Option<LogIndex>> {
+    let copied = copy_with_files(node, target, snapshots, progress)?;
+    rotate(target, &copied)?;
+    let snapshots = copied.iter().filter(|version| version.kind == SealedKind::Snapshot);
+    Ok(snapshots.map(|snapshot| LogIndex(snapshot.number)).max())
+}
+
+/// Like [`copy_generation`], but removes nothing. Returns the versions of all files.
+fn copy_with_files(
+    node: NodeFiles<'_>,
+    target: &Target,
+    snapshots: BTreeSet<u64>,
+    progress: &mut dyn FnMut(u64),
+) -> io::Result<Vec<Version>> {
     let history = numbers(&*node(SealedKind::History)?)?;
     let mut copied = copy_files(node, target, SealedKind::History, history, progress)?;
     let snapshots = copy_files(node, target, SealedKind::Snapshot, snapshots, progress)?;
     let entries: BTreeSet<u64> = snapshots.iter().map(|snapshot| snapshot.number).collect();
     copied.extend(snapshots);
-    copied.extend(copy_files(node, target, SealedKind::Signatures, entries.clone(), progress)?);
+    copied.extend(copy_files(node, target, SealedKind::Signatures, entries, progress)?);
+    Ok(copied)
+}
 
+/// Notes the versions that a backup has `copied` in the generations, and removes the files that belong to neither.
+fn rotate(target: &Target, copied: &[Version]) -> io::Result<()> {
     let earlier = Generations::read(target.folder(), &target.listing())?;
-    let generations = next_generations(earlier, &copied);
+    let generations = next_generations(earlier, copied);
     target.write(Generations::FILE, generations.to_text().into())?;
-    remove_others(target, &generations)?;
-    Ok(entries.last().copied().map(LogIndex))
+    remove_others(target, &generations)
 }
 
 /// Copies those of the `wanted` files that the node still has.
@@ -87,13 +152,35 @@ fn copy_files(
 ) -> io::Result<Vec<Version>> {
     let files = node(kind)?;
     let stored = Version::complete(&target.listing(), kind);
+    let unchecked = unchecked_objects(target, kind)?;
     let mut copied = Vec::new();
     for number in wanted {
         let versions = stored.get(&number).map_or(&[][..], Vec::as_slice);
-        let version = SealedFile::open(&*files, kind, number).and_then(|file| file.store(target, versions, progress));
-        copied.extend(unless_removed(version, node, kind, number)?);
+        let mut copy = || {
+            let file = SealedFile::open(&*files, kind, number)?;
+            let version = file.store(target, versions, progress)?;
+            for (name, range) in version.files().filter(|(name, _)| unchecked.contains(name)) {
+                file.repair(target, &name, range)?;
+            }
+            Ok(version)
+        };
+        copied.extend(unless_removed(copy(), node, kind, number)?);
     }
     Ok(copied)
+}
+
+/// The objects of a `kind` that an interrupted backup has left in a bucket. It may not have read them back.
+fn unchecked_objects(target: &Target, kind: SealedKind) -> io::Result<BTreeSet<String>> {
+    if !target.is_bucket() {
+        return Ok(BTreeSet::new());
+    }
+    let listing = target.listing();
+    let Generations { last, previous } = Generations::read(target.folder(), &listing)?;
+    let is_unchecked = |version: Version| {
+        version.kind == kind && !last.contains(&version.name()) && !previous.contains(&version.name())
+    };
+    let objects = listing.iter().filter(|(name, size)| Version::of_file(name, **size).is_some_and(is_unchecked));
+    Ok(objects.map(|(name, _)| name.clone()).collect())
 }
 
 /// The generations after a backup that has `copied` these versions.
@@ -125,7 +212,7 @@ fn remove_others(target: &Target, generations: &Generations) -> io::Result<()> {
         let finished_name = name.strip_suffix(".new");
         let Some(version) = Version::of_file(finished_name.unwrap_or(name), *size) else { continue };
         let is_used = generations.last.contains(&version.name()) || generations.previous.contains(&version.name());
-        if version.kind != SealedKind::Payloads && (!is_used || finished_name.is_some()) {
+        if SealedKind::ALL.contains(&version.kind) && (!is_used || finished_name.is_some()) {
             unused.push((version.kind, name.clone()));
         }
     }

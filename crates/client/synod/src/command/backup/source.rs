@@ -1,21 +1,24 @@
 //! The node that a backup reads.
 
 use std::collections::BTreeSet;
-use std::io;
+use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::Arc;
 
 use synod_daemon::ledger_files::{Folder, LedgerStore, Location, is_same_directory, locate, url_of};
 use synod_daemon::node_dir::DISK;
+use synod_daemon::setup::path;
 use synod_host::{RecordReader, SealedKind};
+use synod_types::LogIndex;
 use synod_types::boundary::SealedFiles;
 
-use super::copy::Copy;
-use super::refusals::open_copy;
+use super::copy::{Chunk, Copy};
+use super::refusals::{describe, open_copy};
+use super::sealed_file::numbers;
 use super::target::{Target, is_archive, not_a_copy};
 use super::{download, local, stale};
 use crate::cli::BackupArgs;
-use crate::failure::Failure;
+use crate::failure::{Failure, Hint};
 use crate::runtime::wait_for;
 use crate::waiting_node::WaitingNode;
 
@@ -61,8 +64,38 @@ impl Source {
     pub fn copy_ledger<'t>(&self, target: &'t Target) -> Result<Copy<'t>, Failure> {
         match self {
             Self::Directory(store) => local::update(target, store),
-            Self::Vm(node) => wait_for(download::update(open_copy(target)?, node)),
+            Self::Vm(node) => {
+                let deleted_end = self.deleted_end()?;
+                wait_for(download::update(open_copy(target)?, node, deleted_end))
+            }
         }
+    }
+
+    /// The first record after the node's deleted part; `None` if it has deleted nothing.
+    pub fn deleted_end(&self) -> Result<Option<LogIndex>, Failure> {
+        match self.sealed(SealedKind::Outline).and_then(|outlines| numbers(&*outlines)) {
+            // An older release deletes nothing.
+            Err(error) if error.kind() == ErrorKind::Unsupported => Ok(None),
+            ends => Ok(ends.hint(RETRY)?.last().copied().map(LogIndex)),
+        }
+    }
+
+    /// The node's file that begins at `first_index`, with only that record.
+    pub fn first_record_of_file(&self, first_index: LogIndex) -> Result<Chunk, Failure> {
+        let missing = || Failure::new(format!("the node's ledger lacks the file with record {first_index}"), RETRY);
+        let name = format!("the node's file with record {first_index}");
+        let chunk = match self {
+            Self::Directory(store) => {
+                Chunk::read(store.chunks()?.iter().find(|file| file.first_index == first_index).ok_or_else(missing)?)
+            }
+            Self::Vm(node) => Chunk::parse(wait_for(node.get(&format!("{}/{first_index}", path::LEDGER)))?),
+        };
+        let mut chunk = chunk.map_err(|why| Failure::new(describe(Path::new(&name), &why), RETRY))?;
+        chunk.records.truncate(1);
+        if chunk.records.first().is_none_or(|first| first.index != first_index) {
+            return Err(missing());
+        }
+        Ok(chunk)
     }
 
     /// The node's current files of a `kind`. The error is of the kind `Unsupported` if the release in a VM does not serve them.
@@ -96,6 +129,8 @@ fn is_within(inner: &str, outer: &str) -> bool {
     let mut inner = inner.split('/').filter(|segment| !segment.is_empty());
     outer.split('/').filter(|segment| !segment.is_empty()).all(|segment| inner.next() == Some(segment))
 }
+
+const RETRY: &str = "run the command again, or back up another node";
 
 #[cfg(test)]
 mod tests {

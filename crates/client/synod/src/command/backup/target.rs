@@ -8,8 +8,9 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use bytes::Bytes;
-use synod_daemon::ledger_files::{ChunkFile, Folder, Listing, Location, locate};
+use synod_daemon::ledger_files::{ChunkFile, DeletedPart, Folder, Listing, Location, locate};
 use synod_host::Objects;
+use synod_types::LogIndex;
 
 use super::lease::Lease;
 use crate::failure::{Failure, cannot_read, unreadable, unwritable};
@@ -64,6 +65,11 @@ impl Target {
     /// The files of the ledger, in order.
     pub fn chunks(&self) -> Vec<ChunkFile> {
         ChunkFile::listed(&self.folder, &self.listing())
+    }
+
+    /// The first record after the deleted part of the ledger; `None` if nothing is deleted.
+    pub fn deleted_end(&self) -> Option<LogIndex> {
+        DeletedPart::end_in(&self.listing())
     }
 
     /// The content of a small file, if that exists.

@@ -1,4 +1,5 @@
 mod buckets;
+mod deletion;
 mod payloads;
 
 use std::collections::BTreeMap;
