@@ -11,9 +11,9 @@ use crate::backup::ScheduledBackup;
 use crate::segments::{client_of, confirm_next_snapshot, first_blocks, with_history};
 
 /// A machine with the credentials of the bucket. Its commands run in the directory `home`.
-struct Desk<'d> {
-    home: &'d Path,
-    storage: &'d ObjectStorage,
+pub struct Desk<'d> {
+    pub home: &'d Path,
+    pub storage: &'d ObjectStorage,
 }
 
 impl Desk<'_> {
@@ -26,7 +26,7 @@ impl Desk<'_> {
         finished
     }
 
-    fn run(&self, lines: &str) -> Finished {
+    pub fn run(&self, lines: &str) -> Finished {
         self.try_run(lines).succeeded()
     }
 
@@ -36,7 +36,7 @@ impl Desk<'_> {
     }
 
     /// Lets all members approve that the new node `name` continues `copy`. Returns the command that finishes the recovery.
-    fn approve_recovery(&self, name: &str, copy: &str, constitution: &str) -> String {
+    pub fn approve_recovery(&self, name: &str, copy: &str, constitution: &str) -> String {
         let [client, peer] = free_ports();
         self.run(&format!(
             "synod node vouch --dir {name} --issuer members/member-1
@@ -52,7 +52,7 @@ impl Desk<'_> {
     }
 
     /// Starts the recovered node `name` from its snapshot, checks its first `blocks`, and puts it into the network file.
-    fn start(&self, name: &str, identity: &Identity, blocks: &str) -> RunningNode {
+    pub fn start(&self, name: &str, identity: &Identity, blocks: &str) -> RunningNode {
         let dir = self.home.join(name);
         let node = RunningNode::start(&dir);
         assert_eq!(first_blocks(&mut client_of(&dir, identity)), blocks);
@@ -64,8 +64,9 @@ impl Desk<'_> {
         let settings: toml::Table = fs::read_to_string(dir.join("node.toml")).unwrap().parse().unwrap();
         let file = self.home.join("network.json");
         let mut network: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+        let slot = client_of(&dir, identity).get("/node/status").unwrap().json()["id"].take();
         network["nodes"] =
-            json!([{"id": 4, "url": format!("https://{}", settings["client_address"].as_str().unwrap())}]);
+            json!([{"id": slot, "url": format!("https://{}", settings["client_address"].as_str().unwrap())}]);
         fs::write(file, network.to_string()).unwrap();
         node
     }

@@ -12,11 +12,14 @@ use synod_e2e::{
 use synod_types::Seqno;
 
 use self::traces::{Reader, Trace};
+use crate::backup_buckets::Desk;
 use crate::bucket_archive::{fill_file, transfer, use_bucket};
-use crate::segments::{client_of, confirm_next_snapshot, confirm_next_snapshot_of, wait_for, with_history};
+use crate::segments::{
+    client_of, confirm_next_snapshot, confirm_next_snapshot_of, first_blocks, wait_for, with_history,
+};
 
 const MESSAGE: &str = "planted-message-7d03b6f1";
-const KEPT_MESSAGE: &str = "a message that nobody deletes";
+const KEPT_MESSAGE: &str = "a message that stays";
 const SHORTEST_RETENTION: &str = "action = 'set_retention'\nvalue = { period_seconds = 1, wait_seconds = 5 }";
 
 /// A network whose nodes start and stop one by one.
@@ -154,6 +157,7 @@ fn first_signature(client: &mut Client) -> Vec<u8> {
 }
 
 /// The first node has a bucket, and the second one an archive in a directory. The third one is absent during the deletion.
+/// The bucket also has a backup, from which members recover in the end.
 #[test]
 fn a_deleted_message_is_in_no_file_or_object() {
     let storage = ObjectStorage::start();
@@ -165,6 +169,11 @@ fn a_deleted_message_is_in_no_file_or_object() {
     };
     sandbox.put(8, KEPT_MESSAGE);
     let in_first_file = sandbox.put(7, MESSAGE);
+    let home = sandbox.dir.clone();
+    let desk = Desk { home: &home, storage: &storage };
+    let payload = desk.run("echo kept > bill.txt; synod payload put bill.txt --holder member-1").stdout;
+    let backup = storage.url("backup");
+    let back_up = || desk.run(&format!("synod backup {backup} --node node-1 --json")).json();
     let joining = join_node(&sandbox, 4, "node-4.example.org:7000");
     sandbox.decide("action = 'set_retention'\nvalue = { period_seconds = 1, wait_seconds = 3600 }");
     let mut network = Network::stop(sandbox);
@@ -190,6 +199,7 @@ fn a_deleted_message_is_in_no_file_or_object() {
     assert!(waiting["waits_until"].is_u64() && waiting["horizon"].is_null(), "{waiting}");
     network.decide("action = 'set_retention'");
     assert_eq!(network.retention(), Value::Null);
+    back_up();
     network.stop_all();
     traces.extend(search(&network.dirs));
     for kind in ["snapshot", "history"] {
@@ -208,6 +218,11 @@ fn a_deleted_message_is_in_no_file_or_object() {
     network.wait_for_deletion(seqno_of(&planted), &[]);
     network.join(joining);
     network.wait_for_deletion(seqno_of(&planted), &[]);
+    // The last backup must have the final horizon.
+    network.decide("action = 'set_retention'");
+    network.wait_for_deletion(seqno_of(&planted), &[]);
+    let backed_up = back_up();
+    assert!(backed_up["deleted_before"].as_u64().unwrap() > seqno_of(&planted).0, "{backed_up}");
 
     network.stop_all();
     assert!(search(&network.dirs).is_empty(), "{:?}", search(&network.dirs));
@@ -219,6 +234,15 @@ fn a_deleted_message_is_in_no_file_or_object() {
     (0..4).for_each(|place| network.check_node(place, &planted));
     network.synod(&format!("receipt verify receipt --key 7 --message {MESSAGE}"));
     network.verify_ledgers();
+
+    let blocks = first_blocks(&mut network.client(1));
+    network.stop_all();
+    desk.run(&format!("rm -r node-1 node-2 node-3 node-4; synod ledger verify {backup}"));
+    desk.run(&desk.approve_recovery("rescue", &backup, &format!("{backup}/constitution.toml")));
+    let _rescue = desk.start("rescue", &network.identity, &blocks);
+    assert_eq!(desk.run(&format!("synod payload get {payload}")).stdout, "kept\n");
+    assert!(desk.run("synod log get --key 8").stdout.contains(KEPT_MESSAGE));
+    desk.run("synod log put --key 5 --message continued; synod ledger verify rescue");
 }
 
 /// Nodes join and get new keys between two deletions.
