@@ -135,8 +135,6 @@ probes! {
     copy_steps,
     /// Receipts of transactions whose blocks are archived.
     receipts_archived,
-    /// Receipts of transactions that have outlived the retention period.
-    receipts_deleted,
     /// States of nodes that were compared with the announced ones.
     states_compared,
     /// Reads of entries that have left memory.
@@ -259,6 +257,8 @@ probes! {
     recoveries,
     /// Copies that the co-signers have confirmed. A few seeds with all adapters have them too.
     copies_certified,
+    /// Receipts of transactions that have outlived the retention period.
+    receipts_deleted,
     /// Rises of fees that have evicted a transaction of the vault.
     fee_spikes,
     /// Mints that a paused token has refused, and has accepted later.
