@@ -61,12 +61,15 @@ pub fn backup(args: &BackupArgs, json: bool) -> Result<(), Failure> {
         let round = move || back_up_once(&own_args, &node, &own_folder);
         return schedule::repeat(round, folder, interval, args.metrics, json);
     }
-    back_up_once(args, &node, &folder)?.print(json)?;
+    let report = back_up_once(args, &node, &folder)?;
+    report.print(json)?;
     if !json {
         let dir = args.dir.display();
-        eprintln!(
-            "hint: synod ledger verify {dir} checks the copy's ledger; synod recover continues the network from it after a disaster"
-        );
+        let recovery = match report.deleted.before {
+            Some(_) if args.ledger_only => "",
+            _ => "; synod recover continues the network from it after a disaster",
+        };
+        eprintln!("hint: synod ledger verify {dir} checks the copy's ledger{recovery}");
     }
     Ok(())
 }

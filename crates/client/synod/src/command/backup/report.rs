@@ -93,9 +93,10 @@ impl Report {
             text += &format!("copied {copied} payload(s) and removed {removed}; the copy has {stored}\n");
         }
         if let Deleted { before: Some(first), files_removed, .. } = self.deleted {
-            text += &format!(
-                "before transaction number {first}, only governance remains after the retention period; removed {files_removed} older file(s)\n"
-            );
+            text += &format!("before transaction number {first}, the copy has only governance: the rest is deleted\n");
+            if files_removed > 0 {
+                text += &format!("removed {files_removed} file(s) of the ledger that the node has deleted\n");
+            }
         }
         if self.constitution == SavedConstitution::Current {
             text += "the copy has the current constitution\n";

@@ -8,7 +8,7 @@ use synod_types::{NodeId, Time};
 /// The period, the horizon, and how far the nodes have come. The `constitution` has their names.
 pub fn text(status: &RetentionStatus, constitution: Option<&Constitution>, now_seconds: u64) -> String {
     let mut text = match status.period_seconds {
-        Some(period) => format!("\nretention period     {} ({period} seconds)\n", duration(period)),
+        Some(period) => format!("\nretention period     {}\n", duration(period)),
         None => "\nretention period     none: members have removed it, so the horizon no longer moves\n".to_owned(),
     };
     if let Some(end) = wait_end(status, now_seconds) {
