@@ -8,13 +8,14 @@ use std::sync::Arc;
 
 use synod_types::{Seqno, redacted_debug};
 
+use crate::state::HORIZON_NAME;
 use crate::{Cut, Derivation, DiskMaps, HistoryJob, Map, State};
 
 /// The size at which a [run](crate::Runs) ends, in bytes. Until the state has this entry, each node ends its memtables where it likes.
 pub const RUN_BYTES: Map<(), u64> = Map::from_static("worker.run_bytes");
 
 /// The seqno of the first transaction whose history nodes must keep: see [`State::horizon`].
-pub const HORIZON: Map<(), u64> = Map::from_static("worker.horizon");
+pub const HORIZON: Map<(), u64> = Map::new(HORIZON_NAME);
 
 /// The committed state, a layer for each uncommitted block, and the tip.
 ///

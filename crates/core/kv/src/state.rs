@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use synod_types::limits::KEY_BYTES_MAX;
-use synod_types::{Digest, Seqno};
+use synod_types::{Decode, Digest, Seqno};
 
 use self::written::{WriteIndexes, Writes};
 use crate::appended::Appended;
@@ -21,6 +21,9 @@ use crate::range::{self, Bounds, Range};
 use crate::{
     DiskMaps, EncodedWriteSet, HistoryError, Key, MapName, Memtable, Order, ReadBudget, Runs, Value, WriteSet,
 };
+
+/// The map with the [horizon](State::horizon), as its only entry.
+pub(crate) const HORIZON_NAME: MapName = MapName::from_static("worker.horizon");
 
 /// All maps after one transaction. A clone is O(1) and serves as a snapshot: later writes to one copy do not affect the
 /// other.
@@ -265,7 +268,7 @@ impl State {
     /// missing entry looks like one that never existed.
     pub fn horizon(&self) -> Option<Seqno> {
         // Only a lying leader writes an entry that cannot be decoded, and all nodes ignore it alike.
-        crate::HORIZON.get(self, &()).ok().flatten().map(Seqno)
+        u64::from_bytes(self.get(&HORIZON_NAME, &[])?.as_slice()).ok().map(Seqno)
     }
 
     /// Checks that nodes keep the history of the transaction `seqno`, and of all later ones.

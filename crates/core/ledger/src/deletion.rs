@@ -8,22 +8,11 @@
 //! That shows a verifier two things: the network has allowed the deletion, and no governance block has vanished with the others.
 
 use synod_crypto::sha256;
-use synod_types::{Decode, Digest, LogIndex, Seqno, encode_fields};
+use synod_types::{Decode, Digest, LogIndex, Seqno};
 
 use crate::block::SealedBlock;
 use crate::governance::GovernancePublic;
 use crate::header::BlockHeader;
-
-/// What everyone can read of a horizon.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PublicHorizon {
-    /// The first entry that nodes must keep. It is a block.
-    pub index: LogIndex,
-    /// The digest of the outline before it: see [`crate::Verifier::outline_digest`].
-    pub outline: Digest,
-}
-
-encode_fields! { PublicHorizon as "horizon" { index, outline } }
 
 /// The digest of an outline that continues the one with the digest `before` with `block`.
 pub(crate) fn extend_outline(before: Digest, block: &BlockHeader) -> Digest {

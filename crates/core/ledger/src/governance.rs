@@ -12,11 +12,21 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use synod_crypto::VerifyingKey;
 use synod_types::limits::BLOCK_BYTES_MAX;
-use synod_types::{Decode, DecodeError, Decoder, Encode, Encoder, NodeId};
+use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, encode_fields};
 
 use crate::content::AdminRecord;
-use crate::deletion::PublicHorizon;
 use crate::genesis::{decode_nodes, encode_nodes};
+
+/// What everyone can read of a horizon.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PublicHorizon {
+    /// The first entry that nodes must keep. It is a block.
+    pub index: LogIndex,
+    /// The digest of the outline before it: see [`crate::Verifier::outline_digest`].
+    pub outline: Digest,
+}
+
+encode_fields! { PublicHorizon as "horizon" { index, outline } }
 
 /// The public part of a governance block.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -107,7 +117,7 @@ mod tests {
 
     #[test]
     fn a_horizon_follows_the_other_fields_in_format_2() {
-        let horizon = PublicHorizon { index: synod_types::LogIndex(7), outline: synod_types::Digest([8; 32]) };
+        let horizon = PublicHorizon { index: LogIndex(7), outline: Digest([8; 32]) };
         let moved = GovernancePublic { horizon: Some(horizon), ..GovernancePublic::default() };
         assert_eq!(moved.to_bytes(), [&[2, 0, 0, 0, 0][..], &7_u64.to_le_bytes(), &[8; 32]].concat());
         assert_eq!(GovernancePublic::from_bytes(&moved.to_bytes()), Ok(moved));

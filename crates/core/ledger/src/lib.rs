@@ -57,11 +57,10 @@ pub use check::{BlockRefused, check, check_alone, check_parts, check_signatures,
 pub use claims::{NO_CLAIMS, adapter_claims, governance_claims};
 pub use content::{ActorRecord, AdminRecord, CallRecord, Checkpoint, Content, RequestRecord, Speculated};
 pub use deferred::DeferredChecks;
-pub use deletion::PublicHorizon;
 pub use epoch::EpochPublic;
 pub use excerpt::{Excerpt, ExcerptRefused, KnownKeys};
 pub use genesis::{GenesisPublic, NodeKeys, check_genesis};
-pub use governance::GovernancePublic;
+pub use governance::{GovernancePublic, PublicHorizon};
 pub use header::{BLOCK_FORMAT, BlockHeader, BlockKind};
 pub use history::{HistoryRefused, SERVICE_KEYS_TOLD_MAX, ServiceHistory, ServiceTerm};
 pub use leaf::{Leaf, evidence};
