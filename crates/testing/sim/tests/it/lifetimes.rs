@@ -162,3 +162,10 @@ fn a_network_grows_and_recovers_after_deletions() {
         assert!(probes.receipts_deleted > 0 && probes.recoveries == 1, "seed {seed}: {probes:?}");
     }
 }
+
+/// With a validator, nodes keep earlier states to check accusations.
+#[test]
+fn an_earlier_state_does_not_hold_up_a_deletion() {
+    let probes = run(&with_operations(PLAIN, "recover,add-validator,add-node:1,replace-machine,toggle-retention"));
+    assert!(probes.receipts_deleted > 0, "{probes:?}");
+}
