@@ -89,9 +89,13 @@ pub struct BackupArgs {
     /// The client address of that node, if it is in a virtual machine. It may be running or waiting.
     #[arg(long, value_name = "HOST:PORT", requires = "node")]
     pub vm: Option<String>,
-    /// Copy only the ledger, such as for an auditor. A recovery from that copy applies the whole ledger, and restores no payloads. Once nodes have deleted old blocks, it cannot recover at all.
+    /// Copy only the ledger, such as for an auditor. A recovery from that copy applies the whole ledger, and restores no payloads. Once nodes
+    /// have deleted old blocks, it cannot recover at all.
     #[arg(long)]
     pub ledger_only: bool,
+    /// Delete from the copy what the node has deleted, if it is at least this old, such as 3650days. Without this, the copy keeps all.
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    pub retention: Option<Duration>,
     /// Do not save the constitution, which is the only file that is not encrypted.
     #[arg(long)]
     pub without_constitution: bool,

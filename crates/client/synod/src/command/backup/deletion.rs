@@ -1,5 +1,8 @@
 //! Lets a backup follow its node, when that has deleted old records after their retention period.
 //!
+//! One lying node can sign a block that allows a deletion. So the copy loses only records that have outlived the period which its operator
+//! names, by the clock of this machine.
+//!
 //! A copy that could recover the network before must be able to do so after a crash at any step:
 //!
 //! 1. If the copy ends before the node's first kept record, the backup stores a [marker](PendingDeletion), behind which the later files wait.
@@ -10,14 +13,15 @@
 //! 6. It [erases](erase) them. Each later backup repeats this step, in case of a crash.
 
 use std::io;
+use std::time::{Duration, UNIX_EPOCH};
 
 use synod_daemon::ledger_files::versions::{Generations, Version};
 use synod_daemon::ledger_files::{ChunkFile, DeletedPart, LedgerStore, PendingDeletion, outlines};
 use synod_host::SealedKind;
-use synod_ledger::Verifier;
-use synod_types::LogIndex;
-use synod_types::boundary::LogRecord;
+use synod_ledger::{SealedBlock, Verifier};
+use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::chunk::{FileHeader, file_name, parse_file_name};
+use synod_types::{Decode, LogIndex, Time};
 
 use super::chunk_writes;
 use super::copy::{Chunk, Copy, Refused};
@@ -25,6 +29,7 @@ use super::refusals::{NEW_PLACE, open_copy, refusal, unusable_copy};
 use super::sealed_file::SealedFile;
 use super::source::Source;
 use super::target::Target;
+use crate::cli::BackupArgs;
 use crate::failure::{Failure, Hint};
 
 /// A deletion that the node has made, and the copy has not.
@@ -35,22 +40,26 @@ pub(super) struct Deletion {
     first_kept: LogRecord,
     /// It has verified the outline and the first kept block.
     verifier: Verifier,
+    /// Whether the operator of the backup agrees to it.
+    pub is_approved: bool,
 }
 
 impl Deletion {
     /// Prepares the copy in `target` for the records of the `source`. Returns the deletion that the copy has yet to follow.
     ///
-    /// `may_detach` says whether this backup can follow a deletion. Otherwise, it fails if the copy ends before the node's first kept record.
-    pub fn prepare(source: &Source, target: &Target, may_detach: bool) -> Result<Option<Self>, Failure> {
+    /// Fails if the copy ends before the node's first kept record, and may not follow the deletion with these `args`.
+    pub fn prepare(args: &BackupArgs, source: &Source, target: &Target) -> Result<Option<Self>, Failure> {
+        let gets_snapshot = !args.ledger_only || has_nothing_to_lose(target);
         chunk_writes::finish_interrupted(target).map_err(unwritable)?;
-        let deletion = Self::read(source, target)?;
+        let deletion = Self::read(source, target, args.retention)?;
         let pending = PendingDeletion::find(&target.listing());
         if deletion.is_some() || pending.is_some() {
             check_network(source, target)?;
         }
         if let Some(pending) = pending {
-            if deletion.as_ref().is_some_and(|deletion| pending == PendingDeletion::detached(deletion.part.end)) {
-                return if may_detach { Ok(deletion) } else { Err(needs_snapshot(pending.end)) };
+            if let Some(same) = deletion.as_ref().filter(|same| pending == PendingDeletion::detached(same.part.end)) {
+                same.check_may_detach(gets_snapshot)?;
+                return Ok(deletion);
             }
             abandon(target, pending).map_err(unwritable)?;
         }
@@ -61,13 +70,13 @@ impl Deletion {
             copy.restore(&deletion.genesis).map_err(refusal)?;
         }
         if !deletion.is_continued_by(&copy) {
-            deletion.detach(&mut copy, target, may_detach)?;
+            deletion.detach(&mut copy, target, gets_snapshot)?;
         }
         Ok(Some(deletion))
     }
 
     /// Reads and verifies the node's outline, if that ends after the copy's.
-    fn read(source: &Source, target: &Target) -> Result<Option<Self>, Failure> {
+    fn read(source: &Source, target: &Target, retention: Option<Duration>) -> Result<Option<Self>, Failure> {
         if source.deleted_end()? <= target.deleted_end() {
             return Ok(None);
         }
@@ -81,7 +90,22 @@ impl Deletion {
         }
         verifier.skip_deleted(part.end);
         verifier.skip_to(&first_kept).map_err(not_allowed)?;
-        Ok(Some(Self { part, genesis, first_kept, verifier }))
+        let now = Time(0).after(UNIX_EPOCH.elapsed().unwrap_or_default());
+        let has_expired = |written: Time| retention.is_some_and(|period| now.since(written) >= period);
+        let is_approved = has_nothing_to_lose(target) || last_time_before(target, part.end)?.is_none_or(has_expired);
+        Ok(Some(Self { part, genesis, first_kept, verifier, is_approved }))
+    }
+
+    fn check_may_detach(&self, gets_snapshot: bool) -> Result<(), Failure> {
+        let end = self.part.end;
+        if !gets_snapshot {
+            return Err(needs_snapshot(end));
+        }
+        if !self.is_approved {
+            let what = format!("the node has deleted the records before {end}, which the copy needs to continue");
+            return Err(Failure::new(what, format!("{NAME_THE_PERIOD}; or {NEW_PLACE}")));
+        }
+        Ok(())
     }
 
     /// Whether the node still has records with which a backup compares the `copy`.
@@ -91,12 +115,10 @@ impl Deletion {
     }
 
     /// Lets a `copy` that lacks the first kept record collect the node's files beside its own.
-    fn detach(&self, copy: &mut Copy<'_>, target: &Target, may_detach: bool) -> Result<(), Failure> {
+    fn detach(&self, copy: &mut Copy<'_>, target: &Target, gets_snapshot: bool) -> Result<(), Failure> {
         let end = self.part.end;
         self.check_same_history(copy, target)?;
-        if !may_detach {
-            return Err(needs_snapshot(end));
-        }
+        self.check_may_detach(gets_snapshot)?;
         if copy.record(end).is_some() {
             // The node's record is committed, so a later leader has replaced these.
             copy.truncate(end).map_err(unwritable)?;
@@ -180,6 +202,19 @@ impl Deletion {
     }
 }
 
+/// The time of the copy's last block between the genesis block and `end`; `None` if it has none.
+fn last_time_before(target: &Target, end: LogIndex) -> Result<Option<Time>, Failure> {
+    let is_deleted_block =
+        |record: &&LogRecord| record.kind == EntryKind::Block && (GENESIS.next()..end).contains(&record.index);
+    for file in target.chunks().iter().rev().filter(|file| file.first_index < end) {
+        let chunk = Chunk::read(file).map_err(|why| unusable_copy(&file.path, &why))?;
+        if let Some(record) = chunk.records.iter().rfind(is_deleted_block) {
+            return Ok(Some(SealedBlock::from_bytes(&record.payload).hint(NEW_PLACE)?.header.time));
+        }
+    }
+    Ok(None)
+}
+
 /// Whether the copy has no ability to recover the network that a deletion could take: it is new, or lacks both old blocks and a snapshot.
 pub(super) fn has_nothing_to_lose(target: &Target) -> bool {
     if target.deleted_end().is_some() {
@@ -255,9 +290,12 @@ fn abandon(target: &Target, pending: PendingDeletion) -> io::Result<()> {
 /// Refuses a node of another network, before anything is changed for its sake.
 fn check_network(source: &Source, target: &Target) -> Result<(), Failure> {
     let Some(file) = target.chunks().into_iter().next() else { return Ok(()) };
-    let own = Chunk::read(&file).map_err(|why| unusable_copy(&file.path, &why))?.header.network;
-    if source.first_record_of_file(GENESIS)?.header.network != own {
-        return Err(refusal(Refused::OtherNetwork(own)));
+    let own = Chunk::read(&file).map_err(|why| unusable_copy(&file.path, &why))?;
+    let offered = source.first_record_of_file(GENESIS)?;
+    // No signature covers the header of a file, and the genesis block names the keys that must allow the deletion.
+    let has_other_genesis = own.records.first().is_some_and(|genesis| Some(genesis) != offered.records.first());
+    if offered.header.network != own.header.network || has_other_genesis {
+        return Err(refusal(Refused::OtherNetwork(own.header.network)));
     }
     Ok(())
 }
@@ -313,3 +351,6 @@ fn unwritable(error: io::Error) -> Failure {
 }
 
 const GENESIS: LogIndex = LogIndex(1);
+
+/// What lets a copy follow a deletion.
+pub(super) const NAME_THE_PERIOD: &str = "if members have voted a retention period, name it with --retention";

@@ -78,8 +78,7 @@ fn back_up_once(args: &BackupArgs, node: &Path, folder: &Folder) -> Result<Repor
     let began = SystemTime::now();
     let source = Source::open(args, node, folder)?;
     let target = Target::lock(folder)?;
-    let may_detach = !args.ledger_only || deletion::has_nothing_to_lose(&target);
-    let deletion = Deletion::prepare(&source, &target, may_detach)?;
+    let deletion = Deletion::prepare(args, &source, &target)?;
     let mut copy = source.copy_ledger(&target)?;
     let mut deleted = Deleted::default();
     let snapshots = if deletion.is_some() || target.deleted_end().is_some() {
@@ -141,6 +140,13 @@ fn follow_deletion<'t>(
     let confirmed = if args.ledger_only { None } else { copy_confirmed(source, target, copy, &mut snapshots)? };
     if let Some(deletion) = deletion {
         match &confirmed {
+            Some(_) if !deletion.is_approved => {
+                deleted.is_postponed = true;
+                eprintln!(
+                    "warning: the copy keeps records that the node has deleted, because their period is unknown or has not ended"
+                );
+                eprintln!("hint: {}", deletion::NAME_THE_PERIOD);
+            }
             Some(confirmed) => deletion.follow(source, target, copy, &confirmed.alone())?,
             None if deletion::has_nothing_to_lose(target) => {
                 deletion.follow(source, target, copy, &Generations::default())?;

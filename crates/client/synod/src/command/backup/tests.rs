@@ -69,7 +69,8 @@ fn run(copy: &Path, node: &Path) -> Result<(), String> {
 
 /// Backs the ledger in `node` up.
 fn run_into(folder: &Folder, node: &Path) -> Result<Report, Failure> {
-    back_up_once(&BackupArgs { without_constitution: true, ..BackupArgs::default() }, node, folder)
+    let retention = Some(std::time::Duration::from_secs(1));
+    back_up_once(&BackupArgs { without_constitution: true, retention, ..BackupArgs::default() }, node, folder)
 }
 
 fn put_payload(ledger: &Path, id: u64, content: &str) {

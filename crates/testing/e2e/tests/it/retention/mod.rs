@@ -173,7 +173,7 @@ fn a_deleted_message_is_in_no_file_or_object() {
     let desk = Desk { home: &home, storage: &storage };
     let payload = desk.run("echo kept > bill.txt; synod payload put bill.txt --holder member-1").stdout;
     let backup = storage.url("backup");
-    let back_up = || desk.run(&format!("synod backup {backup} --node node-1 --json")).json();
+    let back_up = || desk.run(&format!("synod backup {backup} --node node-1 --retention 1s --json")).json();
     let joining = join_node(&sandbox, 4, "node-4.example.org:7000");
     sandbox.decide("action = 'set_retention'\nvalue = { period_seconds = 1, wait_seconds = 3600 }");
     let mut network = Network::stop(sandbox);

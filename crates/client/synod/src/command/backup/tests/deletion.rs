@@ -260,6 +260,39 @@ fn a_copy_of_another_history_is_not_replaced() {
 }
 
 #[test]
+fn a_foreign_ledger_under_the_own_networks_header_erases_nothing() {
+    let own = Ledger::new();
+    let mut foreign = Ledger::new();
+    foreign.network = own.network;
+    let copy = tempfile::tempdir().unwrap();
+    let folder = Folder::directory(copy.path());
+    run_into(&folder, own.node(&[1, 5]).path()).unwrap();
+    let before = content(copy.path());
+    assert!(refusal(run_into(&folder, foreign.node(&[12, 26]).path())).contains("another network"));
+    assert!(content(copy.path()) == before);
+}
+
+#[test]
+fn a_copy_keeps_its_records_until_the_operators_period_has_ended() {
+    let ledger = Ledger::new();
+    let thousand_years = std::time::Duration::from_hours(1_000 * 366 * 24);
+    for retention in [None, Some(thousand_years)] {
+        let args = BackupArgs { without_constitution: true, retention, ..BackupArgs::default() };
+        in_both_places(|folder| {
+            run_into(folder, ledger.node(&[1, 6, 12, 18]).path()).unwrap();
+            let report = back_up_once(&args, ledger.node(&[12, 18, 26]).path(), folder).unwrap();
+            assert!(report.is_complete() && report.deleted.is_postponed);
+            assert_eq!(verified(folder).deleted_before, None);
+        });
+        in_both_places(|folder| {
+            run_into(folder, ledger.node(&[1, 5, 10]).path()).unwrap();
+            assert!(refusal(back_up_once(&args, ledger.node(&[12, 26]).path(), folder)).contains("needs to continue"));
+            assert_eq!(verified(folder).last_index, LogIndex(9));
+        });
+    }
+}
+
+#[test]
 fn an_uncommitted_end_of_the_copy_does_not_block_it() {
     let [own, other] = Ledger::forked_at(12);
     in_both_places(|folder| {
