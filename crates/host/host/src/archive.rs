@@ -19,14 +19,10 @@ use synod_types::LogIndex;
 use synod_types::boundary::{FileKind, SealedFiles};
 use synod_types::chunk::parse_file_name;
 
-use crate::archive_links::{INCOMPLETE, follow_archive, replace_by_link};
+use crate::archive_links::{INCOMPLETE, MOVING_FILE, follow_archive, replace_by_link};
 use crate::file_watch::FileWatch;
 use crate::ledger::has_gap;
-use crate::lock::Lock;
 use crate::sync::{self, Fsync};
-
-/// Locked while a file moves. A deletion would otherwise miss the copy.
-pub static MOVING_FILE: Lock<()> = Lock::new(());
 
 /// Moves the old files of one ledger.
 #[derive(Debug)]

@@ -27,8 +27,7 @@ use super::slots::{Content, Slots};
 use super::{
     CHUNK_BYTES_MAX, Ledger, LedgerError, LedgerFiles, Storage, TEMPORARY_EXTENSION, device, doing, index_file,
 };
-use crate::archive::MOVING_FILE;
-use crate::archive_links::INCOMPLETE;
+use crate::archive_links::{INCOMPLETE, MOVING_FILE};
 use crate::bucket::Archive;
 use crate::sync::{self, Fsync};
 

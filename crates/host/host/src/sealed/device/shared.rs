@@ -147,17 +147,23 @@ impl Slots {
 
     /// Fills all bytes of the shared slots that belong to no file with zeros. They may have the content of removed files.
     pub fn clear_unused_blocks(&self) -> io::Result<()> {
-        let zeros = vec![0; SYNC_BYTES];
+        let mut buffer = vec![0; SYNC_BYTES];
         let slots: Vec<usize> = self.shared.lock().keys().copied().collect();
         for slot in slots {
             // Each slot in turn, so that other files need not wait for all.
             let tables = self.shared.lock();
             for unused in tables.get(&slot).map(Table::unused_ranges).unwrap_or_default() {
                 for offset in unused.clone().step_by(SYNC_BYTES) {
-                    self.write_part(slot, offset as u64, &zeros[..SYNC_BYTES.min(unused.end - offset)])?;
+                    let piece = &mut buffer[..SYNC_BYTES.min(unused.end - offset)];
+                    self.read_part(slot, offset as u64, piece)?;
+                    // Bit by bit, and only where needed, so that the ledger's next sync does not wait.
+                    if piece.iter().any(|byte| *byte != 0) {
+                        piece.fill(0);
+                        self.write_part(slot, offset as u64, piece)?;
+                        self.sync()?;
+                    }
                 }
             }
-            self.sync()?;
         }
         Ok(())
     }
