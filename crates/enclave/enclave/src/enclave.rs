@@ -492,9 +492,6 @@ fn resume_without_false_copy(mut setup: Setup, manager: &ManagerPort, clock: &Cl
                 (resumed, _) => return resumed,
             };
         if !setup.vouchers.contains_key(&index) {
-            if ledger.has_deleted_part() {
-                return Err(error);
-            }
             tracing::warn!(%error, "the state from another node is not usable; applying the whole ledger");
             remove(index);
         } else if matches!(error, EnclaveError::LedgerUnreadable(_)) {
