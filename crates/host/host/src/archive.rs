@@ -19,9 +19,9 @@ use synod_types::LogIndex;
 use synod_types::boundary::{FileKind, SealedFiles};
 use synod_types::chunk::parse_file_name;
 
-use crate::archive_links::{INCOMPLETE, MOVING_FILE, follow_archive, replace_by_link};
+use crate::archive_links::{INCOMPLETE, follow_archive, replace_by_link};
 use crate::file_watch::FileWatch;
-use crate::ledger::has_gap;
+use crate::ledger::{MOVING_FILE, has_gap};
 use crate::sync::{self, Fsync};
 
 /// Moves the old files of one ledger.

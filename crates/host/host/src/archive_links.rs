@@ -11,11 +11,7 @@ use std::{fs, io, thread};
 
 use synod_types::chunk::parse_file_name;
 
-use crate::lock::Lock;
 use crate::sync::{self, Fsync};
-
-/// Locked while a file moves to the archive. A deletion would otherwise miss the copy.
-pub static MOVING_FILE: Lock<()> = Lock::new(());
 
 /// The place in `archive` of the file that `link` stands for. `None` if it is not a link, leads there already, or the archive lacks
 /// the file. Never accesses the earlier archive, which may be gone.

@@ -27,9 +27,12 @@ use super::slots::{Content, Slots};
 use super::{
     CHUNK_BYTES_MAX, Ledger, LedgerError, LedgerFiles, Storage, TEMPORARY_EXTENSION, device, doing, index_file,
 };
-use crate::archive_links::{INCOMPLETE, MOVING_FILE};
 use crate::bucket::Archive;
+use crate::lock::Lock;
 use crate::sync::{self, Fsync};
+
+/// Locked while a file moves to an archive directory. A deletion would otherwise miss the copy.
+pub static MOVING_FILE: Lock<()> = Lock::new(());
 
 /// An empty file in an archive directory from which a node has begun to delete. It tells that directory from an empty mount point.
 const DELETION_MARK: &str = "deletions";
@@ -179,7 +182,7 @@ fn remove_link_target(link: &Path, fsync: Fsync) -> io::Result<()> {
 /// Removes what an interrupted move of the file at `path` has left in the `archive`. Another node's file with other records stays.
 fn remove_unlinked_copy(path: &Path, archive: &Path, fsync: Fsync) -> io::Result<()> {
     let copy = archive.join(path.file_name().expect("a chunk file has a name"));
-    remove(&copy.with_added_extension(INCOMPLETE))?;
+    remove(&copy.with_extension(TEMPORARY_EXTENSION))?;
     if copy.try_exists()? && fs::read(&copy)? == fs::read(path)? {
         remove(&copy)?;
     }

@@ -57,6 +57,7 @@ use crate::vote::VoteWriter;
 use crate::{sync, vote};
 use chunk_file::{ChunkFile, Place};
 pub use copy::{begin_ledger, copy_ledger, extend_ledger, is_vacant, move_ledger, write_ledger};
+pub use deleted::MOVING_FILE;
 use device::Device;
 pub use error::LedgerError;
 pub(crate) use error::doing;
