@@ -21,7 +21,11 @@ fn voting_guide_commands_work() {
 
 #[test]
 fn members_guides_commands_work() {
-    run_each_example_alone(&["docs/src/govern/members.md", "docs/src/govern/policies.md"]);
+    run_each_example_alone(&[
+        "docs/src/govern/members.md",
+        "docs/src/govern/policies.md",
+        "docs/src/govern/retention.md",
+    ]);
     run_each_example_alone(&["docs/src/govern/code.md", "docs/src/govern/accountability.md"]);
 }
 
