@@ -37,6 +37,7 @@ impl Sample {
     /// The receipt of a new message; and the receipt, the logs and the balances of the last transfer of a token.
     fn take(client: &mut Client) -> Self {
         let written = client.put("/app/log/7", "sample").unwrap();
+        assert_eq!(written.status, 200, "{}", written.text());
         let receipt_path = format!("/node/receipt/{}", written.header("synod-txid").unwrap());
         let request =
             |method: &str, params: Value| json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
