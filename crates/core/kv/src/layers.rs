@@ -159,7 +159,7 @@ impl Layers {
         {
             return Some(Cut::Deletion { run: complete + 1, horizon });
         }
-        // Only a lying leader writes an entry that cannot be decoded, and all nodes ignore it alike.
+        // Only a compromised worker writes an entry that cannot be decoded.
         self.tip.history.agreed_cut(RUN_BYTES.get(&self.tip, &()).ok().flatten())
     }
 

@@ -4,7 +4,7 @@
 //! applies as it is, with its notes, the worker counts the failure, and validators convict the leader.
 
 use bytes::Bytes;
-use synod_kv::{EncodedWriteSet, Payer, State, WriteSet};
+use synod_kv::{EncodedWriteSet, HORIZON, Payer, RUN_BYTES, State, WriteSet};
 use synod_types::limits::BLOCK_BYTES_MAX;
 use synod_types::{ActorId, Encode, Seqno};
 
@@ -72,6 +72,12 @@ impl Apply {
     /// Whether a transaction has notes.
     pub fn is_abridged(&self) -> bool {
         self.first_abridging_adapter().is_some()
+    }
+
+    /// Whether a transaction sets the horizon or the size of runs. Each node derives these writes from governance, so no block records them.
+    pub fn has_decided_writes(&self) -> bool {
+        let is_decided = |map| (map == HORIZON.name().as_str() || map == RUN_BYTES.name().as_str()).then_some(());
+        self.write_sets.iter().any(|(_, writes)| writes.find_map_name(is_decided).is_some())
     }
 
     /// The name of the adapter to which the first note belongs.

@@ -54,6 +54,9 @@ pub enum CheckRefused {
     /// Some nodes may not be able to read the block, or it lacks the salt that the protocol requires.
     #[error("the block has a format that members have not decided on")]
     FormatNotDecided,
+    /// The block sets what only members may decide. Nodes would delete their history before such a horizon.
+    #[error("the block writes the horizon or the size of runs, which only governance sets")]
+    WritesForGovernance,
     /// The block announces another service key than the derived one.
     #[error("the block announces an unexpected service key")]
     ServiceDiffers,
@@ -278,6 +281,9 @@ impl Seals {
         // Nodes of earlier releases would store the notes.
         if !readable.content.is_packed && readable.apply.is_abridged() {
             return Err(CheckRefused::FormatNotDecided);
+        }
+        if readable.apply.has_decided_writes() {
+            return Err(CheckRefused::WritesForGovernance);
         }
         if let Some(Governance { tables, .. }) = &governance {
             readable.apply = Apply::one(block.header.first_seqno, &governance::worker_writes(&parent.tables, tables));

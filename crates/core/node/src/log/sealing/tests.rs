@@ -67,6 +67,16 @@ fn only_packed_blocks_have_abridged_writes() {
 }
 
 #[test]
+fn no_leader_sets_the_horizon_or_the_size_of_runs() {
+    for map in [synod_kv::HORIZON, synod_kv::RUN_BYTES] {
+        let mut writes = synod_kv::WriteSet::default();
+        writes.put(map.name(), &b""[..], 9_u64.to_bytes());
+        let (checker, parent, record) = block_under(session_keys(1), writes.to_bytes());
+        assert!(matches!(checker.check(&record, &parent), Err(CheckRefused::WritesForGovernance)));
+    }
+}
+
+#[test]
 fn no_transaction_follows_the_vote_for_hybrid_keys_in_a_classical_epoch() {
     let mut writes = synod_kv::WriteSet::default();
     let (checker, parent, record) = block_with_salt(session_keys(1), writes.to_bytes(), true);
