@@ -458,6 +458,7 @@ impl Node {
         if !self.stopped {
             self.cx.check_disk(now);
             self.health.review(now, &mut self.cx);
+            self.validation.release_states(now, &mut self.cx);
         }
         self.drain_effects(now);
         steps::advance(now, self);

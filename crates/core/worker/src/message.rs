@@ -31,6 +31,11 @@ pub enum ToWorker {
     },
     /// Keeps the committed state for [`crate::Worker::snapshot_at`]. The worker keeps the last [`crate::KEPT_STATES_MAX`] ones.
     Keep,
+    /// Drops the kept states up to this seqno. They would keep replaced and deleted files of history on the disk.
+    Release {
+        /// The seqno of the last state to drop.
+        upto: Seqno,
+    },
     /// Like [`ToWorker::Execute`], for a packed block: with what followers have computed for some calls, and with
     /// [abridged](crate::Adapter::abridge) results.
     ExecutePacked(Execute, Speculations),

@@ -121,6 +121,7 @@ impl Worker {
             }
             ToWorker::Commit { upto } => self.commit(upto),
             ToWorker::Keep => self.keep(),
+            ToWorker::Release { upto } => self.kept.retain(|(seqno, _)| *seqno > upto),
         }
         None
     }
@@ -297,8 +298,6 @@ impl Worker {
     pub fn commit_unpublished(&mut self, upto: Seqno) -> impl FnOnce() + Send + use<> {
         let is_new = upto != self.layers.committed_seqno();
         let committed = is_new.then(|| Committed { seqno: upto, state: self.layers.commit(upto).clone() });
-        // Such a state would keep the deleted files of history on the disk.
-        self.kept.retain(|(seqno, _)| self.layers.committed().check_retained(*seqno).is_ok());
         let reader = self.reader();
         move || committed.into_iter().for_each(|committed| reader.publish(committed))
     }

@@ -67,6 +67,8 @@ struct Kept {
     next: LogIndex,
     seqno: Seqno,
     time: Time,
+    /// When the worker drops it, by this node's clock; `None` until the end of the current event.
+    released_at: Option<Time>,
 }
 
 /// An append whose new entries are checked in all other respects.
@@ -104,6 +106,9 @@ const KEEP_EVERY_BYTES: usize = RETAINED_BYTES_MAX / (KEPT_STATES_MAX + 1);
 
 /// After how much time it does so, because an old state keeps replaced files of history on disk.
 const KEEP_EVERY: Duration = Duration::from_secs(60);
+
+/// How long a deletion of old history waits for a kept state, also if no block follows.
+const KEPT_TIME_MAX: Duration = KEEP_EVERY.saturating_mul(KEPT_STATES_MAX as u32);
 
 impl Validation {
     /// Queues an append while a sample is being executed. Returns whether `message` is one.
@@ -182,7 +187,7 @@ impl Validation {
             return;
         }
         let tip = &cx.log().chain.committed().tip;
-        let committed = Kept { next: tip.index.next(), seqno: tip.seqno, time: tip.time };
+        let committed = Kept { next: tip.index.next(), seqno: tip.seqno, time: tip.time, released_at: None };
         let Some(base) = self.kept.iter().copied().chain([committed]).rfind(|kept| kept.next <= header.index) else {
             return;
         };
@@ -263,6 +268,7 @@ impl Validation {
                 next: position.record.index,
                 seqno: Seqno(position.record.first_seqno.0 - 1),
                 time,
+                released_at: None,
             });
             self.grown = 0;
             self.required = self.required.split_off(&self.kept[0].next);
@@ -276,6 +282,17 @@ impl Validation {
             self.required.insert(position.record.index, requirements(position));
         }
         self.grown += position.record.payload.len();
+    }
+
+    /// Has the worker drop the states that it has kept for [`KEPT_TIME_MAX`], once the network deletes old history.
+    pub fn release_states(&mut self, now: Time, cx: &mut Context) {
+        for kept in &mut self.kept {
+            kept.released_at.get_or_insert(now.after(KEPT_TIME_MAX));
+        }
+        let is_expired = |kept: &mut Kept| kept.released_at.is_some_and(|released_at| released_at <= now);
+        while let Some(oldest) = self.kept.pop_front_if(|oldest| is_expired(oldest) && has_horizon(cx)) {
+            cx.emit(Action::Worker(ToWorker::Release { upto: oldest.seqno }));
+        }
     }
 }
 
@@ -298,6 +315,11 @@ impl Executions for Validation {
     fn has_executed(&self, cx: &Context, index: LogIndex) -> bool {
         !cx.log().chain.uncommitted().any(|position| position.tip.index <= index && self.is_unchecked(position))
     }
+}
+
+fn has_horizon(cx: &Context) -> bool {
+    let tables = Tables::new(&cx.log().chain.committed().tables);
+    tables.horizon().expect("governance has read and written the tables").is_some()
 }
 
 /// The positions of the new `entries`.

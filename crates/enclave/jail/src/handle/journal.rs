@@ -86,7 +86,7 @@ impl Journal {
             Command::Apply(apply) => return self.layers.push_back(apply.clone()),
             Command::Commit(upto) => return self.layers.retain(|layer| layer.first_seqno > *upto),
             Command::Truncate(to) => return self.truncate(*to),
-            Command::Keep | Command::Snapshot | Command::Reexecute(_) => return,
+            Command::Keep | Command::Release(_) | Command::Snapshot | Command::Reexecute(_) => return,
         };
         self.executions.push_back(Execution { env, command, is_dropped: false, crashes: 0, is_fatal: false });
     }
@@ -262,6 +262,7 @@ pub fn command(message: ToWorker) -> Command {
         ToWorker::Truncate { to } => Command::Truncate(to),
         ToWorker::Commit { upto } => Command::Commit(upto),
         ToWorker::Keep => Command::Keep,
+        ToWorker::Release { upto } => Command::Release(upto),
         ToWorker::Restore(_) => unreachable!("a snapshot goes to the loader entry by entry"),
     }
 }

@@ -68,6 +68,7 @@ pub enum Command {
     Truncate(Seqno),
     Commit(Seqno),
     Keep,
+    Release(Seqno),
     /// Sends the committed state on the channel for snapshots.
     Snapshot,
     /// Begins a re-execution on the state after this transaction.
@@ -129,6 +130,7 @@ encode_variants! {
         6 => Keep,
         7 => Snapshot,
         8 => Reexecute(base),
+        9 => Release(upto),
     }
     Reexecute {
         0 => Execute { env, calls: List(ANY), packed, is_bounded },

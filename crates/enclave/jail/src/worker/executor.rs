@@ -139,6 +139,7 @@ fn change_state(worker: &mut Worker, command: Command) -> Option<Executed> {
         Command::Truncate(to) => worker.handle(ToWorker::Truncate { to }),
         Command::Commit(upto) => worker.handle(ToWorker::Commit { upto }),
         Command::Keep => worker.handle(ToWorker::Keep),
+        Command::Release(upto) => worker.handle(ToWorker::Release { upto }),
         Command::Snapshot | Command::Reexecute(_) => None,
     }
 }
