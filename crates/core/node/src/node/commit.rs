@@ -1,7 +1,7 @@
 //! What leaders and followers do when the engine appends, truncates or commits entries.
 
 use synod_consensus::Append;
-use synod_governance::Event;
+use synod_governance::Tables;
 use synod_governance::protocol::Feature;
 use synod_ledger::BlockKind;
 use synod_types::boundary::{EntryKind, LogRecord, Ticket};
@@ -127,15 +127,7 @@ impl Node {
             // The lost co-signers cannot confirm an earlier snapshot to the nodes that join now.
             self.snapshots.make_due();
         }
-        if position
-            .events
-            .iter()
-            .flat_map(|events| events.iter())
-            .any(|event| matches!(event, Event::HorizonMoved { .. }))
-        {
-            // Older snapshots list the files that are to be deleted.
-            self.snapshots.make_due();
-        }
+        self.schedule_snapshot_for_deletion(position);
         self.compare_state(position);
         self.requests.table.forget(position.age);
         self.cx.emit(Action::Worker(ToWorker::Commit { upto: upto.seqno }));
@@ -153,6 +145,21 @@ impl Node {
             for (waiting, result) in layer.readers {
                 self.requests.respond(waiting, result);
             }
+        }
+    }
+
+    /// Makes a snapshot due if the committed block `position` moves the horizon, and now and then until all nodes have confirmed the
+    /// deletion. Older snapshots list the files that are to be deleted.
+    fn schedule_snapshot_for_deletion(&mut self, position: &Position) {
+        let tables = Tables::new(&position.tables);
+        let moved = tables.horizon().expect("governance has read and written the tables");
+        let is_time_to_repeat = self.snapshots.note_time(position.tip.time, moved.map(|moved| Time(moved.time)));
+        let is_unconfirmed = || {
+            let status = tables.retention_status().expect("governance has read and written the tables");
+            status.is_some_and(|status| !status.unconfirmed.is_empty())
+        };
+        if moved.is_some_and(|moved| moved.seqno == position.tip.seqno.0) || (is_time_to_repeat && is_unconfirmed()) {
+            self.snapshots.make_due();
         }
     }
 

@@ -198,7 +198,7 @@ impl Start {
         };
         // The ledger after the snapshot may contain the digest that the leader announced.
         self.node.snapshots.ended(Some(checkpoint));
-        self.node.snapshots.set_grown(state.grown);
+        self.node.snapshots.continue_after(state.grown, position.tip.time);
         self.copy = is_copy.then_some(position.tip.index);
         let cosigners = position.snapshot_cosigners();
         self.snapshot_facts =

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use synod_ledger::Checkpoint;
-use synod_types::LogIndex;
+use synod_types::{LogIndex, Time};
 
 /// The growth of the log since the last snapshot, and the state in it.
 #[derive(Clone, Copy, Debug, Default)]
@@ -25,6 +25,8 @@ pub struct Schedule {
     is_confirmed: bool,
     /// The entry of the last state that was announced at a time when this node could not trust that.
     doubted: Option<LogIndex>,
+    /// The time of the last committed block with transactions.
+    block_time: Time,
 }
 
 /// A start applies some 10 MB of the smallest blocks a second. With this growth, it needs a fortieth of a lease for them.
@@ -32,6 +34,9 @@ const BYTES_PER_SECOND_OF_LEASE: u64 = 256 << 10;
 
 /// How far an announced state may exceed twice this node's last one, in bytes. A lying leader can delay a snapshot by that much.
 const UNEXPLAINED_BYTES_MAX: u64 = 1 << 30;
+
+/// The time from a move of the horizon to the second snapshot for it. Each later pause is as long as all before.
+const DELETION_RETRY_DELAY_MIN: Duration = Duration::from_secs(60);
 
 impl Schedule {
     /// Sets the minimum growth between snapshots, in bytes.
@@ -51,6 +56,17 @@ impl Schedule {
         if self.grown >= interval.max(announced.map_or(0, |checkpoint| checkpoint.size)) {
             self.make_due();
         }
+    }
+
+    /// Notes the `time` of a committed block, and returns whether it is time to repeat the snapshot for a horizon that has `moved` then.
+    ///
+    /// A node misses the first one if it is still writing another. It cannot take one by itself, because only those of the leader get confirmed.
+    pub fn note_time(&mut self, time: Time, moved: Option<Time>) -> bool {
+        let earlier = std::mem::replace(&mut self.block_time, time);
+        let Some(moved) = moved else { return false };
+        // `None` before the first repetition, which counts as less than any number.
+        let attempt = |time: Time| (time.since(moved).as_secs() / DELETION_RETRY_DELAY_MIN.as_secs()).checked_ilog2();
+        attempt(time) > attempt(earlier)
     }
 
     /// Makes a snapshot due, unless this node takes none. The next interval begins here.
@@ -82,9 +98,10 @@ impl Schedule {
         self.grown
     }
 
-    /// Continues after this growth.
-    pub const fn set_grown(&mut self, grown: u64) {
+    /// Continues after this growth, and after a block of this `time`.
+    pub const fn continue_after(&mut self, grown: u64, time: Time) {
         self.grown = grown;
+        self.block_time = time;
     }
 
     /// The state in the last snapshot, if it is newer than the last checkpoint in the log: as leader, this node announces it.
@@ -153,6 +170,14 @@ mod tests {
         assert!(!schedule.begin_if_due(), "a large one is due later");
         schedule.note_block(5_000, checkpoint(1, 1, 10_000), None);
         assert!(schedule.begin_if_due());
+    }
+
+    #[test]
+    fn the_pauses_between_the_snapshots_for_a_deletion_double() {
+        let at = |seconds| Time(0).after(Duration::from_secs(seconds));
+        let mut schedule = Schedule::default();
+        let repeats = |seconds: &u64| schedule.note_time(at(1_000 + seconds), Some(at(1_000)));
+        assert_eq!(Vec::from_iter((0..600).chain([9_000, 9_001]).filter(repeats)), [60, 120, 240, 480, 9_000]);
     }
 
     #[test]
