@@ -13,6 +13,9 @@
 //!
 //! The block that moves the horizon ends a run. The result depends only on the files that all nodes list after that run, and not on how far
 //! the merges of a node have come.
+//!
+//! The entries that stay may be in an archive that is offline. The store then goes on to write runs up to the next deletion, which is usually a week away. It merges
+//! nothing, and offers no files for a snapshot, because a start from there would miss the deletion.
 
 use std::io;
 use std::sync::Arc;
@@ -27,15 +30,23 @@ use crate::manifest::{LEVEL_MAX, Manifest};
 use crate::segments::Segments;
 use crate::store::{Committed, Store};
 
+/// A deletion whose run is written, and whose older files are still there.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DueDeletion {
+    pub run: u64,
+    horizon: Seqno,
+}
+
 impl Store {
-    /// Writes `memtable`, which is the run `run`, and deletes the files before `horizon`. After an error, neither has happened.
-    pub(crate) fn write_and_delete(
+    /// Writes `memtable`, which is the run `run`. The deletion of the files before `horizon` is then [due](Self::delete).
+    pub(crate) fn write_before_deletion(
         &mut self,
         memtable: &Memtable,
         run: u64,
         horizon: Seqno,
         state: Committed<'_>,
     ) -> io::Result<()> {
+        assert!(self.due_deletion.is_none(), "deletions happen in order");
         // Which maps go to a segment depends on the older files. Other nodes have decided that before this deletion.
         while self.is_converting() {
             self.convert_segment(state)?;
@@ -43,20 +54,35 @@ impl Store {
         while let Some(files) = (0..SEGMENT_LEVEL).find_map(|level| self.inventory.due_merge(level)) {
             self.merge(&files, state)?;
         }
+        let file = self.write_file(memtable, run)?;
+        self.inventory.add_run(file);
+        self.due_deletion = Some(DueDeletion { run, horizon });
+        Ok(())
+    }
 
-        let mut written = vec![self.write_file(memtable, run)?];
-        let mut after = self.inventory.clone();
-        after.add_run(Arc::clone(&written[0]));
+    /// Whether a deletion is due, and has not succeeded yet.
+    pub const fn awaits_deletion(&self) -> bool {
+        self.due_deletion.is_some()
+    }
+
+    /// Carries out the deletion that is due. After an error, it stays due.
+    pub(crate) fn delete(&mut self, DueDeletion { run, horizon }: DueDeletion) -> io::Result<()> {
+        let mut written = Vec::new();
+        let mut after = self.inventory.upto_run(run);
         if let Err(error) = self.delete_from(&mut after, horizon, &mut written) {
             self.retire(written);
             return Err(error);
         }
+        let later_runs = self.inventory.0.merging.iter().filter(|file| file.span.last_run > run);
+        later_runs.for_each(|file| after.add_run(Arc::clone(file)));
 
         let before = std::mem::replace(&mut self.inventory, after);
         let is_gone = |file: &&Arc<SortedFile>| !self.inventory.0.all().any(|other| Arc::ptr_eq(file, other));
         let gone: Vec<_> = before.0.all().filter(is_gone).cloned().collect();
         self.retire(gone);
-        self.latest.keep_before_deletion(before);
+        self.latest.keep_before_deletion(before.upto_run(run - 1));
+        self.due_deletion = None;
+        self.publish();
         Ok(())
     }
 

@@ -75,6 +75,14 @@ impl Inventory {
         self.0.merging.push(file);
     }
 
+    /// These files without the runs after `run`, none of which has been merged.
+    pub fn upto_run(&self, run: u64) -> Self {
+        let mut earlier = self.clone();
+        earlier.0.merging.retain(|file| file.span.last_run <= run);
+        earlier.0.runs = Some(Runs { complete: run, open_bytes: 0 });
+        earlier
+    }
+
     /// The files after the last written run.
     pub fn current(&self) -> Manifest {
         self.0.runs.map_or_else(|| self.0.clone(), |runs| self.select(runs).expect("all these runs were written"))
@@ -122,6 +130,8 @@ pub struct Latest(Arc<Mutex<Published>>);
 struct Published {
     current: Arc<SortedFiles>,
     inventory: Inventory,
+    /// The run after which a deletion is due, and has not happened yet.
+    due_deletion: Option<u64>,
     /// The complete runs of the states that wait for their files.
     pending: Vec<Weak<u64>>,
     /// The files from before each deletion that such a state precedes, oldest first.
@@ -137,6 +147,7 @@ impl Latest {
         Self(Arc::new(Mutex::new(Published {
             current,
             inventory,
+            due_deletion: None,
             pending: Vec::new(),
             before_deletions: Vec::new(),
             completed: Vec::new(),
@@ -175,14 +186,16 @@ impl Latest {
         self.lock().before_deletions.push(inventory);
     }
 
-    /// Publishes `inventory`, after it has taken out the files that are no longer needed. Returns these.
-    pub(crate) fn publish(&self, inventory: &mut Inventory) -> Vec<Arc<SortedFile>> {
+    /// Publishes `inventory`, after it has taken out the files that are no longer needed. Returns these. `due_deletion` is the
+    /// run after which it still awaits a deletion.
+    pub(crate) fn publish(&self, inventory: &mut Inventory, due_deletion: Option<u64>) -> Vec<Arc<SortedFile>> {
         // Outside the lock, for which each block waits.
         let listed = inventory.current();
         let mut published = self.lock();
         published.pending.retain(|runs| runs.strong_count() > 0);
         let pending = published.pending.iter().filter_map(Weak::upgrade).map(|runs| *runs);
-        let oldest_needed = pending.fold(listed.complete_runs(), u64::min);
+        let oldest_needed = pending.chain(due_deletion.map(|run| run - 1)).fold(listed.complete_runs(), u64::min);
+        published.due_deletion = due_deletion;
         published.before_deletions.retain(|earlier| earlier.0.complete_runs() >= oldest_needed);
         let replaced = inventory.take_replaced(oldest_needed);
         published.current = Arc::new(SortedFiles { pages: Arc::clone(&published.current.pages), listed });
@@ -205,7 +218,7 @@ impl PendingState {
             || self.files().is_some_and(|files| files.listed.is_agreed || !files.listed.own.is_empty())
     }
 
-    /// The state with the files that the store has now; `None` while one of its complete runs is only in memory.
+    /// The state with the files that the store has now; `None` while one of its complete runs is only in memory, or awaits a deletion.
     pub fn settle(&self) -> Option<State> {
         if self.state.runs().is_none() {
             return Some(self.state.clone());
@@ -216,6 +229,9 @@ impl PendingState {
     fn files(&self) -> Option<SortedFiles> {
         let runs = self.state.runs()?;
         let published = self.latest.lock();
+        if published.due_deletion.is_some_and(|run| run <= runs.complete) {
+            return None;
+        }
         let earlier = published.before_deletions.iter().find(|earlier| earlier.0.complete_runs() >= runs.complete);
         let inventory = earlier.unwrap_or(&published.inventory).clone();
         let pages = Arc::clone(&published.current.pages);

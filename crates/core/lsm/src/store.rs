@@ -10,6 +10,7 @@ use synod_types::boundary::SealedFiles;
 use synod_types::{DecodeError, Seqno};
 
 use crate::archiving::{HistoryReaders, is_archivable};
+use crate::deletion::DueDeletion;
 use crate::file::{FILES_PER_LEVEL, KeyRange, Pages, SEGMENT_LEVEL, SortedFile, Span, runs_at};
 use crate::files::SortedFiles;
 use crate::inventory::{Inventory, Latest};
@@ -37,6 +38,7 @@ pub struct Store {
     pub(crate) readers: Option<HistoryReaders>,
     /// Whether the current flush interrupts a conversion.
     pub(crate) is_within_conversion: bool,
+    pub(crate) due_deletion: Option<DueDeletion>,
 }
 
 /// A file that only older states or snapshots use.
@@ -112,6 +114,7 @@ impl Store {
             is_continued,
             readers: None,
             is_within_conversion: false,
+            due_deletion: None,
         };
         store.remove_unused();
         Ok(store)
@@ -157,7 +160,18 @@ impl Store {
     /// # Errors
     /// As [`Self::flush`].
     pub fn flush_at_start(&mut self, state: &dyn Fn() -> State) -> io::Result<()> {
-        self.try_flush_below(if self.is_continued { 0 } else { LEVEL_MAX }, state)
+        if !self.is_continued {
+            return self.try_flush_below(LEVEL_MAX, state);
+        }
+        self.try_flush_below(0, state)?;
+        // The run of a deletion would keep all later ones in memory. The deletion itself stays due.
+        if let Some(memtable) = self.next_memtable(state).filter(begins_deletion)
+            && !self.awaits_deletion()
+            && !self.is_converting()
+        {
+            self.write(&memtable, state)?;
+        }
+        self.try_flush_below(0, state)
     }
 
     /// Lets the next flush try again what has failed.
@@ -180,18 +194,31 @@ impl Store {
 
     /// Merges only files of levels below this one.
     pub(crate) fn flush_below(&mut self, level: u8, state: Committed<'_>) -> io::Result<()> {
+        // A deletion must not overtake a merge into a segment or a conversion, whose results depend on the older files.
+        let may_delete = level >= SEGMENT_LEVEL && !self.is_within_conversion;
+        let mut deleted = Ok(());
         loop {
-            let next = state().full_memtables().iter().find(|full| full.upto() > self.inventory.0.upto()).cloned();
-            // A deletion must not overtake a merge into a segment or a conversion, whose results depend on the older files.
-            let may_delete = level >= SEGMENT_LEVEL && !self.is_within_conversion;
-            if let Some(memtable) = next.filter(|next| may_delete || !matches!(next.cut(), Cut::Deletion { .. })) {
+            let awaits_deletion = self.awaits_deletion();
+            if let Some(deletion) = self.due_deletion
+                && may_delete
+                && deleted.is_ok()
+            {
+                deleted = self.delete(deletion);
+            } else if let Some(memtable) = self.next_memtable(state)
+                && (!begins_deletion(&memtable) || (may_delete && !awaits_deletion))
+            {
                 self.write(&memtable, state)?;
-            } else if let Some(files) = self.due_merge(level) {
+            } else if !awaits_deletion && let Some(files) = self.due_merge(level) {
                 self.merge(&files, state).inspect_err(|_| self.failed_levels.extend([files[0].span.level]))?;
             } else {
-                return Ok(());
+                return deleted;
             }
         }
+    }
+
+    /// The oldest full memtable that is in no file yet.
+    fn next_memtable(&self, state: Committed<'_>) -> Option<Memtable> {
+        state().full_memtables().iter().find(|full| full.upto() > self.inventory.0.upto()).cloned()
     }
 
     fn write(&mut self, memtable: &Memtable, state: Committed<'_>) -> io::Result<()> {
@@ -211,7 +238,7 @@ impl Store {
                 let file = self.write_file(memtable, run)?;
                 self.inventory.add_run(file);
             }
-            Cut::Deletion { run, horizon } => self.write_and_delete(memtable, run, horizon, state)?,
+            Cut::Deletion { run, horizon } => self.write_before_deletion(memtable, run, horizon, state)?,
         }
         self.publish();
         Ok(())
@@ -313,7 +340,7 @@ impl Store {
     }
 
     pub(crate) fn publish(&mut self) {
-        let replaced = self.latest.publish(&mut self.inventory);
+        let replaced = self.latest.publish(&mut self.inventory, self.due_deletion.map(|due| due.run));
         self.retire(replaced);
     }
 
@@ -366,4 +393,8 @@ impl Store {
             is_used
         });
     }
+}
+
+fn begins_deletion(memtable: &Memtable) -> bool {
+    matches!(memtable.cut(), Cut::Deletion { .. })
 }

@@ -127,6 +127,35 @@ fn entries_that_calls_read_stay_in_few_files() {
 }
 
 #[test]
+fn runs_leave_memory_while_a_deletion_cannot_read_its_files() {
+    let [mut cut_off, mut other] = [(); 2].map(|()| Node::reading(SALES));
+    for node in [&mut cut_off, &mut other] {
+        node.begin_runs(256);
+        node.sell_many(300);
+        node.settle();
+        // No page is cached afterwards.
+        node.restart();
+        node.move_horizon(290);
+    }
+    *cut_off.disk.is_unreadable.lock().unwrap() = true;
+    for _ in 0..200 {
+        cut_off.sell();
+        cut_off.store.forget_failures();
+        assert!(cut_off.flush().is_err() && cut_off.store.awaits_deletion());
+        assert!(cut_off.layers.committed().full_memtables().len() <= 2);
+    }
+    assert!(cut_off.store.latest().keep_for(cut_off.layers.committed().clone()).settle().is_none());
+    *cut_off.disk.is_unreadable.lock().unwrap() = false;
+    other.sell_many(200);
+    for node in [&mut cut_off, &mut other] {
+        node.settle();
+        node.restart();
+        node.check_deletion();
+    }
+    assert_eq!(cut_off.described(), other.described());
+}
+
+#[test]
 fn earlier_values_before_the_horizon_are_refused() {
     let mut node = Node::reading(&[]);
     node.begin_runs(256);

@@ -30,6 +30,7 @@ struct Disk {
     writes: Mutex<Option<usize>>,
     reads: AtomicUsize,
     archivable: Mutex<BTreeMap<u64, bool>>,
+    is_unreadable: Mutex<bool>,
 }
 
 impl Disk {
@@ -68,6 +69,9 @@ impl SealedFiles for Disk {
 
     fn read(&self, number: u64, offset: u64, size: usize) -> io::Result<Untrusted<Bytes>> {
         self.reads.fetch_add(1, Ordering::Relaxed);
+        if *self.is_unreadable.lock().unwrap() {
+            return Err(ErrorKind::TimedOut.into());
+        }
         let files = self.files.lock().unwrap();
         let part =
             files.get(&number).ok_or(ErrorKind::NotFound)?.get(offset as usize..).and_then(|rest| rest.get(..size));

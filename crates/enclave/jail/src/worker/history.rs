@@ -104,7 +104,11 @@ impl HistoryStore {
 
     fn flush(&mut self, reader: &Reader, flush: Flush) {
         if let Err(error) = flush(&mut self.store, &|| reader.latest().state.clone()) {
-            tracing::warn!(target: LOG_TARGET, %error, "history stays in memory, because its files cannot be read or written");
+            if self.store.awaits_deletion() {
+                tracing::warn!(target: LOG_TARGET, %error, "old history stays, and no snapshot is taken, because its files cannot be read or written");
+            } else {
+                tracing::warn!(target: LOG_TARGET, %error, "history stays in memory, because its files cannot be read or written");
+            }
         }
     }
 }
