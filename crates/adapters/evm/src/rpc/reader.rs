@@ -291,7 +291,7 @@ impl<'a> Reader<'a> {
                 return Ok(Some(number));
             }
         }
-        Ok(None)
+        Ok(self.store.kept_block_zero()?.filter(|block| block.hash == hash).map(|_| 0))
     }
 
     /// The hash of the block `number`. The state has the last 256 hashes, even if their blocks are no longer available.

@@ -62,12 +62,16 @@ pub(crate) struct Settings {
     revision: Option<u8>,
 }
 
+/// The first revision under which a new instance keeps its block 0 in the state, where no deletion reaches it.
+const BLOCK_ZERO_REVISION: u8 = 4;
+
 /// The latest revision of what calls do. Validators that lack one would accuse a leader that follows it, so members must decide it.
 ///
 /// Revision 2 adds imports in steps, and calls from private contracts to public ones. Revision 3 makes those calls from an address of the
 /// privacy group, instead of the zero address, and adds [access rules](crate::access_rules). It also lets imports grow,
 /// follows more rules of Besu and GoQuorum, and continues in seconds after a block that counts nanoseconds. Revision 4 closes leaks in access rules, and
-/// lets contracts with constant gas work within the stipend of `transfer`. It also indexes confidential events by the accounts that they name.
+/// lets contracts with constant gas work within the stipend of `transfer`. It also indexes confidential events by the accounts that they name,
+/// and keeps block 0 of a new instance in the state.
 pub const REVISION: u8 = 4;
 
 #[derive(Debug, Deserialize)]
@@ -268,7 +272,11 @@ impl LiveInstance {
         put_instance(tx, &self.name, &instance);
         let chain = Chain::new(&self.name, instance);
         self.alloc.write(tx, &chain.maps);
-        chain.put_head(tx, &empty_block(&chain.instance, 0, self.timestamp.0));
+        let block_zero = empty_block(&chain.instance, 0, self.timestamp.0);
+        chain.put_head(tx, &block_zero);
+        if store::revision(tx) >= BLOCK_ZERO_REVISION {
+            tx.put(&chain.maps.meta, store::BLOCK_ZERO, block_zero.encode());
+        }
         Ok(())
     }
 

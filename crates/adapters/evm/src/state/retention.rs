@@ -5,7 +5,8 @@
 //!
 //! Two older blocks get special treatment, because tools need them:
 //!
-//! - Block 0 of a live instance follows from the settings alone. It is served as long as its record or its hash is known.
+//! - Block 0 of a live instance stays in the state. That of an instance from before revision 4 is served as long as its record or its
+//!   hash is known.
 //! - The head of an idle instance has a [stand-in](Retention::head_stand_in).
 
 use std::cell::Cell;
@@ -143,8 +144,11 @@ impl<'a> Retention<'a> {
         Ok(first)
     }
 
-    /// `None` if the state no longer has the hash of block 0, or if members have since changed the gas limit of blocks.
+    /// `None` for an older instance whose state no longer has the hash of block 0, or whose gas limit members have changed since.
     fn rebuild_block_zero(&self) -> Result<Option<Block>, StateError> {
+        if let Some(kept) = self.store.kept_block_zero()? {
+            return Ok(Some(kept));
+        }
         let Some(known) = self.store.ancestor(0)? else { return Ok(None) };
         let block = empty_block(self.instance, 0, known.timestamp);
         Ok((block.hash == known.hash).then_some(block))

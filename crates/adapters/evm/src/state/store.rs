@@ -24,6 +24,9 @@ use crate::meter::Meter;
 
 /// Key in the meta map: the number of the latest closed block, big-endian.
 pub(crate) const HEAD: &[u8] = b"head";
+
+/// Key in the meta map: the record of block 0, if the instance was created under revision 4 or a later one.
+pub(crate) const BLOCK_ZERO: &[u8] = b"block 0";
 /// Key in the meta map: the current block of a historic instance, as a [`Block`] without results.
 pub(crate) const OPEN: &[u8] = b"open";
 /// Key in the meta map: the progress of the open block, as [`crate::chain::Progress`].
@@ -187,6 +190,11 @@ impl<'a, L: Lookup> Store<'a, L> {
     pub(crate) fn block(&self, number: u64) -> Result<Option<Block>, StateError> {
         let record = self.maps.blocks.get(self.view, &number.to_be_bytes())?;
         record.map(|record| Block::decode(record.as_slice())).transpose()
+    }
+
+    /// Block 0 as the state keeps it: see [`BLOCK_ZERO`].
+    pub(crate) fn kept_block_zero(&self) -> Result<Option<Block>, StateError> {
+        self.view.get(&self.maps.meta, BLOCK_ZERO).map(|record| Block::decode(record.as_slice())).transpose()
     }
 
     /// The first stored block with a number from `from` to `to`, inclusive.

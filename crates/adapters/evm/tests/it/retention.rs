@@ -24,7 +24,10 @@ struct World {
 
 impl World {
     fn new() -> Self {
-        let mut network = token::network(&[Wallet::new(1)]);
+        Self::on(token::network(&[Wallet::new(1)]))
+    }
+
+    fn on(mut network: Network) -> Self {
         let token = token::deploy(&mut network, &Wallet::new(1));
         let mut world = Self { network, token, nonce: 1, old_transfer: Value::Null };
         world.transfer();
@@ -156,9 +159,13 @@ fn earliest_is_the_first_available_block() {
 }
 
 #[test]
-fn block_zero_stays_while_its_hash_is_known() {
-    for loss in LOSSES {
-        let mut world = World::new();
+fn block_zero_stays() {
+    // The state keeps the hashes of 256 blocks. Before revision 4, block 0 needs its hash.
+    for (loss, revision, transfers) in LOSSES.into_iter().flat_map(|loss| [(loss, 3, 0), (loss, 4, 260)]) {
+        let alloc = json!({Wallet::new(1).address.to_string(): {"balance": "0xde0b6b3a7640000"}});
+        let instance = json!({"name": "main", "chain_id": CHAIN_ID, "alloc": alloc});
+        let mut world = World::on(Network::new(&json!({"instances": [instance], "revision": revision})));
+        (0..transfers).for_each(|_| drop(world.transfer()));
         let genesis = world.network.result("eth_getBlockByNumber", json!(["0x0", true]));
         let config = world.network.result("eth_config", json!([]));
         world.network.move_horizon(loss);
