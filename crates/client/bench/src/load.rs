@@ -297,7 +297,7 @@ const BUSY_PAUSE: Duration = Duration::from_millis(20);
 const RECONNECT_FOR: Duration = Duration::from_secs(30);
 
 /// How long one node may take to accept a connection.
-const CONNECT_WITHIN: Duration = Duration::from_secs(5);
+pub(crate) const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 
 /// The pause between two nodes.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);

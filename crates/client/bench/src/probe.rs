@@ -8,10 +8,12 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use synod_client::{Client, Connection, LinkError, Purpose, Request};
+use synod_client::{Client, Connection, LinkError, NodeEntry, Purpose, Request};
 use synod_types::TxId;
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
+use crate::load::CONNECT_WITHIN;
 use crate::stats::Tally;
 
 /// Probes every node for a sample of transactions.
@@ -28,7 +30,7 @@ impl Prober {
     pub(crate) async fn new(client: Client, tally: Rc<RefCell<Tally>>) -> Rc<Self> {
         let mut connections = Vec::new();
         for node in client.nodes() {
-            connections.push(client.connect(&node, Purpose::Application).await.ok().map(Connection::drive));
+            connections.push(connect(&client, &node).await.ok());
         }
         let (next_at, in_flight) = (Cell::new(Instant::now()), Cell::new(0));
         Rc::new(Self { client, connections: RefCell::new(connections), next_at, in_flight, tally })
@@ -70,7 +72,7 @@ impl Prober {
             asked.spawn_local(async move {
                 let connection = match connection.filter(Connection::is_open) {
                     Some(connection) => connection,
-                    None => Connection::drive(client.connect(&node, Purpose::Application).await?),
+                    None => connect(&client, &node).await?,
                 };
                 let answer = connection.send(Request::get(PROBE_PATH).at_least(txid)).await?;
                 Ok::<_, LinkError>((place, connection, answer))
@@ -103,3 +105,9 @@ const LAST_PROBES_WAIT: Duration = Duration::from_secs(10);
 
 /// The maximum number of pending probes, because lagging nodes delay theirs.
 const IN_FLIGHT_MAX: usize = 64;
+
+/// A frozen node accepts the connection, and never completes the handshake.
+async fn connect(client: &Client, node: &NodeEntry) -> Result<Connection, LinkError> {
+    let link = timeout(CONNECT_WITHIN, client.connect(node, Purpose::Application)).await;
+    link.unwrap_or(Err(LinkError::TimedOut)).map(Connection::drive)
+}
