@@ -205,12 +205,22 @@ impl<'a, B: Backend> Explorer<'a, B> {
         &self,
         claim: &'static str,
         subject: impl Debug,
+        holds: impl AsyncFnMut() -> Checked<bool>,
+    ) -> Checked {
+        self.expect_within(B::PATIENCE, claim, subject, holds).await
+    }
+
+    async fn expect_within(
+        &self,
+        patience: Duration,
+        claim: &'static str,
+        subject: impl Debug,
         mut holds: impl AsyncFnMut() -> Checked<bool>,
     ) -> Checked {
-        let until = self.backend.now() + B::PATIENCE;
+        let until = self.backend.now() + patience;
         while !holds().await? {
             if self.backend.now() >= until {
-                return violated(claim, format!("{subject:?}, after {:?}", B::PATIENCE));
+                return violated(claim, format!("{subject:?}, after {patience:?}"));
             }
             self.pause().await?;
         }

@@ -1,5 +1,7 @@
 //! The operations of the guides "Archive" and "Retention".
 
+use std::time::Duration;
+
 use synod_types::NodeId;
 use synod_types::protocol::Feature;
 
@@ -8,6 +10,9 @@ use crate::backend::{Backend, Method, Request, Stop};
 use crate::consortium::Action;
 use crate::record::{Place, Record};
 use crate::violation::{Checked, violated};
+
+/// A node that checks accusations keeps earlier states this long, and with them the deleted files. The guide names this delay.
+const KEPT_STATE_TIME_MAX: Duration = Duration::from_secs(120);
 
 impl<B: Backend> Explorer<'_, B> {
     pub(super) async fn archive(&self, node: NodeId) -> Checked<Outcome> {
@@ -38,13 +43,19 @@ impl<B: Backend> Explorer<'_, B> {
             return Ok(Outcome::Skipped);
         }
         self.fill_ledger_file().await?;
-        let is_deleted = async || {
-            // A node deletes once it has a later snapshot.
+        // A node agrees to a horizon, and deletes, only once it has a later snapshot.
+        let progress = async || {
             self.write_filler().await?;
-            let deletion = self.backend.deletion().await?;
-            Ok(deletion.is_confirmed && record.txid.seqno < deletion.horizon)
+            self.backend.deletion().await
         };
-        self.expect("all nodes delete what has outlived the retention period", &record, is_deleted).await?;
+        let has_moved = async || Ok(record.txid.seqno < progress().await?.horizon);
+        let patience = B::PATIENCE + KEPT_STATE_TIME_MAX;
+        self.expect_within(patience, "the horizon passes what has outlived the period", &record, has_moved).await?;
+        // Under a period of seconds, the quicker nodes would move the horizon again before the others have confirmed it.
+        self.set(Action::SetRetention(false)).await?;
+        let is_confirmed = async || Ok(progress().await?.is_confirmed);
+        self.expect_within(patience, "all nodes delete what precedes the horizon", &record, is_confirmed).await?;
+        self.try_to_decide(&[Action::SetRetention(true)]).await?;
         Ok(Outcome::Done)
     }
 
