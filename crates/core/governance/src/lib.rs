@@ -76,7 +76,7 @@ pub use refused::Refused;
 pub use request::{
     DepositReport, EncryptionKeyReport, JoinReport, KeyRenewal, Request, RetentionReport, Statement, SubCaChain,
 };
-pub use retention::RetentionStatus;
+pub use retention::{HorizonChoice, RetentionStatus, RetentionTask};
 pub use statement::{BallotBody, ProposalBody, RuleBody, RuleRemovalBody, StatementRefused, WithdrawalBody};
 #[doc(inline)]
 pub use synod_types::protocol;

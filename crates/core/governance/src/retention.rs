@@ -11,10 +11,11 @@
 //! A node signs each report, and each must advance something. A replay therefore causes no transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use synod_crypto::{NodeKey, Signature, VerifyingKey, labels};
 use synod_misbehaviour::Statement;
-use synod_types::{Digest, Encode, Encoder, NodeId, Seqno, Time};
+use synod_types::{Digest, Encode, Encoder, LogIndex, NodeId, Seqno, Time};
 
 use crate::context::Work;
 use crate::entries::{Deletion, Horizon, HorizonMove, NodeEntry, Readiness, Retention, RetentionStep};
@@ -38,6 +39,52 @@ pub struct RetentionStatus {
     /// The seqno of the oldest transaction of which a node that has confirmed it may still have data.
     pub oldest_remaining: Option<u64>,
 }
+
+/// What a node has to do next.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RetentionTask {
+    /// Report this step, with which its waiting time begins.
+    Notice(RetentionStep),
+    /// Delete what precedes this horizon, and confirm that.
+    Delete(HorizonMove),
+    /// Agree to a further horizon.
+    Agree(HorizonChoice),
+}
+
+/// The horizons to which a node may agree. Each node proposes one, and then adopts later ones of the others. So all soon name the same block.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HorizonChoice {
+    /// The period.
+    pub retention: Retention,
+    /// The time at which a block must have outlived it.
+    pub time: Time,
+    /// A horizon must follow this entry.
+    pub after: LogIndex,
+    /// Whether the node has still to propose a horizon of its own.
+    pub may_propose: bool,
+    /// The horizons that nodes have named. A liar may name any.
+    named: BTreeSet<Horizon>,
+}
+
+impl HorizonChoice {
+    /// The node's `own` proposal and those of the others, the latest first. The node has a confirmed snapshot of the entry `base`, and agrees
+    /// to the first horizon that it finds in its ledger.
+    pub fn horizons(&self, own: Option<Horizon>, base: LogIndex) -> impl Iterator<Item = Horizon> + use<> {
+        let mut horizons = self.named.clone();
+        horizons.extend(own.filter(|_| self.may_propose));
+        horizons.retain(|horizon| self.after.0 < horizon.index && horizon.index <= base.0);
+        horizons.retain(|horizon| self.retention.has_expired(Time(horizon.time), self.time));
+        horizons.into_iter().rev()
+    }
+
+    /// The step with which the node agrees to `horizon`.
+    pub const fn report(&self, horizon: Horizon) -> RetentionStep {
+        RetentionStep::Ready { time: self.time.0, horizon }
+    }
+}
+
+/// How far the beginning of a node's waiting time must lie in the future, before the node may name another one. Its clock was wrong then.
+const CLOCK_ERROR_MIN: Duration = Duration::from_secs(3_600);
 
 impl Tables<'_> {
     /// How long nodes keep blocks and history; `None` for ever.
@@ -88,6 +135,37 @@ impl Tables<'_> {
         Ok(Some(status))
     }
 
+    /// What `node` has to do next, if anything. Its waiting time begins by the later of its `own_time` and the `network_time`, and ends by the
+    /// earlier one.
+    pub fn retention_task(&self, node: NodeId, own_time: Time, network_time: Time) -> Read<Option<RetentionTask>> {
+        let noticed = RetentionStep::Noticed { time: own_time.max(network_time).0 };
+        let time = own_time.min(network_time);
+        if self.is_retention_step_due(node, noticed, network_time)? {
+            return Ok(Some(RetentionTask::Notice(noticed)));
+        }
+        let moved = self.horizon()?;
+        // Before the next horizon, which would otherwise void the confirmations again and again.
+        if let Some(moved) = moved
+            && self.deletion(node)?.is_none()
+        {
+            return Ok(Some(RetentionTask::Delete(moved)));
+        }
+        let Some(retention) = self.retention()? else { return Ok(None) };
+        if !self.may_move_horizon(node, time)? {
+            return Ok(None);
+        }
+        let readiness = self.readiness()?;
+        let agreed = readiness.get(&node).and_then(|own| own.next);
+        let last = agreed.or(moved.map(|moved| moved.horizon));
+        Ok(Some(RetentionTask::Agree(HorizonChoice {
+            retention,
+            time,
+            after: LogIndex(last.map_or(1, |last| last.index)),
+            may_propose: agreed.is_none(),
+            named: readiness.values().filter_map(|other| other.next).collect(),
+        })))
+    }
+
     /// Whether `node` may agree to a further horizon at `time`: its waiting time has ended, and so has the pause since the last move.
     pub fn may_move_horizon(&self, node: NodeId, time: Time) -> Read<bool> {
         let Some(retention) = self.retention()? else { return Ok(false) };
@@ -102,7 +180,14 @@ impl Tables<'_> {
             return Ok(false);
         }
         match step {
-            RetentionStep::Noticed { .. } => Ok(self.retention()?.is_some() && !READINESS.has(self.0, &node)),
+            RetentionStep::Noticed { time } => {
+                let time = Time(time);
+                // A liar could otherwise lower a false time in countless steps.
+                let is_current = now <= time.after(CLOCK_ERROR_MIN) && time <= now.after(CLOCK_ERROR_MIN);
+                let is_corrected =
+                    |earlier: Readiness| is_current && time.after(CLOCK_ERROR_MIN) < Time(earlier.noticed_at);
+                Ok(self.retention()?.is_some() && READINESS.get(self.0, &node)?.is_none_or(is_corrected))
+            }
             RetentionStep::Ready { time, horizon } => self.is_ready(node, horizon, Time(time), now),
             RetentionStep::Deleted(deletion) => {
                 let Some(HorizonMove { horizon, .. }) = self.horizon()? else { return Ok(false) };

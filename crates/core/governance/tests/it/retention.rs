@@ -6,7 +6,7 @@ use synod_governance::entries::{AutoVote, Deletion, Horizon, Retention, Retentio
 use synod_governance::gate::{Gate, Inventory, Shortfall, Transition};
 use synod_governance::protocol::{PROTOCOL_6, PROTOCOL_7};
 use synod_governance::*;
-use synod_types::{Digest, NodeId, Seqno, Time};
+use synod_types::{Digest, LogIndex, NodeId, Seqno, Time};
 
 use crate::gate::{network, org, slots};
 use crate::world::{NETWORK, START, World, constitution, node_key};
@@ -102,6 +102,45 @@ fn a_leader_cannot_backdate_the_waiting_time() {
     notice(&mut world, 1);
     assert_eq!(agree(&mut world, 1, 200, block(10)), Err(Refused::NotDue));
     assert_eq!(report(&mut world, 1, RetentionStep::Noticed { time: 0 }), Err(Refused::NotDue));
+}
+
+#[test]
+fn a_node_waits_again_once_its_fast_clock_is_corrected() {
+    let mut world = World::of(&Constitution { protocol: Some(PROTOCOL_7), ..network("abc") });
+    world.time = day(200);
+    decide(&mut world, Some(RETENTION));
+    let task = |world: &World, own_day| world.tables().retention_task(NodeId(1), day(own_day), world.time).unwrap();
+    let noticed = |own_day| RetentionStep::Noticed { time: day(own_day).0 };
+    assert_eq!(task(&world, 3_000), Some(RetentionTask::Notice(noticed(3_000))));
+    report(&mut world, 1, noticed(3_000)).unwrap();
+
+    world.time = day(210);
+    assert_eq!(task(&world, 3_010), None);
+    assert_eq!(report(&mut world, 1, noticed(2_000)), Err(Refused::NotDue));
+    assert_eq!(task(&world, 100), Some(RetentionTask::Notice(noticed(210))), "a slow clock shortens no wait");
+    report(&mut world, 1, noticed(210)).unwrap();
+    assert_eq!(report(&mut world, 1, noticed(3_000)), Err(Refused::NotDue));
+    world.time = day(224);
+    assert_eq!(task(&world, 223), None);
+    assert!(matches!(task(&world, 224), Some(RetentionTask::Agree(_))));
+}
+
+#[test]
+fn a_node_proposes_one_horizon_and_adopts_later_ones() {
+    let mut world = decided("abcde");
+    world.time = day(214);
+    let choices = |world: &World, own, base| {
+        let task = world.tables().retention_task(NodeId(1), world.time, world.time).unwrap();
+        let Some(RetentionTask::Agree(choice)) = task else { panic!("{task:?}") };
+        Vec::from_iter(choice.horizons(Some(block(own)), LogIndex(base)).map(|horizon| horizon.index))
+    };
+    for (node, index) in [(2, 20), (3, 40), (4, 50)] {
+        agree(&mut world, node, 214, block(index)).unwrap();
+    }
+    assert_eq!(choices(&world, 30, 45), [40, 30, 20]);
+    assert_eq!(choices(&world, 55, 100), [50, 40, 20], "its own block is too young");
+    agree(&mut world, 1, 214, block(30)).unwrap();
+    assert_eq!(choices(&world, 45, 100), [50, 40]);
 }
 
 #[test]

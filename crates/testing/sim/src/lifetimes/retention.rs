@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use synod_explorer::Knowledge;
 use synod_governance::entries::{Deletion, Horizon, HorizonMove, RetentionStep};
+use synod_governance::{HorizonChoice, RetentionTask};
 use synod_ledger::{SealedBlock, Verifier};
 use synod_lsm::Manifest;
 use synod_node::Event;
@@ -43,40 +44,24 @@ impl World {
     }
 
     fn next_retention_step(&mut self, node: NodeId) -> Option<RetentionStep> {
-        let tables = self.tables();
         let time = self.date();
-        let noticed = RetentionStep::Noticed { time: time.0 };
-        if tables.is_retention_step_due(node, noticed, time).expect(READABLE) {
-            return Some(noticed);
+        match self.tables().retention_task(node, time, time).expect(READABLE)? {
+            RetentionTask::Notice(step) => Some(step),
+            RetentionTask::Delete(moved) => self.remove_snapshots_before(node, &moved).map(RetentionStep::Deleted),
+            RetentionTask::Agree(choice) => {
+                let snapshot = *self.machines[&node].manifests.keys().next_back()?;
+                let own = choice.may_propose.then(|| self.last_expired_block(&choice, snapshot)).flatten();
+                let horizon = choice.horizons(own.map(|block| self.horizon_at(&block)), snapshot).next()?;
+                Some(choice.report(horizon))
+            }
         }
-        if let Some(moved) = tables.horizon().expect(READABLE)
-            && tables.deletion(node).expect(READABLE).is_none()
-        {
-            return self.remove_snapshots_before(node, &moved).map(RetentionStep::Deleted);
-        }
-        if !tables.may_move_horizon(node, time).expect(READABLE) {
-            return None;
-        }
-        let steps = self.horizons_for(node).into_iter().map(|horizon| RetentionStep::Ready { time: time.0, horizon });
-        steps.rev().find(|step| tables.is_retention_step_due(node, *step, time).expect(READABLE))
     }
 
-    /// The horizons up to the newest snapshot of `node` that others name, and its own. The latest one is last.
-    fn horizons_for(&self, node: NodeId) -> Vec<Horizon> {
-        let tables = self.tables();
-        let snapshot = self.machines[&node].manifests.keys().next_back().map_or(0, |index| index.0);
-        let retention = tables.retention().expect(READABLE).expect("a horizon moves only with a period");
-        let in_force = tables.horizon().expect(READABLE).map_or(0, |moved| moved.horizon.index);
-        let candidates = self.truth.committed().iter().take(snapshot as usize).skip(in_force as usize).rev();
+    /// The last block up to a `snapshot` that a node would propose.
+    fn last_expired_block(&self, choice: &HorizonChoice, snapshot: LogIndex) -> Option<SealedBlock> {
+        let candidates = self.truth.committed().iter().take(snapshot.0 as usize).skip(choice.after.0 as usize).rev();
         let mut candidates = blocks(candidates.filter(|record| record.index.0.is_multiple_of(HORIZON_SPACING)));
-        let own = candidates.find(|block| retention.has_expired(block.header.time, self.date()));
-
-        let mut horizons: Vec<_> =
-            tables.readiness().expect(READABLE).values().filter_map(|other| other.next).collect();
-        horizons.retain(|horizon| horizon.index <= snapshot);
-        horizons.extend(own.map(|block| self.horizon_at(&block)));
-        horizons.sort_unstable();
-        horizons
+        candidates.find(|block| choice.retention.has_expired(block.header.time, choice.time))
     }
 
     fn horizon_at(&self, SealedBlock { header, .. }: &SealedBlock) -> Horizon {
