@@ -318,6 +318,14 @@ pub trait SealedFiles: fmt::Debug + Send + Sync {
         Err(io::ErrorKind::Unsupported.into())
     }
 
+    /// Writes the `content` of a complete file that is damaged. The file exists at any moment, also after a crash.
+    ///
+    /// # Errors
+    /// If the disk is not writable, or these files are never repaired.
+    fn repair(&self, _number: u64, _content: &[u8]) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Removes a file. A failure only costs space.
     fn remove(&self, number: u64);
 

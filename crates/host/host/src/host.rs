@@ -272,7 +272,7 @@ impl Host {
         Ok(self.ledger.may_copy()?)
     }
 
-    /// The first record of the last file, if a node that has run before may take a copy that leaves a [gap](Self::gap) after that file.
+    /// The first record of the last file, if the node has run before. Unless it has a [gap](Self::gap), a copy may leave one after that file.
     ///
     /// # Errors
     /// If the vote record is unreadable.
@@ -319,6 +319,29 @@ impl Host {
     /// The records that the ledger lacks, because the node has copied a snapshot.
     pub fn gap(&self) -> Option<Gap> {
         self.ledger.gap().cloned()
+    }
+
+    /// The first record after the deleted part; `None` if nothing is deleted.
+    pub fn deleted_end(&self) -> Option<LogIndex> {
+        self.ledger.deleted_end()
+    }
+
+    /// Continues a ledger that [is new](Self::is_new) with the record `first_kept`. The `blocks` are the outline of the deleted records between them.
+    ///
+    /// # Errors
+    /// If the ledger has further records, the outline does not fit, or the disk fails.
+    pub fn begin_after_deleted(&mut self, blocks: &[LogRecord], first_kept: &LogRecord) -> Result<(), HostError> {
+        let _operation = self.watch.begin(FileKind::Ledger);
+        Ok(self.ledger.begin_after_deleted(blocks, first_kept)?)
+    }
+
+    /// Drops the gap before the enclave runs, if its records [are deleted](Gap::delete_before).
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn close_gap(&mut self) -> Result<(), HostError> {
+        let _operation = self.watch.begin(FileKind::Ledger);
+        Ok(self.ledger.close_gap()?)
     }
 
     /// Whether the node stores its files on a raw device.

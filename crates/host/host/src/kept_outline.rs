@@ -59,6 +59,11 @@ impl KeptOutline {
         Ok(Some((decode(&file).ok_or_else(damaged)?, end)))
     }
 
+    /// The unverified blocks in such a `file`; `None` if it is damaged.
+    pub fn blocks_in(file: &Bytes) -> Option<Vec<LogRecord>> {
+        decode(file)
+    }
+
     /// Its files, only to read them. A second handle to a device would not see later ones.
     pub(crate) fn files(&self) -> Option<Arc<dyn SealedFiles>> {
         self.files.lock().clone()
@@ -77,6 +82,14 @@ impl KeptOutline {
         let earlier = files.list()?.danger_unchecked(VERIFIED_LATER).into_iter().filter(|number| *number < end.0);
         earlier.for_each(|number| files.remove(number));
         Ok(())
+    }
+
+    /// Replaces a damaged file. These `blocks` are the outline before a later or equal end.
+    pub(crate) fn repair(&self, blocks: &[LogRecord]) -> io::Result<()> {
+        let files = self.files.lock();
+        let (files, end) = files.as_ref().zip(self.end()).ok_or(ErrorKind::NotFound)?;
+        let blocks = &blocks[..blocks.partition_point(|block| block.index < end)];
+        files.repair(end.0, &encode(blocks))
     }
 }
 

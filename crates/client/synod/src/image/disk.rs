@@ -11,7 +11,8 @@ use rustix::process::{Flock, FlockType, fcntl_getlk};
 use synod_daemon::ledger_files;
 use synod_daemon::node_dir::NODE_CONFIG;
 use synod_daemon::vm::{Interface, Settings};
-use synod_host::{HostError, LedgerError, NodeConfig, copy_ledger, move_ledger};
+use synod_host::{NodeConfig, copy_ledger, move_ledger};
+use synod_types::chunk::parse_file_name;
 
 use crate::cli::{ImageDiskArgs, ImageExportArgs};
 use crate::failure::{Failure, Hint, already_exists, unreadable, unwritable};
@@ -65,15 +66,7 @@ pub fn export(args: &ImageExportArgs) -> Result<(), Failure> {
     fs::create_dir_all(out).map_err(unwritable(out))?;
     // Within the directory, which may be a mount point.
     let draft = tempfile::Builder::new().prefix(".export-").tempdir_in(out).map_err(unwritable(out))?;
-    copy_ledger(&args.disk, draft.path(), network).map_err(|error| {
-        let hint = match error {
-            HostError::Ledger(LedgerError::PartlyDeleted { .. }) => {
-                "start the VM, and copy its ledger with synod backup --vm"
-            }
-            _ => "check the disk, and the free space in --out",
-        };
-        Failure::new(error, hint)
-    })?;
+    copy_ledger(&args.disk, draft.path(), network).hint("check the disk, and the free space in --out")?;
     if ledger_files::files(draft.path()).is_err() {
         let what = format!("{} contains no ledger", args.disk.display());
         return Err(Failure::new(what, "check that the file is complete, and that its node has joined a network"));
@@ -84,7 +77,12 @@ pub fn export(args: &ImageExportArgs) -> Result<(), Failure> {
         return Err(already_exists(&out.join(name), hint).into());
     }
     // The first file comes last: an interrupted export must not look like a shorter ledger.
-    let moved = names.iter().rev().try_for_each(|name| fs::rename(draft.path().join(name), out.join(name)));
+    let (chunks, others): (Vec<_>, Vec<_>) =
+        names.iter().partition(|name| name.to_str().and_then(parse_file_name).is_some());
+    let moved = others
+        .into_iter()
+        .chain(chunks.into_iter().rev())
+        .try_for_each(|name| fs::rename(draft.path().join(name), out.join(name)));
     moved.and_then(|()| File::open(out)?.sync_all()).map_err(unwritable(out))?;
     // A disk does not record its size, but we and the clouds create whole GiB.
     if fs::metadata(&args.disk).is_ok_and(|disk| !disk.len().is_multiple_of(1 << 30)) {
@@ -128,13 +126,10 @@ pub fn make(disk: &Path, settings: &Settings, size_gib: u64) -> Result<(), Failu
     }
     move_ledger(directory, (&draft, disk), *network).map_err(|error| {
         let _ = fs::remove_file(&draft);
-        let hint = match error {
-            HostError::Ledger(LedgerError::Deleted { .. }) => {
-                "a ledger without its oldest blocks cannot move into a VM: add the VM as a new node, and remove this one".into()
-            }
-            _ => format!("stop the node first; synod ledger verify {} checks its ledger", directory.display()),
-        };
-        Failure::new(error, hint)
+        Failure::new(
+            error,
+            format!("stop the node first; synod ledger verify {} checks its ledger", directory.display()),
+        )
     })
 }
 

@@ -121,9 +121,6 @@ impl Ledger {
     /// For operations that copy the local files.
     pub(super) fn check_all_local(&self) -> Result<(), LedgerError> {
         let path = self.directory.clone();
-        if self.deleted_end().is_some() {
-            return Err(LedgerError::PartlyDeleted { path });
-        }
         if self.archive.is_begun() { Err(LedgerError::PartlyInBucket { path }) } else { Ok(()) }
     }
 

@@ -1,14 +1,18 @@
 //! Begins a ledger, and copies and moves it between a directory and a device.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::{fs, io};
 
 use bytes::Bytes;
 use synod_types::boundary::{Append, LogRecord, SealedFiles};
-use synod_types::{Digest, LogIndex};
+use synod_types::{Digest, LogIndex, Untrusted};
 
 use super::device::{Access, is_device};
 use super::{Ledger, LedgerError, Storage, doing};
+use crate::sealed::Kind;
+use crate::sealed::copy::{files_in, parts_of};
+use crate::sealed::device::SealedSlots;
 use crate::sealed::payload_slots::PayloadSlots;
 use crate::sealed::payloads::PayloadDirectory;
 use crate::sync::{self, Fsync};
@@ -133,7 +137,7 @@ fn move_files(draft: &Path, to: &Path) -> Result<(), HostError> {
 }
 
 /// Copies the ledger and the payloads of a stopped node from a directory to an empty device, or back. A device is only read. The
-/// copy inherits a quarantine.
+/// copy inherits a quarantine. If old records are deleted, it also gets the snapshots and the history.
 ///
 /// # Errors
 /// If a node uses one of them, the source is damaged, or the target is not empty.
@@ -160,13 +164,50 @@ pub fn copy_ledger(from: &Path, to: &Path, network: Digest) -> Result<(), HostEr
     if let Some(vote) = source.vote()? {
         target.write(&[Append { vote: Some(vote), ..Append::default() }])?;
     }
-    for record in source.records() {
-        let record = record?.danger_unchecked("checked when it entered the source, and the enclave checks it again");
-        target.append(&record)?;
+    copy_records(&source, &mut target)?;
+    if source.deleted_end().is_some() {
+        // Nothing else has the state.
+        Kind::ALL.into_iter().try_for_each(|kind| copy_sealed_files(&source, &target, kind))?;
+    }
+    Ok(copy_payloads(&source, &*target.payloads(Some(0))).map_err(doing("copy the payloads of", from))?)
+}
+
+fn copy_records(source: &Ledger, target: &mut Ledger) -> Result<(), LedgerError> {
+    let checked = |record: Untrusted<LogRecord>| {
+        record.danger_unchecked("checked when it entered the source, and the enclave checks it again")
+    };
+    let outline = source.archive.kept_outline.read().map_err(doing("read the outline in", &source.directory))?;
+    let mut records = source.records();
+    if let Some((blocks, end)) = outline {
+        target.append(&checked(records.next().ok_or(LedgerError::NoSuchRecord(LogIndex(1)))??))?;
+        records = source.reader().starting_at(end)?;
+        target.begin_after_deleted(&blocks, &checked(records.next().ok_or(LedgerError::NoSuchRecord(end))??))?;
+    }
+    for record in records {
+        target.append(&checked(record?))?;
     }
     target.flush()?;
-    target.sync()?;
-    Ok(copy_payloads(&source, &*target.payloads(Some(0))).map_err(doing("copy the payloads of", from))?)
+    target.sync()
+}
+
+fn copy_sealed_files(source: &Ledger, target: &Ledger, kind: Kind) -> Result<(), LedgerError> {
+    let from: Arc<dyn SealedFiles> = match &source.storage {
+        Storage::Directory { .. } => files_in(&source.directory, kind),
+        Storage::Device(device) => Arc::new(SealedSlots::for_reading(device.slots(), kind)),
+    };
+    let to = target.sealed_files(kind, Some(0))?;
+    let copy = || {
+        for number in from.list()?.danger_unchecked("the host has listed its own files") {
+            // An empty file is damaged, and a device cannot store one.
+            if from.size(number)?.danger_unchecked("the host has listed its own files") == 0 {
+                continue;
+            }
+            parts_of(&*from, number)?.try_for_each(|part| to.append(number, &part?.bytes))?;
+            to.complete(number)?;
+        }
+        Ok(())
+    };
+    copy().map_err(doing("copy the snapshots and the history of", &source.directory))
 }
 
 fn copy_payloads(source: &Ledger, target: &dyn SealedFiles) -> io::Result<()> {

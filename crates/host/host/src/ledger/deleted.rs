@@ -43,19 +43,44 @@ impl Ledger {
         self.archive.kept_outline.end()
     }
 
+    /// Continues a ledger that has only its genesis block with the record `first_kept`. The `blocks` are the outline of the deleted records between them.
+    ///
+    /// # Errors
+    /// If the ledger has further records, the outline does not fit, or the disk fails.
+    pub fn begin_after_deleted(&mut self, blocks: &[LogRecord], first_kept: &LogRecord) -> Result<(), LedgerError> {
+        let end = first_kept.index;
+        if self.next_index() != Some(START) || end <= START || blocks.last().is_some_and(|last| last.index >= end) {
+            return Err(LedgerError::RecordOutOfOrder { expected: self.next_index(), found: end });
+        }
+        // The outline comes last, because no ledger opens that has none of its kept records.
+        self.begin_file(end)?;
+        self.append(first_kept)?;
+        self.flush()?;
+        self.sync()?;
+        self.archive.delete_before(end, blocks).map_err(doing("store the outline in", &self.directory))?;
+        self.forget_deleted()
+    }
+
     /// Drops the files that were deleted since the last call, and a gap among them. Call it between writes.
     pub(super) fn forget_deleted(&mut self) -> Result<(), LedgerError> {
         let Some(end) = self.deleted_end().filter(|end| Some(*end) != self.forgotten) else { return Ok(()) };
+        if self.files.last().is_none_or(|last| last.first_index < end) {
+            return Err(LedgerError::NoSuchRecord(end));
+        }
         self.withdraw_files();
         if self.files[0].next_index > START {
             self.files[0] = Arc::new(genesis_alone(self.files[0].place.clone())?.0);
         }
         self.files.retain(|file| file.first_index < START || file.first_index >= end);
-        assert!(self.files.len() > 1, "the last file is never deleted");
         if let Storage::Device(device) = &mut self.storage {
             device.update_states()?;
         }
         if self.gap.as_ref().is_some_and(|gap| gap.end() <= end) {
+            // One of them would pass for the successor of the first file, whose slot would then be freed.
+            self.slots()
+                .iter()
+                .try_for_each(|slots| slots.remove_all_older())
+                .map_err(doing("write to", &self.directory))?;
             self.unmark_gap()?;
             self.abandon_gap()?;
         }
@@ -101,6 +126,22 @@ impl LedgerFiles {
         self.archive().delete_before(end, blocks)
     }
 
+    /// Reads the outline of the deleted part, if there is one.
+    ///
+    /// # Errors
+    /// If it is damaged or unreadable.
+    pub fn check_outline(&self) -> io::Result<()> {
+        self.archive().kept_outline.read().map(drop)
+    }
+
+    /// Replaces a damaged outline. These `blocks` are the outline before a horizon, which may be later than the end of the deleted part.
+    ///
+    /// # Errors
+    /// If nothing is deleted, or the outline cannot be stored.
+    pub fn repair_outline(&self, blocks: &[LogRecord]) -> io::Result<()> {
+        self.archive().kept_outline.repair(blocks)
+    }
+
     /// Removes what remains of the deleted records: on the disk, in the bucket, and in `archive_directory`. On a device, it fills all free slots
     /// with zeros, which also erases former snapshots and history. Returns `false` if it must be called again, because other threads are not done.
     ///
@@ -112,8 +153,10 @@ impl LedgerFiles {
         let is_deleted = |index: LogIndex| self.archive().kept_outline.covers(index);
         let Some(first) = listing.files.first().filter(|_| !listing.is_withdrawn).cloned() else { return Ok(false) };
         let is_forgotten = listing.files.iter().all(|file| !is_deleted(file.first_index));
+        // Its fetched files must stay apart from the node's own.
+        let has_gap = listing.gap.is_some();
         drop(listing);
-        if end.is_some() && !(is_forgotten && first.next_index == Some(START)) {
+        if has_gap || (end.is_some() && !(is_forgotten && first.next_index == Some(START))) {
             return Ok(false);
         }
         match (&self.slots, end) {
@@ -198,7 +241,7 @@ fn remove(path: &Path) -> io::Result<()> {
 
 /// Frees the slots of the files before `end`, including those that a fetched file hides. Then fills all unused space with zeros.
 fn erase_slots(slots: &Slots, end: Option<LogIndex>) -> io::Result<()> {
-    if slots.has_catalog() {
+    if slots.may_be_reused() {
         slots.begin_reuse()?;
     }
     for (slot, content) in slots.contents().into_iter().enumerate() {

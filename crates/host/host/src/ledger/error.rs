@@ -143,14 +143,6 @@ pub enum LedgerError {
         /// The first record that the node keeps after the genesis block.
         end: LogIndex,
     },
-    /// An operation needs all records, and the oldest ones were deleted.
-    #[error(
-        "the oldest records of {path} were deleted after their retention period, so it cannot be copied as a whole"
-    )]
-    PartlyDeleted {
-        /// The ledger.
-        path: PathBuf,
-    },
     /// The records for a repair are not the lost ones, or the intact ones have moved within the file.
     #[error("the records do not fit the damaged part of {path} at byte {offset}")]
     RepairDoesNotFit {

@@ -122,12 +122,7 @@ impl Gap {
             return self.writer(reserve_mib);
         }
         match &self.slots {
-            Some(slots) => {
-                let mut fetched = slots.older_chunks().into_iter().rev();
-                fetched
-                    .try_for_each(|(_, place)| slots.remove_older(&place))
-                    .map_err(doing("write to", &self.directory))?;
-            }
+            Some(slots) => slots.remove_all_older().map_err(doing("write to", &self.directory))?,
             // Its files have begun to move into the gap.
             None if self.directory.join(COMPLETE).is_dir() => return self.writer(reserve_mib),
             None => {

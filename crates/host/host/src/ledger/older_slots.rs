@@ -91,7 +91,8 @@ impl OlderSlots {
             next_index = first_index;
         }
         files.reverse();
-        self.slots.unmark_gap().map_err(doing("write to", &self.path))?;
+        let closed = self.slots.free_file_before_gap().and_then(|()| self.slots.unmark_gap());
+        closed.map_err(doing("write to", &self.path))?;
         self.slots.close_gap();
         Ok(files)
     }
@@ -157,7 +158,7 @@ fn find_gap_of_new_node(slots: &Slots) -> Option<Range<LogIndex>> {
 }
 
 /// The records of a file; none if it is damaged or unreadable. That must not stop a start, because other nodes have them.
-fn records_in(place: &Place) -> Vec<LogRecord> {
+pub(super) fn records_in(place: &Place) -> Vec<LogRecord> {
     let Ok(Ok(scan)) = read_used(place).map(Scan::new) else { return Vec::new() };
     scan.map(|placed| placed.map(|placed| placed.record)).collect::<Result<_, _>>().unwrap_or_default()
 }

@@ -1,6 +1,7 @@
 //! Opens a ledger directory. The records that a start needs are read once, and only a torn tail is truncated.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
+use std::io;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -247,18 +248,20 @@ fn archive_on_device(
     if slots.has_catalog() && access == Access::Read {
         return Err(LedgerError::PartlyInBucket { path });
     }
-    if slots.has_file_of(Kind::Outline) && access == Access::Read {
-        return Err(LedgerError::PartlyDeleted { path });
-    }
     let open = || {
-        if slots.has_catalog() {
-            slots.begin_reuse()?;
+        if slots.may_be_reused() {
+            slots.continue_reuse(access)?;
         }
-        let files = |kind| SealedSlots::open(Arc::clone(slots), kind, CATALOG_RESERVE_MIB);
+        let files = |kind| match access {
+            Access::Write => SealedSlots::open(Arc::clone(slots), kind, CATALOG_RESERVE_MIB),
+            Access::Read => Ok(SealedSlots::for_reading(Arc::clone(slots), kind)),
+        };
         // Listing the history removes incomplete files.
         let history = if access == Access::Write { Some(files(Kind::History)?) } else { None };
         let archive = Archive::open(Arc::new(files(Kind::Catalog)?), history.as_ref().map(|files| files as _), bucket)?;
-        if access == Access::Write { archive.with_kept_outline(Arc::new(files(Kind::Outline)?)) } else { Ok(archive) }
+        let archive = archive.with_kept_outline(Arc::new(files(Kind::Outline)?))?;
+        slots.find_older_files(archive.kept_outline.end(), access)?;
+        Ok::<_, io::Error>(archive)
     };
     open().map(Arc::new).map_err(doing(READ_CATALOG, &path))
 }

@@ -10,7 +10,7 @@
 //!
 //! The ledger continues in the next free slot after its last one, so its chunk files are in order. Sealed files take the last free slot.
 //! So do the [files that fill a gap](super::older_slots), which are recognised by following a file with later records. A node with a
-//! bucket [reuses slots](super::slot_reuse) instead, and its small files [share slots](shared).
+//! bucket or a deleted part [reuses slots](super::slot_reuse) instead. With a bucket, its small files [share slots](shared).
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -26,6 +26,7 @@ use synod_types::{Decode, Decoder, Encode, Encoder, LogIndex, encode_fields};
 use super::chunk_file::Place;
 use super::device::{SECTOR_SIZE, SLOTS, ZEROS};
 use super::index_slots::IndexSlots;
+use super::slot_reuse::GapStart;
 use super::{CHUNK_BYTES_MAX, Space};
 use crate::lock::Lock;
 use crate::sealed::Kind;
@@ -76,7 +77,8 @@ pub struct Part {
     pub number: u64,
     /// The number of the part. The first is 0.
     pub part: u32,
-    /// The size of the whole file in bytes, in the first part of a complete file; otherwise 0.
+    /// The size of the whole file in bytes, in the first part of a complete file; otherwise 0. The mark of a gap [has other facts](GapStart)
+    /// in this field and in `part`.
     pub size: u64,
 }
 
@@ -233,15 +235,28 @@ impl Slots {
         self.gap_start.store(u64::MAX, Ordering::Release);
     }
 
-    /// Stores that a gap ends at `end`.
+    /// Stores that a gap ends at `end`. The mark has its [start](GapStart) as its part and its size, if the device needs that.
     pub fn mark_gap(&self, end: LogIndex) -> io::Result<()> {
-        self.take_for_part(Part { kind: Kind::Gap, number: end.0, part: 0, size: 0 })?;
+        let mut mark = Part { kind: Kind::Gap, number: end.0, part: 0, size: 0 };
+        if self.has_file_of(Kind::Outline) && !self.has_catalog() {
+            self.begin_reuse()?;
+            let (first_index, place) = self.chunks().last().ok_or(ErrorKind::NotFound)?;
+            mark.part = u32::try_from(slot_at(place.start)).map_err(io::Error::other)?;
+            mark.size = first_index.0;
+        }
+        self.take_for_part(mark)?;
         self.sync()
+    }
+
+    /// The file before the gap, if the mark names it.
+    pub(super) fn marked_gap_start(&self) -> Option<GapStart> {
+        let (_, mark) = self.gap_mark().filter(|(_, mark)| mark.size > 0)?;
+        Some(GapStart { first_index: LogIndex(mark.size), slot: mark.part as usize })
     }
 
     /// The end of the gap according to its mark.
     pub fn marked_gap_end(&self) -> Option<LogIndex> {
-        self.gap_mark().map(|(_, end)| end)
+        self.gap_mark().map(|(_, mark)| LogIndex(mark.number))
     }
 
     /// Removes that mark, if there is one.
@@ -251,9 +266,9 @@ impl Slots {
         self.sync()
     }
 
-    fn gap_mark(&self) -> Option<(usize, LogIndex)> {
+    fn gap_mark(&self) -> Option<(usize, Part)> {
         self.contents.lock().iter().enumerate().find_map(|(slot, content)| match content {
-            Content::Part(Part { kind: Kind::Gap, number, .. }) => Some((slot, LogIndex(*number))),
+            Content::Part(mark) if mark.kind == Kind::Gap => Some((slot, *mark)),
             _ => None,
         })
     }
@@ -291,6 +306,11 @@ impl Slots {
     pub fn remove_older(&self, place: &Place) -> io::Result<()> {
         self.replace(slot_at(place.start), Content::Remains)?;
         self.sync()
+    }
+
+    /// Frees the slots of all files that have arrived for the open gap, the last one first.
+    pub fn remove_all_older(&self) -> io::Result<()> {
+        self.older_chunks().iter().rev().try_for_each(|(_, place)| self.remove_older(place))
     }
 
     /// The place of a chunk file.

@@ -3,6 +3,8 @@
 //! Before the first record, the vote record gets the prefix [`UNCHECKED_COPY`]. The enclave accepts the copy by sealing a new vote record,
 //! which replaces that one atomically. Until then, the copy has changed none of the node's own records, so discarding it breaks no
 //! promise. Earlier releases refuse the prefix as an invalid vote record.
+//!
+//! Only a copy that overlaps the node's records needs none of this, because the enclave checks it before the first write.
 
 use bytes::Bytes;
 use synod_types::LogIndex;
@@ -23,27 +25,36 @@ impl Ledger {
         Ok(self.next_index() == Some(START) && self.vote()?.is_none())
     }
 
-    /// The first record of the last file, if a copy may follow that file after a gap: the node has run before, and has no gap yet.
+    /// The first record of the last file, if the node has run before. Unless it has a gap already, a copy may follow that file after one.
     ///
     /// # Errors
     /// If the vote record is unreadable.
     pub fn file_before_copy(&self) -> Result<Option<LogIndex>, LedgerError> {
-        let may_skip = self.gap.is_none() && self.vote()?.is_some_and(|vote| !vote.is_empty());
-        let last = self.files.last().filter(|last| may_skip && last.next_index > last.first_index);
+        let has_run = self.vote()?.is_some_and(|vote| !vote.is_empty());
+        let last = self.files.last().filter(|last| has_run && last.next_index > last.first_index);
         Ok(last.map(|last| last.first_index))
     }
 
     /// Like [`Self::write_behind`] for a copy from another node. Its first record may leave a gap, and must do so unless the node is new.
     /// An append with a vote record ends the copy, and makes it permanent.
     ///
+    /// A copy that overlaps the ledger is checked before it is written. Its appends are ordinary writes: a vote record, and any records after a truncation.
+    ///
     /// # Errors
     /// As [`Self::write`], or if the ledger [may not take a copy](Self::may_copy).
     ///
     /// # Panics
-    /// If `append` truncates the log.
+    /// If an unchecked `append` truncates the log.
     pub fn write_copy(&mut self, append: &Append) -> Result<(), LedgerError> {
+        let has_begun = self.has_unchecked_copy()?;
+        let overlaps = append.vote.is_some() && (append.truncate_from.is_some() || append.records.is_empty());
+        if overlaps && !has_begun && self.file_before_copy()?.is_some() {
+            // The vote record may name records that an earlier process has not synced.
+            self.sync()?;
+            return self.write(std::slice::from_ref(append));
+        }
         assert!(append.truncate_from.is_none(), "a copy only grows, or is discarded as a whole");
-        if !self.has_unchecked_copy()? {
+        if !has_begun {
             self.begin_copy(append.records.first().map(|first| first.index))?;
         }
         self.write_behind(&Append { records: append.records.clone(), ..Append::default() })?;
@@ -58,7 +69,7 @@ impl Ledger {
         let gap_end = first.filter(|first| self.next_index().is_some_and(|next| *first > next));
         match gap_end {
             _ if self.may_copy()? => {}
-            Some(end) if self.file_before_copy()?.is_some() => self.mark_gap(end)?,
+            Some(end) if self.gap.is_none() && self.file_before_copy()?.is_some() => self.mark_gap(end)?,
             _ => return Err(LedgerError::NotEmpty { path: self.directory.clone() }),
         }
         self.replace_vote(&[UNCHECKED_COPY, &self.vote()?.unwrap_or_default()].concat().into())?;
@@ -256,7 +267,7 @@ mod tests {
                 drop(ledger);
 
                 let mut ledger = open(path);
-                assert_eq!((ledger.vote().unwrap(), ledger.file_before_copy().unwrap()), (later_vote().vote, None));
+                assert_eq!((ledger.vote().unwrap(), ledger.gap().is_some()), (later_vote().vote, true));
                 assert_eq!(ledger.in_gap(LedgerRange::Covering(Seqno(last))), Some(Seqno(end - 1)));
                 let refused = ledger.reader().starting_at(LogIndex(last));
                 assert!(matches!(refused, Err(LedgerError::OlderRecordsMissing { .. })));

@@ -58,6 +58,24 @@ enum State {
 impl SealedSlots {
     /// The files in these slots. Removes incomplete ones that a crash left.
     pub fn open(slots: Arc<Slots>, kind: Kind, reserve_mib: Option<u64>) -> io::Result<Self> {
+        let (files, leftovers) = Self::find(slots, kind, reserve_mib);
+        // Otherwise, their headers could seem to belong to a later file with the same number.
+        leftovers.into_iter().try_for_each(|place| place.free(&files.slots))?;
+        if files.slots.may_share(kind) {
+            files.slots.free_empty_shared_slots()?;
+        }
+        files.slots.sync()?;
+        Ok(files)
+    }
+
+    /// Like [`Self::open`], on a device that must not change.
+    pub fn for_reading(slots: Arc<Slots>, kind: Kind) -> Self {
+        Self::find(slots, kind, None).0
+    }
+
+    /// Also returns the places of what a crash has left.
+    fn find(slots: Arc<Slots>, kind: Kind, reserve_mib: Option<u64>) -> (Self, Vec<Place>) {
+        let mut leftovers = Vec::new();
         let mut found = BTreeMap::<u64, Vec<(Part, usize)>>::new();
         for (slot, content) in slots.contents().into_iter().enumerate() {
             if let Content::Part(part) = content
@@ -77,22 +95,15 @@ impl SealedSlots {
             if is_complete {
                 files.insert(number, SealedFile { place: Place::Own(file_slots), size, state: State::Complete });
             } else {
-                // Otherwise, their headers could seem to belong to a later file with the same number.
-                file_slots.into_iter().try_for_each(|slot| slots.replace(slot, Content::Remains))?;
+                leftovers.push(Place::Own(file_slots));
             }
         }
         for (small, extent) in slots.shared_files(kind) {
             let file = SealedFile { place: Place::Shared(extent), size: small.size, state: State::Complete };
             // A crash has interrupted the move of this file, after its copy was complete.
-            if let Some(original) = files.insert(small.number, file) {
-                original.place.free(&slots)?;
-            }
+            leftovers.extend(files.insert(small.number, file).map(|original| original.place));
         }
-        if slots.may_share(kind) {
-            slots.free_empty_shared_slots()?;
-        }
-        slots.sync()?;
-        Ok(Self {
+        let found = Self {
             slots,
             kind,
             reserve_mib,
@@ -101,7 +112,8 @@ impl SealedSlots {
             changing: Lock::default(),
             places: RwLock::default(),
             reports: Reports::new(kind),
-        })
+        };
+        (found, leftovers)
     }
 
     fn read_range(&self, number: u64, offset: u64, size: usize) -> io::Result<Vec<u8>> {
@@ -246,6 +258,19 @@ impl SealedFiles for SealedSlots {
     fn size(&self, number: u64) -> io::Result<Untrusted<u64>> {
         let size = self.files.lock().get(&number).filter(|file| file.state == State::Complete).map(|file| file.size);
         Ok(Untrusted::new(size.ok_or(ErrorKind::NotFound)?))
+    }
+
+    fn repair(&self, number: u64, content: &[u8]) -> io::Result<()> {
+        let _changing = self.changing.lock();
+        let file = self.files.lock().get(&number).cloned().ok_or(ErrorKind::NotFound)?;
+        let Place::Own(slots) = file.place else { return Err(ErrorKind::Unsupported.into()) };
+        if file.size != content.len() as u64 {
+            return Err(io::Error::other("the header of the file has another size"));
+        }
+        for (slot, part) in slots.into_iter().zip(content.chunks(PART_BYTES_MAX as usize)) {
+            self.slots.write_part(slot, 0, part)?;
+        }
+        self.slots.sync()
     }
 
     fn remove(&self, number: u64) {

@@ -114,6 +114,13 @@ impl SealedFiles for SealedDirectory {
         Ok(Untrusted::new(fs::metadata(self.path(number))?.len()))
     }
 
+    fn repair(&self, number: u64, content: &[u8]) -> io::Result<()> {
+        // The open file is the damaged one.
+        self.open.lock().remove(&number);
+        let repaired = self.append(number, content).and_then(|()| self.complete(number));
+        repaired.inspect_err(|_| drop(self.open.lock().remove(&number)))
+    }
+
     fn remove(&self, number: u64) {
         self.open.lock().remove(&number);
         remove(&self.path(number));

@@ -293,3 +293,131 @@ fn a_damaged_outline_is_noticed_and_does_not_stop_the_node() {
         assert_eq!(node.records_from(end).unwrap().len() as u64, 31 - end);
     }
 }
+
+#[test]
+fn a_peer_repairs_a_damaged_outline() {
+    on_each_storage(|world| {
+        let mut node = world.start_alone();
+        node.grow(30);
+        let end = node.file_start(3);
+        node.files().delete_before(LogIndex(end), &outline(2..end)).unwrap();
+        node.erase();
+        let files = node.ledger.archive().kept_outline().files().unwrap();
+        let size = files.size(end).unwrap().danger_unchecked("the test has written it");
+        files.repair(end, &vec![0; size as usize]).unwrap();
+        drop(files);
+        assert!(node.files().check_outline().is_err());
+        node.files().repair_outline(&outline(2..30)).unwrap();
+        world.check_kept(&node, end, 30);
+        drop(node);
+        world.check_kept(&world.start_alone(), end, 30);
+    });
+}
+
+#[test]
+fn an_outline_without_the_kept_files_is_an_error() {
+    let world = World::in_directory();
+    let mut node = world.start_alone();
+    node.grow(12);
+    let end = node.file_start(1);
+    node.files().delete_before(LogIndex(end), &outline(2..end)).unwrap();
+    let kept = node.ledger.reader().file_starts().unwrap().into_iter().filter(|start| start.0 >= end);
+    kept.for_each(|start| fs::remove_file(world.path.join(file_name(start))).unwrap());
+    drop(node);
+    let opened = Ledger::open(&world.path, Digest::default(), Fsync::Never);
+    assert!(matches!(opened, Err(LedgerError::NoSuchRecord(_))), "{opened:?}");
+}
+
+impl Node {
+    /// Deletes all but the last two files.
+    fn delete_old_files(&mut self) -> u64 {
+        let starts = self.ledger.reader().file_starts().unwrap();
+        let end = starts[starts.len() - 2];
+        self.files().delete_before(end, &outline(2..end.0)).unwrap();
+        self.erase();
+        end.0
+    }
+}
+
+#[test]
+fn a_device_without_a_bucket_reuses_the_slots_of_deleted_files() {
+    let world = World::on_device();
+    let mut node = world.start_alone();
+    for last in (24..=6 * SLOT_COUNT * 2).step_by(24) {
+        node.grow(last);
+        let end = node.delete_old_files();
+        drop(node);
+        node = world.start_alone();
+        assert_eq!(node.records_from(end).unwrap(), Vec::from_iter((end..=last).map(record)));
+    }
+}
+
+#[test]
+fn a_gap_is_filled_after_a_deletion() {
+    // The second deletion comes while the gap is open.
+    for (restarts, is_deleted_again) in [(false, false), (true, false), (false, true), (true, true)] {
+        on_each_storage(|world| {
+            let restart = |node: Node| {
+                if !restarts {
+                    return node;
+                }
+                drop(node);
+                world.start_alone()
+            };
+            let mut node = world.start_alone();
+            node.grow(26);
+            node.ledger.write(&[Append { vote: Some(Bytes::from_static(b"earlier")), ..Append::default() }]).unwrap();
+            let mut end = node.delete_old_files();
+            node.copy_snapshot();
+            node = restart(node);
+            if is_deleted_again {
+                end = 30;
+                node.ledger.gap().unwrap().delete_before(LogIndex(end), &outline(2..end)).unwrap();
+                node = restart(node);
+            }
+            let gap = node.ledger.gap().unwrap().clone();
+            let mut writer = gap.writer(Some(0)).unwrap();
+            writer.write(&append(gap.start().0..40)).unwrap();
+            writer.finish().unwrap();
+            drop(gap);
+
+            node = restart(node);
+            node.erase();
+            node.grow(60);
+            world.check_kept(&node, end, 60);
+            drop(node);
+            world.check_kept(&world.start_alone(), end, 60);
+        });
+    }
+}
+
+#[test]
+fn a_ledger_with_a_deleted_part_moves_to_a_device_and_back() {
+    let [first, device, last] = [World::in_directory(), World::on_device(), World::in_directory()];
+    let mut node = first.start_alone();
+    node.grow(30);
+    let end = node.delete_old_files();
+    drop(node);
+    for (from, to) in [(&first, &device), (&device, &last)] {
+        crate::copy_ledger(&from.path, &to.path, Digest::default()).unwrap();
+        let node = to.start_alone();
+        to.check_kept(&node, end, 30);
+        assert_eq!(numbers(&*node.snapshots), [30]);
+    }
+}
+
+#[test]
+fn a_copy_that_overlaps_the_ledger_replaces_its_end() {
+    on_each_storage(|world| {
+        let mut node = world.start_alone();
+        node.grow(12);
+        let vote = |text| Some(Bytes::from_static(text));
+        node.ledger.write(&[Append { vote: vote(b"earlier"), ..Append::default() }]).unwrap();
+        node.ledger.write_copy(&Append { vote: vote(b"during"), ..append(11..20) }).unwrap();
+        node.ledger.write_copy(&Append { vote: vote(b"after"), ..Append::default() }).unwrap();
+        drop(node);
+        let node = world.start_alone();
+        assert_eq!(node.records_from(1).unwrap(), Vec::from_iter((1..20).map(record)));
+        assert_eq!(node.ledger.vote().unwrap(), vote(b"after"));
+    });
+}
