@@ -89,13 +89,14 @@ impl Recovery<'_> {
         let mut locked_copy = None;
         if source.is_some() && store.listing().map_err(unreadable(copy))?.is_some() {
             source = None;
-            locked_copy = Some(mark::LockedDirectory::lock(store.folder())?);
+            locked_copy = Some(mark::LockedDirectory::claim(store.folder(), key_id)?);
         }
         let claim = mark::Claim::take(store.folder(), key_id, &ledger)?;
         if let Err(error) = write_ledger(source, (&draft, &ledger), network, begin, records, vote) {
             // After a late failure, the new ledger is in place, and its node could start.
             if is_vacant(&ledger) {
                 claim.release();
+                locked_copy.into_iter().for_each(mark::LockedDirectory::release);
             }
             let hint = continue_hint(&error);
             return Err(Failure::new(error, hint));

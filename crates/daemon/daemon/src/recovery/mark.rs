@@ -32,30 +32,50 @@ pub(super) struct LockedDirectory<'f> {
 }
 
 impl<'f> LockedDirectory<'f> {
-    /// Keeps backups and other recoveries out. Fails if a recovery has continued this backup.
-    pub fn lock(folder: &'f Folder) -> Result<Self, Failure> {
+    /// Keeps backups and other recoveries out, and claims the backup for the node with this `key`. Fails if another node has claimed it, or
+    /// any node has continued it.
+    pub fn claim(folder: &'f Folder, key: ActorId) -> Result<Self, Failure> {
         let place = folder.place();
         let hint = "use a directory that no backup and no other recovery uses";
         let lock = File::open(place).map_err(cannot_read(place, hint))?;
         lock.try_lock().map_err(|error| Failure::new(format!("cannot lock {}: {error}", place.display()), hint))?;
         let path = place.join(NAME);
+        let claim =
+            format!("the recovery of the node with the key {} has begun to continue this ledger\n", key.to_hex());
         match fs::read(&path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Self { folder, lock }),
-            Err(error) => Err(cannot_read(&path, hint)(error)),
-            Ok(text) => Err(already_continued(&path, &text)),
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(cannot_read(&path, hint)(error)),
+            Ok(text) if text != claim.as_bytes() => return Err(already_continued(&path, &text)),
+            _ => {}
         }
+        let locked = Self { folder, lock };
+        locked.write("claimed", &claim);
+        Ok(locked)
     }
 
-    /// Stores the mark.
+    /// Replaces the claim with the mark.
     pub fn complete(self, new_ledger: &Path) {
+        self.write("continued", &mark_text(new_ledger));
+    }
+
+    fn write(&self, state: &str, text: &str) {
         let write = || {
             let mut file = File::create(self.folder.place().join(NAME))?;
-            file.write_all(mark_text(new_ledger).as_bytes())?;
+            file.write_all(text.as_bytes())?;
             file.sync_all()?;
             self.lock.sync_all()
         };
         if let Err(error) = write() {
-            warn_unmarked(self.folder, "continued", &error);
+            warn_unmarked(self.folder, state, &error);
+        }
+    }
+
+    /// Removes the claim.
+    pub fn release(self) {
+        let path = self.folder.place().join(NAME);
+        if let Err(error) = fs::remove_file(&path)
+            && error.kind() != ErrorKind::NotFound
+        {
+            eprintln!("warning: cannot remove {}: {error}", path.display());
         }
     }
 }
