@@ -83,6 +83,11 @@ fn mirror(source: &Source, target: &Target, last: Seqno) -> io::Result<CopiedPay
 /// Returns the number of new files. One that cannot be read fails the backup, but only after the others.
 fn copy_new(node: NodeFiles<'_>, files: &dyn SealedFiles, target: &Target, held: &BTreeSet<u64>) -> io::Result<usize> {
     let stored = Version::complete(&target.listing(), KIND);
+    let unreadable = repair_unchecked(node, files, target, &stored)?;
+    let new: Vec<u64> = held.iter().copied().filter(|id| !stored.contains_key(id)).collect();
+    if target.is_bucket() && !new.is_empty() {
+        list_unchecked(target, &[&unreadable[..], &new].concat())?;
+    }
     let progress = output::progress("copying the payloads", held.len() as u64);
     let mut copied = 0;
     let mut first_error = None;
@@ -108,7 +113,48 @@ fn copy_new(node: NodeFiles<'_>, files: &dyn SealedFiles, target: &Target, held:
         progress.inc(1);
     }
     progress.finish_and_clear();
+    if target.listing().contains_key(UNCHECKED) {
+        list_unchecked(target, &unreadable)?;
+    }
     first_error.map_or(Ok(copied), Err)
+}
+
+/// Compares the `stored` payloads that an interrupted backup may not have read back with the node's `files`, and replaces wrong ones. Returns
+/// those that the node cannot read now.
+fn repair_unchecked(
+    node: NodeFiles<'_>,
+    files: &dyn SealedFiles,
+    target: &Target,
+    stored: &BTreeMap<u64, Vec<Version>>,
+) -> io::Result<Vec<u64>> {
+    let mut unreadable = Vec::new();
+    let Some(size) = target.listing().get(UNCHECKED).copied() else { return Ok(unreadable) };
+    let list = target.folder().read(UNCHECKED, 0..size)?;
+    // The list itself may have wrong bytes. No payload was written after it then.
+    for id in String::from_utf8_lossy(&list).lines().filter_map(|line| line.parse().ok()) {
+        let repair = || {
+            let file = SealedFile::open(files, KIND, id)?;
+            let mut objects = stored.get(&id).into_iter().flatten().flat_map(Version::files);
+            objects.try_for_each(|(name, range)| file.repair(target, &name, range))
+        };
+        if !stored.contains_key(&id) {
+            continue;
+        }
+        if is_unreadable(files, id) {
+            unreadable.push(id);
+        } else {
+            unless_removed(repair(), node, KIND, id)?;
+        }
+    }
+    Ok(unreadable)
+}
+
+/// Replaces the list of the payloads that may not have been read back.
+fn list_unchecked(target: &Target, ids: &[u64]) -> io::Result<()> {
+    if ids.is_empty() {
+        return target.remove(UNCHECKED);
+    }
+    target.write(UNCHECKED, String::from_iter(ids.iter().map(|id| format!("{id}\n"))).into())
 }
 
 /// Whether the node's file is the cause of a failure, and not the target.
@@ -166,6 +212,9 @@ const KIND: SealedKind = SealedKind::Payloads;
 
 /// An ID from here on is a time in microseconds, which no recovery uses again. Smaller ones are seqnos.
 const TIMED_ID_MIN: u64 = 1 << 50;
+
+/// Lists the IDs of the payloads that a backup is about to store in a bucket, one on each line. It goes once all were read back.
+const UNCHECKED: &str = "unchecked-payloads.txt";
 
 /// Names the files of the payloads that the node lacks, one on each line. It is only for the operator.
 const MISSING: &str = "missing-payloads.txt";

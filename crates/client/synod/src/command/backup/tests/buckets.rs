@@ -63,6 +63,7 @@ fn no_fault_at_any_step_loses_a_record() {
 fn wrong_bytes_never_replace_the_only_good_file() {
     let earlier = ledger("11|111");
     let node = ledger("11|11111|11");
+    put_payload(node.path(), 2, "the content of a payload");
     let (bucket, folder) = MemoryBucket::create();
     // Returns whether the backup has met the fault.
     let run_with = |fault: Fault, first: usize| {
