@@ -39,6 +39,8 @@ pub enum Threshold {
     KeyShares,
     /// A majority of its peers must tell a starting node that it was removed, because one peer may lie.
     Removal,
+    /// A majority of its peers must name a horizon to a node that cannot read one in its own ledger. The node skips the records before it.
+    Horizon,
     /// More than two thirds of the voters co-sign an entry, or agree on the response of a source. Any two such sets share an honest
     /// voter, who does not support two results. [`are_two_thirds`] applies this to nodes and to their organisations.
     Certificate,
@@ -68,7 +70,8 @@ impl Threshold {
             | Self::Findings
             | Self::Deposit
             | Self::KeyShares
-            | Self::Removal => all / 2 + 1,
+            | Self::Removal
+            | Self::Horizon => all / 2 + 1,
             Self::Certificate | Self::VaultSignature => 2 * all / 3 + 1,
             Self::Witnesses => all.div_ceil(3),
             Self::SigningNetwork => all / 3 + 1,

@@ -75,7 +75,7 @@ pub use keys::recovery::{KeyRecords, RecoveryRecord, ShareRequest};
 pub use log::NewService;
 pub use log::certification::{CosignersUnreadable, cosigners_among};
 pub use log::sealing::CheckRefused;
-pub use log::vote_record::{cosigners_in_vote, follower_vote, move_vote, vote_after_copy};
+pub use log::vote_record::{SealedVote, cosigners_in_vote, follower_vote, move_vote};
 pub use membership::attestation::{AttestationRefused, check_peer};
 pub use node::Node;
 pub use node::recover::{RecoverError, Recovered};
@@ -98,6 +98,7 @@ pub use snapshot::{
     ReceivedTables, SHARED_FORMAT, SharedDigest, Snapshot, SnapshotCopy, SnapshotFacts, SnapshotRefused, TrustAnchor,
     Voucher, is_shared, open_manifest, open_snapshot, public_state,
 };
+pub use synod_misbehaviour::EntryRef;
 pub use synod_types::tolerances::BLOCK_TIME_AHEAD_MAX;
 #[cfg(feature = "adversary")]
 pub use types::Lie;

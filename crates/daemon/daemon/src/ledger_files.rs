@@ -5,6 +5,7 @@
 mod chunks;
 mod deleted;
 mod folder;
+mod marks;
 mod node_archive;
 pub mod outlines;
 mod pending;
@@ -32,6 +33,7 @@ use synod_types::{Decode, LogIndex, NodeId};
 pub use self::chunks::ChunkFile;
 pub use self::deleted::DeletedPart;
 pub use self::folder::{Folder, Listing, url_of};
+pub use self::marks::Mark;
 pub use self::pending::PendingDeletion;
 pub use self::store::LedgerStore;
 use crate::failure::{Failure, Hint, cannot_read};

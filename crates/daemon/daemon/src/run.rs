@@ -28,8 +28,8 @@ use crate::host_failure::{THREADS, WORKER, host_failure};
 use crate::ledger_presence::Presence;
 use crate::node_dir::{ADOPTED_COLLATERAL, DISK, NEXT_SLOT_KEY_FILE, NodeDir, OPERATOR_KEY, SLOT_KEY_FILE};
 use crate::provision::{
-    self, Fetcher, HistoryFetcher, NEXT_KEY, Repairer, Retainer, Scanner, SignatureCollector, SlotKey,
-    is_caused_by_deletion, is_caused_by_gap,
+    self, Fetcher, HistoryFetcher, NEXT_KEY, Need, Repairer, Retainer, Scanner, SignatureCollector, SlotKey,
+    is_caused_by_deletion, is_caused_by_gap, is_caused_by_ledger, left_behind, repair_outline,
 };
 use crate::setup::{Orders, Routes};
 use crate::{archiving, bucket, decryptor, ledger_origin, log, platform, stall, vm};
@@ -108,6 +108,14 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     let (keys, accepted_key) = match unlocked {
         Ok(Some(unlocked)) => unlocked,
         Ok(None) => return Ok(()),
+        Err(failure)
+            if is_caused_by_ledger(failure.error())
+                && has_peers(&config)
+                && host.ledger_files().check_outline().is_err() =>
+        {
+            repair_outline(dir, &platform, &mut host, until_true(is_asked_to_stop.clone())).hint(THREADS)?;
+            return start_again_unless(&is_asked_to_stop);
+        }
         Err(failure) if is_caused_by_gap(failure.error()) => return fetch_first(&host),
         Err(failure) => return repair_first(&mut host, failure),
     };
@@ -135,7 +143,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     snapshots_set_aside.retain(|index| !vouchers.contains_key(index));
     snapshots_set_aside.extend(unconfirmed);
     let history = HistoryFiles::new(host.history());
-    let history_fetcher = HistoryFetcher::new(dir, &platform, history.clone(), ledger.snapshots.clone());
+    let history_fetcher = HistoryFetcher::new(dir, &platform, history.clone(), &host);
     let signature_collector = SignatureCollector::new(dir, &platform, history.clone(), ledger.clone());
     let setup = Setup {
         platform: Arc::clone(&platform),
@@ -151,7 +159,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
             interval,
             kept: host.snapshots_kept(),
             history,
-            has_peers: config.peers.values().any(|address| *address != config.peer_address),
+            has_peers: has_peers(&config),
         }),
         snapshots_set_aside,
         vouchers,
@@ -179,6 +187,14 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
             return Err(presence.explain(&config, &host.refuse(error.to_string())));
         }
         Err(error) if is_caused_by_gap(&error) => return fetch_first(&host),
+        // The ledger has room for one gap, and a copy may need it.
+        Err(error) if is_caused_by_deletion(&error) && host.gap().is_some() => return fetch_first(&host),
+        Err(error) if is_caused_by_deletion(&error) && has_peers(&config) => {
+            tracing::warn!(target: log::RUN, %error, "the node has no usable snapshot, so it copies one from a peer");
+            let stop = until_true(is_asked_to_stop.clone());
+            provision::unlock(dir, options.vm_disk.as_deref(), &mut host, &platform, Need::Snapshot, stop)?;
+            return start_again_unless(&is_asked_to_stop);
+        }
         Err(error) if is_caused_by_deletion(&error) => return Err(Failure::new(error, NO_SNAPSHOT)),
         Err(EnclaveError::KeySealed { name, source }) => return Err(platform::refused(name, &source)),
         Err(error @ EnclaveError::Worker(_)) => {
@@ -196,6 +212,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     };
     enclave.port().watch_log(log::health);
     let must_start_again = accepted_key.confirm(enclave.port(), &host)?;
+    let is_left_behind = left_behind::watch(dir, &platform, &host, enclave.port()).hint(THREADS)?;
     if let Some(fetcher) = Fetcher::of(dir, &platform, &host).map(|fetcher| fetcher.beside(&enclave.port())) {
         let port = enclave.port();
         port.report_missing_records(fetcher.size());
@@ -221,7 +238,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     let reason = host
         .run(
             move |message| port.send(message),
-            until_stopped_or_misled(is_asked_to_stop.clone(), must_start_again.clone()),
+            until_stop_or_restart(is_asked_to_stop.clone(), must_start_again.clone(), is_left_behind.clone()),
         )
         .map_err(|error| presence.explain(&config, &error))?;
     tracing::info!(target: log::RUN, %reason, "stopped");
@@ -229,8 +246,12 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         return Ok(());
     }
     // In a VM, the enclave is the whole machine.
-    if (restarts.load(Ordering::Relaxed) || *must_start_again.borrow()) && options.vm_disk.is_none() {
+    let needs_restart = restarts.load(Ordering::Relaxed) || *must_start_again.borrow() || *is_left_behind.borrow();
+    if needs_restart && options.vm_disk.is_none() {
         return Err(start_again());
+    }
+    if *is_left_behind.borrow() {
+        return Err(Failure::new("the node needs a snapshot from a peer", "start the node again"));
     }
     if *must_start_again.borrow() {
         return Err(Failure::new("the node has run with the wrong key or slot", "start the node again"));
@@ -313,7 +334,15 @@ fn fetch_and_start_again(fetcher: Option<Fetcher>, is_asked_to_stop: &watch::Rec
     tracing::info!(target: log::RUN, "the node has no usable snapshot, so it needs the whole ledger before it starts");
     // Without one, the gap is that of an unchecked copy, which the next start removes.
     fetcher.map_or(Ok(()), |fetcher| fetcher.run(drop, until_true(is_asked_to_stop.clone()))).hint(THREADS)?;
+    start_again_unless(is_asked_to_stop)
+}
+
+fn start_again_unless(is_asked_to_stop: &watch::Receiver<bool>) -> Result<(), Failure> {
     if *is_asked_to_stop.borrow() { Ok(()) } else { Err(start_again()) }
+}
+
+fn has_peers(config: &NodeConfig) -> bool {
+    config.peers.values().any(|address| *address != config.peer_address)
 }
 
 /// Replaces this process with a new start of the same program, which keeps its ID and its supervisor. Returns only if that fails.
@@ -402,11 +431,16 @@ async fn until_true(mut value: watch::Receiver<bool>) {
     let _ = value.wait_for(|value| *value).await;
 }
 
-async fn until_stopped_or_misled(is_asked_to_stop: watch::Receiver<bool>, mut must_start_again: watch::Receiver<bool>) {
+async fn until_stop_or_restart(
+    is_asked_to_stop: watch::Receiver<bool>,
+    mut is_misled: watch::Receiver<bool>,
+    mut is_left_behind: watch::Receiver<bool>,
+) {
     tokio::select! {
         () = until_true(is_asked_to_stop) => {}
-        // If the key and the slot are right, the sender ends without setting the value.
-        Ok(_) = must_start_again.wait_for(|must_start_again| *must_start_again) => {}
+        // The senders of these two may end without setting the value.
+        Ok(_) = is_misled.wait_for(|is_misled| *is_misled) => {}
+        Ok(_) = is_left_behind.wait_for(|is_left_behind| *is_left_behind) => {}
     }
 }
 
@@ -465,4 +499,4 @@ const COMPARE: &str = "synod ledger verify checks the ledger; a node cannot star
                        add a new node instead, and remove this one";
 
 const NO_SNAPSHOT: &str = "after a deletion, a node can only start from a snapshot, and the log says why none is usable; \
-                           if that cannot be mended, add a new node, and remove this one";
+                           list a running node under [peers], from which it copies one";

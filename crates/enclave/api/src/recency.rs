@@ -5,7 +5,7 @@
 //! and applies the log up to that index (Raft dissertation, section 6.4). The reads of applications rely on such a proof for
 //! [`STATE_AGE_MAX`].
 //!
-//! Reads renew the proof in the background before it expires. So steady readers never wait, and an idle node sends nothing. The first
+//! Reads renew the proof in the background before it expires. So steady readers never wait, and an idle node needs no proof. The first
 //! read after a pause waits for one round trip to the leader, and a read during an election waits for the next leader.
 
 use std::sync::Arc;
@@ -55,6 +55,13 @@ pub async fn wait_until_recent(service: &Service) -> Result<(), Failure> {
         return Err(Failure::new(503, "StateOutdated", message, hint));
     }
     Ok(())
+}
+
+impl Service {
+    /// Whether the node can prove in time that its state is recent.
+    pub async fn is_current(&self) -> bool {
+        wait_until_recent(self).await.is_ok()
+    }
 }
 
 /// Gets a proof whenever reads want one, until the task is dropped.

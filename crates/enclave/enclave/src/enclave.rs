@@ -30,7 +30,7 @@ use synod_transport::{
     TlsSetupError,
 };
 use synod_types::boundary::{LogRecord, Restart, SealedFiles, SessionLimits, ToEnclave, ToHost};
-use synod_types::{Decode, Digest, LogIndex, NodeId, Time, TxId, Untrusted, redacted_debug};
+use synod_types::{Decode, Digest, LogIndex, NodeId, Seqno, Time, TxId, Untrusted, redacted_debug};
 use synod_worker::AdapterKit;
 use tokio::sync::mpsc::unbounded_channel;
 
@@ -199,6 +199,16 @@ impl EnclavePort {
     /// The network's time.
     pub fn network_time(&self) -> Time {
         self.sessions.service.committed.calendar.now()
+    }
+
+    /// The last transaction that the node has committed.
+    pub fn committed(&self) -> Seqno {
+        self.sessions.service.committed.worker.published()
+    }
+
+    /// Whether the node reaches a leader with a quorum, and has its commits. This may take some seconds.
+    pub async fn is_current(&self) -> bool {
+        self.sessions.service.is_current().await
     }
 
     /// Lets the node report a step towards the deletion of old data. Repeat it until the committed tables have it.
@@ -483,7 +493,8 @@ struct Resumed {
 /// only set aside.
 fn resume_without_false_copy(mut setup: Setup, manager: &ManagerPort, clock: &Clock) -> Result<Resumed, EnclaveError> {
     let ledger = setup.ledger.clone();
-    let remove = |index| ledger.discard_snapshot(index);
+    let vouched: BTreeSet<LogIndex> = setup.vouchers.keys().copied().collect();
+    let remove = |index| snapshots::remove_after_panic(&ledger, index, vouched.contains(&index));
     // Each round sets another snapshot aside.
     loop {
         let (error, index) =
@@ -493,7 +504,7 @@ fn resume_without_false_copy(mut setup: Setup, manager: &ManagerPort, clock: &Cl
             };
         if !setup.vouchers.contains_key(&index) {
             tracing::warn!(%error, "the state from another node is not usable; applying the whole ledger");
-            remove(index);
+            ledger.discard_snapshot(index);
         } else if matches!(error, EnclaveError::LedgerUnreadable(_)) {
             return Err(error);
         } else {
@@ -603,6 +614,8 @@ fn resume(
     node.handle(clock.now(), Event::Holding(Holding::adapters(setup.adapters.iter().map(|kit| kit.name))));
     // Set before the first session starts.
     service.admission.serving.set(node.availability());
+    // Otherwise, the writes on the first connections would count as older than the whole ledger, and expire.
+    service.node.set_progress(node.progress());
     let supervisor = Supervisor {
         id,
         service: Arc::clone(service),

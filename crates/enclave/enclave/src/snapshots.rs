@@ -135,10 +135,11 @@ pub fn restore(
             continue;
         }
         worker.reset(older, skipped);
+        let has_voucher = start.has_voucher(index);
         let restore = |copied: &mut Option<LogIndex>| {
             start.restore_into(snapshots.parts(index), worker, || *copied = Some(index))
         };
-        match remove_copy_on_panic(|index| ledger.discard_snapshot(index), restore).0 {
+        match remove_copy_on_panic(|index| remove_after_panic(ledger, index, has_voucher), restore).0 {
             Ok(txid) => {
                 tracing::info!(%txid, "starting from a snapshot");
                 return Ok(());
@@ -147,7 +148,7 @@ pub fn restore(
                 worker.check()?;
                 let causes = std::iter::successors(error.source(), |cause| (*cause).source());
                 let cause = causes.last().map(ToString::to_string);
-                if start.has_voucher(index) {
+                if has_voucher {
                     tracing::warn!(snapshot = %index, %error, cause, "{EARLIER_KEY}");
                     skipped += 1;
                 } else if ledger.has_deleted_part() {
@@ -229,6 +230,12 @@ pub fn remove_copy_on_panic<T>(
             resume_unwind(panic)
         }
     }
+}
+
+/// Removes a snapshot that may have caused a panic. One with a voucher is the node's own, and after a deletion perhaps the last one of all.
+/// Any other is from a peer, which can send it again.
+pub fn remove_after_panic(ledger: &StoredLedger, index: LogIndex, has_voucher: bool) {
+    if has_voucher { ledger.discard_snapshot(index) } else { ledger.snapshots.remove(index) }
 }
 
 #[cfg(test)]

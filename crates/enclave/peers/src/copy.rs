@@ -113,6 +113,15 @@ pub enum Asked {
         /// The block of the horizon.
         before: LogIndex,
     },
+    /// Only a frame `HORIZON`, with the horizon in force if there is one. From protocol 7 on.
+    Horizon,
+    /// A shared snapshot with an outline, for a node that [cannot use its own](crate::locked::overlap). Nothing before the first horizon.
+    Replacement {
+        /// The snapshot must follow this entry.
+        after: LogIndex,
+        /// The records begin by this one, unless the sender has deleted it.
+        from: LogIndex,
+    },
 }
 
 impl Asked {
@@ -134,7 +143,7 @@ impl Asked {
             Self::Outlined { whole_bytes }
             | Self::OutlinedForDevice { whole_bytes }
             | Self::Continued { whole_bytes, .. } => whole_bytes,
-            Self::Missed { .. } => 0,
+            Self::Missed { .. } | Self::Replacement { .. } => 0,
             _ => u64::MAX,
         }
     }
@@ -152,6 +161,8 @@ encode_variants! {
         8 => Continued { snapshot, frames, whole_bytes },
         9 => Nodes,
         10 => Outline { before },
+        11 => Horizon,
+        12 => Replacement { after, from },
     }
 }
 
@@ -168,6 +179,7 @@ pub const SHARED: u8 = 9;
 pub const FILE: u8 = 10;
 pub const SKIPPED: u8 = 11;
 pub const NODES: u8 = 12;
+pub const HORIZON: u8 = 13;
 
 /// Whether a peer that has sent this many `bytes` of history or older records since it has `begun` is below the lowest speed.
 pub fn is_too_slow(bytes: u64, begun: Instant) -> bool {

@@ -11,16 +11,16 @@ use synod_governance::entries::Horizon;
 use synod_ledger::Verifier;
 use synod_types::boundary::LogRecord;
 use synod_types::chunk::{append_record, read_record};
-use synod_types::{Decoder, Digest, LogIndex};
+use synod_types::{Decode, Decoder, Digest, LogIndex};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc::Sender;
 use tokio::time::timeout;
 
 use crate::copy::{
-    Asked, BUSY, FRAME_BYTES, FRAME_BYTES_MAX, FRAME_TIME_MAX, Frame, OUTLINE, SILENCE_MAX, begin_frame, invalid,
-    is_too_slow, send_frame,
+    Asked, BUSY, FRAME_BYTES, FRAME_BYTES_MAX, FRAME_TIME_MAX, Frame, HORIZON, OUTLINE, SILENCE_MAX, begin_frame,
+    invalid, is_too_slow, send_frame,
 };
-use crate::frame::read_frame_into;
+use crate::frame::{read_frame, read_frame_into};
 use crate::idle::IdleTimeout;
 use crate::locked::LockedNode;
 use crate::provisioning::ProvisionError;
@@ -107,6 +107,21 @@ impl StoredLedger {
 }
 
 impl LockedNode {
+    /// Asks a running node for the horizon in force, and also returns the digest of its key. It may lie. The caller limits the time.
+    ///
+    /// # Errors
+    /// If the connection fails, or the other node sends something else.
+    pub async fn request_horizon<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        io: S,
+    ) -> Result<(Digest, Option<Horizon>), ProvisionError> {
+        let (mut tls, peer) = self.request_copy(io, Asked::Horizon).await?;
+        match read_frame(&mut tls, 2 + size_of::<Horizon>()).await?.split_first() {
+            Some((&HORIZON, horizon)) => Ok((peer.key, Option::from_bytes(horizon)?)),
+            _ => Err(invalid("the other node sends no horizon")),
+        }
+    }
+
     /// Asks a running node for the outline before `horizon`, which follows the genesis block in `ledger`.
     ///
     /// # Errors

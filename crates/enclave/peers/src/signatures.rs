@@ -72,7 +72,9 @@ impl StoredSignatures {
     pub fn retain(&self, kept: &[LogIndex]) -> io::Result<()> {
         let Some(files) = &self.0 else { return Ok(()) };
         let numbers = files.list()?.danger_unchecked("a false list only wastes space");
-        numbers.into_iter().filter(|number| !kept.contains(&LogIndex(*number))).for_each(|number| files.remove(number));
+        // No snapshot has a number up to that of the genesis block. The daemon stores marks of its own there.
+        let is_obsolete = |number: &u64| *number > 1 && !kept.contains(&LogIndex(*number));
+        numbers.into_iter().filter(is_obsolete).for_each(|number| files.remove(number));
         Ok(())
     }
 

@@ -333,6 +333,13 @@ impl VoteRecord {
         }
     }
 
+    /// Enters `view` without a vote, unless the node is there or further.
+    fn follow_view(&mut self, view: View) {
+        if self.vote.view < view {
+            self.vote = Vote { view, voted_for: None };
+        }
+    }
+
     /// Adds the engine entries among `records`. Replaced entries stay in the record: their write may still be pending,
     /// and a crash may leave them in the log.
     fn add_unsigned(&mut self, records: &[LogRecord]) {
@@ -353,32 +360,74 @@ pub fn cosigners_in_vote(service: &ServiceKey, node: NodeId, network: Digest, se
     VoteRecord::open(sealed, &SealingKey::vote(service, node), network)?.agreement?.base().cosigners.clone()
 }
 
-/// The `sealed` vote record of a node that was absent, for a log that it has copied up to the committed block `last`. The node keeps its
-/// promises, and is as if it had received these entries from their leaders.
-///
-/// `None` if the record is not that of `node`, or if it shows an entry that `last` does not supersede. The node could then deny an
-/// acknowledgement.
-pub fn vote_after_copy(
-    service: &ServiceKey,
-    node: NodeId,
-    network: Digest,
-    sealed: &[u8],
-    last: (LogIndex, View),
-) -> Option<Bytes> {
-    let (key, (index, view)) = (SealingKey::vote(service, node), last);
-    let mut record = VoteRecord::open(sealed, &key, network)?;
-    let known = [record.synced, (record.lock.index, record.lock.view)];
-    let unsigned = record.engine_entries.iter().map(|entry| (entry.index, entry.view));
-    if known.into_iter().chain(unsigned).any(|(own_index, own_view)| own_index >= index || own_view > view) {
-        return None;
+/// The vote record of a node that has run before, and takes a copy of a peer's log. Each method returns the next sealed record, or `None` if
+/// this one is not that of `node`.
+pub struct SealedVote<'v> {
+    /// The service's first key.
+    pub service: &'v ServiceKey,
+    /// The node's slot.
+    pub node: NodeId,
+    /// The ID of its network.
+    pub network: Digest,
+    /// The record on its disk.
+    pub sealed: &'v [u8],
+}
+
+impl SealedVote<'_> {
+    /// For a log that the node has copied up to the committed block `last`. It keeps its promises, and is as if it had received these entries
+    /// from their leaders.
+    ///
+    /// `None` also if the record shows an entry that `last` does not supersede. The node could then deny an acknowledgement.
+    pub fn after_copy(&self, last: LogEnd) -> Option<Bytes> {
+        let (index, view) = last;
+        let mut record = self.open()?;
+        let known = [record.synced, (record.lock.index, record.lock.view)];
+        let unsigned = record.engine_entries.iter().map(|entry| (entry.index, entry.view));
+        if known.into_iter().chain(unsigned).any(|(own_index, own_view)| own_index >= index || own_view > view) {
+            return None;
+        }
+        record.follow_view(view);
+        record.synced = last;
+        record.committed = index;
+        record.engine_entries.clear();
+        Some(self.seal(&record))
     }
-    if record.vote.view < view {
-        record.vote = Vote { view, voted_for: None };
+
+    /// For a log that already has the block `last`, up to which the copy is committed.
+    pub fn within_copy(&self, last: LogEnd) -> Option<Bytes> {
+        let mut record = self.open()?;
+        record.synced = record.synced.max(last);
+        record.committed = record.committed.max(last.0);
+        Some(self.seal(&record))
     }
-    record.synced = last;
-    record.committed = index;
-    record.engine_entries.clear();
-    Some(record.seal(&key, network))
+
+    /// For each log that a crash can leave while the `records` of the copy follow the entry `common`. They may end a `replaced` branch, which the
+    /// node has acknowledged up to that entry. Use it only if there is a [record for afterwards](Self::after_copy).
+    ///
+    /// `None` also if the node has committed an entry after `common`.
+    pub fn during_copy(&self, common: LogEnd, replaced: Option<EntryRef>, records: &[LogRecord]) -> Option<Bytes> {
+        let mut record = self.open().filter(|record| record.committed <= common.0)?;
+        let (_, view) = records.last().map_or(common, |last| (last.index, last.view));
+        if let Some(replaced) = replaced {
+            // Only the leader of a later view replaces entries.
+            if replaced.view >= view {
+                return None;
+            }
+            record.lock_acknowledged(replaced);
+        }
+        record.follow_view(view);
+        record.synced = record.synced.min(common);
+        record.add_unsigned(records);
+        Some(self.seal(&record))
+    }
+
+    fn open(&self) -> Option<VoteRecord> {
+        VoteRecord::open(self.sealed, &SealingKey::vote(self.service, self.node), self.network)
+    }
+
+    fn seal(&self, record: &VoteRecord) -> Bytes {
+        record.seal(&SealingKey::vote(self.service, self.node), self.network)
+    }
 }
 
 /// Seals the vote record of a new node for the slot `to`, after a peer has given it the wrong slot `from`. The content stays, so the

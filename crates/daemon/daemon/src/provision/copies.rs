@@ -1,25 +1,39 @@
-//! Copies a snapshot from one of the peers, for a node that is new or was absent for long.
+//! Copies a snapshot from one of the peers, for a node that is new, was absent for long, or cannot use its own.
 
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_crypto::random_bytes;
 use synod_enclave::{Absence, Confirmations, CopyTarget, LockedNode, Provision, ProvisionError, StoredSnapshots};
 use synod_host::{Host, NodeConfig, dial};
+use synod_tee::Platform;
 use synod_types::boundary::Append;
 use synod_types::{LogIndex, NodeId, Threshold};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use super::horizon::{HorizonRequests, skip_deleted};
 use super::{key_replaced_hint, stored_ledger};
 use crate::failure::{Failure, Hint};
+use crate::ledger_files::Mark;
 use crate::log;
 use crate::node_dir::NodeDir;
+
+/// What a node needs from its peers before it starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Need {
+    /// Only the network's keys. It copies a snapshot if that helps.
+    Keys,
+    /// A snapshot too, because it has deleted old blocks, and none of its own is usable.
+    Snapshot,
+}
 
 /// A node that has got the network's keys, before it starts.
 pub(super) struct Copier<'c> {
     pub dir: &'c NodeDir,
+    pub platform: &'c Arc<Platform>,
     pub config: &'c NodeConfig,
     pub node: &'c Arc<LockedNode>,
     pub provision: &'c Provision,
@@ -79,27 +93,92 @@ impl Copier<'_> {
     /// # Errors
     /// If the ledger is not writable.
     pub async fn after_absence(&self, host: &mut Host) -> Result<bool, Failure> {
-        let Some(mut absence) = self.absence(host)? else { return Ok(false) };
-        let bytes_min = host.whole_copy_bytes();
-        if absence.duration.as_secs().saturating_mul(LEDGER_BYTES_PER_SECOND_MAX) < bytes_min {
+        let Some(mut absence) = self.absence(host)?.filter(|_| host.snapshot_interval().is_some()) else {
+            return Ok(false);
+        };
+        if absence.duration.as_secs().saturating_mul(LEDGER_BYTES_PER_SECOND_MAX) < host.whole_copy_bytes() {
+            return Ok(false);
+        }
+        absence.may_leave_gap = self.prepare_gap(&absence, host).await?;
+        if !absence.may_leave_gap {
             return Ok(false);
         }
         // A lying peer could otherwise keep a voter from starting.
-        let time_max = (COPY_TIME_MIN + absence.duration / ABSENCE_PER_COPY_TIME).min(COPY_TIME_MAX);
-        let others: Vec<_> = self.senders.iter().filter(|(peer, _)| *peer != self.provision.slot).collect();
+        let time_max = COPY_TIME_MIN.saturating_add(absence.duration / ABSENCE_PER_COPY_TIME).min(COPY_TIME_MAX);
+        self.copy_from_any(absence, Need::Keys, time_max, host).await
+    }
+
+    /// Copies a snapshot that replaces the node's own, if it has this `need`, or has [marked](Mark::Outdated) them. Returns whether it has
+    /// stored a copy.
+    ///
+    /// # Errors
+    /// If the ledger is not writable.
+    pub async fn replace_snapshots(&self, need: Need, host: &mut Host) -> Result<bool, Failure> {
+        if need == Need::Keys && !Mark::Outdated.is_set(&*host.signatures()).hint(DIRECTORY)? {
+            return Ok(false);
+        }
+        let Some(mut absence) = self.absence(host)? else {
+            let hint = "synod ledger verify checks its ledger; otherwise, replace the node";
+            tracing::warn!(target: log::KEY_REQUESTS, hint, "this node cannot read the end of its ledger or its vote, and so takes no copy");
+            return Ok(false);
+        };
+        absence.may_leave_gap = self.prepare_gap(&absence, host).await?;
+        let first_kept = host.gap().map(|gap| gap.end()).or(host.deleted_end()).unwrap_or(LogIndex(2));
+        let after = if need == Need::Keys { absence.snapshot } else { LogIndex(0) };
+        self.node.ask_for_replacement(&mut absence, &stored_ledger(host), first_kept, after, &self.provision.keys);
+        if absence.may_leave_gap && self.copy_from_any(absence.clone(), need, COPY_TIME_MAX, host).await? {
+            return Ok(true);
+        }
+        absence.ask_for_overlap();
+        self.copy_from_any(absence, need, COPY_TIME_MAX, host).await
+    }
+
+    /// Whether a copy may leave a gap after the node's ledger. It has room for one gap, and must be able to fill it. Neither matters once the
+    /// network has deleted all that the node has.
+    async fn prepare_gap(&self, absence: &Absence, host: &mut Host) -> Result<bool, Failure> {
+        if absence.can_fetch_gap && host.gap().is_none() {
+            return Ok(true);
+        }
+        let requests = HorizonRequests::new(self.dir, self.platform);
+        let horizon = requests.horizon().await?.filter(|horizon| horizon.index > absence.last.next().0);
+        let Some(horizon) = horizon else { return Ok(false) };
+        let Some(gap) = host.gap() else { return Ok(true) };
+        let Some(outline) = requests.outline(&stored_ledger(host), &horizon).await? else { return Ok(false) };
+        skip_deleted(&gap, &horizon, outline)?;
+        host.close_gap().hint(DIRECTORY)?;
+        Ok(true)
+    }
+
+    /// Asks one sender after the other, and gives each at most `time_max`. Returns whether the node has stored a copy.
+    async fn copy_from_any(
+        &self,
+        mut absence: Absence,
+        need: Need,
+        time_max: Duration,
+        host: &mut Host,
+    ) -> Result<bool, Failure> {
+        let bytes_min = host.whole_copy_bytes();
+        let mut others: Vec<_> = self.senders.iter().filter(|(peer, _)| *peer != self.provision.slot).collect();
+        if need == Need::Snapshot {
+            // A false snapshot fails only at the next start, which must not ask the same liar first again.
+            others.sort_by_cached_key(|_| random_bytes::<8>());
+        }
         if absence.needs_witnesses() {
             self.ask_witnesses(&mut absence).await;
         }
+        let next_index = host.next_index();
         let mut costly_failures = 0;
         for (peer, address) in &others {
             let copied = timeout(time_max, self.copy_from(address, Some(bytes_min), Some(&absence), host)).await;
             host.discard_unchecked_copy().hint(DIRECTORY)?;
             match copied {
                 Ok(copied) => match copied? {
-                    Ok(true) => break,
+                    Ok(true) => return Ok(true),
                     Ok(false) => {
                         tracing::info!(target: log::KEY_REQUESTS, %peer, "this node offers no snapshot that is worth a copy");
-                        break;
+                        if need == Need::Keys {
+                            break;
+                        }
                     }
                     Err(error) => {
                         tracing::info!(target: log::KEY_REQUESTS, %peer, %error, "cannot copy the state of this node");
@@ -113,14 +192,16 @@ impl Copier<'_> {
                     costly_failures += 1;
                 }
             }
+            // A copy that fails after its ledger was verified leaves that ledger.
+            if host.next_index() != next_index {
+                return Ok(true);
+            }
             // Once an honest sender has failed like that, the others would too.
-            if host.gap().is_some()
-                || costly_failures > 0 && Threshold::Witnesses.is_met(costly_failures, others.len() + 1)
-            {
+            if costly_failures > 0 && Threshold::Witnesses.is_met(costly_failures, others.len() + 1) {
                 break;
             }
         }
-        Ok(host.gap().is_some())
+        Ok(false)
     }
 
     /// Adds the node lists of all peers that answer in time.
@@ -141,7 +222,7 @@ impl Copier<'_> {
     }
 
     fn absence(&self, host: &Host) -> Result<Option<Absence>, Failure> {
-        let last_file = host.file_before_copy().hint(DIRECTORY)?.filter(|_| host.snapshot_interval().is_some());
+        let last_file = host.file_before_copy().hint(DIRECTORY)?;
         let Some((last_file, vote)) = last_file.zip(host.vote().hint(DIRECTORY)?) else { return Ok(None) };
         Ok(self.node.absence(&stored_ledger(host), last_file, vote, self.provision))
     }
@@ -157,11 +238,16 @@ impl Copier<'_> {
     ) -> Result<Result<bool, ProvisionError>, Failure> {
         let (snapshots, history) = (StoredSnapshots::new(host.snapshots()), host.history_for_copy());
         let is_device = host.is_on_device();
+        let marks = host.signatures();
         let mut written = Ok(());
         let mut append = |append: Append| {
             // Such a node can do without the copy, and a liar may send blocks without end.
             if absence.is_some() && !host.has_room() {
                 return Err(io::ErrorKind::StorageFull.into());
+            }
+            // Before the copy is accepted. The running node soon finds out whether it has all files. A new node has no deleted part before then.
+            if append.vote.is_some() && host.deleted_end().is_some() {
+                Mark::HistoryMissing.set(&*marks)?;
             }
             written = host.write_copy(&append);
             written.as_ref().map_err(|error| io::Error::other(error.to_string())).copied()
@@ -182,6 +268,9 @@ impl Copier<'_> {
         };
         let copied = self.node.copy(|| dial(address), self.provision, target).await;
         written.and_then(|()| host.discard_unchecked_copy()).hint(DIRECTORY)?;
+        if matches!(copied, Ok(true)) {
+            Mark::Outdated.clear(&*marks);
+        }
         Ok(copied)
     }
 }

@@ -9,12 +9,14 @@ use std::time::{Duration, Instant};
 
 use synod_enclave::{AgreedFile, EnclavePort, HistoryFiles, LockedNode, StoredLedger, StoredSnapshots};
 use synod_governance::Tables;
-use synod_host::{NodeConfig, dial};
+use synod_host::{Host, NodeConfig, dial};
 use synod_tee::Platform;
+use synod_types::boundary::SealedFiles;
 use tokio::runtime::Builder;
 
 use super::SlotKey;
 use crate::failure::{Failure, Hint};
+use crate::ledger_files::Mark;
 use crate::log;
 use crate::node_dir::NodeDir;
 
@@ -24,6 +26,8 @@ pub struct HistoryFetcher {
     platform: Arc<Platform>,
     history: HistoryFiles,
     snapshots: StoredSnapshots,
+    /// The files that have the node's [marks](Mark).
+    marks: Arc<dyn SealedFiles>,
     /// Since when all peers have denied to have a file, by its number.
     denied_since: BTreeMap<u64, Instant>,
     /// How often a peer has not delivered. Each time, the next one becomes the first to be asked.
@@ -42,12 +46,13 @@ enum Asked {
 
 impl HistoryFetcher {
     /// For the node in `dir`.
-    pub fn new(dir: &NodeDir, platform: &Arc<Platform>, history: HistoryFiles, snapshots: StoredSnapshots) -> Self {
+    pub fn new(dir: &NodeDir, platform: &Arc<Platform>, history: HistoryFiles, host: &Host) -> Self {
         Self {
             dir: dir.clone(),
             platform: Arc::clone(platform),
             history,
-            snapshots,
+            snapshots: StoredSnapshots::new(host.snapshots()),
+            marks: host.signatures(),
             denied_since: BTreeMap::new(),
             failures: 0,
         }
@@ -82,8 +87,10 @@ impl HistoryFetcher {
         let mut count = missing.len();
         enclave.report_missing_history(count);
         if missing.is_empty() {
+            Mark::HistoryMissing.clear(&*self.marks);
             return Ok(true);
         }
+        self.mark(Mark::HistoryMissing);
         let mib = missing.iter().map(AgreedFile::size).fold(0, u64::saturating_add) >> 20;
         tracing::info!(target: log::HISTORY, files = count, mib, "fetching files with history from other nodes");
         // Operators may correct the settings, and members may accept the next key.
@@ -105,9 +112,20 @@ impl HistoryFetcher {
             enclave.report_missing_history(count);
         }
         if count == 0 {
+            // Only here, because a node that is left behind sets this mark too.
+            Mark::Outdated.clear(&*self.marks);
+            Mark::HistoryMissing.clear(&*self.marks);
             tracing::info!(target: log::HISTORY, "the history is complete");
         }
         Ok(count == 0)
+    }
+
+    /// A full disk must not keep the node from fetching what fits.
+    fn mark(&self, mark: Mark) {
+        if let Err(error) = mark.set(&*self.marks) {
+            let hint = "check the ledger's disk, and rely on the backups of other nodes meanwhile";
+            tracing::warn!(target: log::HISTORY, %error, hint, "cannot note that files with history are missing");
+        }
     }
 
     /// Asks each peer with each of this node's keys, which are those of the `nodes`, until it answers.
@@ -151,11 +169,14 @@ impl HistoryFetcher {
         if self.history.files.is_archived(file.number()) {
             return;
         }
+        if has_horizon(enclave) {
+            self.mark(Mark::Outdated);
+        }
         if self.denied_since.entry(file.number()).or_insert_with(Instant::now).elapsed() < DENIED_TIME_MAX {
             return;
         }
         let hint = if has_horizon(enclave) {
-            "replace the node: after a deletion, it cannot write the file again"
+            "restart the node, which then copies a newer snapshot from a peer"
         } else {
             self.history.give_up(file, &self.snapshots);
             "restart the node, which then writes it again from an older snapshot or the whole ledger; or replace the node"

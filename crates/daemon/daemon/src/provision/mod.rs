@@ -8,8 +8,10 @@ pub mod approvals;
 mod claims;
 mod copies;
 mod history;
+mod horizon;
+pub mod left_behind;
 mod older_records;
-mod outline;
+mod outline_repair;
 mod renewal;
 mod repair;
 mod reported_peers;
@@ -46,8 +48,10 @@ use crate::node_dir::{NEXT_SLOT_KEY_FILE, NodeDir, SERVICE_CERTIFICATE, SLOT_CER
 use crate::{ledger_files, log, platform, stall, vm};
 
 pub use self::accepted_key::AcceptedKey;
+pub use self::copies::Need;
 pub use self::history::HistoryFetcher;
-pub use self::older_records::{Fetcher, is_caused_by_deletion, is_caused_by_gap};
+pub use self::older_records::{Fetcher, is_caused_by_deletion, is_caused_by_gap, is_caused_by_ledger};
+pub use self::outline_repair::repair_outline;
 pub use self::repair::Repairer;
 pub use self::retention::Retainer;
 pub use self::scan::Scanner;
@@ -55,7 +59,7 @@ pub use self::signatures::SignatureCollector;
 pub use self::slot_key::SlotKey;
 
 /// Gets the keys of the network for the node in this directory. Waits until members accept the node, and until enough other
-/// nodes can be reached. Returns `None` if `stop` completes first. `vm_disk` keeps the files of a VM.
+/// nodes can be reached, and for some time for a snapshot that it may `need`. Returns `None` if `stop` completes first. `vm_disk` keeps the files of a VM.
 ///
 /// # Errors
 /// If the directory is incomplete or not writable, or the settings name no network.
@@ -64,6 +68,7 @@ pub fn unlock(
     vm_disk: Option<&Path>,
     host: &mut Host,
     platform: &Arc<Platform>,
+    need: Need,
     stop: impl Future<Output = ()>,
 ) -> Result<Option<(LedgerKeys, AcceptedKey)>, Failure> {
     let runtime = Builder::new_current_thread().enable_all().build().hint("let the process open files and sockets")?;
@@ -78,7 +83,7 @@ pub fn unlock(
     loop {
         let mut slots = stall::watched(|| SlotKey::read_all(dir, platform))?;
         let renewal = stall::watched(|| PendingRenewal::read(dir, &slots, host))?;
-        let requests = KeyRequests::new(dir, &slots, host, platform)?;
+        let requests = KeyRequests::new(dir, &slots, host, platform)?.with_need(need);
         let renewal = renewal.map(|renewal| renewal.knowing_hybrid_keys(requests.has_hybrid_keys()));
         let granted = runtime.block_on(async {
             let acceptor = host.acceptor(Listener::Peer).hint("let the process open files and sockets")?;

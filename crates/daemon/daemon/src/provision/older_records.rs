@@ -17,8 +17,9 @@ use tokio::runtime::Builder;
 use tokio::time::sleep;
 
 use super::copies::hint;
+use super::horizon::{HorizonRequests, skip_deleted};
 use super::renewal::PendingRenewal;
-use super::{SlotKey, VERIFY, ledger_of, outline, record_source};
+use super::{SlotKey, VERIFY, ledger_of, record_source};
 use crate::failure::{Failure, Hint, SAME_VERSION};
 use crate::node_dir::NodeDir;
 use crate::{archiving, ledger_files, log, stall};
@@ -48,15 +49,12 @@ impl Fetcher {
     /// `None` if the ledger is whole.
     pub fn of(dir: &NodeDir, platform: &Arc<Platform>, host: &Host) -> Option<Self> {
         let gap = host.gap()?;
-        // The start has reported unreadable keys before.
-        let renewal =
-            SlotKey::read_all(dir, platform).and_then(|slots| PendingRenewal::read(dir, &slots, host)).ok().flatten();
         Some(Self {
             dir: dir.clone(),
             platform: Arc::clone(platform),
             gap,
             ledger: host.record_reader(),
-            renewal,
+            renewal: PendingRenewal::of_node(dir, platform, host),
             may_begin_archive: false,
             enclave: None,
         })
@@ -114,6 +112,10 @@ impl Fetcher {
 
     /// Fails only for a cause on this machine. The count of `refused` frames outlasts that, because a false branch may fill the disk.
     async fn fill(&self, report: &impl Fn(u64), refused: &mut u64, failed_reads: &mut u32) -> Result<Filled, Failure> {
+        // First, because the file before the gap need not begin with a block if its records are deleted.
+        if let Some((horizon, outline)) = self.outline_of_deleted(self.gap.first_missing()).await? {
+            return self.skip_deleted(&horizon, outline);
+        }
         let (genesis, end) = (self.record(LogIndex(1))?, self.record(self.gap.end())?);
         let reserve_mib = self.config()?.disk_reserve_mib;
         let open_writer = if self.may_begin_archive { Gap::writer_to_bucket } else { Gap::writer };
@@ -180,23 +182,22 @@ impl Fetcher {
 
     /// The horizon and the outline before it, if the network has let its nodes delete the record `next`, and a peer sends that outline.
     async fn outline_of_deleted(&self, next: LogIndex) -> Result<Option<(Horizon, Vec<LogRecord>)>, Failure> {
-        let Some(tables) = self.enclave.as_ref().map(|enclave| enclave.nodes().tables()) else { return Ok(None) };
-        let moved = Tables::new(&tables).horizon().hint(SAME_VERSION)?;
-        let Some(horizon) = moved.map(|moved| moved.horizon).filter(|horizon| next.0 < horizon.index) else {
-            return Ok(None);
+        let requests = HorizonRequests::new(&self.dir, &self.platform);
+        let horizon = match &self.enclave {
+            Some(enclave) => {
+                let moved = Tables::new(&enclave.nodes().tables()).horizon().hint(SAME_VERSION)?;
+                moved.map(|moved| moved.horizon)
+            }
+            None => requests.horizon().await?,
         };
+        let Some(horizon) = horizon.filter(|horizon| next.0 < horizon.index) else { return Ok(None) };
         let ledger = ledger_of(self.ledger.clone(), StoredSnapshots::default());
-        let fetched = outline::fetch(&self.dir, &self.platform, &ledger, &horizon).await?;
-        Ok(fetched.map(|outline| (horizon, outline)))
+        Ok(requests.outline(&ledger, &horizon).await?.map(|outline| (horizon, outline)))
     }
 
-    /// Keeps the `outline` before `horizon` in place of those records.
-    fn skip_deleted(&self, horizon: &Horizon, mut outline: Vec<LogRecord>) -> Result<Filled, Failure> {
-        let end = LogIndex(horizon.index).min(self.gap.end());
-        outline.retain(|block| block.index < end);
-        stall::watched(|| self.gap.delete_before(end, &outline)).hint(DISK)?;
-        tracing::info!(target: log::OLDER_RECORDS, before = %end, "skipping the records that the network has deleted");
-        Ok(if end == self.gap.end() { Filled::Completely } else { Filled::UpToHorizon })
+    fn skip_deleted(&self, horizon: &Horizon, outline: Vec<LogRecord>) -> Result<Filled, Failure> {
+        let is_closed = skip_deleted(&self.gap, horizon, outline)?;
+        Ok(if is_closed { Filled::Completely } else { Filled::UpToHorizon })
     }
 
     fn config(&self) -> Result<NodeConfig, Failure> {
@@ -243,6 +244,11 @@ pub fn is_caused_by_deletion(error: &(dyn Error + 'static)) -> bool {
     matches!(ledger_error_in(error), Some(LedgerError::Deleted { .. }))
 }
 
+/// Whether a start has failed because the host cannot read a part of the ledger.
+pub fn is_caused_by_ledger(error: &(dyn Error + 'static)) -> bool {
+    ledger_error_in(error).is_some()
+}
+
 fn ledger_error_in<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e LedgerError> {
     let mut causes = std::iter::successors(Some(error), |error| (*error).source());
     causes.find_map(|error| error.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref())
@@ -250,8 +256,8 @@ fn ledger_error_in<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e LedgerErr
 
 const ARCHIVE: &str = "make the ledger and its archive readable";
 
-const NO_SENDER: &str = "list a node of this version with the whole ledger under [peers]; if the network has deleted these records \
-                         and this node cannot start without them, replace it";
+const NO_SENDER: &str =
+    "list the running nodes under [peers], and no others; one must have this version and the whole ledger";
 
 const DISK: &str =
     "check the ledger's disk, and that it has space for the whole ledger; or the node's bucket, if it has one";

@@ -10,6 +10,7 @@ use synod_crypto::ActorKey;
 use synod_enclave::{ProvisionError, RENEWAL_PAUSE, RenewalAnswer, request_renewal};
 use synod_governance::{Action, KeyRenewal, PublicKeyDer};
 use synod_host::{Host, NodeConfig, dial};
+use synod_tee::Platform;
 use synod_types::Digest;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -56,6 +57,11 @@ impl PendingRenewal {
         }
         let renewal = KeyRenewal::of(change).filter(|it| it.public_key[..] == key.verifying_key().to_spki_der());
         Ok(renewal.map(|renewal| Self { renewal, operator, is_hybrid: false }))
+    }
+
+    /// Like [`Self::read`], after a start has read the node's keys, and reported unreadable ones.
+    pub fn of_node(dir: &NodeDir, platform: &Platform, host: &Host) -> Option<Self> {
+        SlotKey::read_all(dir, platform).and_then(|slots| Self::read(dir, &slots, host)).ok().flatten()
     }
 
     /// Notes whether the node's ledger shows hybrid keys, which saves a round of requests.

@@ -14,10 +14,11 @@ use tokio::time::{Instant, sleep_until};
 
 use super::approvals::AwaitedApprovals;
 use super::claims::{Acceptances, Witnesses, confirm_removal};
-use super::copies::{Copier, hint};
+use super::copies::{Copier, Need, hint};
 use super::slot_key::{SlotKey, certified_slot};
 use super::{key_replaced_hint, reported_peers, stored_ledger};
 use crate::failure::{Failure, Hint, REMOVED};
+use crate::ledger_files::Mark;
 use crate::log;
 use crate::node_dir::{NO_NETWORK, NodeDir, REQUEST};
 
@@ -43,6 +44,9 @@ pub struct KeyRequests<'a> {
     /// The slot that `slot.crt` names, if the node has had one.
     certified_slot: Option<NodeId>,
     rounds: u32,
+    need: Need,
+    /// Whether the node has stored a copy during this start.
+    has_copied: bool,
 }
 
 /// The network's keys, and the key with which the node has got them.
@@ -89,9 +93,17 @@ impl<'a> KeyRequests<'a> {
             dissenters: BTreeSet::new(),
             certified_slot: certified_slot(dir),
             rounds: 0,
+            need: Need::Keys,
+            has_copied: false,
         };
         requests.read_ledger(host)?;
         Ok(requests)
+    }
+
+    /// Continues the requests until the node has what it needs.
+    #[must_use]
+    pub fn with_need(self, need: Need) -> Self {
+        Self { need, ..self }
     }
 
     /// Whether the node's ledger has reached an epoch with hybrid keys.
@@ -112,9 +124,14 @@ impl<'a> KeyRequests<'a> {
     ) -> Result<Granted, Failure> {
         let (mut answers, mut answered) = unbounded_channel();
         let (mut next, mut delay) = (Instant::now(), RETRY_DELAY_MIN);
+        let begun = Instant::now();
+        let patience = self.patience_for_snapshot(host)?;
         let mut approvals = AwaitedApprovals::default();
         loop {
-            if let Some((key_index, provision)) = self.restored() {
+            // A node that needs a snapshot goes on to hand out its shares, without which no peer may be able to start.
+            if begun.elapsed() >= patience
+                && let Some((key_index, provision)) = self.restored()
+            {
                 return Ok(Granted { key_index, provision, recheck_with: None });
             }
             tokio::select! {
@@ -134,14 +151,23 @@ impl<'a> KeyRequests<'a> {
                             continue;
                         }
                         host.begin(&provision.genesis).hint("check the ledger's directory")?;
-                        if !self.copy(peer, slot, &provision, host, &before_copy).await? {
-                            return Ok(self.granted(slot, *provision));
-                        }
-                        // The keys of later epochs are still missing. Answers to earlier requests do not contain them.
+                        let has_copied = self.copy(peer, slot, &provision, host, &before_copy).await?;
+                        let pause = match (self.need, has_copied) {
+                            (Need::Keys, false) | (Need::Snapshot, true) => return Ok(self.granted(slot, *provision)),
+                            // The keys of later epochs are still missing. Answers to earlier requests do not contain them.
+                            (Need::Keys, true) => Duration::ZERO,
+                            (Need::Snapshot, false) if begun.elapsed() >= patience => return Ok(self.granted(slot, *provision)),
+                            (Need::Snapshot, false) => {
+                                tracing::warn!(target: log::KEY_REQUESTS, hint = AWAITS_SNAPSHOT, "no peer has sent a snapshot yet");
+                                SNAPSHOT_RETRY_DELAY
+                            }
+                        };
+                        self.has_copied = has_copied;
                         self.read_ledger(host)?;
                         self.pending.clear();
                         (answers, answered) = unbounded_channel();
-                        (next, delay) = (Instant::now(), RETRY_DELAY_MIN);
+                        next = Instant::now() + pause;
+                        delay = RETRY_DELAY_MIN;
                     }
                     Some(Answer::Genesis(genesis)) => {
                         host.begin(&genesis).hint("check the ledger's directory")?;
@@ -155,8 +181,18 @@ impl<'a> KeyRequests<'a> {
         }
     }
 
-    /// Copies a snapshot if the node is new, or was absent for long. The peer `first` has sent `provision` for the key at `key_index`.
-    /// Returns whether the ledger has grown.
+    /// How long the node waits for a peer with a snapshot, although it has the keys.
+    fn patience_for_snapshot(&self, host: &Host) -> Result<Duration, Failure> {
+        let is_outdated = Mark::Outdated.is_set(&*host.signatures()).hint("check the ledger's directory")?;
+        Ok(match self.need {
+            Need::Snapshot => SNAPSHOT_PATIENCE,
+            Need::Keys if is_outdated => NEWER_SNAPSHOT_PATIENCE,
+            Need::Keys => Duration::ZERO,
+        })
+    }
+
+    /// Copies a snapshot if the node is new, was absent for long, or cannot use its own. The peer `first` has sent `provision` for the key at `key_index`.
+    /// Returns whether the node has stored a copy.
     async fn copy(
         &self,
         first: NodeId,
@@ -171,9 +207,13 @@ impl<'a> KeyRequests<'a> {
         // Only peers that the operator has configured: a removed node could send a ledger with a false end.
         let mut senders = self.configured_peers.clone();
         let senders = senders.remove_entry(&first).into_iter().chain(senders).collect();
-        let copier = Copier { dir: self.dir, config: &self.config, node: &self.nodes[key_index], provision, senders };
+        let Self { dir, platform, config, .. } = self;
+        let copier = Copier { dir, platform, config, node: &self.nodes[key_index], provision, senders };
         if !host.may_copy().hint("check the ledger's directory")? {
-            return copier.after_absence(host).await;
+            if !self.has_copied && copier.replace_snapshots(self.need, host).await? {
+                return Ok(true);
+            }
+            return Ok(self.need == Need::Keys && copier.after_absence(host).await?);
         }
         before_copy(&self.slots[key_index], provision, host)?;
         copier.for_new_node(host).await
@@ -395,6 +435,18 @@ pub async fn ask_once(address: &str, node: &LockedNode) -> Result<Option<Answer>
 /// The hint for a node that has lost its own share with its key. No running node has the keys of an epoch that was never committed.
 const ABANDONED_EPOCH: &str = "if all other nodes are ready and this one waits, its ledger ends in an abandoned epoch \
                                that it cannot open: remove this node, and add a new one";
+
+const AWAITS_SNAPSHOT: &str =
+    "list the running nodes under [peers]; one of them needs a confirmed snapshot, which takes further writes";
+
+/// How long a node without a usable snapshot asks its peers, before it tries its own again. The cause may have passed.
+const SNAPSHOT_PATIENCE: Duration = Duration::from_secs(120);
+
+/// How long a node with outdated snapshots waits for the answer of a peer, if its own shares suffice to start.
+const NEWER_SNAPSHOT_PATIENCE: Duration = Duration::from_secs(10);
+
+/// The pause before a node without a usable snapshot asks its peers again.
+const SNAPSHOT_RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// The first delay between two requests to a peer. It is short, because all nodes of a network may start together.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(50);

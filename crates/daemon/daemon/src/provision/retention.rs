@@ -9,24 +9,24 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use synod_enclave::{EnclavePort, StoredLedger};
-use synod_governance::Tables;
-use synod_governance::entries::{Deletion, Horizon, HorizonMove, Retention, RetentionStep};
+use synod_governance::entries::{Deletion, Horizon, HorizonMove, RetentionStep};
+use synod_governance::{HorizonChoice, RetentionTask, Tables};
 use synod_host::{Host, LedgerFiles, NodeConfig};
 use synod_ledger::{BlockHeader, SealedBlock};
 use synod_tee::Platform;
 use synod_types::boundary::{EntryKind, LogRecord};
-use synod_types::{Decode, Digest, LogIndex, NodeId, Seqno, Time};
+use synod_types::{Decode, Digest, LogIndex, Seqno};
 use tokio::runtime::Builder;
 
-use super::{VERIFY, outline, stored_ledger};
+use super::horizon::{HorizonRequests, NO_OUTLINE};
+use super::{VERIFY, stored_ledger};
 use crate::failure::{Failure, Hint, SAME_VERSION};
 use crate::node_dir::NodeDir;
 use crate::{clock, log};
 
 /// The steps of one node.
 pub struct Retainer {
-    dir: NodeDir,
-    platform: Arc<Platform>,
+    peers: HorizonRequests,
     network: Digest,
     archive_directory: Option<PathBuf>,
     files: LedgerFiles,
@@ -37,6 +37,7 @@ pub struct Retainer {
     /// The last horizon that the node has found in its own ledger.
     offer: Option<Horizon>,
     searched_at: Option<Instant>,
+    outline_checked_at: Option<Instant>,
     /// The last deletion of this process.
     deletion: Option<Deletion>,
 }
@@ -51,8 +52,7 @@ impl Retainer {
         enclave: EnclavePort,
     ) -> Self {
         Self {
-            dir: dir.clone(),
-            platform: Arc::clone(platform),
+            peers: HorizonRequests::new(dir, platform),
             network: config.network,
             archive_directory: config.archive_directory().map(Into::into),
             files: host.ledger_files(),
@@ -61,6 +61,7 @@ impl Retainer {
             first_blocks: BTreeMap::new(),
             offer: None,
             searched_at: None,
+            outline_checked_at: None,
             deletion: None,
         }
     }
@@ -94,79 +95,45 @@ impl Retainer {
     /// Does what is due, and returns what governance must learn of it.
     async fn next_step(&mut self) -> Result<Option<RetentionStep>, Failure> {
         let state = self.enclave.nodes().tables();
-        let tables = Tables::new(&state);
         let Some(node) = self.enclave.listed_slot() else { return Ok(None) };
-        // The waiting time begins by the later of both clocks, and ends by the earlier one.
-        let own_time = clock::now();
-        let network_time = self.enclave.network_time();
-        let noticed = RetentionStep::Noticed { time: own_time.max(network_time).0 };
-        let time = own_time.min(network_time);
-        if tables.is_retention_step_due(node, noticed, time).hint(SAME_VERSION)? {
-            return Ok(Some(noticed));
+        let tables = Tables::new(&state);
+        self.check_outline(tables).await?;
+        let task = tables.retention_task(node, clock::now(), self.enclave.network_time());
+        match task.hint(SAME_VERSION)? {
+            Some(RetentionTask::Notice(step)) => Ok(Some(step)),
+            Some(RetentionTask::Delete(moved)) => Ok(self.delete(&moved).await?.map(RetentionStep::Deleted)),
+            Some(RetentionTask::Agree(choice)) if !self.files.has_gap() => {
+                let pause = choice.retention.interval().min(SEARCH_INTERVAL_MAX);
+                if self.searched_at.is_none_or(|at| at.elapsed() >= pause) {
+                    self.searched_at = Some(Instant::now());
+                    self.offer = self.next_horizon(&choice)?;
+                }
+                Ok(self.offer.map(|horizon| choice.report(horizon)))
+            }
+            Some(RetentionTask::Agree(_)) | None => Ok(None),
         }
-        let moved = tables.horizon().hint(SAME_VERSION)?;
-        // Before the next horizon, which would otherwise void the confirmations again and again.
-        if let Some(moved) = moved
-            && tables.deletion(node).hint(SAME_VERSION)?.is_none()
-        {
-            return Ok(self.delete(&moved).await?.map(RetentionStep::Deleted));
-        }
-        let Some(retention) = tables.retention().hint(SAME_VERSION)? else { return Ok(None) };
-        if !tables.may_move_horizon(node, time).hint(SAME_VERSION)? || self.files.has_gap() {
-            return Ok(None);
-        }
-        if self.searched_at.is_none_or(|at| at.elapsed() >= retention.interval().min(SEARCH_INTERVAL_MAX)) {
-            self.searched_at = Some(Instant::now());
-            self.offer = self.next_horizon(tables, node, retention, time)?;
-        }
-        Ok(self.offer.map(|horizon| RetentionStep::Ready { time: time.0, horizon }))
     }
 
-    /// The latest horizon to which `node` can agree at this `time`, unless it has done so already.
-    ///
-    /// Each node proposes one horizon, and then adopts later ones of the others. So all soon name the same block.
-    fn next_horizon(
-        &mut self,
-        tables: Tables<'_>,
-        node: NodeId,
-        retention: Retention,
-        time: Time,
-    ) -> Result<Option<Horizon>, Failure> {
+    /// The latest horizon of this `choice` that the node finds in its own ledger.
+    fn next_horizon(&mut self, choice: &HorizonChoice) -> Result<Option<Horizon>, Failure> {
         let Some(base) = self.enclave.snapshots().base_snapshot().hint(DIRECTORY)? else { return Ok(None) };
-        let readiness = tables.readiness().hint(SAME_VERSION)?;
-        let agreed = readiness.get(&node).and_then(|own| own.next);
-        let in_force = tables.horizon().hint(SAME_VERSION)?.map(|moved| moved.horizon);
-        let after = LogIndex(agreed.or(in_force).map_or(GENESIS.0, |last| last.index));
-
-        let mut candidates: Vec<_> = readiness.values().filter_map(|other| other.next).collect();
-        candidates.retain(|other| (after.0 + 1..=base.0).contains(&other.index));
-        candidates.retain(|other| retention.has_expired(Time(other.time), time));
-        if agreed.is_none()
-            && let Some(index) = self.last_expired_block(after, base, retention, time)?
+        let mut own = None;
+        if choice.may_propose
+            && let Some(index) = self.last_expired_block(choice, base)?
         {
-            let own = self.ledger.horizon_at(self.network, index).hint(VERIFY)?.0;
-            // The host has chosen that block.
-            candidates.extend(Some(own).filter(|own| own.index <= base.0));
-            self.offer = Some(own);
+            own = Some(self.ledger.horizon_at(self.network, index).hint(VERIFY)?.0);
         }
-        candidates.sort_unstable();
-        candidates.dedup();
         // A liar may name any index, so an error here says nothing about this node's ledger.
         let is_in_ledger = |other: &Horizon| {
-            self.offer == Some(*other)
+            [own, self.offer].contains(&Some(*other))
                 || self.ledger.horizon_at(self.network, LogIndex(other.index)).is_ok_and(|(own, _)| own == *other)
         };
-        Ok(candidates.into_iter().rfind(is_in_ledger))
+        Ok(choice.horizons(own, base).find(is_in_ledger))
     }
 
-    /// The first block of the last file that begins `after` a record, by the `base` snapshot, and before the retention period.
-    fn last_expired_block(
-        &mut self,
-        after: LogIndex,
-        base: LogIndex,
-        retention: Retention,
-        time: Time,
-    ) -> Result<Option<LogIndex>, Failure> {
+    /// The first block of the last file that fits this `choice`, and begins by the `base` snapshot.
+    fn last_expired_block(&mut self, choice: &HorizonChoice, base: LogIndex) -> Result<Option<LogIndex>, Failure> {
+        let HorizonChoice { retention, time, after, .. } = *choice;
         let mut starts = self.files.reader.file_starts().hint(DIRECTORY)?;
         starts.retain(|start| after.max(GENESIS.next()) < *start && *start <= base);
         self.first_blocks.retain(|start, _| *start > after);
@@ -250,8 +217,23 @@ impl Retainer {
             Err(error) => synod_host::explained(&error),
         };
         tracing::warn!(target: log::RETENTION, %error, "the outline of this node's ledger is not usable; asking its peers");
-        let fetched = outline::fetch(&self.dir, &self.platform, &self.ledger, horizon).await?;
-        fetched.ok_or("no peer has sent the outline before the horizon").hint("list a running node under [peers]")
+        let fetched = self.peers.outline(&self.ledger, horizon).await?;
+        fetched.ok_or("no peer has sent the outline before the horizon").hint(NO_OUTLINE)
+    }
+
+    /// Reads the outline of the deleted part now and then, and repairs it. Otherwise, only a start with a new key would find damage.
+    async fn check_outline(&mut self, tables: Tables<'_>) -> Result<(), Failure> {
+        if self.outline_checked_at.is_some_and(|at| at.elapsed() < OUTLINE_CHECK_INTERVAL) {
+            return Ok(());
+        }
+        if let Err(error) = self.files.check_outline()
+            && let Some(moved) = tables.horizon().hint(SAME_VERSION)?
+        {
+            tracing::warn!(target: log::RETENTION, %error, "the outline of the deleted records is not usable; asking the peers");
+            self.peers.repair_outline(&self.files, &self.ledger, &moved.horizon).await?;
+        }
+        self.outline_checked_at = Some(Instant::now());
+        Ok(())
     }
 }
 
@@ -266,6 +248,9 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The longest pause between two searches for a horizon. Each lists all files of the ledger.
 const SEARCH_INTERVAL_MAX: Duration = Duration::from_secs(60);
+
+/// How often a node reads the outline of its deleted records.
+const OUTLINE_CHECK_INTERVAL: Duration = Duration::from_secs(86_400);
 
 /// The longest pause after a step of a deletion has failed.
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);

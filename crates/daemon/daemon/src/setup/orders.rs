@@ -160,7 +160,8 @@ impl<'a> Orders<'a> {
             };
             if is_idle {
                 Builder::new_current_thread().build().hint("let the process open files")?.block_on(interruption);
-            } else if let Some(unlocked) = provision::unlock(self.dir, self.vm_disk, host, self.platform, interruption)?
+            } else if let Some(unlocked) =
+                provision::unlock(self.dir, self.vm_disk, host, self.platform, provision::Need::Keys, interruption)?
             {
                 self.status.send_modify(|status| status.waits_for = Awaited::Nothing);
                 return Ok(Some(unlocked));

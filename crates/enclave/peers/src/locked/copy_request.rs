@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::client::TlsStream;
 
 use super::LockedNode;
+use super::absence::Absence;
 use super::certified_copy::Confirmation;
 use super::copy_target::{CopyTarget, Frames, LOG_TARGET, Receiving, Sending};
 use crate::attestation::{exchange, prepare};
@@ -38,6 +39,9 @@ impl LockedNode {
         F: Future<Output = io::Result<S>>,
     {
         let asked = match (target.absence, target.whole_bytes) {
+            (Some(Absence { replacement: Some(replacement), .. }), _) => {
+                Asked::Replacement { after: replacement.after, from: replacement.from }
+            }
             (Some(absence), bytes_min) => Asked::Missed { after: absence.last, bytes_min: bytes_min.unwrap_or(0) },
             (None, Some(whole_bytes)) if target.is_device => Asked::OutlinedForDevice { whole_bytes },
             (None, Some(whole_bytes)) => Asked::Outlined { whole_bytes },

@@ -16,9 +16,7 @@ use synod_governance::Tables;
 use synod_governance::protocol::Feature;
 use synod_kv::State;
 use synod_lsm::{CopyPart, FilesCopy};
-use synod_node::{
-    ReceivedState, ReceivedTables, SnapshotCopy, TrustAnchor, check_peer, follower_vote, vote_after_copy,
-};
+use synod_node::{ReceivedState, ReceivedTables, SealedVote, SnapshotCopy, TrustAnchor, check_peer, follower_vote};
 use synod_types::boundary::{Append, LogRecord, SealedFiles};
 use synod_types::chunk::read_record;
 use synod_types::codec::DecodeReason;
@@ -37,6 +35,7 @@ use crate::locked::LockedNode;
 use crate::locked::absence::Absence;
 use crate::locked::certified_copy::{CertifiedCopy, Confirmations};
 use crate::locked::checked_ledger::CheckedLedger;
+use crate::locked::overlap::Overlap;
 use crate::locked::shared_copy::SharedCopy;
 use crate::provisioning::{Provision, ProvisionError};
 use crate::stored::StoredSnapshots;
@@ -53,8 +52,8 @@ pub struct CopyTarget<'h> {
     pub is_device: bool,
     /// What the node has already, unless it is new. It then takes a copy only if it has missed more than `whole_bytes`.
     pub absence: Option<&'h Absence>,
-    /// Writes to the ledger. The last call has the only vote record, which accepts the
-    /// copy: all records must be on disk before it. No snapshot is complete before that call.
+    /// Writes to the ledger. The first call with a vote record accepts the copy: all earlier records must be on disk before it. No snapshot
+    /// is complete before that call.
     pub append: &'h mut (dyn FnMut(Append) -> io::Result<()> + Send),
     /// Begins to [ask](LockedNode::request_confirmation) the other peers for the digest of their snapshot of an entry.
     pub ask_cosigners: &'h (dyn Fn(LogIndex) -> Confirmations + Sync),
@@ -103,6 +102,8 @@ pub(super) struct Receiving<'c> {
     session: Vec<SessionKeys>,
     /// The last written record.
     written: Option<(LogIndex, View)>,
+    /// `None` unless the records overlap the node's own, and are written only at the end.
+    overlap: Option<Overlap>,
     /// `None` before the keys.
     ledger: Option<CheckedLedger>,
     /// The frames of records that are not written yet, oldest first.
@@ -162,6 +163,7 @@ impl<'c> Receiving<'c> {
             outlined: None,
             session: Vec::new(),
             written: None,
+            overlap: None,
             ledger: None,
             verifying: VecDeque::new(),
             index: LogIndex(0),
@@ -335,9 +337,14 @@ impl<'c> Receiving<'c> {
         }
         let ledger = self.ledger.as_mut().filter(|_| !self.is_sender_checked).ok_or_else(out_of_order)?;
         let mut state = ReceivedState::new(part)?;
-        // The copy would otherwise replace a snapshot of the node's own.
-        if self.absence.is_some_and(|absence| self.shared.is_none() || state.index() <= absence.last) {
-            return Err(invalid("the snapshot is not shared, or not newer than the ledger of this node"));
+        // The copy would otherwise overwrite a snapshot of the node's own.
+        if self.absence.is_some_and(|absence| self.shared.is_none() || !absence.may_store(state.index())) {
+            return Err(invalid("the snapshot is not shared, or not newer than what this node has"));
+        }
+        if self.needs_cosigners && self.absence.is_some_and(|absence| state.index() <= absence.last) {
+            // The ledger of this copy may end before the node's last co-signers took office. These confirm the snapshot nevertheless.
+            let anchor = Some(TrustAnchor::default());
+            *ledger = CheckedLedger::begin(&self.provision.genesis, &self.session, ledger.chain, anchor, None)?;
         }
         let session = state.session_keys(&self.session).ok_or_else(|| invalid("the snapshot has other keys"))?;
         let keys = NetworkKeys { service: self.provision.keys.service.clone(), session: session.clone() };
@@ -404,12 +411,14 @@ impl<'c> Receiving<'c> {
     fn write(&mut self, records: Vec<LogRecord>) -> Result<(), ProvisionError> {
         if self.written.is_none()
             && let Some((absence, first)) = self.absence.zip(records.first())
-            && first.index <= absence.last.next()
         {
-            return Err(invalid("its records overlap the ledger of this node"));
+            self.overlap = absence.overlap_from(first.index)?;
         }
         self.written = records.last().map(|last| (last.index, last.view));
-        Ok((self.append)(Append { records, ..Append::default() })?)
+        match &mut self.overlap {
+            Some(overlap) => overlap.add(records),
+            None => Ok((self.append)(Append { records, ..Append::default() })?),
+        }
     }
 
     /// Makes the checked ledger permanent, with a vote record according to which all its entries are committed.
@@ -423,9 +432,21 @@ impl<'c> Receiving<'c> {
         if !derived.has_keys_in(&self.session) {
             return Err(invalid("the sender lacks the keys of an epoch in it"));
         }
+        let sealed_vote =
+            |sealed| SealedVote { service: &keys.service, node: *slot, network: self.node.network, sealed };
+        if let Some((overlap, absence)) = self.overlap.take().zip(self.absence) {
+            if self.needs_cosigners && self.index <= absence.last && !overlap.is_within_ledger() {
+                return Err(invalid("the ledger of this node has another block at the entry of the snapshot"));
+            }
+            let appends = overlap.into_appends(&sealed_vote(&absence.vote), absence.last_block)?;
+            appends.into_iter().try_for_each(&mut *self.append)?;
+            self.is_sender_checked = true;
+            return Ok(());
+        }
         let vote = match self.absence {
             None => follower_vote(&keys.service, *slot, self.node.network, last),
-            Some(absence) => vote_after_copy(&keys.service, *slot, self.node.network, &absence.vote, last)
+            Some(absence) => sealed_vote(&absence.vote)
+                .after_copy(last)
                 .ok_or_else(|| invalid("it does not supersede what the vote record of this node promises"))?,
         };
         (self.append)(Append { vote: Some(vote), ..Append::default() })?;
@@ -473,7 +494,11 @@ impl<'c> Receiving<'c> {
         if self.needs_cosigners {
             let derived = &self.ledger.as_ref().ok_or_else(out_of_order)?.derived;
             let cosigners = derived.cosigners.as_ref().ok_or_else(|| invalid("the ledger ends before the snapshot"))?;
-            shared.confirm(cosigners, self.sending.key).await?;
+            let later = self
+                .absence
+                .filter(|absence| self.index <= absence.last)
+                .and_then(|absence| absence.cosigners.as_ref());
+            shared.confirm(later.unwrap_or(cosigners), self.sending.key).await?;
             // The node has missed the switch to co-signatures, so it takes the co-signers from this ledger.
             if let Some(witnesses) = self.absence.and_then(|absence| absence.witnesses.as_ref()) {
                 let nodes = &derived.tip.signers.keys().nodes;

@@ -10,6 +10,7 @@ mod copy_request;
 pub mod copy_target;
 mod lost_records;
 pub mod older_records;
+pub mod overlap;
 pub mod recover;
 mod shared_copy;
 mod signed_snapshots;

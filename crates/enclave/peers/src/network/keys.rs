@@ -4,9 +4,10 @@ use std::io;
 
 use synod_crypto::VerifyingKey;
 use synod_governance::Tables;
+use synod_governance::entries::Horizon;
 use synod_node::ShareRequest;
 use synod_types::limits::BLOCK_BYTES_MAX;
-use synod_types::{Decode, Digest};
+use synod_types::{Decode, Digest, Encode};
 use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
 use zeroize::Zeroizing;
@@ -14,7 +15,7 @@ use zeroize::Zeroizing;
 use super::PeerNetwork;
 use super::evidence::Presented;
 use crate::attestation::PeerStream;
-use crate::copy::{Asked, NODES};
+use crate::copy::{Asked, HORIZON, NODES};
 use crate::frame::{read_frame, write_frame};
 use crate::nodes::Peer;
 use crate::provisioning::{Answer, ONLY_LISTED, PROVISION_TIME_MAX, check_recipient, is_later_record};
@@ -48,7 +49,17 @@ impl PeerNetwork {
                     write_frame(&mut tls, &Vec::from_iter([NODES].into_iter().chain(listed))).await?;
                     return tls.shutdown().await.map(|()| None);
                 }
+                Ok(Asked::Horizon) => {
+                    write_frame(&mut tls, &(HORIZON, self.horizon()).to_bytes()).await?;
+                    return tls.shutdown().await.map(|()| None);
+                }
+                // Until then, the other node can apply the ledger instead.
+                Ok(Asked::Replacement { .. }) if self.horizon().is_none() => {
+                    write_frame(&mut tls, &[]).await?;
+                    return tls.shutdown().await.map(|()| None);
+                }
                 Ok(asked) => return Ok(Some((tls, asked))),
+                // It is a request for the keys.
                 Err(_) => {}
             }
             let asked =
@@ -76,6 +87,11 @@ impl PeerNetwork {
         }
         tracing::info!(target: LOG_TARGET, peer = %peer.node, "answered a node that needs the network's keys");
         Ok(())
+    }
+
+    fn horizon(&self) -> Option<Horizon> {
+        let moved = Tables::new(&self.nodes.tables()).horizon().expect("the node has read these tables");
+        moved.map(|moved| moved.horizon)
     }
 
     /// The answer to a peer that only the record `asked` lists. A node that is still catching up may hold a share without which its leader

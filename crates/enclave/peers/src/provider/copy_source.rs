@@ -238,9 +238,15 @@ impl KeyProvider {
 
     /// Sends the outline, if the receiver has asked for it and the host has it. Returns the last block that the receiver has then.
     fn send_outline(&self, asked: Asked, snapshot: LogIndex, sender: &Sender<Frame>) -> io::Result<LogIndex> {
+        let needed = match asked {
+            Asked::Replacement { from, .. } => {
+                from.max((self.copy.ledger.deleted_end)().unwrap_or_default()).min(snapshot)
+            }
+            _ => snapshot,
+        };
         let parts = match (asked, &self.copy.ledger.outline) {
             (Asked::Whole, _) | (_, None) => None,
-            (_, Some(outline)) => outline(snapshot, asked.whole_bytes())?,
+            (_, Some(outline)) => outline(needed, asked.whole_bytes())?,
         };
         let mut last = LogIndex(1);
         // Also an empty part is a frame: the host may have to index many files, and the receiver gives up on silence.

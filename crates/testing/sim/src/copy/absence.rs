@@ -2,7 +2,7 @@
 //! checked is that the node keeps its promises, although it has never seen these records arrive.
 
 use synod_crypto::LedgerKeys;
-use synod_node::vote_after_copy;
+use synod_node::SealedVote;
 use synod_types::NodeId;
 use synod_types::boundary::{Append, LogRecord};
 
@@ -42,7 +42,8 @@ impl World {
         let network = self.consortium.network;
         let disk = &mut self.machine(node).disk;
         let last = records.last().map(|last| (last.index, last.view)).expect("a ledger has the genesis block");
-        let Some(vote) = disk.vote().and_then(|vote| vote_after_copy(&keys.service, node, network, &vote, last)) else {
+        let after_copy = |sealed: &[u8]| SealedVote { service: &keys.service, node, network, sealed }.after_copy(last);
+        let Some(vote) = disk.vote().and_then(|vote| after_copy(&vote)) else {
             return false;
         };
         let common = disk.readable().zip(records).take_while(|(own, copied)| own == copied).count();

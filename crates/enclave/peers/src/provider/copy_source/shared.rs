@@ -42,6 +42,7 @@ impl KeyProvider {
                 let is_far = spawn_blocking(move || is_far_behind(&ledger, after, snapshot, bytes_min)).await??;
                 Ok(is_far.then_some(snapshot))
             }
+            Asked::Replacement { after, .. } => Ok(offered.filter(|offered| *offered > after).filter(is_shared)),
             _ => Ok(offered),
         }
     }

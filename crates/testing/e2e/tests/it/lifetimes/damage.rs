@@ -30,8 +30,8 @@ impl Processes<'_> {
     pub fn flip_bits(&self, machine: &Machine, payload: Option<u64>) {
         let snapshots = machine.files("ledger", "snapshot_", ".sealed");
         let has_deleted = !machine.files("ledger", "outline_", ".kept").is_empty();
-        // After a deletion, a node must be replaced if it loses its only snapshot.
-        let can_spare_snapshot = !has_deleted || snapshots.len() > 1;
+        // After a deletion, only a peer can replace the last snapshot.
+        let can_spare_snapshot = !has_deleted || snapshots.len() > 1 || self.consortium().nodes.len() > 1;
         let newest = snapshots.into_iter().max_by_key(|file| file.metadata().unwrap().modified().unwrap());
         let newest = newest.filter(|_| can_spare_snapshot);
         let payload = payload.map(|id| machine.folder.join(format!("node/ledger/payloads/{id}.sealed")));

@@ -1,5 +1,6 @@
 //! Members vote a retention period, and real nodes delete what is older.
 
+mod repairs;
 mod traces;
 
 use std::fs;
