@@ -151,7 +151,7 @@ pub enum Command {
     /// "snapshot": the entry of the newest one or null, "snapshot_bytes", "payloads": {"stored", "copied", "removed"} or null,
     /// "constitution": whether it was saved, "complete": false if a part is missing}.
     ///
-    /// The copy follows the node's deletions after a retention period. The JSON has "deleted_before": the first kept transaction
+    /// With --retention, the copy follows the node's deletions of old blocks. The JSON has "deleted_before": the first kept transaction
     /// or null, "deleted_files", and "deletion_postponed": true if the copy keeps data that the node has deleted.
     Backup(BackupArgs),
     /// Read the epochs that members granted to an auditor. Needs no running node.

@@ -96,7 +96,7 @@ pub struct BackupArgs {
     /// Delete from the copy what the node has deleted, if it is at least this old, such as 3650days. Without this, the copy keeps all.
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     pub retention: Option<Duration>,
-    /// Do not save the constitution, which is the only file that is not encrypted.
+    /// Do not save the constitution, whose content is not encrypted.
     #[arg(long)]
     pub without_constitution: bool,
     /// Keep running, and begin a backup at this interval, such as 1h. A failed one is repeated within five minutes.

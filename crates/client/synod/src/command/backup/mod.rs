@@ -177,6 +177,10 @@ fn follow_deletion<'t>(
         eprintln!(
             "hint: for a recovery, back up without --ledger-only; for an auditor, a copy in a new place has no deleted records"
         );
+    } else if source.lacks_history()? {
+        eprintln!(
+            "hint: the node lacks history; back up again once synod_history_missing_files is 0, or back up another node"
+        );
     } else {
         eprintln!("hint: run the command again, or raise snapshots_kept in node.toml");
     }
@@ -194,9 +198,13 @@ fn copy_confirmed<'t>(
     let Some(node_end) = source.deleted_end()? else { return Ok(None) };
     let end = node_end.max(target.deleted_end().unwrap_or_default());
     for _ in 0..ATTEMPTS_MAX {
+        let has_lacked_history = source.lacks_history()?;
         let Some(all) = snapshots.add_all(&|kind| source.sealed(kind), target)? else { continue };
+        if source.lacks_history()? {
+            return Ok(None);
+        }
         *copy = source.copy_ledger(target)?.after(copy);
-        if end <= all.oldest && all.newest < copy.next_index() {
+        if !has_lacked_history && end <= all.oldest && all.newest < copy.next_index() {
             return Ok(Some(all));
         }
     }

@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::Arc;
 
-use synod_daemon::ledger_files::{Folder, LedgerStore, Location, is_same_directory, locate, url_of};
+use synod_daemon::ledger_files::{Folder, LedgerStore, Location, Mark, is_same_directory, locate, url_of};
 use synod_daemon::node_dir::DISK;
 use synod_daemon::setup::path;
 use synod_host::{RecordReader, SealedKind};
@@ -104,6 +104,11 @@ impl Source {
             Self::Directory(store) => store.sealed(kind),
             Self::Vm(node) => node.sealed_files(kind),
         }
+    }
+
+    /// Whether the node may lack files with history, without which its snapshots cannot recover the network.
+    pub fn lacks_history(&self) -> Result<bool, Failure> {
+        self.sealed(SealedKind::Signatures).and_then(|signatures| Mark::HistoryMissing.is_set(&*signatures)).hint(RETRY)
     }
 
     /// The payloads that the node has recently deleted on purpose.

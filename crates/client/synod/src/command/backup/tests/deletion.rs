@@ -211,6 +211,25 @@ fn without_a_snapshot_a_whole_copy_keeps_its_old_records() {
 }
 
 #[test]
+fn a_copy_keeps_its_old_records_while_the_node_lacks_history() {
+    let ledger = Ledger::new();
+    let (earlier, now) = CASES[0];
+    in_both_places(|folder| {
+        run_into(folder, ledger.node(earlier).path()).unwrap();
+        let node = ledger.node(now);
+        let mark =
+            node.path().join(SealedKind::Signatures.file_name(synod_daemon::ledger_files::Mark::HistoryMissing as u64));
+        fs::write(&mark, "").unwrap();
+        let report = run_into(folder, node.path()).unwrap();
+        assert!(report.deleted.is_postponed && !report.is_complete());
+        assert_eq!(verified(folder).deleted_before, None);
+        fs::remove_file(mark).unwrap();
+        assert!(run_into(folder, node.path()).unwrap().is_complete());
+        assert_has_followed(folder, &ledger, (earlier, now));
+    });
+}
+
+#[test]
 fn a_copy_that_cannot_recover_follows_without_a_snapshot() {
     let ledger = Ledger::new();
     in_both_places(|folder| {
