@@ -468,14 +468,12 @@ fn show_numbers(signed_files: &[&Path]) {
 fn continue_in_vm(address: &str, args: &RecoverFinishArgs, approvals: &Approvals) -> Result<Continued, Failure> {
     let copy = args.ledger.as_deref().map(LedgerStore::open).transpose()?;
     let chunks = copy.as_ref().map(LedgerStore::chunks).transpose()?.unwrap_or_default();
-    if let Some(end) = ChunkFile::deleted_end(&chunks) {
-        return Err(Failure::new(
-            format!("a VM accepts no copy whose blocks before entry {end} were deleted after their retention period"),
-            "leave out --ledger if the VM has this ledger on its disk; otherwise recover with a node outside a VM",
-        ));
-    }
     let node = wait_for(WaitingNode::connect_as_operator(address, &args.dir))?;
     if let Some(copy) = &copy {
+        let deleted_end = ChunkFile::deleted_end(&chunks);
+        if let Some(end) = deleted_end {
+            node.send_outline(copy, end)?;
+        }
         node.send_ledger(&chunks)?;
         node.send_payloads(copy).map_err(|failure| {
             Failure::new(
@@ -485,7 +483,10 @@ fn continue_in_vm(address: &str, args: &RecoverFinishArgs, approvals: &Approvals
         })?;
         node.send_snapshots(copy).map_err(|failure| {
             // With the whole ledger, the recovery may take weeks. So the operator chooses.
-            let hint = "correct that, and run the command again; or leave out --ledger now, and the node applies the whole ledger that it has received";
+            let hint = match deleted_end {
+                Some(_) => "correct that, and run the command again",
+                None => "correct that, and run the command again; or leave out --ledger now, and the node applies the whole ledger that it has received",
+            };
             Failure::new(format!("cannot send the snapshots: {}", failure.message()), hint)
         })?;
     }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::io::{self, ErrorKind};
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,8 +13,8 @@ use serde::de::IgnoredAny;
 use synod_daemon::ledger_files::{ChunkFile, LedgerStore, shared_snapshots};
 use synod_daemon::setup::{BODY_BYTES_MAX, FilesPath, path};
 use synod_host::{FilePart, SealedKind, parts_of};
-use synod_types::Untrusted;
 use synod_types::boundary::SealedFiles;
+use synod_types::{LogIndex, Untrusted};
 
 use super::WaitingNode;
 use crate::failure::{Failure, unreadable};
@@ -47,6 +48,19 @@ impl WaitingNode {
         let Some(body) = self.get_file(path::DELETED_PAYLOADS)? else { return Ok(BTreeSet::new()) };
         let Deleted { ids } = serde_json::from_slice(&body).map_err(io::Error::other)?;
         Ok(ids)
+    }
+
+    /// Sends the outline of the records before `end`, which the ledger's `copy` has deleted. It must precede the ledger.
+    ///
+    /// # Errors
+    /// As [`Self::send_ledger`].
+    pub fn send_outline(&self, copy: &LedgerStore, end: LogIndex) -> Result<(), Failure> {
+        let place = copy.folder().place();
+        let files = copy.sealed(SealedKind::Outline).map_err(unreadable(place))?;
+        if self.send_file(place, &*files, (SealedKind::Outline, end.0), &mut |_| ())? {
+            return Ok(());
+        }
+        Err(Failure::new("the node's release accepts no ledger with deleted blocks", "start it with this release"))
     }
 
     /// Sends these files of a ledger.
@@ -95,20 +109,38 @@ impl WaitingNode {
         let place = copy.folder().place();
         let spinner = output::spinner(format!("sending the {what}"));
         let mut sent = 0;
+        let mut progress = |size| {
+            sent += size;
+            spinner.set_message(format!("sent {} MiB of {what}", sent >> 20));
+        };
         for &kind in kinds {
             let files = copy.sealed(kind).map_err(unreadable(place))?;
             for number in files.list().map_err(unreadable(place))?.danger_unchecked("the node authenticates each file")
             {
-                for part in parts_of(&*files, number).map_err(unreadable(place))? {
-                    let FilePart { offset, file_size, bytes } = part.map_err(unreadable(place))?;
-                    sent += bytes.len();
-                    let path = FilesPath { kind, part: Some([number, offset, file_size]) };
-                    if self.send_if_known(Method::POST, path, bytes)?.is_none() {
-                        return Ok(false);
-                    }
-                    spinner.set_message(format!("sent {} MiB of {what}", sent >> 20));
+                if !self.send_file(place, &*files, (kind, number), &mut progress)? {
+                    return Ok(false);
                 }
             }
+        }
+        Ok(true)
+    }
+
+    /// Sends one of the `files` in `place`, and passes the size of each part to `progress`. Returns false if the node's release does not accept it.
+    fn send_file(
+        &self,
+        place: &Path,
+        files: &dyn SealedFiles,
+        (kind, number): (SealedKind, u64),
+        progress: &mut dyn FnMut(usize),
+    ) -> Result<bool, Failure> {
+        for part in parts_of(files, number).map_err(unreadable(place))? {
+            let FilePart { offset, file_size, bytes } = part.map_err(unreadable(place))?;
+            let size = bytes.len();
+            let path = FilesPath { kind, part: Some([number, offset, file_size]) };
+            if self.send_if_known(Method::POST, path, bytes)?.is_none() {
+                return Ok(false);
+            }
+            progress(size);
         }
         Ok(true)
     }

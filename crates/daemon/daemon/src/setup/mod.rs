@@ -12,6 +12,7 @@ mod files;
 mod messages;
 mod orders;
 mod routes;
+mod uploaded_outline;
 
 pub use self::files::FilesPath;
 pub use self::messages::{Awaited, BODY_BYTES_MAX, Found, Join, Joined, Status, path};

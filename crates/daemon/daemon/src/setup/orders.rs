@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use synod_crypto::LedgerKeys;
 use synod_host::{FilePart, Host, SealedKind};
 use synod_tee::Platform;
-use synod_types::boundary::{Append, LogRecord, SealedFiles};
+use synod_types::boundary::{LogRecord, SealedFiles};
 use synod_types::chunk::{FileHeader, Scan};
 use synod_types::limits::NODES_MAX;
 use synod_types::{Digest, LogIndex, NodeId};
@@ -19,6 +19,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::files::Upload;
 use super::messages::{Awaited, Found, Join, Joined, Status};
+use super::uploaded_outline::UploadedOutline;
 use crate::admission::host_of;
 use crate::failure::{Failure, Hint};
 use crate::founder::Founder;
@@ -34,7 +35,7 @@ pub enum Order {
     Join(Join),
     /// A part of the ledger that a new node will continue.
     Store(FileHeader, Vec<LogRecord>),
-    /// A part of a snapshot, of history or of a payload for that ledger, with the number of its file.
+    /// A part of a snapshot, of history, of a payload or of the outline for that ledger, with the number of its file.
     StoreFile(SealedKind, u64, FilePart),
     Recover(Approvals),
 }
@@ -89,6 +90,7 @@ pub struct Orders<'a> {
     /// Whether the ledger is an upload, which may be incomplete or invalid.
     has_upload: bool,
     file_upload: Upload,
+    outline: UploadedOutline,
     /// Opened for the first uploaded payload. The node opens them again when it runs, after the last order.
     payloads: Option<Arc<dyn SealedFiles>>,
     /// Whether the node has started without a network. A network in the operator's settings would count again at the next boot.
@@ -132,6 +134,7 @@ impl<'a> Orders<'a> {
                 founded: None,
                 has_upload: false,
                 file_upload: Upload::default(),
+                outline: UploadedOutline::default(),
                 payloads: None,
                 may_choose_network,
             },
@@ -237,28 +240,34 @@ impl<'a> Orders<'a> {
             let hint = "leave out --ledger; to continue another copy, use a node with a blank disk";
             return Err(Failure::new("this node continues the ledger on its own disk", hint).into());
         }
-        let (first, next) = (header.first_index, host.next_index().unwrap_or(LogIndex(1)));
-        if !(LogIndex(1)..=next).contains(&first) {
+        let first = header.first_index;
+        if first == LogIndex(1) {
+            self.outline.begin_upload();
+        }
+        if host.deleted_end().is_some_and(|end| Some(end) != self.outline.end()) {
+            return Err(Failure::new("the node has a part of another copy", "start it with a blank disk").into());
+        }
+        let next = host.next_index().unwrap_or(LogIndex(1));
+        let follows_outline = host.is_new() && Some(first) == self.outline.end();
+        if !(LogIndex(1)..=next).contains(&first) && !follows_outline {
             let what = format!("the file begins with record {first}, but the node needs record {next}");
             return Err(Failure::new(what, "synod ledger verify checks the copy").into());
         }
         self.configure(header.network, Vec::new(), host)?;
-        let append = Append { truncate_from: (first < next).then_some(first), records, ..Append::default() };
-        host.write(&append).hint(DISK_SPACE).map_err(Failed::Disk)?;
+        self.outline.store(first, records, host).hint(DISK_SPACE).map_err(Failed::Disk)?;
         self.has_upload = host.next_index().is_some();
         Ok(json!({}))
     }
 
     fn store_file(&mut self, kind: SealedKind, number: u64, part: &FilePart, host: &Host) -> Result<Value, Failure> {
+        if kind == SealedKind::Outline {
+            return self.outline.add(LogIndex(number), part).map(|()| json!({}));
+        }
         if !self.has_upload {
             return Err(Failure::new("the node has no uploaded ledger", "send the ledger first"));
         }
         let files = match kind {
             SealedKind::Payloads => Arc::clone(self.payloads.get_or_insert_with(|| host.payloads())),
-            // The next start would delete the uploaded records before it.
-            SealedKind::Outline => {
-                return Err(Failure::new("the node accepts no outline", "recover this copy outside a VM"));
-            }
             _ => host.sealed_files(kind).expect("a path names only payloads, or a kind in a ledger's directory"),
         };
         self.file_upload.store(files, kind, number, part).hint(DISK_SPACE)?;

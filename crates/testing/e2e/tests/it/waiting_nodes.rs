@@ -92,6 +92,49 @@ fn operators_found_and_recover_without_a_shell() {
     assert_eq!(world.run(&format!("synod payload get {payload}")).stdout, "lading\n");
 }
 
+#[test]
+fn a_blank_machine_recovers_a_backup_whose_oldest_blocks_are_deleted() {
+    let world = World(tempfile::tempdir().unwrap());
+    let vms = MEMBERS.map(|name| world.organisation(name));
+    let north = &vms[0];
+    let nodes = vms.each_ref().map(|vm| world.boot_blank(vm));
+    for vm in &vms {
+        world.run(&format!("synod image proposal {} > {}.toml", vm.options(), vm.name));
+    }
+    found(&world, &vms);
+    world.run("synod log put --key 1 --message kept");
+    confirm_snapshot(&world, &vms);
+    let mut client =
+        Client::connect(&north.client, &Identity::load(&world.path("north.crt"), &world.path("north.key"))).unwrap();
+    let write = |client: &mut Client| client.put("/app/log/3", "x".repeat(60_000)).unwrap();
+    // The first file of the ledger is full.
+    (0..600).for_each(|_| drop(write(&mut client)));
+    let mut decide_and_wait = |action: &str, is_done: fn(&Value) -> bool| {
+        fs::write(world.path("retention.toml"), format!("[[action]]\n{action}")).unwrap();
+        let id = &world.run("synod proposal submit retention.toml --json").json()["proposal"];
+        world.run(&format!("for name in north south; do synod ballot submit {id} accept --identity $name; done"));
+        synod_e2e::write_until("the deletion goes on", || {
+            write(&mut client);
+            is_done(&client.get("/node/status").unwrap().json()["retention"]).then_some(())
+        });
+    };
+    let period = "action = 'set_retention'\nvalue = { period_seconds = 1, wait_seconds = 5 }";
+    decide_and_wait(period, |status| status["horizon"].is_u64());
+    decide_and_wait("action = 'set_retention'", |status| status["unconfirmed"] == json!([]));
+    let backup = world.run(&format!("synod backup copy --node north/node --vm {} --json", north.client)).json();
+    assert!(backup["deleted_before"].is_u64() && backup["complete"] == true, "{backup}");
+
+    drop(nodes);
+    let rescue = world.boot_blank(north);
+    let finish = format!("{} {} --ledger copy", world.approve_recovery(north, "copy", "plan"), north.options());
+    // The second upload replaces the first one.
+    world.refused(&finish.replace("plan-south.json", ""), "share");
+    world.run(&finish);
+    world.uses_node(4, north);
+    assert!(rescue.said().contains("starting from a snapshot"), "{}", rescue.said());
+    world.run(&format!("synod backup later --node north/node --vm {} && synod ledger verify later", north.client));
+}
+
 /// Writes until all nodes have a snapshot with history, whose digest is in the committed ledger.
 fn confirm_snapshot(world: &World, vms: &[Vm]) {
     world.run("synod bench erc20 --transactions 50 --connections 1 --depth 1");
