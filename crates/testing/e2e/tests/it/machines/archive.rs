@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::FileExt;
+use std::time::Instant;
 
 use serde_json::{Value, json};
 use synod_daemon::bucket::{ROOTS_FILE, VARIABLES_FILE};
@@ -94,19 +95,27 @@ fn write_credentials(node: &Node, storage: &ObjectStorage, secret: &str) {
 }
 
 /// Overwrites a few messages, so that the ledger grows and the state does not.
+///
+/// The writers pause for a third of the time. No commit waits for the archiver, which shares the one emulated core with them. Without the pauses,
+/// it falls behind by a fifth of the writes.
 fn write_messages(node: &Node, identity: &Identity) {
-    thread::scope(|scope| {
-        for key in 0..WRITERS {
-            scope.spawn(move || {
-                let mut client = Client::connect(&node.address, identity).unwrap();
-                let message = "x".repeat(MESSAGE_BYTES as usize);
-                for _ in 0..ROUND_BYTES / MESSAGE_BYTES / WRITERS {
-                    let response = client.put(&format!("/app/log/{key}"), &message).unwrap();
-                    assert_eq!(response.status, 200, "{}", response.text());
-                }
-            });
+    let mut clients = Vec::from_iter((0..WRITERS).map(|_| Client::connect(&node.address, identity).unwrap()));
+    let message = "x".repeat(MESSAGE_BYTES as usize);
+    let write_burst = |key: usize, client: &mut Client| {
+        for _ in 0..BURST_BYTES / MESSAGE_BYTES / WRITERS {
+            let response = client.put(&format!("/app/log/{key}"), &message).unwrap();
+            assert_eq!(response.status, 200, "{}", response.text());
         }
-    });
+    };
+    for _ in 0..ROUND_BYTES / BURST_BYTES {
+        let begun = Instant::now();
+        thread::scope(|scope| {
+            for (key, client) in clients.iter_mut().enumerate() {
+                scope.spawn(move || write_burst(key, client));
+            }
+        });
+        thread::sleep(begun.elapsed() / 2);
+    }
 }
 
 /// A request of JSON-RPC, with its result.
@@ -204,6 +213,7 @@ impl DiskUse {
 const BUDGET_BYTES: u64 = 200_000_000;
 const ROUNDS: u64 = 20;
 const ROUND_BYTES: u64 = 100_000_000;
+const BURST_BYTES: u64 = 2_000_000;
 const MESSAGE_BYTES: u64 = 62_500;
 const WRITERS: u64 = 4;
 
