@@ -54,7 +54,7 @@ impl LedgerReads {
             && let Some(end) = ledger.deleted_end().filter(|end| LogIndex(1) < from && from < *end)
         {
             if !std::mem::replace(&mut self.is_deletion_reported, true) {
-                let hint = "restart that node, so that it copies a snapshot";
+                let hint = "that node soon restarts itself to copy a snapshot; otherwise, restart it";
                 tracing::warn!(before = %end, hint, "another node needs records that this one has deleted");
             }
             (self.results.sink)(ToEnclave::LedgerRead { ticket, records: Err(ReadFailed::Unreadable) });
