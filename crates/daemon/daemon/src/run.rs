@@ -190,7 +190,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         // The ledger has room for one gap, and a copy may need it.
         Err(error) if is_caused_by_deletion(&error) && host.gap().is_some() => return fetch_first(&host),
         Err(error) if is_caused_by_deletion(&error) && has_peers(&config) => {
-            tracing::warn!(target: log::RUN, %error, "the node has no usable snapshot, so it copies one from a peer");
+            tracing::warn!(target: log::RUN, "the node has no usable snapshot, so it copies one from a peer");
             let stop = until_true(is_asked_to_stop.clone());
             provision::unlock(dir, options.vm_disk.as_deref(), &mut host, &platform, Need::Snapshot, stop)?;
             return start_again_unless(&is_asked_to_stop);

@@ -93,6 +93,18 @@ impl HistoryFiles {
         Ok(listed)
     }
 
+    /// Whether the host has the files of each known snapshot that is still among the `stored` ones.
+    ///
+    /// # Errors
+    /// If the host cannot list its files.
+    pub fn has_all_files_of(&self, stored: &StoredSnapshots) -> io::Result<bool> {
+        let snapshots = self.known.lock().snapshots.clone();
+        let stored = stored.list()?;
+        let present = BTreeSet::from_iter(self.files.list()?.danger_unchecked("the host can spoil a backup anyway"));
+        let kept = snapshots.iter().filter(|snapshot| stored.contains(&snapshot.facts.index));
+        Ok(kept.flat_map(|snapshot| &snapshot.files).all(|file| present.contains(&file.number())))
+    }
+
     /// Notes that no peer has `file`, and removes the `snapshots` that list it. The next start then writes it again from the ledger.
     pub fn give_up(&self, file: &AgreedFile, snapshots: &StoredSnapshots) {
         let listing = {

@@ -30,6 +30,15 @@ pub enum Need {
     Snapshot,
 }
 
+/// Why a node with a ledger asks for a snapshot.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    /// It is quicker than the blocks from the leader. One peer's word that it is not suffices.
+    Shortcut,
+    /// The node cannot continue from its own. Some peers may have the same fault.
+    Replacement,
+}
+
 /// A node that has got the network's keys, before it starts.
 pub(super) struct Copier<'c> {
     pub dir: &'c NodeDir,
@@ -105,7 +114,7 @@ impl Copier<'_> {
         }
         // A lying peer could otherwise keep a voter from starting.
         let time_max = COPY_TIME_MIN.saturating_add(absence.duration / ABSENCE_PER_COPY_TIME).min(COPY_TIME_MAX);
-        self.copy_from_any(absence, Need::Keys, time_max, host).await
+        self.copy_from_any(absence, Purpose::Shortcut, time_max, host).await
     }
 
     /// Copies a snapshot that replaces the node's own, if it has this `need`, or has [marked](Mark::Outdated) them. Returns whether it has
@@ -126,11 +135,13 @@ impl Copier<'_> {
         let first_kept = host.gap().map(|gap| gap.end()).or(host.deleted_end()).unwrap_or(LogIndex(2));
         let after = if need == Need::Keys { absence.snapshot } else { LogIndex(0) };
         self.node.ask_for_replacement(&mut absence, &stored_ledger(host), first_kept, after, &self.provision.keys);
-        if absence.may_leave_gap && self.copy_from_any(absence.clone(), need, COPY_TIME_MAX, host).await? {
+        if absence.may_leave_gap
+            && self.copy_from_any(absence.clone(), Purpose::Replacement, COPY_TIME_MAX, host).await?
+        {
             return Ok(true);
         }
         absence.ask_for_overlap();
-        self.copy_from_any(absence, need, COPY_TIME_MAX, host).await
+        self.copy_from_any(absence, Purpose::Replacement, COPY_TIME_MAX, host).await
     }
 
     /// Whether a copy may leave a gap after the node's ledger. It has room for one gap, and must be able to fill it. Neither matters once the
@@ -153,13 +164,13 @@ impl Copier<'_> {
     async fn copy_from_any(
         &self,
         mut absence: Absence,
-        need: Need,
+        purpose: Purpose,
         time_max: Duration,
         host: &mut Host,
     ) -> Result<bool, Failure> {
         let bytes_min = host.whole_copy_bytes();
         let mut others: Vec<_> = self.senders.iter().filter(|(peer, _)| *peer != self.provision.slot).collect();
-        if need == Need::Snapshot {
+        if purpose == Purpose::Replacement {
             // A false snapshot fails only at the next start, which must not ask the same liar first again.
             others.sort_by_cached_key(|_| random_bytes::<8>());
         }
@@ -176,7 +187,7 @@ impl Copier<'_> {
                     Ok(true) => return Ok(true),
                     Ok(false) => {
                         tracing::info!(target: log::KEY_REQUESTS, %peer, "this node offers no snapshot that is worth a copy");
-                        if need == Need::Keys {
+                        if purpose == Purpose::Shortcut {
                             break;
                         }
                     }

@@ -87,7 +87,7 @@ impl HistoryFetcher {
         let mut count = missing.len();
         enclave.report_missing_history(count);
         if missing.is_empty() {
-            Mark::HistoryMissing.clear(&*self.marks);
+            self.clear_marks(enclave).await.hint("check the ledger's directory")?;
             return Ok(true);
         }
         self.mark(Mark::HistoryMissing);
@@ -112,12 +112,23 @@ impl HistoryFetcher {
             enclave.report_missing_history(count);
         }
         if count == 0 {
-            // Only here, because a node that is left behind sets this mark too.
-            Mark::Outdated.clear(&*self.marks);
-            Mark::HistoryMissing.clear(&*self.marks);
+            self.clear_marks(enclave).await.hint("check the ledger's directory")?;
             tracing::info!(target: log::HISTORY, "the history is complete");
         }
         Ok(count == 0)
+    }
+
+    /// Removes the marks that no longer hold, now that the newest snapshot has all its files.
+    async fn clear_marks(&self, enclave: &EnclavePort) -> io::Result<()> {
+        // The newest snapshot may be unconfirmed, and then a backup depends on an older one.
+        if Mark::HistoryMissing.is_set(&*self.marks)? && self.history.has_all_files_of(&self.snapshots)? {
+            Mark::HistoryMissing.clear(&*self.marks);
+        }
+        // A node that is left behind sets this mark too.
+        if Mark::Outdated.is_set(&*self.marks)? && enclave.is_current().await {
+            Mark::Outdated.clear(&*self.marks);
+        }
+        Ok(())
     }
 
     /// A full disk must not keep the node from fetching what fits.

@@ -46,6 +46,10 @@ impl HorizonRequests {
         // A peer may have reported itself under further slots, so those do not count. But they show that one peer is not all.
         let has_several_peers = config.peers.values().filter(|address| **address != config.peer_address).count() > 1;
         let needed = Threshold::Horizon.of(peers.len()).max(1 + usize::from(has_several_peers));
+        if has_several_peers && peers.len() < needed {
+            let hint = "check the addresses under [peers], and then delete their lines in the file reported-peers";
+            tracing::warn!(target: log::RETENTION, hint, "too few peers are confirmed by the operator to learn what the network has deleted");
+        }
         let mut witnesses = BTreeMap::<_, BTreeSet<_>>::new();
         while let Some(answer) = requests.join_next().await {
             let Ok(Ok(Some((key, horizon)))) = answer else { continue };
