@@ -65,13 +65,16 @@ fn add_decryption_key(dir: &Path) -> Result<(), Failure> {
         eprintln!("added a decryption key to {}", file.display());
     }
     if is_node_key_lost {
-        eprintln!(
-            "warning: the node's key is unreadable, because it was sealed under an earlier decryption key of {}\n\
-             hint: keep all older copies of that file, and restore the right one; if it is lost, run synod node renew --dir {}",
-            file.display(),
-            dir.display()
-        );
-        return Ok(());
+        return Err(Failure::new(
+            format!(
+                "the node's key is unreadable, because it was sealed under another decryption key of {}",
+                file.display()
+            ),
+            format!(
+                "keep all older copies of that file, and restore the right one; if it is lost, run synod node renew --dir {}",
+                dir.display()
+            ),
+        ));
     }
     if to_platform {
         eprintln!("warning: replace all copies of this file, because the node cannot start with an older one");

@@ -184,9 +184,10 @@ impl<'a> KeyRequests<'a> {
     /// How long the node waits for a peer with a snapshot, although it has the keys.
     fn patience_for_snapshot(&self, host: &Host) -> Result<Duration, Failure> {
         let is_outdated = Mark::Outdated.is_set(&*host.signatures()).hint("check the ledger's directory")?;
+        let has_peers = self.config.peers.values().any(|address| *address != self.config.peer_address);
         Ok(match self.need {
             Need::Snapshot => SNAPSHOT_PATIENCE,
-            Need::Keys if is_outdated => NEWER_SNAPSHOT_PATIENCE,
+            Need::Keys if is_outdated && has_peers => NEWER_SNAPSHOT_PATIENCE,
             Need::Keys => Duration::ZERO,
         })
     }
@@ -281,6 +282,10 @@ impl<'a> KeyRequests<'a> {
         if missing != self.missing
             && let Some(MissingShares { actors, nodes }) = &missing
         {
+            if self.nodes.iter().all(|node| node.lacks_decryption_key()) {
+                let hint = "restore the slot.key that has it, or run synod node renew; other nodes must restore the keys meanwhile";
+                tracing::warn!(target: log::KEY_REQUESTS, hint, "this node has lost its decryption key, and cannot open its share");
+            }
             let nodes: Vec<_> = nodes.iter().map(ToString::to_string).collect();
             tracing::info!(
                 target: log::KEY_REQUESTS,

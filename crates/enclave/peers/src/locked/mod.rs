@@ -149,6 +149,11 @@ impl LockedNode {
         self.ledger.as_ref().is_some_and(|ledger| ledger.recovery.keys.is_hybrid())
     }
 
+    /// Whether its ledger has hybrid keys, and its own key cannot open a share of them.
+    pub fn lacks_decryption_key(&self) -> bool {
+        self.has_hybrid_keys() && self.key.decryption_key().is_none()
+    }
+
     /// Whether its ledger lists the node with this key.
     pub fn is_listed(&self) -> bool {
         self.slot_in_ledger().is_some()

@@ -18,7 +18,11 @@ impl Protection {
     /// Only a node itself knows that it has lost its decryption key, so `all` nodes are read.
     pub fn of<'s>(latest: &NodeStatus, all: impl Iterator<Item = &'s NodeStatus>) -> Self {
         let lost = all.filter(|status| status.decryption_key_lost).map(|status| {
-            format!("node {} has lost its decryption key: restore its slot.key, or run synod node renew", status.id)
+            format!(
+                "node {} has lost its decryption key: restore its slot.key, or run synod node renew. Under hybrid keys, \
+                 it cannot help to restart the network until then",
+                status.id
+            )
         });
         let missing = lost.chain(latest.encryption_keys_missing.iter().cloned()).collect();
         Self { protected_from: latest.protected_from, missing }
