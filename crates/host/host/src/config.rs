@@ -109,9 +109,18 @@ pub enum ArchivePlace {
     Bucket(String),
 }
 
+impl ArchivePlace {
+    /// Whether a user means `text` as a URL. A mistyped one, such as `s3:/bucket`, must not become a directory on this machine.
+    pub fn is_url(text: &str) -> bool {
+        let is_scheme =
+            |word: &str| ["s3", "s3a", "gs", "gcs", "az", "azure"].contains(&word.to_ascii_lowercase().as_str());
+        text.contains("://") || text.split_once(':').is_some_and(|(first, _)| is_scheme(first))
+    }
+}
+
 impl From<String> for ArchivePlace {
     fn from(text: String) -> Self {
-        if text.contains("://") { Self::Bucket(text) } else { Self::Directory(text.into()) }
+        if Self::is_url(&text) { Self::Bucket(text) } else { Self::Directory(text.into()) }
     }
 }
 
@@ -220,10 +229,7 @@ impl NodeConfig {
     /// # Errors
     /// If the text is not valid. The message names line and reason.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let config: Self = toml::from_str(text).map_err(|error| {
-            let line = synod_types::text::line_of(text, error.span().map_or(0, |span| span.start));
-            synod_types::text::explain(error.to_string().trim_end(), text, line)
-        })?;
+        let config: Self = toml::from_str(text).map_err(|error| describe(&error, text))?;
         for (name, count) in [
             ("snapshots_kept", config.snapshots_kept),
             ("connections_max", config.connections_max),
@@ -258,6 +264,16 @@ impl NodeConfig {
     pub(crate) const fn fsync(&self) -> Fsync {
         if self.unsafe_no_fsync { Fsync::Never } else { Fsync::Always }
     }
+}
+
+/// Names the line of `text` and its setting, but does not quote it: operators paste credentials into the wrong file.
+fn describe(error: &toml::de::Error, text: &str) -> String {
+    let number = synod_types::text::line_of(text, error.span().map_or(0, |span| span.start));
+    let line = text.lines().nth(number.saturating_sub(1)).unwrap_or_default();
+    let is_name = |key: &&str| !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
+    let setting = line.split_once('=').map(|(key, _)| key.trim()).filter(is_name);
+    let place = setting.map_or_else(|| format!("line {number}"), |setting| format!("line {number}, at `{setting}`"));
+    synod_types::text::explain(&format!("{place}: {}", error.message().trim_end()), text, number)
 }
 
 /// Like the deserializer of [`Digest`], with a message that names the setting.
@@ -360,6 +376,30 @@ directory = 'ledger'
         assert!(refused("connections_max = 0\n").contains("connections_max must be at least 1"));
         assert!(refused("connections_per_second_max = 0\n").contains("per_second_max must be at least 1"));
         assert!(refused("connections_per_address_max = 0\n").contains("per_address_max must be at least 1"));
+    }
+
+    #[test]
+    fn no_error_quotes_pasted_credentials() {
+        for more in [
+            "AWS_SECRET_ACCESS_KEY = 'hunter2'",
+            "AWS_SECRET_ACCESS_KEY=hunter2",
+            "archive = \"s3://ann:hunter2@bank",
+            "archive = s3://ann:hunter2@bank",
+            "source_proxy = http://ann:hunter2@proxy",
+        ] {
+            let refused = NodeConfig::parse(&format!("{SMALLEST}{more}\n")).unwrap_err();
+            assert!(refused.contains("line 5") && !refused.contains("hunter2"), "{more}: {refused}");
+        }
+    }
+
+    #[test]
+    fn a_mistyped_url_is_no_directory() {
+        for url in ["s3://bank", "s3:/bank", "S3:bank", "gs:/bank", "az:\\\\bank"] {
+            assert_eq!(ArchivePlace::from(url.to_owned()), ArchivePlace::Bucket(url.into()));
+        }
+        for path in ["s3", "s3/bank", "./s3:/bank", "backup-12:00"] {
+            assert_eq!(ArchivePlace::from(path.to_owned()), ArchivePlace::Directory(path.into()));
+        }
     }
 
     #[test]

@@ -33,7 +33,7 @@ impl BucketUrl {
     /// If it does not name a bucket, or contains credentials.
     pub fn parse(url: &str) -> Result<Self, Failure> {
         let Some((scheme, rest)) = url.split_once("://") else {
-            return Err(Failure::new("the URL of the bucket has no scheme", FORMS));
+            return Err(Failure::new("the URL of the bucket has no scheme with two slashes", FORMS));
         };
         let (provider, scheme) = provider_of(scheme)?;
         let (name, prefix) = rest.split_once('/').unwrap_or((rest, ""));
@@ -141,6 +141,7 @@ mod tests {
     fn a_refusal_does_not_quote_the_url() {
         for (url, cause) in [
             ("bank/hunter2", "no scheme"),
+            ("s3:/hunter2", "two slashes"),
             ("hunter2://bank", "unknown scheme"),
             ("https://ann:hunter2@example.com/bank", "an HTTP URL"),
             ("file:///hunter2", "file://"),

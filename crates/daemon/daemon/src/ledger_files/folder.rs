@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use synod_host::{Objects, PAYLOADS_FOLDER};
+use synod_host::{ArchivePlace, Objects, PAYLOADS_FOLDER};
 
 use crate::bucket;
 use crate::failure::Failure;
@@ -27,7 +27,7 @@ pub struct Folder {
 
 /// The text of `place`, if it is a URL and not a path.
 pub fn url_of(place: &Path) -> Option<&str> {
-    place.to_str().filter(|text| text.contains("://"))
+    place.to_str().filter(|text| ArchivePlace::is_url(text))
 }
 
 impl Folder {
