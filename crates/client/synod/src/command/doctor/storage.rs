@@ -7,7 +7,9 @@ use synod_daemon::failure::{Failure, Hint};
 use synod_daemon::ledger_presence::{self, Presence};
 use synod_daemon::node_dir::{NodeDir, SERVICE_CERTIFICATE};
 use synod_daemon::rehearsal::host_failure;
-use synod_host::{Archive, LedgerError, NodeConfig, free_and_reserved_mib, has_vote, is_locked, rehearsal};
+use synod_host::{
+    Archive, LedgerError, NodeConfig, SealedKind, files_in, free_and_reserved_mib, has_vote, is_locked, rehearsal,
+};
 use synod_types::LogIndex;
 
 use super::{Finding, Outcome, deadline, permissions, trial};
@@ -39,6 +41,7 @@ pub(super) fn ledger(dir: &NodeDir, config: &NodeConfig) -> (Vec<Finding>, bool)
         Ok((mut findings, is_running)) => {
             findings.extend(archive(config));
             findings.extend(bucket(dir, config));
+            findings.extend(permissions::of_credentials(dir));
             // Only now is it certain that all directories respond.
             if findings.iter().all(|finding| finding.result != Outcome::Failed) {
                 findings.extend(permissions::of_owner(dir, config, is_running));
@@ -80,6 +83,11 @@ fn files(dir: &NodeDir, config: &NodeConfig, is_running: bool, progress: &dyn Fn
         let hint = "restore the file `vote`; a node cannot start from a backup, so otherwise add a new node and remove this one";
         return Err(Failure::new(format!("the ledger in {shown} has no vote record"), hint));
     }
+    if presence == Presence::Found && lacks_needed_snapshot(directory) {
+        let message = format!("the ledger in {shown} has a deleted part, but no snapshot");
+        let hint = "keep the other nodes running: this one starts only with a snapshot from them";
+        return Ok(Finding::new("ledger", Outcome::Warning, message, hint));
+    }
     if presence == Presence::Found {
         return Ok(Finding::ok("ledger", format!("it is in {shown}")));
     }
@@ -93,6 +101,15 @@ fn files(dir: &NodeDir, config: &NodeConfig, is_running: bool, progress: &dyn Fn
         }
         None => Finding::ok("ledger", format!("the node will begin it in {shown}")),
     })
+}
+
+/// Only a deletion leaves an outline. Unreadable directories are reported by then.
+fn lacks_needed_snapshot(directory: &Path) -> bool {
+    let has = |kind| {
+        let numbers = files_in(directory, kind).list().ok()?;
+        Some(!numbers.danger_unchecked("it only decides on a warning").is_empty())
+    };
+    has(SealedKind::Outline) == Some(true) && has(SealedKind::Snapshot) == Some(false)
 }
 
 /// The free space, and the time of a sync.

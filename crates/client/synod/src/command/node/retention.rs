@@ -29,7 +29,8 @@ pub fn text(status: &RetentionStatus, constitution: Option<&Constitution>, now_s
         None => format!("node {slot}"),
     };
     let unconfirmed: Vec<_> = status.unconfirmed.iter().map(named).collect();
-    text + &format!("not confirmed by     {}\n", unconfirmed.join(", "))
+    text += &format!("not confirmed by     {}\n", unconfirmed.join(", "));
+    text + "                     A node deletes once a later write has confirmed its next snapshot.\n"
 }
 
 /// What members do against a period that has no effect yet.
@@ -75,6 +76,6 @@ mod tests {
         assert!(shown.contains("before transaction number 90") && shown.contains("number 70"), "{shown}");
         assert!(shown.ends_with("confirmed by         all nodes\n"), "{shown}");
         status.unconfirmed = vec![NodeId(2), NodeId(5)];
-        assert!(text(&status, None, 86_400).ends_with("not confirmed by     node 2, node 5\n"));
+        assert!(text(&status, None, 86_400).contains("not confirmed by     node 2, node 5\n"));
     }
 }

@@ -136,6 +136,13 @@ fn a_node_repairs_its_outline_and_its_history() {
     wait_for(network.start_node(1), "repaired the outline");
     network.check_node(1, &old);
 
+    network.stop_node(1);
+    network.files(1, "snapshot_").into_iter().for_each(|snapshot| fs::remove_file(snapshot).unwrap());
+    let findings = synod_e2e::run(["doctor", "--dir", network.dirs[1].to_str().unwrap()]).stdout;
+    assert!(findings.contains("has a deleted part, but no snapshot"), "{findings}");
+    network.start_node(1);
+    network.check_node(1, &old);
+
     // The peers merge their files meanwhile, and drop the snapshots that list the earlier ones.
     transfer(&network.stopped.dir, "--transactions 400 --connections 1 --depth 1");
     network.confirm_snapshot();
