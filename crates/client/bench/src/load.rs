@@ -12,7 +12,7 @@ use synod_client::{Client, Link, LinkError, Request, RequestIds, Response};
 use tokio::sync::Notify;
 use tokio::time::{sleep_until, timeout};
 
-use crate::probe::Prober;
+use crate::probe::{CONNECT_WITHIN, Prober};
 use crate::stats::Tally;
 
 /// The requests of one connection, and their expected responses.
@@ -295,9 +295,6 @@ const BUSY_PAUSE: Duration = Duration::from_millis(20);
 
 /// How long to look for a node that accepts a connection.
 const RECONNECT_FOR: Duration = Duration::from_secs(30);
-
-/// How long one node may take to accept a connection.
-pub(crate) const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 
 /// The pause between two nodes.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);

@@ -13,7 +13,6 @@ use synod_types::TxId;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::load::CONNECT_WITHIN;
 use crate::stats::Tally;
 
 /// Probes every node for a sample of transactions.
@@ -99,6 +98,9 @@ const PROBE_PATH: &str = "/app/log/18446744073709551615";
 
 /// Often enough for percentiles, and rare enough to add little load.
 const SAMPLE_EVERY: Duration = Duration::from_millis(10);
+
+/// How long one node may take to accept a connection.
+pub(crate) const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 
 /// How long a lagging node may delay the report.
 const LAST_PROBES_WAIT: Duration = Duration::from_secs(10);
