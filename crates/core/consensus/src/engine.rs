@@ -29,7 +29,7 @@ use crate::config::{Config, ConfigError, Ticks};
 use crate::consensus::Consensus;
 use crate::effect::{Appointment, Effect, Role, Vote};
 use crate::errors::{ChangeError, ProposeError, StaleAdmission, TooManyReads, TransferError};
-use crate::flow::Flow;
+use crate::flow::{Flow, probe_without_entries};
 use crate::format::PeerMessage;
 use crate::log::RecordsRefused;
 use crate::misbehaviour::PeerMisbehaved;
@@ -325,10 +325,10 @@ impl Consensus for Raft {
 
     fn records_read(&mut self, from: LogIndex, records: &[LogRecord]) -> Result<(), RecordsRefused> {
         self.raw.mut_store().log.fetched(from.0, records)?;
-        if self.role() == Role::Leader {
-            self.send_fetched();
-        } else {
-            self.raw.mut_store().log.forget_fetched();
+        match self.role() {
+            Role::Leader if records.is_empty() => probe_without_entries(&mut self.raw.raft, from.0),
+            Role::Leader => self.send_fetched(),
+            _ => self.raw.mut_store().log.forget_fetched(),
         }
         self.settle();
         Ok(())

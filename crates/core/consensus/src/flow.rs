@@ -100,20 +100,37 @@ impl Flow {
             }
             (ProgressState::Replicate, None) if self.followers.get(&follower).is_some_and(InFlight::is_full) => {
                 let index = progress.next_idx - 1;
-                let append = Message {
-                    msg_type: MessageType::MsgAppend,
-                    to: follower,
-                    from: raft.id,
-                    term: raft.term,
-                    index,
-                    log_term: raft.raft_log.term(index).expect("the entry was sent"),
-                    commit: raft.raft_log.committed,
-                    ..Message::default()
-                };
-                raft.msgs.push(append);
+                raft.msgs.push(empty_append(raft, follower, index));
             }
             _ => {}
         }
+    }
+}
+
+/// Probes the followers that wait for the entry `unreadable`. The engine sends them nothing without it. So it would never learn that
+/// they have meanwhile copied a snapshot, and no longer need an entry that all nodes have deleted.
+pub(crate) fn probe_without_entries(raft: &mut Raft<LogStorage>, unreadable: u64) {
+    let waiting = raft.prs().iter().filter(|(node, progress)| **node != raft.id && progress.next_idx == unreadable);
+    let mut probes: Vec<_> = waiting.map(|(follower, _)| empty_append(raft, *follower, unreadable - 1)).collect();
+    probes.sort_unstable_by_key(|probe| probe.to);
+    for mut probe in probes {
+        // As in `note_sent`, this must not look like an announcement.
+        probe.commit = probe.commit.min(probe.index - 1);
+        raft.msgs.push(probe);
+    }
+}
+
+/// An append without entries, which follows the entry `index`.
+fn empty_append(raft: &Raft<LogStorage>, follower: u64, index: u64) -> Message {
+    Message {
+        msg_type: MessageType::MsgAppend,
+        to: follower,
+        from: raft.id,
+        term: raft.term,
+        index,
+        log_term: raft.raft_log.term(index).expect("the log knows the view of each entry"),
+        commit: raft.raft_log.committed,
+        ..Message::default()
     }
 }
 

@@ -47,6 +47,36 @@ fn followers_far_behind_are_served_from_the_ledger() {
 }
 
 #[test]
+fn a_follower_that_has_copied_the_unreadable_entries_gets_the_later_ones() {
+    let (mut network, leader, lagging) = forgetful();
+    network.cut = vec![lagging];
+    for _ in 0..5 {
+        network.propose(leader, b"block");
+        network.run();
+    }
+    network.cut.clear();
+    network.node(leader).unreachable(lagging);
+    for _ in 0..3 {
+        network.pass(400);
+        assert!(serve(&mut network, leader, 0) <= 2, "a failed read is not repeated without end");
+    }
+
+    let copy = network.logs[leader.0 as usize - 1].clone();
+    let mut restored = Restored::new(&copy[0]).unwrap();
+    copy[1..].iter().for_each(|record| restored.push(record).unwrap());
+    restored.committed_through(copy.last().unwrap().index);
+    restored.set_vote(Vote { view: copy.last().unwrap().view, voted_for: Some(leader) });
+    *network.node(lagging) = Raft::new(&config(lagging.0, 3), restored, network.now).unwrap();
+    network.logs[lagging.0 as usize - 1] = copy;
+    network.pass(400);
+    serve(&mut network, leader, 0);
+
+    let next = network.propose(leader, b"next");
+    network.run();
+    assert_eq!(network.logs[lagging.0 as usize - 1].last(), Some(&next));
+}
+
+#[test]
 fn failed_ledger_reads_are_retried_one_at_a_time() {
     let (mut network, leader, lagging) = forgetful();
     network.cut = vec![lagging];
