@@ -18,6 +18,7 @@ mod quorums;
 mod redact;
 pub mod text;
 pub mod tolerances;
+pub mod trailer;
 mod untrusted;
 
 pub use codec::{Decode, DecodeError, Decoder, Encode, Encoder};

@@ -153,6 +153,7 @@ pub enum Command {
     ///
     /// With --retention, the copy follows the node's deletions of old blocks. The JSON has "deleted_before": the first kept transaction
     /// or null, "deleted_files", and "deletion_postponed": true if the copy keeps data that the node has deleted.
+    /// "damaged_files" names the snapshots and the files with history that were left out, because their checksums are wrong.
     Backup(BackupArgs),
     /// Read the epochs that members granted to an auditor. Needs no running node.
     #[command(subcommand)]

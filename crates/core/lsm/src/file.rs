@@ -1,7 +1,7 @@
 //! A sorted file: an immutable B+ tree.
 //!
 //! ```text
-//! file = page*, each sealed with the key of the file; the nonce is its place in the file
+//! file = page*, each sealed with the key of the file; the nonce is its place in the file; from protocol 7 on, a trailer
 //! ```
 //! Leaves contain entries. The other pages contain, for each page below, its first key and its [`Pointer`].
 

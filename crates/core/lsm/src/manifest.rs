@@ -174,7 +174,7 @@ impl Manifest {
         files.into_iter().rev().map(AgreedFile)
     }
 
-    /// The number of the first agreed file whose root `files` cannot read. The root is written last, so this finds missing, truncated
+    /// The number of the first agreed file whose root `files` cannot read. The root is the last page, so this finds missing, truncated
     /// and exchanged files. It passes over archived ones.
     pub fn first_without_root(&self, files: Arc<dyn SealedFiles>) -> Option<u64> {
         let pages = Pages::new(files);

@@ -8,6 +8,7 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use synod_crypto::{SealingKey, sha256};
 use synod_kv::{Table, TableBuilder, map_name};
 use synod_types::boundary::SealedFiles;
+use synod_types::trailer::Checksum;
 use zeroize::Zeroizing;
 
 use crate::file::{KeyRange, Location, PAGE_BYTES, Pointer, SortedFile, Span, Tree};
@@ -41,6 +42,7 @@ pub struct Writer {
     offset: u64,
     /// Sealed pages that were not written yet.
     sealed: Vec<u8>,
+    checksum: Checksum,
     /// The unfinished page of each height.
     pages: Vec<TableBuilder>,
     ranges: Vec<KeyRange>,
@@ -54,8 +56,18 @@ const WRITE_BYTES: usize = 1 << 20;
 impl Writer {
     pub fn begin(files: Arc<dyn SealedFiles>, location: Location) -> Self {
         let key = SealingKey::history(&location.secret);
-        let (sealed, pages, ranges) = (Vec::new(), vec![TableBuilder::default()], Vec::new());
-        Self { files, location, key, has_digests: true, offset: 0, sealed, pages, ranges, is_complete: false }
+        Self {
+            files,
+            location,
+            key,
+            has_digests: true,
+            offset: 0,
+            sealed: Vec::new(),
+            checksum: Checksum::default(),
+            pages: vec![TableBuilder::default()],
+            ranges: Vec::new(),
+            is_complete: false,
+        }
     }
 
     /// Begins a file in the format from before protocol 7.
@@ -133,6 +145,7 @@ impl Writer {
         let start = self.sealed.len();
         self.sealed.extend_from_slice(page);
         self.key.seal_from(self.offset, 0, &[], &mut self.sealed, start);
+        self.checksum.update(&self.sealed[start..]);
         let size = u32::try_from(self.sealed.len() - start).expect("a page is little larger than the largest value");
         let pointer = Pointer { offset: self.offset, size, digest: self.has_digests.then(|| sha256(&[page])) };
         self.offset += u64::from(size);
@@ -175,6 +188,9 @@ impl Writer {
     /// Puts the file on disk, after [`Self::end`] has returned `tree`.
     pub fn complete(mut self, span: Span, tree: Tree) -> io::Result<SortedFile> {
         if tree.root.is_some() {
+            if self.has_digests {
+                self.sealed.extend(self.checksum.trailer());
+            }
             self.write()?;
             self.files.complete(self.location.number)?;
         }

@@ -36,12 +36,12 @@ pub fn run(
         let SnapshotSettings { kept, history, .. } = settings.expect("only a node with these settings takes snapshots");
         let (begun, index) = (Instant::now(), node.index());
         let written = worker.write(|maps| {
-            let (checkpoint, manifest) =
-                node.seal_from(maps, events.to_bytes(), |part: Bytes| snapshots.write(index, &part))?;
+            let writer = snapshots.begin(index, node.has_trailer());
+            let (checkpoint, manifest) = node.seal_from(maps, events.to_bytes(), |part: Bytes| writer.write(&part))?;
             if history.lists_lost_file(&manifest) {
                 return Err(io::Error::other("it would list a file with history that no peer has; restart the node"));
             }
-            snapshots.complete(index, usize::MAX)?;
+            writer.complete()?;
             let rotation = copy_source.rotate_snapshots(*kept)?;
             let digest = (checkpoint.format == SHARED_FORMAT).then_some(checkpoint.digest);
             history.note(SnapshotFacts { index, digest, is_copy: false, cosigners: node.cosigners(), manifest }, *kept);

@@ -52,5 +52,5 @@ pub use renewal::{RENEWAL_PAUSE, RenewalAnswer, request_renewal};
 pub use rotation::{Rotation, RotationSetup};
 pub use signatures::StoredSignatures;
 pub use slot::{SlotUnknown, check_listed, own_slot};
-pub use stored::{Outline, OutlineSource, RecordSource, Stored, StoredLedger, StoredSnapshots};
+pub use stored::{Outline, OutlineSource, RecordSource, SnapshotWriter, Stored, StoredLedger, StoredSnapshots};
 pub use synod_lsm::AgreedFile;

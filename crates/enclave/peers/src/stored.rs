@@ -8,7 +8,9 @@ use bytes::Bytes;
 use synod_crypto::NodeKey;
 use synod_ledger::SealedBlock;
 use synod_node::{PublicState, is_shared, public_state};
+use synod_transport::Lock;
 use synod_types::boundary::{EntryKind, LogRecord, SealedFiles};
+use synod_types::trailer::Checksum;
 use synod_types::{Decode, Digest, LogIndex, Untrusted};
 
 use crate::signatures::StoredSignatures;
@@ -112,7 +114,7 @@ pub(crate) fn is_in_outline(record: &LogRecord) -> bool {
 /// ```text
 /// file = (size of a part u32, the part)*, 0 u32      the number of the file is the index of the snapshot's entry
 /// ```
-/// Integers are little-endian.
+/// Integers are little-endian. From protocol 7 on, the file ends with a [trailer](synod_types::trailer).
 #[derive(Clone, Debug, Default)]
 pub struct StoredSnapshots(Option<Arc<dyn SealedFiles>>);
 
@@ -180,28 +182,9 @@ impl StoredSnapshots {
         Ok(([header, parts.read(size as usize)?], number))
     }
 
-    /// Writes a part of a new snapshot.
-    ///
-    /// # Errors
-    /// If the host cannot write it.
-    pub fn write(&self, index: LogIndex, part: &[u8]) -> io::Result<()> {
-        let size = u32::try_from(part.len()).map_err(|_| io::ErrorKind::FileTooLarge)?;
-        self.append(index, &[&size.to_le_bytes(), part].concat())
-    }
-
-    /// Completes a snapshot, and removes the oldest ones.
-    ///
-    /// # Errors
-    /// If the host cannot write it.
-    pub fn complete(&self, index: LogIndex, kept: usize) -> io::Result<()> {
-        self.append(index, &0_u32.to_le_bytes())?;
-        self.0.as_ref().map_or(Ok(()), |files| files.complete(index.0))?;
-        self.list()?.into_iter().skip(kept).for_each(|index| self.remove(index));
-        Ok(())
-    }
-
-    fn append(&self, index: LogIndex, bytes: &[u8]) -> io::Result<()> {
-        self.0.as_ref().ok_or(io::ErrorKind::Unsupported)?.append(index.0, bytes)
+    /// Begins the snapshot of the entry `index`.
+    pub fn begin(&self, index: LogIndex, has_trailer: bool) -> SnapshotWriter {
+        SnapshotWriter { files: self.0.clone(), index, has_trailer, checksum: Arc::default() }
     }
 
     /// Removes a snapshot.
@@ -209,6 +192,47 @@ impl StoredSnapshots {
         if let Some(files) = &self.0 {
             files.remove(index.0);
         }
+    }
+}
+
+/// Writes a new snapshot. Clones share all.
+#[derive(Clone)]
+pub struct SnapshotWriter {
+    files: Option<Arc<dyn SealedFiles>>,
+    index: LogIndex,
+    has_trailer: bool,
+    checksum: Arc<Lock<Checksum>>,
+}
+
+impl SnapshotWriter {
+    /// Writes the next part.
+    ///
+    /// # Errors
+    /// If the host cannot write it.
+    pub fn write(&self, part: &[u8]) -> io::Result<()> {
+        let size = u32::try_from(part.len()).map_err(|_| io::ErrorKind::FileTooLarge)?;
+        let bytes = [&size.to_le_bytes(), part].concat();
+        self.checksum.lock().update(&bytes);
+        self.files()?.append(self.index.0, &bytes)
+    }
+
+    /// Completes the snapshot.
+    ///
+    /// # Errors
+    /// If the host cannot write it.
+    pub fn complete(&self) -> io::Result<()> {
+        let mut end = 0_u32.to_le_bytes().to_vec();
+        if self.has_trailer {
+            let mut checksum = *self.checksum.lock();
+            checksum.update(&end);
+            end.extend(checksum.trailer());
+        }
+        self.files()?.append(self.index.0, &end)?;
+        self.files()?.complete(self.index.0)
+    }
+
+    fn files(&self) -> io::Result<&dyn SealedFiles> {
+        Ok(self.files.as_deref().ok_or(io::ErrorKind::Unsupported)?)
     }
 }
 

@@ -13,7 +13,8 @@ use super::ReplayArgs;
 pub enum LedgerCommand {
     /// Verify every byte of the ledger: framing, chain, roots, signatures. Exit status 1, with the position, if one is wrong.
     ///
-    /// Does not read snapshots and history: only nodes can decrypt them.
+    /// Only nodes can decrypt snapshots and history. Without --continue, the command compares them with their checksums, and
+    /// warns of damaged ones. With --json, "damaged_files" names them.
     ///
     /// An incomplete last write is no error, because a crash leaves one. So does a truncated copy: check the last signed and
     /// the last known committed transaction, which the command prints.

@@ -15,8 +15,8 @@ use synod_types::{Digest, LogIndex};
 use synod_worker::AdapterKit;
 
 use super::audit::{self, Governance};
-use super::deleted;
 use super::outline::Outline;
+use super::{deleted, trailers};
 use crate::cli::{LedgerArgs, LedgerCommand, ShowArgs};
 use crate::failure::{Failure, Hint, cannot_read, unreadable};
 use crate::output;
@@ -59,7 +59,12 @@ fn verify(args: &LedgerArgs, json: bool) -> Result<(), Failure> {
     }
     let mut report = report.map_err(|failure| wrong(&failure))?;
     deleted::complete_report(&mut report, &store);
-    output::json_or_text(json, &as_json(&report), || as_text(&report))?;
+    let mut facts = as_json(&report);
+    // A continued verification must stay quick.
+    if args.verified.is_none() {
+        facts["damaged_files"] = warn_of_damaged_files(&store, report.deleted_before.is_some()).into();
+    }
+    output::json_or_text(json, &facts, || as_text(&report))?;
     if report.recoveries > 0 {
         eprintln!(
             "a new node continued this ledger {}: only synod ledger audit checks that members approved it",
@@ -76,6 +81,22 @@ fn verify(args: &LedgerArgs, json: bool) -> Result<(), Failure> {
         );
     }
     Ok(())
+}
+
+/// Returns the names of the damaged snapshots and files with history; `None` if one is unreadable. The ledger is valid in any case.
+fn warn_of_damaged_files(store: &LedgerStore, has_deleted_part: bool) -> Option<Vec<String>> {
+    let damaged = trailers::damaged_files(store, has_deleted_part)
+        .inspect_err(|error| eprintln!("warning: cannot check the snapshots and the history: {error}"))
+        .ok()?;
+    for name in &damaged {
+        eprintln!("warning: {name} is damaged, and a recovery from this copy may need it");
+    }
+    if !damaged.is_empty() {
+        eprintln!(
+            "hint: in a backup, remove the file and back up again; on a node, check the disk, and see whether its peers have intact files"
+        );
+    }
+    Some(damaged)
 }
 
 /// Prints all entries in order, with governance events where the administrative part opens.

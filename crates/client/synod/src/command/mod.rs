@@ -43,5 +43,6 @@ pub mod service;
 pub mod share;
 mod share_backup;
 pub mod source;
+mod trailers;
 pub mod verify;
 pub mod vouch;

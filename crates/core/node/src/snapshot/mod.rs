@@ -28,6 +28,7 @@ use digest::state_digest;
 use header::Header;
 use synod_consensus::LogPrefix;
 use synod_crypto::{NetworkKeys, NodeKey, SALT_SIZE, ServiceKey};
+use synod_governance::protocol::Feature;
 use synod_kv::{EntryRefused, agreed_part};
 use synod_ledger::{Checkpoint, KeyHistory, ServiceIdentity, Tip};
 use synod_types::codec::DecodeReason;
@@ -163,6 +164,11 @@ impl Snapshot {
     ) -> Result<Checkpoint, E> {
         assert!(worker.seqno == self.position.tip.seqno, "both parts of a snapshot are of one block");
         self.seal_from(&mut worker, events, write).map(|(checkpoint, _)| checkpoint)
+    }
+
+    /// Whether the protocol lets its file end with a [trailer](synod_types::trailer).
+    pub fn has_trailer(&self) -> bool {
+        self.position.mode.has(Feature::Segments)
     }
 
     /// Like [`Self::seal`], with the maps of a worker in another process. Also returns the manifest.

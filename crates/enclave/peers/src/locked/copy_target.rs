@@ -38,7 +38,7 @@ use crate::locked::checked_ledger::CheckedLedger;
 use crate::locked::overlap::Overlap;
 use crate::locked::shared_copy::SharedCopy;
 use crate::provisioning::{Provision, ProvisionError};
-use crate::stored::StoredSnapshots;
+use crate::stored::{SnapshotWriter, StoredSnapshots};
 
 /// Where a node stores a copy.
 pub struct CopyTarget<'h> {
@@ -87,6 +87,8 @@ pub(super) struct Receiving<'c> {
     /// The connections before that one.
     earlier: Vec<Sending>,
     snapshots: StoredSnapshots,
+    /// It stores the parts of the snapshot, once that has begun.
+    writer: Option<SnapshotWriter>,
     append: &'c mut (dyn FnMut(Append) -> io::Result<()> + Send),
     absence: Option<&'c Absence>,
     begun: Instant,
@@ -167,6 +169,7 @@ impl<'c> Receiving<'c> {
             ledger: None,
             verifying: VecDeque::new(),
             index: LogIndex(0),
+            writer: None,
             snapshot: None,
             tables: ReceivedTables::default(),
             history: Some(FilesCopy::begin(Arc::clone(&history), random_bytes())),
@@ -250,7 +253,8 @@ impl<'c> Receiving<'c> {
         let Some((snapshot, manifest)) = self.ended.take() else {
             return if self.bytes == 0 { Ok(false) } else { Err(out_of_order()) };
         };
-        let completed = snapshot.finish(&manifest).and_then(|()| self.snapshots.complete(self.index, usize::MAX));
+        let writer = self.writer.take().expect("a snapshot that has ended was begun");
+        let completed = snapshot.finish(&manifest).and_then(|()| writer.complete());
         // The node then applies the ledger, and needs the space.
         completed.inspect_err(|_| self.snapshots.remove(self.index))?;
         let seconds = self.begun.elapsed().as_secs();
@@ -362,10 +366,11 @@ impl<'c> Receiving<'c> {
         if self.shared.is_some() {
             state.share();
         }
-        let (snapshots, index) = (self.snapshots.clone(), state.index());
+        let index = state.index();
         // A failed attempt may have left one.
-        snapshots.remove(index);
-        let write = Box::new(move |part: Bytes| snapshots.write(index, &part));
+        self.snapshots.remove(index);
+        let writer = self.writer.insert(self.snapshots.begin(index, self.shared.is_some())).clone();
+        let write = Box::new(move |part: Bytes| writer.write(&part));
         self.snapshot = Some(SnapshotCopy::begin(&state, &keys, &self.node.key, random_bytes(), write as _)?);
         self.index = index;
         ledger.derived.expected = Some(state);

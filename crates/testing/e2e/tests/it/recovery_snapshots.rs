@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 use synod_e2e::{Finished, RunningNode, Sandbox, free_ports, wait_until};
+use synod_types::trailer::TRAILER_BYTES;
 
 use crate::segments::{client_of, confirm_next_snapshot, first_blocks, wait_for_signatures, with_history};
 use crate::snapshots::sealed;
@@ -116,7 +117,7 @@ fn a_recovery_applies_the_ledger_if_no_snapshot_is_usable() {
         move |copy: &Path| {
             for file in files(copy, prefix, "sealed") {
                 let bytes = fs::read(&file).unwrap();
-                fs::write(file, &bytes[..bytes.len() - 5]).unwrap();
+                fs::write(file, &bytes[..bytes.len() - TRAILER_BYTES - 5]).unwrap();
             }
         }
     };

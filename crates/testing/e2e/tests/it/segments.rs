@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use synod_e2e::{Client, RunningNode, Sandbox, Stopped, decide, join_node, run, wait_until, write_until};
+use synod_types::trailer::TRAILER_BYTES;
 
 use crate::snapshots::{compare_history, sealed};
 
@@ -151,8 +152,9 @@ fn peers_replace_damaged_and_missing_files() {
     let files = sealed(&stopped.nodes[1].dir, "history");
     for (place, file) in files.iter().enumerate() {
         let mut bytes = fs::read(file).unwrap();
-        // The root comes last, and every read needs it.
-        *bytes.last_mut().unwrap() ^= 1;
+        // The root is the last page, and every read needs it.
+        let in_root = bytes.len() - TRAILER_BYTES - 1;
+        bytes[in_root] ^= 1;
         if place % 2 == 0 { fs::write(file, bytes).unwrap() } else { fs::remove_file(file).unwrap() }
     }
     let sandbox = stopped.resume();

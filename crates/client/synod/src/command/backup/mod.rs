@@ -116,7 +116,7 @@ fn copy_snapshots<'t>(source: &Source, target: &'t Target, copy: &mut Copy<'t>) 
     // The first copy of a long history takes so long that the node replaces its snapshots. The next attempt adds only what is new.
     for _ in 0..ATTEMPTS_MAX {
         snapshots.update(&|kind| source.sealed(kind), target, copy.next_index())?;
-        if snapshots.is_current {
+        if snapshots.is_current || snapshots.warn_of_damage() {
             return Ok(snapshots);
         }
         *copy = source.copy_ledger(target)?.after(copy);
@@ -137,7 +137,12 @@ fn follow_deletion<'t>(
     deleted: &mut Deleted,
 ) -> Result<CopiedSnapshots, Failure> {
     let mut snapshots = CopiedSnapshots::default();
-    let confirmed = if args.ledger_only { None } else { copy_confirmed(source, target, copy, &mut snapshots)? };
+    // Until then, the copy's ledger can replace any of its other files.
+    let is_first_deletion = target.deleted_end().is_none() && deletion.as_ref().is_some_and(|due| due.is_approved);
+    let confirmed = match args.ledger_only {
+        true => None,
+        false => copy_confirmed(source, target, copy, &mut snapshots, is_first_deletion)?,
+    };
     if let Some(deletion) = deletion {
         match &confirmed {
             Some(_) if !deletion.is_approved => {
@@ -173,6 +178,9 @@ fn follow_deletion<'t>(
     } else {
         return Ok(snapshots);
     }
+    if snapshots.warn_of_damage() {
+        return Ok(snapshots);
+    }
     if args.ledger_only {
         eprintln!(
             "hint: for a recovery, back up without --ledger-only; for an auditor, a copy in a new place has no deleted records"
@@ -193,15 +201,20 @@ fn copy_confirmed<'t>(
     target: &'t Target,
     copy: &mut Copy<'t>,
     snapshots: &mut CopiedSnapshots,
+    must_read_back: bool,
 ) -> Result<Option<AllSnapshots>, Failure> {
     // Only a node that has deleted blocks is sure to have a confirmed snapshot.
     let Some(node_end) = source.deleted_end()? else { return Ok(None) };
     let end = node_end.max(target.deleted_end().unwrap_or_default());
     for _ in 0..ATTEMPTS_MAX {
         let has_lacked_history = source.lacks_history()?;
-        let Some(all) = snapshots.add_all(&|kind| source.sealed(kind), target)? else { continue };
-        if source.lacks_history()? {
+        let all = snapshots.add_all(&|kind| source.sealed(kind), target)?;
+        if !snapshots.damaged.is_empty() || source.lacks_history()? {
             return Ok(None);
+        }
+        let Some(all) = all else { continue };
+        if must_read_back && !all.remove_damaged(target)? {
+            continue;
         }
         *copy = source.copy_ledger(target)?.after(copy);
         if !has_lacked_history && end <= all.oldest && all.newest < copy.next_index() {

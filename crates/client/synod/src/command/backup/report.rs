@@ -72,6 +72,7 @@ impl Report {
             "payloads": self.payloads, "constitution": self.constitution == SavedConstitution::Current,
             "deleted_before": self.deleted.before.map(|first| first.0), "deleted_files": self.deleted.files_removed,
             "deletion_postponed": self.deleted.is_postponed,
+            "damaged_files": self.snapshots.damaged,
             "complete": self.is_complete(),
         });
         output::json_or_text(json, &facts, || self.text())

@@ -1,6 +1,8 @@
 //! Copies one sealed file into a backup, without replacing other content of its name.
 
 use std::collections::BTreeSet;
+use std::error::Error;
+use std::fmt;
 use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::sync::Arc;
@@ -9,11 +11,29 @@ use bytes::Bytes;
 use synod_daemon::ledger_files::versions::{PART_BYTES, Version, end_of};
 use synod_host::SealedKind;
 use synod_types::boundary::SealedFiles;
+use synod_types::trailer::TrailerCheck;
 
 use super::target::Target;
 
 /// Returns the current files of a node, by their kind.
 pub(super) type NodeFiles<'n> = &'n dyn Fn(SealedKind) -> io::Result<Arc<dyn SealedFiles>>;
+
+/// The cause of the error for a file that differs from its trailer.
+#[derive(Debug)]
+struct Damaged;
+
+impl fmt::Display for Damaged {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the file is damaged")
+    }
+}
+
+impl Error for Damaged {}
+
+/// Whether `error` says that the node's file differs from its trailer.
+pub(super) fn is_damage(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(<dyn Error + Send + Sync>::is::<Damaged>)
+}
 
 /// A file of a node.
 pub(super) struct SealedFile<'f> {
@@ -32,8 +52,18 @@ impl<'f> SealedFile<'f> {
         Ok(file)
     }
 
+    /// Fails as a [damaged](is_damage) file does, unless this one has a trailer. Truncation and zeros both remove it.
+    pub fn require_trailer(&self) -> io::Result<()> {
+        self.trailer_check().map(drop).ok_or_else(|| io::Error::other(Damaged))
+    }
+
+    fn trailer_check(&self) -> Option<TrailerCheck> {
+        let may_have_trailer = matches!(self.whole.kind, SealedKind::Snapshot | SealedKind::History);
+        TrailerCheck::begin(self.whole.size, &self.end).filter(|_| may_have_trailer)
+    }
+
     /// Makes sure that `target` has this content, beside the `stored` versions of the file. Returns the version with it, and passes the
-    /// size of each written piece to `progress`.
+    /// size of each written piece to `progress`. A [damaged](is_damage) file never becomes complete there.
     pub fn store(&self, target: &Target, stored: &[Version], progress: &mut dyn FnMut(u64)) -> io::Result<Version> {
         let in_parts = self.whole.clone().in_parts(&self.end);
         if stored.contains(&in_parts) {
@@ -51,13 +81,23 @@ impl<'f> SealedFile<'f> {
         }
         let is_too_large = target.is_bucket() && self.whole.size > PART_BYTES;
         let version = if is_name_taken || is_too_large { in_parts } else { self.whole.clone() };
+        let mut check = self.trailer_check();
+        let has_trailer = check.is_some();
+        let mut read_checked = |range: Range<u64>| {
+            let piece = self.read_unchanged(range)?;
+            let is_sound = check.as_mut().is_none_or(|check| check.add(&piece));
+            if is_sound { Ok(piece) } else { Err(io::Error::other(Damaged)) }
+        };
         for (name, range) in version.files() {
-            // An interrupted backup has stored this part.
+            // An interrupted backup has stored this part, perhaps from a file that turned out to be damaged.
             if !version.is_whole() && target.listing().get(&name) == Some(&(range.end - range.start)) {
+                if has_trailer {
+                    replace_if_different(target, &name, read_checked(range)?)?;
+                }
                 continue;
             }
             let pieces = range.clone().step_by(PART_BYTES as usize).map(|start| {
-                let piece = self.read_unchanged(start..range.end.min(start + PART_BYTES))?;
+                let piece = read_checked(start..range.end.min(start + PART_BYTES))?;
                 progress(piece.len() as u64);
                 Ok(piece)
             });
@@ -73,10 +113,7 @@ impl<'f> SealedFile<'f> {
         if range.end - range.start > PART_BYTES || range.end > self.whole.size {
             return Ok(());
         }
-        let own = self.read_unchanged(range)?;
-        // This error must not pass for a file that the node has removed.
-        let stored = target.folder().read(name, 0..own.len() as u64).map_err(io::Error::other)?;
-        if stored == own { Ok(()) } else { target.write(name, own) }
+        replace_if_different(target, name, self.read_unchanged(range)?)
     }
 
     /// Whether the shorter one of this file and the stored `version` is the start of the other.
@@ -104,6 +141,12 @@ impl<'f> SealedFile<'f> {
         let size = (range.end - range.start) as usize;
         Ok(self.files.read(self.whole.number, range.start, size)?.danger_unchecked(ONLY_COPIED))
     }
+}
+
+fn replace_if_different(target: &Target, name: &str, own: Bytes) -> io::Result<()> {
+    // This error must not pass for a file that the node has removed.
+    let stored = target.folder().read(name, 0..own.len() as u64).map_err(io::Error::other)?;
+    if stored == own { Ok(()) } else { target.write(name, own) }
 }
 
 /// The numbers of these `files`, in order.

@@ -14,8 +14,9 @@ use synod_daemon::ledger_files::versions::{Generations, Version};
 use synod_host::SealedKind;
 use synod_types::LogIndex;
 
-use super::sealed_file::{NodeFiles, SealedFile, numbers, unless_removed};
+use super::sealed_file::{NodeFiles, SealedFile, is_damage, numbers, unless_removed};
 use super::target::Target;
+use crate::command::trailers::{check_content, check_file};
 use crate::failure::{Failure, Hint};
 use crate::output;
 
@@ -28,6 +29,37 @@ pub(super) struct CopiedSnapshots {
     pub bytes_written: u64,
     /// Whether the copy has a snapshot that the node still had, or the node has none.
     pub is_current: bool,
+    /// The names of the node's files that were left out, because they are damaged.
+    pub damaged: BTreeSet<String>,
+}
+
+/// Whether a snapshot or a file with history may lack its trailer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Trailers {
+    /// Files from before protocol 7 have none.
+    Optional,
+    /// After a deletion, the node has no such files. The ledger can then no longer replace a damaged one.
+    Required,
+}
+
+/// The files of one attempt.
+#[derive(Default)]
+struct CopiedFiles {
+    versions: Vec<Version>,
+    /// The names of the files that were left out.
+    damaged: BTreeSet<String>,
+}
+
+impl CopiedFiles {
+    fn snapshots(&self) -> BTreeSet<u64> {
+        let snapshots = self.versions.iter().filter(|version| version.kind == SealedKind::Snapshot);
+        snapshots.map(|snapshot| snapshot.number).collect()
+    }
+
+    fn extend(&mut self, other: Self) {
+        self.versions.extend(other.versions);
+        self.damaged.extend(other.damaged);
+    }
 }
 
 /// The files of all snapshots that a node had at one moment.
@@ -45,6 +77,21 @@ impl AllSnapshots {
         Generations { last: self.versions.iter().map(Version::name).collect(), previous: BTreeSet::new() }
     }
 
+    /// Reads them back, and removes those that the copy's own storage has damaged since an earlier backup. Returns whether all are intact.
+    pub fn remove_damaged(&self, target: &Target) -> Result<bool, Failure> {
+        let check = || {
+            let mut are_intact = true;
+            for version in self.versions.iter().filter(|version| version.kind != SealedKind::Signatures) {
+                if check_content(version.size, |range| version.read(target.folder(), range))? != Some(true) {
+                    version.files().try_for_each(|(name, _)| target.remove(&name))?;
+                    are_intact = false;
+                }
+            }
+            Ok(are_intact)
+        };
+        check().map_err(|error| not_copied(target, &error))
+    }
+
     /// Makes them the last generation of the copy, and removes the files of older ones.
     pub fn rotate(&self, target: &Target) -> Result<(), Failure> {
         rotate(target, &self.versions).map_err(|error| not_copied(target, &error))
@@ -52,14 +99,14 @@ impl AllSnapshots {
 }
 
 impl CopiedSnapshots {
-    /// Copies all snapshots of the `node` to `target`, and removes nothing. `None` if it has none, or has replaced a file meanwhile.
+    /// Copies all snapshots of the `node` to `target`, and removes nothing. `None` if it has none, has a damaged file, or has replaced one meanwhile.
     pub fn add_all(&mut self, node: NodeFiles<'_>, target: &Target) -> Result<Option<AllSnapshots>, Failure> {
         let spinner = output::spinner("copying the snapshots and the history");
         let mut progress = |bytes| {
             self.bytes_written += bytes;
             spinner.set_message(format!("copied {} MiB of snapshots and history", self.bytes_written >> 20));
         };
-        copy_all(node, target, &mut progress).map_err(|error| not_copied(target, &error))
+        copy_all(node, target, &mut self.damaged, &mut progress).map_err(|error| not_copied(target, &error))
     }
 
     /// Copies the snapshots of the `node` to `target`, whose records end before `end`.
@@ -74,16 +121,36 @@ impl CopiedSnapshots {
             return Ok(());
         }
         snapshots.retain(|index| *index < end);
+        self.damaged = without_trailer(node, &snapshots).map_err(|error| not_copied(target, &error))?;
+        if !self.damaged.is_empty() {
+            return Ok(());
+        }
         let spinner = output::spinner("copying the snapshots and the history");
         let mut progress = |bytes| {
             self.bytes_written += bytes;
             spinner.set_message(format!("copied {} MiB of snapshots and history", self.bytes_written >> 20));
         };
         let snapshots = snapshots.iter().map(|index| index.0).collect();
-        self.newest =
+        let copied =
             copy_generation(node, target, snapshots, &mut progress).map_err(|error| not_copied(target, &error))?;
-        self.is_current = self.newest.is_some();
+        self.newest = copied.snapshots().last().copied().map(LogIndex);
+        self.is_current = self.newest.is_some() && copied.damaged.is_empty();
+        self.damaged = copied.damaged;
         Ok(())
+    }
+
+    /// Tells the operator of damaged files. Returns whether there are any.
+    pub fn warn_of_damage(&self) -> bool {
+        for name in &self.damaged {
+            eprintln!("warning: the node's file {name} is damaged, so the copy lacks it");
+        }
+        if !self.damaged.is_empty() {
+            eprintln!(
+                "hint: check the node's disk, and back up another node meanwhile. New snapshots replace a damaged one. \
+                 Remove a damaged file with history, and the node fetches it from a peer"
+            );
+        }
+        !self.damaged.is_empty()
     }
 }
 
@@ -92,45 +159,82 @@ fn not_copied(target: &Target, error: &io::Error) -> Failure {
     Failure::new(what, "the ledger in the copy is current; correct that or free some space, and run the command again")
 }
 
-fn copy_all(node: NodeFiles<'_>, target: &Target, progress: &mut dyn FnMut(u64)) -> io::Result<Option<AllSnapshots>> {
+/// The names of those shared `snapshots` that have lost their trailers.
+fn without_trailer(node: NodeFiles<'_>, snapshots: &[LogIndex]) -> io::Result<BTreeSet<String>> {
+    let kind = SealedKind::Snapshot;
+    let files = node(kind)?;
+    let mut damaged = BTreeSet::new();
+    for &LogIndex(number) in snapshots {
+        let file = unless_removed(SealedFile::open(&*files, kind, number), node, kind, number)?;
+        damaged.extend(file.filter(|file| file.require_trailer().is_err()).map(|_| kind.file_name(number)));
+    }
+    Ok(damaged)
+}
+
+/// The names of the damaged snapshots that are not among the `shared` ones. Such a file may be the confirmed one, and have lost its header.
+fn damaged_besides(node: NodeFiles<'_>, shared: &BTreeSet<u64>) -> io::Result<BTreeSet<String>> {
+    let kind = SealedKind::Snapshot;
+    let files = node(kind)?;
+    let mut damaged = BTreeSet::new();
+    for &number in numbers(&*files)?.difference(shared) {
+        let matches = unless_removed(check_file(&*files, number), node, kind, number)?;
+        damaged.extend(matches.filter(|matches| *matches != Some(true)).map(|_| kind.file_name(number)));
+    }
+    Ok(damaged)
+}
+
+/// Sets `damaged` to the names of the files that it has left out.
+fn copy_all(
+    node: NodeFiles<'_>,
+    target: &Target,
+    damaged: &mut BTreeSet<String>,
+    progress: &mut dyn FnMut(u64),
+) -> io::Result<Option<AllSnapshots>> {
     let snapshots: BTreeSet<u64> = shared_snapshots(node(SealedKind::Snapshot)?)?.iter().map(|index| index.0).collect();
+    *damaged = damaged_besides(node, &snapshots)?;
     let Some((&oldest, &newest)) = snapshots.first().zip(snapshots.last()) else { return Ok(None) };
     // A node rewrites the signatures of a snapshot as it collects them, so their file is missing for a moment.
     let mut signed = numbers(&*node(SealedKind::Signatures)?)?;
-    let versions = copy_with_files(node, target, snapshots.clone(), progress)?;
+    let copied = copy_with_files(node, target, snapshots.clone(), Trailers::Required, progress)?;
+    let versions = copied.versions;
+    damaged.extend(copied.damaged);
     signed.extend(numbers(&*node(SealedKind::Signatures)?)?);
     let has = |kind, number: &u64| versions.iter().any(|version| version.kind == kind && version.number == *number);
-    let has_all = snapshots.iter().all(|number| has(SealedKind::Snapshot, number))
+    let has_all = damaged.is_empty()
+        && snapshots.iter().all(|number| has(SealedKind::Snapshot, number))
         && snapshots.intersection(&signed).all(|number| has(SealedKind::Signatures, number));
     Ok(has_all.then_some(AllSnapshots { oldest: LogIndex(oldest), newest: LogIndex(newest), versions }))
 }
 
-/// Copies these `snapshots` with their files, as far as the node has not replaced them meanwhile. Returns the newest one.
+/// Copies these `snapshots` with their files, as far as the node has not replaced them meanwhile.
 fn copy_generation(
     node: NodeFiles<'_>,
     target: &Target,
     snapshots: BTreeSet<u64>,
     progress: &mut dyn FnMut(u64),
-) -> io::Result<Option<LogIndex>> {
-    let copied = copy_with_files(node, target, snapshots, progress)?;
-    rotate(target, &copied)?;
-    let snapshots = copied.iter().filter(|version| version.kind == SealedKind::Snapshot);
-    Ok(snapshots.map(|snapshot| LogIndex(snapshot.number)).max())
+) -> io::Result<CopiedFiles> {
+    let copied = copy_with_files(node, target, snapshots, Trailers::Optional, progress)?;
+    // The earlier generations may be the only ones that are whole.
+    if copied.damaged.is_empty() {
+        rotate(target, &copied.versions)?;
+    }
+    Ok(copied)
 }
 
-/// Like [`copy_generation`], but removes nothing. Returns the versions of all files.
+/// Like [`copy_generation`], but removes nothing.
 fn copy_with_files(
     node: NodeFiles<'_>,
     target: &Target,
     snapshots: BTreeSet<u64>,
+    trailers: Trailers,
     progress: &mut dyn FnMut(u64),
-) -> io::Result<Vec<Version>> {
+) -> io::Result<CopiedFiles> {
     let history = numbers(&*node(SealedKind::History)?)?;
-    let mut copied = copy_files(node, target, SealedKind::History, history, progress)?;
-    let snapshots = copy_files(node, target, SealedKind::Snapshot, snapshots, progress)?;
-    let entries: BTreeSet<u64> = snapshots.iter().map(|snapshot| snapshot.number).collect();
-    copied.extend(snapshots);
-    copied.extend(copy_files(node, target, SealedKind::Signatures, entries, progress)?);
+    let mut copied = copy_files(node, target, SealedKind::History, history, trailers, progress)?;
+    copied.extend(copy_files(node, target, SealedKind::Snapshot, snapshots, trailers, progress)?);
+    let signatures =
+        copy_files(node, target, SealedKind::Signatures, copied.snapshots(), Trailers::Optional, progress)?;
+    copied.extend(signatures);
     Ok(copied)
 }
 
@@ -148,23 +252,30 @@ fn copy_files(
     target: &Target,
     kind: SealedKind,
     wanted: BTreeSet<u64>,
+    trailers: Trailers,
     progress: &mut dyn FnMut(u64),
-) -> io::Result<Vec<Version>> {
+) -> io::Result<CopiedFiles> {
     let files = node(kind)?;
     let stored = Version::complete(&target.listing(), kind);
     let unchecked = unchecked_objects(target, kind)?;
-    let mut copied = Vec::new();
+    let mut copied = CopiedFiles::default();
     for number in wanted {
         let versions = stored.get(&number).map_or(&[][..], Vec::as_slice);
         let mut copy = || {
             let file = SealedFile::open(&*files, kind, number)?;
+            if trailers == Trailers::Required {
+                file.require_trailer()?;
+            }
             let version = file.store(target, versions, progress)?;
             for (name, range) in version.files().filter(|(name, _)| unchecked.contains(name)) {
                 file.repair(target, &name, range)?;
             }
             Ok(version)
         };
-        copied.extend(unless_removed(copy(), node, kind, number)?);
+        match copy() {
+            Err(error) if is_damage(&error) => copied.damaged.extend([kind.file_name(number)]),
+            result => copied.versions.extend(unless_removed(result, node, kind, number)?),
+        }
     }
     Ok(copied)
 }

@@ -211,3 +211,10 @@ fn only_a_complete_backup_is_recorded() {
     assert!(run_into(&folder, &node).unwrap().is_complete());
     assert!(LastComplete::read(&folder).unwrap().is_some());
 }
+
+/// A sealed file with this `content`.
+pub(super) fn with_trailer(content: &[u8]) -> Vec<u8> {
+    let mut checksum = synod_types::trailer::Checksum::default();
+    checksum.update(content);
+    [content, &checksum.trailer()].concat()
+}

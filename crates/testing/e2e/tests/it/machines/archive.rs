@@ -155,14 +155,24 @@ fn compare(samples: &[Sample], receipts: &[(Vec<u8>, String)], node: &Node, iden
     }
     // Ethereum's answers come from the history, and these from the ledger.
     for (earlier, path) in receipts {
-        let receipt = client.get(path).unwrap();
+        let receipt = wait_until("the node reads its ledger in time", || {
+            Some(client.get(path).unwrap()).filter(|receipt| receipt.status < 500)
+        });
         assert_eq!(receipt.status, 200, "{path}: {}", receipt.text());
         assert!(receipt.body == *earlier, "{path} has changed");
     }
 }
 
+/// A read of the bucket has 3 s, which an emulator can exceed. The request is then repeated, as a client would do.
 fn result_of(client: &mut Client, request: &Value) -> Value {
-    let answer = client.post("/app/evm/main", request.to_string()).unwrap().json();
+    let answer = wait_until("the node reads its history in time", || {
+        let answer = client.post("/app/evm/main", request.to_string()).unwrap().json();
+        let is_late = answer["error"]["message"] == "internal error: a file with history is not readable";
+        if is_late {
+            println!("repeating {request}");
+        }
+        (!is_late).then_some(answer)
+    });
     assert!(!answer["result"].is_null(), "{request}: {answer}");
     answer["result"].clone()
 }

@@ -9,6 +9,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::command::backup::memory_bucket::{Fault, MemoryBucket};
+use crate::command::backup::tests::with_trailer;
 
 type Files<'f> = &'f [(SealedKind, u64, &'f str)];
 
@@ -73,6 +74,26 @@ fn a_copy_gets_only_new_files() {
         assert_eq!(copy(&files, to), 0);
         assert_eq!(copy(&[(Snapshot, 20, "20"), (Signatures, 20, "other")], to), 5);
         assert_eq!(texts(to), ["same", "new", "20", "other"]);
+    });
+}
+
+#[test]
+fn the_parts_of_a_damaged_file_spoil_no_later_copy() {
+    in_both_places(|to| {
+        let intact = with_trailer(&vec![7; PART_BYTES as usize + 100]);
+        let mut damaged = intact.clone();
+        damaged[5] ^= 1;
+        let node = directory(&[]);
+        let copy_history = |content: &[u8]| {
+            fs::write(node.path().join(History.file_name(1)), content).unwrap();
+            let target = Target::lock(to).unwrap();
+            copy_generation(&|kind| Ok(files_in(node.path(), kind)), &target, [].into(), &mut drop).unwrap()
+        };
+        assert_eq!(copy_history(&damaged).damaged, [History.file_name(1)].into());
+        assert_eq!(Version::complete(&to.list().unwrap(), History).len(), 0);
+
+        let copied = copy_history(&intact);
+        assert!(copied.versions[0].read(to, 0..intact.len() as u64).unwrap() == intact);
     });
 }
 

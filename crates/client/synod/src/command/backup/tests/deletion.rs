@@ -10,9 +10,9 @@ use self::node::{Ledger, sealed_text};
 use super::*;
 use crate::cli::{LedgerArgs, LedgerCommand};
 use crate::command::backup::memory_bucket::{Fault, MemoryBucket};
-use crate::command::deleted;
 use crate::command::ledger::{walk, walk_with};
 use crate::command::outline::Outline;
+use crate::command::{deleted, trailers};
 
 /// The bounds of the files of a node at an earlier backup, and now.
 const CASES: [(&[u64], &[u64]); 7] = [
@@ -52,7 +52,8 @@ fn assert_can_recover(folder: &Folder) {
     let history = store.sealed(SealedKind::History).unwrap();
     let history = parts_of(&*history, 1).unwrap().next().unwrap().unwrap().bytes;
     let snapshots = shared_snapshots(store.sealed(SealedKind::Snapshot).unwrap()).unwrap();
-    let is_usable = |index: &LogIndex| (end..=last).contains(index) && history == sealed_text(index.0);
+    let is_usable =
+        |index: &LogIndex| (end..=last).contains(index) && history == with_trailer(sealed_text(index.0).as_bytes());
     assert!(snapshots.iter().any(is_usable), "{snapshots:?} with {history:?}");
 }
 
@@ -107,6 +108,76 @@ fn a_new_copy_ignores_what_the_node_has_not_erased_yet() {
     in_both_places(|folder| {
         assert!(run_into(folder, node.path()).unwrap().is_complete());
         assert_has_followed(folder, &ledger, (&[3], &[12, 18, 26]));
+    });
+}
+
+#[test]
+fn a_copy_follows_no_deletion_with_a_damaged_file() {
+    let ledger = Ledger::new();
+    let (earlier, now) = CASES[0];
+    let damages: [fn(&mut Vec<u8>); 4] = [
+        |file| file[..8].fill(0),
+        |file| {
+            let before_trailer = file.len() - 14;
+            file[before_trailer] ^= 1;
+        },
+        |file| file.truncate(file.len() - 1),
+        |file| *file.last_chunk_mut().unwrap() = [0; 8],
+    ];
+    for name in [SealedKind::Snapshot.file_name(23), SealedKind::History.file_name(1)] {
+        for damage in damages {
+            in_both_places(|folder| {
+                run_into(folder, ledger.node(earlier).path()).unwrap();
+                let node = ledger.node(now);
+                let mut content = fs::read(node.path().join(&name)).unwrap();
+                damage(&mut content);
+                fs::write(node.path().join(&name), content).unwrap();
+                let node_files = LedgerStore::open(node.path()).unwrap();
+                assert_eq!(trailers::damaged_files(&node_files, true).unwrap(), [name.as_str()]);
+
+                let report = run_into(folder, node.path()).unwrap();
+                assert!(report.deleted.is_postponed && !report.is_complete(), "{name}");
+                assert_eq!(open(folder).deleted_end().unwrap(), None);
+                assert_eq!(trailers::damaged_files(&open(folder), true).unwrap(), [""; 0]);
+
+                assert!(run_into(folder, ledger.node(now).path()).unwrap().is_complete());
+                assert_has_followed(folder, &ledger, (earlier, now));
+            });
+        }
+    }
+}
+
+#[test]
+fn a_confirmed_snapshot_without_its_header_is_not_overlooked() {
+    let ledger = Ledger::new();
+    let (earlier, now) = CASES[0];
+    in_both_places(|folder| {
+        run_into(folder, ledger.node(earlier).path()).unwrap();
+        let node = ledger.node(now);
+        fs::write(node.path().join(SealedKind::Snapshot.file_name(20)), [0; 100]).unwrap();
+        let report = run_into(folder, node.path()).unwrap();
+        assert!(report.deleted.is_postponed && !report.is_complete());
+    });
+}
+
+#[test]
+fn a_copy_replaces_its_own_damaged_files_before_its_first_deletion() {
+    let ledger = Ledger::new();
+    let (earlier, now) = CASES[0];
+    in_both_places(|folder| {
+        run_into(folder, ledger.node(earlier).path()).unwrap();
+        let node = ledger.node(now);
+        let without_period = BackupArgs { without_constitution: true, ..BackupArgs::default() };
+        assert!(back_up_once(&without_period, node.path(), folder).unwrap().deleted.is_postponed);
+        let name = SealedKind::Snapshot.file_name(23);
+        let mut content = fs::read(node.path().join(&name)).unwrap();
+        content[40] ^= 1;
+        Target::lock(folder).unwrap().write(&name, content.into()).unwrap();
+        assert_eq!(trailers::damaged_files(&open(folder), false).unwrap(), [name]);
+
+        assert!(run_into(folder, node.path()).unwrap().is_complete());
+        assert_has_followed(folder, &ledger, (earlier, now));
+        assert_eq!(trailers::damaged_files(&open(folder), true).unwrap(), [""; 0]);
     });
 }
 

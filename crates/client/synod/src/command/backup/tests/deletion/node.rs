@@ -16,6 +16,8 @@ use synod_types::chunk::{FileHeader, append_record, file_name};
 use synod_types::{ActorId, AdapterId, Digest, Epoch, LogIndex, NodeId, RequestId, Seqno, Time, View};
 use tempfile::TempDir;
 
+use crate::command::backup::tests::with_trailer;
+
 /// One leader's blocks: of applications at the even indexes from 4 on, and of governance at the odd ones. The block 21 allows the deletion
 /// before the record 12, and the block 31 that before 24.
 #[derive(Clone)]
@@ -112,10 +114,11 @@ impl Ledger {
         let header =
             [&b"synod shared snapshot v1"[..], &[0; 32 + SALT_SIZE], sealed_text(snapshot).as_bytes()].concat();
         let file = [&(header.len() as u32).to_le_bytes()[..], &header, &[0; 4]].concat();
-        fs::write(node.path().join(SealedKind::Snapshot.file_name(snapshot)), file).unwrap();
+        fs::write(node.path().join(SealedKind::Snapshot.file_name(snapshot)), with_trailer(&file)).unwrap();
         fs::write(node.path().join(SealedKind::Signatures.file_name(snapshot)), sealed_text(snapshot)).unwrap();
         // Each node uses this number for other content.
-        fs::write(node.path().join(SealedKind::History.file_name(1)), sealed_text(snapshot)).unwrap();
+        fs::write(node.path().join(SealedKind::History.file_name(1)), with_trailer(sealed_text(snapshot).as_bytes()))
+            .unwrap();
         node
     }
 
