@@ -28,14 +28,7 @@ use crate::file::{KeyRange, SEGMENT_LEVEL, SortedFile, Span, runs_at};
 use crate::inventory::{Inventory, first_use, merged_span};
 use crate::manifest::{LEVEL_MAX, Manifest};
 use crate::segments::Segments;
-use crate::store::{Committed, Store};
-
-/// A deletion whose run is written, and whose older files are still there.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct DueDeletion {
-    pub run: u64,
-    horizon: Seqno,
-}
+use crate::store::{Committed, DueDeletion, Store};
 
 impl Store {
     /// Writes `memtable`, which is the run `run`. The deletion of the files before `horizon` is then [due](Self::delete).

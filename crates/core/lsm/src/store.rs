@@ -10,7 +10,6 @@ use synod_types::boundary::SealedFiles;
 use synod_types::{DecodeError, Seqno};
 
 use crate::archiving::{HistoryReaders, is_archivable};
-use crate::deletion::DueDeletion;
 use crate::file::{FILES_PER_LEVEL, KeyRange, Pages, SEGMENT_LEVEL, SortedFile, Span, runs_at};
 use crate::files::SortedFiles;
 use crate::inventory::{Inventory, Latest};
@@ -39,6 +38,13 @@ pub struct Store {
     /// Whether the current flush interrupts a conversion.
     pub(crate) is_within_conversion: bool,
     pub(crate) due_deletion: Option<DueDeletion>,
+}
+
+/// A deletion whose run is written, and whose older files are still there.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DueDeletion {
+    pub run: u64,
+    pub horizon: Seqno,
 }
 
 /// A file that only older states or snapshots use.
