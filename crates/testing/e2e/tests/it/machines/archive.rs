@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 use synod_daemon::bucket::{ROOTS_FILE, VARIABLES_FILE};
-use synod_e2e::{Identity, ObjectStorage};
+use synod_e2e::{Identity, ObjectStorage, wait_until};
 
 use super::*;
 
