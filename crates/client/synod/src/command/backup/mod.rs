@@ -32,6 +32,7 @@ use synod_client::Network;
 use synod_daemon::ledger_files::versions::Generations;
 use synod_daemon::ledger_files::{Folder, PendingDeletion};
 use synod_daemon::node_dir::NodeDir;
+use synod_host::SealedKind;
 
 pub use self::constitution::read_saved as read_saved_constitution;
 use self::copy::Copy;
@@ -137,11 +138,15 @@ fn follow_deletion<'t>(
     deleted: &mut Deleted,
 ) -> Result<CopiedSnapshots, Failure> {
     let mut snapshots = CopiedSnapshots::default();
-    // Until then, the copy's ledger can replace any of its other files.
-    let is_first_deletion = target.deleted_end().is_none() && deletion.as_ref().is_some_and(|due| due.is_approved);
+    // Each deletion removes the older snapshots. The first one also removes the blocks that could replace damaged history.
+    let to_read_back: &[_] = match (deletion.as_ref().is_some_and(|due| due.is_approved), target.deleted_end()) {
+        (false, _) => &[],
+        (true, Some(_)) => &[SealedKind::Snapshot],
+        (true, None) => &[SealedKind::Snapshot, SealedKind::History],
+    };
     let confirmed = match args.ledger_only {
         true => None,
-        false => copy_confirmed(source, target, copy, &mut snapshots, is_first_deletion)?,
+        false => copy_confirmed(source, target, copy, &mut snapshots, to_read_back)?,
     };
     if let Some(deletion) = deletion {
         match &confirmed {
@@ -201,7 +206,7 @@ fn copy_confirmed<'t>(
     target: &'t Target,
     copy: &mut Copy<'t>,
     snapshots: &mut CopiedSnapshots,
-    must_read_back: bool,
+    to_read_back: &[SealedKind],
 ) -> Result<Option<AllSnapshots>, Failure> {
     // Only a node that has deleted blocks is sure to have a confirmed snapshot.
     let Some(node_end) = source.deleted_end()? else { return Ok(None) };
@@ -213,7 +218,7 @@ fn copy_confirmed<'t>(
             return Ok(None);
         }
         let Some(all) = all else { continue };
-        if must_read_back && !all.remove_damaged(target)? {
+        if !all.read_back(to_read_back, &|kind| source.sealed(kind), target)? {
             continue;
         }
         *copy = source.copy_ledger(target)?.after(copy);

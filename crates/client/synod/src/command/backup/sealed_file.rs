@@ -14,6 +14,7 @@ use synod_types::boundary::SealedFiles;
 use synod_types::trailer::TrailerCheck;
 
 use super::target::Target;
+use crate::command::trailers::check_file;
 
 /// Returns the current files of a node, by their kind.
 pub(super) type NodeFiles<'n> = &'n dyn Fn(SealedKind) -> io::Result<Arc<dyn SealedFiles>>;
@@ -92,7 +93,10 @@ impl<'f> SealedFile<'f> {
             // An interrupted backup has stored this part, perhaps from a file that turned out to be damaged.
             if !version.is_whole() && target.listing().get(&name) == Some(&(range.end - range.start)) {
                 if has_trailer {
-                    replace_if_different(target, &name, read_checked(range)?)?;
+                    let own = read_checked(range)?;
+                    if !has_content(target, &name, &own)? {
+                        target.write(&name, own)?;
+                    }
                 }
                 continue;
             }
@@ -113,7 +117,15 @@ impl<'f> SealedFile<'f> {
         if range.end - range.start > PART_BYTES || range.end > self.whole.size {
             return Ok(());
         }
-        replace_if_different(target, name, self.read_unchanged(range)?)
+        let own = self.read_unchanged(range)?;
+        if has_content(target, name, &own)? {
+            return Ok(());
+        }
+        // The stored bytes may be the right ones.
+        if self.trailer_check().is_some() && check_file(self.files, self.whole.number)? != Some(true) {
+            return Err(io::Error::other(Damaged));
+        }
+        target.write(name, own)
     }
 
     /// Whether the shorter one of this file and the stored `version` is the start of the other.
@@ -143,10 +155,10 @@ impl<'f> SealedFile<'f> {
     }
 }
 
-fn replace_if_different(target: &Target, name: &str, own: Bytes) -> io::Result<()> {
+fn has_content(target: &Target, name: &str, own: &Bytes) -> io::Result<bool> {
     // This error must not pass for a file that the node has removed.
     let stored = target.folder().read(name, 0..own.len() as u64).map_err(io::Error::other)?;
-    if stored == own { Ok(()) } else { target.write(name, own) }
+    Ok(stored == *own)
 }
 
 /// The numbers of these `files`, in order.

@@ -77,14 +77,23 @@ impl AllSnapshots {
         Generations { last: self.versions.iter().map(Version::name).collect(), previous: BTreeSet::new() }
     }
 
-    /// Reads them back, and removes those that the copy's own storage has damaged since an earlier backup. Returns whether all are intact.
-    pub fn remove_damaged(&self, target: &Target) -> Result<bool, Failure> {
+    /// Reads those of these `kinds` back, and returns whether all are intact. Removes the damaged ones that the `node` can supply again.
+    pub fn read_back(&self, kinds: &[SealedKind], node: NodeFiles<'_>, target: &Target) -> Result<bool, Failure> {
+        let is_intact = |version: &Version| {
+            check_content(version.size, |range| version.read(target.folder(), range))
+                .map(|matches| matches == Some(true))
+        };
         let check = || {
             let mut are_intact = true;
-            for version in self.versions.iter().filter(|version| version.kind != SealedKind::Signatures) {
-                if check_content(version.size, |range| version.read(target.folder(), range))? != Some(true) {
+            for version in self.versions.iter().filter(|version| kinds.contains(&version.kind)) {
+                // A bucket may return wrong bytes once.
+                if is_intact(version)? || is_intact(version)? {
+                    continue;
+                }
+                are_intact = false;
+                let Version { kind, number, .. } = *version;
+                if unless_removed(check_file(&*node(kind)?, number), node, kind, number)? == Some(Some(true)) {
                     version.files().try_for_each(|(name, _)| target.remove(&name))?;
-                    are_intact = false;
                 }
             }
             Ok(are_intact)

@@ -98,6 +98,18 @@ fn the_parts_of_a_damaged_file_spoil_no_later_copy() {
 }
 
 #[test]
+fn no_damaged_file_repairs_an_object_of_an_interrupted_backup() {
+    let bucket = MemoryBucket::create().1;
+    let name = History.file_name(1);
+    let intact = with_trailer(&[7; 100]);
+    Target::lock(&bucket).unwrap().write(&name, intact.clone().into()).unwrap();
+    let node = directory(&[]);
+    fs::write(node.path().join(&name), [&[8], &intact[1..]].concat()).unwrap();
+    try_copy(node.path(), &bucket).unwrap();
+    assert_eq!(bucket.read(&name, 0..intact.len() as u64).unwrap(), intact);
+}
+
+#[test]
 fn no_truncated_file_replaces_a_good_one() {
     in_both_places(|to| {
         copy(&[(History, 2, "good"), (Snapshot, 10, "10")], to);

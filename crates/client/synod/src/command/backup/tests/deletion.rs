@@ -161,24 +161,25 @@ fn a_confirmed_snapshot_without_its_header_is_not_overlooked() {
 }
 
 #[test]
-fn a_copy_replaces_its_own_damaged_files_before_its_first_deletion() {
+fn a_copy_replaces_its_own_damaged_files_before_a_deletion() {
     let ledger = Ledger::new();
-    let (earlier, now) = CASES[0];
-    in_both_places(|folder| {
-        run_into(folder, ledger.node(earlier).path()).unwrap();
-        let node = ledger.node(now);
-        let without_period = BackupArgs { without_constitution: true, ..BackupArgs::default() };
-        assert!(back_up_once(&without_period, node.path(), folder).unwrap().deleted.is_postponed);
-        let name = SealedKind::Snapshot.file_name(23);
-        let mut content = fs::read(node.path().join(&name)).unwrap();
-        content[40] ^= 1;
-        Target::lock(folder).unwrap().write(&name, content.into()).unwrap();
-        assert_eq!(trailers::damaged_files(&open(folder), false).unwrap(), [name]);
+    for ((earlier, now), snapshot) in [(CASES[0], 23), (CASES[5], 33)] {
+        in_both_places(|folder| {
+            run_into(folder, ledger.node(earlier).path()).unwrap();
+            let node = ledger.node(now);
+            let without_period = BackupArgs { without_constitution: true, ..BackupArgs::default() };
+            assert!(back_up_once(&without_period, node.path(), folder).unwrap().deleted.is_postponed);
+            let name = SealedKind::Snapshot.file_name(snapshot);
+            let mut content = fs::read(node.path().join(&name)).unwrap();
+            content[40] ^= 1;
+            Target::lock(folder).unwrap().write(&name, content.into()).unwrap();
+            assert_eq!(trailers::damaged_files(&open(folder), false).unwrap(), [name]);
 
-        assert!(run_into(folder, node.path()).unwrap().is_complete());
-        assert_has_followed(folder, &ledger, (earlier, now));
-        assert_eq!(trailers::damaged_files(&open(folder), true).unwrap(), [""; 0]);
-    });
+            assert!(run_into(folder, node.path()).unwrap().is_complete());
+            assert_has_followed(folder, &ledger, (earlier, now));
+            assert_eq!(trailers::damaged_files(&open(folder), true).unwrap(), [""; 0]);
+        });
+    }
 }
 
 #[test]
