@@ -117,7 +117,9 @@ fn a_node_gets_a_new_key_after_the_platforms_decryption_key_is_lost() {
     let whole = fs::read_to_string(&file).unwrap();
     fs::write(&file, whole.split_once("-----BEGIN SYNOD").unwrap().0).unwrap();
 
-    let added = run(["node", "reseal", "--add-decryption-key", "--dir", dir]).succeeded().stderr;
+    let resealed = run(["node", "reseal", "--add-decryption-key", "--dir", dir]);
+    let added = resealed.stderr;
+    assert_eq!(resealed.status, 1, "{added}");
     assert!(added.contains("keep all older copies") && !added.contains("replace all copies"), "{added}");
     let proposal = run(["node", "renew", "--dir", dir]).succeeded();
     assert!(proposal.stderr.contains("cannot read the key that an earlier call created"), "{}", proposal.stderr);
