@@ -122,19 +122,6 @@ fn a_cosigner_replaces_its_damaged_snapshots() {
     replace_damaged_snapshots(&["--cosigned"]);
 }
 
-/// Restarts a node without its files with history. Its peers merge theirs meanwhile, and drop the snapshots that list the earlier ones.
-fn miss_merges_without_history(network: &mut Network) {
-    transfer(&network.stopped.dir, "--transactions 400 --connections 1 --depth 1");
-    network.confirm_snapshot();
-    network.stop_node(1);
-    network.files(1, "history_").into_iter().for_each(|file| fs::remove_file(file).unwrap());
-    for _ in 0..3 {
-        transfer(&network.stopped.dir, "--transactions 400 --connections 1 --depth 1");
-        network.confirm_snapshot();
-    }
-    network.start_node(1);
-}
-
 #[test]
 fn a_node_repairs_its_outline_and_its_history() {
     let (mut network, old) = Network::after_deletion(&[]);
@@ -156,17 +143,19 @@ fn a_node_repairs_its_outline_and_its_history() {
     network.start_node(1);
     network.check_node(1, &old);
 
+    // The peers merge their files meanwhile, and replace all four snapshots that list the earlier ones.
+    transfer(&network.stopped.dir, "--transactions 400 --connections 1 --depth 1");
+    network.confirm_snapshot();
+    network.stop_node(1);
+    network.files(1, "history_").into_iter().for_each(|file| fs::remove_file(file).unwrap());
+    for _ in 0..5 {
+        transfer(&network.stopped.dir, "--transactions 200 --connections 1 --depth 1");
+        network.confirm_snapshot();
+    }
+    network.start_node(1);
     let marks = synod_host::files_in(&network.dirs[1].join("ledger"), synod_host::SealedKind::Signatures);
     let has = |mark: Mark| mark.is_set(&*marks).unwrap();
-    // The node's snapshot may happen to list only files that the peers do not merge for long.
-    let has_lost_file = (0..ABSENCES_MAX).any(|_| {
-        miss_merges_without_history(&mut network);
-        wait_until("the node asks its peers for its history", || match has(Mark::Outdated) {
-            true => Some(true),
-            false => network.said(1).contains("the history is complete").then_some(false),
-        })
-    });
-    assert!(has_lost_file, "the peers had all files each time");
+    wait_until("the node finds that no peer has its history", || has(Mark::Outdated).then_some(()));
     assert!(has(Mark::HistoryMissing));
     network.stop_node(1);
     wait_for(network.start_node(1), "copied the ledger and the state");
@@ -198,5 +187,3 @@ fn a_node_that_was_frozen_for_longer_than_the_period_starts_again() {
     wait_for(&absent, "starting again to copy a snapshot");
     network.check_node(2, &old);
 }
-
-const ABSENCES_MAX: usize = 6;
