@@ -16,7 +16,7 @@ use synod_governance::Tables;
 use synod_governance::protocol::Feature;
 use synod_ledger::{BlockHeader, BlockKind, Cosigners, SealedBlock};
 use synod_lsm::{AgreedFile, Manifest};
-use synod_node::{EntryRef, cosigners_in_vote, open_manifest, open_snapshot};
+use synod_node::{EntryRef, KeyRecords, cosigners_in_vote, open_manifest, open_snapshot};
 use synod_types::boundary::EntryKind;
 use synod_types::{Decode, LogIndex, Seqno, Untrusted};
 
@@ -25,7 +25,7 @@ use super::witnesses::{NodeList, Witnesses};
 use super::{LockedNode, keys_with};
 use crate::copy::invalid;
 use crate::provisioning::{Provision, ProvisionError};
-use crate::stored::StoredLedger;
+use crate::stored::{StoredLedger, is_in_outline};
 
 /// What a node had when it stopped.
 #[derive(Clone)]
@@ -170,6 +170,10 @@ impl LockedNode {
             let parts = open_snapshot(ledger.snapshots.parts(*index), self.network, &self.key, find_keys);
             parts.is_ok_and(|mut parts| parts.all(|part| part.is_ok()))
         };
+        // A later leader may have replaced the node's last record. No leader can tell it so any more, and each copy would lack that record.
+        if let Some(recovery) = committed_recovery(ledger, absence.committed) {
+            absence.recovery = recovery;
+        }
         let later = ledger.snapshots.list().unwrap_or_default().into_iter().filter(|index| *index > after);
         absence.replacement = Some(Replacement {
             after: after.max(LogIndex(first_kept.0 - 1)),
@@ -179,6 +183,21 @@ impl LockedNode {
             first_kept,
         });
     }
+}
+
+/// The last recovery record up to the transaction `committed`. `None` if the ledger is unreadable, or has no such record.
+fn committed_recovery(ledger: &StoredLedger, committed: Seqno) -> Option<Bytes> {
+    let mut records = KeyRecords::default();
+    for record in ledger.outline_and_rest(LogIndex(u64::MAX)) {
+        let record = record.ok()?.danger_unchecked("a host could as well cut the ledger off before a record");
+        if record.first_seqno > committed {
+            break;
+        }
+        if is_in_outline(&record) {
+            records.note(&SealedBlock::from_shared(&record.payload).ok()?).ok()?;
+        }
+    }
+    Some(Bytes::copy_from_slice(records.recovery_bytes())).filter(|recovery| !recovery.is_empty())
 }
 
 /// What the last file of a ledger shows.
