@@ -8,6 +8,8 @@
 //! both show that the horizon has outlived the period. The horizon moves only once the nodes that agree could [continue and recover the
 //! network](crate::gate::Gate::may_delete), and these are at least two.
 //!
+//! A leader whose clock is behind gives new blocks early times. Each node that sees this reports it, and then keeps all blocks longer by a *margin*.
+//!
 //! A node signs each report, and each must advance something. A replay therefore causes no transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +23,7 @@ use crate::context::Work;
 use crate::entries::{Deletion, Horizon, HorizonMove, NodeEntry, Readiness, Retention, RetentionStep};
 use crate::event::Event;
 use crate::format::bounded::Blob;
+use crate::limits::UNREPORTED_LAG_SECONDS_MAX;
 use crate::refused::Refused;
 use crate::request::RetentionReport;
 use crate::tables::{DELETIONS, HORIZON, READINESS, RETENTION, RETENTION_DECISION, Read, Tables};
@@ -38,6 +41,9 @@ pub struct RetentionStatus {
     pub unconfirmed: Vec<NodeId>,
     /// The seqno of the oldest transaction of which a node that has confirmed it may still have data.
     pub oldest_remaining: Option<u64>,
+    /// How much longer than the period nodes keep blocks, because a leader's clock was behind theirs, in seconds.
+    #[serde(default)]
+    pub margin_seconds: u64,
 }
 
 /// What a node has to do next.
@@ -120,6 +126,7 @@ impl Tables<'_> {
             period_seconds: retention.map(|retention| retention.period_seconds),
             waits_until: decided.map(|(retention, decision)| retention.wait_ends(Time(decision.time)).seconds()),
             horizon: moved.map(|moved| moved.horizon.seqno),
+            margin_seconds: decided.map_or(0, |(_, decision)| decision.margin_seconds),
             ..RetentionStatus::default()
         };
         if moved.is_some() {
@@ -150,7 +157,7 @@ impl Tables<'_> {
         {
             return Ok(Some(RetentionTask::Delete(moved)));
         }
-        let Some(retention) = self.retention()? else { return Ok(None) };
+        let Some(retention) = self.retention_for(node)? else { return Ok(None) };
         if !self.may_move_horizon(node, time)? {
             return Ok(None);
         }
@@ -164,6 +171,13 @@ impl Tables<'_> {
             may_propose: agreed.is_none(),
             named: readiness.values().filter_map(|other| other.next).collect(),
         })))
+    }
+
+    /// The period with the margin that `node` must keep.
+    fn retention_for(&self, node: NodeId) -> Read<Option<Retention>> {
+        let own = READINESS.get(self.0, &node)?.map_or(0, |readiness| readiness.margin_seconds);
+        let common = RETENTION_DECISION.get(self.0, &())?.map_or(0, |decision| decision.margin_seconds);
+        Ok(self.retention()?.map(|retention| retention.with_margin(own.max(common))))
     }
 
     /// Whether `node` may agree to a further horizon at `time`: its waiting time has ended, and so has the pause since the last move.
@@ -189,6 +203,12 @@ impl Tables<'_> {
                 Ok(self.retention()?.is_some() && READINESS.get(self.0, &node)?.is_none_or(is_corrected))
             }
             RetentionStep::Ready { time, horizon } => self.is_ready(node, horizon, Time(time), now),
+            RetentionStep::Ahead { time } => {
+                let lag = Time(time).since(now).as_secs();
+                Ok(READINESS
+                    .get(self.0, &node)?
+                    .is_some_and(|own| lag > own.margin_seconds.max(UNREPORTED_LAG_SECONDS_MAX)))
+            }
             RetentionStep::Deleted(deletion) => {
                 let Some(HorizonMove { horizon, .. }) = self.horizon()? else { return Ok(false) };
                 let is_for_horizon =
@@ -200,7 +220,7 @@ impl Tables<'_> {
 
     /// Whether `node` may agree to `horizon` at its `own_time`, and at the ledger's time `now`.
     fn is_ready(&self, node: NodeId, horizon: Horizon, own_time: Time, now: Time) -> Read<bool> {
-        let Some((retention, decision)) = self.retention()?.zip(RETENTION_DECISION.get(self.0, &())?) else {
+        let Some((retention, decision)) = self.retention_for(node)?.zip(RETENTION_DECISION.get(self.0, &())?) else {
             return Ok(false);
         };
         let earlier_time = own_time.min(now);
@@ -273,14 +293,38 @@ pub(crate) fn report(work: &mut Work<'_>, report: &RetentionReport) -> Result<()
     }
     match step {
         RetentionStep::Noticed { time } => {
-            READINESS.put(&mut work.tx, &node, &Readiness { noticed_at: time, next: None });
+            let margin_seconds = READINESS.get(&work.tx, &node)?.map_or(0, |earlier| earlier.margin_seconds);
+            READINESS.put(&mut work.tx, &node, &Readiness { noticed_at: time, margin_seconds, next: None });
         }
+        RetentionStep::Ahead { time } => raise_margin(work, node, Time(time).since(work.env.time))?,
         RetentionStep::Ready { horizon, .. } => agree(work, node, horizon)?,
         RetentionStep::Deleted(deletion) => {
             DELETIONS.put(&mut work.tx, &node, &deletion);
             work.events.push(Event::DeletionConfirmed { node, oldest_remaining: Seqno(deletion.oldest_remaining) });
         }
     }
+    Ok(())
+}
+
+/// Notes that the ledger's time is behind the clock of `node` by this `lag`.
+fn raise_margin(work: &mut Work<'_>, node: NodeId, lag: Duration) -> Read<()> {
+    let mut all = work.tables().readiness()?;
+    let own = all.get_mut(&node).expect("a node reports a lag only after it has noticed the decision");
+    // The lag grows while the ledger's time stands still. With twice as much, even a liar can report only a few dozen times.
+    own.margin_seconds = lag.as_secs().saturating_mul(2);
+    READINESS.put(&mut work.tx, &node, own);
+
+    // One wrong clock must not delay a deletion that the other nodes could decide by themselves.
+    let gate = work.tables().gate()?;
+    let is_unavoidable = |margin: &u64| {
+        let mut others = gate.active();
+        others.retain(|other| all.get(other).is_none_or(|readiness| readiness.margin_seconds < *margin));
+        !gate.may_delete(&others)
+    };
+    let unavoidable = all.values().map(|readiness| readiness.margin_seconds).filter(is_unavoidable).max();
+    let mut decision = RETENTION_DECISION.get(&work.tx, &())?.expect("nodes have noticed it");
+    decision.margin_seconds = decision.margin_seconds.max(unavoidable.unwrap_or(0));
+    RETENTION_DECISION.put(&mut work.tx, &(), &decision);
     Ok(())
 }
 

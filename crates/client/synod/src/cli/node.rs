@@ -94,7 +94,7 @@ pub enum NodeCommand {
     /// and a sentence for each party that lacks an encryption key, or has lost its decryption key.
     ///
     /// With a retention period, "retention" has {"period_seconds", "waits_until": until when members can undo it, "horizon",
-    /// "oldest_remaining", "unconfirmed": the nodes that have not confirmed the deletion}.
+    /// "oldest_remaining", "unconfirmed": the nodes that have not confirmed the deletion, "margin_seconds"}.
     ///
     /// A node whose disk hangs has "disk_stalled": true, or "stalled_files" with the kinds of files that do not respond.
     ///

@@ -37,7 +37,8 @@ impl ActionHandler for SetRetention {
     }
 
     fn apply(&self, _kind: ActionKind, env: &Env, tx: &mut Tx<'_>) -> Read<()> {
-        let decision = self.value.map(|_| RetentionDecision { seqno: env.seqno.0, time: env.time.0 });
+        let decision =
+            self.value.map(|_| RetentionDecision { seqno: env.seqno.0, time: env.time.0, margin_seconds: 0 });
         RETENTION.set(tx, &(), self.value.as_ref());
         RETENTION_DECISION.set(tx, &(), decision.as_ref());
         // Each node begins its waiting time again.

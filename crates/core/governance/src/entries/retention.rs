@@ -29,6 +29,12 @@ impl Retention {
         now.since(written).as_secs() >= self.period_seconds
     }
 
+    /// The same, with a period that is longer by this margin.
+    #[must_use]
+    pub const fn with_margin(self, seconds: u64) -> Self {
+        Self { period_seconds: self.period_seconds.saturating_add(seconds), ..self }
+    }
+
     /// The end of a waiting time that has `begun` at this time.
     pub fn wait_ends(&self, begun: Time) -> Time {
         begun.after(Duration::from_secs(self.wait_seconds))
@@ -48,6 +54,8 @@ record! {
         pub seqno: u64,
         /// Its time, in microseconds.
         pub time: u64,
+        /// The largest [margin](Readiness::margin_seconds) without which no horizon could have moved. Nodes that join later keep it too.
+        pub margin_seconds: u64,
     }
 }
 
@@ -87,6 +95,8 @@ record! {
     pub struct Readiness {
         /// When it has noticed the decision, in microseconds of its own clock.
         pub noticed_at: u64,
+        /// How much longer than the period it keeps blocks, because some had times before those of its own clock.
+        pub margin_seconds: u64,
         /// The next horizon to which it agrees.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub next: Option<Horizon>,
@@ -122,5 +132,10 @@ tagged! {
         },
         /// It has deleted its old files.
         2 => Deleted(Deletion),
+        /// New blocks have much earlier times than its clock, so they will seem older than they are.
+        3 => Ahead {
+            /// Its time.
+            time: u64,
+        },
     }
 }

@@ -93,6 +93,50 @@ fn neither_the_ledgers_time_nor_a_nodes_clock_hastens_it() {
     }
 }
 
+/// Lets `node` report that its own clock shows this day.
+fn report_lag(world: &mut World, node: u64, own_day: u64) -> Result<(), Refused> {
+    report(world, node, RetentionStep::Ahead { time: day(own_day).0 })
+}
+
+fn common_margin(world: &World) -> u64 {
+    world.tables().retention_status().unwrap().unwrap().margin_seconds
+}
+
+#[test]
+fn blocks_with_early_times_are_kept_longer() {
+    let mut world = decided("ab");
+    // The clock of the leader, node 1, stands still on day 200. It writes block 200 on day 230.
+    assert_eq!(report_lag(&mut world, 2, 200), Err(Refused::NotDue));
+    report_lag(&mut world, 2, 210).unwrap();
+    assert_eq!(report_lag(&mut world, 2, 220), Err(Refused::NotDue), "the margin covers it");
+    report_lag(&mut world, 2, 230).unwrap();
+    assert_eq!(common_margin(&world), 60 * DAY);
+
+    world.time = day(419);
+    for node in 1..=2 {
+        assert_eq!(agree(&mut world, node, 419, block(200)), Err(Refused::NotDue));
+    }
+    world.time = day(420);
+    (1..=2).for_each(|node| agree(&mut world, node, 420, block(200)).unwrap());
+    assert_eq!(horizon(&world), Some(200));
+}
+
+#[test]
+fn one_fast_clock_delays_only_its_own_node() {
+    let mut world = decided("abc");
+    report_lag(&mut world, 3, 3_000).unwrap();
+    assert_eq!(common_margin(&world), 0);
+    world.time = day(214);
+    assert_eq!(agree(&mut world, 3, 214, block(50)), Err(Refused::NotDue));
+    (1..=2).for_each(|node| agree(&mut world, node, 214, block(50)).unwrap());
+    assert_eq!(horizon(&world), Some(50));
+
+    report_lag(&mut world, 2, 215).unwrap();
+    assert_eq!(common_margin(&world), 2 * DAY, "the lesser of two witnesses");
+    decide(&mut world, Some(Retention { period_seconds: 161 * DAY, ..RETENTION }));
+    assert_eq!(common_margin(&world), 0);
+}
+
 #[test]
 fn a_leader_cannot_backdate_the_waiting_time() {
     let mut world = World::of(&Constitution { protocol: Some(PROTOCOL_7), ..network("abc") });
@@ -247,6 +291,7 @@ fn the_status_names_the_nodes_that_have_not_confirmed() {
         horizon: Some(500),
         unconfirmed: vec![NodeId(2)],
         oldest_remaining: Some(470),
+        margin_seconds: 0,
     };
     assert_eq!(world.tables().retention_status().unwrap(), Some(expected));
 

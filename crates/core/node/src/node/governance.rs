@@ -130,12 +130,16 @@ impl Node {
     pub(super) fn on_retention_step(&mut self, now: Time, step: RetentionStep) {
         let tables = self.cx.committed_tables();
         let node = self.cx.id();
-        if !self.cx.is_running()
-            || !tables.is_retention_step_due(node, step, self.cx.network_time(now)).expect(READABLE)
-        {
+        if !self.cx.is_running() {
             return;
         }
         let last = self.cx.log().chain.last();
+        // Only its blocks show the clock of the leader.
+        let is_about_leader = matches!(step, RetentionStep::Ahead { .. });
+        let ledger_time = if is_about_leader { last.tip.time } else { self.cx.network_time(now) };
+        if !tables.is_retention_step_due(node, step, ledger_time).expect(READABLE) {
+            return;
+        }
         let report = RetentionReport::new(tables, last.tip.network, node, step, last.sealer.node_key());
         self.request_one_of(now, &[Request::ReportRetention(report.expect(READABLE))]);
     }

@@ -40,6 +40,9 @@ pub struct Retainer {
     outline_checked_at: Option<Instant>,
     /// The last deletion of this process.
     deletion: Option<Deletion>,
+    committed: Seqno,
+    /// When [`Self::committed`] has last changed.
+    committed_at: Option<Instant>,
 }
 
 impl Retainer {
@@ -57,6 +60,8 @@ impl Retainer {
             archive_directory: config.archive_directory().map(Into::into),
             files: host.ledger_files(),
             ledger: stored_ledger(host),
+            committed: enclave.committed(),
+            committed_at: None,
             enclave,
             first_blocks: BTreeMap::new(),
             offer: None,
@@ -76,6 +81,7 @@ impl Retainer {
             let mut pause = LOOK_INTERVAL;
             loop {
                 thread::sleep(pause);
+                self.compare_clocks();
                 match runtime.block_on(self.next_step()) {
                     Ok(step) => {
                         step.into_iter().for_each(|step| self.enclave.report_retention(step));
@@ -90,6 +96,19 @@ impl Retainer {
             }
         };
         thread::Builder::new().name("retention".into()).spawn(run).map(drop)
+    }
+
+    /// Offers the node's time while blocks are written. It is reported only if theirs are much earlier, and members have set a period.
+    fn compare_clocks(&mut self) {
+        let committed = self.enclave.committed();
+        if committed > self.committed {
+            self.committed = committed;
+            self.committed_at = Some(Instant::now());
+        }
+        if self.committed_at.is_some_and(|at| at.elapsed() < COMPARISON_TIME) {
+            let time = clock::now().min(self.enclave.network_time());
+            self.enclave.report_retention(RetentionStep::Ahead { time: time.0 });
+        }
     }
 
     /// Does what is due, and returns what governance must learn of it.
@@ -245,6 +264,9 @@ const ARCHIVE: &str = "make the ledger's directory and the node's archive writab
 
 /// How soon a node notices the next step of a deletion.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// For how long after a commit a node compares the time of the last block with its clock. Later, that block is simply old.
+const COMPARISON_TIME: Duration = Duration::from_secs(20);
 
 /// The longest pause between two searches for a horizon. Each lists all files of the ledger.
 const SEARCH_INTERVAL_MAX: Duration = Duration::from_secs(60);

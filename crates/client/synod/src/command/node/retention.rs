@@ -11,6 +11,11 @@ pub fn text(status: &RetentionStatus, constitution: Option<&Constitution>, now_s
         Some(period) => format!("\nretention period     {}\n", duration(period)),
         None => "\nretention period     none: members have removed it, so the horizon no longer moves\n".to_owned(),
     };
+    if status.margin_seconds > 0 {
+        let margin = duration(status.margin_seconds);
+        text +=
+            &format!("margin               {margin} more, because a leader's clock was behind those of other nodes\n");
+    }
     if let Some(end) = wait_end(status, now_seconds) {
         text += &format!("can be undone until  {end}\n");
     }
