@@ -95,6 +95,20 @@ impl Absence {
         }
     }
 
+    /// Accepts a copy without the last recovery record of the node's `ledger`, unless it knows that record to be committed. A later leader
+    /// may have replaced it. But it may also have removed the sender, so a witness must confirm each sender now. Returns whether anything changes.
+    pub fn do_without_uncommitted_record(&mut self, ledger: &StoredLedger) -> bool {
+        let Some(recovery) = committed_recovery(ledger, self.committed).filter(|earlier| *earlier != self.recovery)
+        else {
+            return false;
+        };
+        self.recovery = recovery;
+        if let Some(witnesses) = &mut self.witnesses {
+            witnesses.is_needed = true;
+        }
+        true
+    }
+
     /// Adds the [answer](LockedNode::request_node_list) of a peer.
     pub fn add_witness(&mut self, list: NodeList) {
         if let Some(witnesses) = &mut self.witnesses {
@@ -170,10 +184,6 @@ impl LockedNode {
             let parts = open_snapshot(ledger.snapshots.parts(*index), self.network, &self.key, find_keys);
             parts.is_ok_and(|mut parts| parts.all(|part| part.is_ok()))
         };
-        // A later leader may have replaced the node's last record. No leader can tell it so any more, and each copy would lack that record.
-        if let Some(recovery) = committed_recovery(ledger, absence.committed) {
-            absence.recovery = recovery;
-        }
         let later = ledger.snapshots.list().unwrap_or_default().into_iter().filter(|index| *index > after);
         absence.replacement = Some(Replacement {
             after: after.max(LogIndex(first_kept.0 - 1)),
